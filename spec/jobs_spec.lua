@@ -316,6 +316,23 @@ describe("jobs of a queue", function()
     assert(list[1]:lock("door", { wait = 5 }))
   end)
 
+  it("go back untried when a later reserve is canceled, which has no task of its own", function()
+    local list = cluster.start(3)
+    local queue = (cluster.leader(list) == list[2] and list[3] or list[2]):queue("mail")
+    assert.is_nil(queue:reserve())
+    assert(queue:put("a"))
+    local before, meanwhile = core.task_count(), nil
+    local task = holt.go(queue.reserve, queue)
+    holt.go(function()
+      meanwhile = core.task_count()
+      task:cancel()
+    end)
+    assert.equal("canceled", select(2, task:join()).code)
+    assert.is_true(meanwhile <= before + 2)
+    local job = assert(queue:reserve({ wait = 5 }))
+    assert.same({ "a", 1 }, { job.body, job.attempts })
+  end)
+
   it("are given back by a member that closes, those of its workers and those it holds itself", function()
     local list = cluster.start(3)
     local here, there = list[2]:queue("mail"), list[3]:queue("mail") -- leases of half a minute

@@ -117,10 +117,14 @@ end
 ---@param rule holt.OptionRule
 ---@return string|nil
 function M.problem(name, value, rule)
-  local fits, expected = false, {}
-  for kind in rule[1]:gmatch("[^|]+") do
-    fits = fits or checks[kind](value)
-    expected[#expected + 1] = words[kind]
+  local only = checks[rule[1]]
+  local fits, expected = only and only(value), nil
+  if not fits then
+    expected = {}
+    for kind in rule[1]:gmatch("[^|]+") do
+      fits = fits or checks[kind](value)
+      expected[#expected + 1] = words[kind]
+    end
   end
   if not fits then
     return ("option '%s' must be %s, but it is %s%s"):format(name, table.concat(expected, " or "),
@@ -150,11 +154,23 @@ function M.problem(name, value, rule)
   return nil
 end
 
+local function are_fitting(options, rules)
+  for name, value in pairs(options) do
+    if not rules[name] or M.problem(name, value, rules[name]) then
+      return false
+    end
+  end
+  return true
+end
+
 ---What is wrong with a table of options, or nil.
 ---@param options table
 ---@param rules table<string, holt.OptionRule>
 ---@return string|nil
 function M.problems(options, rules)
+  if are_fitting(options, rules) then
+    return nil
+  end
   local names = {}
   for name in pairs(options) do
     names[#names + 1] = name
@@ -201,7 +217,7 @@ function M.check(what, options, rules, level)
   if options == nil then
     return {}
   end
-  if what:find("^holt%.") and options == package.loaded.holt then
+  if options == package.loaded.holt and what:find("^holt%.") then
     error(("%s: call it with a dot, not with a colon: %s { … }"):format(what, what), level)
   end
   if type(options) ~= "table" then

@@ -22,6 +22,7 @@ enum shape {
   SHAPE_NOTHING, /* true */
   SHAPE_WRITE,   /* true, old | false, found */
   SHAPE_IF,      /* true | false, found */
+  SHAPE_BYTES,   /* done, bytes or false */
   SHAPE_LIST /* true, { done, … }, { bytes or false, … } | false, number of the condition that failed */
 };
 
@@ -152,6 +153,13 @@ static int push_write(lua_State *L, const struct lua_object *object, struct holt
   return 2;
 }
 
+static void push_bytes(lua_State *L, const struct holt_result *result) {
+  if (result->has_value)
+    lua_pushlstring(L, result->value.len > 0 ? (const char *)result->value.data : "", result->value.len);
+  else
+    lua_pushboolean(L, 0);
+}
+
 static int push_list(lua_State *L, struct holt_answer *answer) {
   struct holt_result result;
   lua_pushboolean(L, 1);
@@ -160,10 +168,7 @@ static int push_list(lua_State *L, struct holt_answer *answer) {
   for (lua_Integer i = 1; holt_answer_next(answer, &result) == 0; i++) {
     lua_pushboolean(L, result.is_done);
     lua_rawseti(L, -3, i);
-    if (result.has_value)
-      lua_pushlstring(L, result.value.len > 0 ? (const char *)result.value.data : "", result.value.len);
-    else
-      lua_pushboolean(L, 0);
+    push_bytes(L, &result);
     lua_rawseti(L, -2, i);
   }
   return 3;
@@ -182,6 +187,13 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
   if (answer.type == HOLT_ANSWER_CONFLICT) {
     lua_pushboolean(L, 0);
     lua_pushinteger(L, (lua_Integer)answer.at + 1);
+    return 2;
+  }
+  if (shape == SHAPE_BYTES) {
+    struct holt_result result;
+    if (holt_answer_next(&answer, &result) != 0) return fail(L, node, blame, HOLT_EPROTOCOL);
+    lua_pushboolean(L, result.is_done);
+    push_bytes(L, &result);
     return 2;
   }
   return shape == SHAPE_LIST ? push_list(L, &answer)
@@ -247,6 +259,16 @@ static void call_cancel(struct holt_wait *wait) {
   call_free(HOLT_CONTAINER(wait, struct cluster_call, wait));
 }
 
+/* The operation goes on without its caller: push the error `unknown`, whose outcome tells how it ends. */
+static void call_abandon(lua_State *L, struct holt_wait *wait) {
+  struct cluster_call *call = HOLT_CONTAINER(wait, struct cluster_call, wait);
+  struct blame blame = {.object = call->object};
+  struct lua_node *node = call->node;
+  uint64_t number = call->request.number;
+  call_free(call); /* the box at 1 keeps node and object */
+  fail_unknown(L, node, &blame, SHAPE_BYTES, number);
+}
+
 static struct cluster_call *call_new(struct lua_node *node, struct lua_object *object, const char *what,
                                      enum shape shape) {
   struct cluster_call *call = holt_alloc(sizeof *call);
@@ -265,6 +287,7 @@ static struct cluster_call *call_new(struct lua_node *node, struct lua_object *o
 
 static int park(lua_State *L, struct cluster_call *call) {
   holt_wait_init(&call->wait, L, call_finish, call_cancel);
+  if (call->shape == SHAPE_BYTES) call->wait.abandon = call_abandon;
   return holt_wait_park(L, &call->wait);
 }
 
@@ -356,6 +379,39 @@ static int l_object_write(lua_State *L) {
   holt_command_op(&command, number, (uint8_t)op, key, value, expected);
   holt_command_end(&command);
   return submit(L, node, object, timeout_ms, shape->result == HOLT_RESULT_FOUND ? SHAPE_IF : SHAPE_WRITE);
+}
+
+/* object_apply(box, op, timeout, value, number, …, text, …) -> done, bytes or false | nil, err: one operation
+ * without key and conditions, for which Lua makes no table. The caller knows that all members support it. */
+static int l_object_apply(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  lua_Integer op = luaL_checkinteger(L, 2);
+  const struct holt_op_shape *shape =
+      op > 0 && op < HOLT_OPS ? holt_op_shape(object->kind, (uint8_t)op) : NULL;
+  if (shape == NULL || (shape->fields & ~HOLT_HAS_VALUE) != 0)
+    return luaL_argerror(L, 2, "not an operation of this kind without a key");
+  uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
+  struct holt_op_args args = {0};
+  int at = 5;
+  for (int i = 0; i < shape->numbers; i++) args.numbers[i] = (uint64_t)luaL_checkinteger(L, at++);
+  for (int i = 0; i < shape->texts; i++, at++) {
+    args.texts[i].data = (const uint8_t *)luaL_checklstring(L, at, &args.texts[i].len);
+    luaL_argcheck(L, args.texts[i].len <= HOLT_KEY_MAX, at, "too long");
+  }
+  holt_wait_check(L);
+  struct lua_node *node = object->node;
+  struct holt_err err;
+  if (shape->fields & HOLT_HAS_VALUE &&
+      holt__value_bytes(L, object, 4, &node->parts[1], &args.value, &err) != 0)
+    return holt_lua_fail(L, &err);
+  if (holt__object_room(node, object, &err) != 0) return refuse(L, node, &err);
+  struct holt_command command;
+  node->command.len = 0;
+  holt_command_begin(&command, &node->command, false);
+  uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
+  holt_command_op_args(&command, number, (uint8_t)op, &args);
+  holt_command_end(&command);
+  return submit(L, node, object, timeout_ms, SHAPE_BYTES);
 }
 
 /* Bytes at `place` of the list at `index`; false or nil is none. They live as long as the list. */
@@ -528,6 +584,7 @@ static int l_cluster_wait(lua_State *L) {
 
 void holt__binding_commands(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_write", l_object_write},
+                                       {"object_apply", l_object_apply},
                                        {"command", l_command},
                                        {"cluster_wait", l_cluster_wait},
                                        {NULL, NULL}};

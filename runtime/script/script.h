@@ -69,6 +69,9 @@ struct holt_wait {
   int (*finish)(lua_State *L, struct holt_wait *wait);
   /* Nobody waits any more: stop what would have woken it. No Lua here. */
   void (*cancel)(struct holt_wait *wait);
+  /* Optional, set after holt_wait_init: takes the place of `cancel` when the task is canceled, and pushes
+   * the `cause` of the error `canceled`. May raise, once it has freed the struct. */
+  void (*abandon)(lua_State *L, struct holt_wait *wait);
   bool is_parked;
   bool is_woken;
 };

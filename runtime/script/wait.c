@@ -21,6 +21,7 @@ void holt_wait_init(struct holt_wait *wait, lua_State *L, int (*finish)(lua_Stat
   wait->task = wait->script->current;
   wait->finish = finish;
   wait->cancel = cancel;
+  wait->abandon = NULL;
   wait->is_parked = false;
   wait->is_woken = false;
 }
@@ -78,8 +79,15 @@ static int go_on(lua_State *L, int status, lua_KContext context) {
   if (wait->is_woken) return wait->finish(L, wait);
   HOLT_ASSERT(wait->task != NULL); /* only a cancel resumes what was not woken */
   wait->task->is_cancel_pending = false;
-  wait->cancel(wait);
-  return holt_lua_raise(L, HOLT_ECANCELED, "this task was canceled");
+  if (wait->abandon == NULL) {
+    wait->cancel(wait);
+    return holt_lua_raise(L, HOLT_ECANCELED, "this task was canceled");
+  }
+  wait->abandon(L, wait);
+  holt_lua_push_err(L, &(struct holt_err){.code = HOLT_ECANCELED, .message = "this task was canceled"});
+  lua_insert(L, -2);
+  lua_setfield(L, -2, "cause");
+  return lua_error(L);
 }
 
 /* holt.exit was called in a task while the main thread of plain Lua waits, and nobody above us looks for

@@ -34,17 +34,21 @@ local function lost(job)
   return object.fail(job.queue, "timeout", "job %s: its lease is over, another worker may have it", job.id)
 end
 
+local function finished(job, done)
+  job.is_over = true
+  job.queue.leases[job] = nil
+  if not done then
+    return lost(job)
+  end
+  return true
+end
+
 local function finish(job, what, op, opts, numbers, texts)
   if job.is_over then
     return lost(job)
   end
   return object.change(job.queue, what, op, opts, { numbers = numbers, texts = texts, is_held = true }, function(done)
-    job.is_over = true
-    job.queue.leases[job] = nil
-    if not done then
-      return lost(job)
-    end
-    return true
+    return finished(job, done)
   end)
 end
 
@@ -59,7 +63,11 @@ end
 ---@return true|nil
 ---@return holt.Error? err
 function Job:ack(opts)
-  return finish(self, "ack", OP.ack, opts, { self.number, self.fence })
+  if opts or self.is_over then
+    return finish(self, "ack", OP.ack, opts, { self.number, self.fence })
+  end
+  local queue = self.queue
+  return object.applied(finished, self, core.object_apply(queue[1], OP.ack, core.patience(queue.timeout), nil, self.number, self.fence))
 end
 
 local function text_of(value, most)

@@ -85,15 +85,30 @@ local function doze(deadline, is_over)
   end
 end
 
--- Ask the cluster for the next job: returns the job; nil and the shortest time to wait; or nil and the error.
-local function ask(self, visibility, timeout)
+-- The answer to a reserve that was sent at `asked`: the job, or nil and the shortest time to wait.
+local function leased(self, done, bytes, asked, visibility)
+  if done then
+    return jobs.new(self, bytes, asked, visibility)
+  end
+  return nil, string.unpack("<I8", bytes) / 1000
+end
+
+-- Give back what a reserve without a caller has got, or may yet get.
+local function undo(visibility, job, err)
+  if not job and type(err) == "table" and err.outcome then
+    job = err:outcome(visibility)
+  end
+  if job then
+    jobs.give_back(job)
+  end
+end
+
+-- The first reserve of a handle, which waits until all members support jobs, and creates the dead letter queue.
+local function ask_first(self, visibility, timeout)
   local rules, asked = self.policy, core.now()
   local function shape(done, found)
     self.has_dead = true -- an answer means that the dead letter queue exists
-    if done then
-      return jobs.new(self, found, asked, visibility)
-    end
-    return nil, string.unpack("<I8", found) / 1000
+    return leased(self, done, found, asked, visibility)
   end
   local job, found = object.change(self, "reserve", OP.reserve, timeout and { timeout = timeout }, {
     numbers = { ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(self.node) or 0 },
@@ -106,20 +121,44 @@ local function ask(self, visibility, timeout)
   return job, found
 end
 
--- The same, completed even if the caller is canceled: then the job is given back. Other waiting tasks see that a job was taken.
+-- Each later reserve. It needs no task of its own: the error of a canceled caller leads to the outcome.
+local function ask(self, visibility, timeout)
+  local rules, asked = self.policy, core.now()
+  local ok, done, found = pcall(core.object_apply, self[1], OP.reserve, timeout or core.patience(self.timeout), nil,
+    ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(self.node) or 0, rules.dead)
+  if ok and done ~= nil then
+    return leased(self, done, found, asked, visibility)
+  end
+  local function shape(_, is_done, bytes)
+    return leased(self, is_done, bytes, asked, visibility)
+  end
+  if ok then
+    return object.applied(shape, self, nil, found)
+  elseif type(done) == "table" and done.cause then
+    core.go_quiet(undo, visibility, object.applied(shape, self, nil, done.cause))
+    done.cause = nil
+  end
+  error(done, 0)
+end
+
+-- Ask the cluster for the next job: returns the job; nil and the shortest time to wait; or nil and the error. If the caller is
+-- canceled, the job is given back. Other waiting tasks see that a job is being taken.
 local function take(self, visibility, timeout)
   self.taking = self.taking + 1
   local ending <close> = self.taken -- luacheck: ignore 211
-  return whole(function()
+  if self.has_dead and not self.closed then
     return ask(self, visibility, timeout)
+  end
+  return whole(function()
+    return ask_first(self, visibility, timeout)
   end, function(job, err)
-    if not job and type(err) == "table" and err.outcome then
-      job = err:outcome(visibility)
-    end
-    if job then
-      jobs.give_back(job)
-    end
+    undo(visibility, job, err)
   end)
+end
+
+local function numbered(self, done, bytes)
+  self.has_put = true -- so all members support it
+  return done, (string.unpack("<I8", bytes))
 end
 
 local function is_paused(self)
@@ -135,7 +174,7 @@ function M.extend(Queue, wait_for_more)
   local function lease(self, visibility, timeout, deadline, is_over)
     local interval = self.policy.rate > 0 and 1000 / self.policy.rate or 0
     while true do
-      if core.now() < deadline and interval > BURST then
+      if interval > BURST and core.now() < deadline then
         doze(math.min(deadline, self.next_slot or 0), is_over)
         self.next_slot = core.now() + interval
       end
@@ -163,9 +202,12 @@ function M.extend(Queue, wait_for_more)
   ---Put a job into the queue: true and its number; or false and the number of the earlier job with the same `id`.
   function Queue:put(item, opts)
     object.check_value(self, "put", item, "item")
+    if self.has_put and opts == nil and not self.closed then
+      return object.applied(numbered, self, core.object_apply(self[1], OP.put, core.patience(self.timeout), item, 0, 0, 0, "", ""))
+    end
     local args = M.put_args("queue:put", item, opts, 1)
     return object.change(self, "put", OP.put, opts and object.write_options(opts), args, function(done, bytes)
-      return done, (string.unpack("<I8", bytes))
+      return numbered(self, done, bytes)
     end)
   end
 
@@ -264,6 +306,7 @@ function M.begin(queue, given)
   queue.policy = policy(given, queue.name)
   queue.leases = setmetatable({}, { __mode = "k" }) -- the lease of a job that the script has dropped expires
   queue.workers = {}
+  queue.has_put = false
 end
 
 ---The node closes: it gives back its leased jobs, so that other members need not wait for the leases to expire.

@@ -365,9 +365,29 @@ function M.fenced(self, fence)
   return { 1, M.IF.fence, false, false, fence }, { 1, M.ops(self.kind).fence, false, false, { fence } }
 end
 
+---Return `shape(subject, done, bytes)` for the results of core.object_apply, or their error, whose outcome gets the same shape.
+---@generic T
+---@param shape fun(subject: T, done: boolean, bytes: string|false): ...
+---@param subject T
+---@param done boolean|nil
+---@param found string|false|holt.Error
+---@return any ...
+function M.applied(shape, subject, done, found)
+  if done ~= nil then
+    return shape(subject, done, found)
+  end
+  local ask = found.outcome
+  if ask then
+    found.outcome = function(of, seconds)
+      return M.applied(shape, subject, ask(of, seconds))
+    end
+  end
+  return nil, found
+end
+
 local NONE = {}
 
--- M.change for one operation without options and key, which most job operations are. It creates no needless table or function.
+-- M.change for one operation without options and key. It creates no needless table or function.
 local function change_plainly(self, method, op, args, shape)
   local box, value = self[1], false
   if args.value ~= nil then

@@ -149,6 +149,17 @@ function core.object_write(box, op, timeout, key, value, expected) end
 ---@return (string|false)[]? bytes
 function core.command(node, timeout, is_silent, boxes, conditions, operations) end
 
+---One operation without key and conditions, which all members support. If the task is canceled meanwhile, the `cause` of that error
+---has an `outcome`.
+---@param box holt.Box
+---@param op integer
+---@param timeout number
+---@param value any
+---@param ... integer|string The numbers of the operation, then its texts.
+---@return boolean|nil done
+---@return string|false|holt.Error bytes
+function core.object_apply(box, op, timeout, value, ...) end
+
 ---Describes each kind of object: its number, and the numbers of its operations by name.
 ---@return table<string, { number: integer, ops: table<string, integer> }>
 function core.object_kinds() end
