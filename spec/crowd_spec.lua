@@ -90,6 +90,26 @@ describe("events of a good link go on beside a peer that", function()
     compare(hub, good, 1, crowd.flood)
   end)
 
+  for name, behave in pairs({ ["ignores flow control"] = crowd.heavy, ["sends nothing but pings"] = crowd.tiny }) do
+    it(name .. ", which is read slowly and named", function()
+      local hub = start()
+      hub:eval("node.events:on('error', function(err) told = told or err.message:match('.*flood_rate.*') end)")
+      local bad = crowd.new(hub:address(), 1, behave)
+      hub:wait_for("told and node:status().limits.flood_rate.reached > 0")
+      bad:stop()
+      assert.matches("2000 frames a second that carry nothing or ignore flow control.* by bad%d+", hub:eval("told"))
+    end)
+  end
+
+  it("sends many windows at full speed under flow control, which is no flood", function()
+    local hub = nodes.start({ name = "hub", script = HUB })
+    local fast = nodes.start({ name = "fast", connect = { hub }, listen = false })
+    fast:wait_links(1)
+    fast:eval("for i = 1, 100000 do node:emit('good.x', ('x'):rep(i % 10000 == 0 and 6000000 or 1000)) end")
+    hub:wait_for("seen == 100000")
+    assert.same({ 0, 0 }, { limit_of(hub, "flood_rate"), limit_of(fast, "flood_rate") })
+  end)
+
   it("stalls in its handshake", function()
     local hub, good = start(10, "--max-handshakes-per-host=50")
     compare(hub, good, 100, crowd.stall)

@@ -38,6 +38,7 @@ M.rules = {
   max_handshakes_per_host = { "integer", min = 1 },
   handshake_rate = { "integer", min = 1 },
   handshake_rate_per_host = { "integer", min = 1 },
+  flood_rate = { "integer", min = 100 },
   handshake_timeout = { "seconds", min = 0.001 },
   max_link_memory = { "integer", min = 1048576 },
   frame_max = { "integer", min = 1024, max = 1073741824 },

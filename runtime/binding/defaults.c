@@ -40,6 +40,7 @@ static int l_defaults(lua_State *L) {
       {"max_handshakes_per_host", link->max_handshakes_per_host},
       {"handshake_rate", link->handshake_rate},
       {"handshake_rate_per_host", link->handshake_rate_per_host},
+      {"flood_rate", link->flood_rate},
       {"max_link_memory", link->max_link_memory},
   };
   lua_newtable(L);

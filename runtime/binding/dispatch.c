@@ -17,7 +17,10 @@
 #include "base/mem.h"
 #include "binding/node_impl.h"
 
-#define BATCH 1024 /* handlers run between two turns of the loop */
+/* Handlers run in batches. Quick ones get further batches before the next turn of the loop: if a turn read
+ * more events than it handles, a whole window of them would wait, and leave the processor's cache. */
+#define BATCH    1024
+#define SLICE_NS 2000000
 
 /* --- Subscriptions -------------------------------------------------------------------------------- */
 
@@ -290,8 +293,12 @@ bool holt__dispatch(struct lua_node *node) {
     run_lane(lane);
     holt__sub_release(sub);
   }
-  for (int i = 0; i < BATCH && node->queue.count > 0 && holt__handler_has_room(node); i++)
+  struct holt_env *env = holt_script_env(node->script);
+  uint64_t until_ns = node->queue.count > BATCH ? holt_env_clock_ns(env) + SLICE_NS : 0;
+  for (unsigned i = 1; node->queue.count > 0 && holt__handler_has_room(node); i++) {
     deliver(holt__queue_shift(&node->queue));
+    if (i % BATCH == 0 && holt_env_clock_ns(env) >= until_ns) break;
+  }
   return !node->is_crowded && (node->queue.count > 0 || !holt_list_is_empty(&node->lanes));
 }
 

@@ -197,6 +197,7 @@ static void read_config(lua_State *L, struct holt_node_config *config) {
   link->max_handshakes_per_host =
       (uint32_t)field_integer(L, "max_handshakes_per_host", link->max_handshakes_per_host);
   link->handshake_rate = (uint32_t)field_integer(L, "handshake_rate", link->handshake_rate);
+  link->flood_rate = (uint32_t)field_integer(L, "flood_rate", link->flood_rate);
   link->handshake_rate_per_host =
       (uint32_t)field_integer(L, "handshake_rate_per_host", link->handshake_rate_per_host);
   link->handshake_timeout_ms = field_ms(L, "handshake_timeout", link->handshake_timeout_ms);

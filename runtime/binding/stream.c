@@ -26,6 +26,7 @@ struct holt__lua_stream {
   size_t start, scanned; /* bytes [start, len) are unread; no newline before `scanned` */
   int end;               /* 0 while more may come */
   bool is_choked;
+  bool is_paced; /* paused at HOLD_MAX */
   struct holt_list readers, writers;
   char peer[128];
 };
@@ -55,7 +56,8 @@ static void on_data(void *arg, const uint8_t *data, size_t len) {
     s->start = 0;
   }
   holt_write_bytes(&s->in, data, len);
-  if (holt_list_is_empty(&s->readers) && s->in.len - s->start > HOLD_MAX) holt_stream_hold(s->stream, true);
+  if (s->is_paced && holt_list_is_empty(&s->readers) && s->in.len - s->start > HOLD_MAX)
+    holt_stream_hold(s->stream, true);
   holt__pending_wake(&s->readers);
 }
 
@@ -372,7 +374,9 @@ static int l_stdio(lua_State *L) {
   luaL_argcheck(L, number >= 0 && number <= 2, 1, "0 (input), 1 (output) or 2 (error) was expected");
   int rc = holt_env_stdio(holt_script_env(holt_script_of(L)), (int)number, &stream, &err);
   if (rc != 0) return holt_lua_fail(L, &err);
-  holt__stream_push(L, holt__stream_adopt(stream));
+  struct holt__lua_stream *s = holt__stream_adopt(stream);
+  s->is_paced = true;
+  holt__stream_push(L, s);
   return 1;
 }
 

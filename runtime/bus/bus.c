@@ -86,13 +86,19 @@ void holt_bus_link_gone(struct holt_bus *bus, struct holt_link *link) {
 
 /* --- Dropped events ------------------------------------------------------------------------------- */
 
-void holt__bus_link_missed(struct holt_bus_link *bl, const struct holt_wire_range *range) {
+/* Add the numbers to a recent range that ends just before them. False: there is none. */
+static bool extend_missed(struct holt_bus_link *bl, uint64_t boot, uint64_t from, uint64_t to) {
   for (size_t i = bl->drop_count; i-- > 0 && i + 8 >= bl->drop_count;) {
     struct holt_wire_range *last = &bl->drops[i];
-    if (last->boot != range->boot || last->to + 1 != range->from) continue;
-    last->to = range->to;
-    return;
+    if (last->boot != boot || last->to + 1 != from) continue;
+    last->to = to;
+    return true;
   }
+  return false;
+}
+
+void holt__bus_link_missed(struct holt_bus_link *bl, const struct holt_wire_range *range) {
+  if (extend_missed(bl, range->boot, range->from, range->to)) return;
   if (bl->drop_count ==
       HOLT_DROPS_MAX) { /* the receiver finds out by the missing numbers, five seconds later */
     bl->drop_count--;
@@ -108,6 +114,7 @@ void holt__bus_link_missed(struct holt_bus_link *bl, const struct holt_wire_rang
 void holt_bus_link_dropped(struct holt_bus *bus, struct holt_link *link, struct holt_msg *msg,
                            bool was_sent) {
   struct holt_bus_link *bl = holt__bus_link(bus, link);
+  if (msg->type == HOLT_WIRE_EVENT && extend_missed(bl, msg->tag[0], msg->tag[1], msg->tag[1])) return;
   struct holt_wire_range range = {0};
   holt__calls_on_dropped(bus, msg, was_sent);
   struct holt_wire_event event;
@@ -432,6 +439,8 @@ int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len,
   struct holt_msg *msg = holt_msg_new(HOLT_WIRE_EVENT, size);
   if (msg == NULL) return holt_err_code(err, HOLT_ENOMEM);
   holt_wire_event_write(msg->data, &wire);
+  msg->tag[0] = wire.boot;
+  msg->tag[1] = wire.sequence;
   msg->born_ms = holt_env_now_ms(bus->env);
   for (struct holt_link *l = first; l != NULL; l = holt_links_next(links, l)) {
     holt__bus_link(bus, l);
@@ -641,7 +650,7 @@ void holt_bus_free(struct holt_bus *bus) {
   holt__origins_free(&bus->origins);
   for (struct holt_list *spare = holt_list_shift(&bus->spares); spare != NULL;
        spare = holt_list_shift(&bus->spares))
-    free(HOLT_CONTAINER(spare, struct holt_bus_event, node));
+    holt__event_free(HOLT_CONTAINER(spare, struct holt_bus_event, node));
   free(bus);
 }
 

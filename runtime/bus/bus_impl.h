@@ -22,7 +22,7 @@
  * everywhere. */
 #define HOLT_SLOT_SHARED      ((uint64_t)1 << 63)
 #define HOLT_ROUTES_BYTES_MAX (64 * 1024 * 1024) /* words about other nodes; what is beyond is not taken */
-#define HOLT_SPARES_MAX       512
+#define HOLT_SPARES_MAX       4096
 #define HOLT_HOLES_MAX        1024  /* ranges kept per origin, then the oldest closes early */
 #define HOLT_ORIGINS_MAX      65536 /* then the one silent for longest is forgotten */
 #define HOLT_HOLE_MS          5000  /* how long a hole may still be filled */
@@ -159,8 +159,9 @@ struct holt_bus_event {
   struct holt_list blocked; /* in bus_link->blocked, one link at a time */
   uint32_t refs, owed;
   struct holt_bus_link *from;
-  uint64_t number; /* at its link */
-  struct holt_msg *msg;
+  uint64_t number;      /* at its link */
+  struct holt_msg *msg; /* of a spare it may be NULL */
+  size_t msg_bytes;     /* room in it */
 };
 
 /* --- routes.c ------------------------------------------------------------------------------------- */
@@ -380,6 +381,7 @@ void holt__bus_link_missed(struct holt_bus_link *bl, const struct holt_wire_rang
 struct holt_bus_event *holt__event_new(struct holt_bus *bus, struct holt_bus_link *from,
                                        const struct holt_link_message *message,
                                        const struct holt_wire_event *wire);
+void holt__event_free(struct holt_bus_event *e); /* one that nothing refers to */
 void holt__bus_link_release(struct holt_bus_link *bl);
 
 #endif /* HOLT_BUS_BUS_IMPL_H */

@@ -8,6 +8,8 @@
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 
+#define SPARE_BYTES_MAX 256
+
 void holt__bus_link_release(struct holt_bus_link *bl) {
   if (--bl->refs > 0) return;
   HOLT_ASSERT(bl->link == NULL);
@@ -25,31 +27,47 @@ static char *put_name(uint8_t **at, struct holt_buf name) {
   return text;
 }
 
-static struct holt_bus_event *take_spare(struct holt_bus *bus) {
+void holt__event_free(struct holt_bus_event *e) {
+  holt_msg_release(e->msg);
+  free(e);
+}
+
+/* An event with a message of `len` bytes and `tail` behind them; NULL when memory is out. A spare keeps a
+ * small message: once a slow peer holds a window of them, what the allocator gives is scattered and cold. */
+static struct holt_bus_event *take_spare(struct holt_bus *bus, size_t len, size_t tail) {
   struct holt_list *node = holt_list_shift(&bus->spares);
-  if (node == NULL) return holt_realloc(NULL, sizeof(struct holt_bus_event));
-  bus->spare_count--;
-  return HOLT_CONTAINER(node, struct holt_bus_event, node);
+  struct holt_bus_event *e = node ? HOLT_CONTAINER(node, struct holt_bus_event, node) : holt_alloc(sizeof *e);
+  if (node != NULL) bus->spare_count--;
+  if (e->msg != NULL && e->msg_bytes >= len + tail && e->msg_bytes <= 2 * (len + tail)) {
+    *e->msg = (struct holt_msg){.refs = 1, .type = HOLT_WIRE_EVENT, .len = (uint32_t)len};
+    return e;
+  }
+  holt_msg_release(e->msg);
+  e->msg = holt_msg_new_with_tail(HOLT_WIRE_EVENT, len, tail);
+  e->msg_bytes = len + tail;
+  if (e->msg != NULL) return e;
+  free(e);
+  return NULL;
 }
 
 struct holt_bus_event *holt__event_new(struct holt_bus *bus, struct holt_bus_link *from,
                                        const struct holt_link_message *message,
                                        const struct holt_wire_event *wire) {
   struct holt_buf body = message->body;
-  struct holt_msg *msg =
-      holt_msg_new_with_tail(HOLT_WIRE_EVENT, body.len, wire->origin.len + wire->subject.len + 2);
-  if (msg == NULL) return NULL;
+  struct holt_bus_event *e = take_spare(bus, body.len, wire->origin.len + wire->subject.len + 2);
+  if (e == NULL) return NULL;
+  struct holt_msg *msg = e->msg;
   uint64_t now = holt_env_now_ms(bus->env);
   memcpy(msg->data, body.data, body.len);
   msg->data[HOLT_WIRE_EVENT_HOPS]++;
+  msg->tag[0] = wire->boot;
+  msg->tag[1] = wire->sequence;
   msg->born_ms = now > message->age_ms ? now - message->age_ms : 0;
-  struct holt_bus_event *e = take_spare(bus);
   uint8_t *names = msg->data + body.len;
   e->bus = bus;
   e->refs = e->owed = 1; /* ours, while it is being handed out */
   e->from = from;
   e->number = message->number;
-  e->msg = msg;
   from->refs++;
   holt_list_push(&bus->events, &e->node);
   holt_list_init(&e->blocked);
@@ -75,11 +93,14 @@ void holt_event_release(struct holt_event *event) {
   if (--e->refs > 0) return;
   holt_list_remove(&e->node);
   holt_list_remove(&e->blocked);
-  holt_msg_release(e->msg);
   holt__bus_link_release(e->from);
   if (e->bus == NULL || e->bus->spare_count == HOLT_SPARES_MAX) {
-    free(e);
+    holt__event_free(e);
     return;
+  }
+  if (e->msg->refs > 1 || e->msg_bytes > SPARE_BYTES_MAX) {
+    holt_msg_release(e->msg);
+    e->msg = NULL;
   }
   e->bus->spare_count++;
   holt_list_push(e->bus->spares.next, &e->node); /* in front: it is still warm */

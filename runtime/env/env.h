@@ -174,8 +174,8 @@ int holt_stream_write(struct holt_stream *stream, const void *data, size_t len);
  * seconds. */
 void holt_stream_close(struct holt_stream *stream, bool abort);
 
-/* While a stream is held it delivers no data, so that the sender has to wait (back-pressure). Only standard
- * input can be held; other streams ignore this. */
+/* While a stream is held it delivers no data, so that the sender has to wait (back-pressure). What TLS has
+ * read already is still delivered. Simulated streams and those in memory ignore this. */
 void holt_stream_hold(struct holt_stream *stream, bool is_held);
 
 #define HOLT_HOST_BYTES    254 /* a host name (253 at most, RFC 1035) and its zero */

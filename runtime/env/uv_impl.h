@@ -49,6 +49,7 @@ struct holt_uv {
   struct holt_env_uv_open open;
   bool is_closing;
   uint64_t turns;
+  uint64_t loaded_ms;                      /* when a stream last had much to read */
   uint8_t read_buffer[HOLT_UV_READ_BYTES]; /* shared: callbacks borrow what was read */
 };
 
@@ -96,8 +97,6 @@ const char *holt__uv_words(int uv_code);
 struct holt_uv_stream *holt__uv_stream_new(struct holt_uv *uv);
 /* Count it as open from here on; begins to read after the callback that hands it over. */
 void holt__uv_stream_open(struct holt_uv_stream *s);
-/* For standard streams, which can be held. */
-extern const struct holt_stream_ops holt__uv_stdio_ops;
 /* For a stream nobody has been given yet. */
 void holt__uv_stream_discard(struct holt_uv_stream *s);
 /* Close it now, also when it is lingering to send the rest. */

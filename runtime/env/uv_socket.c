@@ -4,6 +4,8 @@
  *   does not have (::1 without IPv6) are skipped, unless there are no others.
  * - accept: each connection that the poll reports is handed over. This file calls accept itself: without free
  *   descriptors, libuv's listeners close waiting connections silently, and may spin when even that fails.
+ * - the owner turns one away: the next waits for the next turn, and under load for REFUSAL_MS, so that a
+ *   flood of connections leaves the streams their time.
  * - no descriptor left: new connections wait, and the listener tries again each PAUSE_MS.
  * - few descriptors left: new connections are closed; the last descriptors are for the files of this node.
  * Both are logged once a minute at most. */
@@ -24,6 +26,7 @@
 #define BACKLOG     1024
 #define TURN_MAX    64 /* connections taken in one turn */
 #define PAUSE_MS    100
+#define REFUSAL_MS  2
 #define SILENCE_MS  60000
 #define PORTS_TRIED 20 /* until one is free on every address */
 
@@ -101,20 +104,21 @@ static void tell_shortage(struct uv_listener *l) {
            l->address, (unsigned long long)limit.rlim_cur);
 }
 
-static void hand_over(struct uv_listener *l, int fd) {
+/* False: the connection is closed already. */
+static bool hand_over(struct uv_listener *l, int fd) {
   struct holt_uv_stream *s = holt__uv_stream_new(l->uv);
   bool is_unix = l->path != NULL;
   int rc = is_unix ? uv_pipe_init(&l->uv->loop, &s->h.pipe, 0) : uv_tcp_init(&l->uv->loop, &s->h.tcp);
   if (rc != 0) {
     free(s);
     close(fd);
-    return;
+    return false;
   }
   rc = is_unix ? uv_pipe_open(&s->h.pipe, fd) : uv_tcp_open(&s->h.tcp, fd);
   if (rc != 0) {
     close(fd);
     holt__uv_stream_discard(s);
-    return;
+    return false;
   }
   if (is_unix)
     snprintf(s->stream.peer, sizeof s->stream.peer, "unix");
@@ -122,6 +126,7 @@ static void hand_over(struct uv_listener *l, int fd) {
     holt__uv_tcp_ready(s);
   holt__uv_stream_open(s);
   l->cb(l->arg, &s->stream);
+  return !s->is_closing; /* libuv frees it on a later turn */
 }
 
 static void on_readable(uv_poll_t *poll, int status, int events);
@@ -133,6 +138,11 @@ static void watch(struct uv_listener *l, bool is_on) {
     else
       uv_poll_stop(&l->sockets[i].poll);
   }
+}
+
+static void pause_for(struct uv_listener *l, uint64_t pause_ms) {
+  watch(l, false);
+  holt_timer_start(&l->pause, pause_ms);
 }
 
 static void on_pause_over(void *arg) {
@@ -150,11 +160,12 @@ static void on_readable(uv_poll_t *poll, int status, int events) {
       close(fd);
       tell_shortage(l);
     } else if (fd >= 0) {
-      hand_over(l, fd);
+      if (hand_over(l, fd)) continue;
+      if (!l->is_closed && l->uv->env.now_ms < l->uv->loaded_ms + PAUSE_MS) pause_for(l, REFUSAL_MS);
+      return;
     } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
       tell_shortage(l);
-      watch(l, false);
-      holt_timer_start(&l->pause, PAUSE_MS);
+      pause_for(l, PAUSE_MS);
       return;
     } else if (errno == EAGAIN) {
       return;

@@ -89,7 +89,6 @@ static int open_stream(struct holt_uv_stream *s, int number) {
 
 int holt__uv_stdio(struct holt_env *env, int number, struct holt_stream **out, struct holt_err *err) {
   struct holt_uv_stream *s = holt__uv_stream_new((struct holt_uv *)env);
-  s->stream.ops = &holt__uv_stdio_ops;
   int rc = open_stream(s, number);
   if (rc != 0) {
     free(s);

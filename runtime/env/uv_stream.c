@@ -119,6 +119,7 @@ static void on_read(uv_stream_t *handle, ssize_t count, const uv_buf_t *buf) {
   if (count == UV_ENOBUFS) return;
   holt__uv_refresh_now(s->uv);
   if (count == sizeof s->uv->read_buffer) s->full_turn = s->uv->turns;
+  if (count >= HOLT_UV_READ_BYTES / 8) s->uv->loaded_ms = s->uv->env.now_ms;
   if (count > 0) {
     if (s->stream.on_data != NULL)
       s->stream.on_data(s->stream.arg, (const uint8_t *)buf->base, (size_t)count);
@@ -142,8 +143,23 @@ static void stream_near_host(const struct holt_stream *stream, char host[64]) {
     memmove(host, host + sizeof mapped - 1, strlen(host) - (sizeof mapped - 1) + 1);
 }
 
-static const struct holt_stream_ops stream_ops = {
-    .write = stream_write, .close = stream_close, .shun = holt__uv_shun, .near_host = stream_near_host};
+static void stream_hold(struct holt_stream *stream, bool is_held) {
+  struct holt_uv_stream *s = (struct holt_uv_stream *)stream;
+  if (is_held && s->is_reading) {
+    uv_read_stop(&s->h.stream);
+    s->is_reading = false;
+    s->is_held = true;
+  } else if (!is_held && s->is_held) {
+    s->is_held = false;
+    s->is_reading = uv_read_start(&s->h.stream, on_alloc, on_read) == 0;
+  }
+}
+
+static const struct holt_stream_ops stream_ops = {.write = stream_write,
+                                                  .close = stream_close,
+                                                  .shun = holt__uv_shun,
+                                                  .hold = stream_hold,
+                                                  .near_host = stream_near_host};
 
 struct holt_uv_stream *holt__uv_stream_new(struct holt_uv *uv) {
   struct holt_uv_stream *s = holt_alloc(sizeof *s);
@@ -172,18 +188,3 @@ void holt__uv_stream_discard(struct holt_uv_stream *s) {
   adopt(s);
   holt__uv_stream_cut(s);
 }
-
-static void stream_hold(struct holt_stream *stream, bool is_held) {
-  struct holt_uv_stream *s = (struct holt_uv_stream *)stream;
-  if (is_held && s->is_reading) {
-    uv_read_stop(&s->h.stream);
-    s->is_reading = false;
-    s->is_held = true;
-  } else if (!is_held && s->is_held) {
-    s->is_held = false;
-    s->is_reading = uv_read_start(&s->h.stream, on_alloc, on_read) == 0;
-  }
-}
-
-const struct holt_stream_ops holt__uv_stdio_ops = {
-    .write = stream_write, .close = stream_close, .hold = stream_hold};

@@ -13,6 +13,8 @@
 #include "base/mem.h"
 #include "link/link_impl.h"
 
+#define CRUMB_BYTES 64 /* a smaller piece of a frame costs more than it brings */
+
 static const enum holt_lane sending_order[] = {HOLT_LANE_CALL, HOLT_LANE_BUS, HOLT_LANE_JOURNAL};
 
 /* --- Out ------------------------------------------------------------------------------------------ */
@@ -133,6 +135,7 @@ static void on_numbered(struct holt_conn *conn, const struct holt_frame *frame, 
     fail(conn, &err);
     return;
   }
+  holt__throttle_received(conn, lane, frame->len);
   if (frame->len == 0 || links->ops->on_message == NULL)
     holt_link_consume(link, lane, message.number); /* an empty one stands for a message that was dropped */
   else
@@ -141,11 +144,13 @@ static void on_numbered(struct holt_conn *conn, const struct holt_frame *frame, 
 
 static void on_frame(struct holt_conn *conn, const struct holt_frame *frame, struct holt_buf body) {
   if (frame->lane == HOLT_LANE_CONTROL) {
+    conn->throttle.idle++;
     holt__conn_on_control(conn, frame, body);
   } else if (conn->state == HOLT_CONN_UP && holt_lane_is_numbered((enum holt_lane)frame->lane)) {
     on_numbered(conn, frame, body);
   } else if (conn->state == HOLT_CONN_UP && frame->lane == HOLT_LANE_RAFT) {
     struct holt_link_message message = {.type = frame->type, .lane = HOLT_LANE_RAFT, .body = body};
+    holt__throttle_answered(conn, 1); /* a member leaves pongs out while such frames wait to be sent */
     if (conn->links->ops->on_message != NULL)
       conn->links->ops->on_message(conn->links->arg, conn->link, &message);
   } else {
@@ -218,6 +223,8 @@ static void on_data(void *arg, const uint8_t *data, size_t len) {
     holt__conn_close(conn, &err, false);
     return;
   }
+  size_t read_bytes = len;
+  if (len < CRUMB_BYTES && conn->in.len > 0) conn->throttle.idle++;
   while (len > 0 && conn->state != HOLT_CONN_CLOSED) {
     size_t taken = conn->in.len > 0 ? complete_partial(conn, data, len) : take_frame(conn, data, len);
     if (taken == 0 && conn->state != HOLT_CONN_CLOSED) {
@@ -228,6 +235,7 @@ static void on_data(void *arg, const uint8_t *data, size_t len) {
     len -= taken;
   }
   holt__conn_weigh(conn);
+  if (conn->state == HOLT_CONN_UP) holt__throttle_judge(conn, read_bytes);
 }
 
 static void on_end(void *arg, int status) {
@@ -339,6 +347,7 @@ struct holt_conn *holt__conn_new(struct holt_links *links, struct holt_stream *s
   holt_list_push(&links->conns, &conn->node);
   conn->began_ms = conn->heard_ms = conn->said_ms = holt_env_now_ms(links->env);
   holt_timer_init(&conn->timer, links->env, on_timer, conn);
+  holt__throttle_init(conn);
   stream->on_data = on_data;
   stream->on_end = on_end;
   stream->on_writable = on_writable;
@@ -366,6 +375,7 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   if (is_polite) send_last_words(conn);
   holt_stream_close(conn->stream, !is_polite);
   holt_timer_stop(&conn->timer);
+  holt_timer_stop(&conn->throttle.pause);
   holt_list_remove(&conn->dirty);
   holt_list_remove(&conn->node);
   holt__door_leave(&links->door, &conn->pass);

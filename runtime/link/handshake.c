@@ -352,7 +352,8 @@ void holt__conn_on_control(struct holt_conn *conn, const struct holt_frame *fram
       holt__conn_refuse(conn, &err);
     break;
   case HOLT_WIRE_PONG:
-    break; /* any byte heard is the answer */
+    holt__throttle_answered(conn, 0); /* against silence, any byte is an answer */
+    break;
   case HOLT_WIRE_BYE:
     on_bye(conn, body);
     break;

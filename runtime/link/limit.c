@@ -36,6 +36,7 @@ static uint64_t value_of(const struct holt_links_config *config, enum holt_link_
       [HOLT_LIMIT_BUFFER] = config->buffer_max,
       [HOLT_LIMIT_PEERS] = config->max_peers,
       [HOLT_LIMIT_FRAME] = config->frame_max,
+      [HOLT_LIMIT_FLOOD] = config->flood_rate,
       [HOLT_LIMIT_MEMORY] = config->max_link_memory,
   };
   return values[limit];
@@ -73,6 +74,7 @@ static void describe(const struct holt_links_config *config, enum holt_link_limi
       [HOLT_LIMIT_HANDSHAKE_TIME] = "handshakes of more than %llu ms",
       [HOLT_LIMIT_PEERS] = "more than %llu links",
       [HOLT_LIMIT_FRAME] = "frames of more than %llu bytes",
+      [HOLT_LIMIT_FLOOD] = "more than %llu frames a second that carry nothing or ignore flow control",
       [HOLT_LIMIT_MEMORY] = "more than %llu bytes for all links together",
   };
   int len = snprintf(text, 128, formats[limit], (unsigned long long)value_of(config, limit));

@@ -594,6 +594,7 @@ void holt__link_on_ack(struct holt_link *link, const struct holt_ack *ack) {
   }
   if (count == 0) return;
   link->has_acknowledged = true;
+  holt__throttle_answered(link->conn, (uint64_t)count);
   holt__links_weigh(link->links);
   link->choked_since_ms[ack->lane] = 0; /* it takes something */
   if (ack->lane == HOLT_LANE_BUS && link->links->ops->on_credit != NULL)

@@ -52,6 +52,7 @@ struct holt_links_config {
   uint32_t max_connections_per_host; /* 0: as many as in all */
   uint32_t max_handshakes, max_handshakes_per_host;
   uint32_t handshake_rate, handshake_rate_per_host; /* a second */
+  uint32_t flood_rate;                              /* a second, of one peer: see throttle.c */
   uint64_t handshake_timeout_ms;                    /* of connections that came in; `timeout_ms` if smaller */
   uint64_t max_link_memory; /* bytes, raised by large frame_max and buffer_bytes: see limit.c, shed.c */
 };
@@ -71,6 +72,7 @@ struct holt_links_config holt_links_defaults(void);
   X(BUFFER, "buffer_max")      /* events dropped: more than buffer_max or buffer_bytes for one peer */       \
   X(PEERS, "max_peers")        /* links that were refused */                                                 \
   X(FRAME, "frame_max")        /* frames that were too large */                                              \
+  X(FLOOD, "flood_rate")       /* pauses for peers that flood */                                             \
   X(MEMORY, "max_link_memory") /* events dropped, connections cut */
 
 enum holt_link_limit {

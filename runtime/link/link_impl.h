@@ -7,6 +7,7 @@
  *   proof.c      both sides prove the secret first, when there is one
  *   peer.c       one address that is dialled, with back-off
  *   limit.c      who is turned away, how often, and how that is told
+ *   throttle.c   peers that flood are read less often
  *   shed.c       what goes first when all links together take too much memory
  *   away.c       disconnected nodes: how long they are kept and waited for
  *   rights.c     what the remote may do here
@@ -47,6 +48,15 @@ struct holt_proving {
   bool is_challenged;          /* the listener's random bytes are known */
 };
 
+/* See throttle.c. */
+struct holt_throttle {
+  uint64_t bytes[HOLT_LANE_COUNT],
+      windows[HOLT_LANE_COUNT]; /* received since the peer showed that it reads */
+  uint64_t since_ms;
+  uint64_t idle, messages; /* since then: frames and reads that carried nothing; messages in and out */
+  struct holt_timer pause; /* runs while the stream is held */
+};
+
 struct holt_conn {
   struct holt_links *links;
   struct holt_list node;  /* in links->conns */
@@ -67,6 +77,7 @@ struct holt_conn {
   struct holt_door_pass pass; /* of one that came in */
   uint64_t buffers;           /* what it has taken of links->buffers */
   size_t unsent;              /* bytes that the stream has copied and not sent */
+  struct holt_throttle throttle;
   uint64_t began_ms, heard_ms, said_ms;
   uint64_t watch_ms; /* when the timer is due */
   uint64_t probe_ms; /* when the present connection was pinged for a newcomer, 0: not */
@@ -278,6 +289,14 @@ void holt__links_limited(struct holt_links *links, enum holt_link_limit limit, u
 
 /* A connection that came in was refused, or refused us. */
 void holt__links_refused(struct holt_links *links, const char *where, const struct holt_err *err);
+
+/* throttle.c */
+void holt__throttle_init(struct holt_conn *conn);
+/* The peer has shown that it reads; with that it has acknowledged or sent so many messages. */
+void holt__throttle_answered(struct holt_conn *conn, uint64_t messages);
+void holt__throttle_received(struct holt_conn *conn, enum holt_lane lane, size_t len);
+/* After each read of a connection that is up: pause it if its peer floods. */
+void holt__throttle_judge(struct holt_conn *conn, size_t read_bytes);
 
 /* shed.c */
 /* links->load has changed: shed something, or tell those who wait that there is room. */

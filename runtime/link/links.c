@@ -30,6 +30,7 @@ struct holt_links_config holt_links_defaults(void) {
       .max_handshakes_per_host = 500,
       .handshake_rate = 1000,
       .handshake_rate_per_host = 500,
+      .flood_rate = 2000,
       .handshake_timeout_ms = 10000,
       .max_link_memory = HOLT_LINK_MEMORY,
   };

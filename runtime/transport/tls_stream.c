@@ -527,14 +527,22 @@ static bool stream_shun(struct holt_stream *stream) {
   return s->inner != NULL && holt_stream_shun(s->inner);
 }
 
+static void stream_hold(struct holt_stream *stream, bool is_held) {
+  struct tls_stream *s = (struct tls_stream *)stream;
+  if (s->inner != NULL) holt_stream_hold(s->inner, is_held);
+}
+
 static void stream_near_host(const struct holt_stream *stream, char host[64]) {
   const struct tls_stream *s = (const struct tls_stream *)stream;
   host[0] = '\0';
   if (s->inner != NULL && s->inner->ops->near_host != NULL) s->inner->ops->near_host(s->inner, host);
 }
 
-static const struct holt_stream_ops stream_ops = {
-    .write = stream_write, .close = stream_close, .shun = stream_shun, .near_host = stream_near_host};
+static const struct holt_stream_ops stream_ops = {.write = stream_write,
+                                                  .close = stream_close,
+                                                  .shun = stream_shun,
+                                                  .hold = stream_hold,
+                                                  .near_host = stream_near_host};
 
 struct holt_stream *holt__tls_stream_new(struct holt_tls *tls, struct holt_stream *inner,
                                          const char *address) {

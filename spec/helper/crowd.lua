@@ -146,6 +146,18 @@ function M.huge(size)
   end
 end
 
+---Sends whole events of 8 MB, and reads nothing.
+function M.heavy(crowd)
+  local greeting, boot = M.greeting()
+  local stream, number, payload = crowd:connect(greeting), 1, ("x"):rep(8000000)
+  while stream and stream:write(M.event(boot, number, payload)) do
+    number = number + 1
+  end
+  if stream then
+    crowd:close(stream)
+  end
+end
+
 ---Sends the smallest frames there are, each by itself.
 function M.tiny(crowd)
   local stream = crowd:connect((M.greeting()))

@@ -44,6 +44,7 @@
 ---@field max_handshakes_per_host? integer Of those, from one address (of IPv6: from one /64). Default 500.
 ---@field handshake_rate? integer New connections in a second. Default 1000.
 ---@field handshake_rate_per_host? integer Of those, from one address. Default 500.
+---@field flood_rate? integer Frames a second that are read from a peer if they carry nothing or ignore flow control. Default 2000.
 ---@field handshake_timeout? number A node that dials this one has so long to finish the handshake. Default 10.
 ---Bytes that all links hold together. Half is for kept events: the oldest events for peers that are away go first. Half is for frames that
 ---have come in part, and for control messages. At least four times `frame_max`; more than the default with a larger `buffer_bytes`.
