@@ -51,6 +51,18 @@ pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb>=0.9.24)
 pkg_check_modules(PROTOBUF REQUIRED IMPORTED_TARGET protobuf>=3.21)
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis>=0.14)
+pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.87)
+find_library(WSLAY wslay REQUIRED)
+find_path(LLHTTP_INCLUDE llhttp.h PATHS /usr/share/include/llhttp REQUIRED)
+find_library(LLHTTP llhttp)
+if(NOT LLHTTP) # Debian 12 has it as sources only
+  find_path(LLHTTP_SOURCES llhttp.c PATHS /usr/share/llhttp REQUIRED)
+  add_library(llhttp STATIC ${LLHTTP_SOURCES}/llhttp.c ${LLHTTP_SOURCES}/api.c ${LLHTTP_SOURCES}/http.c)
+  target_include_directories(llhttp PRIVATE ${LLHTTP_INCLUDE})
+  target_compile_options(llhttp PRIVATE -w -fvisibility=hidden -fno-sanitize=undefined)
+  target_compile_definitions(llhttp PRIVATE LLHTTP_STRICT_MODE=1)
+  set(LLHTTP llhttp)
+endif()
 find_package(Threads REQUIRED)
 find_library(MIMALLOC mimalloc) # optional: the executable is a third faster with it (docs/performance.md)
 if(HOLT_SANITIZE OR HOLT_SANITIZE_THREADS OR CMAKE_BUILD_TYPE STREQUAL "Debug")
@@ -164,13 +176,24 @@ endif()
 add_dependencies(holt holt_schema_so holt_commit) # whoever builds one of them means to use it
 add_dependencies(holt_core holt_schema_so holt_commit)
 
-# What needs libhiredis: a Lua module of its own, loaded by lua/holt/redis.lua.
-add_library(holt_redis_so MODULE runtime/redis/replies.c)
-target_link_libraries(holt_redis_so PRIVATE holt_lua_headers PkgConfig::HIREDIS)
-set_target_properties(holt_redis_so PROPERTIES PREFIX "" OUTPUT_NAME replies C_VISIBILITY_PRESET hidden
-                      LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/holt/redis)
-add_dependencies(holt holt_redis_so)
-add_dependencies(holt_core holt_redis_so)
+# holt_module(FOLDER PATH uses...): runtime/FOLDER as the Lua module holt/PATH.so, which lua/holt/native.lua loads on first use.
+set(LUA_CMOD ${CMAKE_INSTALL_LIBDIR}/lua/5.4 CACHE STRING "Where Lua finds C modules")
+function(holt_module folder path)
+  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${folder}/*.c)
+  cmake_path(GET path PARENT_PATH below)
+  cmake_path(GET path FILENAME name)
+  add_library(holt_${folder}_so MODULE ${sources})
+  target_link_libraries(holt_${folder}_so PRIVATE holt_lua_headers ${ARGN})
+  set_target_properties(holt_${folder}_so PROPERTIES PREFIX "" OUTPUT_NAME ${name} C_VISIBILITY_PRESET hidden
+                        LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/holt/${below})
+  add_dependencies(holt holt_${folder}_so)
+  add_dependencies(holt_core holt_${folder}_so)
+  install(TARGETS holt_${folder}_so LIBRARY DESTINATION ${LUA_CMOD}/holt/${below})
+endfunction()
+holt_module(redis redis/replies PkgConfig::HIREDIS)
+holt_module(http http/wire holt_base ${LLHTTP} ${WSLAY} PkgConfig::CRYPTO)
+target_include_directories(holt_http_so SYSTEM PRIVATE ${LLHTTP_INCLUDE})
+holt_module(curl http/curl holt_base PkgConfig::CURL -Wl,-z,nodelete) # its threads that look up names may outlive the Lua state
 
 # The manual page and the completions come from the tables of the command line, so the program itself prints them.
 set(TEXTS ${CMAKE_BINARY_DIR}/share)
@@ -186,7 +209,6 @@ add_custom_command(
 add_custom_target(holt_texts ALL DEPENDS ${TEXT_FILES})
 
 # --- Installation ---------------------------------------------------------------------------------------------------
-set(LUA_CMOD ${CMAKE_INSTALL_LIBDIR}/lua/5.4 CACHE STRING "Where Lua finds C modules")
 set(LUA_LMOD ${CMAKE_INSTALL_DATADIR}/lua/5.4 CACHE STRING "Where Lua finds Lua modules")
 set(HOLT_LIBDIR ${CMAKE_INSTALL_LIBDIR}/holt CACHE STRING "Where the library for schemas goes")
 set(HOLT_ZSHDIR ${CMAKE_INSTALL_DATADIR}/zsh/site-functions CACHE STRING "Where zsh finds completions")
@@ -200,7 +222,6 @@ target_compile_definitions(holt_schema PRIVATE HOLT_LIBRARY_FOLDER="${full_HOLT_
                            HOLT_LIBRARY_FROM_PROGRAM="${from_program}/")
 install(TARGETS holt RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(TARGETS holt_core LIBRARY DESTINATION ${LUA_CMOD}/holt)
-install(TARGETS holt_redis_so LIBRARY DESTINATION ${LUA_CMOD}/holt/redis)
 install(TARGETS holt_schema_so LIBRARY DESTINATION ${HOLT_LIBDIR})
 install(DIRECTORY lua/holt DESTINATION ${LUA_LMOD})
 install(FILES ${TEXTS}/holt.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)

@@ -193,6 +193,15 @@ describe("what the editor shows is what there is:", function()
       return assert(node:queue("q"):reserve())
     end,
     ["holt.Workers"] = function() return node:queue("w"):work(print) end,
+    ["holt.Http"] = function() return holt.http end,
+    ["holt.Web"] = function() return node:http({ listen = ":0" }) end,
+    ["holt.HttpResponse"] = function() return assert(holt.http.request(node:http({ listen = ":0" }).url, { proxy = "" })) end,
+    ["holt.Processes"] = function() return holt.process end,
+    ["holt.Child"] = function() return assert(holt.process.spawn({ "true" })) end,
+    ["holt.Pipe"] = function() return assert(holt.process.spawn({ "true" })).stdout end,
+    ["holt.Files"] = function() return holt.file end,
+    ["holt.File"] = function() return assert(holt.file.open("README.md")) end,
+    ["holt.Metric"] = function() return holt.metric("described", "gauge") end,
     ["holt.Gate"] = function() return core.gate() end,
   }
 
@@ -266,6 +275,11 @@ describe("what the editor shows is what there is:", function()
     ["holt.EmitOptions"] = function() node:journal("j"):emit("a", "b", { ["?"] = 1 }) end,
     ["holt.JournalReadOptions"] = function() node:journal("j"):read({ ["?"] = 1 }) end,
     ["holt.HandlerOptions"] = function() node:journal("j"):on("a", print, { ["?"] = 1 }) end,
+    ["holt.WebOptions"] = function() node:http({ ["?"] = 1 }) end,
+    ["holt.HttpRequestOptions"] = function() holt.http.request("", { ["?"] = 1 }) end,
+    ["holt.RunOptions"] = function() holt.process.run({ "true" }, { ["?"] = 1 }) end,
+    ["holt.SpawnOptions"] = function() holt.process.spawn({ "true" }, { ["?"] = 1 }) end,
+    ["holt.MetricOptions"] = function() holt.metric("o", "gauge", { ["?"] = 1 }) end,
     ["holt.RedisOptions"] = function() holt.redis({ ["?"] = 1 }) end,
   }) do
     it("the options of " .. class, function()

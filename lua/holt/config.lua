@@ -50,6 +50,8 @@ M.rules = {
   cluster = { "table" },
   secret = { "string", is_hidden = true },
   data = { "string" },
+  http = { "string", example = 'http = ":8080"' },
+  trace = { "boolean" },
   app_data = { "table" },
   schema = { "string|table" },
   codec = { "string|table" },

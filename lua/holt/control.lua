@@ -1,7 +1,7 @@
 --- The control socket: what a running node answers to this user's other programs.
 -- One JSON object a line: { "id": 1, "op": "eval", "code": "return 1+1" } gives { "id": 1, "ok": true, "value": [2] };
 -- a failure gives { "id": 1, "ok": false, "error": { "code": …, "message": … } }.
--- Operations: eval, status, emit, call, object, session, stop.
+-- Operations: eval, status, emit, call, why, object, session, stop.
 -- @module holt.control
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -108,6 +108,13 @@ function operations.call(context, request, peer)
     error(results[2], 0)
   end
   return jsonable.list(results.n, table.unpack(results, 1, results.n))
+end
+
+---The steps of an event at all nodes that keep them, or the latest events of this node. Gives `steps`, and the nodes that are `missing`.
+---@param request { event?: string, timeout?: number, own?: boolean }
+function operations.why(context, request, peer)
+  local node = node_of(context, request, peer) or error(errors.new("not_found", "the script has made no node yet"), 0)
+  return require("holt.monitor.inspect").why(node, request.event, (request.timeout or 5) / 2)
 end
 
 ---A prompt: code that runs, what it prints, and events that are watched.

@@ -4,6 +4,21 @@ local core = require("holt.core")
 local reload = require("holt.reload")
 local tasks = require("holt.tasks")
 
+-- A function of a module that is loaded on first use: a node pays no memory for what it does not call.
+local function lazy(module, name)
+  return function(...)
+    return require(module)[name](...)
+  end
+end
+
+local function lazy_all(module, names)
+  local functions = {}
+  for _, name in ipairs(names) do
+    functions[name] = lazy(module, name)
+  end
+  return functions
+end
+
 local M = {
   version = core.version,
   sleep = core.sleep,
@@ -22,7 +37,11 @@ local M = {
   json = require("holt.json"),
   log = require("holt.log"),
   schema = require("holt.schema"),
-  redis = require("holt.redis").new,
+  redis = lazy("holt.redis", "new"),
+  http = { request = lazy("holt.http.client", "request"), escape = lazy("holt.http.syntax", "escape") },
+  process = lazy_all("holt.process", { "run", "spawn" }),
+  file = lazy_all("holt.file", { "read", "write", "append", "open", "stat", "list", "mkdir", "remove", "rename" }),
+  metric = lazy("holt.metric", "new"),
   errors = require("holt.errors"),
   stash = require("holt.stash"),
 }

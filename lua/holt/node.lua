@@ -24,6 +24,7 @@ local CONNECT_RULES = { attempts = { "integer", min = 1 } }
 local ON_RULES = { concurrency = { "integer", min = 1 } }
 local SERVE_RULES = { concurrency = { "integer", min = 1 } }
 local CALL_RULES = { timeout = { "seconds" } }
+local MSGPACK = 1 -- HOLT_CODEC_MSGPACK
 local REQUEST_TIMEOUT = 5
 local HANDLER_WARNING = 0.1
 local READY_TIMEOUT = 30
@@ -388,6 +389,11 @@ function Node:journal(name, opts)
   return log, err
 end
 
+---An HTTP server, which closes with this node.
+function Node:http(opts)
+  return require("holt.http.web").new(self, opts)
+end
+
 ---Drop today's peers without dialling them anew; go on listening.
 function Node:disconnect()
   return core.node_disconnect(self)
@@ -445,6 +451,9 @@ end
 function Node:close()
   local data = self[SETTINGS].data
   self[FOLDERS] = self[FOLDERS] or core.folders_opened() -- those that come later are of others
+  if package.loaded["holt.http.web"] then -- first, for its requests under way may need the cluster
+    require("holt.http.web").close_all(self)
+  end
   cluster.let_go(self)
   local is_closed, err = core.node_close(self)
   local deadline = core.now() + LET_GO
@@ -503,7 +512,7 @@ local function add_cluster(node, status)
   for _, name in ipairs({ "role", "term", "leader", "commit", "applied", "state_hash" }) do
     status[name] = found[name]
   end
-  found.objects = #(core.cluster_objects(node) or {})
+  found.objects = select(2, core.probe_objects(node, 0))
   status.cluster = found
   return status
 end
@@ -568,6 +577,9 @@ end
 
 -- Close what was begun and raise, for a node that cannot be what its options say.
 local function give_up(node, err)
+  if package.loaded["holt.http.web"] then
+    require("holt.http.web").close_all(node)
+  end
   core.node_close(node, false)
   watch_keys(node)
   open_nodes[node] = nil
@@ -600,6 +612,18 @@ local function settings_problem(settings)
     or tls.problem(settings)
     or settings.cluster and cluster.problem(settings.cluster)
     or nil
+end
+
+-- The options `trace` and `http`.
+local function start_monitor(node, settings)
+  if settings.trace then
+    require("holt.monitor.inspect").start(node)
+  end
+  if settings.http then
+    local has_tls = settings.keys ~= nil and not core.address_is_local(settings.http)
+    local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls, insecure = not has_tls and settings.insecure })
+    core.log("info", ("%s: dashboard at %s/dashboard"):format(node.name, web.url))
+  end
 end
 
 ---Make a node. Wrong options raise at the caller's line; an address that cannot be used raises its error table.
@@ -648,11 +672,16 @@ function M.new(given)
     core.node_codec(node, id, custom.encode, custom.decode)
   end
   core.node_use_codec(node, plan.default)
+  core.node_use_codec(node, MSGPACK, "_holt.inspect.*") -- whatever codec the script has
   for _, rule in ipairs(plan.subjects) do
     core.node_use_codec(node, rule[2], rule[1])
   end
   open_nodes[node] = true
   set_watch()
+  local is_monitored, why = pcall(reload.outside, start_monitor, node, settings)
+  if not is_monitored then
+    give_up(node, why)
+  end
   for _, address in ipairs(list_of(settings.listen)) do
     local ok, actual = core.node_listen(node, address)
     if not ok then
@@ -731,8 +760,13 @@ function M.is_end(value)
   return false
 end
 
--- A handler or task raised: its own node hears it, a task that belongs to none is told to all.
-core.set_error_sink(function(value, traceback, what, owner)
+---A handler or task raised: its own node hears it, a task that belongs to none is told to all.
+---@param value any
+---@param traceback string
+---@param what string
+---@param owner? holt.Node
+---@return boolean is_told False: the caller logs it.
+function M.report(value, traceback, what, owner)
   if M.is_end(value) then
     core.log("info", ("%s ends with its node: %s"):format(what, errors.text(value)))
     return true
@@ -747,6 +781,8 @@ core.set_error_sink(function(value, traceback, what, owner)
   err.handler, err.traceback = what, err.traceback or traceback
   local heard = false
   for _, node in ipairs(owner and { owner } or M.all()) do
+    node.error_count = (node.error_count or 0) + 1
+    node.last_error = { at = core.now(), code = err.code, message = ("The %s raised: %s"):format(what, errors.text(value)) }
     heard = node.events:fire("error", err) or heard
   end
   if not heard and type(value) == "string" and err.message ~= value then -- else the runtime logs it, without the hint
@@ -754,6 +790,8 @@ core.set_error_sink(function(value, traceback, what, owner)
     return true
   end
   return heard
-end)
+end
+
+core.set_error_sink(M.report)
 
 return M

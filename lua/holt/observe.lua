@@ -37,6 +37,8 @@ local function covers(pattern, subject)
   return next_word() == nil
 end
 
+M.covers = covers
+
 -- A node's `emit` tells all watches, for as long as there are any.
 local taps = setmetatable({}, { __mode = "k" }) -- node -> { tell = { function = true }, emit, before }
 
@@ -53,7 +55,7 @@ local function open_tap(node, tell)
     if not results[1] then
       error(results[2], 2) -- at the line of the script
     end
-    for each in pairs(results[2] and tap.tell or {}) do
+    for each in pairs((results[2] or results[3].code == "stalled") and tap.tell or {}) do
       each(subject, ...)
     end
     return table.unpack(results, 2, results.n)

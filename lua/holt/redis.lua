@@ -5,6 +5,7 @@
 -- @module holt.redis
 local core = require("holt.core")
 local errors = require("holt.errors")
+local native = require("holt.native")
 local options = require("holt.options")
 
 local M = {}
@@ -44,39 +45,7 @@ function M.code_of(text)
   return CODES[text:match("^%S+")] or "remote_error"
 end
 
---- The library ---------------------------------------------------------------------------------------------------------
-
--- Find the module that needs libhiredis: beside the program, or where Lua finds C modules.
-local function find_library()
-  local folder = (core.executable() or ""):match("^(.*)/") or "."
-  for _, below in ipairs({ "/lib", "/../lib", "/../lib/lua/5.4" }) do -- a build tree, a copied and an installed holt
-    local path = folder .. below .. "/holt/redis/replies.so"
-    local file = io.open(path)
-    if file then
-      file:close()
-      return path
-    end
-  end
-  return package.searchpath("holt.redis.replies", package.cpath)
-end
-
-local library
-
-local function load_library(level)
-  if library then
-    return
-  end
-  local path, tried = find_library()
-  if not path then
-    error("holt.redis: holt/redis/replies.so, a part of holt, was not found:" .. tried, level + 1)
-  end
-  local open, why = package.loadlib(path, "luaopen_holt_redis_replies")
-  if not open then
-    local what = why:find("libhiredis", 1, true) and "it needs libhiredis: apt-get install libhiredis0.14" or "it cannot be loaded"
-    error(("holt.redis: %s (%s)"):format(what, why), level + 1)
-  end
-  library = open()
-end
+local library -- holt.redis.replies, once a client was made
 
 --- One connection ------------------------------------------------------------------------------------------------------
 
@@ -387,7 +356,7 @@ function M.new(given)
       error("holt.redis: " .. why, 2)
     end
   end
-  load_library(2)
+  library = native("holt.redis.replies", "holt.redis", 2)
   local host = given.host or "127.0.0.1"
   return setmetatable({
     address = (host:find(":", 1, true) and "[%s]:%d" or "%s:%d"):format(host, given.port or 6379),

@@ -196,6 +196,14 @@ static int add_rules(X509 *certificate, struct holt_buf text, struct holt_err *e
   return holt_extension_add(certificate, text, err);
 }
 
+/* Clients of HTTPS look for the name there, not in the subject. */
+static void add_host_name(X509 *certificate, const char *name) {
+  char value[80];
+  if (name[strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.")] != '\0') return;
+  snprintf(value, sizeof value, "DNS:%s", name);
+  add_extension(certificate, NID_subject_alt_name, value);
+}
+
 static int fill(X509 *certificate, const struct authority *authority, const struct holt_grant *grant,
                 int64_t now_s, struct holt_err *err) {
   if (grant->days == 0) return holt_err_set(err, HOLT_EINVAL, "a certificate is good for one day at least");
@@ -209,6 +217,7 @@ static int fill(X509 *certificate, const struct authority *authority, const stru
   add_extension(certificate, NID_basic_constraints, "critical,CA:FALSE");
   add_extension(certificate, NID_key_usage, "critical,digitalSignature");
   add_extension(certificate, NID_ext_key_usage, "serverAuth,clientAuth");
+  add_host_name(certificate, grant->name);
   add_extension(certificate, NID_subject_key_identifier, "hash");
   AUTHORITY_KEYID *id = key_id_of(authority->certificate);
   if (id != NULL) must(X509_add1_ext_i2d(certificate, NID_authority_key_identifier, id, 0, 0));

@@ -37,6 +37,7 @@ struct cluster_call {
   enum shape shape;
   int code;
   uint64_t number;
+  uint64_t began_ns;        /* of a write; 0: it is not measured */
   struct holt_err *refusal; /* owned: the call was refused in these words; NULL: it was not */
   lua_CFunction read;       /* runs once this member has the state; NULL: nothing */
   int read_count;           /* its arguments */
@@ -59,6 +60,8 @@ static void on_answer(void *arg, int code, struct holt_buf answer, uint64_t numb
   call->is_open = false;
   call->code = code;
   call->number = number;
+  if (code == 0 && call->began_ns != 0)
+    holt_histogram_add(&call->node->probe->commits, holt__probe_ns(call->node) - call->began_ns);
   if (code == 0 && answer.len > 0) holt_write_bytes(&call->answer, answer.data, answer.len);
   holt_list_remove(&call->node_list);
   holt_wait_wake(&call->wait);
@@ -344,6 +347,7 @@ static int submit(lua_State *L, struct lua_node *node, struct lua_object *object
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return refuse(L, node, &err);
   struct cluster_call *call = call_new(node, object, "this operation", shape);
+  call->began_ns = holt__probe_ns(node);
   holt_cluster_submit(cluster, &call->request, holt_buf(node->command.data, node->command.len), timeout_ms);
   return park(L, call);
 }

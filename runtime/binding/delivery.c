@@ -38,6 +38,7 @@ void holt__queue_free(struct delivery_queue *queue) {
 void holt__sub_release(struct lua_sub *sub) {
   if (--sub->refs > 0) return;
   holt__node_release(sub->node);
+  free(sub->place);
   free(sub);
 }
 

@@ -164,6 +164,8 @@ int holt__l_resubscribe(lua_State *L) {
     lua_rawseti(L, LUA_REGISTRYINDEX, sub->ref);
     sub->concurrency = (unsigned)concurrency;
     sub->run = run;
+    free(sub->place);
+    sub->place = NULL;
     break;
   }
   lua_pushboolean(L, found);
@@ -177,12 +179,38 @@ struct run {
   struct lua_sub *sub;
   struct holt_event *event;
   struct lane *lane; /* NULL until it parks */
+  uint64_t began_ns; /* 0: it is not measured */
 };
+
+/* The handler is on top of the stack. */
+static void note_place(lua_State *L, struct lua_sub *sub) {
+  lua_Debug debug;
+  char place[HOLT_TRACE_TEXT];
+  lua_pushvalue(L, -1);
+  lua_getinfo(L, ">S", &debug);
+  snprintf(place, sizeof place, "%s:%d", debug.short_src, debug.linedefined);
+  sub->place = holt_strdup(place);
+}
+
+static void measure(const struct run *run, enum holt_step_kind kind) {
+  struct probe *probe = run->sub->node->probe;
+  uint64_t took_ns = holt__probe_ns(run->sub->node) - run->began_ns;
+  if (probe->trace != NULL) {
+    struct holt_buf place = holt_buf_text(run->sub->place != NULL ? run->sub->place : "?");
+    holt_trace_add(probe->trace, kind, run->event->boot, run->event->sequence, run->began_ns, place)
+        ->took_ns = took_ns;
+  }
+  if (kind == HOLT_STEP_WAITING) return;
+  uint64_t age_ns = holt_event_age_ms(run->event) * 1000000; /* as of the start of this turn */
+  holt_histogram_add(&probe->handlers, took_ns);
+  holt_histogram_add(&probe->events, run->lane == NULL ? age_ns + took_ns : age_ns);
+}
 
 static int run_push(lua_State *L, void *arg) {
   struct run *run = arg;
   lua_rawgeti(L, LUA_REGISTRYINDEX, run->sub->ref);
   const struct lua_node *node = run->sub->node;
+  if (run->began_ns != 0 && run->sub->place == NULL) note_place(L, run->sub);
   if (run->sub->is_once) sub_off(run->sub); /* `run` holds one reference more */
   const struct holt_event *event = run->event;
   struct holt__origin from = {.kind = "event", .subject = event->subject, .node = event->origin};
@@ -194,6 +222,7 @@ static void run_parked(void *arg, struct holt_task *task) {
   struct lua_sub *sub = run->sub;
   struct run *kept = holt_alloc(sizeof *kept);
   *kept = *run;
+  if (run->began_ns != 0) measure(run, HOLT_STEP_WAITING);
   kept->lane = holt__lane_find(sub, run->event->boot);
   if (kept->lane == NULL) {
     kept->lane = holt_alloc(sizeof *kept->lane);
@@ -215,6 +244,7 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
   struct run *run = arg;
   struct lua_sub *sub = run->sub;
   struct lua_node *node = sub->node;
+  if (run->began_ns != 0) measure(run, ok ? HOLT_STEP_HANDLED : HOLT_STEP_RAISED);
   if (!ok && !lua_isnil(co, -1)) {
     char what[HOLT_SUBJECT_MAX + 128];
     snprintf(what, sizeof what, "handler of '%s' (event '%s' from '%s')", sub->pattern, run->event->subject,
@@ -240,7 +270,8 @@ static const struct holt_job run_job = {.push = run_push, .parked = run_parked, 
 
 /* Takes the delivery's reference of the subscription. */
 static void run_handler(struct delivery delivery) {
-  struct run run = {.sub = delivery.sub, .event = delivery.event};
+  struct run run = {
+      .sub = delivery.sub, .event = delivery.event, .began_ns = holt__probe_ns(delivery.sub->node)};
   if (holt_task_run(delivery.sub->node->script, &run_job, &run, NULL) == HOLT_ENOMEM)
     holt_log(HOLT_LOG_ERROR, "no memory to run the handler of '%s': event '%s' from '%s' is not handled",
              delivery.sub->pattern, delivery.event->subject, delivery.event->origin);
@@ -304,8 +335,8 @@ bool holt__dispatch(struct lua_node *node) {
 
 /* --- holt.event() --------------------------------------------------------------------------------- */
 
-/* event() -> { subject, origin, boot, sequence, age, hops, late } within a handler, { subject, origin, boot,
- * hops, left } within a handler of requests, else nil */
+/* event() -> { id, subject, origin, boot, sequence, age, hops, late } within a handler, { subject, origin,
+ * boot, hops, left } within a handler of requests, else nil */
 int holt__l_event(lua_State *L) {
   const struct holt_task *task = holt_task_current(holt_script_of(L));
   if (task != NULL && holt__request_event(L, task)) return 1;
@@ -317,7 +348,9 @@ int holt__l_event(lua_State *L) {
   const struct holt_event *event = run->event;
   char boot[17];
   snprintf(boot, sizeof boot, "%016llx", (unsigned long long)event->boot);
-  lua_createtable(L, 0, 7);
+  lua_createtable(L, 0, 8);
+  holt__push_event_id(L, event->boot, event->sequence);
+  lua_setfield(L, -2, "id");
   lua_pushlstring(L, event->subject, event->subject_len);
   lua_setfield(L, -2, "subject");
   lua_pushstring(L, event->origin);

@@ -25,6 +25,8 @@ void holt__node_release(struct lua_node *node) {
   if (--node->refs > 0) return;
   for (size_t i = 0; i < node->rule_count; i++) free(node->rules[i].pattern);
   free(node->rules);
+  if (node->probe != NULL) free(node->probe->trace);
+  free(node->probe);
   holt_writer_free(&node->writer);
   holt_writer_free(&node->command);
   holt_writer_free(&node->answer);

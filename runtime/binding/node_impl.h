@@ -8,6 +8,7 @@
 #ifndef HOLT_BINDING_NODE_IMPL_H
 #define HOLT_BINDING_NODE_IMPL_H
 
+#include "bus/trace.h"
 #include "node/node.h"
 #include "script/codec.h"
 #include "script/script.h"
@@ -39,6 +40,12 @@ struct known_subject {
 };
 #define HOLT_KNOWN_SUBJECTS 16 /* power of two */
 
+/* See probe.c. */
+struct probe {
+  struct holt_histogram events, handlers, commits;
+  struct holt_trace *trace; /* owned; NULL: steps are not kept */
+};
+
 struct lua_node {
   struct holt_script *script;
   struct holt_node *node; /* NULL once closed for good */
@@ -52,6 +59,7 @@ struct lua_node {
   int self_ref;                       /* the node's Lua table, anchored while the node is open */
   const void *self;                   /* that table's address; NULL while it is not anchored */
   int dispatch_ref;                   /* the Lua function that takes notices */
+  struct probe *probe;                /* owned; NULL: nothing is measured */
   struct delivery_queue queue;
   struct holt_list lanes;   /* lanes whose next event may run */
   struct holt_list notices; /* struct notice */
@@ -104,6 +112,7 @@ struct lua_sub {
   unsigned concurrency; /* 0: no limit */
   lua_Integer run;      /* the run of the script that it ends with; 0: none */
   struct holt_list lanes;
+  char *place; /* of the handler, owned; NULL until a trace needs it */
   size_t pattern_len;
   char pattern[HOLT_SUBJECT_MAX + 1];
 };
@@ -113,6 +122,13 @@ struct lua_node *holt__check_node(lua_State *L, int index);
 struct lua_node *holt__node_of(lua_State *L, int index); /* the same, from any function */
 struct lua_node *holt__node_retain(struct lua_node *node);
 void holt__node_release(struct lua_node *node);
+
+/* probe.c */
+void holt__push_event_id(lua_State *L, uint64_t boot, uint64_t sequence);
+/* The time, where the node measures; else 0. */
+static inline uint64_t holt__probe_ns(const struct lua_node *node) {
+  return node->probe != NULL ? holt_env_clock_ns(holt_script_env(node->script)) : 0;
+}
 
 /* delivery.c */
 void holt__queue_push(struct delivery_queue *queue, struct delivery delivery);

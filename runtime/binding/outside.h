@@ -40,6 +40,11 @@ void holt__stream_push(lua_State *L, struct holt__lua_stream *adopted);
 /* For one that was never pushed. */
 void holt__stream_drop(struct holt__lua_stream *adopted);
 
+/* Register a type of userdata. */
+void holt__make_type(lua_State *L, const char *name, const luaL_Reg *methods, lua_CFunction gc);
+
+void holt__binding_fs(lua_State *L);
+void holt__binding_poll(lua_State *L);
 void holt__binding_stream(lua_State *L);
 void holt__binding_process(lua_State *L);
 void holt__binding_control(lua_State *L);

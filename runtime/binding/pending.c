@@ -209,6 +209,8 @@ void holt_binding_outside(lua_State *L) {
                                        {NULL, NULL}};
   find_executable();
   luaL_setfuncs(L, functions, 0);
+  holt__binding_fs(L);
+  holt__binding_poll(L);
   holt__binding_stream(L);
   holt__binding_process(L);
   holt__binding_control(L);

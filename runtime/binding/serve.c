@@ -37,6 +37,7 @@ struct serving {
   struct holt_list node_list;
   struct lua_serve *serve;
   struct holt_request *request; /* NULL once answered */
+  uint64_t began_ns;            /* 0: it is not measured */
 };
 
 static void serve_release(struct lua_serve *serve) {
@@ -143,6 +144,8 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
   struct serving *serving = arg;
   struct lua_serve *serve = serving->serve;
   struct lua_node *node = serve->node;
+  if (serving->began_ns != 0)
+    holt_histogram_add(&node->probe->handlers, holt__probe_ns(node) - serving->began_ns);
   if (!ok && lua_isnil(co, -1)) {
     fail(serving, "its handler was canceled");
   } else if (!ok) {
@@ -182,6 +185,7 @@ static void start(struct serving *serving) {
     return;
   }
   serve->active++;
+  serving->began_ns = holt__probe_ns(serve->node);
   if (holt_task_run(serve->node->script, &serve_job, serving, NULL) != HOLT_ENOMEM) return;
   serve->active--;
   holt_log(HOLT_LOG_ERROR, "no memory to run the handler of requests for '%s'", serve->subject);

@@ -3,7 +3,7 @@
  * - What arrives is gathered; a read takes it or parks until there is something.
  * - A write is handed to the system; when that asks us to wait, the next write parks first.
  * - The other side ends: what is gathered can still be read, then end_of_stream.
- * - Standard input is paused while no task reads and HOLD_MAX bytes wait: a long file is read on demand.
+ * - A paced stream, such as standard input, is paused while HOLD_MAX bytes wait: it is read on demand.
  *
  * Nobody reads and more than UNREAD_MAX bytes have come: the stream is cut and reads say buffer_full. The box
  * in Lua is one pointer; the struct lives until the collector takes the box or close() lets go of the stream
@@ -12,9 +12,10 @@
 
 #include "base/mem.h"
 #include "binding/outside.h"
+#include "transport/tls.h"
 
 #define UNREAD_MAX  (256u * 1024 * 1024)
-#define HOLD_MAX    (1u << 20)
+#define HOLD_MAX    (64u << 10)
 #define BACKLOG_MAX 1024 /* connections nobody has accepted yet */
 #define STREAM      "holt.stream"
 #define LISTENER    "holt.listener"
@@ -56,8 +57,7 @@ static void on_data(void *arg, const uint8_t *data, size_t len) {
     s->start = 0;
   }
   holt_write_bytes(&s->in, data, len);
-  if (s->is_paced && holt_list_is_empty(&s->readers) && s->in.len - s->start > HOLD_MAX)
-    holt_stream_hold(s->stream, true);
+  if (s->is_paced && s->in.len - s->start > HOLD_MAX) holt_stream_hold(s->stream, true);
   holt__pending_wake(&s->readers);
 }
 
@@ -106,7 +106,7 @@ void holt__stream_drop(struct holt__lua_stream *s) {
 }
 
 void holt__stream_push(lua_State *L, struct holt__lua_stream *s) {
-  struct holt__lua_stream **box = lua_newuserdatauv(L, sizeof *box, 0);
+  struct holt__lua_stream **box = lua_newuserdatauv(L, sizeof *box, 1);
   *box = s;
   luaL_setmetatable(L, STREAM);
 }
@@ -125,7 +125,16 @@ static int l_stream_gc(lua_State *L) {
 }
 
 static int l_stream_close(lua_State *L) {
-  let_go(check_stream(L), lua_toboolean(L, 2), HOLT_ECLOSED);
+  struct holt__lua_stream *s = check_stream(L);
+  let_go(s, lua_toboolean(L, 2), HOLT_ECLOSED);
+  if (!s->is_paced) return 0;
+  holt_writer_free(&s->in); /* the collector does not know of this memory, and may come late */
+  s->start = s->scanned = 0;
+  return 0;
+}
+
+static int l_stream_pace(lua_State *L) {
+  check_stream(L)->is_paced = true;
   return 0;
 }
 
@@ -290,6 +299,7 @@ static int l_connect(lua_State *L) {
 
 struct lua_listener {
   struct holt_listener *listener; /* NULL once closed */
+  struct holt_transport *tls;     /* NULL: plain. Its streams keep the listener from the collector */
   struct holt_list accepted;      /* of struct holt__lua_stream */
   unsigned count;
   struct holt_list waiters;
@@ -302,7 +312,8 @@ static void on_accept(void *arg, struct holt_stream *stream) {
     holt_stream_close(stream, true);
     return;
   }
-  struct holt__lua_stream *s = holt__stream_adopt(stream);
+  struct holt__lua_stream *s =
+      holt__stream_adopt(l->tls != NULL ? holt_transport_tls_accept(l->tls, stream) : stream);
   holt_list_push(&l->accepted, &s->node);
   l->count++;
   holt__pending_wake(&l->waiters);
@@ -325,11 +336,35 @@ static int l_listener_close(lua_State *L) {
   return 0;
 }
 
+/* Its streams are younger, so Lua has finalised them before. */
+static int l_listener_gc(lua_State *L) {
+  struct lua_listener *l = check_listener(L);
+  l_listener_close(L);
+  if (l->tls != NULL) holt_transport_free(l->tls);
+  l->tls = NULL;
+  return 0;
+}
+
+/* listener:secure(pem) -> true | nil, err: further connections speak TLS with these keys, as a web server */
+static int l_listener_secure(lua_State *L) {
+  struct lua_listener *l = check_listener(L);
+  struct holt_tls_config config = {.is_web = true};
+  struct holt_err err;
+  config.keys.data = (const uint8_t *)luaL_checklstring(L, 2, &config.keys.len);
+  int rc = l->tls != NULL ? holt_transport_tls_renew(l->tls, NULL, config.keys, &err)
+                          : holt_transport_tls(holt_script_env(holt_script_of(L)), &config, &l->tls, &err);
+  if (rc != 0) return holt_lua_fail(L, &err);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
 static int go_accept(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
   struct lua_listener *l = owner;
   if (!holt_list_is_empty(&l->accepted)) {
     struct holt__lua_stream *s = HOLT_CONTAINER(l->accepted.next, struct holt__lua_stream, node);
     holt__stream_push(L, s);
+    lua_pushvalue(L, 1);
+    lua_setiuservalue(L, -2, 1);
     holt_list_remove(&s->node);
     l->count--;
     return 1;
@@ -367,6 +402,11 @@ static int l_listen(lua_State *L) {
   return 1;
 }
 
+static int l_address_is_local(lua_State *L) {
+  lua_pushboolean(L, holt_address_is_local(luaL_checkstring(L, 1)));
+  return 1;
+}
+
 static int l_stdio(lua_State *L) {
   struct holt_err err = {0};
   struct holt_stream *stream = NULL;
@@ -380,7 +420,7 @@ static int l_stdio(lua_State *L) {
   return 1;
 }
 
-static void make_type(lua_State *L, const char *name, const luaL_Reg *methods, lua_CFunction gc) {
+void holt__make_type(lua_State *L, const char *name, const luaL_Reg *methods, lua_CFunction gc) {
   luaL_newmetatable(L, name);
   lua_newtable(L);
   luaL_setfuncs(L, methods, 0);
@@ -391,18 +431,26 @@ static void make_type(lua_State *L, const char *name, const luaL_Reg *methods, l
 }
 
 void holt__binding_stream(lua_State *L) {
-  static const luaL_Reg stream[] = {{"read", l_stream_read},   {"read_line", l_stream_read_line},
-                                    {"write", l_stream_write}, {"close", l_stream_close},
-                                    {"peer", l_stream_peer},   {NULL, NULL}};
+  static const luaL_Reg stream[] = {{"read", l_stream_read},
+                                    {"read_line", l_stream_read_line},
+                                    {"write", l_stream_write},
+                                    {"close", l_stream_close},
+                                    {"peer", l_stream_peer},
+                                    {"pace", l_stream_pace},
+                                    {NULL, NULL}};
   static const luaL_Reg listener[] = {{"accept", l_listener_accept},
                                       {"close", l_listener_close},
                                       {"address", l_listener_address},
+                                      {"secure", l_listener_secure},
                                       {NULL, NULL}};
   static const luaL_Reg none[] = {{NULL, NULL}};
-  static const luaL_Reg functions[] = {
-      {"connect", l_connect}, {"listen", l_listen}, {"stdio", l_stdio}, {NULL, NULL}};
-  make_type(L, STREAM, stream, l_stream_gc);
-  make_type(L, LISTENER, listener, l_listener_close);
-  make_type(L, "holt.dial", none, l_dial_gc);
+  static const luaL_Reg functions[] = {{"connect", l_connect},
+                                       {"listen", l_listen},
+                                       {"stdio", l_stdio},
+                                       {"address_is_local", l_address_is_local},
+                                       {NULL, NULL}};
+  holt__make_type(L, STREAM, stream, l_stream_gc);
+  holt__make_type(L, LISTENER, listener, l_listener_gc);
+  holt__make_type(L, "holt.dial", none, l_dial_gc);
   luaL_setfuncs(L, functions, 0);
 }

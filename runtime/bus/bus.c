@@ -19,6 +19,20 @@
 
 #define TICK_MS 250
 
+static void trace(struct holt_bus *bus, enum holt_step_kind kind, const struct holt_wire_event *event,
+                  struct holt_buf text) {
+  if (bus->trace != NULL)
+    holt_trace_add(bus->trace, kind, event->boot, event->sequence, holt_env_clock_ns(bus->env), text);
+}
+
+static void trace_link(struct holt_bus *bus, enum holt_step_kind kind, uint64_t boot, uint64_t sequence,
+                       const struct holt_link *link) {
+  if (bus->trace == NULL) return;
+  if (kind == HOLT_STEP_FORWARDED && !holt_link_is_up(link)) kind = HOLT_STEP_KEPT;
+  holt_trace_add(bus->trace, kind, boot, sequence, holt_env_clock_ns(bus->env),
+                 holt_buf_text(holt_link_label(link)));
+}
+
 /* --- Links ---------------------------------------------------------------------------------------- */
 
 struct holt_bus_link *holt__bus_link(struct holt_bus *bus, struct holt_link *link) {
@@ -114,6 +128,7 @@ void holt__bus_link_missed(struct holt_bus_link *bl, const struct holt_wire_rang
 void holt_bus_link_dropped(struct holt_bus *bus, struct holt_link *link, struct holt_msg *msg,
                            bool was_sent) {
   struct holt_bus_link *bl = holt__bus_link(bus, link);
+  if (msg->type == HOLT_WIRE_EVENT) trace_link(bus, HOLT_STEP_DROPPED, msg->tag[0], msg->tag[1], link);
   if (msg->type == HOLT_WIRE_EVENT && extend_missed(bl, msg->tag[0], msg->tag[1], msg->tag[1])) return;
   struct holt_wire_range range = {0};
   holt__calls_on_dropped(bus, msg, was_sent);
@@ -160,6 +175,7 @@ static void pass_on(struct holt_bus *bus, struct holt_link *link, struct holt_ms
   }
   holt_link_send(link, HOLT_LANE_BUS, msg);
   bus->stats.forwarded++;
+  if (e != NULL) trace_link(bus, HOLT_STEP_FORWARDED, msg->tag[0], msg->tag[1], link);
   if (!is_choked || e == NULL || !holt_list_is_empty(&e->blocked))
     return; /* one choked link holds it well enough */
   e->owed++;
@@ -181,6 +197,7 @@ static void withhold(struct holt_bus *bus, struct holt_link *link, uint64_t boot
                      const char *origin) {
   struct holt_wire_range range = {.boot = boot, .from = number, .to = number};
   snprintf(range.origin, sizeof range.origin, "%s", origin);
+  trace_link(bus, HOLT_STEP_WITHHELD, boot, number, link);
   holt__border_withhold(bus, holt__bus_link(bus, link), &range);
 }
 
@@ -326,10 +343,13 @@ static bool on_event(struct holt_bus *bus, struct holt_link *link, const struct 
   enum holt_seen seen = holt__origin_see(&bus->origins, origin, wire.sequence, now);
   start_ticking(bus);
   if (seen == HOLT_SEEN_DUPLICATE) {
+    trace_link(bus, HOLT_STEP_DUPLICATE, wire.boot, wire.sequence, link);
     bus->stats.duplicates++;
     return false;
   }
   const struct holt_match *match = holt__subs_match(&bus->subs, subject, wire.subject.len);
+  trace(bus, HOLT_STEP_RECEIVED, &wire, wire.subject);
+  if (match->count == 0) trace(bus, HOLT_STEP_UNHEARD, &wire, holt_buf_text(""));
   bool is_passed_on = has_onward(bus, link, wire.boot);
   if (match->count == 0 && !is_passed_on) return false;
   struct holt_bus_event *e = holt__event_new(bus, holt__bus_link(bus, link), message, &wire);
@@ -431,6 +451,7 @@ int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len,
   if (!holt_list_is_empty(&bus->waiters)) holt_env_post(bus->env, &bus->wake);
   bus->sequence++;
   bus->stats.emitted++;
+  trace(bus, HOLT_STEP_EMITTED, &wire, wire.subject);
   start_ticking(bus);
   if (first == NULL) {
     note_no_peer(bus);
@@ -448,8 +469,10 @@ int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len,
       withhold(bus, l, bus->boot, bus->sequence, bus->name);
     else if (stalled != NULL && holt_link_room(l, HOLT_LANE_BUS, size) == HOLT_ESTALLED)
       holt_link_drop(l, HOLT_LANE_BUS, msg);
-    else
+    else {
+      trace_link(bus, HOLT_STEP_FORWARDED, wire.boot, wire.sequence, l);
       holt_link_send(l, HOLT_LANE_BUS, msg);
+    }
   }
   holt_msg_release(msg);
   return stalled == NULL ? 0 : fail_stalled(stalled, err);

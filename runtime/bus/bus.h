@@ -162,6 +162,17 @@ struct holt_bus_stats {
 };
 void holt_bus_stats(const struct holt_bus *bus, struct holt_bus_stats *out);
 
+/* Another node of the graph, as it described itself last. Borrowed within the callback. */
+struct holt_bus_vertex {
+  const char *name;
+  uint64_t boot;
+  const uint64_t *neighbours; /* their boots */
+  size_t neighbour_count;
+  bool is_reachable;
+};
+void holt_bus_graph(struct holt_bus *bus, void (*each)(void *arg, const struct holt_bus_vertex *vertex),
+                    void *arg);
+
 struct holt_bus_ops {
   /* `count` events of `origin` were lost on their way here and will never be handled. */
   void (*on_gap)(void *arg, const char *origin, uint64_t boot, uint64_t count);

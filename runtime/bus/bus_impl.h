@@ -16,6 +16,7 @@
 
 #include "base/map.h"
 #include "bus/bus.h"
+#include "bus/trace.h"
 #include "link/rights.h"
 
 /* The bit of all links that found no bit of their own: what they carry is never known to be dropped
@@ -370,6 +371,7 @@ struct holt_bus {
   uint64_t no_peer_untold;  /* … and how many there are */
   bool was_heard;           /* there has been a subscription */
   bool is_closed;
+  struct holt_trace *trace; /* NULL: steps are not kept */
   struct holt_bus_stats stats;
 };
 

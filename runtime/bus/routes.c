@@ -416,6 +416,19 @@ struct holt_route *holt__routes_to(struct holt_bus *bus, uint64_t boot) {
   return route != NULL && route->first != NULL && route->first->link != NULL ? route : NULL;
 }
 
+void holt_bus_graph(struct holt_bus *bus, void (*each)(void *arg, const struct holt_bus_vertex *vertex),
+                    void *arg) {
+  compute_ways(bus);
+  HOLT_LIST_EACH(&bus->routes.all, node, next) {
+    const struct holt_route *route = HOLT_CONTAINER(node, struct holt_route, node);
+    each(arg, &(struct holt_bus_vertex){.name = route->name,
+                                        .boot = route->boot,
+                                        .neighbours = route->neighbours,
+                                        .neighbour_count = route->neighbour_count,
+                                        .is_reachable = route->first != NULL});
+  }
+}
+
 static bool may_serve(const struct holt_route *route, const char *subject, size_t len) {
   struct holt_link *link = route->first == NULL ? NULL : route->first->link;
   return link == NULL || holt_link_may(link, HOLT_MAY_SERVE, subject, len);

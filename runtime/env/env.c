@@ -69,6 +69,9 @@ uint64_t holt_env_clock_ns(struct holt_env *env) {
 double holt_env_wall_s(struct holt_env *env) {
   return env->ops->wall_s(env);
 }
+struct holt_histogram *holt_env_syncs(struct holt_env *env) {
+  return &env->syncs;
+}
 uint64_t holt_env_random(struct holt_env *env) {
   return env->ops->random(env);
 }
@@ -227,6 +230,10 @@ int holt_env_datagram(struct holt_env *env, const char *path, struct holt_buf te
   if (env->ops->datagram == NULL)
     return holt_err_set(err, HOLT_EUNSUPPORTED, "a simulated host has no sockets for datagrams");
   return env->ops->datagram(env, path, text, err);
+}
+
+int holt_env_poll(struct holt_env *env, int fd, void (*cb)(void *arg), void *arg, struct holt_poll **out) {
+  return env->ops->poll == NULL ? HOLT_EUNSUPPORTED : env->ops->poll(env, fd, cb, arg, out);
 }
 
 int holt_env_stdio(struct holt_env *env, int number, struct holt_stream **out, struct holt_err *err) {

@@ -14,6 +14,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/heap.h"
+#include "base/histogram.h"
 #include "base/list.h"
 
 struct holt_env; /* see env/env_impl.h for what an implementation provides */
@@ -53,6 +54,9 @@ uint64_t holt_env_clock_ns(struct holt_env *env);
 double holt_env_wall_s(struct holt_env *env);
 /* 64 random bits; unpredictable in uv, from the seed in sim. */
 uint64_t holt_env_random(struct holt_env *env);
+
+/* How long writes took until they were synced. Borrowed; each store adds its own, on the loop. */
+struct holt_histogram *holt_env_syncs(struct holt_env *env);
 
 /* --- Timers --------------------------------------------------------------------------------------- */
 
@@ -253,6 +257,13 @@ int holt_env_signal(struct holt_env *env, int signal_number, void (*cb)(void *ar
  * It never waits: a receiver whose queue is full is HOLT_EAGAIN. Other errors, with a sentence in `err`:
  * HOLT_EADDRESS, HOLT_ENOTFOUND, HOLT_EREFUSED, HOLT_EPERMISSION, HOLT_EIO. */
 int holt_env_datagram(struct holt_env *env, const char *path, struct holt_buf text, struct holt_err *err);
+
+/* The descriptor of a library; it is borrowed until holt_poll_close. While it is watched, `cb` runs on each
+ * turn in which it is readable, and the loop stays alive. */
+struct holt_poll;
+int holt_env_poll(struct holt_env *env, int fd, void (*cb)(void *arg), void *arg, struct holt_poll **out);
+void holt_poll_watch(struct holt_poll *poll, bool is_on);
+void holt_poll_close(struct holt_poll *poll);
 
 /* Standard input, output or error (0, 1, 2) of this process as a stream that the caller owns: a terminal, a
  * pipe, a socket, a file or a device. */

@@ -24,6 +24,7 @@ struct holt_env_ops {
   void (*tick)(struct holt_env *env, uint64_t interval_ms); /* NULL: it never comes */
   /* NULL: HOLT_EUNSUPPORTED */
   int (*datagram)(struct holt_env *env, const char *path, struct holt_buf text, struct holt_err *err);
+  int (*poll)(struct holt_env *env, int fd, void (*cb)(void *arg), void *arg, struct holt_poll **out);
   int (*stdio)(struct holt_env *env, int number, struct holt_stream **out, struct holt_err *err);
   void (*work)(struct holt_env *env, struct holt_work *work);
   struct holt_vault *(*vault)(struct holt_env *env, const char *path);
@@ -39,6 +40,7 @@ struct holt_env {
   struct holt_list ends; /* struct holt_env_end */
   struct holt_list dirs; /* open ones */
   uint64_t dirs_opened;  /* until now */
+  struct holt_histogram syncs;
   bool is_held;
   holt_tick_cb tick_cb; /* read by a signal handler: set before the tick runs */
   void *tick_arg;
@@ -75,7 +77,8 @@ struct holt_dir {
   struct holt_list node; /* in the env's list */
   struct holt_list jobs; /* that wait */
   struct holt_file_job *running;
-  const char *why; /* why the last `run` failed, as in holt_file_job */
+  uint64_t began_ns; /* of that one */
+  const char *why;   /* why the last `run` failed, as in holt_file_job */
   bool is_closing;
   void (*closed)(void *arg);
   void *closed_arg;

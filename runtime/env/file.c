@@ -133,6 +133,7 @@ static void start_next(struct holt_dir *dir) {
   if (node == NULL) return;
   dir->running = HOLT_CONTAINER(node, struct holt_file_job, node);
   dir->running->why = NULL;
+  dir->began_ns = holt_env_clock_ns(dir->env);
   dir->ops->start(dir);
 }
 
@@ -159,8 +160,15 @@ static void finish(void *arg) {
   if (closed != NULL) closed(closed_arg);
 }
 
+static bool has_sync(const struct holt_file_job *job) {
+  for (size_t i = 0; i < job->count; i++)
+    if (job->ops[i].type == HOLT_FILE_SYNC) return true;
+  return false;
+}
+
 void holt__dir_job_done(struct holt_dir *dir) {
   struct holt_file_job *job = dir->running;
+  if (has_sync(job)) holt_histogram_add(&dir->env->syncs, holt_env_clock_ns(dir->env) - dir->began_ns);
   dir->running = NULL;
   start_next(dir); /* the disk shall not wait for the callback */
   bool was_closing = dir->is_closing;

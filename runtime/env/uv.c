@@ -219,6 +219,7 @@ static const struct holt_env_ops uv_ops = {
     .signal = holt__uv_signal,
     .tick = holt__uv_tick,
     .datagram = holt__uv_datagram,
+    .poll = holt__uv_poll,
     .stdio = holt__uv_stdio,
     .work = holt__uv_work,
     .vault = no_vault,

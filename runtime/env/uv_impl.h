@@ -167,6 +167,7 @@ void holt__uv_tick(struct holt_env *env, uint64_t interval_ms);
 /* No tick comes from now on. */
 void holt__uv_tick_free(struct holt_uv *uv);
 int holt__uv_datagram(struct holt_env *env, const char *path, struct holt_buf text, struct holt_err *err);
+int holt__uv_poll(struct holt_env *env, int fd, void (*cb)(void *arg), void *arg, struct holt_poll **out);
 int holt__uv_stdio(struct holt_env *env, int number, struct holt_stream **out, struct holt_err *err);
 
 void holt__uv_work(struct holt_env *env, struct holt_work *work);

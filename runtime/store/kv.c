@@ -220,6 +220,7 @@ static void start_next(struct holt_kv *kv) {
   if (node == NULL) return;
   kv->running = HOLT_CONTAINER(node, struct holt_kv_job, node);
   kv->work = (struct holt_work){.run = work, .done = work_done, .arg = kv};
+  kv->began_ns = holt_env_clock_ns(kv->env);
   holt_env_work(kv->env, &kv->work);
 }
 
@@ -270,6 +271,8 @@ static void work_done(void *arg) {
     kv->ops->compacted(kv, &job->err);
   }
   if (job->write != NULL && job->err.code == 0 && kv->ops->written != NULL) kv->ops->written(kv);
+  if (job->write != NULL && kv->ops->written != NULL)
+    holt_histogram_add(holt_env_syncs(kv->env), holt_env_clock_ns(kv->env) - kv->began_ns);
   struct holt_err err = job->err; /* the job's memory may be gone before the callback returns */
   kv->running = NULL;
   start_next(kv); /* the disk shall not wait for the callback */

@@ -79,6 +79,7 @@ struct holt_kv {
   atomic_bool is_damaged; /* a page is, as was seen since the opening */
   bool is_marked;
   struct holt_list jobs; /* that wait */
+  uint64_t began_ns;     /* of the job that runs */
   struct holt_kv_job *running;
   struct holt_work work;
   struct holt_kv_copy *copying;

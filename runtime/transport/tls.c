@@ -99,7 +99,7 @@ static int64_t now_s(struct holt_env *env) {
 int holt_transport_tls(struct holt_env *env, const struct holt_tls_config *config,
                        struct holt_transport **out, struct holt_err *err) {
   struct holt_tls_keys *keys = NULL;
-  int rc = holt__tls_keys_new(config->keys, &keys, err);
+  int rc = holt__tls_keys_new(config->keys, config->is_web, &keys, err);
   if (rc == 0) rc = holt__tls_keys_check(keys, now_s(env), err);
   if (rc != 0) {
     holt__tls_keys_free(keys);
@@ -111,6 +111,7 @@ int holt_transport_tls(struct holt_env *env, const struct holt_tls_config *confi
   tls->tcp = holt_transport_tcp(env);
   tls->keys = keys;
   tls->accept_plain = config->accept_plain;
+  tls->is_web = config->is_web;
   tls->method = holt__tls_bio_method();
   holt_list_init(&tls->streams);
   *out = &tls->transport;
@@ -122,8 +123,8 @@ int holt_transport_tls_renew(struct holt_transport *transport, const char *name,
   struct holt_tls *tls = (struct holt_tls *)transport;
   HOLT_ASSERT(transport->ops == &tls_ops);
   struct holt_tls_keys *keys = NULL;
-  int rc = holt__tls_keys_new(text, &keys, err);
-  if (rc == 0 && !holt_identity_is(keys->identity, name))
+  int rc = holt__tls_keys_new(text, tls->is_web, &keys, err);
+  if (rc == 0 && !tls->is_web && !holt_identity_is(keys->identity, name))
     rc = holt_err_set(err, HOLT_EWRONGNAME, "the certificate is for '%s', and this node is '%s'",
                       keys->identity->names, name);
   /* With the same certificate as before only the trust in others has changed, which counts at any time. */
@@ -137,8 +138,13 @@ int holt_transport_tls_renew(struct holt_transport *transport, const char *name,
   bool has_new_rules = !holt__tls_has_same_rules(keys, tls->keys);
   holt__tls_keys_free(tls->keys);
   tls->keys = keys;
-  holt__tls_streams_judge(tls, has_new_rules);
+  if (!tls->is_web) holt__tls_streams_judge(tls, has_new_rules);
   return 0;
+}
+
+struct holt_stream *holt_transport_tls_accept(struct holt_transport *transport, struct holt_stream *stream) {
+  HOLT_ASSERT(transport->ops == &tls_ops);
+  return holt__tls_stream_new((struct holt_tls *)transport, stream, NULL);
 }
 
 const struct holt_identity *holt_transport_tls_identity(const struct holt_transport *transport) {

@@ -11,6 +11,7 @@ struct holt_tls_config {
   struct holt_buf keys; /* PEM; borrowed until return */
   const char *from;     /* where they were read, for messages; borrowed until return */
   bool accept_plain;    /* take and make connections without TLS where the other side has none */
+  bool is_web; /* as a web server: TLS 1.2 too, clients show no certificate, and no authority is needed */
 };
 
 /* Errors, with a sentence: HOLT_EINVAL no private key, none that fits a certificate, or no authority;
@@ -20,9 +21,12 @@ int holt_transport_tls(struct holt_env *env, const struct holt_tls_config *confi
 /* Use other keys for new connections. Connections whose certificate is revoked now, whose authority is not
  * trusted any more, or whose handshake is not finished, end on a later turn; others go on, unless the node's
  * own rules are other ones: then all end, so that the next handshake shows them. Errors as above, and
- * HOLT_EWRONGNAME: the certificate is not for the node `name`; then the present keys stay. */
+ * HOLT_EWRONGNAME: the certificate is not for the node `name`; then the present keys stay. A web server has
+ * no name, and its connections go on. */
 int holt_transport_tls_renew(struct holt_transport *transport, const char *name, struct holt_buf keys,
                              struct holt_err *err);
+/* TLS over a connection that came in, which is taken. Set the callbacks of the result at once. */
+struct holt_stream *holt_transport_tls_accept(struct holt_transport *transport, struct holt_stream *stream);
 /* Which node the keys are for, and until when (seconds since 1970). Borrowed until the next renewal. */
 const struct holt_identity *holt_transport_tls_identity(const struct holt_transport *transport);
 

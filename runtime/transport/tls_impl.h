@@ -23,7 +23,7 @@ struct holt_tls_keys {
   struct holt_identity *identity; /* of this node */
 };
 
-int holt__tls_keys_new(struct holt_buf pem, struct holt_tls_keys **out, struct holt_err *err);
+int holt__tls_keys_new(struct holt_buf pem, bool is_web, struct holt_tls_keys **out, struct holt_err *err);
 /* HOLT_EEXPIRED or HOLT_EREVOKED: other nodes would refuse the node's own certificate. */
 int holt__tls_keys_check(const struct holt_tls_keys *keys, int64_t now_s, struct holt_err *err);
 void holt__tls_keys_free(struct holt_tls_keys *keys);
@@ -62,7 +62,7 @@ struct holt_tls {
   struct holt_transport transport;
   struct holt_transport *tcp;
   struct holt_tls_keys *keys;
-  bool accept_plain;
+  bool accept_plain, is_web;
   struct holt_list streams;
   uint64_t partings_since_ms; /* see tls_stream.c */
   unsigned partings;          /* since then */

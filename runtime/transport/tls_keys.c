@@ -71,17 +71,20 @@ int holt__tls_identify(const X509 *certificate, struct holt_identity **out, stru
 
 /* --- Keys ----------------------------------------------------------------------------------------- */
 
-static SSL_CTX *new_context(void) {
+static SSL_CTX *new_context(bool is_web) {
   SSL_CTX *context = SSL_CTX_new(TLS_method());
   HOLT_ASSERT(context != NULL);
-  SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION);
+  SSL_CTX_set_min_proto_version(context, is_web ? TLS1_2_VERSION : TLS1_3_VERSION);
+  SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20"); /* of TLS 1.2 */
+  SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
   SSL_CTX_set_ciphersuites(
       context,
       "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"); /* fastest first */
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_num_tickets(context, 0);
   SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
-  SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, holt__tls_on_verify);
+  if (!is_web)
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, holt__tls_on_verify);
   return context;
 }
 
@@ -117,7 +120,7 @@ static int trust(X509_STORE *store, const struct holt_pem *pem) {
   return authorities;
 }
 
-static int fill(struct holt_tls_keys *keys, const struct holt_pem *pem, struct holt_err *err) {
+static int fill(struct holt_tls_keys *keys, const struct holt_pem *pem, bool is_web, struct holt_err *err) {
   X509 *own = holt_pem_own(pem);
   if (pem->key == NULL)
     return holt_err_set(
@@ -130,7 +133,7 @@ static int fill(struct holt_tls_keys *keys, const struct holt_pem *pem, struct h
     return holt_err_set(err, HOLT_EINVAL,
                         "its private key fits none of its certificates; put the key that was made for the "
                         "node's certificate into it");
-  if (trust(SSL_CTX_get_cert_store(keys->context), pem) == 0)
+  if (trust(SSL_CTX_get_cert_store(keys->context), pem) == 0 && !is_web)
     return holt_err_set(err, HOLT_EINVAL,
                         "there is no certificate of an authority in it, so no other node could be trusted");
   int rc = holt__tls_identify(own, &keys->identity, err);
@@ -169,13 +172,13 @@ int holt__tls_keys_check(const struct holt_tls_keys *keys, int64_t now_s, struct
                       "the certificate of '%s' was revoked; make a new one (holt keys issue %s)", name, name);
 }
 
-int holt__tls_keys_new(struct holt_buf text, struct holt_tls_keys **out, struct holt_err *err) {
+int holt__tls_keys_new(struct holt_buf text, bool is_web, struct holt_tls_keys **out, struct holt_err *err) {
   struct holt_pem pem;
   int rc = holt_pem_read(text, &pem, err);
   if (rc != 0) return rc;
   struct holt_tls_keys *keys = holt_alloc(sizeof *keys);
-  *keys = (struct holt_tls_keys){.context = new_context()};
-  rc = fill(keys, &pem, err);
+  *keys = (struct holt_tls_keys){.context = new_context(is_web)};
+  rc = fill(keys, &pem, is_web, err);
   holt_pem_free(&pem);
   ERR_clear_error();
   if (rc != 0) {

@@ -238,7 +238,7 @@ void holt__tls_streams_free(struct holt_tls *tls) {
 static int encrypt(struct tls_stream *s, const void *data, size_t len) {
   size_t written;
   s->records += len / SSL3_RT_MAX_PLAIN_LENGTH + 1;
-  if (s->records > RECORDS_A_KEY) {
+  if (s->records > RECORDS_A_KEY && SSL_version(s->ssl) >= TLS1_3_VERSION) {
     s->records = 0;
     SSL_key_update(s->ssl, SSL_KEY_UPDATE_NOT_REQUESTED);
   }
@@ -345,7 +345,7 @@ static bool shake(struct tls_stream *s) {
   int rc = SSL_do_handshake(s->ssl);
   if (rc == 1) {
     s->state = UP;
-    identify(s);
+    if (!s->tls->is_web) identify(s);
     send_early(s);
     return s->state == UP;
   }
@@ -428,6 +428,14 @@ static void dial_plain(struct tls_stream *s) {
   s->dial = s->tls->tcp->ops->dial(s->tls->tcp, s->address, on_dialled_plain, s);
 }
 
+static void refuse_plain_http(struct tls_stream *s) {
+  static const char answer[] = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 35\r\n\r\n"
+                               "this port speaks TLS: use https://\n";
+  (void)pass_out(s, answer, sizeof answer - 1);
+  s->has_alerted = true;
+  end(s, HOLT_ENEEDSTLS);
+}
+
 /* Returns false when the stream is gone. */
 static bool take_plain(struct tls_stream *s, const uint8_t *data, size_t len) {
   uint8_t head[HEAD_BYTES];
@@ -472,7 +480,10 @@ static void on_inner_data(void *arg, const uint8_t *data, size_t len) {
     }
     if (s->head_len < HEAD_BYTES) return;
     if (!is_tls(s)) {
-      (void)take_plain(s, data, len);
+      if (s->tls->is_web)
+        refuse_plain_http(s);
+      else
+        (void)take_plain(s, data, len);
       return;
     }
     if (s->state == LOOKING) {

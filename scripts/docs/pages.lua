@@ -21,6 +21,9 @@ local PAGES = {
     "Objects that the members of a cluster share. How to use them: [collections.md](../collections.md)." },
   { "journal", "Journals", { "journal" },
     "Durable, signed events that every holder ends up with. How to use them: [journal.md](../journal.md)." },
+  { "http", "HTTP", { "http" }, "Client, server, WebSockets and server-sent events. How to use them: [http.md](../http.md)." },
+  { "system", "Programs, files and metrics", { "system" },
+    "How to use them: [processes-and-files.md](../processes-and-files.md), [operations.md](../operations.md)." },
   { "topology", "Topology files", { "topology" }, "How to use them: [topology.md](../topology.md).", keeps_order = true },
   { "test", "Tests of nodes", { "test" }, "What `require \"holt.test\"` returns. How to use it: [testing.md](../testing.md)." },
 }
@@ -29,6 +32,7 @@ local OPTIONS = "holt.NodeOptions" -- on the page of settings
 -- Variables that are no options. What only holt itself sets, or needs for its own tests, is false.
 local VARIABLES = {
   HOLT_CONTROL = "Place of the control socket: a path, or `none`. Of `holt run`, and of verbs that ask a running node.",
+  HOLT_HTTP_TOKEN = "What /metrics, /status and the dashboard ask for, as a bearer token or a password.",
   HOLT_LOG_LEVEL = "Write no log lines below this level: `trace`, `debug`, `info`, `warn`, `error`, `silent`.",
   HOLT_LOG_FORMAT = "Log lines as `text`, or as `json`: an object a line.",
   HOLT_PROGRAM = "The program `holt` that specs with `holt.test` start.",
@@ -42,6 +46,7 @@ local VARIABLES = {
   HOME = "The prompts keep their history in this folder.",
   NO_COLOR = "Any value: no colours.",
   NOTIFY_SOCKET = "Set by systemd: where `holt run` reports that it is ready and alive.",
+  SSL_CERT_FILE = "A PEM file with the authorities that `holt.http.request` trusts, in place of those of the system.",
   SUDO_UID = "Set by sudo: root also finds the nodes of this user.",
   TERM = "`dumb`: no colours, and a plain prompt.",
   TMPDIR = "Control sockets lie in its folder `holt-UID`, if they cannot lie in that of `XDG_RUNTIME_DIR`.",

@@ -25,6 +25,7 @@ local VERBS = {
   "emit",
   "call",
   "watch",
+  "why",
   "repl",
   "eval",
   "keys",

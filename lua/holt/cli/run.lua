@@ -56,6 +56,8 @@ local verb = {
     { "handler-warning", value = "SECONDS", help = "warn when a handler holds the loop this long; 0: never (0.1)", kind = "seconds" },
     { "drain-timeout", value = "SECONDS", help = "how long an end waits for what is under way (5)", kind = "seconds" },
     { "data", value = "FOLDER", help = "keep the cluster's log and snapshots here (in memory)" },
+    { "http", value = "ADDRESS", help = "serve the dashboard, /metrics, /health, /ready and /status there; includes --trace" },
+    { "trace", help = "keep the latest steps of events, for holt why" },
     { "secret-file", value = "FILE", help = "the secret that all nodes of the cluster share (HOLT_SECRET)" },
     { "insecure", help = "may listen outside this machine without encryption" },
     { "topology", "t", value = "FILE", help = "take this node's settings from a topology file" },

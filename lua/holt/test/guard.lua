@@ -33,6 +33,9 @@ local function leave()
       node:close()
     end
   end
+  if package.loaded["holt.http.client"] then
+    require("holt.http.client").release()
+  end
   program.stop_after(scope.programs)
   if not scope.has_folder then
     folder.remove()

@@ -81,6 +81,7 @@ function holt.run() end
 
 ---Where an event or a request came from. A request has no `sequence`, `age` and `late`.
 ---@class holt.Event
+---@field id? string Of an event: the same on all nodes, for `holt why`.
 ---@field subject string
 ---@field origin string Name of the node that emitted it.
 ---@field boot string Of that node; new at each start.

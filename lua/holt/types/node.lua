@@ -66,6 +66,8 @@
 ---`--secret-file`.
 ---@field secret? string
 ---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/collections.md.
+---@field http? string Serve the dashboard, /metrics, /health, /ready and /status at this address. Includes `trace`.
+---@field trace? boolean Keep the latest 32,768 steps of events (4 MB), for `holt why`.
 ---@field data? string Folder for what has to survive the process: the cluster's state, journals. Default: all is in memory.
 ---@field app_data? table Yours: `node.app_data`.
 

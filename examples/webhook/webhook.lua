@@ -1,0 +1,26 @@
+-- A webhook that becomes an event: POST /hooks/NAME with JSON is `hook.NAME` at all other nodes.
+--
+--   WEBHOOK_TOKEN=sesame holt run examples/webhook/webhook.lua --name door --listen :7701
+--   holt run examples/webhook/listener.lua --name listener --connect :7701
+--   curl -H 'Authorization: Bearer sesame' -d '{"order":7}' http://127.0.0.1:8080/hooks/paid
+local holt = require("holt")
+
+local token = assert(os.getenv("WEBHOOK_TOKEN"), "set WEBHOOK_TOKEN to what callers must send")
+local node = holt.node {}
+local web = node:http { listen = arg[1] or "127.0.0.1:8080" }
+local hooks = holt.metric("hooks", "counter", { help = "Webhooks that became events." })
+
+web:post("/hooks/:name", function(request)
+  if request.headers.authorization ~= "Bearer " .. token then
+    return 401, { error = "the token is wrong" }
+  elseif not request.params.name:find("^[%w_]+$") then
+    return 404, { error = "the name of a hook has letters, digits and _" }
+  elseif #node:peers() == 0 then
+    return 503, { error = "no node listens yet" } -- the caller tries again
+  end
+  assert(node:emit("hook." .. request.params.name, request:json()))
+  hooks:add()
+  return 202
+end)
+
+print("hooks at " .. web.url)

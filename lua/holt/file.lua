@@ -1,0 +1,257 @@
+--- Files, without holding the loop: `holt.file`. Worker threads do the work while the task waits.
+-- @module holt.file
+local core = require("holt.core")
+local errors = require("holt.errors")
+local options = require("holt.options")
+local turns = require("holt.turns")
+
+local M = {}
+
+local PIECE, PIECE_MAX, READ_MAX = 64 * 1024, 16 * 1024 * 1024, 256 * 1024 * 1024
+local READ_RULES = { max_bytes = { "integer", min = 0 } }
+local MODES = { r = "open", w = "create", a = "append" }
+
+local workers = turns(2) -- of libuv's four threads; the others stay free for the log of a cluster, and for journals
+
+local function told(verb, path, result, ...)
+  if not result then
+    local err = ...
+    err.message = ("cannot %s %s: %s"):format(verb, path, err.message)
+  end
+  return result, ...
+end
+
+local function call(verb, path, ...)
+  local turn <close> = workers:take() -- luacheck: ignore 211
+  return told(verb, path, core.fs(...))
+end
+
+local function done(result, err)
+  if not result then
+    return nil, err
+  end
+  return true
+end
+
+local function check_path(name, path)
+  if type(path) ~= "string" or path:find("\0", 1, true) then
+    local found = type(path) == "string" and "one with a zero byte" or type(path)
+    error(("holt.file.%s: the path must be a string, got %s"):format(name, found), 3)
+  end
+end
+
+local function check_text(what, text)
+  if type(text) ~= "string" then
+    error(("%s: expected a string to write, got %s"):format(what, type(text)), 3)
+  end
+end
+
+--- An open file -------------------------------------------------------------------------------------------------------
+
+---@class holt.File
+local File = {}
+File.__index = File
+
+local function check_mode(self, method, is_reading)
+  if (self.mode == "r") ~= is_reading then
+    error(("file:%s: %s was opened with the mode \"%s\""):format(method, self.path, self.mode), 3)
+  end
+end
+
+local function read_piece(self, size)
+  local piece, err = call("read", self.path, "read", self.descriptor, nil, self.offset, size)
+  if not piece or piece == "" then
+    return nil, err
+  end
+  self.offset = self.offset + #piece
+  return piece
+end
+
+function File:read(most)
+  check_mode(self, "read", true)
+  most = math.tointeger(most or PIECE)
+  if not most or most < 1 then
+    error("file:read: expected a number of bytes above 0; holt.file.read reads a whole file", 2)
+  end
+  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  if self.at > #self.buffer then
+    return read_piece(self, math.min(most, PIECE_MAX))
+  end
+  local piece = self.buffer:sub(self.at, self.at + math.min(most, PIECE) - 1)
+  self.at = self.at + #piece
+  return piece
+end
+
+function File:read_line()
+  check_mode(self, "read_line", true)
+  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  local parts = {}
+  while #parts <= READ_MAX // PIECE do
+    local ends = self.buffer:find("\n", self.at, true)
+    parts[#parts + 1] = self.buffer:sub(self.at, (ends or 0) - 1)
+    if ends then
+      self.at = ends + 1
+      local line = table.concat(parts)
+      return line:byte(-1) == 13 and line:sub(1, -2) or line
+    end
+    local piece, err = read_piece(self, PIECE)
+    self.buffer, self.at = piece or "", 1
+    if not piece then
+      local rest = table.concat(parts)
+      return not err and rest ~= "" and rest or nil, err
+    end
+  end
+  return errors.fail("too_large", ("%s has a line of more than %d bytes; read it in pieces"):format(self.path, READ_MAX))
+end
+
+function File:lines()
+  return function()
+    local line, err = self:read_line()
+    return err and error(err, 0) or line
+  end
+end
+
+function File:seek(offset)
+  check_mode(self, "seek", true)
+  if math.type(offset) ~= "integer" or offset < 0 then
+    error("file:seek: expected a number of bytes from the start of the file", 2)
+  end
+  self.offset, self.buffer, self.at = offset, "", 1
+end
+
+function File:write(text)
+  check_mode(self, "write", false)
+  check_text("file:write", text)
+  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  return done(call("write", self.path, "write", self.descriptor, text))
+end
+
+function File:sync()
+  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  return done(call("sync", self.path, "sync", self.descriptor))
+end
+
+function File:close()
+  self.descriptor:close()
+end
+
+File.__close = File.close
+
+--- By path ------------------------------------------------------------------------------------------------------------
+
+---@param path string
+---@param mode? "r"|"w"|"a"
+---@return holt.File|nil, holt.Error?
+function M.open(path, mode)
+  check_path("open", path)
+  mode = tostring(mode or "r"):match("^([rwa])b?$") or error('holt.file.open: the mode is "r", "w" or "a"', 2)
+  local real, err, size, modified, descriptor = call("open", path, MODES[mode], path)
+  if not real then
+    return nil, err
+  end
+  return setmetatable({ path = real, mode = mode, size = size, modified = modified, descriptor = descriptor, turns = turns(1),
+    offset = 0, buffer = "", at = 1 }, File)
+end
+
+---@param path string
+---@param opts? { max_bytes?: integer }
+---@return string|nil, holt.Error?
+function M.read(path, opts)
+  check_path("read", path)
+  local most = options.check("holt.file.read", opts, READ_RULES).max_bytes or READ_MAX
+  local file <close>, err = M.open(path)
+  local parts = {}
+  while not err do
+    if math.max(file.size, file.offset) > most then
+      return errors.fail("too_large", ("%s has more than %d bytes; raise max_bytes, or use holt.file.open"):format(path, most))
+    end
+    local piece
+    piece, err = file:read(math.max(PIECE, file.size - file.offset))
+    if not piece and not err then
+      return table.concat(parts)
+    end
+    parts[#parts + 1] = piece
+  end
+  return nil, err
+end
+
+---@param path string
+---@param text string
+---@return true|nil, holt.Error?
+function M.write(path, text)
+  check_path("write", path)
+  check_text("holt.file.write", text)
+  return done(call("write", path, "replace", path, text))
+end
+
+---@param path string
+---@param text string
+---@return true|nil, holt.Error?
+function M.append(path, text)
+  check_path("append", path)
+  check_text("holt.file.append", text)
+  local file <close>, err = M.open(path, "a")
+  if not file then
+    return nil, err
+  end
+  return file:write(text)
+end
+
+---@param path string
+---@return holt.FileStatus|nil, holt.Error?
+function M.stat(path)
+  check_path("stat", path)
+  local real, kind, size, modified = call("look at", path, "stat", path)
+  if not real then
+    return nil, kind
+  end
+  return { path = real, kind = kind, size = size, modified = modified }
+end
+
+---@param path string
+---@return string[]|nil, holt.Error?
+function M.list(path)
+  check_path("list", path)
+  local text, err = call("list", path, "list", path)
+  if not text then
+    return nil, err
+  end
+  local names = setmetatable({}, core.array_metatable)
+  for name in text:gmatch("[^\0]+") do
+    names[#names + 1] = name
+  end
+  table.sort(names)
+  return names
+end
+
+---@param path string
+---@return true|nil, holt.Error?
+function M.mkdir(path)
+  check_path("mkdir", path)
+  for ends in path:gmatch("[^/]+()") do
+    local part = path:sub(1, ends - 1)
+    local ok, err = call("make the folder", part, "mkdir", part)
+    if not ok and (M.stat(part) or {}).kind ~= "folder" then
+      return nil, err
+    end
+  end
+  return true
+end
+
+---@param path string
+---@return true|nil, holt.Error?
+function M.remove(path)
+  check_path("remove", path)
+  return done(call("remove", path, "remove", path))
+end
+
+---@param from string
+---@param to string
+---@return true|nil, holt.Error?
+function M.rename(from, to)
+  check_path("rename", from)
+  check_path("rename", to)
+  return done(call("rename", from .. " to " .. to, "rename", from, to))
+end
+
+return M

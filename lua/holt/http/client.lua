@@ -1,0 +1,327 @@
+--- `holt.http.request`: libcurl on our loop.
+--
+-- - One task drives libcurl while there are transfers, and opens the gate of each that has news.
+-- - The caller's task does the rest: it feeds a streamed body, and takes the response.
+-- - The caller is canceled, or fails: its transfer is closed. One that is collected unread is closed, too.
+-- @module holt.http.client
+local core = require("holt.core")
+local errors = require("holt.errors")
+local json = require("holt.json")
+local native = require("holt.native")
+local options = require("holt.options")
+local syntax = require("holt.http.syntax")
+
+local M = {}
+
+local WHAT = "holt.http.request"
+local TIMEOUT, REDIRECTS, BODY_MAX = 30, 10, 64 * 1024 * 1024
+local RULES = {
+  method = { "string" },
+  headers = { "table" },
+  query = { "table" },
+  body = { "string|table|function" },
+  form = { "table" },
+  timeout = { "seconds", min = 0.001 },
+  redirects = { "integer", min = 0, max = 100 },
+  proxy = { "string", is_hidden = true },
+  authority = { "string" },
+  keys = { "string" },
+  stream = { "boolean" },
+  max_bytes = { "integer", min = 0 },
+}
+
+-- libcurl follows the redirects of these methods. It would repeat any other even after 303, and without its body.
+local FOLLOWED = { GET = true, HEAD = true, POST = true }
+
+local multi, poller, is_driven
+local gates, started = {}, 0 -- of the transfers that a task waits for, by number
+
+--- Transfers ----------------------------------------------------------------------------------------------------------
+
+local function drive()
+  while next(gates) do
+    local news, seconds = multi:step()
+    for _, number in ipairs(news) do
+      if gates[number] then
+        gates[number]:open()
+      end
+    end
+    poller:wait(seconds)
+  end
+  is_driven = false
+end
+
+local Waiting = {
+  __close = function(self)
+    gates[self.number] = nil
+    poller:wake()
+  end,
+}
+
+-- Wait for news of a transfer. False at the deadline.
+local function await(call)
+  local waiting <close> = setmetatable({ number = call.number }, Waiting) -- luacheck: ignore 211
+  gates[call.number] = core.gate()
+  poller:wake()
+  if not is_driven then
+    is_driven = true
+    core.go(drive)
+  end
+  local left = call.deadline - core.now()
+  return left > 0 and gates[call.number]:wait(left)
+end
+
+local function fail(call, code, message)
+  return errors.fail(code, ("%s: %s"):format(call.label, message))
+end
+
+local function feed(call)
+  local piece, err = call.source()
+  if piece ~= nil and type(piece) ~= "string" then
+    error(("%s: the stream of the body must give strings, and nil at its end; got %s"):format(WHAT, type(piece)), 0)
+  elseif piece == nil and err then
+    return fail(call, errors.is(err) and err.code or "io", "the stream of the body failed: " .. errors.text(err))
+  end
+  call.transfer:give(piece)
+  return true
+end
+
+-- Wait until the transfer's method gives something. nil without an error: it has ended.
+local function pull(call, method)
+  local transfer = call.transfer
+  while true do
+    local found, more = transfer[method](transfer)
+    local state, code, message = transfer:state()
+    if found then
+      return found, more
+    elseif state == "done" then
+      return nil
+    elseif state == "failed" then
+      return fail(call, code, code == "wrong_authority" and message .. "; the option 'authority' names a file to trust" or message)
+    elseif state == "wanting" then
+      local ok, err = feed(call)
+      if not ok then
+        return nil, err
+      end
+    elseif not await(call) then
+      return fail(call, "timeout", ("not finished within %g s (option 'timeout')"):format(call.timeout))
+    elseif not call.transfer then
+      return fail(call, "closed", "the response was closed")
+    end
+  end
+end
+
+local function close(call)
+  if call.transfer then
+    call.transfer:close()
+    call.transfer = nil
+  end
+  if gates[call.number] then
+    gates[call.number]:open()
+  end
+end
+
+local Call = {
+  __close = function(call)
+    if not call.is_handed_out then
+      close(call)
+    end
+  end,
+}
+
+--- Responses ----------------------------------------------------------------------------------------------------------
+
+local streams = setmetatable({}, { __mode = "k" }) -- response -> its call
+
+---@class holt.HttpResponse
+local Response = {}
+Response.__index = Response
+
+function Response:json()
+  return json.decode(self.body or error("response:json: a response with stream = true has no body; use response:read()", 2))
+end
+
+function Response:read()
+  local call = streams[self] or error("response:read: this needs the option stream = true; the body is response.body", 2)
+  if gates[call.number] then
+    error("response:read: another task is reading this response", 2)
+  elseif not call.transfer then
+    return nil, call.err
+  end
+  call.deadline = core.now() + call.timeout
+  local piece, err = pull(call, "take")
+  if not piece then
+    call.err = err
+    close(call)
+  end
+  return piece, err
+end
+
+function Response:close()
+  local call = streams[self]
+  if call and call.transfer then
+    call.err = select(2, fail(call, "closed", "the response was closed"))
+    close(call)
+  end
+end
+
+Response.__close = Response.close
+
+local function read_body(call, most)
+  local parts, size = {}, 0
+  while size <= most do
+    local piece, err = pull(call, "take")
+    if not piece then
+      return not err and table.concat(parts) or nil, err
+    end
+    parts[#parts + 1], size = piece, size + #piece
+  end
+  return fail(call, "too_large", ("the response has more than %d bytes; raise max_bytes, or read it with stream = true"):format(most))
+end
+
+--- Requests -----------------------------------------------------------------------------------------------------------
+
+local function misuse(message)
+  error(WHAT .. ": " .. message, 4)
+end
+
+-- The body as a text or a function, and its type.
+local function body_of(opts)
+  local body = opts.body
+  if opts.form then
+    return body and misuse("give 'body' or 'form', not both") or syntax.encode_query(opts.form), "application/x-www-form-urlencoded"
+  elseif type(body) ~= "table" then
+    return body, type(body) == "string" and utf8.len(body) and "text/plain; charset=utf-8" or "application/octet-stream"
+  elseif type(body.read) == "function" then
+    return function()
+      return body:read()
+    end, "application/octet-stream"
+  end
+  local text, err = json.encode(body)
+  return text or misuse("the body: " .. err.message), "application/json"
+end
+
+-- The options of libcurl, by its names.
+local function settings_of(url, method, body, body_type, opts)
+  local lines, given = syntax.encode_headers(opts.headers or {})
+  if not lines or not method:find(syntax.TOKEN) then
+    misuse(lines and ("%q is no method"):format(method) or given)
+  end
+  lines[#lines + 1] = body and not given["content-type"] and "Content-Type: " .. body_type or nil
+  lines[#lines + 1] = not given.expect and "Expect:" or nil -- libcurl would wait a second for servers that ignore it
+  local is_streamed = type(body) == "function"
+  return {
+    URL = url,
+    PROTOCOLS_STR = "http,https",
+    CUSTOMREQUEST = method ~= (body and "POST" or "GET") and method or nil,
+    NOBODY = method == "HEAD" and 1 or nil,
+    POST = is_streamed and 1 or nil,
+    POSTFIELDSIZE_LARGE = is_streamed and math.tointeger(tonumber(given["content-length"] or -1)) or nil,
+    COPYPOSTFIELDS = not is_streamed and body or nil,
+    HTTPHEADER = lines,
+    USERAGENT = "holt/" .. core.version,
+    ACCEPT_ENCODING = "",
+    FOLLOWLOCATION = opts.redirects ~= 0 and FOLLOWED[method] and 1 or 0,
+    MAXREDIRS = opts.redirects or REDIRECTS,
+    SUPPRESS_CONNECT_HEADERS = 1,
+    TCP_KEEPALIVE = 1,
+    PROXY = opts.proxy,
+    CAINFO = opts.authority or os.getenv("SSL_CERT_FILE"),
+    CAPATH = false, -- with a folder, libcurl reads all authorities again for each connection
+    SSLCERT = opts.keys,
+  }
+end
+
+local CREDENTIALS = { authorization = true, cookie = true, host = true }
+
+-- Follow a redirect as browsers do.
+local function follow(call, status, from, to, opts)
+  local again, is_same_site = {}, from:match("^.-//[^/?#]*") == to:match("^.-//[^/?#]*")
+  for name, value in pairs(opts) do
+    again[name] = value
+  end
+  again.redirects, again.timeout = (opts.redirects or REDIRECTS) - 1, math.max(0.001, call.deadline - core.now())
+  again.headers, again.query = {}, nil
+  for name, value in pairs(opts.headers or {}) do
+    local is_dropped = not is_same_site and CREDENTIALS[name:lower()] or status == "303" and name:lower():find("^content%-")
+    again.headers[name] = not is_dropped and value or nil
+  end
+  if status == "303" then
+    again.method, again.body, again.form = "GET", nil, nil
+  elseif type(call.source) == "function" then
+    return fail(call, "unsupported", "it is redirected, and a streamed body cannot be sent twice")
+  end
+  close(call)
+  return M.request(to, again)
+end
+
+local HAS_BODY = { POST = "", PUT = "", PATCH = "" }
+
+---@param url string
+---@param opts? holt.HttpRequestOptions
+---@return holt.HttpResponse|nil, holt.Error?
+function M.request(url, opts)
+  if type(url) ~= "string" then
+    error(("%s: the URL must be a string, got %s"):format(WHAT, type(url)), 2)
+  end
+  opts = options.check(WHAT, opts, RULES)
+  local body, body_type = body_of(opts)
+  local method = (opts.method or body and "POST" or "GET"):upper()
+  local call <close> = setmetatable({ source = body, timeout = opts.timeout or TIMEOUT, number = started + 1 }, Call)
+  started, call.deadline = call.number, core.now() + call.timeout
+  call.label = method .. " " .. url:match("^[^?#]*"):gsub("//[^/]*@", "//", 1) -- without password and query, which may be secret
+  if not url:lower():find("^https?://") or url:find("[%c ]") then
+    return fail(call, "bad_address", "a URL begins with http:// or https:// and has no spaces; holt.http.escape encodes its parts")
+  elseif opts.query and next(opts.query) then
+    url = url:match("^[^#]*")
+    url = url .. (url:find("?", 1, true) and "&" or "?") .. syntax.encode_query(opts.query)
+  end
+  if not multi then
+    local made, descriptor = native("holt.http.curl", WHAT, 2)()
+    multi, poller = made, assert(core.poller(descriptor))
+  end
+  call.transfer = multi:start(call.number, settings_of(url, method, body or HAS_BODY[method], body_type, opts))
+  local head, last_url = pull(call, "head")
+  if not head then
+    return nil, last_url
+  end
+  local version, status = head:match("^HTTP/(%S+)%s+(%d+)")
+  if not status then
+    return fail(call, "protocol", "the response has no status line")
+  end
+  local headers = syntax.decode_headers(head)
+  if not FOLLOWED[method] and opts.redirects ~= 0 and headers.location and status:find("^30[12378]$") then
+    local _, err = read_body(call, BODY_MAX) -- libcurl resolves the location at the end
+    if err then
+      return nil, err
+    end
+    return follow(call, status, url, select(3, call.transfer:head()) or headers.location, opts)
+  end
+  local response = setmetatable({ status = tonumber(status), ok = status:find("^2") ~= nil, version = version, url = last_url,
+    headers = headers }, Response)
+  if opts.stream then
+    streams[response], call.is_handed_out = call, true
+    return response
+  end
+  local err
+  response.body, err = read_body(call, opts.max_bytes or BODY_MAX)
+  return response.body and response, err
+end
+
+---Close the connections that are kept for later requests, unless a request is under way. For holt.test, which counts sockets.
+function M.release()
+  while is_driven and not next(gates) do
+    core.sleep(0)
+  end
+  for _, call in pairs(streams) do
+    if call.transfer then
+      return
+    end
+  end
+  if multi and not is_driven then
+    multi, poller = nil, nil
+    collectgarbage()
+  end
+end
+
+return M

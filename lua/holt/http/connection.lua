@@ -1,0 +1,263 @@
+--- One connection of the HTTP server, in one task: read a request, run its handler, send the answer, and again.
+--
+--   idle ──first byte──> reading ──whole──> handling ──returned──> sending ──> idle
+--                           └──refused──> leaving       └──WebSocket, events──> streaming
+--
+-- - A request is malformed, too large or too slow: its status goes out, and what still comes is read for a moment and dropped,
+--   because closing at once would reset the connection before the client has the answer.
+-- - A handler raises: 500, and an `error` event. It takes too long: the server cancels it, 504.
+-- - The client reads nothing for `write_timeout`, or a streamed body fails: the connection is reset, so the client sees the loss.
+-- @module holt.http.connection
+local core = require("holt.core")
+local errors = require("holt.errors")
+local requests = require("holt.http.request")
+local responses = require("holt.http.response")
+
+local PIECE = 256 * 1024
+local LINGER = 2 -- seconds
+local BURST = 16 -- requests or pieces in a row, before other tasks have their turn
+
+-- The status for a handler that returns `nil, err`; other codes count as raised.
+local STATUSES = {
+  invalid = 400, schema = 400, denied = 403, not_found = 404, exists = 409, contended = 409, fenced = 409, locked = 409, too_large = 413,
+  remote_error = 502, connection_refused = 502, connection_reset = 502, unknown_host = 502, unreachable = 502,
+  no_quorum = 503, no_responder = 503, busy = 503, limit = 503, buffer_full = 503, stalled = 503, closed = 503, disk_full = 503,
+  timeout = 504, unknown = 504,
+}
+
+---@class holt.HttpConnection
+---@field server holt.HttpServer
+---@field stream holt.Stream
+---@field state "idle"|"reading"|"handling"|"sending"|"streaming"|"leaving"
+---@field since number When it came into that state.
+---@field bytes string Read; those from `at` on are not parsed yet.
+---@field at integer
+local Connection = {}
+Connection.__index = Connection
+
+function Connection:enter(state)
+  self.state, self.since = state, core.now()
+end
+
+---Let other tasks run now and then, while nothing makes this one wait.
+function Connection:breathe()
+  self.burst = self.burst + 1
+  if self.burst % BURST == 0 then
+    core.sleep(0)
+  end
+end
+
+---Send; a failure resets the connection. Up to PIECE bytes go out as one, whatever other tasks send.
+---@param text string
+---@return true|nil, holt.Error?
+function Connection:write(text)
+  local timeout = self.server.settings.write_timeout
+  for at = 1, math.max(1, #text), PIECE do
+    local ok, err = self.stream:write(#text <= PIECE and text or text:sub(at, at + PIECE - 1), timeout)
+    if not ok then
+      self.stream:close(true)
+      return nil, err
+    end
+  end
+  return true
+end
+
+---Read and drop what the client still sends, until it closes.
+function Connection:linger()
+  self:enter("leaving")
+  repeat
+    local left = self.since + LINGER - core.now()
+  until left <= 0 or not self.stream:read(nil, left)
+end
+
+---Answer without a handler, and end.
+---@param status integer
+---@param message string
+function Connection:refuse(status, message)
+  local head, body = responses.encode(responses.refusal(status, message))
+  self.server:count(status)
+  if self:write(head .. "Connection: close\r\n\r\n" .. body) then
+    self:linger()
+  end
+end
+
+--- Reading ------------------------------------------------------------------------------------------------------------
+
+local function read_more(self)
+  local settings, is_idle = self.server.settings, self.state == "idle"
+  local left = is_idle and settings.idle_timeout or self.since + settings.read_timeout - core.now()
+  local bytes, err
+  if left > 0 then
+    bytes, err = self.stream:read(nil, left)
+  end
+  if bytes then
+    self.bytes, self.at = bytes, 1
+  elseif not is_idle and (not err or err.code == "timeout") then
+    self:refuse(408, ("the request was not complete within %g s"):format(settings.read_timeout))
+  elseif not is_idle and err.code == "end_of_stream" then
+    self:refuse(400, "the request ends before it is complete")
+  end
+  return bytes
+end
+
+-- The next request, and whether another may follow; nil: the connection is over.
+local function read_request(self, parser)
+  local settings = self.server.settings
+  if self.at <= #self.bytes then
+    self:breathe()
+  end
+  while self.at <= #self.bytes or read_more(self) do
+    local outcome, found, at, keeps_alive = parser:feed(self.bytes, self.at)
+    if outcome == "request" then
+      self.at = at
+      return found, keeps_alive
+    elseif outcome == "refused" then
+      local most = found == 413 and settings.max_body_bytes or (found == 414 or found == 431) and settings.max_header_bytes
+      return self:refuse(found, most and ("%s; at most %d bytes are taken"):format(at, most) or at)
+    elseif outcome == "head" and found.version == "1.1" and (found.headers.expect or ""):lower() == "100-continue" then
+      self:write("HTTP/1.1 100 Continue\r\n\r\n")
+    end
+    self.bytes, self.at = "", 1
+    if self.state == "idle" then
+      self:enter("reading")
+    end
+  end
+end
+
+--- Answering ----------------------------------------------------------------------------------------------------------
+
+local function traced(value)
+  return { value = value, traceback = debug.traceback(nil, 2) }
+end
+
+---Run the script's code after the head has gone out. False if it raised, which is reported.
+---@param f function
+---@return boolean ok, any result
+function Connection:protect(f, ...)
+  local ok, result = xpcall(f, traced, ...)
+  if not ok and not (errors.is(result.value) and result.value.code == "canceled") then
+    self.server:report(self.label, result)
+  end
+  return ok, result
+end
+
+---What a route returns, with a function, to take the connection over.
+Connection.TAKE_OVER = {}
+
+local function encode(status, body, headers)
+  if status == Connection.TAKE_OVER then
+    return status, body
+  elseif status == nil and body ~= nil then
+    status = errors.is(body) and STATUSES[body.code] or error(body, 0)
+    body = { error = select(2, responses.refusal(status, body.message)).error, code = body.code }
+  elseif status == nil or status == true then
+    status, body, headers = 204, nil, nil
+  elseif type(status) == "table" or type(status) == "string" then
+    status, body, headers = 200, status, nil
+  end
+  return status, responses.encode(status, body, headers)
+end
+
+local function handle(self, request, path)
+  return encode(self.server.answer(request, path, self))
+end
+
+local function after_failure(self, failure)
+  local value = failure.value
+  if errors.is(value) and value.http_status then
+    return responses.refusal(value.http_status, value.message)
+  elseif self.is_overdue then
+    local text = ("the handler did not return within %g s (handler_timeout)"):format(self.server.settings.handler_timeout)
+    self.server:report(self.label, { value = errors.new("timeout", text), traceback = failure.traceback })
+    return responses.refusal(504, text)
+  elseif self.server.is_closed then
+    return responses.refusal(503, "the server is closing")
+  end
+  self.server:report(self.label, failure)
+  return responses.refusal(500, "the handler raised an error; the log of the node has it")
+end
+
+local function send_pieces(self, body, length, is_chunked)
+  while length ~= 0 do
+    local piece, err = body:read()
+    if piece == nil and (err or length) then
+      error(err or "the body ended before its Content-Length", 0)
+    elseif piece == nil then
+      return not is_chunked or self:write("0\r\n\r\n")
+    elseif type(piece) ~= "string" then
+      error("the stream of a body gives strings, and nil at its end; got " .. type(piece), 0)
+    elseif length then
+      piece = piece:sub(1, length)
+      length = length - #piece
+    end
+    if not self:write(is_chunked and piece ~= "" and ("%x\r\n"):format(#piece) .. piece .. "\r\n" or piece) then
+      return false
+    end
+    self:breathe()
+  end
+  return true
+end
+
+-- Returns whether another request may follow.
+local function send(self, request, keeps_alive, head, body, length)
+  local is_whole, is_old, is_head = type(body) == "string", request.version == "1.0", request.method == "HEAD"
+  keeps_alive = keeps_alive and (is_whole or length or not is_old)
+  local ending = not keeps_alive and "Connection: close\r\n\r\n" or is_old and "Connection: keep-alive\r\n\r\n" or "\r\n"
+  if is_whole then
+    return self:write(head .. ending .. (is_head and "" or body)) and keeps_alive
+  end
+  local is_chunked = not length and not is_old
+  local ok, is_sent = self:protect(function()
+    return self:write(head .. (is_chunked and "Transfer-Encoding: chunked\r\n" or "") .. ending)
+      and (is_head or send_pieces(self, body, length, is_chunked))
+  end)
+  if not ok then
+    self.stream:close(true)
+  end
+  if body.close then
+    self:protect(body.close, body)
+  end
+  return ok and is_sent and keeps_alive
+end
+
+local function answer(self, request, keeps_alive)
+  local path, refused, why = requests.prepare(request, self.peer)
+  if not path then
+    return self:refuse(refused, why)
+  end
+  self:enter("handling")
+  local ok, status, head, body, length = xpcall(handle, traced, self, request, path)
+  if not ok then
+    status, head, body = encode(after_failure(self, status))
+  end
+  if status == Connection.TAKE_OVER then
+    self:enter("streaming")
+    head(self)
+    return false
+  end
+  self.state = "sending"
+  self.server:count(status)
+  return send(self, request, keeps_alive and not self.server.is_closed and not self.is_overdue, head, body, length)
+end
+
+---Answer requests until the connection is over.
+function Connection:serve()
+  local server = self.server
+  local parser <close> = server.wire.parser(server.settings.max_header_bytes, server.settings.max_body_bytes)
+  repeat
+    self:enter("idle")
+    local request, keeps_alive = read_request(self, parser)
+  until not (request and answer(self, request, keeps_alive)) or server.is_closed
+  self:write("") -- waits until the system has the last bytes
+end
+
+---@param server holt.HttpServer
+---@param stream holt.Stream
+---@return holt.HttpConnection
+function Connection.new(server, stream)
+  stream:pace()
+  return setmetatable({ server = server, stream = stream, peer = stream:peer(), bytes = "", at = 1, burst = 0, state = "idle",
+    since = core.now() }, Connection)
+end
+
+return Connection

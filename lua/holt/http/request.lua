@@ -1,0 +1,84 @@
+--- A request as a handler gets it. What a client got wrong ends the handler with a refusal, which becomes the answer.
+-- @module holt.http.request
+local errors = require("holt.errors")
+local json = require("holt.json")
+local syntax = require("holt.http.syntax")
+
+local M = {}
+
+local function refuse(status, message)
+  error(errors.new("invalid", message, { http_status = status }), 0)
+end
+
+---@class holt.HttpRequest
+local Request = {}
+
+function Request:json()
+  local value, err = json.decode(self.body)
+  if err then
+    refuse(400, self.body == "" and "the body is empty; send JSON" or "the body is not JSON: " .. err.message:gsub("^json: ", ""))
+  elseif not utf8.len(self.body) and not self.body:find("^[\xFE\xFF]") then
+    refuse(400, "the body is not in UTF-8, which JSON must be")
+  end
+  return value
+end
+
+function Request:form()
+  local given = self.headers["content-type"] or ""
+  local kind = given:lower():match("^[^; ]*")
+  local first, all
+  if self.method == "GET" or self.method == "HEAD" then
+    first, all = syntax.decode_query(self.target:match("%?(.*)") or "")
+  elseif kind == "multipart/form-data" then
+    first, all = syntax.decode_multipart(self.body, syntax.parameters(given).boundary)
+  elseif kind == "application/x-www-form-urlencoded" then
+    first, all = syntax.decode_query(self.body)
+  else
+    refuse(415, "send a form: application/x-www-form-urlencoded, or multipart/form-data")
+  end
+  return first or refuse(400, "the form cannot be read: " .. all), all
+end
+
+local meta = {}
+
+function meta:__index(key)
+  if key ~= "query" then
+    return Request[key]
+  end
+  local query, problem = syntax.decode_query(self.target:match("%?(.*)") or "")
+  self.query = query or refuse(400, "the query has " .. problem)
+  return query
+end
+
+---Complete what the parser made.
+---@param request table
+---@param peer string
+---@return string|nil path Still percent-encoded; nil: the request is refused.
+---@return integer? status
+---@return string? why
+function M.prepare(request, peer)
+  local headers, target = request.headers, request.target
+  local path = target:match("^/[^?#]*") or target:match("^https?://[^/?#]+([^?#]*)")
+  local coding, host = headers["transfer-encoding"], headers.host
+  if not path then
+    return nil, 400, "the path must begin with /"
+  elseif not host and request.version == "1.1" or host and host:find(",", 1, true) then
+    return nil, 400, "a request has one header Host"
+  elseif coding and (coding:lower() ~= "chunked" or request.version == "1.0") then
+    return nil, 501, "the only transfer coding here is chunked, with HTTP/1.1"
+  elseif (headers["content-encoding"] or "identity") ~= "identity" then
+    return nil, 415, "send the body without Content-Encoding"
+  end
+  path = path == "" and "/" or path
+  request.path, request.peer = path, peer
+  if path:find("[%%.]") then
+    request.path = syntax.unescape(path)
+    if request.path:find("\0", 1, true) or (request.path .. "/"):find("/%.%.?/") then
+      return nil, 400, "a path has no zero byte, and neither . nor .. between its slashes"
+    end
+  end
+  setmetatable(request, meta)
+  return path
+end
+
+return M

@@ -1,0 +1,89 @@
+--- Routes as a tree of path segments. A fixed segment wins over `:name`, and that over `*name`. Pure.
+-- @module holt.http.router
+local syntax = require("holt.http.syntax")
+
+---@class holt.Route
+---@field label string "GET /orders/:id"
+---@field names string[] Of its parameters.
+---@field handler function
+
+---@class holt.Router
+local Router = {}
+Router.__index = Router
+
+local ONE, REST, METHODS = {}, {}, {} -- keys of a branch beside its fixed segments
+
+---@param method string Or "*" for all.
+---@param pattern string
+---@param handler function
+---@return string|nil problem
+function Router:add(method, pattern, handler)
+  if type(pattern) ~= "string" or not pattern:find("^/[^?#]*$") then
+    return ('the path begins with / and has no query, such as "/orders/:id"; got %s'):format(tostring(pattern))
+  elseif pattern:find("/%*[^/]*/") then
+    return "*name takes the rest of a path, so it comes last"
+  end
+  local branch, names = self.root, {}
+  for segment in pattern:gmatch("/([^/]*)") do
+    local sign, name = segment:match("^([:*])(.*)$")
+    local key = sign == ":" and ONE or sign and REST or segment
+    names[#names + 1] = name == "" and sign or name
+    branch[key] = branch[key] or {}
+    branch = branch[key]
+  end
+  branch[METHODS] = branch[METHODS] or {}
+  if branch[METHODS][method] then
+    return ("there is a route %s already"):format(branch[METHODS][method].label)
+  end
+  branch[METHODS][method] = { label = method .. " " .. pattern, names = names, handler = handler }
+end
+
+local function decoded(text)
+  return text:find("%", 1, true) and syntax.unescape(text) or text
+end
+
+local function choose(branch, method, allowed)
+  local routes = branch and branch[METHODS]
+  if routes and allowed then
+    for name in pairs(routes) do
+      allowed[name], allowed.HEAD = true, allowed.HEAD or name == "GET" or nil
+    end
+  end
+  return routes and (routes[method] or method == "HEAD" and routes.GET or routes["*"])
+end
+
+-- The route for the path from `at` on, below `count` parameters. They are set on the way back.
+local function search(branch, method, path, at, count, params, allowed)
+  local segment, after = path:match("^/([^/]*)()", at)
+  if not segment then
+    return choose(branch, method, allowed)
+  end
+  local value = decoded(segment)
+  local route = branch[value] and search(branch[value], method, path, after, count, params, allowed)
+  if route then
+    return route
+  end
+  route = branch[ONE] and value ~= "" and search(branch[ONE], method, path, after, count + 1, params, allowed)
+  if not route then
+    route, value = choose(branch[REST], method, allowed), branch[REST] and decoded(path:sub(at + 1))
+  end
+  if route then
+    params[route.names[count + 1]] = value
+  end
+  return route
+end
+
+---@param method string
+---@param path string Percent-encoded.
+---@param allowed? table<string, true> Gets the methods that the path has.
+---@return holt.Route|nil
+---@return table<string, string> params
+function Router:find(method, path, allowed)
+  local params = {}
+  return search(self.root, method, path, 1, 0, params, allowed), params
+end
+
+---@return holt.Router
+return function()
+  return setmetatable({ root = {} }, Router)
+end

@@ -1,0 +1,209 @@
+--- The listener of an HTTP server and its connections: how many, how long, with which keys.
+--
+-- - At `max_connections` the connection that has waited longest for a request makes room, so slow senders lock no client out.
+--   If all are at work, the new one gets 503.
+-- - Closing: no new connections; requests under way are answered for `drain_timeout`, then canceled.
+-- @module holt.http.server
+local Connection = require("holt.http.connection")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local read_text = require("holt.text").read
+local tls = require("holt.tls")
+
+local WAITING = { idle = true, reading = true, leaving = true }
+local REFUSALS_MAX = 64 -- connections beyond the limit that are told so at a time; more are reset
+local GRACE = 0.1 -- seconds that a connection has for its request before it may have to make room
+local TOLD_EVERY = 60
+
+---@class holt.HttpServer
+---@field node holt.Node
+---@field settings holt.WebOptions
+---@field address string
+---@field wire table The module holt.http.wire.
+---@field open integer Connections.
+---@field answers table<integer, integer> How many had each status.
+---@field answer fun(request: holt.HttpRequest, path: string, connection: holt.HttpConnection): ... Set by its routes.
+local Server = {}
+Server.__index = Server
+
+---@param status integer
+function Server:count(status)
+  self.answers[status] = (self.answers[status] or 0) + 1
+end
+
+---Tell the node's `error` listeners, or the log, what a handler raised.
+---@param label string Its route.
+---@param failure { value: any, traceback: string }|string A string when memory ran out.
+function Server:report(label, failure)
+  local what, value, traceback = "handler of " .. label, failure.value or failure, failure.traceback or ""
+  if not require("holt.node").report(value, traceback, what, self.node) then
+    core.log("error", ("%s raised an error: %s\n%s"):format(what, errors.text(value), traceback))
+  end
+end
+
+--- Connections --------------------------------------------------------------------------------------------------------
+
+local function forget(self, connection)
+  connection.stream:close()
+  if self.connections[connection] then
+    self.connections[connection], self.open = nil, self.open - 1
+  end
+end
+
+local function run(self, connection, method, ...)
+  connection.current = core.current()
+  local ok, err = pcall(method, connection, ...)
+  forget(self, connection)
+  if not ok then
+    error(err, 0)
+  end
+end
+
+local function make_room(self)
+  local oldest, now = nil, core.now()
+  if now >= self.told + TOLD_EVERY then
+    self.told = now
+    core.log("warn", ("%s: HTTP at %s has %d connections, the most there may be: waiting ones are closed, or new ones refused "
+      .. "(max_connections of node:http)"):format(self.node.name, self.address, self.open))
+  end
+  for connection in pairs(self.connections) do
+    if WAITING[connection.state] and connection.since < (oldest and oldest.since or now - GRACE) then
+      oldest = connection
+    end
+  end
+  if oldest then
+    forget(self, oldest)
+  end
+  return oldest ~= nil
+end
+
+local function turn_away(self, connection)
+  if self.refusing >= REFUSALS_MAX then
+    return connection.stream:close(true)
+  end
+  self.refusing = self.refusing + 1
+  core.go(function()
+    run(self, connection, connection.refuse, 503, "the server has too many connections; try again later")
+    self.refusing = self.refusing - 1
+  end)
+end
+
+local function accept(self)
+  for stream in function() return self.listener:accept() end do
+    local connection = Connection.new(self, stream)
+    if self.open < self.settings.max_connections or make_room(self) then
+      self.connections[connection], self.open = true, self.open + 1
+      connection.task = core.go(run, self, connection, connection.serve)
+    else
+      turn_away(self, connection)
+    end
+  end
+end
+
+local function watch_handlers(self)
+  while true do
+    core.sleep(math.min(1, self.settings.handler_timeout / 4))
+    local due = core.now() - self.settings.handler_timeout
+    for connection in pairs(self.connections) do
+      if connection.state == "handling" and connection.since < due then
+        connection.is_overdue = true
+        connection.task:cancel()
+      end
+    end
+  end
+end
+
+--- Keys ---------------------------------------------------------------------------------------------------------------
+
+-- Without waiting: no event and no request may come before the script has set its handlers.
+local function read_keys(self)
+  local texts = {}
+  for i, path in ipairs(self.key_files) do
+    local text, err = read_text(path)
+    if not text then
+      return nil, err
+    end
+    texts[i] = text
+  end
+  return table.concat(texts, "\n")
+end
+
+-- Returns the error, if they cannot be used.
+local function use_keys(self, pem)
+  local ok, err = self.listener:secure(pem)
+  if not ok then
+    return errors.new(err.code, ("%s: %s"):format(table.concat(self.key_files, " with "), err.message))
+  end
+  self.pem = pem
+end
+
+local function watch_keys(self)
+  local problem
+  while true do
+    core.sleep(tls.interval)
+    local pem, err = read_keys(self)
+    if pem and pem ~= self.pem then
+      err = use_keys(self, pem)
+    end
+    if err and err.message ~= problem then
+      core.log("warn", ("%s: HTTP at %s keeps its former keys: %s"):format(self.node.name, self.address, err.message))
+    end
+    problem = err and err.message
+  end
+end
+
+--- Life ---------------------------------------------------------------------------------------------------------------
+
+---Close, and wait until the requests under way are answered; a handler that calls this is not waited for.
+---@param timeout number
+function Server:close(timeout)
+  self.is_closed = true
+  self.listener:close()
+  local deadline, tasks = core.now() + timeout, { table.unpack(self.tasks) }
+  for _, task in ipairs(tasks) do
+    task:cancel()
+  end
+  for connection in pairs(self.connections) do
+    if connection.state == "idle" or connection.state == "leaving" then
+      connection.stream:close()
+    elseif connection.state == "streaming" then
+      connection.task:cancel()
+    end
+    tasks[#tasks + 1] = (not connection.current or connection.current ~= core.current()) and connection.task or nil
+  end
+  for _, task in ipairs(tasks) do
+    task:join(math.max(0, deadline - core.now()))
+  end
+  for _, task in ipairs(tasks) do
+    task:cancel()
+  end
+  core.sleep(0) -- in which those say 503
+end
+
+---@param node holt.Node
+---@param settings holt.WebOptions With all defaults.
+---@param key_files string[] None: no TLS.
+---@param wire table
+---@return holt.HttpServer|nil, holt.Error?
+function Server.new(node, settings, key_files, wire)
+  local self = setmetatable({ node = node, settings = settings, key_files = key_files, wire = wire, connections = {}, answers = {},
+    open = 0, refusing = 0, told = -math.huge }, Server)
+  local pem, err = read_keys(self)
+  if pem then
+    self.listener, err = core.listen(settings.listen)
+  end
+  if self.listener and key_files[1] then
+    err = use_keys(self, pem)
+    if err then
+      self.listener:close()
+    end
+  end
+  if err then
+    return nil, err
+  end
+  self.address = self.listener:address()
+  self.tasks = { core.go(accept, self), core.go(watch_handlers, self), key_files[1] and core.go(watch_keys, self) }
+  return self
+end
+
+return Server

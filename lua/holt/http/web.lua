@@ -1,0 +1,274 @@
+--- `node:http`: the routes of a server, as a script sets them.
+--
+-- After a reload the same address gives the same server, with its connections. The new run's routes take the place of the old ones
+-- when it has succeeded; a server that it does not ask for is closed.
+-- @module holt.http.web
+local Server = require("holt.http.server")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local native = require("holt.native")
+local options = require("holt.options")
+local reload = require("holt.reload")
+local responses = require("holt.http.response")
+local router = require("holt.http.router")
+
+local M = {}
+
+local RULES = {
+  listen = { "string", example = 'listen = ":8080"', default = "127.0.0.1:8080" },
+  tls = { "boolean|string|table" },
+  insecure = { "boolean" },
+  monitor = { "boolean" },
+  dashboard = { "boolean" },
+  token = { "string", is_hidden = true },
+  origins = { "list" },
+  max_connections = { "integer", min = 1, default = 1024 },
+  max_header_bytes = { "integer", min = 256, max = 1 << 20, default = 16 * 1024 },
+  max_body_bytes = { "integer", min = 0, max = 1 << 30, default = 1024 * 1024 },
+  read_timeout = { "seconds", min = 0.01, default = 10 },
+  write_timeout = { "seconds", min = 0.01, default = 30 },
+  idle_timeout = { "seconds", min = 0.01, default = 60 },
+  handler_timeout = { "seconds", min = 0.01, default = 30 },
+}
+local TLS_RULES = { certificate = { "string" }, key = { "string" } }
+local SUBJECT_RULES = { hear = { "string|list" }, emit = { "string|list" } }
+local DRAIN = 5
+
+local servers = setmetatable({}, { __mode = "k" }) -- node -> its servers, as a set
+
+local function setting(node, name)
+  return (node:settings()[name] or {}).value
+end
+
+local function close(server)
+  server:close(setting(server.node, "drain_timeout") or DRAIN)
+  servers[server.node][server] = nil
+end
+
+--- Routes -------------------------------------------------------------------------------------------------------------
+
+---@class holt.Web
+local Web = {}
+Web.__index = Web
+
+local function check_self(self, name)
+  if getmetatable(self) ~= Web then
+    error(("web:%s: call it with a colon, on what node:http returned"):format(name), 3)
+  end
+end
+
+local function add(self, name, method, path, handler)
+  local problem = type(handler) ~= "function" and "the handler must be a function, got " .. type(handler)
+    or self.routes:add(method, path, handler)
+  if problem then
+    error(("web:%s: %s"):format(name, problem), 3)
+  end
+end
+
+for name, method in pairs({ get = "GET", post = "POST", put = "PUT", patch = "PATCH", delete = "DELETE", any = "*" }) do
+  Web[name] = function(self, path, handler)
+    check_self(self, name)
+    add(self, name, method, path, handler)
+    return self
+  end
+end
+
+function Web:before(f)
+  check_self(self, "before")
+  table.insert(self.filters, type(f) == "function" and f or error("web:before: expected a function, got " .. type(f), 2))
+  return self
+end
+
+function Web:files(path, folder)
+  check_self(self, "files")
+  local root = type(folder) == "string" and core.real_path(folder .. "/")
+  if not root then
+    error(("web:files: there is no folder %s, seen from %s"):format(tostring(folder), core.real_path(".")), 2)
+  end
+  local handler, prefix = require("holt.http.files")(root), tostring(path):gsub("/$", "")
+  add(self, "files", "GET", prefix .. "/*file", handler)
+  if prefix ~= "" then
+    add(self, "files", "GET", prefix, handler)
+  end
+  return self
+end
+
+-- A function as it is; for subjects, that method of their bridge.
+local function handler_of(self, name, given, rules, method)
+  if type(given) == "function" then
+    return given
+  elseif given == nil then
+    error(('web:%s: expected a function, or subjects such as { hear = "sensors.>" }'):format(name), 3)
+  end
+  local subjects = options.check("web:" .. name, type(given) == "string" and { hear = given } or given, rules, 1)
+  local bridge, problem = require("holt.http.bridge")(self.node, subjects)
+  if not bridge then
+    error(("web:%s: %s"):format(name, problem), 3)
+  end
+  return function(sink)
+    bridge[method](bridge, sink)
+  end
+end
+
+function Web:websocket(path, given)
+  check_self(self, "websocket")
+  local handler = handler_of(self, "websocket", given, SUBJECT_RULES, "serve")
+  add(self, "websocket", "GET", path, require("holt.http.websocket")(handler, self.settings.origins))
+  return self
+end
+
+function Web:events(path, given)
+  check_self(self, "events")
+  local handler = handler_of(self, "events", given, { hear = SUBJECT_RULES.hear }, "feed")
+  add(self, "events", "GET", path, require("holt.http.events")(handler))
+  return self
+end
+
+function Web:close()
+  check_self(self, "close")
+  close(self.server)
+end
+
+Web.__close = Web.close
+
+function Web:__tostring()
+  return ("holt.web (%s)"):format(self.url)
+end
+
+local function no_route(self, request, path)
+  local allowed, list = {}, {}
+  self.routes:find("", path, allowed)
+  self.built_in:find("", path, allowed)
+  for method in pairs(allowed) do
+    list[#list + 1] = method
+  end
+  if #list == 0 then
+    return responses.refusal(404, "there is no route for " .. request.path)
+  end
+  table.sort(list)
+  local methods = table.concat(list, ", ")
+  return responses.refusal(405, ("%s takes %s"):format(request.path, methods), { Allow = methods })
+end
+
+-- The script's routes come first, but one with parameters does not hide /metrics and its like.
+local function answer(self, request, path, connection)
+  local route, params = self.routes:find(request.method, path)
+  if not route or route.names[1] and self.reserved[path] then
+    route = self.built_in:find(request.method, path) or route
+  end
+  request.params, connection.label = params, route and route.label or "web:before"
+  for i = 1, #self.filters do
+    local status, body, headers = self.filters[i](request)
+    if status ~= nil or body ~= nil then
+      return status, body, headers
+    end
+  end
+  if not route then
+    return no_route(self, request, path)
+  end
+  return route.handler(request)
+end
+
+--- Servers ------------------------------------------------------------------------------------------------------------
+
+local function key_files_of(node, given)
+  if given == true then
+    return { setting(node, "keys") or error("node:http: tls = true takes the node's keys, and it has none; start it with --keys FILE, "
+      .. "or write tls = { certificate = FILE, key = FILE }", 3) }
+  elseif type(given) ~= "table" then
+    return { given or nil }
+  end
+  options.check("node:http: option 'tls'", given, TLS_RULES, 1)
+  return { given.certificate or error("node:http: option 'tls' needs a certificate", 3), given.key }
+end
+
+local function settings_of(given)
+  local settings = {}
+  for name, rule in pairs(RULES) do
+    settings[name] = given[name] == nil and rule.default or given[name]
+  end
+  local problem = not settings.listen:find("^unix:") and core.address_problem(settings.listen)
+  if problem then
+    error(errors.new("bad_address", "HTTP: " .. problem), 0)
+  end
+  local token = settings.token or os.getenv("HOLT_HTTP_TOKEN")
+  settings.token, settings.is_local = token ~= "" and token or nil, core.address_is_local(settings.listen)
+  settings.monitor = settings.dashboard or settings.monitor or settings.monitor == nil and settings.is_local
+  local lack = not settings.tls and "without TLS; give it keys (option 'tls', --keys)"
+    or settings.monitor and not settings.token and "and show the node's state to all; set a token (HOLT_HTTP_TOKEN)"
+  if lack and not settings.is_local and not settings.insecure then
+    local text = "HTTP at %s would be open to other machines %s, or allow that (insecure = true, --insecure)"
+    error(errors.new("insecure", text:format(settings.listen, lack)), 0)
+  end
+  return settings
+end
+
+-- The server that a former run of the script has at this address.
+local function inherit(node, settings, key_files, run)
+  for server in pairs(servers[node]) do
+    if run and server.run and server.run ~= run and server.settings.listen == settings.listen and not server.is_closed then
+      if (#server.key_files == 0) ~= (#key_files == 0) then
+        error("node:http: switching TLS on or off needs a restart", 3)
+      end
+      return server
+    end
+  end
+end
+
+---Raises like holt.node: wrong options at the caller's line, an address or keys that cannot be used as an error table.
+---@param node holt.Node
+---@param given? holt.WebOptions
+---@return holt.Web
+function M.new(node, given)
+  local settings = settings_of(options.check("node:http", given, RULES))
+  if not node:is_open() then
+    error(errors.new("closed", "node:http: the node is closed"), 0)
+  end
+  servers[node] = servers[node] or {}
+  local key_files, run = key_files_of(node, settings.tls), reload.of()
+  local server = inherit(node, settings, key_files, run)
+    or assert(Server.new(node, settings, key_files, native("holt.http.wire", "node:http", 2)))
+  servers[node][server], server.run = true, run
+  local self = setmetatable({ node = node, server = server, settings = settings, address = server.address, routes = router(),
+    built_in = router(), reserved = {}, filters = {}, url = (key_files[1] and "https://" or "http://") .. server.address }, Web)
+  for path, handler in pairs(settings.monitor and require("holt.monitor").routes(node, settings, server.wire) or {}) do
+    self.built_in:add("GET", path, handler)
+    self.reserved[path] = path ~= "/"
+  end
+  local function take_over()
+    server.web, server.settings, server.key_files = self, settings, key_files
+    server.answer = function(request, path, connection)
+      return answer(self, request, path, connection)
+    end
+  end
+  if server.web then
+    reload.later(take_over)
+  else
+    take_over()
+  end
+  reload.closes(self, function()
+    core.go(function() -- after the next run has taken what it wants
+      if server.web == self then
+        close(server)
+      end
+    end)
+  end)
+  return self
+end
+
+---The servers of a node, as a set.
+---@param node holt.Node
+---@return table<holt.HttpServer, true>
+function M.servers(node)
+  return servers[node] or {}
+end
+
+---The node closes.
+---@param node holt.Node
+function M.close_all(node)
+  while next(M.servers(node)) do
+    close((next(servers[node])))
+  end
+end
+
+return M

@@ -1,0 +1,174 @@
+--- A WebSocket: the handshake, and the socket that its handler gets.
+--
+-- - The handler runs in the connection's task. A second task reads, so pings and the close are answered whatever the handler does.
+-- - Messages that the handler has not received yet hold up the reading, and so the client.
+-- - A silent client is pinged after half of `idle_timeout`, and cut after all of it.
+-- @module holt.http.websocket
+local Connection = require("holt.http.connection")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local json = require("holt.json")
+local responses = require("holt.http.response")
+local turns = require("holt.turns")
+
+local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455
+local NORMAL, GOING_AWAY, ABNORMAL, FAILED = 1000, 1001, 1006, 1011
+local BROKE_A_RULE = { [1002] = true, [1007] = true, [1009] = true }
+local READ_BYTES = 16 * 1024
+local FAREWELL = 1 -- seconds that the client has to confirm a close
+
+---@class holt.WebSocket
+local Socket = {}
+Socket.__index = Socket
+
+local function over(self, code)
+  self.code = self.code or code
+  self.arrived:open()
+  self.taken:open()
+end
+
+local function closed(self)
+  return errors.fail("closed", ("the WebSocket is closed (%d)"):format(self.code))
+end
+
+local function write(self, bytes)
+  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  local ok, is_sent = pcall(self.connection.write, self.connection, bytes)
+  if ok and is_sent then
+    return true
+  end
+  self.connection.stream:close(true) -- a frame may have gone out in part
+  over(self, ABNORMAL)
+  if not ok then
+    error(is_sent, 0)
+  end
+  return closed(self)
+end
+
+local function read(self)
+  local connection = self.connection
+  local bytes, silence = connection.bytes:sub(connection.at), connection.server.settings.idle_timeout / 2
+  while bytes do
+    local answer, messages, code = self.framer:feed(bytes)
+    if answer ~= "" then
+      write(self, answer)
+    end
+    while messages[1] and self.inbox[self.at] and not self.code do
+      self.taken:shut()
+      self.taken:wait()
+    end
+    if messages[1] and not self.code then
+      self.inbox, self.at = messages, 1
+      self.arrived:open()
+    end
+    if code then
+      return over(self, code)
+    elseif #bytes == READ_BYTES then
+      core.sleep(0)
+    end
+    local err
+    bytes, err = connection.stream:read(READ_BYTES, silence)
+    if err and err.code == "timeout" and write(self, self.framer:frame("ping", "")) then
+      bytes = connection.stream:read(READ_BYTES, silence)
+    end
+  end
+  over(self, ABNORMAL)
+end
+
+function Socket:receive(timeout)
+  while not self.inbox[self.at] do
+    if self.code then
+      return closed(self)
+    end
+    self.arrived:shut()
+    if not self.arrived:wait(timeout) then
+      return errors.fail("timeout", ("no message came within %g s"):format(timeout))
+    end
+  end
+  self.at = self.at + 2
+  self.taken:open()
+  return self.inbox[self.at - 2], self.inbox[self.at - 1]
+end
+
+function Socket:messages()
+  return function()
+    return self:receive()
+  end
+end
+
+function Socket:send(value, is_binary)
+  local text, err = value, nil
+  if type(value) ~= "string" then
+    text, err = json.encode(value)
+  end
+  if not text then
+    return nil, err
+  end
+  self.connection:breathe()
+  if self.code then
+    return closed(self)
+  end
+  return write(self, self.framer:frame((is_binary or not utf8.len(text)) and "binary" or "text", text))
+end
+
+function Socket:close(code, reason)
+  code, reason = code or NORMAL, reason or ""
+  if math.type(code) ~= "integer" or code < 1000 or code > 4999 or #reason > 123 then
+    error("socket:close: the code is from 1000 to 4999, and the reason has at most 123 bytes", 2)
+  elseif not self.code then
+    over(self, code)
+    write(self, self.framer:frame("close", reason, code))
+  end
+end
+
+local function serve(connection, request, handler)
+  local server = connection.server
+  local self = setmetatable({ connection = connection, framer = server.wire.framer(server.settings.max_body_bytes), turns = turns(1),
+    inbox = {}, at = 1, arrived = core.gate(), taken = core.gate() }, Socket)
+  server:count(101)
+  connection:write(("%sUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n\r\n"):format(responses.begin(101),
+    server.wire.digest("SHA1", request.headers["sec-websocket-key"] .. GUID)))
+  local reader = core.go(function()
+    local framer <close> = self.framer -- luacheck: ignore 211
+    read(self)
+    if BROKE_A_RULE[self.code] then -- it may be sending still, and a reset would overtake the reason
+      core.sleep(0.1)
+    end
+    connection.stream:close()
+  end)
+  local ok = connection:protect(handler, self, request)
+  self:close(server.is_closed and GOING_AWAY or ok and NORMAL or FAILED)
+  reader:join(FAREWELL)
+  connection.stream:close()
+  reader:join()
+end
+
+-- Browsers let any page open a WebSocket, with the user's cookies; the header Origin tells which page it is.
+local function is_welcome(headers, origins)
+  for _, origin in ipairs(origins or {}) do
+    if origin == "*" or origin == headers.origin then
+      return true
+    end
+  end
+  return not headers.origin or headers.origin:lower():match("^https?://(.+)$") == (headers.host or ""):lower()
+end
+
+---The handler of a route.
+---@param handler fun(socket: holt.WebSocket, request: holt.HttpRequest)
+---@param origins? string[]
+---@return fun(request: holt.HttpRequest): ...
+return function(handler, origins)
+  return function(request)
+    local headers = request.headers
+    if (headers.upgrade or ""):lower() ~= "websocket" or headers["sec-websocket-version"] ~= "13" then
+      return responses.refusal(426, "this path is a WebSocket", { Upgrade = "websocket", ["Sec-WebSocket-Version"] = 13 })
+    elseif request.method ~= "GET" or #(headers["sec-websocket-key"] or "") ~= 24 then
+      return responses.refusal(400, "a WebSocket begins with GET and a Sec-WebSocket-Key of 16 bytes")
+    elseif not is_welcome(headers, origins) then
+      return responses.refusal(403, ("pages of %s may not open this WebSocket (option 'origins' of node:http)"):format(headers.origin))
+    end
+    return Connection.TAKE_OVER, function(connection)
+      serve(connection, request, handler)
+    end
+  end
+end

@@ -1,0 +1,71 @@
+--- What needs a person's attention at a node, each with the advice of `holt explain`.
+-- @module holt.monitor.alerts
+local core = require("holt.core")
+local explain = require("holt.cli.explain")
+local limits = require("holt.limits")
+
+local RECENT = 300 -- seconds for which something that has happened stays an alert
+local SOON = 30 * 24 * 3600
+local ALERTS_MAX = 50
+
+local function of_cluster(add, cluster)
+  if cluster.state ~= "member" then
+    add("error", "no_quorum", "This node is no working member (%s): %s", cluster.state, cluster.problem or "it has not joined yet")
+  elseif not cluster.quorum then
+    add("error", "no_quorum", "The cluster has no leader with a majority")
+  end
+  if cluster.disk == "full" then
+    add("error", "disk_full", "The disk of this member is full")
+  end
+end
+
+---@param node holt.Node
+---@param status table As node:status gives it.
+---@param seen table The caller keeps it between calls: when each counter last rose.
+---@return { level: "error"|"warning", code: string, message: string, explain?: string }[]
+return function(node, status, seen)
+  local list, told, now = {}, {}, core.now()
+  local function add(level, code, format, ...)
+    local message = format:format(...)
+    if #list < ALERTS_MAX and not told[message] then
+      list[#list + 1], told[message] = { level = level, code = code, message = message, explain = explain.ways[code] }, true
+    end
+  end
+  local function has_risen(name, count)
+    if count > (seen[name] and seen[name].count or 0) then
+      seen[name] = { count = count, at = now }
+    end
+    return seen[name] and now < seen[name].at + RECENT
+  end
+  if status.cluster then
+    of_cluster(add, status.cluster)
+  end
+  if node.last_error and now < node.last_error.at + RECENT then
+    add("error", node.last_error.code, "%s", node.last_error.message)
+  end
+  local dropped = 0
+  for _, peer in ipairs(status.peers) do
+    dropped = dropped + (peer.dropped or 0)
+    if not peer.up then
+      add("warning", "unreachable", "No link with %s", peer.name or peer.address)
+    end
+  end
+  if has_risen("lost", status.stats.lost) then
+    add("warning", "buffer_full", "This node has missed %d events", status.stats.lost)
+  end
+  if has_risen("dropped", dropped) then
+    add("warning", "buffer_full", "%d events were dropped for peers", dropped)
+  end
+  local reached = {}
+  for name, limit in pairs(status.limits) do
+    reached[name] = has_risen(name, limit.reached) and limit or nil
+  end
+  for _, line in ipairs(limits.lines(reached)) do
+    add("warning", "limit", "Limit %s", line)
+  end
+  local ends = core.node_certificate(node)
+  if ends and ends < os.time() + SOON then
+    add("warning", "expired", "The certificate of this node ends on %s", os.date("!%Y-%m-%d", ends))
+  end
+  return list
+end

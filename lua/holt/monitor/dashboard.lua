@@ -1,0 +1,144 @@
+--- The routes of the dashboard: the page, the state that it polls, and a look into objects.
+-- @module holt.monitor.dashboard
+local alerts = require("holt.monitor.alerts")
+local core = require("holt.core")
+local inspect = require("holt.monitor.inspect")
+local json = require("holt.json")
+local jsonable = require("holt.jsonable")
+local shell = require("holt.collections.shell")
+local show = require("holt.show")
+
+local LISTED_MAX, ROWS_MAX, SEARCHED_MAX, TEXT_MAX = 100, 50, 10000, 500
+local LAG_EVERY = 0.5 -- seconds between two questions to the leader
+local NO_STORE = { ["Cache-Control"] = "no-store" }
+
+--- The state ----------------------------------------------------------------------------------------------------------
+
+-- This node knows its own links at once; those of others from what both ends have announced.
+local function topology(status, graph)
+  local nodes, links, seen = { [status.name] = true }, json.array(), {}
+  local function link(a, b, fields)
+    local key = a < b and a .. " " .. b or b .. " " .. a
+    if not seen[key] then
+      fields.from, fields.to, seen[key], links[#links + 1] = a, b, true, fields
+    end
+  end
+  for name, vertex in pairs(graph) do
+    nodes[name] = vertex.is_reachable
+    for other in pairs(vertex.neighbours) do
+      if graph[other] then
+        link(name, other, { up = vertex.is_reachable and graph[other].is_reachable and graph[other].neighbours[name] == true })
+      end
+    end
+  end
+  for _, peer in ipairs(status.peers) do
+    local name = peer.name or peer.address
+    nodes[name] = nodes[name] or peer.up
+    link(status.name, name, { up = peer.up, buffered = peer.buffered, dropped = peer.dropped, problem = peer.problem })
+  end
+  return nodes, links
+end
+
+-- Only the leader knows the lag of members. It is asked in the background, so that a dead one delays no answer.
+local function add_lags(node, status, graph, kept)
+  local leader = graph[status.leader]
+  if leader and core.now() >= kept.next then
+    kept.next = core.now() + LAG_EVERY
+    core.go_quiet(function()
+      kept.members = (inspect.ask(node, leader.boot, {}, LAG_EVERY) or {}).members
+    end)
+  end
+  for _, known in ipairs(leader and kept.members or {}) do
+    for _, member in ipairs(status.members) do
+      member.lag = member.id == known.id and known.lag or member.lag
+    end
+  end
+end
+
+local function state(node, kept)
+  local status, graph = node:status(), inspect.graph(node)
+  local nodes, links = topology(status, graph)
+  add_lags(node, status, graph, kept)
+  return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,
+    memory = status.memory, cluster = status.cluster, members = status.members, nodes = nodes, links = links,
+    alerts = json.array(alerts(node, status, kept.seen)) })
+end
+
+--- Objects ------------------------------------------------------------------------------------------------------------
+
+local function objects(node, word)
+  local found, count = core.probe_objects(node, SEARCHED_MAX)
+  local list = json.array()
+  for i = 1, #found, 3 do
+    if #list < LISTED_MAX and found[i]:find(word, 1, true) then
+      list[#list + 1] = { name = show.utf8(found[i]), kind = found[i + 1], size = found[i + 2] }
+    end
+  end
+  return { list = list, count = count }
+end
+
+local function text_of(value)
+  local text = show.text(value, { is_plain = true })
+  return show.utf8(#text > TEXT_MAX and text:sub(1, TEXT_MAX):gsub("[\xC0-\xFF][\x80-\xBF]*$", "") .. "…" or text)
+end
+
+local function rows_of(handle, word)
+  local rows, searched = json.array(), 0
+  if handle.kind == "counter" then
+    return { rows = { { "value", text_of(handle:get()) } } }
+  end
+  for key, value in handle:pairs() do
+    searched = searched + 1
+    if #rows == ROWS_MAX or searched > SEARCHED_MAX then
+      return { rows = rows, note = ("Of the first %d entries; holt get and holt export show all."):format(searched - 1) }
+    elseif word == "" or text_of(handle.kind == "queue" and value or key):find(word, 1, true) then
+      rows[#rows + 1] = { text_of(key), text_of(value) }
+    end
+  end
+  return { rows = rows }
+end
+
+local READABLE = { map = true, queue = true, record = true, counter = true }
+
+local function look(node, query)
+  if not READABLE[query.kind] then
+    return { rows = json.array(), note = "The dashboard shows the contents of maps, queues, records and counters." }
+  end
+  local request = { name = query.name, is_local = true, timeout = 1, opened = {} }
+  local ok, result = pcall(function()
+    local handle = shell.open(node, request)
+    local found = rows_of(handle, query.find or "")
+    found.jobs = handle.kind == "queue" and jsonable.value((core.object_jobs(handle[1]))) or nil
+    return found
+  end)
+  for _, handle in ipairs(request.opened) do
+    handle:close()
+  end
+  return ok and result or { rows = json.array(), note = show.utf8(jsonable.error(result).message) }
+end
+
+---The handlers, by path.
+---@param node holt.Node
+---@param wire table
+---@return table<string, function>
+return function(node, wire)
+  local kept = { next = 0, seen = {} }
+  inspect.start(node)
+  return {
+    ["/"] = function()
+      return 302, nil, { Location = "dashboard" }
+    end,
+    ["/dashboard"] = function()
+      return require("holt.monitor.page")(wire)
+    end,
+    ["/dashboard/state"] = function()
+      return 200, state(node, kept), NO_STORE
+    end,
+    ["/dashboard/objects"] = function(request)
+      return 200, objects(node, request.query.find or ""), NO_STORE
+    end,
+    ["/dashboard/object"] = function(request)
+      return 200, look(node, request.query), NO_STORE
+    end,
+  }
+end

@@ -1,0 +1,85 @@
+--- The routes that show a node: /metrics, /health, /ready, /status and the dashboard. All of them only read.
+-- @module holt.monitor
+local core = require("holt.core")
+local jsonable = require("holt.jsonable")
+local responses = require("holt.http.response")
+
+local M = {}
+
+local METRICS = { ["Content-Type"] = "text/plain; version=0.0.4; charset=utf-8" }
+local CHALLENGE = { ["WWW-Authenticate"] = 'Basic realm="holt"' }
+
+-- Why the node cannot do its work now; nil: it can.
+local function unready(node)
+  local cluster = node.cluster_settings.is_member and core.cluster_status(node)
+  if cluster then
+    return cluster.state ~= "member" and (cluster.problem or "this node is no member yet")
+      or not cluster.quorum and "no leader with a majority is known"
+      or not core.cluster_has_state(node) and "this member is catching up"
+      or cluster.disk == "full" and "the disk is full"
+      or nil
+  end
+  local _, err = node:ready(0)
+  return err and err.message
+end
+
+-- Why the node will not work again without a person; nil: it will.
+local function unhealthy(node)
+  local cluster = node.cluster_settings.is_member and core.cluster_status(node)
+  return cluster and cluster.state == "failed" and (cluster.problem or "this member has stopped") or nil
+end
+
+-- The token as a bearer, or as the password that a browser asks for. Digests are compared, so that the time tells nothing.
+local function has_token(request, token, wire)
+  local scheme, given = (request.headers.authorization or ""):match("^(%a+) +(.*)$")
+  if scheme and scheme:lower() == "basic" then
+    given = (wire.from_base64(given) or ""):match(":(.*)$")
+  end
+  return given ~= nil and wire.digest("SHA256", given) == wire.digest("SHA256", token)
+end
+
+-- A page of another site can give its own name the address 127.0.0.1, and a proxy makes everything look local.
+local function is_from_here(headers)
+  local host = (headers.host or "localhost"):lower():gsub(":%d+$", "")
+  return core.address_is_local(host .. ":1") and not headers["x-forwarded-for"] and not headers.forwarded
+end
+
+---The handlers, by path.
+---@param node holt.Node
+---@param settings holt.WebOptions
+---@param wire table
+---@return table<string, function>
+function M.routes(node, settings, wire)
+  core.probe_start(node, false)
+  local function refusal(request)
+    if settings.token and not has_token(request, settings.token, wire) then
+      return 401, "this needs the token of the node, as a bearer or as the password of any user", CHALLENGE
+    elseif not settings.token and not settings.insecure and not is_from_here(request.headers) then
+      return 403, "without a token (HOLT_HTTP_TOKEN) this answers only under the name localhost or 127.0.0.1, and not through a proxy"
+    end
+  end
+  local routes = settings.dashboard and require("holt.monitor.dashboard")(node, wire) or {}
+  routes["/metrics"] = function()
+    return 200, require("holt.monitor.prometheus")(node), METRICS
+  end
+  routes["/status"] = function()
+    return 200, jsonable.value(node:status())
+  end
+  for path, handler in pairs(routes) do
+    routes[path] = function(request)
+      if refusal(request) then
+        return responses.refusal(refusal(request))
+      end
+      return handler(request)
+    end
+  end
+  for path, check in pairs({ ["/health"] = unhealthy, ["/ready"] = unready }) do
+    routes[path] = function(request) -- load balancers have no token, and get no reason
+      local reason = check(node)
+      return reason and 503 or 200, { ok = not reason, reason = not refusal(request) and reason or nil }
+    end
+  end
+  return routes
+end
+
+return M

@@ -1,0 +1,148 @@
+--- What nodes with the option `trace` tell each other: the steps of an event for `holt why`, and the lag of members for dashboards.
+-- Each serves a subject of its own. No values of events are kept or sent.
+-- @module holt.monitor.inspect
+local core = require("holt.core")
+local errors = require("holt.errors")
+local json = require("holt.json")
+local jsonable = require("holt.jsonable")
+
+local M = {}
+
+local PREFIX = "_holt.inspect."
+local STEPS_MAX, RECENT = 4096, 20
+
+local tracing = setmetatable({}, { __mode = "k" })
+
+local function parse(id)
+  local boot, sequence = tostring(id):match("^%s*(%x+)%-(%d+)%s*$")
+  if boot and #boot == 16 and #sequence <= 18 then
+    return tonumber(boot, 16), tonumber(sequence)
+  end
+end
+
+-- Oldest first, with times in seconds since 1970.
+local function steps_of(node, most, ...)
+  local found, steps, offset = core.probe_steps(node, most, ...), json.array(), core.wall() - core.now()
+  for i = #found, 1, -1 do
+    local step = found[i]
+    step.at, step.node, step.detail = step.at + offset, node.name, require("holt.show").utf8(step.detail)
+    steps[#steps + 1] = step
+  end
+  return steps
+end
+
+local function answer(node, request)
+  if request.id then
+    return { steps = parse(request.id) and steps_of(node, STEPS_MAX, parse(request.id)) or {}, now = core.wall() }
+  end
+  return jsonable.value(node.cluster_settings.is_member and core.cluster_status(node) or {})
+end
+
+---Keep the steps of events from now on, and answer other nodes.
+---@param node holt.Node
+function M.start(node)
+  if tracing[node] then
+    return
+  end
+  tracing[node] = true
+  core.probe_start(node, true)
+  assert(core.node_serve(node, PREFIX .. node.boot, function(request)
+    return answer(node, request)
+  end))
+end
+
+---Ask another node.
+---@param node holt.Node
+---@param boot integer
+---@param request { id?: string }
+---@param timeout number
+---@return table|nil, holt.Error?
+function M.ask(node, boot, request, timeout)
+  return core.node_call(node, PREFIX .. ("%016x"):format(boot), timeout, request)
+end
+
+-- The steps at another node, by our clock where theirs is provably off.
+local function steps_at(node, boot, id, timeout)
+  local asked = core.wall()
+  local reply, err = M.ask(node, boot, { id = id }, timeout)
+  if not reply then
+    error(err, 0)
+  end
+  local answered = core.wall()
+  local skew = (reply.now < asked or reply.now > answered) and reply.now - (asked + answered) / 2 or 0
+  for _, step in ipairs(reply.steps) do
+    step.at = step.at - skew
+  end
+  return reply.steps
+end
+
+-- In the order of time; a handler that has ended is not shown as waiting.
+local function ordered(steps)
+  local list, ended, places = json.array(), {}, {}
+  for i = #steps, 1, -1 do
+    local step = steps[i]
+    local run = ("%s %s %a"):format(step.node, step.detail, step.at)
+    if step.step ~= "waiting" or not ended[run] then
+      list[#list + 1], ended[run], places[step] = step, true, i
+    end
+  end
+  table.sort(list, function(a, b)
+    return a.at < b.at or a.at == b.at and places[a] < places[b]
+  end)
+  return list
+end
+
+local UNTRACED = "keeps no steps; start it with --trace"
+
+---The life of an event at all nodes that can be asked; without an id, the latest events at this node. Raises error tables.
+---@param node holt.Node
+---@param id string|nil
+---@param timeout number
+---@return { steps: table[], missing: { node: string, reason: string }[] }
+function M.why(node, id, timeout)
+  local missing = json.array({ not tracing[node] and { node = node.name, reason = UNTRACED } or nil })
+  if id == nil then
+    return { steps = steps_of(node, RECENT), missing = missing }
+  elseif not parse(id) then
+    error(errors.new("invalid", ("'%s' is no id of an event; holt.event().id gives one, such as %s-1"):format(id, node.boot)), 0)
+  end
+  local steps, tasks = steps_of(node, STEPS_MAX, parse(id)), {}
+  for name, vertex in pairs(M.graph(node)) do
+    tasks[name] = vertex.is_reachable and core.go_quiet(steps_at, node, vertex.boot, id, timeout)
+  end
+  for name, task in pairs(tasks) do
+    local ok, found = false, { message = "no link leads there" }
+    if task then
+      ok, found = task:join()
+    end
+    if ok then
+      table.move(found, 1, #found, #steps + 1, steps)
+    else
+      missing[#missing + 1] = { node = name, reason = found.code == "no_responder" and UNTRACED or "did not answer: " .. found.message }
+    end
+  end
+  table.sort(missing, function(a, b)
+    return a.node < b.node
+  end)
+  return { steps = ordered(steps), missing = missing }
+end
+
+---The other nodes by name, each with the names of its neighbours. Of several boots of one name, the reachable one counts.
+---@param node holt.Node
+---@return table<string, { boot: integer, is_reachable: boolean, neighbours: table<string, true> }>
+function M.graph(node)
+  local by_boot, by_name = core.probe_graph(node), {}
+  for boot, vertex in pairs(by_boot) do
+    if vertex.name ~= node.name and (vertex.is_reachable or not by_name[vertex.name]) then
+      vertex.boot, vertex.neighbours, by_name[vertex.name] = boot, {}, vertex
+      for _, other in ipairs(vertex) do
+        if by_boot[other] then
+          vertex.neighbours[by_boot[other].name] = true
+        end
+      end
+    end
+  end
+  return by_name
+end
+
+return M

@@ -1,0 +1,77 @@
+--- The dashboard's page. It loads nothing from outside, and its policy lets only this style and this script run.
+-- @module holt.monitor.page
+local SCRIPT = require("holt.monitor.script")
+
+local STYLE = [[
+:root { color-scheme: light dark; --page: #f4f3ef; --card: #fff; --ink: #1d2421; --dim: #5d6863; --line: #dddcd5;
+  --good: #17734d; --warning: #925c00; --error: #bd2a22; --accent: #1d63b0 }
+@media (prefers-color-scheme: dark) { :root { --page: #121614; --card: #1b211e; --ink: #e4e9e6; --dim: #9aa7a0; --line: #313a35;
+  --good: #57c793; --warning: #e8b04c; --error: #ff8177; --accent: #7ab4f5 } }
+* { box-sizing: border-box }
+[hidden] { display: none !important }
+body { margin: 0 auto; padding: 16px; max-width: 1180px; background: var(--page); color: var(--ink); font: 15px/1.45 system-ui, sans-serif }
+header { display: flex; flex-wrap: wrap; gap: 4px 16px; align-items: baseline; margin-bottom: 14px }
+h1 { margin: 0; font-size: 22px } h2 { margin: 0 0 8px; font-size: 15px } h1, h2, td, p { overflow-wrap: anywhere }
+p { margin: 4px 0 } a { color: var(--accent) } nav { margin-left: auto }
+main, #charts, #alerts { display: grid; gap: 12px }
+main { grid-template-columns: repeat(auto-fit, minmax(min(100%, 420px), 1fr)) }
+#charts { grid-template-columns: repeat(4, 1fr) } #charts, #alerts { grid-column: 1 / -1 } #alerts:empty { display: none }
+@media (max-width: 700px) { #charts { grid-template-columns: 1fr 1fr } nav { margin: 0 } }
+section { min-width: 0; padding: 12px 14px; border: 1px solid var(--line); border-radius: 8px; background: var(--card) }
+#alerts section { border-left: 4px solid } #charts b { font-size: 22px } #charts svg { display: block; width: 100%; height: 44px }
+polyline { fill: none; stroke: var(--accent); stroke-width: 2; vector-effect: non-scaling-stroke }
+table { width: 100%; margin-bottom: 10px; border-collapse: collapse; font-variant-numeric: tabular-nums }
+th { color: var(--dim); font-weight: normal; text-align: left } td { border-top: 1px solid var(--line); vertical-align: top }
+th, td { min-width: 4em; padding: 5px 8px 5px 0 } #rows td { font: 13px/1.5 ui-monospace, monospace }
+input { width: 100%; margin-bottom: 6px; padding: 7px; border: 1px solid var(--line); border-radius: 5px; background: none; font: inherit }
+button { padding: 0; border: 0; background: none; color: var(--accent); font: inherit; text-align: left; cursor: pointer;
+  text-decoration: underline }
+#graph { display: block; width: 100%; max-height: 300px } #graph text { fill: var(--ink); font-size: 14px; text-anchor: middle }
+#graph line, #graph circle { stroke: currentColor; stroke-width: 2; fill: var(--card) } #graph .leader { fill: currentColor }
+#graph .error { stroke-dasharray: 5 4 }
+.dim { color: var(--dim) } .good { color: var(--good) } .warning { color: var(--warning) } .error { color: var(--error) }
+.stale main { opacity: .45 }
+]]
+
+local PAGE = [[
+<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>holt</title>
+<link rel="icon" href="data:,">
+<style>]] .. STYLE .. [[</style>
+<header>
+  <h1 id="name">holt</h1><b id="verdict" role="status"></b><span id="summary" class="dim"></span>
+  <nav><a href="metrics">metrics</a> · <a href="status">status</a></nav>
+</header>
+<main>
+  <div id="alerts"></div>
+  <div id="charts"></div>
+  <section><h2>Topology</h2><svg id="graph" viewBox="0 0 400 280" role="img" aria-label="Nodes and their links"></svg></section>
+  <section>
+    <div class="of-cluster"><h2>Cluster</h2><table id="members"></table></div>
+    <h2>Links of this node</h2><table id="links"></table>
+  </section>
+  <section class="of-cluster">
+    <h2>Objects</h2><input id="find-object" type="search" placeholder="Find by name" aria-label="Find by name">
+    <table id="objects"></table><p id="objects-note" class="dim"></p>
+  </section>
+  <section class="of-cluster">
+    <h2 id="object">Contents</h2><input id="find-row" type="search" placeholder="Find a key or item" aria-label="Find a key or item" hidden>
+    <p id="rows-note" class="dim">Choose an object to look into it.</p><table id="rows"></table>
+  </section>
+</main>
+<script>]] .. SCRIPT .. "</script>\n</html>\n"
+
+local POLICY = "default-src 'none'; connect-src 'self'; img-src data:; frame-ancestors 'none'; "
+  .. "style-src 'sha256-%s'; script-src 'sha256-%s'"
+
+---@param wire table
+---@return integer status, string page, table headers
+return function(wire)
+  return 200, PAGE, {
+    ["Content-Type"] = "text/html; charset=utf-8",
+    ["Content-Security-Policy"] = POLICY:format(wire.digest("SHA256", STYLE), wire.digest("SHA256", SCRIPT)),
+  }
+end

@@ -1,0 +1,153 @@
+--- The text of /metrics: the node's figures, then the script's.
+-- @module holt.monitor.prometheus
+local core = require("holt.core")
+local limits = require("holt.limits")
+local metric = require("holt.metric")
+
+local OBJECTS_MAX = 10000 -- with a series each; holt_objects counts all
+
+-- Each: the name without holt_, the field that has its value, the help. Names of counters end with _total.
+local STATS = {
+  { "events_emitted_total", "emitted", "Events that this node emitted." },
+  { "events_received_total", "received", "Events that came over links, duplicates included." },
+  { "events_delivered_total", "delivered", "Events that had a handler here." },
+  { "events_forwarded_total", "forwarded", "Copies of events that were passed on." },
+  { "events_duplicate_total", "duplicates", "Events that came a second time." },
+  { "events_lost_total", "lost", "Events that this node missed for good (gap)." },
+  { "events_denied_total", "denied", "Events and requests that the rules of a certificate forbid." },
+  { "events_without_peer_total", "no_peer", "Own events that had no peer to go to." },
+  { "events_queued", "queued", "Events that wait for their handlers." },
+  { "handler_errors_total", "errors", "Handlers and tasks that raised an error." },
+  { "slow_handlers_total", "slow_handlers", "Runs of Lua that held the loop for longer than handler_warning." },
+  { "tasks", "tasks", "Tasks that have not ended, handlers included." },
+  { "links", "links", "Links that are up." },
+  { "lua_memory_bytes", "memory", "Memory of the Lua state." },
+  { "resident_memory_bytes", "resident", "Resident memory of the process." },
+}
+local LINKS = {
+  { "link_up", "up", "Whether the link is up." },
+  { "link_buffered_messages", "buffered", "Messages that the peer has not acknowledged." },
+  { "link_buffered_bytes", "buffered_bytes", "Bytes of those messages." },
+  { "link_dropped_total", "dropped", "Messages that were dropped for the peer." },
+  { "link_connects_total", "connects", "Finished handshakes with the peer." },
+}
+local LIMITS = {
+  { "limit_used", "used", "What is in use of a limit." },
+  { "limit_max", "max", "The limit." },
+  { "limit_reached_total", "reached", "How often it was reached." },
+}
+local CLUSTER = {
+  { "cluster_quorum", "quorum", "Whether a leader with a majority is known." },
+  { "cluster_leader", "is_leader", "Whether this member leads." },
+  { "cluster_members", "count", "Members of the cluster." },
+  { "cluster_term", "term", "The Raft term, which rises with each election." },
+  { "cluster_commit_index", "commit", "The last committed entry of the log." },
+  { "cluster_applied_index", "applied", "The last entry that is applied here." },
+  { "cluster_pending_operations", "pending", "Operations of this member without an answer." },
+  { "cluster_log_bytes", "log_bytes", "Size of the log." },
+  { "cluster_disk_full", "is_full", "Whether this member waits for room on its disk." },
+}
+local MEMBERS = {
+  { "member_linked", "linked", "Whether this member has a link with that one." },
+  { "member_lag_entries", "lag", "Entries that the member lacks; known at the leader." },
+}
+local HISTOGRAMS = {
+  { "event", "From emit until the handler ended, without the time on the wire." },
+  { "handler", "From the start of a handler of events or calls until its end." },
+  { "commit", "From a write of this member until it is committed and applied here." },
+  { "sync", "From a write to the disk until it is synced, for the log and for journals." },
+}
+
+-- `rows` maps labels to the table that has the fields.
+local function put(out, definitions, rows)
+  for _, definition in ipairs(definitions) do
+    local name, field, has_head = "holt_" .. definition[1], definition[2], false
+    for labels, row in pairs(rows) do
+      local value = row[field]
+      if value ~= nil then
+        has_head = has_head or not metric.put_head(out, name, name:find("_total$") and "counter" or "gauge", definition[3])
+        metric.put(out, name, labels, value == true and 1 or value or 0)
+      end
+    end
+  end
+end
+
+local function labelled(label, rows)
+  local result = {}
+  for key, row in pairs(rows) do
+    result[metric.label(label, type(key) == "string" and key or row.name or row.address or row.id)] = row
+  end
+  return result
+end
+
+local function resident_bytes()
+  local file <close> = io.open("/proc/self/status")
+  local kib = file and file:read("a"):match("VmRSS:%s*(%d+)")
+  return kib and kib * 1024
+end
+
+local beginnings = {} -- of the lines of objects, by kind and name: escaping is most of their cost
+
+local function put_objects(out, node)
+  local objects, count = core.probe_objects(node, OBJECTS_MAX)
+  put(out, { { "objects", 1, "Shared objects of the cluster." } }, { [""] = { count } })
+  metric.put_head(out, "holt_object_size", "gauge", "Entries of a map or record, ready items of a queue.")
+  local at = #out
+  for i = 1, #objects, 3 do
+    local name, kind = objects[i], objects[i + 1]
+    local known = beginnings[kind] or {}
+    if not known[name] then
+      beginnings[kind], known[name] = known, ('holt_object_size{kind="%s",%s} '):format(kind, metric.label("name", name))
+    end
+    at = at + 1
+    out[at] = known[name] .. objects[i + 2]
+  end
+end
+
+local function put_servers(out, node)
+  local servers, answers = {}, {}
+  for server in pairs(require("holt.http.web").servers(node)) do
+    local label = metric.label("address", server.address)
+    servers[label] = server
+    for status, count in pairs(server.answers) do
+      answers[label .. "," .. metric.label("status", status)] = { count }
+    end
+  end
+  put(out, { { "http_connections", "open", "Open connections of an HTTP server." } }, servers)
+  put(out, { { "http_responses_total", 1, "Responses of an HTTP server." } }, answers)
+end
+
+---@param node holt.Node
+---@return string
+return function(node)
+  local out, stats, links = {}, assert(node:stats()), labelled("peer", core.node_peers(node))
+  stats.tasks, stats.memory, stats.resident, stats.links = core.task_count(), core.memory().bytes, resident_bytes(), 0
+  stats.errors = node.error_count or 0
+  for _, link in pairs(links) do
+    stats.links = stats.links + (link.up and 1 or 0)
+  end
+  local identity = metric.label("node", node.name) .. "," .. metric.label("version", core.version)
+  put(out, { { "info", 1, "The node's name and version." } }, { [identity] = { 1 } })
+  put(out, { { "certificate_expiry_timestamp_seconds", 1, "When the node's certificate ends." } },
+    { [""] = { (core.node_certificate(node)) } })
+  put(out, STATS, { [""] = stats })
+  put(out, LINKS, links)
+  put(out, LIMITS, labelled("limit", limits.of(node)))
+  local histograms, bounds = core.probe_histograms(node)
+  for _, histogram in ipairs(HISTOGRAMS) do
+    local name = ("holt_%s_duration_seconds"):format(histogram[1])
+    metric.put_head(out, name, "histogram", histogram[2])
+    metric.put_histogram(out, name, "", histograms[histogram[1]], bounds)
+  end
+  local cluster = node.cluster_settings.is_member and core.cluster_status(node)
+  if cluster then
+    cluster.is_leader, cluster.count, cluster.is_full = cluster.role == "leader", #cluster.members, cluster.disk == "full"
+    put(out, CLUSTER, { [""] = cluster })
+    put(out, MEMBERS, labelled("member", cluster.members))
+    put_objects(out, node)
+  end
+  put_servers(out, node)
+  metric.put_all(out)
+  out[#out + 1] = ""
+  return table.concat(out, "\n")
+end

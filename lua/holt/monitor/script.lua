@@ -1,0 +1,157 @@
+--- The dashboard's JavaScript. It builds elements and text nodes, and never parses markup, so users' text stays text.
+-- @module holt.monitor.script
+return [==[
+"use strict";
+const STATE_MS = 250, OBJECTS_MS = 1000, ANSWER_MS = 2000, POINTS = 60, DRAWN_MAX = 60;
+const SVG = new Set(["svg", "polyline", "line", "circle", "text", "title"]);
+const $ = id => document.getElementById(id);
+const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 }).format;
+const by = field => (a, b) => String(a[field]).localeCompare(b[field], "en", { numeric: true });
+
+function make(tag, attributes, ...children) {
+  const element = SVG.has(tag) ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  element.append(...children);
+  return element;
+}
+
+// Only what has changed is replaced, so that focus, selections and clicks survive.
+function update(parent, children) {
+  children.forEach((child, i) => {
+    const old = parent.childNodes[i], fresh = child instanceof Node ? child : new Text(child);
+    if (!old) parent.append(fresh);
+    else if (old.cloneNode().isEqualNode(fresh.cloneNode())) update(old, [...fresh.childNodes]);
+    else old.replaceWith(fresh);
+  });
+  while (parent.childNodes.length > children.length) parent.lastChild.remove();
+}
+
+const show = (id, ...children) => update($(id), children);
+const marked = (level, text) => make("span", { class: level }, text);
+const row = (tag, cells) => make("tr", {}, ...cells.map(cell => make(tag, {}, cell ?? "–")));
+const table = (id, head, rows) => show(id, row("th", rows.length ? head : ["None."]), ...rows.map(cells => row("td", cells)));
+
+async function get(path, query = {}) {
+  const url = `${location.origin}${location.pathname}/${path}?${new URLSearchParams(query)}`;
+  const response = await fetch(url, { signal: AbortSignal.timeout(ANSWER_MS) });
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  return response.json();
+}
+
+const charts = [
+  { title: "Emitted", unit: "events/s", count: state => state.stats.emitted },
+  { title: "Received", unit: "events/s", count: state => state.stats.received },
+  { title: "Committed", unit: "entries/s", count: state => state.cluster?.commit ?? 0 },
+  { title: "Lua memory", unit: "MB", level: state => state.memory / 1e6 },
+].map(chart => ({ ...chart, values: [] }));
+let sampled;
+
+function showCharts(state) {
+  if (sampled?.boot !== state.boot) sampled = state;
+  const seconds = state.now - sampled.now;
+  if (seconds >= 1) {
+    for (const chart of charts) {
+      const value = chart.level ? chart.level(state) : Math.max(0, chart.count(state) - chart.count(sampled)) / seconds;
+      chart.values = [...chart.values, value].slice(-POINTS);
+    }
+    sampled = state;
+  }
+  show("charts", ...charts.map(({ title, unit, values }) => {
+    const top = Math.max(1, ...values);
+    const points = values.map((value, i) => `${100 * i / Math.max(1, values.length - 1)},${38 - 34 * value / top}`);
+    return make("section", {}, make("p", { class: "dim" }, title), make("b", {}, values.length ? short(values.at(-1)) : "–"),
+      marked("dim", " " + unit),
+      make("svg", { viewBox: "0 0 100 40", preserveAspectRatio: "none" }, make("polyline", { points: points.join(" ") })));
+  }));
+}
+
+function showGraph(state, leader) {
+  const others = Object.keys(state.nodes).filter(name => name !== state.name).map(name => ({ name })).sort(by("name"));
+  const names = [state.name, ...others.map(other => other.name)].slice(0, DRAWN_MAX), isCrowded = names.length > 12;
+  const places = new Map(names.map((name, i) => {
+    const angle = 2 * Math.PI * i / names.length, reach = names.length > 1 ? 1 : 0;
+    return [name, { x: 200 + reach * 140 * Math.sin(angle), y: 140 - reach * 98 * Math.cos(angle) }];
+  }));
+  const lines = state.links.filter(link => places.has(link.from) && places.has(link.to)).map(link => {
+    const a = places.get(link.from), b = places.get(link.to);
+    return make("line", { x1: a.x, y1: a.y, x2: b.x, y2: b.y, class: link.up ? "good" : "error" });
+  });
+  const nodes = [...places].flatMap(([name, { x, y }]) => {
+    const isUp = state.nodes[name], label = (name.length > 16 ? name.slice(0, 15) + "…" : name);
+    const note = !isUp ? " (down)" : name === leader ? " (leader)" : "";
+    return [
+      make("circle", { cx: x, cy: y, r: isCrowded ? 5 : 13, class: !isUp ? "error" : name === leader ? "good leader" : "good" },
+        make("title", {}, name)),
+      make("text", { x, y: y < 140 ? y - 21 : y + 31 }, isCrowded && !note && name !== state.name ? "" : label + note),
+    ];
+  });
+  const more = others.length + 1 - names.length;
+  show("graph", ...lines, ...nodes, make("text", { x: 60, y: 275 }, more ? `and ${more} more` : ""));
+}
+
+function showState(state) {
+  const members = (state.members ?? []).sort(by("name")), cluster = state.cluster;
+  const leader = cluster?.quorum ? members.find(member => member.leader && member.linked)?.name : undefined;
+  const level = state.alerts.some(alert => alert.level === "error") ? "error" : state.alerts.length ? "warning" : "good";
+  document.title = `${state.name} · holt`;
+  show("name", state.name);
+  show("verdict", marked(level, level === "good" ? "All is well" : `${state.alerts.length} alert${state.alerts.length > 1 ? "s" : ""}`));
+  show("summary", (cluster ? `cluster ${cluster.name} · ${leader ? "leader " + leader : "no leader"} · term ${cluster.term} · ` : "")
+    + `holt ${state.version}`);
+  show("alerts", ...state.alerts.map(alert => make("section", { class: alert.level }, make("p", {}, make("b", {}, alert.message)),
+    make("p", { class: "dim" }, `${alert.code}: ${alert.explain ?? "an error of the script"}`))));
+  for (const part of document.querySelectorAll(".of-cluster")) part.hidden = !cluster;
+  table("members", ["member", "role", "link", "lag"], members.map(member => [
+    member.name ?? member.id, leader && member.name === leader ? "leader" : member.role,
+    member.self ? "this node" : member.linked ? marked("good", "up") : marked("error", "down"), member.lag]));
+  table("links", ["peer", "state", "buffered", "dropped"], state.links.filter(link => link.from === state.name).sort(by("to")).map(link => [
+    link.to, link.up ? marked("good", "up") : marked("error", link.problem ?? "down"), link.buffered, link.dropped]));
+  showGraph(state, leader);
+  showCharts(state);
+}
+
+let chosen;
+
+async function showObjects() {
+  const { list, count } = await get("objects", { find: $("find-object").value });
+  table("objects", ["name", "kind", "size"], list.sort(by("name")).map(({ name, kind, size }) =>
+    [make("button", { "data-name": name, "data-kind": kind }, name), kind, size]));
+  show("objects-note", list.length < count ? `${list.length} of ${count} objects.` : "");
+  const asked = chosen;
+  if (!asked) return;
+  const { rows, note, jobs } = await get("object", { ...asked, find: $("find-row").value });
+  if (asked !== chosen) return;
+  const counts = jobs ? ["ready", "leased", "delayed", "waiting"].map(state => `${jobs[state]} ${state}`).join(", ") + ". " : "";
+  show("object", `${asked.kind} ${asked.name}`);
+  show("rows-note", counts + (jobs?.is_paused ? "Paused. " : "") + (note ?? ""));
+  table("rows", jobs ? ["place", "item"] : ["key", "value"], rows);
+}
+
+const refreshObjects = () => showObjects().catch(() => {}); // refreshState tells of a node that is gone
+
+async function refreshState() {
+  const state = await get("state").catch(() => null);
+  document.body.classList.toggle("stale", !state);
+  if (state) showState(state);
+  else show("verdict", marked("error", "This node does not answer; below is its last state"));
+}
+
+async function repeat(refresh, pause) {
+  try {
+    if (!document.hidden) await refresh();
+  } finally {
+    setTimeout(repeat, pause, refresh, pause);
+  }
+}
+
+$("objects").addEventListener("click", async ({ target }) => {
+  if (!target.dataset.kind) return;
+  chosen = { ...target.dataset };
+  Object.assign($("find-row"), { hidden: false, value: "" });
+  await refreshObjects();
+  $("object").scrollIntoView({ block: "nearest" });
+});
+document.addEventListener("input", refreshObjects);
+repeat(refreshState, STATE_MS);
+repeat(refreshObjects, OBJECTS_MS);
+]==]

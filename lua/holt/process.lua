@@ -1,0 +1,200 @@
+--- Other programs, without holding the loop: `holt.process`. No shell is involved, so arguments stay what they are.
+-- @module holt.process
+local core = require("holt.core")
+local errors = require("holt.errors")
+local options = require("holt.options")
+local reload = require("holt.reload")
+
+local M = {}
+
+local OUTPUT_MAX = 64 * 1024 * 1024
+local STREAM = { "string", values = { "pipe", "inherit" } }
+local SPAWN_RULES = { env = { "table" }, directory = { "string" }, stdin = STREAM, stdout = STREAM, stderr = STREAM }
+local RUN_RULES = {
+  env = { "table" },
+  directory = { "string" },
+  input = { "string" },
+  timeout = { "seconds" },
+  max_bytes = { "integer", min = 0 },
+}
+
+--- Pipes --------------------------------------------------------------------------------------------------------------
+
+---@class holt.Pipe
+local Pipe = {}
+Pipe.__index = Pipe
+
+local function until_end(self, text, err)
+  if text then
+    return text
+  elseif self.is_ended or err.code == "end_of_stream" then
+    self.is_ended = true
+    self.stream:close()
+    return nil
+  end
+  return nil, err
+end
+
+function Pipe:read(most, timeout)
+  return until_end(self, self.stream:read(most, timeout))
+end
+
+function Pipe:read_line(timeout)
+  return until_end(self, self.stream:read_line(timeout))
+end
+
+function Pipe:lines()
+  return function()
+    local line, err = self:read_line()
+    return err and error(err, 0) or line
+  end
+end
+
+function Pipe:write(text, timeout)
+  local ok, err = self.stream:write(text, timeout)
+  if not ok then
+    return nil, err
+  end
+  return self.stream:write("", timeout) -- waits until the system has all of it, so that a close cuts nothing off
+end
+
+function Pipe:close()
+  self.stream:close()
+end
+
+--- A running program --------------------------------------------------------------------------------------------------
+
+---@class holt.Child
+local Child = {}
+Child.__index = Child
+
+function Child:wait(timeout)
+  local code, signal = self.process:wait(timeout)
+  if not code then
+    return errors.fail("timeout", ("%s is still running after %g s"):format(self.name, timeout))
+  end
+  return { ok = code == 0 and not signal, code = not signal and code or nil, signal = signal }
+end
+
+function Child:kill(signal)
+  return self.process:kill(signal)
+end
+
+function Child:close()
+  self.process:kill("KILL")
+  for _, name in ipairs({ "stdin", "stdout", "stderr" }) do
+    if self[name] then
+      self[name].stream:close(true)
+    end
+  end
+end
+
+Child.__close = Child.close
+
+local function words_of(what, command)
+  if type(command) ~= "table" or #command == 0 then
+    error(what .. ': expected the program and its arguments as a list, such as { "ls", "-l" }', 3)
+  end
+  local words = {}
+  for i, word in pairs(command) do
+    if math.type(i) ~= "integer" then
+      error(("%s: options such as '%s' go into a second table"):format(what, tostring(i)), 3)
+    elseif i > 1 and command[i - 1] == nil then
+      error(("%s: word %d of the command is nil"):format(what, i - 1), 3)
+    elseif type(word) ~= "string" and type(word) ~= "number" or tostring(word):find("\0", 1, true) then
+      error(("%s: word %d of the command must be a string without a zero byte"):format(what, i), 3)
+    end
+    words[i] = tostring(word)
+  end
+  return words
+end
+
+local function start(words, opts, stderr)
+  words.env, words.directory = opts.env, opts.directory
+  words.stdin, words.stdout, words.stderr = opts.stdin or "pipe", opts.stdout or "pipe", stderr
+  local process, err = core.spawn(words)
+  if not process then
+    err.message = opts.directory and ("%s (in the folder %s)"):format(err.message, opts.directory) or err.message
+    return nil, err
+  end
+  local child = setmetatable({ process = process, pid = process:pid(), name = words[1] }, Child)
+  for _, name in ipairs({ "stdin", "stdout", "stderr" }) do
+    if process[name] then
+      process[name]:pace()
+      child[name] = setmetatable({ stream = process[name] }, Pipe)
+    end
+  end
+  core.go_quiet(function() -- also keeps a dropped handle until the end, so that no zombie stays
+    child:wait()
+    if child.stdin then
+      child.stdin:close()
+    end
+  end)
+  return child
+end
+
+---@param command (string|number)[]
+---@param opts? holt.SpawnOptions
+---@return holt.Child|nil, holt.Error?
+function M.spawn(command, opts)
+  local words = words_of("holt.process.spawn", command)
+  opts = options.check("holt.process.spawn", opts, SPAWN_RULES)
+  local child, err = start(words, opts, opts.stderr)
+  if child and reload.keeper() then
+    reload.closes(child, function()
+      child:close()
+    end)
+  end
+  return child, err
+end
+
+-- All that comes out of a pipe; nil if that is more than `most` bytes.
+local function gather(child, pipe, most)
+  local parts, size = {}, 0
+  while size <= most do
+    local piece = pipe:read()
+    if not piece then
+      return table.concat(parts)
+    end
+    parts[#parts + 1], size = piece, size + #piece
+  end
+  child:close()
+end
+
+local function follow(child, input, most)
+  core.go_quiet(function()
+    child.stdin:write(input) -- a program need not read its input
+    child.stdin:close()
+  end)
+  local reader = core.go_quiet(gather, child, child.stderr, most)
+  local stdout = gather(child, child.stdout, most)
+  local _, stderr = assert(reader:join())
+  local result = child:wait()
+  result.stdout, result.stderr = stdout, stderr
+  return result
+end
+
+---@param command (string|number)[]
+---@param opts? holt.RunOptions
+---@return holt.Exit|nil, holt.Error?
+function M.run(command, opts)
+  local words = words_of("holt.process.run", command)
+  opts = options.check("holt.process.run", opts, RUN_RULES)
+  local child <close>, err = start(words, opts, "pipe")
+  if not child then
+    return nil, err
+  end
+  local most = opts.max_bytes or OUTPUT_MAX
+  local ok, result = core.go_quiet(follow, child, opts.input or "", most):join(opts.timeout)
+  if not ok and result.code == "timeout" then
+    return errors.fail("timeout", ("%s did not end within %g s, and was killed"):format(child.name, opts.timeout))
+  elseif not ok then
+    return nil, result
+  elseif not result.stdout or not result.stderr then
+    local text = "%s wrote more than %d bytes, and was killed; raise max_bytes, or use holt.process.spawn"
+    return errors.fail("too_large", text:format(child.name, most))
+  end
+  return result
+end
+
+return M

@@ -1,0 +1,71 @@
+---@meta
+-- luacheck: ignore 241
+-- The C side of files, HTTP and monitoring.
+
+---@class holt.core
+local core = {}
+---@class holt.Stream
+local Stream = {}
+---@class holt.Listener
+local Listener = {}
+
+---One call of runtime/env/fs.h in a worker thread.
+---@param op string
+---@param subject string|userdata A path, or a descriptor.
+---@param bytes? string
+---@param offset? integer
+---@param size? integer
+---@return string|nil bytes
+---@return any ... Kind, size, time of the last change, descriptor; or the error.
+function core.fs(op, subject, bytes, offset, size) end
+
+---Watches the descriptor of a library.
+---@param descriptor integer
+---@return { wait: function, wake: function }|nil
+---@return holt.Error? err
+function core.poller(descriptor) end
+
+---Whether only this machine reaches it.
+---@param address string
+---@return boolean
+function core.address_is_local(address) end
+
+---Make the other side wait while 64 KiB are unread.
+function Stream:pace() end
+
+---Further connections speak TLS with these keys.
+---@param pem string
+---@return true|nil ok
+---@return holt.Error? err
+function Listener:secure(pem) end
+
+---Measure durations from now on; and keep the steps of events.
+---@param node holt.Node
+---@param is_tracing boolean
+function core.probe_start(node, is_tracing) end
+
+---The counts of each bucket, and their `sum` of seconds.
+---@param node holt.Node
+---@return table<string, table> histograms
+---@return number[] bounds
+function core.probe_histograms(node) end
+
+---Name, kind and size of the first objects, in one flat list.
+---@param node holt.Node
+---@param most integer
+---@return any[] list
+---@return integer count Of all.
+function core.probe_objects(node, most) end
+
+---The steps of one event, or the first step of each; the newest first.
+---@param node holt.Node
+---@param most integer
+---@param boot? integer
+---@param sequence? integer
+---@return table[]
+function core.probe_steps(node, most, boot, sequence) end
+
+---The other nodes by boot: `name`, `is_reachable`, and the boots of their neighbours.
+---@param node holt.Node
+---@return table<integer, table>
+function core.probe_graph(node) end

@@ -1,0 +1,218 @@
+---@meta holt.http
+-- luacheck: ignore 241
+-- HTTP in both directions. See docs/http.md.
+
+---@class holt
+local holt = {}
+---@class holt.Node
+local Node = {}
+
+---The HTTP client.
+---@class holt.Http
+local http = {}
+
+---@class holt.HttpRequestOptions
+---@field method? string Default "GET"; "POST" with a body.
+---@field headers? table<string, string|string[]> By name; a list repeats the header.
+---@field query? table<string, any> Encoded, and added to the URL.
+---@field body? string|table|function A text; a table, sent as JSON; or a stream: a function, or an object with `read`.
+---@field form? table<string, any> A body of the type application/x-www-form-urlencoded.
+---@field timeout? number Seconds for all of it; with `stream`, for the headers and for each read. Default 30.
+---@field redirects? integer How many are followed; with 0 the redirect is the response. Default 10.
+---@field proxy? string Its URL; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
+---@field authority? string A PEM file with the authorities to trust. Default: those of the system.
+---@field keys? string A PEM file with a certificate and its key, for servers that ask for one.
+---@field stream? boolean Return after the headers; `response:read()` gives the body.
+---@field max_bytes? integer The largest body of a response, unpacked, unless it is streamed. Default 64 MiB.
+
+---Send a request and wait for the response. Any status is a response; see its `ok`.
+---@param url string
+---@param options? holt.HttpRequestOptions
+---@return holt.HttpResponse|nil response
+---@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, timeout, too_large, limit
+function http.request(url, options) end
+
+---Percent-encode a text, so that it can be a part of a URL.
+---@param text string
+---@return string
+function http.escape(text) end
+
+holt.http = http
+
+---What `holt.http.request` returns.
+---@class holt.HttpResponse
+---@field status integer
+---@field ok boolean The status is from 200 to 299.
+---@field headers table<string, string> By names in lower case. Repeated ones are joined with commas, `set-cookie` with newlines.
+---@field body? string Absent with the option `stream`.
+---@field url string After all redirects.
+---@field version string "1.0", "1.1" or "2".
+local Response = {}
+
+---The body, decoded from JSON.
+---@return any value
+---@return holt.Error? err codec
+function Response:json() end
+
+---With the option `stream`: the next piece of the body, or nil at its end.
+---@return string|nil piece
+---@return holt.Error? err timeout, connection_reset, closed
+function Response:read() end
+
+---Give up the rest of a streamed body. `<close>` does this too.
+function Response:close() end
+
+---@class holt.WebOptions
+---@field listen? string host:port, :port or unix:PATH; port 0 takes a free one. Default "127.0.0.1:8080".
+---@field tls? boolean|string|{ certificate: string, key?: string } true: the node's keys. Else PEM files; changes are taken within 10 s.
+---@field insecure? boolean May listen outside this machine without TLS, and show the node's state without a token.
+---@field monitor? boolean Serve /metrics, /health, /ready and /status. Default: true on this machine, false outside.
+---@field dashboard? boolean Serve those, and /dashboard, which shows the contents of shared objects.
+---@field token? string What /metrics, /status and /dashboard ask for. Default: `HOLT_HTTP_TOKEN`.
+---@field origins? string[] Other sites whose pages may open WebSockets, such as "https://example.org"; "*": all.
+---@field max_connections? integer Open connections. Default 1024.
+---@field max_header_bytes? integer URL and headers of a request. Default 16384.
+---@field max_body_bytes? integer The body of a request, or a message of a WebSocket. Default 1 MiB.
+---@field read_timeout? number Seconds from the first byte of a request to its last. Default 10.
+---@field handler_timeout? number Seconds until a handler is canceled. Default 30.
+---@field write_timeout? number Seconds that a client has for each 256 KiB of a response. Default 30.
+---@field idle_timeout? number Seconds of silence between requests, or on a WebSocket. Default 60.
+
+---Start an HTTP server, which closes with the node. Raises if the address or the keys cannot be used.
+---@param options? holt.WebOptions
+---@return holt.Web
+function Node:http(options) end
+
+---What `node:http` returns. A handler gets the request, and returns `status, body, headers`.
+---@class holt.Web
+---@field address string With the real port.
+---@field url string Such as "http://127.0.0.1:8080".
+local Web = {}
+
+---Answer GET and HEAD. In the path, `:name` is one segment and `*name` the rest.
+---@param path string
+---@param handler fun(request: holt.HttpRequest): any
+---@return holt.Web self
+function Web:get(path, handler) end
+
+---Answer POST.
+---@param path string
+---@param handler fun(request: holt.HttpRequest): any
+---@return holt.Web self
+function Web:post(path, handler) end
+
+---Answer PUT.
+---@param path string
+---@param handler fun(request: holt.HttpRequest): any
+---@return holt.Web self
+function Web:put(path, handler) end
+
+---Answer PATCH.
+---@param path string
+---@param handler fun(request: holt.HttpRequest): any
+---@return holt.Web self
+function Web:patch(path, handler) end
+
+---Answer DELETE.
+---@param path string
+---@param handler fun(request: holt.HttpRequest): any
+---@return holt.Web self
+function Web:delete(path, handler) end
+
+---Answer every method that has no route of its own.
+---@param path string
+---@param handler fun(request: holt.HttpRequest): any
+---@return holt.Web self
+function Web:any(path, handler) end
+
+---Run `f` before every route. If it returns something, that is the response.
+---@param f fun(request: holt.HttpRequest): any
+---@return holt.Web self
+function Web:before(f) end
+
+---Serve the files of a folder below a path.
+---@param path string
+---@param folder string
+---@return holt.Web self
+function Web:files(path, folder) end
+
+---Accept WebSockets: with a function `(socket, request)`, after which the socket is closed; or bound to subjects of the bus.
+---@param path string
+---@param handler function|{ hear?: string|string[], emit?: string|string[] }
+---@return holt.Web self
+function Web:websocket(path, handler) end
+
+---Send server-sent events: with a function `(stream, request)`, which is canceled when the client leaves; or those of subjects.
+---@param path string
+---@param handler function|string|{ hear: string|string[] }
+---@return holt.Web self
+function Web:events(path, handler) end
+
+---Take no more connections, and wait up to the node's `drain_timeout` for requests under way.
+function Web:close() end
+
+---What the handler of a route gets.
+---@class holt.HttpRequest
+---@field method string
+---@field path string Decoded, without the query.
+---@field target string Path and query as they were sent.
+---@field params table<string, string> What `:name` and `*name` stand for, decoded.
+---@field query table<string, string> The first value of each name.
+---@field headers table<string, string> By names in lower case; repeated ones are joined.
+---@field body string Empty if there is none.
+---@field peer string The client's address.
+---@field version string "1.0" or "1.1".
+local Request = {}
+
+---The body, decoded from JSON. If it is none, the handler ends here and the client gets 400.
+---@return any
+function Request:json() end
+
+---The fields of a form; for GET, of the query. If it is none, the handler ends here and the client gets 400 or 415.
+---@return table<string, string|holt.Upload> first The first value of each name.
+---@return table<string, table> all The list of all values of each name.
+function Request:form() end
+
+---A file in a form.
+---@class holt.Upload
+---@field filename string As the client says it: not a path to trust.
+---@field type? string
+---@field body string
+
+---The server's side of a WebSocket.
+---@class holt.WebSocket
+---@field code? integer Of the close, once it is closed.
+local Socket = {}
+
+---Wait for the next message.
+---@param timeout? number
+---@return string|nil message
+---@return boolean|holt.Error is_binary Or the error: `closed`, `timeout`.
+function Socket:receive(timeout) end
+
+---An iterator over the messages, until the socket is closed.
+---@return fun(): string|nil
+function Socket:messages() end
+
+---Send a text, or any other value as JSON. Bytes that are not UTF-8 go as a binary message. Waits for a slow client.
+---@param value any
+---@param is_binary? boolean
+---@return true|nil ok
+---@return holt.Error? err closed, codec
+function Socket:send(value, is_binary) end
+
+---Close it.
+---@param code? integer Default 1000.
+---@param reason? string
+function Socket:close(code, reason) end
+
+---Server-sent events to one client.
+---@class holt.EventStream
+local Stream = {}
+
+---Send a text, or any other value as JSON. Waits for a slow client.
+---@param value any
+---@param options? { event?: string, id?: string|integer }
+---@return true|nil ok
+---@return holt.Error? err closed, codec
+function Stream:send(value, options) end

@@ -1,0 +1,254 @@
+---@meta holt.system
+-- luacheck: ignore 241
+-- Programs, files and metrics. See docs/processes-and-files.md and docs/operations.md.
+
+---@class holt
+local holt = {}
+
+---Other programs.
+---@class holt.Processes
+local process = {}
+
+---@class holt.RunOptions
+---@field input? string Its standard input. Default: empty.
+---@field timeout? number Seconds until it is killed. Default: no limit.
+---@field max_bytes? integer Of each output; beyond that it is killed. Default 64 MiB.
+---@field env? table<string, string|false> Variables to add; false removes one.
+---@field directory? string Where it runs.
+
+---@class holt.SpawnOptions
+---@field stdin? "pipe"|"inherit" Where it reads. Default "pipe".
+---@field stdout? "pipe"|"inherit" Where it writes. Default "pipe".
+---@field stderr? "pipe"|"inherit" Where it writes errors. Default "inherit".
+---@field env? table<string, string|false> Variables to add; false removes one.
+---@field directory? string Where it runs.
+
+---Run a program to its end. Any exit code is a result; see its `ok`. If the task is canceled, the program is killed.
+---@param command string[] The program and its arguments.
+---@param options? holt.RunOptions
+---@return holt.Exit|nil exit
+---@return holt.Error? err not_found, permission, timeout, too_large
+function process.run(command, options) end
+
+---Start a program, with pipes to it.
+---@param command string[] The program and its arguments.
+---@param options? holt.SpawnOptions
+---@return holt.Child|nil child
+---@return holt.Error? err not_found, permission
+function process.spawn(command, options) end
+
+holt.process = process
+
+---How a program ended.
+---@class holt.Exit
+---@field ok boolean With the code 0.
+---@field code? integer Absent if a signal ended it.
+---@field signal? string Such as "SIGKILL".
+---@field stdout? string From `run`.
+---@field stderr? string From `run`.
+
+---What `holt.process.spawn` returns.
+---@class holt.Child
+---@field pid integer
+---@field stdin? holt.Pipe
+---@field stdout? holt.Pipe
+---@field stderr? holt.Pipe
+local Child = {}
+
+---Wait for its end. Read its pipes first: a program waits while they are full.
+---@param timeout? number
+---@return holt.Exit|nil exit
+---@return holt.Error? err timeout
+function Child:wait(timeout) end
+
+---Send it a signal.
+---@param signal? string|integer Default "TERM".
+---@return true|nil ok
+---@return holt.Error? err closed
+function Child:kill(signal) end
+
+---Kill it if it still runs, and close its pipes. `<close>` does this too.
+function Child:close() end
+
+---A pipe to or from a program.
+---@class holt.Pipe
+local Pipe = {}
+
+---Wait for some bytes; nil at the end.
+---@param most? integer
+---@param timeout? number
+---@return string|nil piece
+---@return holt.Error? err timeout, closed
+function Pipe:read(most, timeout) end
+
+---Wait for a line, and return it without its newline; nil at the end.
+---@param timeout? number
+---@return string|nil line
+---@return holt.Error? err timeout, closed
+function Pipe:read_line(timeout) end
+
+---An iterator over the lines; it raises errors.
+---@return fun(): string|nil
+function Pipe:lines() end
+
+---Write, and wait while the program does not read.
+---@param text string
+---@param timeout? number
+---@return true|nil ok
+---@return holt.Error? err timeout, closed, connection_reset
+function Pipe:write(text, timeout) end
+
+---Close it: for `stdin`, the end of the input.
+function Pipe:close() end
+
+---Files.
+---@class holt.Files
+local file = {}
+
+---The bytes of a file, of at most `max_bytes` (256 MiB).
+---@param path string
+---@param options? { max_bytes?: integer }
+---@return string|nil text
+---@return holt.Error? err not_found, permission, too_large
+function file.read(path, options) end
+
+---Make or replace a file, and sync it. After a crash it has the old text or the new one. Its folder must be writable.
+---@param path string
+---@param text string
+---@return true|nil ok
+---@return holt.Error? err not_found, permission, disk_full
+function file.write(path, text) end
+
+---Add to the end of a file, which is made if needed. It is not synced.
+---@param path string
+---@param text string
+---@return true|nil ok
+---@return holt.Error? err not_found, permission, disk_full
+function file.append(path, text) end
+
+---Open a file to read it, to write it from empty, or to append.
+---@param path string
+---@param mode? "r"|"w"|"a" Default "r".
+---@return holt.File|nil file
+---@return holt.Error? err not_found, permission
+function file.open(path, mode) end
+
+---What is at a path, behind all links.
+---@param path string
+---@return holt.FileStatus|nil status
+---@return holt.Error? err not_found, permission
+function file.stat(path) end
+
+---The names in a folder, sorted.
+---@param path string
+---@return string[]|nil names
+---@return holt.Error? err not_found, permission
+function file.list(path) end
+
+---Make a folder and those above it, unless they exist.
+---@param path string
+---@return true|nil ok
+---@return holt.Error? err exists, permission
+function file.mkdir(path) end
+
+---Remove a file, or an empty folder.
+---@param path string
+---@return true|nil ok
+---@return holt.Error? err not_found, permission, exists
+function file.remove(path) end
+
+---Rename within one file system; a file at `to` is replaced.
+---@param from string
+---@param to string
+---@return true|nil ok
+---@return holt.Error? err not_found, permission
+function file.rename(from, to) end
+
+holt.file = file
+
+---What `holt.file.stat` returns.
+---@class holt.FileStatus
+---@field kind "file"|"folder"|"other"
+---@field size integer
+---@field modified number Seconds since 1970.
+---@field path string Absolute, without links.
+
+---What `holt.file.open` returns. It can be the body of a request or a response.
+---@class holt.File
+---@field size integer When it was opened.
+local File = {}
+
+---The next bytes; nil at the end.
+---@param most? integer Default 65536.
+---@return string|nil piece
+---@return holt.Error? err closed, io
+function File:read(most) end
+
+---The next line without its LF or CR LF; nil at the end.
+---@return string|nil line
+---@return holt.Error? err closed, io, too_large
+function File:read_line() end
+
+---An iterator over the lines; it raises errors.
+---@return fun(): string|nil
+function File:lines() end
+
+---Read on from this many bytes after the start.
+---@param offset integer
+function File:seek(offset) end
+
+---Write all of a text.
+---@param text string
+---@return true|nil ok
+---@return holt.Error? err closed, disk_full
+function File:write(text) end
+
+---Wait until what was written is on the disk.
+---@return true|nil ok
+---@return holt.Error? err closed, disk_full, io
+function File:sync() end
+
+---Close it. `<close>` does this too.
+function File:close() end
+
+---@class holt.MetricOptions
+---@field help? string A sentence about it.
+---@field buckets? number[] Upper bounds of a histogram; other ones start it anew. Default: 0.005 to 10.
+---@field max_series? integer Sets of labels; further ones are dropped with a warning. Default 1000.
+
+---Get or make a metric of this process, for /metrics. The name of a counter gets `_total`.
+---@param name string
+---@param kind "counter"|"gauge"|"histogram"
+---@param options? holt.MetricOptions
+---@return holt.Metric
+function holt.metric(name, kind, options) end
+
+---What `holt.metric` returns.
+---@class holt.Metric
+local Metric = {}
+
+---Add to a counter or a gauge.
+---@param amount? number Default 1.
+---@param labels? table<string, any>
+---@return true|nil ok
+---@return holt.Error? err limit
+function Metric:add(amount, labels) end
+
+---Set a gauge.
+---@param value number
+---@param labels? table<string, any>
+---@return true|nil ok
+---@return holt.Error? err limit
+function Metric:set(value, labels) end
+
+---Count a value in a histogram.
+---@param value number
+---@param labels? table<string, any>
+---@return true|nil ok
+---@return holt.Error? err limit
+function Metric:observe(value, labels) end
+
+---The present value; of a histogram, the sum.
+---@param labels? table<string, any>
+---@return number
+function Metric:get(labels) end

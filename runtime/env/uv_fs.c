@@ -1,0 +1,169 @@
+/* uv_fs.c - the calls of env/fs.h. Each function here returns 0 or a number of errno. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "env/fs.h"
+#include "env/uv_impl.h"
+
+static int checked(int result) {
+  return result < 0 ? errno : 0;
+}
+
+static int describe(struct holt_fs_call *call, const struct stat *status) {
+  char real[PATH_MAX];
+  call->kind = S_ISREG(status->st_mode) ? "file" : S_ISDIR(status->st_mode) ? "folder" : "other";
+  call->size = (uint64_t)status->st_size;
+  call->modified_s = (double)status->st_mtim.tv_sec + (double)status->st_mtim.tv_nsec / 1e9;
+  if (realpath(call->path, real) == NULL) return errno;
+  holt_write_bytes(&call->bytes, real, strlen(real));
+  return 0;
+}
+
+static int check_regular(const struct stat *status) {
+  return S_ISREG(status->st_mode) ? 0 : S_ISDIR(status->st_mode) ? EISDIR : ENXIO;
+}
+
+static int open_file(struct holt_fs_call *call, int flags) {
+  struct stat status;
+  call->fd = open(call->path, flags | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0666);
+  if (call->fd < 0 || fstat(call->fd, &status) != 0) return errno;
+  int error = check_regular(&status);
+  return error != 0 ? error : describe(call, &status);
+}
+
+static int read_some(struct holt_fs_call *call) {
+  uint8_t *into = holt_writer_grow(&call->bytes, call->size);
+  ssize_t count = TEMP_FAILURE_RETRY(pread(call->fd, into, call->size, (off_t)call->offset));
+  call->bytes.len = count < 0 ? 0 : (size_t)count;
+  return count < 0 ? errno : 0;
+}
+
+static int write_all(int fd, const struct holt_writer *bytes) {
+  for (size_t at = 0; at < bytes->len;) {
+    ssize_t count = TEMP_FAILURE_RETRY(write(fd, bytes->data + at, bytes->len - at));
+    if (count < 0) return errno;
+    at += (size_t)count;
+  }
+  return 0;
+}
+
+static int replace_in(int folder, const char *path, const struct holt_fs_call *call) {
+  struct stat old;
+  char name[32];
+  bool has_old = stat(path, &old) == 0;
+  if (has_old && check_regular(&old) != 0) return check_regular(&old);
+  snprintf(name, sizeof name, ".holt-%016llx", (unsigned long long)call->nonce);
+  int fd = openat(folder, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, has_old ? 0600 : 0666);
+  if (fd < 0) return errno;
+  int error = write_all(fd, &call->bytes);
+  if (error == 0 && has_old) error = checked(fchmod(fd, old.st_mode & 0777));
+  if (error == 0) error = checked(fsync(fd));
+  if (error == 0) error = checked(renameat(folder, name, AT_FDCWD, path));
+  if (error != 0) unlinkat(folder, name, 0);
+  close(fd);
+  return error != 0 ? error : checked(fsync(folder));
+}
+
+static int replace(const struct holt_fs_call *call) {
+  char real[PATH_MAX], copy[PATH_MAX];
+  const char *path = realpath(call->path, real) != NULL ? real : call->path; /* a link stays a link */
+  if ((size_t)snprintf(copy, sizeof copy, "%s", path) >= sizeof copy) return ENAMETOOLONG;
+  int folder = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (folder < 0) return errno;
+  int error = replace_in(folder, path, call);
+  close(folder);
+  return error;
+}
+
+static int list(struct holt_fs_call *call) {
+  DIR *folder = opendir(call->path);
+  if (folder == NULL) return errno;
+  const struct dirent *entry;
+  for (errno = 0; (entry = readdir(folder)) != NULL; errno = 0)
+    if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+      holt_write_bytes(&call->bytes, entry->d_name, strlen(entry->d_name) + 1);
+  int error = errno;
+  closedir(folder);
+  return error;
+}
+
+static int run(struct holt_fs_call *call) {
+  struct stat status;
+  switch (call->op) {
+  case HOLT_FS_OPEN:
+    return open_file(call, O_RDONLY);
+  case HOLT_FS_CREATE:
+    return open_file(call, O_WRONLY | O_CREAT | O_TRUNC);
+  case HOLT_FS_APPEND:
+    return open_file(call, O_WRONLY | O_CREAT | O_APPEND);
+  case HOLT_FS_READ:
+    return read_some(call);
+  case HOLT_FS_WRITE:
+    return write_all(call->fd, &call->bytes);
+  case HOLT_FS_SYNC:
+    return checked(fsync(call->fd));
+  case HOLT_FS_REPLACE:
+    return replace(call);
+  case HOLT_FS_STAT:
+    return stat(call->path, &status) != 0 ? errno : describe(call, &status);
+  case HOLT_FS_LIST:
+    return list(call);
+  case HOLT_FS_MKDIR:
+    return checked(mkdir(call->path, 0777));
+  case HOLT_FS_REMOVE:
+    return checked(remove(call->path));
+  case HOLT_FS_RENAME:
+    return checked(rename(call->path, (const char *)call->bytes.data));
+  }
+  return EINVAL;
+}
+
+static int code_of(int error) {
+  switch (error) {
+  case EEXIST:
+  case ENOTEMPTY:
+    return HOLT_EEXISTS;
+  case ENOTDIR:
+    return HOLT_ENOTFOUND;
+  case EROFS:
+    return HOLT_EPERMISSION;
+  case EDQUOT:
+    return HOLT_ENOSPC;
+  case EINVAL:
+  case EISDIR:
+  case ELOOP:
+  case ENAMETOOLONG:
+  case ENXIO:
+    return HOLT_EINVAL;
+  default:
+    return holt__uv_code(uv_translate_sys_error(error));
+  }
+}
+
+void holt_fs_run(struct holt_fs_call *call) {
+  int error = run(call);
+  call->code = code_of(error);
+  if (error == ENXIO || error == EISDIR)
+    snprintf(call->why, sizeof call->why, "it is %s", error == EISDIR ? "a folder" : "no regular file");
+  else if (error != 0)
+    uv_strerror_r(uv_translate_sys_error(error), call->why, sizeof call->why);
+}
+
+void holt_fs_call_close(struct holt_fs_call *call) {
+  holt_fs_close(call->fd);
+  holt_writer_free(&call->bytes);
+  free(call->path);
+}
+
+int holt_fs_share(int fd) {
+  return fcntl(fd, F_DUPFD_CLOEXEC, 0);
+}
+
+void holt_fs_close(int fd) {
+  if (fd >= 0) close(fd);
+}

@@ -1,0 +1,104 @@
+--- For specs of HTTP: nodes with servers in this process, and clients of all kinds.
+local core = require("holt.core")
+local holt = require("holt")
+local nodes = require("spec.helper.nodes")
+
+local M = {}
+
+local open = {}
+
+---Close this after the spec.
+---@generic T
+---@param object T
+---@return T
+function M.keep(object)
+  open[#open + 1] = object
+  return object
+end
+
+---As nodes.guard.
+function M.guard(before_each, after_each)
+  nodes.guard(before_each, function(finish)
+    after_each(function()
+      while open[1] do
+        table.remove(open):close()
+      end
+      finish()
+    end)
+  end)
+end
+
+---@param options? holt.WebOptions
+---@param node_options? holt.NodeOptions
+---@return holt.Web web, holt.Node node, holt.Error[] raised What its handlers raise.
+function M.serve(options, node_options)
+  local node, raised = M.keep(holt.node(node_options or {})), {}
+  node.events:on("error", function(err)
+    raised[#raised + 1] = err
+  end)
+  options = options or {}
+  options.listen = options.listen or ":0"
+  return node:http(options), node, raised
+end
+
+---holt.http.request, past any proxy of the environment.
+---@param url string
+---@param options? holt.HttpRequestOptions
+---@return holt.HttpResponse|nil, holt.Error?
+function M.request(url, options)
+  options = options or {}
+  options.proxy = options.proxy or ""
+  return holt.http.request(url, options)
+end
+
+---What a program prints; it must succeed.
+---@param command string[]
+---@param input? string
+---@return string
+function M.output(command, input)
+  local exit = assert(holt.process.run(command, { input = input, timeout = 60, env = { LD_PRELOAD = false } }))
+  assert(exit.ok, exit.stdout .. exit.stderr)
+  return exit.stdout
+end
+
+---@param ... string
+---@return string
+function M.curl(...)
+  return M.output({ "curl", "-sS", "--noproxy", "*", ... })
+end
+
+---Run the body of an async function in Node.js, and return its result.
+---@param code string
+---@return any
+function M.javascript(code)
+  local flag = M.output({ "node", "--help" }):match("%-%-experimental%-websocket") or "--no-warnings"
+  return holt.json.decode(M.output({ "node", flag, "-" }, [[
+    globalThis.WebSocket ??= require("undici").WebSocket;
+    (async () => { ]] .. code .. [[ })().then(result => { console.log(JSON.stringify(result)); process.exit(0); });]]))
+end
+
+---A connection that has sent these bytes.
+---@param web { address: string }
+---@param bytes string
+---@return holt.Stream
+function M.connect(web, bytes)
+  local stream = M.keep(assert(core.connect(web.address, 10)))
+  assert(stream:write(bytes))
+  return stream
+end
+
+---Read until the text so far matches, or to the end.
+---@param stream holt.Stream
+---@param pattern? string
+---@return string
+function M.read(stream, pattern)
+  local text = ""
+  repeat
+    local piece, err = stream:read(nil, 20)
+    assert(piece or err.code ~= "timeout", "nothing more came after: " .. text:sub(-200))
+    text = text .. (piece or "")
+  until not piece or pattern and text:find(pattern)
+  return text
+end
+
+return M

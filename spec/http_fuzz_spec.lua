@@ -1,0 +1,90 @@
+--- The parsers of HTTP on seeded changes of good input. HOLT_SPEC_SEED chooses the changes, HOLT_SPEC_SCALE how many.
+local requests = require("holt.http.request")
+local router = require("holt.http.router")
+local syntax = require("holt.http.syntax")
+local wire = require("holt.native")("holt.http.wire", "the spec", 1)
+
+local SEED, RUNS = tonumber(os.getenv("HOLT_SPEC_SEED") or 1), 20000 * tonumber(os.getenv("HOLT_SPEC_SCALE") or 1)
+local WORDS = { "\r\n", "\r", "\n", " ", ":", "%", "..", "/", '"', ";", "--", "\0", "ffffffffffffffff", "" }
+
+local function changed(text)
+  for _ = 1, math.random(0, 3) do
+    local at, from = math.random(0, #text), math.random(0, #text)
+    local put = ({ string.char(math.random(0, 255)), WORDS[math.random(#WORDS)], text:sub(from, from + 30) })[math.random(3)]
+    text = text:sub(1, at) .. put .. text:sub(at + math.random(1, 3))
+  end
+  return text
+end
+
+-- `check` returns whether the input was taken; some must be, and some not.
+local function fuzz(sample, check)
+  math.randomseed(SEED)
+  local taken = 0
+  for _ = 1, RUNS do
+    local input = changed(sample)
+    local ok, result = pcall(check, input)
+    taken = taken + (result and 1 or 0)
+    if not ok then
+      error(("seed %d, input %q: %s"):format(SEED, input, result))
+    end
+  end
+  assert.is_true(taken > 0 and taken < RUNS)
+end
+
+-- `read(input, size)` feeds pieces of that size; what it finds must not depend on the size.
+local function in_pieces(read)
+  return function(input)
+    local whole, cut = read(input, #input), read(input, math.random(9))
+    return whole ~= cut and error(("%q, but in pieces %q"):format(whole, cut)) or whole ~= ""
+  end
+end
+
+describe("changed input", function()
+  it("gives the same requests in whatever pieces it comes, and no path leaves its root", function()
+    local routes = router()
+    routes:add("*", "/:a/*b", print)
+    fuzz("POST /a/%2e./b?c=d HTTP/1.1\r\nHost: a\r\nE:\r\nTransfer-Encoding: chunked\r\n\r\n2;x=y\r\nab\r\n0\r\nT: u\r\n\r\n"
+      .. "PUT http://a/b/c HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nabc", in_pieces(function(input, size)
+      local parser <close>, found = wire.parser(120, 10), {}
+      for from = 1, #input, size do
+        local piece, at = input:sub(from, from + size - 1), 1
+        while at and at <= #piece do
+          local outcome, request, after = parser:feed(piece, at)
+          at = outcome == "request" and after
+          if at then
+            local path = requests.prepare(request, "")
+            local rest = path and select(2, routes:find("GET", path)).b or ""
+            assert(#request.body <= 10 and not ("/" .. rest .. "/"):find("/../", 1, true))
+            found[#found + 1] = table.concat({ request.method, request.target, request.headers.host or "", request.body }, " ")
+          end
+        end
+      end
+      return table.concat(found, "\n")
+    end))
+  end)
+
+  it("gives the same messages of a WebSocket in whatever pieces it comes", function()
+    fuzz("\1\x82\0\0\0\0ab\x89\x80\1\2\3\4\x80\x81\0\0\0\0c\x82\x83\1\2\3\4xyz\x88\x82\0\0\0\0\3\xE8", in_pieces(function(input, size)
+      local framer <close>, found = wire.framer(8), {}
+      for from = 1, #input, size do
+        local _, messages = framer:feed(input:sub(from, from + size - 1))
+        for i = 1, #messages, 2 do
+          assert(#messages[i] <= 8 and (messages[i + 1] or utf8.len(messages[i])))
+          found[#found + 1] = messages[i]
+        end
+      end
+      return table.concat(found, "\n")
+    end))
+  end)
+
+  it("is a form or has a reason why not, and survives a query", function()
+    fuzz('--b\r\nContent-Disposition: form-data; name="a"; filename=c\r\nContent-Type: x\r\n\r\none\r\n--b--\r\n', function(input)
+      assert(syntax.decode_query(input))
+      assert(syntax.decode_query(syntax.encode_query({ [input] = input }))[input] == input)
+      assert(#(wire.from_base64(input:sub(20, 27)) or "") <= 6)
+      local form, all = syntax.decode_multipart(input, "b")
+      assert(type(all) == (form and "table" or "string"))
+      return form
+    end)
+  end)
+end)

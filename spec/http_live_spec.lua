@@ -1,0 +1,113 @@
+local holt = require("holt")
+local nodes = require("spec.helper.nodes")
+local webs = require("spec.helper.web")
+
+local UPGRADE = "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
+  .. "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
+
+-- Node's WebSocket sends these, and returns the first `count` messages and the code of the close.
+local function talk(web, sends, count)
+  return webs.javascript(([[
+    const socket = new WebSocket("ws://%s/"), heard = [];
+    socket.binaryType = "arraybuffer";
+    socket.onopen = () => %s.forEach(message => socket.send(message));
+    socket.onmessage = ({ data }) => heard.push(data.byteLength ?? data) == %d && socket.close(4000);
+    return new Promise(done => socket.onclose = ({ code }) => done([...heard, code]));]]):format(web.address, sends, count))
+end
+
+local function echo(socket)
+  for message, is_binary in socket:messages() do
+    assert(message ~= "raise", "as asked")
+    socket:send(message, is_binary)
+  end
+end
+
+local function subscriptions(node, count)
+  nodes.until_true(function()
+    return node:status().limits.subscriptions.used == count
+  end)
+end
+
+describe("a WebSocket", function()
+  webs.guard(before_each, after_each)
+
+  it("carries texts and bytes both ways, and closes with the right code", function()
+    local web, _, raised = webs.serve()
+    web:websocket("/", echo)
+    assert.same({ "ä", "", 900000, 4000 }, talk(web, '["ä", "", new Uint8Array(900000)]', 3))
+    assert.same({ 1011 }, talk(web, '["raise"]', 1))
+    assert.equal(1, #raised)
+  end)
+
+  for name, case in pairs({
+    ["a message over the limit"] = { 1009, "\x82\xFF\0\0\1\0\0\0\0\0\0\0\0\0x" },
+    ["a frame without a mask"] = { 1002, "\x81\1x" },
+    ["a text that is not UTF-8"] = { 1007, "\x81\x81\0\0\0\0\xFF" },
+  }) do
+    it("closes after " .. name, function()
+      local answer = webs.read(webs.connect(webs.serve():websocket("/", echo), UPGRADE .. "\r\n" .. case[2]))
+      assert.matches("s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n\x88\2" .. string.pack(">I2", case[1]), answer, 1, true)
+    end)
+  end
+
+  it("answers pings, pings a silent client, and cuts it", function()
+    local web = webs.serve({ idle_timeout = 0.4 }):websocket("/", echo)
+    assert.matches("\r\n\r\n\x8A\1a\x89\0$", webs.read(webs.connect(web, UPGRADE .. "\r\n\x89\x81\0\0\0\0a")))
+  end)
+
+  it("is for pages of its own site and of named ones, and says goodbye when the server closes", function()
+    local web = webs.serve({ origins = { "https://b" } }):websocket("/", echo)
+    local stream
+    for _, case in ipairs({ { "http://c", 403 }, { "null", 403 }, { "http://a", 101 }, { "https://b", 101 } }) do
+      stream = webs.connect(web, UPGRADE .. "Origin: " .. case[1] .. "\r\n\r\n")
+      assert.matches("^HTTP/1.1 " .. case[2], webs.read(stream, "\r\n\r\n"))
+    end
+    assert.equal(426, webs.request(web.url).status)
+    web:close()
+    assert.equal("\x88\2\3\xE9", webs.read(stream))
+  end)
+
+  it("hears and emits the subjects that it is bound to, and no others", function()
+    local web, node = webs.serve({}, { name = "a", transport = "memory", listen = "a" })
+    local other = webs.keep(holt.node({ name = "b", transport = "memory", connect = "a" }))
+    other:on(">", function(x, y) other:emit("sum.is", x + y) end)
+    assert(other:ready())
+    web:websocket("/", { hear = { "sum.*", "sum.>" }, emit = "add.*" })
+    local heard = talk(web, [=[['{"subject":"admin","values":[0,0]}', "[", '{"subject":"add.two","values":[1,2]}']]=], 3)
+    assert.same({ "denied", "invalid", 4000 }, { holt.json.decode(heard[1]).code, holt.json.decode(heard[2]).code, heard[4] })
+    assert.same({ subject = "sum.is", origin = "b", values = { 3 } }, holt.json.decode(heard[3]))
+    subscriptions(node, 0)
+  end)
+end)
+
+describe("server-sent events", function()
+  webs.guard(before_each, after_each)
+
+  it("keep the lines of a text within one event", function()
+    local web = webs.serve():events("/", function(stream)
+      stream:send("a\r\revent: b", { id = 7 })
+      stream:send({ 1 })
+    end)
+    assert.equal("id: 7\ndata: a\ndata: \ndata: event: b\n\ndata: [1]\n\n", webs.curl(web.url))
+  end)
+
+  it("bring the node's own events too, and tell a slow client how many it missed", function()
+    local web, node = webs.serve()
+    local stream = webs.connect(web:events("/", "n.>"), "GET / HTTP/1.0\r\n\r\n")
+    stream:pace()
+    subscriptions(node, 1)
+    for i = 1, 2000 do
+      node:emit("n.x", i, ("x"):rep(10000))
+    end
+    local last, missed = 0, 0
+    while last < 2000 do
+      local data = assert(stream:read_line(20)):match("^data: (.*)")
+      local message = data and holt.json.decode(data) or { gap = 0 }
+      last, missed = last + (message.gap or 1), missed + (message.gap or 0)
+      assert.is_true(message.gap ~= nil or message.values[1] == last)
+    end
+    assert.is_true(missed > 0 and last == 2000)
+    stream:close()
+    subscriptions(node, 0)
+  end)
+end)

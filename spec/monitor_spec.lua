@@ -1,0 +1,172 @@
+local browser = require("spec.helper.browser")
+local holt = require("holt")
+local nodes = require("spec.helper.nodes")
+local webs = require("spec.helper.web")
+
+local PROMTOOL = "build/tools/promtool" -- scripts/setup --test puts it there
+local MARKUP = '<img src=x onerror="document.title=1">'
+
+local function start(name, script, connect, ...)
+  local address = "127.0.0.1:" .. nodes.free_port()
+  local node = nodes.start({ name = name, script = script, connect = connect, flags = { "--http", address, ... } })
+  node.url = "http://" .. address
+  return node
+end
+
+describe("/metrics", function()
+  webs.guard(before_each, after_each)
+
+  it("passes promtool, with the node's figures and the script's, and has all that the alert rules use", function()
+    local a = start("a", [[
+      local holt = require("holt")
+      node = holt.node { cluster = { members = 1 } }
+      local orders, weight = holt.metric("orders", "counter"), holt.metric("weight_grams", "histogram", { buckets = { 1, 2.5 } })
+      node:on("order", function(shop, grams)
+        orders:add(1, { shop = shop })
+        weight:observe(grams)
+        node:queue('a"\\\n\xFF'):put(grams)
+        holt.metric("last", "gauge", { help = "two\nlines" }):set(grams)
+      end)]], nil, "--data", nodes.folder() .. "/data")
+    local b = nodes.start({ name = "b", connect = { a } })
+    a:eval("node:ready()")
+    b:eval([[node:ready() node:emit("order", 'x"y', 2.5) node:emit("order", 'x"y', 3)]])
+    a:wait_for("holt.metric('last', 'gauge'):get() == 3")
+    local text = webs.curl(a.url .. "/metrics")
+    webs.output({ PROMTOOL, "check", "metrics" }, text)
+    for _, line in ipairs({ 'orders_total{shop="x\\"y"} 2', 'weight_grams_bucket{le="2.5"} 1', "weight_grams_sum 5.5", "last 3",
+      "holt_event_duration_seconds_count 2", "holt_handler_duration_seconds_count 2", "holt_commit_duration_seconds_count 2",
+      'holt_link_up{peer="b"} 1', "holt_cluster_members 1", [[holt_object_size{kind="queue",name="a\"\\\n\\xff"} 2]] }) do
+      assert.matches("\n" .. line .. "\n", text, 1, true)
+    end
+    assert.matches("holt_sync_duration_seconds_count [1-9]", text)
+    local rules = holt.file.read("docs/operations.md"):match("```yaml\n(groups:.-)```")
+    assert.matches("SUCCESS", webs.output({ PROMTOOL, "check", "rules", nodes.write("rules.yml", rules) }))
+    for name in rules:gmatch("holt_[%l_]+") do
+      assert.is_truthy(name:find("certificate") or text:find("\n" .. name .. "[ {]"), name)
+    end
+  end)
+
+  it("refuses misuse of a metric at the script's line, and bounds its labels", function()
+    local visits = holt.metric("visits", "counter", { max_series = 1 })
+    assert.matches("monitor_spec.lua:%d+: .*from 0 on",
+      select(2, pcall(function() visits:add(-1) end)))
+    assert.error_matches(function() visits:set(1) end, "is a counter, which has add")
+    assert.matches("monitor_spec.lua:%d+: labels are",
+      select(2, pcall(function() visits:add(1, { ["a b"] = 1 }) end)))
+    assert.matches("monitor_spec.lua:%d+: .*belongs to the counter",
+      select(2, pcall(function() holt.metric("visits_total", "gauge") end)))
+    assert.error_matches(function() holt.metric("a", "gague") end, 'did you mean "gauge"')
+    assert(visits:add({ page = 1 }))
+    assert.equal("limit", select(2, visits:add({ page = 2 })).code)
+  end)
+
+  it("is for this machine, or for the holder of the token; /health and /ready are for all", function()
+    local web, node = webs.serve({}, { name = "a", transport = "memory", cluster = { members = 3 } })
+    web:get("/*rest", function() return 418 end)
+    local function status(path, ...)
+      return tonumber(webs.curl("-i", web.url .. path, ...):match("%d%d%d"))
+    end
+    assert.same({ 200, 403, 403, 418 }, { status("/metrics"), status("/status", "-H", "Host: other.example"),
+      status("/metrics", "-H", "X-Forwarded-For: 192.0.2.1"), status("/dashboard") })
+    assert.equal("a", webs.request(web.url .. "/status"):json().name)
+    assert.is_string(webs.request(web.url .. "/ready"):json().reason)
+    web = node:http({ listen = ":0", token = "sesame", dashboard = true })
+    assert.same({ 401, 401, 200, 200, 200, 503 }, { status("/dashboard/state"), status("/metrics", "-u", "a:wrong"),
+      status("/dashboard/state", "-u", "a:sesame"), status("/metrics", "--oauth2-bearer", "sesame"), status("/health"), status("/ready") })
+    assert.equal('{"ok":false}', webs.curl(web.url .. "/ready"))
+  end)
+end)
+
+describe("the dashboard", function()
+  webs.guard(before_each, after_each)
+
+  it("shows a cluster, users' text as text, and the death of the leader; on a phone and in the dark too", function()
+    local list = {}
+    for i = 1, 3 do
+      list[i] = start("n" .. i, [[
+        local holt = require("holt")
+        node = holt.node { cluster = { name = "shop", members = 3 } }
+        holt.every(0.05, function()
+          for _ = 1, math.random(20) do node:emit("tick") end
+          node:counter("visits"):add(1)
+        end)]], { table.unpack(list) })
+    end
+    list[1]:eval(("node:ready() node:map(%q):set(%q, { %q }) node:queue('mail'):put('hello')"):format(MARKUP, MARKUP, MARKUP))
+    local leader = table.remove(list, tonumber(list[1]:eval("node:leader()"):sub(2)))
+    local page = browser(list[1].url)
+    page:screen(1200, 900, "light")
+    page:wait_text("#members", "\tleader\t")
+    page:wait_text("#members", "this node\t%d")
+    page:wait_text("#charts", "Received%s+[1-9].*Committed%s+[1-9]")
+    assert.equal(3, page:eval("document.querySelectorAll('line.good').length"))
+    assert.equal(200, webs.request(list[1].url .. "/ready").status)
+    page:eval("document.querySelector('[data-kind=queue]').click()")
+    page:wait_text("main", "1 ready.*hello")
+    page:eval("document.querySelector('[data-kind=map]').click()")
+    page:wait_text("#rows", "<img src=x.*<img src=x")
+    page:shot("wide")
+
+    leader:kill()
+    local killed = holt.now()
+    page:wait_text("#members", leader.name .. "\t%a+\tdown")
+    if os.getenv("HOLT_SPEC_FIGURES") then
+      print(("the killed leader was shown after %.2f s"):format(holt.now() - killed))
+    end
+    page:wait_text("#alerts", "No link with " .. leader.name .. "%s+unreachable: %u")
+    list[1]:eval(("holt.go(error, %q)"):format(MARKUP))
+    page:wait_text("#alerts", "<img src=x")
+    page:wait_text("#summary", "leader n")
+    page:screen(360, 1900, "dark")
+    assert.same({ 0, 360, "rgb(18, 22, 20)" },
+      page:eval("[document.images.length, document.documentElement.scrollWidth, getComputedStyle(document.body).backgroundColor]"))
+    assert.same({}, page:send("/se/log", { type = "browser" }))
+    page:shot("phone")
+    list[1]:kill()
+    page:wait_text("#verdict", "does not answer")
+  end)
+end)
+
+describe("the live page of the examples", function()
+  webs.guard(before_each, after_each)
+
+  it("shows events in a browser", function()
+    local address = "127.0.0.1:" .. nodes.free_port()
+    local node = nodes.start({ name = "page", file = "examples/live/live.lua", args = { address } })
+    local page = browser("http://" .. address)
+    page:wait_text("#state", "Live")
+    node:emit("sensor.north.temperature", MARKUP)
+    page:wait_text("#readings", "north temperature\t<img src=x")
+  end)
+end)
+
+describe("holt why", function()
+  webs.guard(before_each, after_each)
+
+  local function why(node, ...)
+    local program = nodes.holt("why", "--control", node.control, ...)
+    return program:wait(), program:output("stdout"), program:output("stderr")
+  end
+
+  it("tells the life of an event on all nodes, and names those that keep no steps", function()
+    local a = nodes.start({ name = "a", flags = { "--trace" }, script = 'node = require("holt").node { codec = "raw" }' })
+    local b = nodes.start({ name = "b", flags = { "--trace" }, connect = { a } })
+    local c = start("c", [[local holt = require("holt") node = holt.node {}
+      node:on("order.*", function() holt.sleep(0.02) id = holt.event().id end)
+      node:on("order.>", function() error("no") end)
+      node:on(">", function() holt.sleep(600) end)]], { b })
+    nodes.start({ name = "d", connect = { c }, script = 'require("holt").node {}:serve("d", tostring)' })
+    a:wait_for("node:call('d', '')")
+    a:eval("node:emit('order.new', 'x')")
+    local id = c:wait_for("id")
+    local exit, life, notes = why(a, id)
+    assert.equal(0, exit)
+    assert.matches("a  emitted order.new\n.*a  forwarded to b\n.*b  received order.new\n.*b  no handler matches\n.*b  forwarded to c\n"
+      .. ".*c  received.*c  handled by %S*c.lua:2 in [%d.]+ m?s\n.*c.lua:3 raised an error.*c.lua:4 has not ended$", life)
+    assert.not_matches("c.lua:2 has not", life)
+    assert.matches("d keeps no steps; start it with %-%-trace", notes)
+    assert.matches(id .. " ", select(2, why(b)), 1, true)
+    assert.equal("emitted", holt.json.decode((select(2, why(c, id, "--json")))).steps[1].step)
+    assert.equal(1, (why(a, id .. "0")))
+    assert.matches("is no id of an event", (select(3, why(a, "order.new"))))
+  end)
+end)
