@@ -112,10 +112,11 @@ describe("the dashboard", function()
     if os.getenv("HOLT_SPEC_FIGURES") then
       print(("the killed leader was shown after %.2f s"):format(holt.now() - killed))
     end
-    page:wait_text("#alerts", "No link with " .. leader.name .. "%s+unreachable: %u")
+    page:wait_text("#alerts", "No link with " .. leader.name .. ".*unreachable: %u")
     list[1]:eval(("holt.go(error, %q)"):format(MARKUP))
     page:wait_text("#alerts", "<img src=x")
     page:wait_text("#summary", "leader n")
+    assert.equal(3, page:eval("document.querySelectorAll('circle').length"))
     page:screen(360, 1900, "dark")
     assert.same({ 0, 360, "rgb(18, 22, 20)" },
       page:eval("[document.images.length, document.documentElement.scrollWidth, getComputedStyle(document.body).backgroundColor]"))

@@ -47,7 +47,7 @@ return function(node, status, seen)
   for _, peer in ipairs(status.peers) do
     dropped = dropped + (peer.dropped or 0)
     if not peer.up then
-      add("warning", "unreachable", "No link with %s", peer.name or peer.address)
+      add("warning", "unreachable", "No link with %s: %s", peer.name, peer.problem or "it is away")
     end
   end
   if has_risen("lost", status.stats.lost) then

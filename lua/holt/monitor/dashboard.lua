@@ -32,9 +32,9 @@ local function topology(status, graph)
     end
   end
   for _, peer in ipairs(status.peers) do
-    local name = peer.name or peer.address
+    local name = peer.name
     nodes[name] = nodes[name] or peer.up
-    link(status.name, name, { up = peer.up, buffered = peer.buffered, dropped = peer.dropped, problem = peer.problem })
+    link(status.name, name, { up = peer.up, buffered = peer.buffered, dropped = peer.dropped })
   end
   return nodes, links
 end
@@ -55,8 +55,23 @@ local function add_lags(node, status, graph, kept)
   end
 end
 
+-- One entry a node. A member that is away is also dialled, by its address alone.
+local function distinct_peers(status)
+  local names, list, seen = {}, {}, {}
+  for _, member in ipairs(status.members or {}) do
+    names[member.address or member] = member.name
+  end
+  for _, peer in ipairs(status.peers) do
+    peer.name = peer.name or names[peer.address] or peer.address
+    local place = seen[peer.name] or #list + 1
+    seen[peer.name], list[place] = place, not peer.up and list[place] or peer
+  end
+  return list
+end
+
 local function state(node, kept)
   local status, graph = node:status(), inspect.graph(node)
+  status.peers = distinct_peers(status)
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)
   return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,

@@ -40,7 +40,7 @@ async function get(path, query = {}) {
 
 const charts = [
   { title: "Emitted", unit: "events/s", count: state => state.stats.emitted },
-  { title: "Received", unit: "events/s", count: state => state.stats.received },
+  { title: "Received", unit: "events/s", count: state => state.stats.received - state.stats.duplicates },
   { title: "Committed", unit: "entries/s", count: state => state.cluster?.commit ?? 0 },
   { title: "Lua memory", unit: "MB", level: state => state.memory / 1e6 },
 ].map(chart => ({ ...chart, values: [] }));
@@ -52,7 +52,7 @@ function showCharts(state) {
   if (seconds >= 1) {
     for (const chart of charts) {
       const value = chart.level ? chart.level(state) : Math.max(0, chart.count(state) - chart.count(sampled)) / seconds;
-      chart.values = [...chart.values, value].slice(-POINTS);
+      chart.values = [...(chart.values.length ? chart.values : [value]), value].slice(-POINTS);
     }
     sampled = state;
   }
@@ -82,7 +82,7 @@ function showGraph(state, leader) {
     return [
       make("circle", { cx: x, cy: y, r: isCrowded ? 5 : 13, class: !isUp ? "error" : name === leader ? "good leader" : "good" },
         make("title", {}, name)),
-      make("text", { x, y: y < 140 ? y - 21 : y + 31 }, isCrowded && !note && name !== state.name ? "" : label + note),
+      make("text", { x: Math.min(320, Math.max(80, x)), y: y < 140 ? y - 21 : y + 31 }, isCrowded && !note && name !== state.name ? "" : label + note),
     ];
   });
   const more = others.length + 1 - names.length;
@@ -105,7 +105,7 @@ function showState(state) {
     member.name ?? member.id, leader && member.name === leader ? "leader" : member.role,
     member.self ? "this node" : member.linked ? marked("good", "up") : marked("error", "down"), member.lag]));
   table("links", ["peer", "state", "buffered", "dropped"], state.links.filter(link => link.from === state.name).sort(by("to")).map(link => [
-    link.to, link.up ? marked("good", "up") : marked("error", link.problem ?? "down"), link.buffered, link.dropped]));
+    link.to, link.up ? marked("good", "up") : marked("error", "down"), link.buffered, link.dropped]));
   showGraph(state, leader);
   showCharts(state);
 }
@@ -115,7 +115,7 @@ let chosen;
 async function showObjects() {
   const { list, count } = await get("objects", { find: $("find-object").value });
   table("objects", ["name", "kind", "size"], list.sort(by("name")).map(({ name, kind, size }) =>
-    [make("button", { "data-name": name, "data-kind": kind }, name), kind, size]));
+    [make("button", { "data-name": name, "data-kind": kind }, name), kind, kind === "counter" ? null : size]));
   show("objects-note", list.length < count ? `${list.length} of ${count} objects.` : "");
   const asked = chosen;
   if (!asked) return;
