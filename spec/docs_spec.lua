@@ -70,7 +70,7 @@ WORDS["docs/handlers.md"] = {
   end,
 }
 
-WORDS["docs/performance.md"] = { not_run = 22 }
+WORDS["docs/performance.md"] = { not_run = 23 }
 WORDS["docs/raft.md"] = { not_run = 3 }
 
 WORDS["docs/HACKING.md"] = {

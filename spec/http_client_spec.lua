@@ -43,8 +43,17 @@ describe("holt.http.request", function()
       assert.same({ case[3], case[4] }, { seen.method, seen.body })
     end
     assert.equal("elsewhere", request(url .. "/go/302", { redirects = 0 }).body)
-    assert.equal("limit", code_of(url .. "/go/302"))
+    assert.same({ "limit", "limit" }, { code_of(url .. "/go/302"), code_of(url .. "/go/307", { method = "PUT" }) })
     assert.equal("bad_address", code_of(url .. "/go/302?to=file://" .. nodes.write("own", "text")))
+  end)
+
+  it("gives up on a body that never comes, as the server does when its client has left", function()
+    local web, gone = webs.serve({ handler_timeout = 0.1 }), core.gate()
+    local function never() core.gate():wait() end
+    web:any("/", function() return 404, setmetatable({}, { __index = { read = never, close = function() gone:open() end } }) end)
+    assert.equal("timeout", code_of(web.url, { body = never, timeout = 0.1 }))
+    assert(request(web.url, { stream = true })):close()
+    assert.is_true(gone:wait(20))
   end)
 
   it("goes through a proxy", function()

@@ -50,6 +50,23 @@ describe("a WebSocket", function()
     end)
   end
 
+  it("keeps messages past the close, and cancels a handler that outstays it", function()
+    local web, heard, is_over = webs.serve({ handler_timeout = 0.3 }), 0, false
+    web:websocket("/", function(socket)
+      nodes.until_true(function() return socket.code end)
+      for _ in socket:messages() do heard = heard + 1 end
+      is_over = not pcall(holt.sleep, 1000)
+    end)
+    local stream = webs.connect(web, UPGRADE .. "\r\n")
+    for _ = 1, 5 do
+      stream:write("\x81\x81\0\0\0\0m\x89\x81\0\0\0\0a")
+      webs.read(stream, "\x8A\1a")
+    end
+    stream:close()
+    nodes.until_true(function() return is_over end)
+    assert.equal(5, heard)
+  end)
+
   it("answers pings, pings a silent client, and cuts it", function()
     local web = webs.serve({ idle_timeout = 0.4 }):websocket("/", echo)
     assert.matches("\r\n\r\n\x8A\1a\x89\0$", webs.read(webs.connect(web, UPGRADE .. "\r\n\x89\x81\0\0\0\0a")))

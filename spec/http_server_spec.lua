@@ -153,7 +153,7 @@ describe("an HTTP server", function()
     assert.is_true(large == curl(name))
     assert.same({ "234", "89", "" }, { curl("-r", "2-4", name), curl("-r", "-2", name), curl(url .. "empty") })
     assert.matches("416", curl("-i", "-r", "9000000-", name))
-    for _, path in ipairs({ ".env", "link", "pipe", "../public2", "..%2fpublic2", "empty%00", "absent", "" }) do
+    for _, path in ipairs({ ".env", "link", "pipe", "../public2", "..%2fpublic2", "empty%00", "absent", "", "/empty", "%2Fempty" }) do
       assert.matches("^HTTP/1.1 40[04]", curl("-i", "--path-as-is", url .. path))
     end
   end)
@@ -162,8 +162,9 @@ describe("an HTTP server", function()
     local web = webs.serve():get("/", function(r) return r.user end):events("/events", "a")
     web:before(function(r)
       r.user = r.headers.user
-      return not r.user and 401 or nil
+      return not r.user and 401 or r.user == "ada"
     end)
+    assert.equal(403, request(web.url, { headers = { User = "eve" } }).status)
     assert.same({ 401, "ada" }, { request(web.url .. "/events").status, curl("-H", "User: ada", web.url) })
   end)
 

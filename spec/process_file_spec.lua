@@ -76,6 +76,18 @@ describe("holt.file", function()
     assert.same({ "old", "new", "640\n" }, { before:read(), file.read(path), process.run({ "stat", "-c%a", path }).stdout })
   end)
 
+  it("writes to one path in the order of the calls, and closes a file behind its writes", function()
+    local path, tasks, numbers = nodes.folder() .. "/numbers", {}, {}
+    local out = assert(file.open(path .. "2", "w"))
+    for i = 1, 300 do
+      numbers[i] = i .. " "
+      tasks[2 * i - 1], tasks[2 * i] = holt.go(i == 1 and file.write or file.append, path, numbers[i]), holt.go(out.write, out, numbers[i])
+    end
+    holt.go(out.close, out)
+    for _, task in ipairs(tasks) do task:join() end
+    assert.same({ table.concat(numbers), table.concat(numbers) }, { file.read(path), (file.read(path .. "2")) })
+  end)
+
   it("keeps the order of writes of many tasks, some of them canceled, and reads lines of any length", function()
     local path, tasks, expected = nodes.folder() .. "/lines", {}, {}
     local out = assert(file.open(path, "w"))

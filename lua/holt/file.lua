@@ -12,6 +12,14 @@ local READ_RULES = { max_bytes = { "integer", min = 0 } }
 local MODES = { r = "open", w = "create", a = "append" }
 
 local workers = turns(2) -- of libuv's four threads; the others stay free for the log of a cluster, and for journals
+local descriptors = turns(16) -- that `read` and `append` hold, however many tasks call them
+local writers = setmetatable({}, { __mode = "v" }) -- by path: writes take effect in the order of the calls
+
+local function turn_to_write(path)
+  local line = writers[path] or turns(1)
+  writers[path] = line
+  return line:take()
+end
 
 local function told(verb, path, result, ...)
   if not result then
@@ -132,7 +140,13 @@ function File:sync()
 end
 
 function File:close()
-  self.descriptor:close()
+  if self.turns:is_free() then
+    return self.descriptor:close()
+  end
+  core.go_quiet(function() -- behind the calls of other tasks
+    local turn <close> = self.turns:take() -- luacheck: ignore 211
+    self.descriptor:close()
+  end)
 end
 
 File.__close = File.close
@@ -159,6 +173,7 @@ end
 function M.read(path, opts)
   check_path("read", path)
   local most = options.check("holt.file.read", opts, READ_RULES).max_bytes or READ_MAX
+  local descriptor <close> = descriptors:take() -- luacheck: ignore 211
   local file <close>, err = M.open(path)
   local parts = {}
   while not err do
@@ -181,6 +196,7 @@ end
 function M.write(path, text)
   check_path("write", path)
   check_text("holt.file.write", text)
+  local turn <close> = turn_to_write(path) -- luacheck: ignore 211
   return done(call("write", path, "replace", path, text))
 end
 
@@ -190,6 +206,8 @@ end
 function M.append(path, text)
   check_path("append", path)
   check_text("holt.file.append", text)
+  local turn <close> = turn_to_write(path) -- luacheck: ignore 211
+  local descriptor <close> = descriptors:take() -- luacheck: ignore 211
   local file <close>, err = M.open(path, "a")
   if not file then
     return nil, err

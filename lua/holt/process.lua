@@ -187,7 +187,9 @@ function M.run(command, opts)
   local most = opts.max_bytes or OUTPUT_MAX
   local ok, result = core.go_quiet(follow, child, opts.input or "", most):join(opts.timeout)
   if not ok and result.code == "timeout" then
-    return errors.fail("timeout", ("%s did not end within %g s, and was killed"):format(child.name, opts.timeout))
+    local text = child:wait(0) and "%s has ended, but after %g s a program that it started still holds its output; redirect that"
+      or "%s did not end within %g s, and was killed"
+    return errors.fail("timeout", text:format(child.name, opts.timeout))
   elseif not ok then
     return nil, result
   elseif not result.stdout or not result.stderr then

@@ -24,6 +24,11 @@ function Turns:take()
   return self
 end
 
+---@return boolean
+function Turns:is_free()
+  return self.free > 0
+end
+
 function Turns:__close()
   while self.first <= self.last do
     local gate = self[self.first]

@@ -71,7 +71,8 @@ static size_t on_header(char *line, size_t one, size_t len, void *arg) {
   if (t->head.len + len > HEAD_BYTES) return 0;
   holt_write_bytes(&t->head, line, len);
   if (len > 2 || curl_easy_getinfo(t->handle, CURLINFO_RESPONSE_CODE, &status) != CURLE_OK) return len;
-  t->has_final_head = status / 100 == 2; /* of others the body or the end tells it */
+  t->has_final_head =
+      status / 100 == 2 || (status >= 400 && status != 417); /* of others the body or the end tells it */
   has_news(t);
   return len;
 }

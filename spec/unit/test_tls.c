@@ -61,6 +61,8 @@ static struct holt_writer keys_with_dns(const char *common, const char *dns) {
   X509 *certificate = holt_pem_own(&pem);
   snprintf(value, sizeof value, "DNS:%s", dns);
   X509_EXTENSION *extension = X509V3_EXT_conf_nid(NULL, NULL, NID_subject_alt_name, value);
+  X509_EXTENSION_free(
+      X509_delete_ext(certificate, X509_get_ext_by_NID(certificate, NID_subject_alt_name, -1)));
   assert_int_equal(X509_add_ext(certificate, extension, -1), 1);
   assert_true(X509_sign(certificate, authority.key, EVP_sha256()) > 0);
   BIO *out = BIO_new(BIO_s_mem());

@@ -76,8 +76,16 @@ local function fail(call, code, message)
 end
 
 local function feed(call)
-  local piece, err = call.source()
-  if piece ~= nil and type(piece) ~= "string" then
+  local task = core.go_quiet(pcall, call.source)
+  local stop <close> = setmetatable({}, { __close = function() task:cancel() end }) -- luacheck: ignore 211
+  local has_ended, ok, piece, err = task:join(math.max(0, call.deadline - core.now()))
+  if not has_ended then
+    return fail(call, "timeout", ("the stream of the body did not end within %g s (option 'timeout')"):format(call.timeout))
+  elseif not ok then
+    error(piece, 0)
+  elseif not call.transfer then
+    return fail(call, "closed", "the response was closed")
+  elseif piece ~= nil and type(piece) ~= "string" then
     error(("%s: the stream of the body must give strings, and nil at its end; got %s"):format(WHAT, type(piece)), 0)
   elseif piece == nil and err then
     return fail(call, errors.is(err) and err.code or "io", "the stream of the body failed: " .. errors.text(err))
@@ -252,7 +260,12 @@ local function follow(call, status, from, to, opts)
     return fail(call, "unsupported", "it is redirected, and a streamed body cannot be sent twice")
   end
   close(call)
-  return M.request(to, again)
+  local response, err = M.request(to, again)
+  if response and again.redirects == 0 and response.status // 100 == 3 and response.headers.location then
+    response:close()
+    return fail(call, "limit", "too many redirects (option 'redirects')")
+  end
+  return response, err
 end
 
 local HAS_BODY = { POST = "", PUT = "", PATCH = "" }

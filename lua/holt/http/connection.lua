@@ -62,6 +62,17 @@ function Connection:write(text)
   return true
 end
 
+---For a client that has left: cancel the connection's task once `object[field]` has stayed the same for `handler_timeout`.
+---@param object table
+---@param field string
+function Connection:cancel_when_stuck(object, field)
+  repeat
+    local before = object[field]
+    core.sleep(self.server.settings.handler_timeout)
+  until object[field] == before
+  self.task:cancel()
+end
+
 ---Read and drop what the client still sends, until it closes.
 function Connection:linger()
   self:enter("leaving")
@@ -153,6 +164,9 @@ local function encode(status, body, headers)
   elseif status == nil or status == true then
     status, body, headers = 204, nil, nil
   elseif type(status) == "table" or type(status) == "string" then
+    if math.type(body) == "integer" and type(status) == "table" then -- not after a string: gsub returns a count
+      error(("the status comes first: return %d, body"):format(body), 0)
+    end
     status, body, headers = 200, status, nil
   end
   return status, responses.encode(status, body, headers)
@@ -198,6 +212,16 @@ local function send_pieces(self, body, length, is_chunked)
   return true
 end
 
+-- While a streamed body waits, only reading shows that the client has left.
+local function watch(self)
+  core.sleep(self.server.settings.handler_timeout)
+  repeat
+    local bytes = self.stream:read()
+    self.bytes, self.at = self.bytes:sub(self.at) .. (bytes or ""), 1
+  until not bytes or #self.bytes > PIECE
+  self:cancel_when_stuck(self, "burst")
+end
+
 -- Returns whether another request may follow.
 local function send(self, request, keeps_alive, head, body, length)
   local is_whole, is_old, is_head = type(body) == "string", request.version == "1.0", request.method == "HEAD"
@@ -206,17 +230,19 @@ local function send(self, request, keeps_alive, head, body, length)
   if is_whole then
     return self:write(head .. ending .. (is_head and "" or body)) and keeps_alive
   end
-  local is_chunked = not length and not is_old
+  local is_chunked, watcher = not length and not is_old, core.go(watch, self)
   local ok, is_sent = self:protect(function()
     return self:write(head .. (is_chunked and "Transfer-Encoding: chunked\r\n" or "") .. ending)
       and (is_head or send_pieces(self, body, length, is_chunked))
   end)
+  watcher:cancel()
   if not ok then
     self.stream:close(true)
   end
   if body.close then
     self:protect(body.close, body)
   end
+  watcher:join()
   return ok and is_sent and keeps_alive
 end
 

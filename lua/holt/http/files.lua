@@ -55,7 +55,7 @@ return function(root)
   return function(request)
     local name = (request.params.file or "") .. (request.path:find("/$") and "index.html" or "")
     local found, err = files.stat(root .. name)
-    local is_inside = found and (found.path .. "/"):sub(1, #root) == root and not ("/" .. name):find("/%.")
+    local is_inside = found and (found.path .. "/"):sub(1, #root) == root and not ("/" .. name):find("/[/.]")
     if is_inside and found.kind == "folder" then
       local path, query = request.target:match("^([^?]*)(.*)$")
       return 301, nil, { Location = "./" .. path:match("^.*/(.*)$") .. "/" .. query }

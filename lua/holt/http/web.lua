@@ -159,7 +159,9 @@ local function answer(self, request, path, connection)
   request.params, connection.label = params, route and route.label or "web:before"
   for i = 1, #self.filters do
     local status, body, headers = self.filters[i](request)
-    if status ~= nil or body ~= nil then
+    if status == false then
+      return responses.refusal(403, "this request is not allowed")
+    elseif status ~= true and (status ~= nil or body ~= nil) then
       return status, body, headers
     end
   end

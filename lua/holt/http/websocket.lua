@@ -1,7 +1,8 @@
 --- A WebSocket: the handshake, and the socket that its handler gets.
 --
--- - The handler runs in the connection's task. A second task reads, so pings and the close are answered whatever the handler does.
--- - Messages that the handler has not received yet hold up the reading, and so the client.
+-- - The handler runs in the connection's task. A second task reads, so pings and the close are answered while the handler waits.
+-- - Messages wait in an inbox, also past the close. A full one holds up the reading, and so the client, for `idle_timeout` at most.
+-- - A handler that receives nothing for `handler_timeout` after the close is canceled.
 -- - A silent client is pinged after half of `idle_timeout`, and cut after all of it.
 -- @module holt.http.websocket
 local Connection = require("holt.http.connection")
@@ -15,6 +16,7 @@ local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455
 local NORMAL, GOING_AWAY, ABNORMAL, FAILED = 1000, 1001, 1006, 1011
 local BROKE_A_RULE = { [1002] = true, [1007] = true, [1009] = true }
 local READ_BYTES = 16 * 1024
+local INBOX_BYTES, MESSAGE_COST = 256 * 1024, 64
 local FAREWELL = 1 -- seconds that the client has to confirm a close
 
 ---@class holt.WebSocket
@@ -45,6 +47,24 @@ local function write(self, bytes)
   return closed(self)
 end
 
+local function keep(self, messages)
+  for i = 1, self.code and 0 or #messages, 2 do
+    self.inbox[self.last + 1], self.inbox[self.last + 2] = messages[i], messages[i + 1]
+    self.last, self.held = self.last + 2, self.held + #messages[i] + MESSAGE_COST
+    self.arrived:open()
+  end
+end
+
+local function await_room(self)
+  while self.held > INBOX_BYTES and not self.code do
+    self.taken:shut()
+    if not self.taken:wait(self.connection.server.settings.idle_timeout) then
+      return false
+    end
+  end
+  return true
+end
+
 local function read(self)
   local connection = self.connection
   local bytes, silence = connection.bytes:sub(connection.at), connection.server.settings.idle_timeout / 2
@@ -53,16 +73,11 @@ local function read(self)
     if answer ~= "" then
       write(self, answer)
     end
-    while messages[1] and self.inbox[self.at] and not self.code do
-      self.taken:shut()
-      self.taken:wait()
-    end
-    if messages[1] and not self.code then
-      self.inbox, self.at = messages, 1
-      self.arrived:open()
-    end
+    keep(self, messages)
     if code then
       return over(self, code)
+    elseif not await_room(self) then
+      break
     elseif #bytes == READ_BYTES then
       core.sleep(0)
     end
@@ -85,9 +100,11 @@ function Socket:receive(timeout)
       return errors.fail("timeout", ("no message came within %g s"):format(timeout))
     end
   end
-  self.at = self.at + 2
+  local message, is_binary = self.inbox[self.at], self.inbox[self.at + 1]
+  self.inbox[self.at], self.inbox[self.at + 1] = nil, nil
+  self.at, self.held = self.at + 2, self.held - #message - MESSAGE_COST
   self.taken:open()
-  return self.inbox[self.at - 2], self.inbox[self.at - 1]
+  return message, is_binary
 end
 
 function Socket:messages()
@@ -124,7 +141,7 @@ end
 local function serve(connection, request, handler)
   local server = connection.server
   local self = setmetatable({ connection = connection, framer = server.wire.framer(server.settings.max_body_bytes), turns = turns(1),
-    inbox = {}, at = 1, arrived = core.gate(), taken = core.gate() }, Socket)
+    inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = core.gate() }, Socket)
   server:count(101)
   connection:write(("%sUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n\r\n"):format(responses.begin(101),
     server.wire.digest("SHA1", request.headers["sec-websocket-key"] .. GUID)))
@@ -136,7 +153,12 @@ local function serve(connection, request, handler)
     end
     connection.stream:close()
   end)
+  local watcher = core.go(function()
+    reader:join()
+    connection:cancel_when_stuck(self, "at")
+  end)
   local ok = connection:protect(handler, self, request)
+  watcher:cancel()
   self:close(server.is_closed and GOING_AWAY or ok and NORMAL or FAILED)
   reader:join(FAREWELL)
   connection.stream:close()

@@ -125,7 +125,7 @@ function Web:delete(path, handler) end
 ---@return holt.Web self
 function Web:any(path, handler) end
 
----Run `f` before every route. If it returns something, that is the response.
+---Run `f` before every route. With nothing or `true` the request goes on, `false` is 403, anything else is the response.
 ---@param f fun(request: holt.HttpRequest): any
 ---@return holt.Web self
 function Web:before(f) end
