@@ -47,6 +47,7 @@ pkg_check_modules(MSGPACK REQUIRED IMPORTED_TARGET msgpack)
 pkg_check_modules(CRYPTO REQUIRED IMPORTED_TARGET libcrypto>=3.0)
 pkg_check_modules(TLS REQUIRED IMPORTED_TARGET libssl>=3.0)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium>=1.0.18)
+pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.37)
 pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb>=0.9.24)
 pkg_check_modules(PROTOBUF REQUIRED IMPORTED_TARGET protobuf>=3.21)
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
@@ -112,7 +113,7 @@ holt_folder(raft holt_base)
 holt_folder(collections holt_base holt_wire)
 holt_folder(dag holt_base holt_wire)
 holt_folder(env holt_base PkgConfig::UV)
-holt_folder(store holt_env holt_raft PkgConfig::LMDB)
+holt_folder(store holt_env holt_raft PkgConfig::SQLITE)
 holt_folder(access holt_base holt_wire PkgConfig::CRYPTO)
 holt_folder(transport holt_env holt_access PkgConfig::TLS)
 holt_folder(link holt_wire holt_transport holt_access)
@@ -126,7 +127,7 @@ holt_folder(script holt_wire holt_env holt_schema holt_lua_headers PkgConfig::MS
 holt_folder(sim holt_node holt_raft holt_collections holt_store)
 holt_folder(binding holt_script holt_admin holt_node)
 holt_folder(cli holt_binding PkgConfig::EDIT)
-target_link_libraries(holt_schema PUBLIC dl)
+target_link_libraries(holt_base PUBLIC dl)
 target_compile_definitions(holt_binding PRIVATE HOLT_VERSION="${PROJECT_VERSION}")
 
 # --- Lua sources, carried inside the binary ----------------------------------------------------------------------
@@ -173,8 +174,14 @@ set_target_properties(holt_schema_so PROPERTIES PREFIX "" OUTPUT_NAME holt_schem
 if(HOLT_SANITIZE) # programs in C do not bring what these checks of C++ call
   target_compile_options(holt_schema_so PRIVATE -fno-sanitize=vptr,function)
 endif()
-add_dependencies(holt holt_schema_so holt_commit) # whoever builds one of them means to use it
-add_dependencies(holt_core holt_schema_so holt_commit)
+
+# What needs LMDB: a program of its own, run once when a store of format 1 or 2 is met.
+add_executable(holt_legacy runtime/legacy/main.c runtime/legacy/redo.c)
+target_link_libraries(holt_legacy PRIVATE holt_base PkgConfig::LMDB)
+set_target_properties(holt_legacy PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/holt)
+
+add_dependencies(holt holt_legacy holt_schema_so holt_commit) # whoever builds one of them means to use it
+add_dependencies(holt_core holt_legacy holt_schema_so holt_commit)
 
 # holt_module(FOLDER PATH uses...): runtime/FOLDER as the Lua module holt/PATH.so, which lua/holt/native.lua loads on first use.
 set(LUA_CMOD ${CMAKE_INSTALL_LIBDIR}/lua/5.4 CACHE STRING "Where Lua finds C modules")
@@ -218,11 +225,12 @@ foreach(name LUA_CMOD HOLT_LIBDIR CMAKE_INSTALL_BINDIR)
 endforeach()
 file(RELATIVE_PATH from_module ${full_LUA_CMOD}/holt ${full_HOLT_LIBDIR})
 file(RELATIVE_PATH from_program ${full_CMAKE_INSTALL_BINDIR} ${full_HOLT_LIBDIR})
-target_compile_definitions(holt_schema PRIVATE HOLT_LIBRARY_FOLDER="${full_HOLT_LIBDIR}" HOLT_LIBRARY_FROM_MODULE="${from_module}/"
-                           HOLT_LIBRARY_FROM_PROGRAM="${from_program}/")
+set_property(SOURCE runtime/base/part.c PROPERTY COMPILE_DEFINITIONS HOLT_LIBRARY_FOLDER="${full_HOLT_LIBDIR}"
+             HOLT_LIBRARY_FROM_MODULE="${from_module}/" HOLT_LIBRARY_FROM_PROGRAM="${from_program}/")
 install(TARGETS holt RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(TARGETS holt_core LIBRARY DESTINATION ${LUA_CMOD}/holt)
 install(TARGETS holt_schema_so LIBRARY DESTINATION ${HOLT_LIBDIR})
+install(TARGETS holt_legacy RUNTIME DESTINATION ${HOLT_LIBDIR})
 install(DIRECTORY lua/holt DESTINATION ${LUA_LMOD})
 install(FILES ${TEXTS}/holt.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 install(FILES ${TEXTS}/holt.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions RENAME holt)

@@ -33,7 +33,7 @@ describe("a cursor at a damaged entry", function()
 
   -- That entry on the disk of the node, which is not running.
   local function damage(name, number)
-    files.alter(nodes.folder() .. "/" .. name .. "/journal/data.mdb", ("entry number %05d"):format(number))
+    files.alter(nodes.folder() .. "/" .. name .. "/journal/journal.db", ("entry number %05d"):format(number))
   end
 
   -- So many entries, also on the disk of the other node, if there is one; their hashes.

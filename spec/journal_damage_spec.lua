@@ -67,7 +67,7 @@ describe("a journal whose file is damaged", function()
     end log:cursor("mine", 700)]]):format(COUNT - 99, COUNT, COUNT))
     local used = b:eval("return log:stats().bytes") // PAGE
     b:stop()
-    path, log_path = nodes.folder() .. "/b/journal/data.mdb", nodes.folder() .. "/b/journal/redo"
+    path, log_path = nodes.folder() .. "/b/journal/journal.db", nodes.folder() .. "/b/journal/journal.db-wal"
     sound, sound_log = files.read(path), files.read(log_path)
     return used
   end
@@ -111,21 +111,15 @@ describe("a journal whose file is damaged", function()
     end
     files.write(log_path, sound_log)
     files.write(path, table.concat(parts) .. sound:sub(last + 1))
-    os.execute(("rm -rf '%s/b/journal/lock.mdb' '%s/b/journal/damaged'"):format(nodes.folder(), nodes.folder()))
+    os.execute(("rm -rf '%s/b/journal/journal.db-shm' '%s/b/journal/damaged'"):format(nodes.folder(), nodes.folder()))
   end
 
-  -- The pages that hold this key, also as it was before: leaves of the database (layout: mdb.c of LMDB).
+  -- The pages that hold this key, also as it was before: leaves of tables with keys, type 10 in the file format of SQLite.
   local function pages_with(wanted)
     local pages = {}
     for page = 2, #sound // PAGE - 1 do
-      local flags, lower = ("<I2I2"):unpack(sound, page * PAGE + 11)
-      for i = 0, flags == 2 and (lower - 16) // 2 - 1 or -1 do
-        local node = page * PAGE + ("<I2"):unpack(sound, page * PAGE + 17 + 2 * i)
-        if sound:sub(node + 9, node + 8 + ("<I2"):unpack(sound, node + 7)) == wanted then
-          pages[#pages + 1] = page
-          break
-        end
-      end
+      local bytes = sound:sub(page * PAGE + 1, (page + 1) * PAGE)
+      pages[#pages + 1] = bytes:byte() == 10 and bytes:find(wanted, 1, true) and page or nil
     end
     return pages
   end
@@ -183,7 +177,7 @@ describe("a journal whose file is damaged", function()
 
   it("though only by being of a newer holt, is left alone, with words", function()
     two_holders()
-    local newer, count = sound:gsub("version\1%z%z%z", "version\99\0\0\0")
+    local newer, count = sound:gsub("\1(%z%z%z%zholt)", "\99%1", 1)
     assert.is_true(count > 0)
     files.write(path, newer)
     local program = nodes.holt("run", b.script, "--name", "b", "--data", nodes.folder() .. "/b")

@@ -34,7 +34,7 @@ describe("a journal's disk", function()
 
   -- Bytes of the disk that its file takes: the zeros behind its end take none.
   local function bytes_on_disk()
-    local pipe <close> = assert(io.popen("stat -c '%b %B' " .. folder() .. "/journal/data.mdb"))
+    local pipe <close> = assert(io.popen("stat -c '%b %B' " .. folder() .. "/journal/journal.db"))
     return pipe:read("n") * pipe:read("n")
   end
 
@@ -92,11 +92,11 @@ describe("a journal's disk", function()
       a:eval("n = 0 holt.go(function() while true do assert(log:emit('B', { n = n + 1 })) n = n + 1 end end)")
       a:eval("holt.go(function() while true do assert(log:compact()) end end)")
       nodes.until_true(function()
-        return exists(folder() .. "/journal/compact.mdb")
+        return exists(folder() .. "/journal/compact.db")
       end)
       a:kill()
       a:restart()
-      assert.is_false(exists(folder() .. "/journal/compact.mdb"))
+      assert.is_false(exists(folder() .. "/journal/compact.db"))
       assert.same(6000, a:eval("return #numbers()"))
       assert.is_true(a:eval("return (log:verify())"))
     end

@@ -164,7 +164,7 @@ describe("holt journal, used roughly,", function()
 
   it("check tells a damaged entry, and accepts nothing then", function()
     fill(3)
-    local file <close> = assert(io.open(path("db/journal/data.mdb"), "r+b"))
+    local file <close> = assert(io.open(path("db/journal/journal.db"), "r+b"))
     local bytes, at = file:read("a"), 0
     while true do
       at = bytes:find("entry number 00002", at + 1, true)

@@ -358,7 +358,7 @@ describe("a journal", function()
     b:wait_for("(function() local n = 0 for _ in log:read { filter = 'A' } do n = n + 1 end return n == 200 end)()")
     b:stop()
     for i = 20, 200, 30 do
-      files.alter(nodes.folder() .. "/b/journal/data.mdb", ("entry number %05d"):format(i))
+      files.alter(nodes.folder() .. "/b/journal/journal.db", ("entry number %05d"):format(i))
     end
     b:restart()
     b:eval("mended = 0 log.events:on('mended', function() mended = mended + 1 end)")

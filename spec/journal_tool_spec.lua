@@ -29,7 +29,7 @@ describe("holt journal", function()
   end
 
   local function damage(number)
-    files.alter(db() .. "/journal/data.mdb", ("entry number %05d"):format(number))
+    files.alter(db() .. "/journal/journal.db", ("entry number %05d"):format(number))
   end
 
   describe("with --strict", function()
@@ -115,7 +115,7 @@ describe("holt journal", function()
     local function import_until(path, some)
       local import = nodes.holt("journal", "import", path, "--db", db(), "--schema", schema())
       nodes.until_true(function()
-        local file = io.open(db() .. "/journal/data.mdb", "rb")
+        local file = io.open(db() .. "/journal/journal.db", "rb")
         local text = file and file:read("a") or ""
         if file then
           file:close()

@@ -108,16 +108,6 @@ struct holt_work {
  * a simulated host, whose death that is, the seed decides whether `run` has still happened. */
 void holt_env_work(struct holt_env *env, struct holt_work *work);
 
-/* A place for a disk that is not made of files: kept by a simulated machine room for a host and a path, until
- * the room is freed, however often the host dies. Whoever fills it says how it is freed. */
-struct holt_vault {
-  void *object; /* NULL: empty */
-  void (*free)(void *object);
-};
-
-/* NULL on the real machine. */
-struct holt_vault *holt_env_vault(struct holt_env *env, const char *path);
-
 /* --- A tick that interrupts ----------------------------------------------------------------------- */
 
 /* Runs inside a signal handler, on the thread that started the tick, in the middle of whatever it does there:

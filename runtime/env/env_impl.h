@@ -27,7 +27,6 @@ struct holt_env_ops {
   int (*poll)(struct holt_env *env, int fd, void (*cb)(void *arg), void *arg, struct holt_poll **out);
   int (*stdio)(struct holt_env *env, int number, struct holt_stream **out, struct holt_err *err);
   void (*work)(struct holt_env *env, struct holt_work *work);
-  struct holt_vault *(*vault)(struct holt_env *env, const char *path);
   int (*dir_open)(struct holt_env *env, const char *path, struct holt_dir **out, struct holt_err *err);
 };
 
@@ -71,6 +70,7 @@ struct holt_dir_ops {
 /* First member of an implementation's own struct. */
 struct holt_dir {
   const struct holt_dir_ops *ops;
+  struct holt_sim_disk *simulated;
   struct holt_env *env;
   char *path;
   uint64_t number;       /* of the opening, in this env */

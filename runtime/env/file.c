@@ -25,6 +25,10 @@ void holt_dir_drop(struct holt_dir *dir) {
   holt__dir_free(dir);
 }
 
+struct holt_sim_disk *holt_dir_simulated(const struct holt_dir *dir) {
+  return dir->simulated;
+}
+
 const char *holt_dir_path(const struct holt_dir *dir) {
   return dir->path;
 }

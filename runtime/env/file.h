@@ -76,6 +76,8 @@ void holt_dir_close(struct holt_dir *dir, void (*closed)(void *arg), void *arg);
 void holt_dir_drop(struct holt_dir *dir);
 /* The path it was opened with, borrowed. */
 const char *holt_dir_path(const struct holt_dir *dir);
+/* The disk behind it (env/sim_disk.h), for a library that does its own I/O. NULL on the real machine. */
+struct holt_sim_disk *holt_dir_simulated(const struct holt_dir *dir);
 
 /* These four hold the loop up: for start, recovery and small things; the first three with no job under way.
  */

@@ -150,7 +150,6 @@ static const struct holt_env_ops sim_ops = {
     .signal = no_signal,
     .stdio = no_stdio,
     .work = holt__sim_work,
-    .vault = holt__sim_vault,
     .dir_open = holt__sim_dir_open,
 };
 
@@ -188,7 +187,6 @@ struct holt_sim *holt_sim_new(const struct holt_sim_config *config) {
   holt_list_init(&sim->hosts);
   holt_list_init(&sim->cuts);
   holt_list_init(&sim->disks);
-  holt_list_init(&sim->vaults);
   return sim;
 }
 
@@ -196,7 +194,6 @@ void holt_sim_free(struct holt_sim *sim) {
   HOLT_LIST_EACH(&sim->hosts, node, next) host_free(&HOLT_CONTAINER(node, struct sim_host, node)->env);
   HOLT_LIST_EACH(&sim->cuts, cut, after) free(HOLT_CONTAINER(cut, struct sim_cut, node));
   holt__sim_disks_free(sim);
-  holt__sim_vaults_free(sim);
   holt_heap_free(&sim->events);
   free(sim);
 }

@@ -50,8 +50,6 @@ void holt_sim_pause(struct holt_sim *sim, const char *name, bool is_paused);
 struct holt_sim_disk *holt_sim_disk_of(struct holt_sim *sim, const char *host, const char *path);
 /* While stalled no file job of that directory ends, nor does anything of it happen. */
 void holt_sim_disk_stall(struct holt_sim *sim, const char *host, const char *path, bool is_stalled);
-/* The vault behind a path of a host (holt_env_vault): made when it is not there. */
-struct holt_vault *holt_sim_vault_of(struct holt_sim *sim, const char *host, const char *path);
 /* Stream ends that are open in the whole room. */
 unsigned holt_sim_open_streams(const struct holt_sim *sim);
 

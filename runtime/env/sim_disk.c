@@ -48,6 +48,7 @@ struct holt_sim_disk {
     bool is_lasting;
   } fault;
   uint64_t limit;
+  uint64_t dead_from; /* the number of an operation; 0: never */
   struct holt_sim_disk_stats stats;
 };
 
@@ -259,6 +260,7 @@ static int op_rename(struct holt_sim_disk *disk, struct inode *inode, const stru
 /* `fault`: 0, or what it must fail with. */
 static int run_op(struct holt_sim_disk *disk, const struct holt_file_op *op, int fault, size_t keep) {
   disk->stats.ops++;
+  if (disk->dead_from != 0 && disk->stats.ops >= disk->dead_from) return HOLT_EIO;
   struct inode *inode = op->name == NULL ? NULL : name_find(&disk->now, op->name);
   if (fault != 0) {
     if (inode != NULL && op->type == HOLT_FILE_WRITE) op_write(disk, inode, op, keep);
@@ -399,8 +401,13 @@ static void forget_changes(struct holt_sim_disk *disk) {
   disk->bytes.len = 0;
 }
 
+void holt_sim_disk_fade(struct holt_sim_disk *disk, uint64_t ops) {
+  if (disk->dead_from == 0) disk->dead_from = disk->stats.ops + ops + 1;
+}
+
 void holt_sim_disk_crash(struct holt_sim_disk *disk, struct holt_rand *rand, enum holt_sim_loss loss) {
   disk->stats.crashes++;
+  disk->dead_from = 0;
   if (loss == HOLT_SIM_LOSS_NONE) return;
   if (loss == HOLT_SIM_LOSS_PREFIX) lose_to_prefix(disk, rand);
   if (loss == HOLT_SIM_LOSS_SECTORS) lose_sectors(disk, rand);
@@ -518,6 +525,7 @@ struct holt_sim_disk *holt_sim_disk_clone(const struct holt_sim_disk *disk) {
   }
   if (disk->bytes.len > 0) holt_write_bytes(&copy->bytes, disk->bytes.data, disk->bytes.len);
   copy->fault = disk->fault;
+  copy->dead_from = disk->dead_from;
   copy->limit = disk->limit;
   copy->stats = disk->stats;
   free(copies);

@@ -42,6 +42,9 @@ enum holt_sim_loss {
 };
 
 void holt_sim_disk_crash(struct holt_sim_disk *disk, struct holt_rand *rand, enum holt_sim_loss loss);
+/* The crash comes after so many more operations: later ones do nothing and fail with HOLT_EIO, until
+ * holt_sim_disk_crash. */
+void holt_sim_disk_fade(struct holt_sim_disk *disk, uint64_t ops);
 /* Writes, lengths and names that a crash now could take. */
 size_t holt_sim_disk_unsynced(const struct holt_sim_disk *disk);
 

@@ -146,8 +146,17 @@ int holt__sim_dir_open(struct holt_env *env, const char *path, struct holt_dir *
   slot->is_made = true;
   holt__sim_event_init(&d->event, host, "file", job_ends, d);
   holt__dir_init(&d->dir, env, &dir_ops, path);
+  d->dir.simulated = slot->disk;
   *out = &d->dir;
   return 0;
+}
+
+void holt__sim_host_disks_fade(struct sim_host *host) {
+  HOLT_LIST_EACH(&host->env.dirs, node, next) {
+    uint64_t most = UINT64_C(4) << holt_rand_below(&host->sim->rand, 8);
+    holt_sim_disk_fade(HOLT_CONTAINER(node, struct holt_dir, node)->simulated,
+                       holt_rand_below(&host->sim->rand, most));
+  }
 }
 
 void holt__sim_host_files_free(struct sim_host *host) {

@@ -29,7 +29,7 @@ struct holt_sim {
   struct holt_heap events;
   uint64_t now_us;
   uint64_t count, hash;
-  struct holt_list hosts, cuts, disks, vaults;
+  struct holt_list hosts, cuts, disks;
   unsigned open_streams;
   unsigned hosts_made;
 };
@@ -74,7 +74,7 @@ void holt__sim_disks_free(struct holt_sim *sim);
 void holt__sim_work(struct holt_env *env, struct holt_work *work);
 /* The host is gone: each work under way has happened or has not. */
 void holt__sim_host_works_free(struct sim_host *host);
-struct holt_vault *holt__sim_vault(struct holt_env *env, const char *path);
-void holt__sim_vaults_free(struct holt_sim *sim);
+/* Its disks take only some more operations. */
+void holt__sim_host_disks_fade(struct sim_host *host);
 
 #endif /* HOLT_ENV_SIM_IMPL_H */

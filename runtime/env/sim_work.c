@@ -1,14 +1,12 @@
-/* sim_work.c - worker jobs of simulated hosts, and vaults: disks that are not made of files.
+/* sim_work.c - worker jobs of simulated hosts.
  *
  * A work takes as long as a file job; it runs when that time is over, then `done` is called. A host that dies
- * in between has done it or has not, as the seed decides. */
+ * in between has done it or has not, or only some of its writes, as the seed decides. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "env/sim_impl.h"
-
-/* --- Works ---------------------------------------------------------------------------------------- */
 
 struct sim_job {
   struct holt_list node; /* in host->works */
@@ -50,41 +48,8 @@ void holt__sim_host_works_free(struct sim_host *host) {
     struct sim_job *job = HOLT_CONTAINER(node, struct sim_job, node);
     struct holt_work *work = job->work;
     job_free(job);
-    if (holt_rand_below(&host->sim->rand, 2) == 1) work->run(work->arg);
-  }
-}
-
-/* --- Vaults --------------------------------------------------------------------------------------- */
-
-struct sim_vault {
-  struct holt_list node; /* in sim->vaults */
-  struct holt_vault vault;
-  char host[64];
-  char *path;
-};
-
-struct holt_vault *holt_sim_vault_of(struct holt_sim *sim, const char *host, const char *path) {
-  HOLT_LIST_EACH(&sim->vaults, node, next) {
-    struct sim_vault *v = HOLT_CONTAINER(node, struct sim_vault, node);
-    if (strcmp(v->host, host) == 0 && strcmp(v->path, path) == 0) return &v->vault;
-  }
-  struct sim_vault *v = holt_alloc(sizeof *v);
-  snprintf(v->host, sizeof v->host, "%s", host);
-  v->path = holt_strdup(path);
-  holt_list_push(&sim->vaults, &v->node);
-  return &v->vault;
-}
-
-struct holt_vault *holt__sim_vault(struct holt_env *env, const char *path) {
-  const struct sim_host *host = (const struct sim_host *)env;
-  return holt_sim_vault_of(host->sim, host->name, path);
-}
-
-void holt__sim_vaults_free(struct holt_sim *sim) {
-  HOLT_LIST_EACH(&sim->vaults, node, next) {
-    struct sim_vault *v = HOLT_CONTAINER(node, struct sim_vault, node);
-    if (v->vault.object != NULL) v->vault.free(v->vault.object);
-    free(v->path);
-    free(v);
+    if (holt_rand_below(&host->sim->rand, 2) == 0) continue;
+    holt__sim_host_disks_fade(host);
+    work->run(work->arg);
   }
 }

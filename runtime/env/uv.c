@@ -199,11 +199,6 @@ int holt__uv_signal(struct holt_env *env, int signal_number, void (*cb)(void *ar
   return holt__uv_code(rc);
 }
 
-static struct holt_vault *no_vault(struct holt_env *env, const char *path) {
-  (void)env, (void)path;
-  return NULL;
-}
-
 static const struct holt_env_ops uv_ops = {
     .turn = turn,
     .free = uv_env_free,
@@ -222,7 +217,6 @@ static const struct holt_env_ops uv_ops = {
     .poll = holt__uv_poll,
     .stdio = holt__uv_stdio,
     .work = holt__uv_work,
-    .vault = no_vault,
     .dir_open = holt__uv_dir_open,
 };
 

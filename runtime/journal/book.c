@@ -123,14 +123,19 @@ uint64_t holt_book_bytes(const struct holt_book *book) {
   return book->now.bytes - book->now.dropped;
 }
 
+static int get_value(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t arrival,
+                     struct holt_buf *value) {
+  uint8_t key[8];
+  if (arrival < book->now.first || arrival >= book->now.next) return HOLT_ENOTFOUND;
+  int rc = holt__book_get(txn, book->log, holt__book_log_key(key, arrival), value);
+  return rc == HOLT_ENOTFOUND && arrival >= book->dropping ? HOLT_ECORRUPT : rc;
+}
+
 int holt_book_get(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t arrival,
                   struct holt_book_entry *out) {
-  uint8_t key[8];
   struct holt_buf value;
   *out = (struct holt_book_entry){.arrival = arrival};
-  if (arrival < book->now.first || arrival >= book->now.next) return HOLT_ENOTFOUND;
-  int rc = holt__book_get(txn, book->log, holt__book_log_key(key, arrival), &value);
-  if (rc == HOLT_ENOTFOUND) return arrival < book->dropping ? HOLT_ENOTFOUND : HOLT_ECORRUPT;
+  int rc = get_value(book, txn, arrival, &value);
   return rc == 0 ? holt__book_decode(arrival, value, out) : rc;
 }
 
@@ -213,53 +218,23 @@ void holt_book_scan(struct holt_book_scan *scan, const struct holt_book *book, u
 }
 
 void holt_book_scan_close(struct holt_book_scan *scan) {
-  holt_kv_cursor_close(scan->cursor);
+  holt_writer_free(&scan->value);
   if (scan->txn != NULL) holt_kv_end(scan->txn);
-  scan->cursor = NULL;
   scan->txn = NULL;
 }
 
-/* Put the cursor on scan->next, or behind it: then scan->found says where. HOLT_ENOTFOUND: it is at the end.
- */
-static int stand(struct holt_book_scan *scan) {
-  uint8_t wanted[8];
-  struct holt_buf key = {0};
-  int rc = 0;
-  if (scan->txn == NULL) rc = holt_kv_begin(scan->book->kv, &scan->txn);
-  if (rc == 0 && scan->cursor != NULL) {
-    if (scan->found >= scan->next) return 0;
-    rc = holt_kv_next(scan->cursor, &key, &scan->value);
-  } else if (rc == 0) {
-    rc = holt_kv_cursor_open(scan->txn, scan->book->log, &scan->cursor);
-    if (rc == 0) rc = holt_kv_seek(scan->cursor, holt__book_log_key(wanted, scan->next), &key, &scan->value);
-  }
-  scan->found = rc == HOLT_ENOTFOUND ? UINT64_MAX : 0;
-  if (rc != 0) return rc;
-  scan->found = key.len == 8 ? holt__book_get_big(key.data, 8) : 0;
-  return scan->found >= scan->next ? 0 : HOLT_ECORRUPT; /* a key out of order */
-}
-
 static int scan_next(struct holt_book_scan *scan, struct holt_book_entry *out) {
-  uint8_t key[8];
+  struct holt_buf value;
   *out = (struct holt_book_entry){.arrival = scan->next};
   if (scan->next >= scan->book->now.next) return HOLT_ENOTFOUND;
-  int rc = stand(scan);
-  if (rc == HOLT_EBUSY || rc == HOLT_EIO) return rc;
-  struct holt_buf value = scan->value;
-  if (rc == 0 && scan->found == scan->next) {
-    rc = holt__book_check(holt__book_log_key(key, scan->next), &value);
-    if (rc == 0) rc = holt__book_decode(scan->next, value, out);
-    scan->next++;
-    return rc;
-  }
-  if (rc != 0 && rc != HOLT_ENOTFOUND)
-    holt_book_scan_close(scan); /* damaged pages: begin anew behind this one */
-  else if (rc == 0 && holt_book_get(scan->book, scan->txn, scan->next, out) == 0) {
-    scan->next++; /* the cursor went astray */
-    return 0;
-  }
-  *out = (struct holt_book_entry){.arrival = scan->next++};
-  return HOLT_ECORRUPT;
+  int rc = scan->txn == NULL ? holt_kv_begin(scan->book->kv, &scan->txn) : 0;
+  if (rc == 0) rc = get_value(scan->book, scan->txn, scan->next, &value);
+  if (rc != 0 && rc != HOLT_ENOTFOUND && rc != HOLT_ECORRUPT) return rc;
+  scan->next++;
+  if (rc != 0) return HOLT_ECORRUPT;
+  scan->value.len = 0; /* a copy: the caller may ask for other entries meanwhile */
+  holt_write_bytes(&scan->value, value.data, value.len);
+  return holt__book_decode(out->arrival, holt_buf(scan->value.data, value.len), out);
 }
 
 int holt_book_scan_next(struct holt_book_scan *scan, struct holt_book_entry *out) {
@@ -531,7 +506,8 @@ int holt__book_open_tables(struct holt_book *book, const char *name, struct holt
   HOLT_ASSERT(strlen(name) <= HOLT_BOOK_NAME_MAX);
   for (int i = 0; i < 4; i++) {
     snprintf(full, sizeof full, "%s/%s", name, suffixes[i]);
-    int rc = holt_kv_table(book->kv, full, tables[i], err);
+    bool is_list = tables[i] == &book->log || tables[i] == &book->hash;
+    int rc = (is_list ? holt_kv_list : holt_kv_table)(book->kv, full, tables[i], err);
     if (rc != 0) return rc;
   }
   return 0;

@@ -75,8 +75,8 @@ struct holt_book_entry {
   bool is_kept;             /* dropping takes it out of the log only: it is still found by chain and number */
 };
 
-/* These work in any transaction of the store; what they give is borrowed until it ends or writes. After
- * HOLT_ECORRUPT end the transaction before asking on. */
+/* These work in any transaction of the store; what they give is borrowed until it ends or the book is asked
+ * again. */
 
 /* HOLT_ENOTFOUND: not there (any more); HOLT_ECORRUPT: damaged or gone though it should be there. */
 int holt_book_get(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t arrival,
@@ -103,17 +103,15 @@ int holt_book_find_time(const struct holt_book *book, struct holt_kv_txn *txn, u
  */
 struct holt_book_scan {
   const struct holt_book *book;
-  struct holt_kv_txn *txn;       /* NULL: none is open */
-  struct holt_kv_cursor *cursor; /* NULL: to be opened */
-  uint64_t next;                 /* arrival that comes next */
-  uint64_t found;                /* where the cursor stands */
-  struct holt_buf value;
+  struct holt_kv_txn *txn; /* NULL: none is open */
+  uint64_t next;           /* arrival that comes next */
+  struct holt_writer value;
 };
 /* From `arrival`, or the first one kept if that is later. */
 void holt_book_scan(struct holt_book_scan *scan, const struct holt_book *book, uint64_t arrival);
 /* What it gives is borrowed until the next call. HOLT_ENOTFOUND: the end. HOLT_ECORRUPT: the entry
  * out->arrival is damaged; the next call goes on behind it (where damage hides many, each of them answers
- * so). HOLT_EBUSY, HOLT_EIO. */
+ * so). HOLT_EIO. */
 int holt_book_scan_next(struct holt_book_scan *scan, struct holt_book_entry *out);
 void holt_book_scan_close(struct holt_book_scan *scan);
 

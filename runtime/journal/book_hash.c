@@ -343,22 +343,28 @@ static int flush(struct holt_book *book) {
 
 /* --- Merging ------------------------------------------------------------------------------------------ */
 
-/* One of the runs that are merged, and where it stands. Its page is borrowed until something is put. */
+/* One of the runs that are merged, and where it stands. */
 struct input {
   struct holt_book_run *run;
-  struct holt_buf items;
+  struct holt_buf items; /* in `page` */
+  uint8_t page[4096];
   struct holt_book_item head;
   bool is_at_end;
 };
+
+static bool copy_page(struct holt_book *book, struct input *in) {
+  struct holt_buf items;
+  if (get_page(book, book->txn, in->run->id, in->run->at_page, &items) != 0 || items.len > sizeof in->page)
+    return false;
+  in->items = holt_buf(memcpy(in->page, items.data, items.len), items.len);
+  return true;
+}
 
 /* Read what stands at the input's place; a damaged page is passed by. */
 static void look(struct holt_book *book, struct input *in) {
   struct holt_book_run *run = in->run;
   for (; run->at_page < run->pages; run->at_page++, run->at_item = 0, in->items.len = 0) {
-    if (in->items.len == 0 && get_page(book, book->txn, run->id, run->at_page, &in->items) != 0) {
-      in->items = holt_buf(NULL, 0);
-      book->draft.is_index_bad = true;
-    }
+    if (in->items.len == 0 && !copy_page(book, in)) book->draft.is_index_bad = true;
     if ((size_t)run->at_item * HOLT_BOOK_ITEM >= in->items.len) continue;
     in->head.prefix = prefix_at(in->items, run->at_item);
     in->head.arrival = arrival_at(in->items, run->at_item, run);

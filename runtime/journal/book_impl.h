@@ -23,7 +23,7 @@ enum {
   HOLT_BOOK_LEVELS = 8,      /* 8^7 * 32768 entries, and then more in one run */
   HOLT_BOOK_RUNS_MAX = 128,  /* those that wait to be deleted too */
   HOLT_BOOK_ITEM = 12,       /* beginning of the hash (8, big-endian), arrival less the run's base (4) */
-  HOLT_BOOK_PAGE_ITEMS = 339 /* with its checksum one overflow page of LMDB */
+  HOLT_BOOK_PAGE_ITEMS = 336 /* with its checksum one page of SQLite; converted stores have 339 too */
 };
 
 /* A sorted run of the hash index. */

@@ -31,7 +31,7 @@ static bool is_in_run(const struct holt_book *book, struct holt_kv_txn *txn,
   return is_right;
 }
 
-/* The record of the log at `from` or behind it. */
+/* The record of the log at `from` or behind it: its numbers, not its bytes. */
 static int next_entry(const struct holt_book *book, struct holt_kv_txn *txn, uint64_t from,
                       struct holt_book_entry *out) {
   uint8_t wanted[8];
@@ -97,7 +97,7 @@ static int first_key(struct holt_kv_txn *txn, uint32_t table, struct holt_buf fr
   if (rc == 0 && kind != 0 && key.data[0] != kind) rc = HOLT_ENOTFOUND;
   if (rc == 0) memcpy(out, key.data, *len = key.len);
   holt_kv_cursor_close(cursor);
-  return rc;
+  return rc == 0 ? holt_kv_get(txn, table, holt_buf(out, *len), value) : rc; /* the cursor's copy is gone */
 }
 
 static int delete_from(struct holt_kv_txn *txn, uint32_t table, struct holt_buf from, uint8_t kind) {

@@ -283,6 +283,7 @@ static int load(struct holt_journal *j, struct holt_err *err) {
     rc = holt__repair(j, &options, rc, err);
   if (rc != 0) return rc;
   holt_list_push(&j->all->journals, &j->node);
+  holt__view_update(j);
   holt__damages_load(j);
   holt__keep_soon(j);
   return 0;

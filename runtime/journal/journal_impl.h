@@ -208,6 +208,7 @@ struct holt_journals {
   const struct holt_journals_ops *ops;
   void *arg;
   struct holt_kv *kv;
+  uint32_t authors; /* its table of the names of nodes, by author */
   struct holt_signer *directory_key;
   struct holt_list journals;
   struct holt_list stations;
@@ -348,5 +349,13 @@ void holt__station_consume(struct holt__station *station);
 int holt__journals_open_store(struct holt_journals *all, struct holt_err *err);
 struct holt_signer *holt__journals_new_chain(struct holt_journals *all);
 void holt__journals_bury(struct holt_journals *all);
+
+/* read.c: the name of an author's node, "?" if it cannot be read. Borrowed. */
+const char *holt__journal_node_of(struct holt_journal *j, uint32_t number);
+
+/* view.c */
+void holt__view_update(struct holt_journal *j); /* when it is opened */
+int holt__view_name(const struct holt_journals *all, struct holt_kv_txn *txn, const uint8_t *author,
+                    const char *node);
 
 #endif /* HOLT_JOURNAL_IMPL_H */

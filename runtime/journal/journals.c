@@ -84,6 +84,7 @@ static int load_key(struct holt_journals *all, struct holt_err *err) {
   struct key_job job;
   uint8_t seed[HOLT_KEY_BYTES];
   int rc = holt_kv_table(all->kv, "node", &job.table, err);
+  if (rc == 0) rc = holt_kv_table(all->kv, "authors", &all->authors, err);
   if (rc != 0) return rc;
   rc = stored_key(all->kv, job.table, job.seed);
   bool has_file = kept_key(all->kv, seed) == 0,
@@ -107,7 +108,7 @@ static int load_key(struct holt_journals *all, struct holt_err *err) {
   return rc;
 }
 
-/* Tables of books, and the key's. */
+/* Tables of books, and the key's. The authors' names have no checksum, and are put again. */
 static bool is_whole(const char *table, struct holt_buf key, struct holt_buf value) {
   if (strcmp(table, "node") != 0) return holt_book_is_whole(table, key, value);
   return value.len == HOLT_KEY_BYTES && key.len == 10 && memcmp(key.data, "secret key", 10) == 0;

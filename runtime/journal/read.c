@@ -42,7 +42,7 @@ uint64_t holt_journal_next(const struct holt_journal *j) {
 }
 
 /* The name of the author's node is in the opening, which is kept for ever. */
-static const char *node_of(struct holt_journal *j, uint32_t number) {
+const char *holt__journal_node_of(struct holt_journal *j, uint32_t number) {
   if (number >= j->node_names_cap) {
     uint32_t cap = number < 8 ? 16 : number * 2;
     j->node_names = holt_realloc(j->node_names, cap * sizeof *j->node_names);
@@ -79,7 +79,7 @@ static void fill(struct holt_journal *j, const struct holt_book_entry *found,
   holt_crypto_hash(j->loop_crypto, found->bytes, out->hash);
   out->number = entry->number;
   out->time_ms = entry->time_ms;
-  out->node = holt_buf_text(node_of(j, chain.author));
+  out->node = holt_buf_text(holt__journal_node_of(j, chain.author));
   out->name = entry->name;
   out->payload = entry->payload;
 }
@@ -244,7 +244,7 @@ bool holt_journal_author(struct holt_journal *j, size_t index, struct holt_journ
   memcpy(out->key, author.key, sizeof out->key);
   memcpy(out->holder, author.directory, sizeof out->holder);
   memcpy(out->tip, chain.tip_hash, sizeof out->tip);
-  snprintf(out->node, sizeof out->node, "%s", node_of(j, (uint32_t)index));
+  snprintf(out->node, sizeof out->node, "%s", holt__journal_node_of(j, (uint32_t)index));
   out->number = chain.tip;
   out->horizon = author.horizon;
   out->is_forked = author.is_forked;

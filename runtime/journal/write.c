@@ -400,7 +400,7 @@ static void begin_checking(struct holt_journal *j) {
 /* --- Committing -------------------------------------------------------------------------------------------
  */
 
-static int append_chunk(struct holt__commit *c, const struct holt__chunk *chunk) {
+static int append_chunk(struct holt__commit *c, struct holt_kv_txn *txn, const struct holt__chunk *chunk) {
   if (c->entry_cap < chunk->count) {
     c->entry_cap = chunk->count;
     c->entries = holt_realloc(c->entries, c->entry_cap * sizeof *c->entries);
@@ -416,7 +416,9 @@ static int append_chunk(struct holt__commit *c, const struct holt__chunk *chunk)
         .signature = place + 1 == chunk->run.count ? chunk->run.signature : NULL,
         .is_kept = chunk->first + i == 1}; /* openings: who comes later needs the certificate */
   }
-  return holt_book_append(c->journal->book, c->entries, chunk->count, c->now_ms, NULL);
+  const struct holt_dag_certificate *opening = chunk->run.certificate;
+  int rc = opening == NULL ? 0 : holt__view_name(c->journal->all, txn, chunk->run.author, opening->node);
+  return rc != 0 ? rc : holt_book_append(c->journal->book, c->entries, chunk->count, c->now_ms, NULL);
 }
 
 static int commit_write(void *arg, struct holt_kv_txn *txn) {
@@ -425,7 +427,7 @@ static int commit_write(void *arg, struct holt_kv_txn *txn) {
   int rc = 0;
   holt_book_begin(book, txn);
   HOLT_LIST_EACH(&c->chunks, at, next)
-  if (rc == 0) rc = append_chunk(c, HOLT_CONTAINER(at, struct holt__chunk, node));
+  if (rc == 0) rc = append_chunk(c, txn, HOLT_CONTAINER(at, struct holt__chunk, node));
   struct holt_reader in = holt_reader(holt_buf(c->authors.data, c->authors.len));
   while (rc == 0 && holt_reader_left(&in) > 0) {
     uint8_t key[4];

@@ -1,16 +1,15 @@
-/* kv.h - ordered keys in named tables, changed by transactions that last: LMDB in a folder, or memory.
+/* kv.h - ordered keys in named tables, changed by transactions that last: SQLite, in a folder or in memory.
  *
  * One process has a folder open at a time. Reading happens on the loop, in short transactions that see one
  * moment; writing happens in jobs off the loop, one at a time, each one transaction that is durable once its
  * job has ended well. What a job wrote becomes readable when it is committed, which may be a little before
- * `done` is told, and before it lasts.
+ * `done` is told.
  *
  * A key has 1 to HOLT_KV_KEY_MAX bytes and keys are ordered as memcmp does it, a shorter one before its
- * continuations. LMDB has no checksums: whoever needs to notice damage keeps one in the value. See
+ * continuations. SQLite has no checksums: whoever needs to notice damage keeps one in the value. See
  * docs/store.md for what damage to the folder does.
  *
- * On a simulated host a folder is a vault of the machine room (holt_env_vault): a committed transaction
- * outlives the host, one under way at its death has happened or has not; store/kv_disk.h has its faults. */
+ * On a simulated host the same files lie on its simulated disk. */
 #ifndef HOLT_STORE_KV_H
 #define HOLT_STORE_KV_H
 
@@ -35,8 +34,6 @@ struct holt_kv_options {
   const char
       *kind; /* what is kept here ("journal"), at most 63 bytes; another kind is HOLT_EFOREIGN. Copied */
   uint32_t version; /* of the layout of the tables; a folder with a newer one is HOLT_EVERSION */
-  uint64_t
-      map_bytes; /* the most the folder can ever hold; 0: 1 TiB. Less is tried where the system refuses */
   /* Whether a record of a table is what was once put; NULL: damage ends the opening (HOLT_ECORRUPT). Else a
    * folder whose pages are damaged, or whose file was cut short or is gone, is made anew from what is whole;
    * the old file goes to PATH.damaged-N (holt_kv_aside). */
@@ -48,8 +45,6 @@ struct holt_kv_options {
  * HOLT_EPERMISSION, HOLT_EINVAL (not a folder), HOLT_EIO. */
 int holt_kv_open(struct holt_env *env, const struct holt_kv_options *options, struct holt_kv **out,
                  struct holt_err *err);
-/* The version found at the opening, 0 for a new store; it is only raised by holt_kv_stamp. */
-uint32_t holt_kv_version(const struct holt_kv *kv);
 /* Let go. The job under way ends and is told its outcome, those that wait get HOLT_ECANCELED; then `closed`
  * (may be NULL) runs, on a later turn. `kv` must not be used any more. No read may be open. */
 void holt_kv_close(struct holt_kv *kv, void (*closed)(void *arg), void *arg);
@@ -61,8 +56,8 @@ bool holt_kv_drop(struct holt_kv *kv);
 void holt_kv_forget(struct holt_kv *kv);
 /* The folder, "" for memory. Borrowed. */
 const char *holt_kv_path(const struct holt_kv *kv);
-/* How often damage had this folder made anew: whoever keeps an index over its tables looks whether something
- * is missing when that has changed. 0 in memory. */
+/* Another number each time damage had this folder made anew, 0 before: whoever keeps an index over its tables
+ * looks whether something is missing when that has changed. 0 in memory. */
 uint32_t holt_kv_rebuilds(const struct holt_kv *kv);
 /* The folder where the damaged file went, if this opening made the store anew, else NULL. Borrowed. */
 const char *holt_kv_aside(const struct holt_kv *kv);
@@ -77,34 +72,42 @@ void holt_kv_suspect(struct holt_kv *kv);
  * HOLT_ENOTFOUND; HOLT_ENOSPC, HOLT_EIO. */
 int holt_kv_keep(struct holt_kv *kv, struct holt_buf bytes, struct holt_err *err);
 int holt_kv_kept(struct holt_kv *kv, struct holt_writer *out);
-/* Bytes of the pages in use, free ones included; keys and values for memory. */
-uint64_t holt_kv_size_bytes(const struct holt_kv *kv);
+/* Bytes of the pages in use, free ones included; in memory without those. */
+uint64_t holt_kv_size_bytes(struct holt_kv *kv);
 /* Of these, bytes of pages that hold nothing: later writing uses them again, holt_kv_compact gives them back
- * (and more, where pages are filled in part). Reads a list of LMDB's. 0 for memory. */
+ * (and more, where pages are filled in part). 0 for memory. */
 uint64_t holt_kv_free_bytes(struct holt_kv *kv);
 
-/* The table of this name (1 to 127 bytes, no '.' in front), made when it is missing; `*table` stays valid
+/* The table of this name (1 to 127 bytes, not "store"), made when it is missing; `*table` stays valid
  * until the close. Holds the loop up, behind a job under way too: for start. Errors: HOLT_EFULL
  * (HOLT_KV_TABLES_MAX are open), HOLT_ENOSPC, HOLT_EIO, HOLT_ECORRUPT. */
 int holt_kv_table(struct holt_kv *kv, const char *name, uint32_t *table, struct holt_err *err);
+/* The same for a list: a table whose keys are numbers below 2^62 in 8 bytes, big-endian. Neighbours are
+ * stored together. */
+int holt_kv_list(struct holt_kv *kv, const char *name, uint32_t *table, struct holt_err *err);
 
-/* The name of every table there is but the store's own ones, in any order; `name` is borrowed until `each`
+/* What SQL calls a table. SQL ignores case and reserves "sqlite_", so those and '^' get a '^' in front. */
+enum { HOLT_KV_SQL_NAME = 256 };
+const char *holt_kv_sql_name(const char *name, char out[HOLT_KV_SQL_NAME]);
+/* Make or replace a view, for other programs. As holt_kv_run. */
+int holt_kv_view(struct holt_kv *kv, const char *name, const char *query, struct holt_err *err);
+
+/* The name of every table there is but the store's own ones, sorted; `name` is borrowed until `each`
  * returns, which changes nothing. Holds the loop up: for start. Errors: HOLT_ECORRUPT, HOLT_EIO. */
 int holt_kv_each_table(struct holt_kv *kv, void (*each)(void *arg, const char *name), void *arg);
 
 /* --- Reading -------------------------------------------------------------------------------------- */
 
-/* Begin to read on the loop. While a read is open no page is used again, so the file grows: end it before the
- * loop turns. At most 64 at a time, as one function may call another (HOLT_EBUSY). */
+/* Begin to read on the loop; end it before the loop turns. Reads may nest, and are then one transaction. */
 int holt_kv_begin(struct holt_kv *kv, struct holt_kv_txn **out);
 void holt_kv_end(struct holt_kv_txn *txn);
 
-/* `*value` is borrowed until the transaction ends or writes. HOLT_ENOTFOUND; HOLT_ECORRUPT; HOLT_EIO. */
+/* `*value` is borrowed until the transaction ends or uses this table again. HOLT_ENOTFOUND; HOLT_ECORRUPT;
+ * HOLT_EIO. */
 int holt_kv_get(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf *value);
-/* How many keys the table has. */
-int holt_kv_count(struct holt_kv_txn *txn, uint32_t table, uint64_t *count);
 
-/* A place in a table. Key and value are borrowed as above. After a change of its table seek anew. */
+/* A place in a table. Key and value are borrowed until it moves or is closed. After a change of its table
+ * seek anew. */
 struct holt_kv_cursor;
 int holt_kv_cursor_open(struct holt_kv_txn *txn, uint32_t table, struct holt_kv_cursor **out);
 /* Before the end of its transaction. */
@@ -122,15 +125,13 @@ int holt_kv_prev(struct holt_kv_cursor *cursor, struct holt_buf *found, struct h
 /* --- Writing -------------------------------------------------------------------------------------- */
 
 /* In a writing transaction, which also reads, its own changes included. `key` and `value` are copied. An
- * error must end the transaction. HOLT_ETOOLARGE, HOLT_EINVAL (an empty key), HOLT_ENOSPC (the map is full),
+ * error must end the transaction. HOLT_ETOOLARGE, HOLT_EINVAL (an empty key), HOLT_ENOSPC,
  * HOLT_ECORRUPT, HOLT_EIO. */
 int holt_kv_put(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf value);
-/* The same for a key above all in the table: packed tightly, and quicker. HOLT_EEXISTS when it is not. */
+/* The same for a key above all in a list. HOLT_EEXISTS when it is not. */
 int holt_kv_append(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf value);
 /* HOLT_ENOTFOUND when it is not there: no harm done. */
 int holt_kv_delete(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key);
-/* Write another version than was found at the opening, when what is there has been brought up to it. */
-int holt_kv_stamp(struct holt_kv_txn *txn, uint32_t version);
 
 /* Fill the transaction: on a worker's thread, so touching nothing that the loop touches meanwhile. Not 0:
  * undo it all, and tell this code. */
@@ -138,7 +139,8 @@ typedef int (*holt_kv_write_cb)(void *arg, struct holt_kv_txn *txn);
 /* How it ended: 0, it is durable; the callback's own code; or, with a sentence in `err`,
  * HOLT_ENOSPC: nothing was changed, reading goes on, and it may be tried again once there is room;
  * HOLT_ECANCELED: it never began;
- * any other: nothing can be written any more (all later jobs fail with the same), the node should end. */
+ * HOLT_ECORRUPT, HOLT_ELOCKED: nothing was changed;
+ * HOLT_EIO: nothing can be written any more (all later jobs fail with the same), the node should end. */
 typedef void (*holt_kv_done_cb)(void *arg, int status, const struct holt_err *err);
 
 /* The caller owns the memory until `done` has begun. */
@@ -153,21 +155,12 @@ struct holt_kv_job {
 /* Queue a job behind those submitted before. Each is a transaction and a sync of its own: whoever has many
  * changes joins them. The queue has no bound of its own. */
 void holt_kv_submit(struct holt_kv *kv, struct holt_kv_job *job);
-/* Fill and commit a transaction now: for start, with no job under way. */
+/* Fill and commit a transaction now, behind the job under way: for start. No read may be open. */
 int holt_kv_run(struct holt_kv *kv, holt_kv_write_cb write, void *arg, struct holt_err *err);
 
-/* Copy the store as it is now into another folder, which is made and must be empty (HOLT_EEXISTS), off the
- * loop; reading and writing go on, and the file grows by what is written meanwhile. One at a time
- * (HOLT_EBUSY). `done` as above; HOLT_EUNSUPPORTED in memory. */
-int holt_kv_copy(struct holt_kv *kv, const char *path, holt_kv_done_cb done, void *arg);
-
-/* Write the store anew without the room of what was deleted, which a file of LMDB never gives back; off the
- * loop, then put it in place of the old one. Reading goes on, but for an instant; jobs wait behind it. A
- * crash at any point leaves the old one or the new one, which hold the same. One at a time, and not beside a
- * copy (HOLT_EBUSY). `done` as above: 0, also in memory, where nothing is to be gained; HOLT_ENOSPC: there is
- * no room for the new one beside the old one; HOLT_ECORRUPT: a damaged page, which only a copy of the data
- * from elsewhere mends; HOLT_ECANCELED; HOLT_EIO. But for an HOLT_EIO that holt_kv_submit repeats, nothing
- * has changed then and all goes on. */
+/* Give the room of what was deleted back, off the loop. Reading goes on; jobs wait behind it. It is one
+ * transaction. One at a time (HOLT_EBUSY). `done` as above: 0, also in memory, where nothing is to be gained;
+ * HOLT_ENOSPC: there is no room for two copies of what is kept; HOLT_ECORRUPT; HOLT_ECANCELED; HOLT_EIO. */
 int holt_kv_compact(struct holt_kv *kv, holt_kv_done_cb done, void *arg);
 /* Let a compaction under way end soon, with HOLT_ECANCELED if it is not too late. */
 void holt_kv_compact_stop(struct holt_kv *kv);

@@ -1,116 +1,170 @@
-/* kv_impl.h - what a kind of ordered store provides. Only for store/ itself. */
+/* kv_impl.h - shared by the files of the ordered store. Only for store/ itself. */
 #ifndef HOLT_STORE_KV_IMPL_H
 #define HOLT_STORE_KV_IMPL_H
 
+#include <limits.h>
+#include <pthread.h>
+#include <sqlite3.h>
 #include <stdatomic.h>
 
+#include "env/file.h"
 #include "store/kv.h"
 
-enum holt_kv_move { HOLT_KV_SEEK, HOLT_KV_SEEK_BACK, HOLT_KV_NEXT, HOLT_KV_PREV };
+#define HOLT__KV_FILE    "journal.db"
+#define HOLT__KV_COMPACT "compact.db"
+#define HOLT__KV_MARK    "damaged"
 
-/* See kv.h for what each must do. `write_*` run on a worker's thread or, at start, on the loop's. */
-struct holt_kv_ops {
-  /* Free it, which begins at `kv`, then run `closed` on a later turn or now: nobody waits inside a call. */
-  void (*close)(struct holt_kv *kv, void (*closed)(void *arg), void *arg);
-  void (*drop)(struct holt_kv *kv);   /* now, while nothing is under way */
-  void (*forget)(struct holt_kv *kv); /* the env is gone */
-  uint64_t (*size_bytes)(const struct holt_kv *kv);
-  uint64_t (*free_bytes)(struct holt_kv *kv); /* NULL: none, ever */
-  int (*table)(struct holt_kv *kv, const char *name, uint32_t *table, struct holt_err *err);
-  int (*each_table)(struct holt_kv_txn *txn, void (*each)(void *arg, const char *name), void *arg);
-  int (*begin)(struct holt_kv *kv, struct holt_kv_txn **out);
-  void (*end)(struct holt_kv_txn *txn);
-  int (*get)(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf *value);
-  int (*count)(struct holt_kv_txn *txn, uint32_t table, uint64_t *count);
-  int (*cursor_open)(struct holt_kv_txn *txn, uint32_t table, struct holt_kv_cursor **out);
-  void (*cursor_close)(struct holt_kv_cursor *cursor);
-  int (*move)(struct holt_kv_cursor *cursor, enum holt_kv_move how, struct holt_buf key,
-              struct holt_buf *found, struct holt_buf *value);
-  int (*put)(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf value,
-             bool is_last);
-  int (*erase)(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key);
-  int (*stamp)(struct holt_kv_txn *txn, uint32_t version);
-  int (*write_begin)(struct holt_kv *kv, struct holt_kv_txn **out, struct holt_err *err);
-  int (*write_commit)(struct holt_kv_txn *txn,
-                      struct holt_err *err); /* the transaction is gone in any case */
-  void (*write_abort)(struct holt_kv_txn *txn);
-  /* On the loop, when a job that ended well is about to be told; may be NULL. */
-  void (*written)(struct holt_kv *kv);
-  /* Work that should be done behind a commit, on a worker's thread, beside the next job; NULL: never. */
-  bool (*wants_tending)(struct holt_kv *kv);
-  void (*tend)(struct holt_kv *kv);
-  void (*settle)(struct holt_kv *kv); /* the last of it, before the close; may be NULL */
-  int (*copy)(struct holt_kv *kv, const char *path, struct holt_err *err); /* on a worker's thread */
-  /* Write all anew, beside: on a worker's thread, while nothing is written and reading goes on. It gives up
-   * when kv->stop is set. NULL: there is nothing to be gained. */
-  int (*compact)(struct holt_kv *kv, struct holt_err *err);
-  /* Put it in place: on the loop, while nothing is read or written. */
-  int (*compacted)(struct holt_kv *kv, struct holt_err *err);
-  /* See holt_kv_keep and holt_kv_kept; NULL: there is no folder. */
-  int (*keep)(struct holt_kv *kv, struct holt_buf bytes, struct holt_err *err);
-  int (*kept)(struct holt_kv *kv, struct holt_writer *out);
-  void (*mark)(struct holt_kv *kv); /* damaged: salvage at the next opening */
+enum { HOLT__KV_PAGE = 4096, HOLT__KV_PACK_ITEMS = 64, HOLT__KV_NAME_MAX = 127 };
+
+enum holt__kv_query {
+  HOLT__KV_FORWARD, /* the rows from a key on, that one included */
+  HOLT__KV_BACKWARD,
+  HOLT__KV_PUT,
+  HOLT__KV_DELETE,
+  HOLT__KV_QUERIES
 };
 
-struct holt_kv_copy {
-  struct holt_work work;
-  struct holt_kv *kv;
-  char *path;
-  holt_kv_done_cb done;
-  void *arg;
-  struct holt_err err;
+/* A row of a list: the values of `count` numbers from `first` on. */
+struct holt__kv_pack {
+  int64_t first;
+  uint32_t count, starts[HOLT__KV_PACK_ITEMS + 1]; /* in `items`; the last one is their end */
+  struct holt_writer items;
 };
 
-struct holt_kv_compaction {
-  struct holt_kv_job job; /* its `write` is NULL */
-  struct holt_kv *kv;
-  holt_kv_done_cb done;
-  void *arg;
+/* What one connection has of one table. */
+struct holt__kv_table {
+  struct holt_list node; /* in txn->used */
+  struct holt_kv_txn *txn;
+  const char *name;
+  bool is_list;
+  sqlite3_stmt *queries[HOLT__KV_QUERIES];
+  struct holt__kv_pack pack; /* the row used last; outside lists only `items` counts */
+  int64_t stored_at;         /* the key of that row in the database; -1: it has none */
+  bool is_dirty;
+  int64_t end; /* no number is this high; 0: not known */
+  size_t room; /* bytes left in the last page, an estimate */
 };
 
-/* First member of each kind's own struct; so are the next two. */
-struct holt_kv {
-  const struct holt_kv_ops *ops;
-  struct holt_env *env;
-  char *path;
-  uint32_t version;
-  uint32_t rebuilds;      /* how often damage had it made anew */
-  char *aside;            /* where the damaged file went at this opening, or NULL */
-  atomic_bool is_damaged; /* a page is, as was seen since the opening */
-  bool is_marked;
-  struct holt_list jobs; /* that wait */
-  uint64_t began_ns;     /* of the job that runs */
-  struct holt_kv_job *running;
-  struct holt_work work;
-  struct holt_kv_copy *copying;
-  struct holt_kv_compaction *compacting;
-  struct holt_work tending;
-  bool is_tending, is_settled;
-  atomic_bool stop;       /* the compaction shall end soon */
-  struct holt_err failed; /* code not 0: no write is possible any more */
-  unsigned reads_open;
-  bool is_closing;
-  void (*closed)(void *arg);
-  void *closed_arg;
-  struct holt_post post;
-};
-
+/* A connection, and its transaction if there is one. */
 struct holt_kv_txn {
   struct holt_kv *kv;
-  bool is_write;
+  sqlite3 *db;
+  sqlite3_stmt *begin, *commit, *peek;
+  sqlite3_stmt *walk; /* left standing on a row, for `walker` to go on from */
+  const void *walker;
+  bool is_open;
+  struct holt_list used;
+  struct holt__kv_table *tables[HOLT_KV_TABLES_MAX];
 };
 
-struct holt_kv_cursor {
-  struct holt_kv_txn *txn;
+struct holt_kv {
+  struct holt_env *env;
+  struct holt_dir *dir; /* NULL: in memory, where reader and writer have one `db` */
+  sqlite3_vfs *vfs;     /* of a simulated disk, else NULL */
+  char *path, *aside;
+  uint32_t rebuilds;
+  atomic_bool is_damaged;
+  bool is_marked;
+  struct {
+    char *name;
+    bool is_list;
+  } tables[HOLT_KV_TABLES_MAX];
+  uint32_t table_count;
+  /* The loop's. */
+  struct holt_kv_txn reader;
+  unsigned reads_open;
+  struct holt_post turn_over;
+  struct holt_list jobs; /* that wait */
+  struct holt_kv_job *running, checkpoint, compaction;
+  struct holt_work work;
+  uint64_t began_ns;
+  bool is_compacting, is_closing, is_settled;
+  atomic_bool stop; /* the compaction shall end soon */
+  void (*closed)(void *arg);
+  void *closed_arg;
+  /* Of whoever holds the lock; the loop reads them between jobs. */
+  pthread_mutex_t lock;
+  struct holt_kv_txn writer;
+  struct holt_err failed; /* code not 0: no write is possible any more */
+  int wal_pages;
+  bool is_checkpoint_due;
 };
 
-void holt__kv_init(struct holt_kv *kv, struct holt_env *env, const struct holt_kv_ops *ops, const char *path);
-int holt__kv_open_lmdb(struct holt_env *env, const struct holt_kv_options *options, struct holt_kv **out,
-                       struct holt_err *err);
-int holt__kv_open_memory(struct holt_env *env, const struct holt_kv_options *options, struct holt_kv **out,
-                         struct holt_err *err);
-/* Whether a store stamped so may be opened with these options. */
-int holt__kv_check_stamp(const struct holt_kv_options *options, const char *kind, uint32_t version,
-                         struct holt_err *err);
+static inline struct holt_buf holt__kv_list_key(uint8_t key[8], int64_t number) {
+  holt_put_u64(key, __builtin_bswap64((uint64_t)number));
+  return holt_buf(key, 8);
+}
+
+static inline struct holt_buf holt__kv_item(const struct holt__kv_pack *pack, int64_t number) {
+  const uint32_t *start = &pack->starts[number - pack->first];
+  return holt_buf(pack->items.data + start[0], start[1] - start[0]);
+}
+
+/* kv_sql.c. Results are holt's codes; a step without a row is HOLT_ENOTFOUND. */
+int holt__kv_code(struct holt_kv *kv, int result);
+const char *holt__kv_file(const struct holt_kv *kv, const char *name, char out[PATH_MAX]);
+int holt__kv_connect(struct holt_kv *kv, struct holt_kv_txn *txn, const char *file);
+void holt__kv_disconnect(struct holt_kv *kv); /* both connections; the tables lose their numbers */
+int holt__kv_exec(struct holt_kv_txn *txn, const char *format, ...); /* formats of sqlite3_mprintf */
+int holt__kv_ask(struct holt_kv_txn *txn, int64_t *out, const char *format, ...);
+int holt__kv_step(struct holt_kv_txn *txn, sqlite3_stmt *statement);
+int holt__kv_do(struct holt_kv_txn *txn, sqlite3_stmt *statement);
+int holt__kv_do_kept(struct holt_kv_txn *txn, sqlite3_stmt **kept, const char *sql);
+struct holt_buf holt__kv_column(sqlite3_stmt *statement, int column);
+int holt__kv_begin(struct holt_kv_txn *txn);
+/* Commit if `status` is 0, else undo. Returns how it ended. */
+int holt__kv_end(struct holt_kv_txn *txn, int status);
+/* Reset the statement that was left standing, and leave this one (may be NULL). */
+void holt__kv_walk(struct holt_kv_txn *txn, sqlite3_stmt *statement, const void *walker);
+
+/* kv_schema.c */
+int holt__kv_make_table(struct holt_kv_txn *txn, const char *name, bool is_list, uint32_t *table);
+int holt__kv_tables(struct holt_kv_txn *txn, int (*each)(void *arg, const char *name, bool is_list),
+                    void *arg);
+struct holt__kv_table *holt__kv_use(struct holt_kv_txn *txn, uint32_t table);
+/* Ready to be bound; it becomes txn->walk. */
+int holt__kv_query(struct holt__kv_table *t, enum holt__kv_query which, sqlite3_stmt **out);
+
+/* kv_list.c */
+int holt__kv_pack_read(struct holt__kv_pack *pack, sqlite3_stmt *row);
+int holt__kv_list_flush(struct holt__kv_table *t);
+/* Move `*number` to the nearest one there is in that direction; t->pack then has it. */
+int holt__kv_list_find(struct holt__kv_table *t, enum holt__kv_query direction, int64_t *number);
+int holt__kv_list_put(struct holt__kv_table *t, int64_t number, struct holt_buf value, bool is_last);
+int holt__kv_list_delete(struct holt__kv_table *t, int64_t number);
+
+/* kv_folder.c */
+int holt__kv_open_folder(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err);
+int64_t holt__kv_size_of(struct holt_kv *kv, const char *name); /* -1: there is no such file */
+/* CREATE, SYNC, RENAME or UNLINK, and a sync of the folder. A missing file is no error. */
+int holt__kv_file_op(struct holt_kv *kv, enum holt_file_op_type type, const char *name, const char *to);
+int holt__kv_write_file(struct holt_kv *kv, const char *name, struct holt_buf bytes, struct holt_err *err);
+/* Give a file a second name in the folder PATH.damaged-N. */
+bool holt__kv_link_aside(struct holt_kv *kv, const char *name);
+
+/* kv_rebuild.c and kv_convert.c: fill the writer's transaction on a new file. */
+int holt__kv_rebuild(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err);
+int holt__kv_convert(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err);
+/* 0: there is a store of the old format to convert, and room for that; HOLT_ENOTFOUND: there is none. */
+int holt__kv_find_old(struct holt_kv *kv, struct holt_err *err);
+/* Replace the old format's files, if any, by one that makes older releases refuse the folder. */
+int holt__kv_retire_old(struct holt_kv *kv);
+
+/* kv_wal.c: with the writer's lock. */
+void holt__kv_wal_prepare(struct holt_kv *kv); /* before any connection is open */
+void holt__kv_wal_watch(struct holt_kv *kv);
+/* Around whatever writes. HOLT_ENOSPC: it must not begin. */
+int holt__kv_wal_enter(struct holt_kv *kv);
+void holt__kv_wal_leave(struct holt_kv *kv);
+int holt__kv_checkpoint(struct holt_kv *kv, int mode);
+
+/* kv_vacuum.c: with the writer's lock. */
+int holt__kv_vacuum(struct holt_kv *kv);
+
+/* kv_vfs.c */
+#define HOLT__KV_VFS_NAME "holt-%p" /* of the disk */
+sqlite3_vfs *holt__kv_vfs_new(struct holt_sim_disk *disk);
+void holt__kv_vfs_cut(sqlite3_vfs *vfs); /* its host has died: nothing reaches the disk any more */
+void holt__kv_vfs_free(sqlite3_vfs *vfs);
 
 #endif /* HOLT_STORE_KV_IMPL_H */

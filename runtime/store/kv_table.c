@@ -1,184 +1,169 @@
-/* kv_table.c - sorted pages of records. A full page splits in two; at the end of the table it is left full
- * and a new one begun, as keys mostly come in order. */
-#include "store/kv_table.h"
-
+/* kv_table.c - getting, putting and deleting keys, and cursors. Keys that come out of order are damage. */
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
+#include "store/kv_impl.h"
 
-int holt__kv_compare(struct holt_buf a, struct holt_buf b) {
-  size_t len = a.len < b.len ? a.len : b.len;
-  int order = len == 0 ? 0 : memcmp(a.data, b.data, len);
-  if (order != 0) return order;
-  return a.len < b.len ? -1 : a.len > b.len;
+struct holt_kv_cursor {
+  struct holt__kv_table *table;
+  uint8_t key[HOLT_KV_KEY_MAX];
+  size_t key_len;
+  struct holt_writer value;
+};
+
+/* Below 0: not a key of a list. */
+static int64_t number_of(struct holt_buf key) {
+  return key.len == 8 ? (int64_t)__builtin_bswap64(holt_get_u64(key.data)) : -1;
 }
 
-void holt__kv_table_free(struct holt_kv_table *table) {
-  for (size_t i = 0; i < table->page_count; i++) {
-    for (uint32_t k = 0; k < table->pages[i]->count; k++) free(table->pages[i]->records[k]);
-    free(table->pages[i]);
+static int compare(struct holt_buf a, struct holt_buf b) {
+  int order = memcmp(a.data, b.data, a.len < b.len ? a.len : b.len);
+  return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
+}
+
+/* The result is never NULL, which stands for a damaged value with the book. */
+static struct holt_buf copy(struct holt_writer *into, struct holt_buf bytes) {
+  into->len = 0;
+  holt_write_bytes(into, bytes.data, bytes.len);
+  return bytes.len == 0 ? holt_buf("", 0) : holt_buf(into->data, into->len);
+}
+
+static int query(struct holt__kv_table *t, enum holt__kv_query which, struct holt_buf key,
+                 sqlite3_stmt **out) {
+  int rc = holt__kv_query(t, which, out);
+  return rc != 0 ? rc
+                 : holt__kv_code(t->txn->kv,
+                                 sqlite3_bind_blob(*out, 1, key.data, (int)key.len, SQLITE_TRANSIENT));
+}
+
+int holt_kv_get(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf *value) {
+  struct holt__kv_table *t = holt__kv_use(txn, table);
+  sqlite3_stmt *rows = NULL;
+  if (key.len == 0 || key.len > HOLT_KV_KEY_MAX) return HOLT_ENOTFOUND;
+  if (t->is_list) {
+    int64_t number = number_of(key);
+    int rc = holt__kv_list_find(t, HOLT__KV_BACKWARD, &number);
+    if (rc == 0 && number != number_of(key)) rc = HOLT_ENOTFOUND;
+    if (rc == 0) *value = holt__kv_item(&t->pack, number);
+    return rc;
   }
-  free(table->pages);
-  *table = (struct holt_kv_table){0};
+  int rc = query(t, HOLT__KV_FORWARD, key, &rows);
+  if (rc == 0) rc = holt__kv_step(txn, rows);
+  if (rc == 0 && compare(holt__kv_column(rows, 0), key) != 0) rc = HOLT_ENOTFOUND;
+  if (rc == 0) *value = copy(&t->pack.items, holt__kv_column(rows, 1));
+  return rc;
 }
 
-/* --- Finding -------------------------------------------------------------------------------------- */
+/* --- Cursors -------------------------------------------------------------------------------------- */
 
-static bool is_before(const struct holt_kv_record *record, struct holt_buf key, bool is_above) {
-  int order = holt__kv_compare(holt_kv_record_key(record), key);
-  return order < 0 || (order == 0 && is_above);
+int holt_kv_cursor_open(struct holt_kv_txn *txn, uint32_t table, struct holt_kv_cursor **out) {
+  *out = holt_alloc(sizeof **out);
+  (*out)->table = holt__kv_use(txn, table);
+  return 0;
 }
 
-static struct holt_kv_record *at(const struct holt_kv_table *table, const struct holt_kv_place *place) {
-  if (place->page == table->page_count) return NULL;
-  return table->pages[place->page]->records[place->at];
+void holt_kv_cursor_close(struct holt_kv_cursor *cursor) {
+  if (cursor == NULL) return;
+  if (cursor->table->txn->walker == cursor) holt__kv_walk(cursor->table->txn, NULL, NULL);
+  holt_writer_free(&cursor->value);
+  free(cursor);
 }
 
-struct holt_kv_record *holt__kv_table_seek(const struct holt_kv_table *table, struct holt_buf key,
-                                           bool is_above, struct holt_kv_place *place) {
-  size_t low = 0, high = table->page_count; /* the first page whose last record is not before the key */
-  while (low < high) {
-    size_t middle = (low + high) / 2;
-    const struct holt_kv_page *page = table->pages[middle];
-    if (is_before(page->records[page->count - 1], key, is_above))
-      low = middle + 1;
-    else
-      high = middle;
-  }
-  *place = (struct holt_kv_place){.page = low};
-  if (low == table->page_count) return NULL;
-  const struct holt_kv_page *page = table->pages[low];
-  uint32_t first = 0, last = page->count - 1;
-  while (first < last) {
-    uint32_t middle = (first + last) / 2;
-    if (is_before(page->records[middle], key, is_above))
-      first = middle + 1;
-    else
-      last = middle;
-  }
-  place->at = first;
-  return at(table, place);
+/* To the nearest key in a direction; `step` (1 or -1, else 0) passes `key` itself. */
+struct move {
+  enum holt__kv_query direction;
+  int step;
+  struct holt_buf key;
+};
+
+static int move_in_list(struct holt_kv_cursor *cursor, struct move move, struct holt_buf *value) {
+  int64_t number = move.key.len == 0 ? 0 : number_of(move.key);
+  number = number < 0 ? INT64_MAX : number + move.step;
+  int rc = holt__kv_list_find(cursor->table, move.direction, &number);
+  if (rc != 0) return rc;
+  cursor->key_len = holt__kv_list_key(cursor->key, number).len;
+  *value = holt__kv_item(&cursor->table->pack, number);
+  return 0;
 }
 
-struct holt_kv_record *holt__kv_table_next(const struct holt_kv_table *table, struct holt_kv_place *place) {
-  if (place->page == table->page_count) return NULL;
-  if (++place->at == table->pages[place->page]->count) {
-    place->page++;
-    place->at = 0;
-  }
-  return at(table, place);
+static int move_in_table(struct holt_kv_cursor *cursor, struct move move, struct holt_buf *value) {
+  struct holt__kv_table *t = cursor->table;
+  sqlite3_stmt *rows = t->txn->walk;
+  bool goes_on = move.step != 0 && t->txn->walker == cursor && rows == t->queries[move.direction];
+  int rc = goes_on ? 0 : query(t, move.direction, move.key, &rows);
+  if (rc == 0) rc = holt__kv_step(t->txn, rows);
+  if (rc == 0 && move.step != 0 && !goes_on && compare(holt__kv_column(rows, 0), move.key) == 0)
+    rc = holt__kv_step(t->txn, rows);
+  t->txn->walker = rc == 0 ? cursor : NULL;
+  if (rc != 0) return rc;
+  struct holt_buf key = holt__kv_column(rows, 0);
+  int ahead = move.direction == HOLT__KV_FORWARD ? compare(key, move.key) : compare(move.key, key);
+  if (key.len == 0 || key.len > HOLT_KV_KEY_MAX || ahead < abs(move.step))
+    return holt__kv_code(t->txn->kv, SQLITE_CORRUPT);
+  memcpy(cursor->key, key.data, cursor->key_len = key.len);
+  *value = holt__kv_column(rows, 1);
+  return 0;
 }
 
-struct holt_kv_record *holt__kv_table_prev(const struct holt_kv_table *table, struct holt_kv_place *place) {
-  if (place->at > 0) {
-    place->at--;
-    return at(table, place);
-  }
-  if (place->page == 0) return NULL;
-  place->page--;
-  place->at = table->pages[place->page]->count - 1;
-  return at(table, place);
+static int go(struct holt_kv_cursor *cursor, struct move move, struct holt_buf *found,
+              struct holt_buf *value) {
+  int rc = cursor->table->is_list ? move_in_list(cursor, move, value) : move_in_table(cursor, move, value);
+  if (rc != 0) return rc;
+  *found = holt_buf(cursor->key, cursor->key_len);
+  *value = copy(&cursor->value, *value);
+  return 0;
 }
 
-/* --- Changing ------------------------------------------------------------------------------------- */
-
-static struct holt_kv_page *insert_page(struct holt_kv_table *table, size_t where) {
-  if (table->page_count == table->page_cap) {
-    table->page_cap = table->page_cap == 0 ? 4 : table->page_cap * 2;
-    table->pages = holt_realloc(table->pages, table->page_cap * sizeof *table->pages);
-  }
-  memmove(table->pages + where + 1, table->pages + where, (table->page_count - where) * sizeof *table->pages);
-  table->page_count++;
-  return table->pages[where] = holt_alloc(sizeof **table->pages);
+int holt_kv_seek(struct holt_kv_cursor *cursor, struct holt_buf key, struct holt_buf *found,
+                 struct holt_buf *value) {
+  return go(cursor, (struct move){HOLT__KV_FORWARD, 0, key.len == 0 ? holt_buf("", 0) : key}, found, value);
 }
 
-static void split(struct holt_kv_table *table, struct holt_kv_place *place) {
-  struct holt_kv_page *right = insert_page(table, place->page + 1);
-  struct holt_kv_page *left = table->pages[place->page];
-  uint32_t kept = HOLT_KV_PAGE_RECORDS / 2;
-  right->count = left->count - kept;
-  memcpy(right->records, left->records + kept, right->count * sizeof *right->records);
-  left->count = kept;
-  if (place->at <= kept) return;
-  place->page++;
-  place->at -= kept;
+int holt_kv_seek_back(struct holt_kv_cursor *cursor, struct holt_buf key, struct holt_buf *found,
+                      struct holt_buf *value) {
+  if (key.len == 0) key = holt_buf(memset(cursor->key, 0xff, sizeof cursor->key), sizeof cursor->key);
+  return go(cursor, (struct move){HOLT__KV_BACKWARD, 0, key}, found, value);
 }
 
-/* A page with room at `place`, which lies between records. */
-static struct holt_kv_page *make_room(struct holt_kv_table *table, struct holt_kv_place *place) {
-  if (place->page == table->page_count) { /* behind the last record */
-    if (place->page == 0 || table->pages[place->page - 1]->count == HOLT_KV_PAGE_RECORDS)
-      return insert_page(table, place->page);
-    place->page--;
-    place->at = table->pages[place->page]->count;
-  } else if (table->pages[place->page]->count == HOLT_KV_PAGE_RECORDS) {
-    split(table, place);
-  }
-  return table->pages[place->page];
+int holt_kv_next(struct holt_kv_cursor *cursor, struct holt_buf *found, struct holt_buf *value) {
+  return go(cursor, (struct move){HOLT__KV_FORWARD, 1, holt_buf(cursor->key, cursor->key_len)}, found, value);
 }
 
-static void put_record(struct holt_kv_table *table, struct holt_kv_record *record) {
-  struct holt_kv_place place;
-  struct holt_buf key = holt_kv_record_key(record);
-  struct holt_kv_record *found = holt__kv_table_seek(table, key, false, &place);
-  table->bytes += record->key_len + record->value_len;
-  if (found != NULL && holt__kv_compare(holt_kv_record_key(found), key) == 0) {
-    table->bytes -= found->key_len + found->value_len;
-    table->pages[place.page]->records[place.at] = record;
-    free(found);
-    return;
-  }
-  struct holt_kv_page *page = make_room(table, &place);
-  memmove(page->records + place.at + 1, page->records + place.at,
-          (page->count - place.at) * sizeof *page->records);
-  page->records[place.at] = record;
-  page->count++;
-  table->count++;
+int holt_kv_prev(struct holt_kv_cursor *cursor, struct holt_buf *found, struct holt_buf *value) {
+  return go(cursor, (struct move){HOLT__KV_BACKWARD, -1, holt_buf(cursor->key, cursor->key_len)}, found,
+            value);
 }
 
-void holt__kv_table_put(struct holt_kv_table *table, struct holt_buf key, struct holt_buf value,
-                        bool is_gone) {
-  struct holt_kv_record *record = holt_realloc(NULL, sizeof *record + key.len + value.len);
-  record->key_len = (uint32_t)key.len;
-  record->value_len = (uint32_t)value.len;
-  record->is_gone = is_gone;
-  memcpy(record->bytes, key.data, key.len);
-  if (value.len > 0) memcpy(record->bytes + key.len, value.data, value.len);
-  put_record(table, record);
+/* --- Writing -------------------------------------------------------------------------------------- */
+
+static int put(struct holt__kv_table *t, struct holt_buf key, struct holt_buf value, bool is_last) {
+  sqlite3_stmt *change;
+  HOLT_ASSERT(t->txn == &t->txn->kv->writer);
+  HOLT_ASSERT(t->is_list || !is_last);
+  if (key.len == 0) return HOLT_EINVAL;
+  if (key.len > HOLT_KV_KEY_MAX || value.len > HOLT_KV_VALUE_MAX) return HOLT_ETOOLARGE;
+  if (t->is_list) return holt__kv_list_put(t, number_of(key), value, is_last);
+  int rc = query(t, HOLT__KV_PUT, key, &change);
+  if (rc != 0) return rc;
+  sqlite3_bind_blob(change, 2, value.data, (int)value.len, SQLITE_STATIC);
+  return holt__kv_do(t->txn, change);
 }
 
-bool holt__kv_table_erase(struct holt_kv_table *table, struct holt_buf key) {
-  struct holt_kv_place place;
-  struct holt_kv_record *found = holt__kv_table_seek(table, key, false, &place);
-  if (found == NULL || holt__kv_compare(holt_kv_record_key(found), key) != 0) return false;
-  struct holt_kv_page *page = table->pages[place.page];
-  table->bytes -= found->key_len + found->value_len;
-  table->count--;
-  free(found);
-  page->count--;
-  memmove(page->records + place.at, page->records + place.at + 1,
-          (page->count - place.at) * sizeof *page->records);
-  if (page->count > 0) return true;
-  free(page);
-  table->page_count--;
-  memmove(table->pages + place.page, table->pages + place.page + 1,
-          (table->page_count - place.page) * sizeof *table->pages);
-  return true;
+int holt_kv_put(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf value) {
+  return put(holt__kv_use(txn, table), key, value, false);
 }
 
-void holt__kv_table_merge(struct holt_kv_table *table, struct holt_kv_table *changes) {
-  for (size_t i = 0; i < changes->page_count; i++) {
-    struct holt_kv_page *page = changes->pages[i];
-    for (uint32_t k = 0; k < page->count; k++) {
-      struct holt_kv_record *record = page->records[k];
-      if (!record->is_gone) {
-        put_record(table, record);
-        continue;
-      }
-      holt__kv_table_erase(table, holt_kv_record_key(record));
-      free(record);
-    }
-    page->count = 0;
-  }
-  holt__kv_table_free(changes);
+int holt_kv_append(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, struct holt_buf value) {
+  return put(holt__kv_use(txn, table), key, value, true);
+}
+
+int holt_kv_delete(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key) {
+  struct holt__kv_table *t = holt__kv_use(txn, table);
+  sqlite3_stmt *change;
+  HOLT_ASSERT(txn == &txn->kv->writer);
+  if (t->is_list) return holt__kv_list_delete(t, number_of(key));
+  int rc = query(t, HOLT__KV_DELETE, key, &change);
+  if (rc == 0) rc = holt__kv_do(txn, change);
+  return rc == 0 && sqlite3_changes(txn->db) == 0 ? HOLT_ENOTFOUND : rc;
 }

@@ -198,7 +198,7 @@ int main(int argc, char **argv) {
     return 2;
   }
   uint64_t entries = argc > 2 ? strtoull(argv[2], NULL, 10) : 1000000;
-  snprintf(data_file, sizeof data_file, "%s/data.mdb", argv[1]);
+  snprintf(data_file, sizeof data_file, "%s/journal.db", argv[1]);
   env = holt_env_uv_new();
   open_all(argv[1]);
   append(1, 3);

@@ -61,7 +61,7 @@ static inline void begin_as(struct machine *m, enum kind kind) {
   } else {
     folder_new(m->path);
   }
-  snprintf(m->file, sizeof m->file, "%s/data.mdb", m->path);
+  snprintf(m->file, sizeof m->file, "%s/journal.db", m->path);
   new_env(m);
 }
 

@@ -912,7 +912,7 @@ static void test_a_damaged_file_never_says_anything_wrong(void **state) {
   (void)state;
   holt_rand_seed(&rand, 31);
   begin_as(&m, IN_FOLDER, 0);
-  snprintf(file, sizeof file, "%s/data.mdb", m.path);
+  snprintf(file, sizeof file, "%s/journal.db", m.path);
   append(&m, 0, 1, FILE_ENTRIES);
   uint64_t pages = holt_kv_size_bytes(m.kv) / 4096;
   close_store(&m);

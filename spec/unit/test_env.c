@@ -136,7 +136,6 @@ static void begin_task(struct holt_env *on, struct task *task) {
 static void a_work_runs_elsewhere_and_ends_on_the_loop(void **state) {
   struct task task = {.again = 3};
   (void)state;
-  assert_null(holt_env_vault(env, "data"));
   begin_task(env, &task);
   turn_until(&task.is_done);
   assert_int_equal(task.runs, 4);
@@ -179,32 +178,6 @@ static void a_work_of_a_simulated_host_takes_time_and_may_die_with_it(void **sta
   }
   assert_true(done > 8);
   assert_true(done < 32);
-}
-
-static unsigned vaults_freed;
-static void free_vault(void *object) {
-  vaults_freed++;
-  free(object);
-}
-
-static void a_vault_outlives_its_host(void **state) {
-  struct holt_sim_config config = {.seed = 1};
-  struct holt_sim *sim = holt_sim_new(&config);
-  struct holt_env *host = holt_sim_host(sim, "n1");
-  struct holt_vault *vault = holt_env_vault(host, "data");
-  (void)state;
-  assert_non_null(vault);
-  assert_null(vault->object);
-  *vault = (struct holt_vault){.object = malloc(1), .free = free_vault};
-  assert_null(holt_env_vault(host, "other")->object);
-  holt_env_free(host);
-  host = holt_sim_host(sim, "n1");
-  assert_ptr_equal(holt_env_vault(host, "data"), vault);
-  assert_ptr_equal(holt_sim_vault_of(sim, "n1", "data"), vault);
-  assert_null(holt_sim_vault_of(sim, "n2", "data")->object);
-  vaults_freed = 0;
-  holt_sim_free(sim);
-  assert_int_equal(vaults_freed, 1);
 }
 
 /* --- Streams -------------------------------------------------------------------------------------- */
@@ -681,7 +654,6 @@ int main(void) {
       T(a_work_runs_elsewhere_and_ends_on_the_loop),
       T(a_freed_env_waits_for_its_works_and_tells_nobody),
       cmocka_unit_test(a_work_of_a_simulated_host_takes_time_and_may_die_with_it),
-      cmocka_unit_test(a_vault_outlives_its_host),
       T(bytes_go_both_ways_over_ipv4),
       T(bytes_go_both_ways_over_a_host_name),
       T(bytes_go_both_ways_over_ipv6),

@@ -276,7 +276,7 @@ static void test_the_folder_is_the_owners_alone(void **state) {
   (void)state;
   begin_as(&m, IN_FOLDER);
   strcat(m.path, "/deeper/still");
-  snprintf(m.file, sizeof m.file, "%s/data.mdb", m.path);
+  snprintf(m.file, sizeof m.file, "%s/journal.db", m.path);
   open_kv(&m);
   assert_int_equal(stat(m.path, &info), 0);
   assert_int_equal(info.st_mode & 0777, 0700);
@@ -314,7 +314,7 @@ static void test_a_path_that_is_no_folder_is_refused_in_words(void **state) {
   (void)state;
   begin_as(&m, IN_FOLDER);
   write_file(m.file, "x", 1);
-  strcat(m.path, "/data.mdb");
+  strcat(m.path, "/journal.db");
   assert_int_equal(open_as(&m, "test", 3), HOLT_EINVAL);
   m.kv = NULL;
   *strrchr(m.path, '/') = '\0';

@@ -247,7 +247,7 @@ static void write_file(const char *path, const uint8_t *bytes, size_t len, size_
 }
 
 static void save(struct saved *saved, const struct machine *m) {
-  snprintf(saved->data_path, sizeof saved->data_path, "%s/data.mdb", m->path);
+  snprintf(saved->data_path, sizeof saved->data_path, "%s/journal.db", m->path);
   snprintf(saved->log_path, sizeof saved->log_path, "%s/redo", m->path);
   saved->data = read_file(saved->data_path, &saved->data_len);
   saved->log = read_file(saved->log_path, &saved->log_len);

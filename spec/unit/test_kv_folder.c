@@ -323,7 +323,7 @@ static void compact_without_room(struct machine *m) {
   NEED(compaction.status == HOLT_ENOSPC && strstr(m->err.message, "no room") != NULL);
   NEED(change(m, "a=1") == 0 && read_large(m, HEAP_KEYS - 1));
   close_kv(m);
-  snprintf(left, sizeof left, "%s/compact.mdb", m->path);
+  snprintf(left, sizeof left, "%s/compact.db", m->path);
   NEED(access(left, F_OK) != 0);
 }
 

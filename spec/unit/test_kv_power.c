@@ -94,7 +94,7 @@ ssize_t pwrite(int fd, const void *data, size_t len, off_t at) {
   ssize_t n = -1;
   const char *name = name_of(fd, path);
   errno = ENOSPC;
-  if (!disk.is_full || len < 4096 || name == NULL || strcmp(name, "data.mdb") != 0)
+  if (!disk.is_full || len < 4096 || name == NULL || strcmp(name, "journal.db") != 0)
     n = REAL("pwrite", ssize_t(*)(int, const void *, size_t, off_t))(fd, data, len, at);
   if (n > 0) note_write(fd, data, (size_t)n, at);
   pthread_mutex_unlock(&disk.lock);
@@ -121,7 +121,7 @@ ssize_t writev(int fd, const struct iovec *parts, int count) {
   const char *name = name_of(fd, path);
   ssize_t n = -1;
   errno = ENOSPC;
-  if (!disk.is_full || name == NULL || strcmp(name, "data.mdb") != 0)
+  if (!disk.is_full || name == NULL || strcmp(name, "journal.db") != 0)
     n = REAL("writev", ssize_t(*)(int, const struct iovec *, int))(fd, parts, count);
   size_t left = n > 0 && at >= 0 ? (size_t)n : 0;
   for (int i = 0; i < count && left > 0; i++) {
@@ -157,7 +157,7 @@ static int synced(int fd, const char *call) {
   pthread_mutex_lock(&disk.lock);
   uint64_t begun = disk.count;
   const char *name = name_of(fd, path);
-  bool is_slow = name != NULL && disk.is_slow && strcmp(name, "data.mdb") == 0;
+  bool is_slow = name != NULL && disk.is_slow && strcmp(name, "journal.db") == 0;
   bool fails = name != NULL && disk.sync_fails_for != NULL && strcmp(name, disk.sync_fails_for) == 0;
   pthread_mutex_unlock(&disk.lock);
   if (is_slow) usleep(20000);
@@ -559,7 +559,7 @@ static void run_round(struct world *w) {
   if (holt_rand_below(&w->rand, 2) == 0 && jobs > full_from + 2) jobs = full_from + 2; /* ends without room */
   for (unsigned i = 0; i < jobs && w->begun < JOBS && !w->is_over; i++) {
     disk.is_full = i >= full_from && i < full_from + 4;
-    if (i == fails_from) disk.sync_fails_for = holt_rand_below(&w->rand, 2) == 0 ? "redo" : "data.mdb";
+    if (i == fails_from) disk.sync_fails_for = holt_rand_below(&w->rand, 2) == 0 ? "redo" : "journal.db";
     run_job(w);
     if (!disk.is_full && disk.sync_fails_for == NULL && holt_rand_below(&w->rand, 80) == 0) compact(w);
   }
@@ -650,7 +650,7 @@ static void test_no_compaction_behind_a_failed_sync(void **state) {
   watch(w.m.path);
   open_world(&w);
   run_job(&w);
-  disk.sync_fails_for = "data.mdb";
+  disk.sync_fails_for = "journal.db";
   w.m.done = 0;
   assert_int_equal(holt_kv_compact(w.m.kv, on_refused, &w), 0);
   wait_for(&w);

@@ -257,7 +257,7 @@ static void test_a_copy_put_in_its_place_counts_by_itself(void **state) {
   assert_int_equal(copied.status, 0);
   assert_int_equal(change(&m, "a=v02 b=v03"), 0);
   close_kv(&m);
-  snprintf(command, sizeof command, "cp '%s/data.mdb' '%s'", copy, m.file);
+  snprintf(command, sizeof command, "cp '%s/journal.db' '%s'", copy, m.file);
   assert_int_equal(system(command), 0);
   assert_int_equal(open_mendable(&m), 0);
   assert_null(holt_kv_aside(m.kv));

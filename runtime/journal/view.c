@@ -1,0 +1,128 @@
+/* view.c - the view `events`, for people who open the store with SQLite. holt itself never reads it.
+ *
+ * It takes the rows of the logs apart with SQLite's own functions, so it costs nothing while nobody asks.
+ * Only the names of the authors' nodes are stored for it. */
+#include <stdio.h>
+
+#include "base/log.h"
+#include "journal/journal_impl.h"
+
+/* SQL has no function for the value of a byte, and no variables: instr() and json_each() of a number serve.
+ * The layouts are in book_impl.h and dag/entry.h. */
+/* clang-format off */
+#define BYTE(at)  "instr(bytes, substr(items, " at ", 1))"
+#define U32(at)   "(" BYTE(at) " | (" BYTE(at " + 1") " << 8) | (" BYTE(at " + 2") " << 16) | (" BYTE(at " + 3") " << 24))"
+#define U48(at)   "(" U32(at) " | (" BYTE(at " + 4") " << 32) | (" BYTE(at " + 5") " << 40))"
+#define LAST(at, n) " WHEN substr(items, " at " + " #n " - 1, 1) < x'80' THEN " #n
+#define BEHIND_VARINT(at) at " + CASE" LAST(at, 1) LAST(at, 2) LAST(at, 3) LAST(at, 4) LAST(at, 5) " ELSE 6 END"
+
+static const char EVENTS[] =
+    "SELECT position, time, (SELECT CAST(value AS TEXT) FROM authors WHERE key = author) AS node,\n"
+    "  lower(hex(author)) AS author, sequence, name,\n"
+    "  iif(json_valid(CAST(payload AS TEXT)), CAST(payload AS TEXT), payload) AS payload, journal\n"
+    "FROM (SELECT journal, position + item.key AS position,\n"
+    "    strftime('%Y-%m-%d %H:%M:%f', " U48("t.value") " / 1000.0, 'unixepoch') AS time,\n"
+    "    substr(items, e.value + 2, 32) AS author,\n"
+    "    " U48("e.value + 34") " AS sequence,\n"
+    "    CAST(substr(items, t.value + 9, p.value - t.value - 9) AS TEXT) AS name,\n"
+    "    substr(items, p.value + 4, " U32("p.value") ") AS payload\n"
+    "  FROM logs, json_each(starts) AS item,\n"
+    "    json_each(" BEHIND_VARINT("item.value + 2") ") AS n,\n"
+    "    json_each(" BEHIND_VARINT("n.value") " + " BYTE("item.value + 1") " % 2 * 64) AS e,\n"
+    "    json_each(e.value + 75 + 72 * " BYTE("e.value + 74") ") AS t,\n"
+    "    json_each(t.value + 9 + " BYTE("t.value + 8") ") AS p\n"
+    "  WHERE substr(items, e.value + 1, 1) = x'02')";
+/* clang-format on */
+
+static void write_text(struct holt_writer *w, const char *text) {
+  holt_write_bytes(w, text, strlen(text));
+}
+
+static void write_quoted(struct holt_writer *w, const char *text, uint8_t quote) {
+  holt_write_u8(w, quote);
+  for (; *text != '\0'; holt_write_u8(w, (uint8_t)*text++))
+    if ((uint8_t)*text == quote) holt_write_u8(w, quote);
+  holt_write_u8(w, quote);
+}
+
+static void write_log(void *arg, const char *journal) {
+  struct holt_writer *w = arg;
+  char table[HOLT_BOOK_NAME_MAX + 8], name[HOLT_KV_SQL_NAME];
+  snprintf(table, sizeof table, "%s/log", journal);
+  write_text(w, w->data[w->len - 1] == '(' ? "SELECT " : "\n  UNION ALL SELECT ");
+  write_quoted(w, journal, '\'');
+  write_text(w, " AS journal, * FROM ");
+  write_quoted(w, holt_kv_sql_name(table, name), '"');
+}
+
+static int define(struct holt_journals *all, struct holt_err *err) {
+  struct holt_writer sql = {0};
+  char digits[3];
+  write_text(&sql, "WITH logs AS (SELECT *, x'");
+  for (unsigned byte = 1; byte <= UINT8_MAX; byte++) {
+    snprintf(digits, sizeof digits, "%02x", byte);
+    write_text(&sql, digits);
+  }
+  write_text(&sql, "' AS bytes\n  FROM (");
+  int rc = holt_journals_each(all, write_log, &sql, err);
+  write_text(&sql, "))\n");
+  holt_write_bytes(&sql, EVENTS, sizeof EVENTS);
+  if (rc == 0) rc = holt_kv_view(all->kv, "events", (const char *)sql.data, err);
+  holt_writer_free(&sql);
+  return rc;
+}
+
+/* --- Names of nodes ------------------------------------------------------------------------------- */
+
+int holt__view_name(const struct holt_journals *all, struct holt_kv_txn *txn, const uint8_t *author,
+                    const char *node) {
+  return holt_kv_put(txn, all->authors, holt_buf(author, HOLT_DAG_KEY), holt_buf_text(node));
+}
+
+/* Those that a converted or rebuilt store lacks. */
+struct unnamed {
+  struct holt_journals *all;
+  struct holt_writer list; /* of key, name, 0 */
+};
+
+static void find_unnamed(struct holt_journal *j, struct holt_writer *list) {
+  struct holt_kv_txn *txn;
+  struct holt_dag_author author;
+  struct holt_buf name;
+  if (holt_kv_begin(j->all->kv, &txn) != 0) return;
+  for (uint32_t i = 0; i < holt_dag_author_count(j->dag); i++) {
+    holt_dag_author(j->dag, i, &author);
+    if (holt_kv_get(txn, j->all->authors, holt_buf(author.key, HOLT_DAG_KEY), &name) != HOLT_ENOTFOUND)
+      continue;
+    const char *node = holt__journal_node_of(j, i);
+    if (strcmp(node, "?") == 0) { /* its opening may be mended later */
+      j->node_names[i][0] = '\0';
+      continue;
+    }
+    holt_write_bytes(list, author.key, HOLT_DAG_KEY);
+    holt_write_bytes(list, node, strlen(node) + 1);
+  }
+  holt_kv_end(txn);
+}
+
+static int write_names(void *arg, struct holt_kv_txn *txn) {
+  const struct unnamed *u = arg;
+  int rc = 0;
+  for (size_t at = 0; at < u->list.len && rc == 0;) {
+    const char *node = (const char *)u->list.data + at + HOLT_DAG_KEY;
+    rc = holt__view_name(u->all, txn, u->list.data + at, node);
+    at += HOLT_DAG_KEY + strlen(node) + 1;
+  }
+  return rc;
+}
+
+void holt__view_update(struct holt_journal *j) {
+  struct unnamed u = {.all = j->all};
+  struct holt_err err;
+  if (j->all->directory == NULL) return;
+  find_unnamed(j, &u.list);
+  if (define(j->all, &err) != 0 || (u.list.len > 0 && holt_kv_run(j->all->kv, write_names, &u, &err) != 0))
+    holt_log(HOLT_LOG_WARN, "journal '%s': the view 'events' is incomplete until the next start: %s", j->name,
+             err.message);
+  holt_writer_free(&u.list);
+}

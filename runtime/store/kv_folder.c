@@ -1,0 +1,220 @@
+/* kv_folder.c - the files of a store: opening them, and putting a new database in place.
+ *
+ * A database is made as new.db: empty, from a damaged one, or from the old format. Complete and synced, it
+ * becomes ready.db. After a crash the first is removed and the second put in place. So journal.db is never
+ * half made, and never meets the log of another. */
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "store/kv_impl.h"
+
+#define NEW      "new.db"
+#define READY    "ready.db"
+#define REPLACED "damaged.db"
+#define KEPT     "key"
+
+enum {
+  APPLICATION = 0x686f6c74, /* "holt" */
+  CHECKED_BYTES = 32 << 20, /* up to this size all pages are checked at the opening */
+  WAL_BYTES_KEPT = 16 << 20
+};
+
+/* --- Files ---------------------------------------------------------------------------------------- */
+
+int64_t holt__kv_size_of(struct holt_kv *kv, const char *name) {
+  uint64_t size = INT64_MAX; /* one that cannot be looked at is not missing */
+  return holt_dir_size(kv->dir, name, &size, NULL) == HOLT_ENOTFOUND ? -1 : (int64_t)size;
+}
+
+int holt__kv_file_op(struct holt_kv *kv, enum holt_file_op_type type, const char *name, const char *to) {
+  const struct holt_file_op ops[] = {{.type = type, .name = name, .to = to}, {.type = HOLT_FILE_SYNC_DIR}};
+  return type != HOLT_FILE_CREATE && holt__kv_size_of(kv, name) < 0 ? 0 : holt_dir_run(kv->dir, ops, 2, NULL);
+}
+
+int holt__kv_write_file(struct holt_kv *kv, const char *name, struct holt_buf bytes, struct holt_err *err) {
+  const struct holt_file_op ops[] = {
+      {.type = HOLT_FILE_CREATE, .name = "aside"},
+      {.type = HOLT_FILE_WRITE, .name = "aside", .data = bytes.data, .len = bytes.len},
+      {.type = HOLT_FILE_SYNC, .name = "aside"},
+      {.type = HOLT_FILE_RENAME, .name = "aside", .to = name},
+      {.type = HOLT_FILE_SYNC_DIR}};
+  return holt_dir_run(kv->dir, ops, 5, err);
+}
+
+int holt_kv_keep(struct holt_kv *kv, struct holt_buf bytes, struct holt_err *err) {
+  return kv->dir == NULL ? holt_err_code(err, HOLT_EUNSUPPORTED) : holt__kv_write_file(kv, KEPT, bytes, err);
+}
+
+int holt_kv_kept(struct holt_kv *kv, struct holt_writer *out) {
+  return kv->dir == NULL ? HOLT_EUNSUPPORTED : holt_dir_read(kv->dir, KEPT, 4096, out, NULL);
+}
+
+/* --- Damage --------------------------------------------------------------------------------------- */
+
+uint32_t holt_kv_rebuilds(const struct holt_kv *kv) {
+  return kv->rebuilds;
+}
+
+const char *holt_kv_aside(const struct holt_kv *kv) {
+  return kv->aside;
+}
+
+void holt_kv_suspect(struct holt_kv *kv) {
+  if (kv->dir != NULL) atomic_store(&kv->is_damaged, true);
+}
+
+bool holt_kv_is_damaged(struct holt_kv *kv) {
+  if (!atomic_load(&kv->is_damaged)) return false;
+  int rc = kv->is_marked ? 0 : holt__kv_file_op(kv, HOLT_FILE_CREATE, HOLT__KV_MARK, NULL);
+  if (rc != 0)
+    holt_log(HOLT_LOG_WARN, "cannot mark the store in '%s' as damaged: %s", kv->path, holt_err_text(rc));
+  kv->is_marked = true;
+  return true;
+}
+
+bool holt__kv_link_aside(struct holt_kv *kv, const char *name) {
+  char from[PATH_MAX], to[PATH_MAX];
+  if (holt__kv_size_of(kv, name) < 0) return true;
+  if (kv->vfs != NULL) return false;
+  for (unsigned n = 1; kv->aside == NULL; n++) {
+    snprintf(to, sizeof to, "%s.damaged-%u", kv->path, n);
+    if (mkdir(to, 0700) == 0)
+      kv->aside = holt_strdup(to);
+    else if (errno != EEXIST)
+      return false;
+  }
+  snprintf(to, sizeof to, "%s/%s", kv->aside, name);
+  if (link(holt__kv_file(kv, name, from), to) == 0) return true;
+  if (rmdir(kv->aside) == 0) kv->aside[strlen(kv->path)] = '\0'; /* the file stays in the folder itself */
+  return false;
+}
+
+/* --- A new database ------------------------------------------------------------------------------- */
+
+typedef int (*fill_cb)(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err);
+
+static int build(struct holt_kv *kv, const struct holt_kv_options *options, fill_cb fill,
+                 struct holt_err *err) {
+  struct holt_kv_txn *txn = &kv->writer;
+  int rc = holt__kv_file_op(kv, HOLT_FILE_CREATE, NEW, NULL);
+  if (rc == 0) rc = holt__kv_connect(kv, txn, NEW);
+  if (rc == 0)
+    rc = holt__kv_exec(txn,
+                       "PRAGMA page_size = %d; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN;"
+                       "PRAGMA application_id = %d; PRAGMA user_version = %u; CREATE TABLE store (kind TEXT, "
+                       "rebuilds INTEGER)",
+                       HOLT__KV_PAGE, APPLICATION, options->version);
+  if (rc == 0 && fill != NULL) rc = fill(kv, options, err);
+  if (rc == 0)
+    rc = holt__kv_end(txn,
+                      holt__kv_exec(txn, "INSERT INTO store VALUES (%Q, %u)", options->kind, kv->rebuilds));
+  if (rc == 0) rc = holt__kv_exec(txn, "PRAGMA journal_mode = WAL");
+  holt__kv_disconnect(kv);
+  if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_SYNC, NEW, NULL);
+  if (rc == 0) return holt__kv_file_op(kv, HOLT_FILE_RENAME, NEW, READY);
+  holt__kv_file_op(kv, HOLT_FILE_UNLINK, NEW, NULL);
+  return rc;
+}
+
+static int move_aside(struct holt_kv *kv, const char *name, const char *fallback) {
+  return holt__kv_file_op(kv, holt__kv_link_aside(kv, name) ? HOLT_FILE_UNLINK : HOLT_FILE_RENAME, name,
+                          fallback);
+}
+
+static int install(struct holt_kv *kv) {
+  if (holt__kv_size_of(kv, READY) < 0) return 0;
+  int rc = holt__kv_retire_old(kv);
+  if (rc == 0) rc = move_aside(kv, HOLT__KV_FILE, REPLACED);
+  if (rc == 0) rc = move_aside(kv, HOLT__KV_FILE "-wal", REPLACED "-wal");
+  if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_UNLINK, HOLT__KV_FILE "-shm", NULL);
+  if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_UNLINK, HOLT__KV_MARK, NULL);
+  return rc == 0 ? holt__kv_file_op(kv, HOLT_FILE_RENAME, READY, HOLT__KV_FILE) : rc;
+}
+
+/* --- Opening -------------------------------------------------------------------------------------- */
+
+static int check_stamp(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err) {
+  int64_t application, version = 0, rebuilds = 0;
+  int rc = holt__kv_ask(&kv->writer, &application, "PRAGMA application_id");
+  if (rc == 0 && application != APPLICATION) return HOLT_EFOREIGN;
+  if (rc == 0) rc = holt__kv_ask(&kv->writer, &version, "PRAGMA user_version");
+  if (version > options->version)
+    return holt_err_set(
+        err, HOLT_EVERSION,
+        "the folder '%s' was written by a newer holt (layout %u; this one knows up to %u): start "
+        "that one, or give this node another data directory",
+        kv->path, (unsigned)version, options->version);
+  if (rc == 0)
+    rc = holt__kv_ask(&kv->writer, &rebuilds, "SELECT ifnull(max(rebuilds), -1) FROM store WHERE kind = %Q",
+                      options->kind);
+  kv->rebuilds = (uint32_t)rebuilds;
+  return rebuilds < 0 ? HOLT_EFOREIGN : rc;
+}
+
+static int open_database(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err) {
+  int64_t is_sound = 1;
+  int rc = install(kv);
+  if (rc != 0 || holt__kv_size_of(kv, HOLT__KV_FILE) <= 0) return rc != 0 ? rc : HOLT_ENOTFOUND;
+  atomic_store(&kv->is_damaged, false);
+  holt__kv_wal_prepare(kv);
+  rc = holt__kv_connect(kv, &kv->writer, HOLT__KV_FILE);
+  if (rc == 0) rc = check_stamp(kv, options, err);
+  if (rc == 0 && holt__kv_size_of(kv, HOLT__KV_FILE) <= CHECKED_BYTES)
+    rc = holt__kv_ask(&kv->writer, &is_sound, "SELECT quick_check = 'ok' FROM pragma_quick_check LIMIT 1");
+  if (rc != 0) return rc;
+  if (!is_sound || (options->is_whole != NULL && holt__kv_size_of(kv, HOLT__KV_MARK) >= 0))
+    return HOLT_ECORRUPT;
+  if (sqlite3_db_readonly(kv->writer.db, "main") == 1)
+    return HOLT_ECORRUPT; /* by its header: the file is writable */
+  rc = holt__kv_exec(&kv->writer,
+                     "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA journal_size_limit = %d;"
+                     "PRAGMA user_version",
+                     WAL_BYTES_KEPT);
+  holt__kv_wal_watch(kv);
+  /* A killed process may have left commits that were never synced; they count from now on. */
+  if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_SYNC, HOLT__KV_FILE "-wal", NULL);
+  if (rc == 0) rc = holt__kv_connect(kv, &kv->reader, HOLT__KV_FILE);
+  return rc == 0 ? holt__kv_exec(&kv->reader, "SELECT 1 FROM store") : rc; /* which opens its files now */
+}
+
+static int open_or_make(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err) {
+  bool is_ours = holt__kv_size_of(kv, KEPT) >= 0 || holt__kv_size_of(kv, HOLT__KV_MARK) >= 0;
+  int rc = holt__kv_find_old(kv, err);
+  if (rc == 0) rc = build(kv, options, holt__kv_convert, err);
+  if (rc != 0 && rc != HOLT_ENOTFOUND) return rc;
+  rc = open_database(kv, options, err);
+  bool is_damaged = options->is_whole != NULL &&
+                    (rc == HOLT_ECORRUPT || (is_ours && (rc == HOLT_ENOTFOUND || rc == HOLT_EFOREIGN)));
+  if (!is_damaged && rc != HOLT_ENOTFOUND) return rc;
+  holt__kv_disconnect(kv);
+  rc = is_damaged ? 0
+                  : holt__kv_file_op(kv, HOLT_FILE_UNLINK, HOLT__KV_FILE, NULL); /* empty, if it is there */
+  if (rc == 0) rc = build(kv, options, is_damaged ? holt__kv_rebuild : NULL, err);
+  return rc == 0 ? open_database(kv, options, err) : rc;
+}
+
+int holt__kv_open_folder(struct holt_kv *kv, const struct holt_kv_options *options, struct holt_err *err) {
+  static const char *const leftovers[] = {NEW, HOLT__KV_COMPACT, HOLT__KV_COMPACT "-journal"};
+  int rc = holt_dir_open(kv->env, kv->path, &kv->dir, err);
+  if (rc != 0) return rc;
+  if (holt_dir_simulated(kv->dir) != NULL) kv->vfs = holt__kv_vfs_new(holt_dir_simulated(kv->dir));
+  for (size_t i = 0; i < sizeof leftovers / sizeof leftovers[0] && rc == 0; i++)
+    rc = holt__kv_file_op(kv, HOLT_FILE_UNLINK, leftovers[i], NULL);
+  if (rc == 0) rc = open_or_make(kv, options, err);
+  if (rc == 0 || err->code != 0) return rc;
+  if (rc == HOLT_EFOREIGN)
+    return holt_err_set(err, rc, "the folder '%s' holds a database of another program, not a %s", kv->path,
+                        options->kind);
+  if (rc == HOLT_ECORRUPT)
+    return holt_err_set(err, rc,
+                        "the store in '%s' is damaged: take the folder away, and what other holders have "
+                        "comes back from them",
+                        kv->path);
+  return holt_err_set(err, rc, "cannot open the store in '%s': %s%s", kv->path, holt_err_text(rc),
+                      rc == HOLT_EPERMISSION ? "; reading also writes to the folder: look at a copy of it"
+                                             : "");
+}

@@ -1,0 +1,80 @@
+/* kv_wal.c - SQLite's write-ahead log: when it is copied into the database, and room for its index.
+ *
+ * The index is a mapped file. A copy-on-write file system needs room to change it, and sends SIGBUS if there
+ * is none. So the file is exempt from copying where that can be had, and its pages are claimed before each
+ * write. */
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "store/kv_impl.h"
+
+#ifndef MADV_POPULATE_WRITE
+#define MADV_POPULATE_WRITE 23 /* Linux 5.14; older ones refuse it, which does no harm */
+#endif
+
+enum { CHECKPOINT_PAGES = 1000, REGION_BYTES = 32768, REGION_PAGES = 4096 };
+
+static bool is_mapped(const struct holt_kv *kv) {
+  return kv->dir != NULL && kv->vfs == NULL;
+}
+
+void holt__kv_wal_prepare(struct holt_kv *kv) {
+  char path[PATH_MAX];
+  int flags = 0;
+  int fd = is_mapped(kv) ? open(holt__kv_file(kv, HOLT__KV_FILE "-shm", path),
+                                O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600)
+                         : -1;
+  if (fd < 0) return;
+  if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) {
+    flags |= FS_NOCOW_FL;
+    (void)ioctl(fd, FS_IOC_SETFLAGS, &flags); /* only btrfs has it */
+  }
+  close(fd);
+}
+
+int holt__kv_wal_enter(struct holt_kv *kv) {
+  sqlite3_file *file;
+  if (!is_mapped(kv) ||
+      sqlite3_file_control(kv->writer.db, "main", SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
+    return 0;
+  for (int i = 0;; i++) { /* the head, and the regions from the end of the log on */
+    volatile void *region = NULL;
+    if (i == 1 && kv->wal_pages > REGION_PAGES) i = kv->wal_pages / REGION_PAGES;
+    if (i * REGION_PAGES > kv->wal_pages + 2 * CHECKPOINT_PAGES) return 0;
+    if (file->pMethods->xShmMap(file, i, REGION_BYTES, 0, &region) != SQLITE_OK || region == NULL) return 0;
+    if (madvise((void *)region, REGION_BYTES, MADV_POPULATE_WRITE) != 0 && errno == EFAULT)
+      return HOLT_ENOSPC;
+  }
+}
+
+/* The first reader after a write leaves a mark in the index. Be that one, while the pages are ours. */
+void holt__kv_wal_leave(struct holt_kv *kv) {
+  if (is_mapped(kv)) holt__kv_do_kept(&kv->writer, &kv->writer.peek, "PRAGMA user_version");
+}
+
+/* Each time the log has grown by so much: a reader in another program may keep it from starting over. */
+static int on_commit(void *arg, sqlite3 *db, const char *name, int pages) {
+  struct holt_kv *kv = arg;
+  (void)db;
+  (void)name;
+  if (pages / CHECKPOINT_PAGES > kv->wal_pages / CHECKPOINT_PAGES) kv->is_checkpoint_due = true;
+  kv->wal_pages = pages;
+  return SQLITE_OK;
+}
+
+void holt__kv_wal_watch(struct holt_kv *kv) {
+  sqlite3_wal_hook(kv->writer.db, on_commit, kv);
+}
+
+int holt__kv_checkpoint(struct holt_kv *kv, int mode) {
+  int pages = 0, copied = 0;
+  errno = 0;
+  int rc = holt__kv_code(kv, sqlite3_wal_checkpoint_v2(kv->writer.db, "main", mode, &pages, &copied));
+  if (rc == 0 && copied == pages) kv->wal_pages = 0; /* the next commit starts the log over */
+  kv->is_checkpoint_due = false;
+  return rc == HOLT_ELOCKED ? 0 : rc; /* another program reads; the log keeps what it has */
+}
