@@ -43,7 +43,8 @@ static int on_text(llhttp_t *http, const char *at, size_t len) {
 static int on_text_end(llhttp_t *http) {
   struct parser *p = http->data;
   if (p->part != HEAD) return 0;
-  while (p->head.len > 0 && memchr(" \t", p->head.data[p->head.len - 1], 2) != NULL) p->head.len--;
+  while (p->head.len > 0 && (p->head.data[p->head.len - 1] == ' ' || p->head.data[p->head.len - 1] == '\t'))
+    p->head.len--;
   holt_write_u8(&p->head, 0);
   return ++p->texts > 1 + 2 * FIELDS_MAX ? refuse(p, 431, "more than 200 headers") : 0;
 }

@@ -61,8 +61,10 @@ uint64_t holt_kv_free_bytes(struct holt_kv *kv) {
 static int carry_out(struct holt_kv *kv, const struct holt_kv_job *job) {
   if (job == &kv->checkpoint)
     return holt__kv_checkpoint(kv, kv->is_settled ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE);
+  int rc = kv->is_wal_inherited ? holt__kv_checkpoint(kv, SQLITE_CHECKPOINT_PASSIVE) : 0;
+  if (rc != 0) return rc;
   if (job == &kv->compaction) return kv->dir == NULL ? 0 : holt__kv_vacuum(kv);
-  int rc = holt__kv_begin(&kv->writer);
+  rc = holt__kv_begin(&kv->writer);
   if (rc == 0) rc = holt__kv_end(&kv->writer, job->write(job->arg, &kv->writer));
   if (rc == HOLT_ENOSPC) kv->is_checkpoint_due = true; /* then the log's room is used again */
   return rc;
@@ -77,7 +79,10 @@ static void run(struct holt_kv *kv, struct holt_kv_job *job) {
     rc = carry_out(kv, job);
     holt__kv_wal_leave(kv);
   }
-  if (rc != 0)
+  if (rc == HOLT_ENOSPC && job == &kv->compaction)
+    holt_err_set(&job->err, rc,
+                 "no room to compact the store in '%s': that takes twice the size of what is kept", kv->path);
+  else if (rc != 0)
     holt_err_set(&job->err, rc, "cannot %s the store in '%s': %s",
                  job == &kv->compaction ? "compact" : "write to", kv->path,
                  rc == HOLT_ELOCKED ? "another program writes to it; end that one, and start the node again"

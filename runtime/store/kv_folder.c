@@ -175,8 +175,10 @@ static int open_database(struct holt_kv *kv, const struct holt_kv_options *optio
                      "PRAGMA user_version",
                      WAL_BYTES_KEPT);
   holt__kv_wal_watch(kv);
-  /* A killed process may have left commits that were never synced; they count from now on. */
-  if (rc == 0) rc = holt__kv_file_op(kv, HOLT_FILE_SYNC, HOLT__KV_FILE "-wal", NULL);
+  kv->is_wal_inherited = holt__kv_size_of(kv, HOLT__KV_FILE "-wal") > 0;
+  int copied = rc == 0 ? holt__kv_checkpoint(kv, SQLITE_CHECKPOINT_PASSIVE) : rc;
+  rc = copied == HOLT_ENOSPC ? rc : copied; /* reading needs no room */
+  sqlite3_db_release_memory(kv->writer.db);
   if (rc == 0) rc = holt__kv_connect(kv, &kv->reader, HOLT__KV_FILE);
   return rc == 0 ? holt__kv_exec(&kv->reader, "SELECT 1 FROM store") : rc; /* which opens its files now */
 }

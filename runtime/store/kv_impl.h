@@ -88,6 +88,9 @@ struct holt_kv {
   struct holt_err failed; /* code not 0: no write is possible any more */
   int wal_pages;
   bool is_checkpoint_due;
+  /* The log is of an earlier process, whose last sync may have failed: the system then shows commits that it
+   * will never write. Nothing is appended before a checkpoint has written them again. */
+  bool is_wal_inherited;
 };
 
 static inline struct holt_buf holt__kv_list_key(uint8_t key[8], int64_t number) {

@@ -76,5 +76,6 @@ int holt__kv_checkpoint(struct holt_kv *kv, int mode) {
   int rc = holt__kv_code(kv, sqlite3_wal_checkpoint_v2(kv->writer.db, "main", mode, &pages, &copied));
   if (rc == 0 && copied == pages) kv->wal_pages = 0; /* the next commit starts the log over */
   kv->is_checkpoint_due = false;
+  if (rc == 0) kv->is_wal_inherited = false;
   return rc == HOLT_ELOCKED ? 0 : rc; /* another program reads; the log keeps what it has */
 }

@@ -13,8 +13,8 @@
 #include "env/sim.h"
 #include "env/uv.h"
 #include "folder.h"
+#include "kv_rot.h"
 #include "store/kv.h"
-#include "store/kv_disk.h"
 #include "unit.h"
 
 /* --- Three machines ------------------------------------------------------------------------------- */
@@ -36,8 +36,6 @@ static inline int open_as(struct machine *m, const char *kind, uint32_t version)
   struct holt_kv_options options = {
       .path = m->kind == IN_MEMORY ? NULL : m->path, .kind = kind, .version = version};
   m->err = (struct holt_err){0};
-  if (m->sim == NULL) /* a refused opening lets go of the folder with the next turn */
-    for (int i = 0; i < 3; i++) holt_env_turn(m->env, false);
   return holt_kv_open(m->env, &options, &m->kv, &m->err);
 }
 
@@ -142,9 +140,10 @@ static inline void turn_until_told(struct machine *m, const struct script *scrip
     struct holt_kv_txn *txn; /* reading goes on meanwhile: the thread sanitizer looks on */
     uint64_t count;
     assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-    assert_int_equal(holt_kv_count(txn, m->table, &count), 0);
+    assert_int_equal(count_keys(txn, m->table, &count), 0);
     holt_kv_end(txn);
-    holt_env_turn(m->env, true);
+    holt_env_turn(m->env, false); /* ends the reading */
+    if (script->told == 0) holt_env_turn(m->env, true);
   }
   assert_int_equal(script->told, 1);
 }

@@ -11,7 +11,7 @@
 #include "env/uv.h"
 #include "folder.h"
 #include "journal/book.h"
-#include "store/kv_disk.h"
+#include "kv_rot.h"
 #include "unit.h"
 
 /* --- Three machines ------------------------------------------------------------------------------- */
@@ -444,7 +444,7 @@ static uint64_t keys_of(struct machine *m, const char *name) {
   uint64_t count;
   assert_int_equal(holt_kv_table(m->kv, name, &table, &m->err), 0);
   assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-  assert_int_equal(holt_kv_count(txn, table, &count), 0);
+  assert_int_equal(count_keys(txn, table, &count), 0);
   holt_kv_end(txn);
   return count;
 }
@@ -722,15 +722,15 @@ static void test_a_full_disk_refuses_and_goes_on(void **state) {
   struct machine m;
   (void)state;
   begin_as(&m, ON_HOST, 8);
-  struct holt_kv_disk *disk = holt_kv_disk_of(m.sim, "n1", m.path);
+  struct holt_sim_disk *disk = holt_sim_disk_of(m.sim, "n1", m.path);
   append(&m, 0, 1, 100);
-  holt_kv_disk_limit(disk, holt_kv_disk_stats(disk).bytes + 1);
+  holt_sim_disk_limit(disk, 1);
   b = (struct batch){.m = &m};
   make(&b.made[b.count++], 0, 101);
   assert_int_equal(commit(&b), HOLT_ENOSPC);
   assert_int_equal(commit(&b), HOLT_ENOSPC);
   assert_int_equal(check_chain(&m, 0), 100);
-  holt_kv_disk_limit(disk, 0);
+  holt_sim_disk_limit(disk, 0);
   append(&m, 0, 101, 200);
   assert_int_equal(check_chain(&m, 0), 200);
   end(&m);
@@ -740,7 +740,7 @@ static void test_a_full_disk_refuses_and_goes_on(void **state) {
 
 /* Chain 0 has numbers 1 to 60 but arrival 21 to 30 is chain 1; then record `arrival - 1` of the log breaks.
  */
-static void break_and_mend(struct machine *m, struct holt_kv_disk *disk, uint64_t arrival, bool is_lost) {
+static void break_and_mend(struct machine *m, struct holt_sim_disk *disk, uint64_t arrival, bool is_lost) {
   static struct batch b;
   static struct made made;
   struct holt_book_scan scan;
@@ -749,8 +749,7 @@ static void break_and_mend(struct machine *m, struct holt_kv_disk *disk, uint64_
   unsigned damaged = 0, good = 0;
   uint32_t chain = 99;
   uint64_t number = 0;
-  int rc = is_lost ? holt_kv_disk_lose(disk, "shop/log", arrival - 1)
-                   : holt_kv_disk_flip(disk, "shop/log", arrival - 1, arrival * 3);
+  int rc = rot_record(m->sim, disk, "shop/log", arrival - 1, is_lost ? ROT_LOSE : arrival * 3);
   assert_int_equal(rc, 0);
   holt_book_scan(&scan, m->book, 1);
   while ((rc = holt_book_scan_next(&scan, &entry)) != HOLT_ENOTFOUND) {
@@ -782,7 +781,7 @@ static void test_a_damaged_entry_is_named_and_can_be_mended(void **state) {
   struct machine m;
   (void)state;
   begin_as(&m, ON_HOST, 8);
-  struct holt_kv_disk *disk = holt_kv_disk_of(m.sim, "n1", m.path);
+  struct holt_sim_disk *disk = holt_sim_disk_of(m.sim, "n1", m.path);
   append(&m, 0, 1, 20);
   append(&m, 1, 1, 10);
   append(&m, 0, 21, 60);
@@ -806,11 +805,11 @@ static void test_no_flipped_bit_makes_a_wrong_answer(void **state) {
   for (uint64_t round = 0; round < rounds; round++) {
     struct machine m;
     begin_as(&m, ON_HOST, 8);
-    struct holt_kv_disk *disk = holt_kv_disk_of(m.sim, "n1", m.path);
+    struct holt_sim_disk *disk = holt_sim_disk_of(m.sim, "n1", m.path);
     append(&m, 0, 1, 60);
     append(&m, 1, 1, 60);
-    while (holt_kv_disk_flip(disk, tables[round % 4], holt_rand_below(&rand, 120),
-                             holt_rand_below(&rand, 400)) != 0) {
+    while (rot_record(m.sim, disk, tables[round % 4], holt_rand_below(&rand, 120),
+                      holt_rand_below(&rand, 400)) != 0) {
     }
     if (round % 8 >= 4) reopen(&m);
     bool was_noticed = false;

@@ -2,8 +2,8 @@
  * deaths. */
 #include "env/sim.h"
 #include "journal/journal_impl.h" /* a forger speaks for itself */
+#include "kv_rot.h"
 #include "node/node.h"
-#include "store/kv_disk.h"
 #include "unit.h"
 
 enum { HOLDERS = 5, READ_MAX = 8192 };
@@ -275,8 +275,8 @@ static void a_full_disk_refuses_and_goes_on_when_there_is_room(void **state) {
   start(&h[1], true);
   meet(&h[0], &h[1]);
   emit_now(&h[0], "before");
-  struct holt_kv_disk *disk = holt_kv_disk_of(room, "h0", "journal");
-  holt_kv_disk_limit(disk, 1);
+  struct holt_sim_disk *disk = holt_sim_disk_of(room, "h0", "journal");
+  holt_sim_disk_limit(disk, 1);
   emit(&h[0], &emitted, "refused", 0);
   holt_sim_run(room, 100);
   assert_true(emitted.is_done);
@@ -286,7 +286,7 @@ static void a_full_disk_refuses_and_goes_on_when_there_is_room(void **state) {
   holt_sim_run(room, 3000);
   read_all(&h[0]);
   assert_int_equal(h[0].read, 1); /* reading goes on */
-  holt_kv_disk_limit(disk, 0);
+  holt_sim_disk_limit(disk, 0);
   holt_sim_run(room, 4000);
   emit_now(&h[0], "after");
   holt_sim_run(room, 2000);
@@ -304,7 +304,7 @@ static void a_failing_disk_ends_the_journal_and_says_so(void **state) {
   struct emitted emitted;
   start(&h[0], true);
   emit_now(&h[0], "before");
-  holt_kv_disk_fail(holt_kv_disk_of(room, "h0", "journal"), 0, HOLT_EIO);
+  holt_sim_disk_fail(holt_sim_disk_of(room, "h0", "journal"), HOLT_FILE_SYNC, 0, HOLT_EIO, 0);
   emit(&h[0], &emitted, "lost", 0);
   holt_sim_run(room, 100);
   assert_true(emitted.is_done);
@@ -327,9 +327,9 @@ static void what_is_damaged_is_fetched_again(void **state) {
     emit_now(&h[0], name);
   }
   holt_sim_run(room, 2000);
-  struct holt_kv_disk *disk = holt_kv_disk_of(room, "h1", "journal");
+  struct holt_sim_disk *disk = holt_sim_disk_of(room, "h1", "journal");
   for (uint64_t record = 0; record < 51; record += 7)
-    assert_int_equal(holt_kv_disk_flip(disk, "shop/log", record, 333), 0);
+    assert_int_equal(rot_record(room, disk, "shop/log", record, 333), 0);
   uint64_t position = 1;
   struct holt_err err;
   unsigned wrong = 0;
@@ -386,11 +386,11 @@ static void two_alike(unsigned count) {
 static void neighbours_that_are_damaged_are_fetched_again(void **state) {
   (void)state;
   two_alike(100);
-  struct holt_kv_disk *disk = holt_kv_disk_of(room, "h1", "journal");
+  struct holt_sim_disk *disk = holt_sim_disk_of(room, "h1", "journal");
   for (uint64_t record = 20; record < 55; record++)
-    assert_int_equal(holt_kv_disk_flip(disk, "shop/log", record, 333), 0);
+    assert_int_equal(rot_record(room, disk, "shop/log", record, 333), 0);
   for (uint64_t record = 90; record < 101; record++) /* up to the newest */
-    assert_int_equal(holt_kv_disk_lose(disk, "shop/log", 90), 0);
+    assert_int_equal(rot_record(room, disk, "shop/log", record, 5), 0);
   assert_int_equal(wrong_of(&h[1]), 35 + 11);
   assert_int_equal(h[1].damaged, 35 + 11);
   holt_sim_run(room, 5000);
@@ -401,12 +401,12 @@ static void neighbours_that_are_damaged_are_fetched_again(void **state) {
 }
 
 /* More than are taken up at once; each for itself and side by side, each once. */
-static unsigned rot(struct holt_kv_disk *disk) {
+static unsigned rot(struct holt_sim_disk *disk) {
   unsigned flips = 0;
   for (uint64_t record = 10; record < 2000; record++, flips++)
-    assert_int_equal(holt_kv_disk_flip(disk, "shop/log", record, 333), 0);
+    assert_int_equal(rot_record(room, disk, "shop/log", record, 333), 0);
   for (uint64_t record = 2001; record < 7500; record += 2, flips++)
-    assert_int_equal(holt_kv_disk_flip(disk, "shop/log", record, 333), 0);
+    assert_int_equal(rot_record(room, disk, "shop/log", record, 333), 0);
   return flips;
 }
 
@@ -419,7 +419,7 @@ static unsigned wait_mended(struct holder *holder, unsigned wanted) {
 static void more_damage_than_is_taken_up_at_once_is_mended_in_turns(void **state) {
   (void)state;
   two_alike(7500);
-  unsigned flips = rot(holt_kv_disk_of(room, "h1", "journal"));
+  unsigned flips = rot(holt_sim_disk_of(room, "h1", "journal"));
   assert_true(flips > 4096);
   assert_int_equal(wrong_of(&h[1]), flips);
   assert_int_equal(h[1].damaged, 4096); /* these are asked for */
@@ -458,10 +458,10 @@ static void what_was_mended_can_be_sent_on(void **state) {
   emit_now(&h[1], "between");
   meet(&h[1], &h[0]);
   holt_sim_run(room, 2000);
-  struct holt_kv_disk *disk = holt_kv_disk_of(room, "h1", "journal");
+  struct holt_sim_disk *disk = holt_sim_disk_of(room, "h1", "journal");
   assert_int_equal(holt_journal_next(h[1].journal), 9); /* opening, opens, a1, a2, opening, between, b1, b2 */
   for (int i = 0; i < 3; i++)
-    assert_int_equal(holt_kv_disk_flip(disk, "shop/log", (uint64_t[]){3, 6, 7}[i], 333), 0);
+    assert_int_equal(rot_record(room, disk, "shop/log", (uint64_t[]){3, 6, 7}[i], 333), 0);
   assert_int_equal(wrong_of(&h[1]), 3);
   wait_mended(&h[1], 3);
   assert_int_equal(wrong_of(&h[1]), 0);
@@ -485,7 +485,7 @@ static void who_cannot_give_a_damaged_entry_yet_is_asked_again(void **state) {
   for (int i = 1; i < 3; i++) {
     char host[8];
     snprintf(host, sizeof host, "h%d", i);
-    assert_int_equal(holt_kv_disk_flip(holt_kv_disk_of(room, host, "journal"), "shop/log", 20, 333), 0);
+    assert_int_equal(rot_record(room, holt_sim_disk_of(room, host, "journal"), "shop/log", 20, 333), 0);
   }
   assert_int_equal(wrong_of(&h[1]), 1);
   assert_int_equal(wrong_of(&h[2]), 1);
@@ -505,9 +505,9 @@ static void damage_found_before_is_mended_by_the_next_start(void **state) {
   two_alike(40);
   die(&h[0]);
   die(&h[1]);
-  struct holt_kv_disk *disk = holt_kv_disk_of(room, "h1", "journal");
+  struct holt_sim_disk *disk = holt_sim_disk_of(room, "h1", "journal");
   for (uint64_t record = 5; record < 15; record++)
-    assert_int_equal(holt_kv_disk_flip(disk, "shop/log", record, 333), 0);
+    assert_int_equal(rot_record(room, disk, "shop/log", record, 333), 0);
   start(&h[1], true);
   assert_int_equal(wrong_of(&h[1]), 10);
   holt_sim_run(room, 1500); /* the note is written */
@@ -533,7 +533,7 @@ static void what_was_damaged_and_then_dropped_is_not_mended(void **state) {
   start(&h[1], true);
   holt_sim_run(room, 2000);
   assert_int_equal(holt_journal_first(h[1].journal), 17);
-  assert_int_equal(holt_kv_disk_flip(holt_kv_disk_of(room, "h1", "journal"), "shop/log", 3, 333), 0);
+  assert_int_equal(rot_record(room, holt_sim_disk_of(room, "h1", "journal"), "shop/log", 3, 333), 0);
   assert_int_equal(wrong_of(&h[1]), 1);
   for (int i = 0; i < 2; i++) emit_now(&h[1], "one more"); /* an eighth more may be kept */
   holt_sim_run(room, 2000);

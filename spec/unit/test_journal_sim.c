@@ -13,9 +13,9 @@
 #include "base/rand.h"
 #include "env/sim.h"
 #include "env/uv.h"
+#include "kv_rot.h"
 #include "liar.h"
 #include "node/node.h"
-#include "store/kv_disk.h"
 #include "unit.h"
 
 enum {
@@ -309,10 +309,10 @@ static void rot(unsigned i) {
   char name[16];
   uint64_t entries = holt_journal_next(h[i].journal) - holt_journal_first(h[i].journal);
   snprintf(name, sizeof name, "h%u", i);
-  struct holt_kv_disk *disk = holt_kv_disk_of(room, name, "journal");
+  struct holt_sim_disk *disk = holt_sim_disk_of(room, name, "journal");
   uint64_t from = holt_rand_below(chance, entries), to = from + 1 + holt_rand_below(chance, 40);
   for (uint64_t record = from; record < to && record < entries; record++)
-    flips += holt_kv_disk_flip(disk, "shop/log", record, 8 * 3 + holt_rand_below(chance, 400)) == 0;
+    flips += rot_record(room, disk, "shop/log", record, 8 * 3 + holt_rand_below(chance, 400)) == 0;
   unsigned damaged = damaged_of(i), before = h[i].mended;
   assert_true(damaged > 0);
   for (int wait = 0; wait < 60 && h[i].mended - before < damaged; wait++) holt_sim_run(room, 1000);

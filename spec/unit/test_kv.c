@@ -1,4 +1,4 @@
-/* Ordered keys in tables: the same stories on LMDB in a folder, in memory, and on a simulated host; then what
+/* Ordered keys in tables: the same stories in a folder, in memory, and on a simulated host; then what
  * only a folder or only a simulated disk can suffer. */
 #include "kv_machine.h"
 
@@ -9,7 +9,6 @@ static void keeps_keys_in_order(struct machine *m) {
   struct holt_buf value;
   uint64_t count;
   open_kv(m);
-  assert_int_equal(holt_kv_version(m->kv), 0);
   assert_string_equal(words(m, ""), "");
   assert_int_equal(change(m, "b=2 a=1 ab=3 c=4"), 0);
   assert_string_equal(words(m, ""), "a=1 ab=3 b=2 c=4");
@@ -22,7 +21,7 @@ static void keeps_keys_in_order(struct machine *m) {
   assert_memory_equal(value.data, "9", 1);
   assert_int_equal(holt_kv_get(txn, m->table, holt_buf_text("a"), &value), HOLT_ENOTFOUND);
   assert_int_equal(holt_kv_get(txn, m->table, holt_buf(NULL, 0), &value), HOLT_ENOTFOUND);
-  assert_int_equal(holt_kv_count(txn, m->table, &count), 0);
+  assert_int_equal(count_keys(txn, m->table, &count), 0);
   assert_int_equal(count, 4);
   holt_kv_end(txn);
 }
@@ -52,11 +51,10 @@ static int look_from_inside(void *arg, struct holt_kv_txn *txn) {
   uint64_t count;
   assert_int_equal(run_script(&script, txn), 0);
   assert_string_equal(words_in(txn, m->table, ""), "a=1 aa=7 c=3 d=8");
-  assert_int_equal(holt_kv_count(txn, m->table, &count), 0);
+  assert_int_equal(count_keys(txn, m->table, &count), 0);
   assert_int_equal(count, 4);
   assert_int_equal(holt_kv_delete(txn, m->table, holt_buf_text("b")), HOLT_ENOTFOUND);
-  assert_int_equal(holt_kv_append(txn, m->table, holt_buf_text("cc"), holt_buf_text("0")), HOLT_EEXISTS);
-  assert_int_equal(holt_kv_append(txn, m->table, holt_buf_text("e"), holt_buf_text("9")), 0);
+  assert_int_equal(put(txn, m->table, "e", "9"), 0);
   assert_int_equal(holt_kv_put(txn, m->table, holt_buf(NULL, 0), holt_buf_text("9")), HOLT_EINVAL);
   return 0;
 }
@@ -78,18 +76,55 @@ static void a_refused_one_changes_nothing(struct machine *m) {
 }
 
 static void a_read_sees_one_moment(struct machine *m) {
-  struct holt_kv_txn *txn, *later;
+  struct holt_kv_txn *txn;
+  struct script script;
   open_kv(m);
   assert_int_equal(change(m, "a=1"), 0);
   assert_int_equal(holt_kv_begin(m->kv, &txn), 0);
-  if (m->kind == IN_FOLDER) { /* in memory no read may be open between turns at all */
-    assert_int_equal(change(m, "a=2 b=3"), 0);
-    assert_int_equal(holt_kv_begin(m->kv, &later), 0);
-    assert_string_equal(words_in(later, m->table, ""), "a=2 b=3");
-    holt_kv_end(later);
-  }
   assert_string_equal(words_in(txn, m->table, ""), "a=1");
+  submit(m, &script, "a=2 b=3");
+  for (int i = 0; i < 5000; i++) assert_string_equal(words(m, ""), "a=1");
   holt_kv_end(txn);
+  turn_until_told(m, &script);
+  assert_string_equal(words(m, ""), "a=2 b=3");
+}
+
+enum { NUMBERS = 400 };
+static uint16_t sizes[NUMBERS]; /* what the list must hold; 0: nothing */
+
+static int stir_list(void *arg, struct holt_kv_txn *txn) {
+  static uint8_t bytes[6000];
+  struct machine *m = arg;
+  struct holt_rand rand;
+  struct holt_buf value;
+  uint8_t into[8];
+  holt_rand_seed(&rand, ++m->done);
+  for (uint64_t i = 0, n = 0, what = 0; i < 300; i++, n = (n + 1) % NUMBERS) {
+    if (holt_rand_below(&rand, 40) == 0) n = holt_rand_below(&rand, NUMBERS);
+    if (holt_rand_below(&rand, 40) == 0) what = holt_rand_below(&rand, 3);
+    struct holt_buf key = holt__kv_list_key(into, (int64_t)n);
+    memset(bytes, (int)n, sizeof bytes);
+    if (what == 0) {
+      assert_int_equal(holt_kv_get(txn, m->table, key, &value) == 0 ? value.len : 0, sizes[n]);
+      if (sizes[n] == 0) continue;
+      assert_memory_equal(value.data, bytes, value.len);
+      assert_int_equal(holt_kv_append(txn, m->table, key, key), HOLT_EEXISTS);
+    } else if (what == 1) {
+      assert_int_equal(holt_kv_delete(txn, m->table, key), sizes[n] > 0 ? 0 : HOLT_ENOTFOUND);
+      sizes[n] = 0;
+    } else {
+      sizes[n] = (uint16_t)(1 + holt_rand_below(&rand, n % 100 == 0 ? sizeof bytes : n));
+      assert_int_equal(holt_kv_put(txn, m->table, key, holt_buf(bytes, sizes[n])), 0);
+    }
+  }
+  return 0;
+}
+
+static void a_list_is_as_an_array(struct machine *m) {
+  open_kv(m);
+  memset(sizes, 0, sizeof sizes);
+  assert_int_equal(holt_kv_list(m->kv, "list", &m->table, &m->err), 0);
+  for (int i = 0; i < 300; i++) assert_int_equal(holt_kv_run(m->kv, stir_list, m, &m->err), 0);
 }
 
 enum { JOBS = 20 };
@@ -162,13 +197,7 @@ static void is_there_again_after_a_close(struct machine *m) {
   assert_int_equal(change(m, "a=1"), 0);
   close_kv(m);
   open_kv(m);
-  assert_int_equal(holt_kv_version(m->kv), 3);
   assert_string_equal(words(m, ""), "a=1");
-}
-
-static int raise_version(void *arg, struct holt_kv_txn *txn) {
-  (void)arg;
-  return holt_kv_stamp(txn, 4);
 }
 
 static void knows_whose_it_is(struct machine *m) {
@@ -176,15 +205,10 @@ static void knows_whose_it_is(struct machine *m) {
   open_kv(m);
   close_kv(m);
   assert_int_equal(open_as(m, "other", 3), HOLT_EFOREIGN);
-  assert_non_null(strstr(m->err.message, "holds a test, not a other"));
+  assert_non_null(strstr(m->err.message, "not a other"));
   assert_int_equal(open_as(m, "test", 2), HOLT_EVERSION);
   assert_non_null(strstr(m->err.message, "newer holt"));
   assert_int_equal(open_as(m, "test", 4), 0); /* an older one is opened, for the caller to bring it up */
-  assert_int_equal(holt_kv_version(m->kv), 3);
-  assert_int_equal(holt_kv_run(m->kv, raise_version, NULL, &m->err), 0);
-  close_kv(m);
-  assert_int_equal(open_as(m, "test", 3), HOLT_EVERSION);
-  m->kv = NULL;
 }
 
 static void a_second_opener_is_refused(struct machine *m) {
@@ -255,6 +279,7 @@ static void everywhere(void (*story)(struct machine *m)) {
     everywhere(story);                                                                                       \
   }
 EVERYWHERE(keeps_keys_in_order)
+EVERYWHERE(a_list_is_as_an_array)
 EVERYWHERE(seeks_backward)
 EVERYWHERE(a_transaction_sees_its_own_changes)
 EVERYWHERE(a_refused_one_changes_nothing)
@@ -321,45 +346,6 @@ static void test_a_path_that_is_no_folder_is_refused_in_words(void **state) {
   end(&m);
 }
 
-static void copied(void *arg, int status, const struct holt_err *err) {
-  on_done(arg, status, err);
-}
-
-static void test_is_copied_while_in_use(void **state) {
-  struct machine m, copy;
-  static struct script script, meanwhile;
-  char path[250];
-  (void)state;
-  begin_as(&m, IN_FOLDER);
-  begin_as(&copy, IN_FOLDER);
-  open_kv(&m);
-  assert_int_equal(change(&m, "a=1 b=2"), 0);
-  snprintf(path, sizeof path, "%s/backup", copy.path);
-  script = (struct script){.m = &m};
-  assert_int_equal(holt_kv_copy(m.kv, path, copied, &script), 0);
-  assert_int_equal(holt_kv_copy(m.kv, path, copied, &script), HOLT_EBUSY);
-  submit(&m, &meanwhile, "c=3");
-  turn_until_told(&m, &script);
-  assert_int_equal(script.status, 0);
-  if (meanwhile.told == 0) turn_until_told(&m, &meanwhile);
-  assert_int_equal(meanwhile.status, 0);
-  script = (struct script){.m = &m};
-  assert_int_equal(holt_kv_copy(m.kv, path, copied, &script), 0);
-  turn_until_told(&m, &script);
-  assert_int_equal(script.status, HOLT_EEXISTS);
-  script = (struct script){.m = &m};
-  assert_int_equal(holt_kv_copy(m.kv, "/nowhere/at/all", copied, &script), 0);
-  turn_until_told(&m, &script);
-  assert_int_equal(script.status, HOLT_ENOTFOUND);
-  snprintf(copy.path, sizeof copy.path, "%.150s", path);
-  open_kv(&copy);
-  assert_true(strncmp(words(&copy, ""), "a=1 b=2", 7) == 0);
-  close_kv(&copy);
-  *strstr(copy.path, "/backup") = '\0';
-  end(&copy);
-  end(&m);
-}
-
 /* --- A simulated disk ----------------------------------------------------------------------------- */
 
 static void test_a_dying_host_has_done_its_transaction_or_not(void **state) {
@@ -397,16 +383,15 @@ static void test_a_simulated_disk_fails_when_told(void **state) {
   struct machine m;
   (void)state;
   begin_as(&m, ON_HOST);
-  struct holt_kv_disk *disk = holt_kv_disk_of(m.sim, "n1", m.path);
+  struct holt_sim_disk *disk = holt_sim_disk_of(m.sim, "n1", m.path);
   open_kv(&m);
   assert_int_equal(change(&m, "a=1"), 0);
-  holt_kv_disk_limit(disk, 4);
+  holt_sim_disk_limit(disk, 1);
   assert_int_equal(change(&m, "b=1 c=2"), HOLT_ENOSPC);
   assert_string_equal(words(&m, ""), "a=1");
-  holt_kv_disk_limit(disk, 0);
+  holt_sim_disk_limit(disk, 0);
   assert_int_equal(change(&m, "b=1 c=2"), 0);
-  assert_int_equal(holt_kv_disk_stats(disk).commits, 2);
-  holt_kv_disk_fail(disk, 1, HOLT_EIO);
+  holt_sim_disk_fail(disk, HOLT_FILE_SYNC, 1, HOLT_EIO, 0);
   assert_int_equal(change(&m, "d=1"), 0);
   assert_int_equal(change(&m, "e=1"), HOLT_EIO);
   assert_int_equal(change(&m, "f=1"), HOLT_EIO); /* nothing can be written any more */
@@ -414,10 +399,6 @@ static void test_a_simulated_disk_fails_when_told(void **state) {
   turn_until_told(&m, &script);
   assert_int_equal(script.status, HOLT_EIO);
   assert_string_equal(words(&m, ""), "a=1 b=1 c=2 d=1");
-  assert_int_equal(holt_kv_disk_flip(disk, "things", 1, 0), 0);
-  assert_int_equal(holt_kv_disk_lose(disk, "things", 0), 0);
-  assert_int_equal(holt_kv_disk_lose(disk, "things", 9), HOLT_ENOTFOUND);
-  assert_string_equal(words(&m, ""), "b=0 c=2 d=1");
   end(&m);
 }
 
@@ -439,7 +420,7 @@ int main(void) {
       cmocka_unit_test(test_the_folder_is_the_owners_alone),
       cmocka_unit_test(test_what_is_no_store_is_refused_in_words),
       cmocka_unit_test(test_a_path_that_is_no_folder_is_refused_in_words),
-      cmocka_unit_test(test_is_copied_while_in_use),
+      cmocka_unit_test(test_a_list_is_as_an_array),
       cmocka_unit_test(test_a_dying_host_has_done_its_transaction_or_not),
       cmocka_unit_test(test_a_simulated_disk_fails_when_told),
   };

@@ -82,7 +82,8 @@ function showGraph(state, leader) {
     return [
       make("circle", { cx: x, cy: y, r: isCrowded ? 5 : 13, class: !isUp ? "error" : name === leader ? "good leader" : "good" },
         make("title", {}, name)),
-      make("text", { x: Math.min(320, Math.max(80, x)), y: y < 140 ? y - 21 : y + 31 }, isCrowded && !note && name !== state.name ? "" : label + note),
+      make("text", { x: Math.min(320, Math.max(80, x)), y: y < 140 ? y - 21 : y + 31 },
+        isCrowded && !note && name !== state.name ? "" : label + note),
     ];
   });
   const more = others.length + 1 - names.length;

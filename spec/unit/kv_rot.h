@@ -1,0 +1,57 @@
+/* kv_rot.h - for tests: counts the records of an ordered store, and spoils single ones behind its back. */
+#ifndef HOLT_SPEC_KV_ROT_H
+#define HOLT_SPEC_KV_ROT_H
+
+#include "base/mem.h"
+#include "env/sim.h"
+#include "env/sim_disk.h"
+#include "store/kv_impl.h"
+#include "unit.h"
+
+static inline int count_keys(struct holt_kv_txn *txn, uint32_t table, uint64_t *count) {
+  struct holt_kv_cursor *cursor;
+  struct holt_buf key, value;
+  holt_kv_cursor_open(txn, table, &cursor);
+  int rc = holt_kv_seek(cursor, holt_buf(NULL, 0), &key, &value);
+  for (*count = 0; rc == 0; ++*count) rc = holt_kv_next(cursor, &key, &value);
+  holt_kv_cursor_close(cursor);
+  return rc == HOLT_ENOTFOUND ? 0 : rc;
+}
+
+#define ROT_LOSE UINT64_MAX
+
+/* Turn a bit of the value of record number `record` of a book's table over, or lose it, through a connection
+ * of its own to the store on that disk. HOLT_ENOTFOUND. */
+static inline int rot_record(struct holt_sim *sim, struct holt_sim_disk *disk, const char *name,
+                             uint64_t record, uint64_t bit) {
+  struct holt_kv *kv = holt_alloc(sizeof *kv);
+  struct holt_kv_cursor *cursor;
+  struct holt_buf key, value;
+  uint32_t table;
+  char vfs[32];
+  holt_sim_run(sim, 0); /* the store's reading ends with its turn */
+  snprintf(vfs, sizeof vfs, HOLT__KV_VFS_NAME, (void *)disk);
+  kv->path = vfs;
+  bool is_open = sqlite3_vfs_find(vfs) != NULL;
+  kv->vfs = is_open ? sqlite3_vfs_find(vfs) : holt__kv_vfs_new(disk);
+  assert_int_equal(holt__kv_connect(kv, &kv->writer, HOLT__KV_FILE), 0);
+  assert_int_equal(holt__kv_begin(&kv->writer), 0);
+  assert_int_equal(
+      holt__kv_make_table(&kv->writer, name, strstr(name, "/log") || strstr(name, "/hash"), &table), 0);
+  holt_kv_cursor_open(&kv->writer, table, &cursor);
+  int rc = holt_kv_seek(cursor, holt_buf(NULL, 0), &key, &value);
+  while (rc == 0 && record-- > 0) rc = holt_kv_next(cursor, &key, &value);
+  if (rc == 0 && bit != ROT_LOSE && bit / 8 >= value.len) rc = HOLT_ENOTFOUND;
+  if (rc == 0 && bit != ROT_LOSE) ((uint8_t *)value.data)[bit / 8] ^= (uint8_t)(1 << bit % 8);
+  if (rc == 0)
+    rc = bit == ROT_LOSE ? holt_kv_delete(&kv->writer, table, key)
+                         : holt_kv_put(&kv->writer, table, key, value);
+  holt_kv_cursor_close(cursor);
+  rc = holt__kv_end(&kv->writer, rc);
+  holt__kv_disconnect(kv);
+  if (!is_open) holt__kv_vfs_free(kv->vfs);
+  free(kv);
+  return rc;
+}
+
+#endif /* HOLT_SPEC_KV_ROT_H */
