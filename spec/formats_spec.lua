@@ -5,7 +5,7 @@ local nodes = require("spec.helper.nodes")
 describe("a data folder of format", function()
   nodes.guard(before_each, after_each)
 
-  for _, format in ipairs({ 1, 2 }) do
+  for _, format in ipairs({ 1, 2, 3 }) do
     describe(tostring(format), function()
       local node
       before_each(function()

@@ -29,8 +29,8 @@ static void insert(struct holt_book_memory *memory, uint64_t prefix, uint64_t ar
 }
 
 void holt__book_memory_put(struct holt_book_memory *memory, uint64_t prefix, uint64_t arrival) {
-  if (memory->count * 2 >= memory->cap) {
-    struct holt_book_memory larger = {.cap = memory->cap == 0 ? 64 : memory->cap * 2};
+  if (memory->count * 4 >= memory->cap * 3) {
+    struct holt_book_memory larger = {.cap = memory->cap == 0 ? 64 : memory->cap * 4};
     larger.slots = holt_alloc(larger.cap * sizeof *larger.slots);
     for (size_t i = 0; i < memory->cap; i++)
       if (memory->slots[i].arrival != 0) insert(&larger, memory->slots[i].prefix, memory->slots[i].arrival);
@@ -304,6 +304,21 @@ static int by_prefix(const void *a, const void *b) {
   return x->arrival < y->arrival ? -1 : x->arrival > y->arrival;
 }
 
+/* Hashes are uniform: dealt out by their first bits, hardly any are left to be compared. */
+static void sort_items(const struct holt_book_memory *memory, struct holt_book_item *items) {
+  unsigned shift = (unsigned)__builtin_clzll(memory->count);
+  size_t piles = (size_t)1 << (64 - shift);
+  uint32_t *at = holt_alloc((piles + 1) * sizeof *at);
+  for (size_t i = 0; i < memory->cap; i++)
+    at[(memory->slots[i].prefix >> shift) + 1] += memory->slots[i].arrival != 0;
+  for (size_t i = 1; i < piles; i++) at[i] += at[i - 1];
+  for (size_t i = 0; i < memory->cap; i++)
+    if (memory->slots[i].arrival != 0) items[at[memory->slots[i].prefix >> shift]++] = memory->slots[i];
+  for (size_t i = 0, from = 0; i < piles; from = at[i++])
+    if (at[i] - from > 1) qsort(items + from, at[i] - from, sizeof *items, by_prefix);
+  free(at);
+}
+
 static int write_items(struct holt_book *book, struct holt_book_run *run, const struct holt_book_item *items,
                        size_t count) {
   int rc = 0;
@@ -317,17 +332,15 @@ static int write_items(struct holt_book *book, struct holt_book_run *run, const 
 
 static int flush(struct holt_book *book) {
   struct holt_book_state *d = &book->draft;
-  size_t count = 0;
-  if (book->frozen.count == 0 || d->run_count == HOLT_BOOK_RUNS_MAX) return 0;
+  size_t count = book->frozen.count;
+  if (count == 0 || d->run_count == HOLT_BOOK_RUNS_MAX) return 0;
   struct holt_book_run run = {.id = d->next_run++, .base = UINT64_MAX};
   struct holt_book_item *items = holt_alloc(book->frozen.count * sizeof *items);
-  for (size_t i = 0; i < book->frozen.cap; i++) {
-    if (book->frozen.slots[i].arrival == 0) continue;
-    struct holt_book_item item = items[count++] = book->frozen.slots[i];
-    if (item.arrival < run.base) run.base = item.arrival;
-    if (item.arrival > run.last) run.last = item.arrival;
+  sort_items(&book->frozen, items);
+  for (size_t i = 0; i < count; i++) {
+    if (items[i].arrival < run.base) run.base = items[i].arrival;
+    if (items[i].arrival > run.last) run.last = items[i].arrival;
   }
-  qsort(items, count, sizeof *items, by_prefix);
   HOLT_ASSERT(run.last - run.base <= UINT32_MAX);
   for (uint64_t size = book->flush; count / HOLT_BOOK_FAN >= size && run.level + 1 < HOLT_BOOK_LEVELS;
        size *= HOLT_BOOK_FAN)

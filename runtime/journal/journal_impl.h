@@ -17,15 +17,16 @@
 #include "store/kv.h"
 
 enum {
-  HOLT__SEAL_ENTRIES = 1024,      /* own entries sealed at once */
-  HOLT__SEAL_BYTES = 2 << 20,     /* and their bytes */
-  HOLT__CHECK_BYTES = 1 << 20,    /* of messages checked at once */
-  HOLT__COMMIT_BYTES = 8 << 20,   /* committed at once */
-  HOLT__WAITING_BYTES = 64 << 20, /* emits that wait */
-  HOLT__SEND_BYTES = 128 << 10,   /* one message of a run */
-  HOLT__LOOK_ENTRIES = 4096,      /* looked at for one link before the loop turns */
-  HOLT__DAMAGES_MAX = 4096,       /* damaged entries known at a time */
-  HOLT__SAVE_MS = 1000            /* cursors and notes are written this much later at the latest */
+  HOLT__SEAL_ENTRIES = 256,   /* own entries sealed at once; the next are sealed while these are written */
+  HOLT__SEAL_BYTES = 2 << 20, /* and their bytes */
+  HOLT__SEAL_HERE_BYTES = 8 << 10, /* sealed on the loop sooner than a worker wakes and answers */
+  HOLT__CHECK_BYTES = 1 << 20,     /* of messages checked at once */
+  HOLT__COMMIT_BYTES = 8 << 20,    /* committed at once */
+  HOLT__WAITING_BYTES = 64 << 20,  /* emits that wait */
+  HOLT__SEND_BYTES = 128 << 10,    /* one message of a run */
+  HOLT__LOOK_ENTRIES = 4096,       /* looked at for one link before the loop turns */
+  HOLT__DAMAGES_MAX = 4096,        /* damaged entries known at a time */
+  HOLT__SAVE_MS = 1000             /* cursors and notes are written this much later at the latest */
 };
 
 /* One neighbour: what it sent and is not dealt with yet, in order, so that its credit comes back in order. */

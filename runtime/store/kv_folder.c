@@ -207,6 +207,7 @@ int holt__kv_open_folder(struct holt_kv *kv, const struct holt_kv_options *optio
   for (size_t i = 0; i < sizeof leftovers / sizeof leftovers[0] && rc == 0; i++)
     rc = holt__kv_file_op(kv, HOLT_FILE_UNLINK, leftovers[i], NULL);
   if (rc == 0) rc = open_or_make(kv, options, err);
+  if (rc == 0 && kv->aside != NULL) holt_log(HOLT_LOG_WARN, "the damaged files are in '%s'", kv->aside);
   if (rc == 0 || err->code != 0) return rc;
   if (rc == HOLT_EFOREIGN)
     return holt_err_set(err, rc, "the folder '%s' holds a database of another program, not a %s", kv->path,

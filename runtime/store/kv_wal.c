@@ -10,6 +10,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "store/kv_impl.h"
 
 #ifndef MADV_POPULATE_WRITE
@@ -70,12 +71,34 @@ void holt__kv_wal_watch(struct holt_kv *kv) {
   sqlite3_wal_hook(kv->writer.db, on_commit, kv);
 }
 
+/* SQLite takes damage in the log for its end, and says nothing. A crash tears one commit at most, so more
+ * behind the end are worth a warning. The layout is that of "The Write-Ahead Log" in SQLite's file format. */
+static void look_behind_end(struct holt_kv *kv, int pages) {
+  uint8_t head[32], frame[24];
+  const sqlite3_int64 step = sizeof frame + HOLT__KV_PAGE;
+  sqlite3_file *log = NULL;
+  unsigned commits = 0;
+  sqlite3_file_control(kv->writer.db, "main", SQLITE_FCNTL_JOURNAL_POINTER, &log);
+  if (log == NULL || log->pMethods == NULL || log->pMethods->xRead(log, head, sizeof head, 0) != SQLITE_OK)
+    return;
+  for (sqlite3_int64 at = (int)sizeof head + pages * step;
+       log->pMethods->xRead(log, frame, sizeof frame, at) == SQLITE_OK; at += step)
+    commits += holt_get_u32(frame + 4) != 0 && memcmp(frame + 8, head + 16, 8) == 0; /* the same salt */
+  if (commits > 1)
+    holt_log(HOLT_LOG_WARN,
+             "%s/" HOLT__KV_FILE "-wal is damaged: up to %u of the newest commits are lost here; what linked "
+                                 "holders have comes from them",
+             kv->path, commits);
+}
+
 int holt__kv_checkpoint(struct holt_kv *kv, int mode) {
   int pages = 0, copied = 0;
+  if (kv->is_settled) sqlite3_busy_timeout(kv->writer.db, 0); /* a close waits for no reader */
   errno = 0;
   int rc = holt__kv_code(kv, sqlite3_wal_checkpoint_v2(kv->writer.db, "main", mode, &pages, &copied));
   if (rc == 0 && copied == pages) kv->wal_pages = 0; /* the next commit starts the log over */
   kv->is_checkpoint_due = false;
+  if (rc == 0 && kv->is_wal_inherited) look_behind_end(kv, pages);
   if (rc == 0) kv->is_wal_inherited = false;
   return rc == HOLT_ELOCKED ? 0 : rc; /* another program reads; the log keeps what it has */
 }

@@ -4,7 +4,7 @@
 
 #include "store/wal.h"
 
-/* --- Format (docs/store.md) ------------------------------------------------------------------------ */
+/* --- Format (docs/log-format.md) ------------------------------------------------------------------------ */
 
 #define WAL_MAGIC       "holt.wal"
 #define WAL_BATCH_MAGIC 0xb7a9c5e3u

@@ -3,11 +3,13 @@
  *
  *   bench_book FOLDER [ENTRIES]      FOLDER is made, and must be empty; ENTRIES: 10,000,000 at most are
  * sensible */
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/rand.h"
 #include "env/uv.h"
@@ -206,6 +208,9 @@ int main(int argc, char **argv) {
   append(BATCH_MAX, 3);
   grow(entries);
   close_all();
+  int fd = open(data_file, O_RDONLY);
+  if (fd < 0 || posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED) != 0) perror("the file stays in the cache");
+  close(fd);
   double began = now_s();
   open_all(argv[1]);
   printf("opened with %" PRIu64 " entries in %.1f ms\n", holt_book_next(book) - 1, (now_s() - began) * 1e3);

@@ -125,7 +125,7 @@ end
 
 -- --- Bytes to meaning -------------------------------------------------------------------------------------------
 
--- docs/store.md: the records of one write to a segment of the log.
+-- docs/log-format.md: the records of one write to a segment of the log.
 local function each_record(bytes, offset, found)
   local at = 1
   while at + 48 <= #bytes do
