@@ -116,7 +116,7 @@ describe("the journal of an older release that was killed", function()
       return is_leaf and page:find("entry number 00[01]60") and ("\255"):rep(4096)
     end)))
     assert.matches("made anew.*journal.damaged%-1", verify().stderr)
-    assert.near(380, count(), 18)
+    assert.equal(400 - 39, count()) -- those of two pages
     assert.is_truthy(holt.file.stat(data() .. "/journal.damaged-1/redo"))
   end)
 

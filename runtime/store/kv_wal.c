@@ -17,7 +17,7 @@
 #define MADV_POPULATE_WRITE 23 /* Linux 5.14; older ones refuse it, which does no harm */
 #endif
 
-enum { CHECKPOINT_PAGES = 1000, REGION_BYTES = 32768, REGION_PAGES = 4096 };
+enum { CHECKPOINT_PAGES = 500, REGION_BYTES = 32768, REGION_PAGES = 4096 };
 
 static bool is_mapped(const struct holt_kv *kv) {
   return kv->dir != NULL && kv->vfs == NULL;
@@ -45,7 +45,7 @@ int holt__kv_wal_enter(struct holt_kv *kv) {
   for (int i = 0;; i++) { /* the head, and the regions from the end of the log on */
     volatile void *region = NULL;
     if (i == 1 && kv->wal_pages > REGION_PAGES) i = kv->wal_pages / REGION_PAGES;
-    if (i * REGION_PAGES > kv->wal_pages + 2 * CHECKPOINT_PAGES) return 0;
+    if (i * REGION_PAGES > kv->wal_pages + REGION_PAGES) return 0;
     if (file->pMethods->xShmMap(file, i, REGION_BYTES, 0, &region) != SQLITE_OK || region == NULL) return 0;
     if (madvise((void *)region, REGION_BYTES, MADV_POPULATE_WRITE) != 0 && errno == EFAULT)
       return HOLT_ENOSPC;
@@ -87,7 +87,7 @@ static void look_behind_end(struct holt_kv *kv, int pages) {
   if (commits > 1)
     holt_log(HOLT_LOG_WARN,
              "%s/" HOLT__KV_FILE "-wal is damaged: up to %u of the newest commits are lost here; what linked "
-                                 "holders have comes from them",
+             "holders have comes from them",
              kv->path, commits);
 }
 
