@@ -106,9 +106,10 @@ int holt__l_off(lua_State *L) {
   const char *pattern = luaL_checklstring(L, 2, &len);
   bool is_all = lua_isnoneornil(L, 3), found = false;
   if (!is_all) luaL_checktype(L, 3, LUA_TFUNCTION);
-  HOLT_LIST_EACH(&node->subs, at, next) {
-    struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
-    if (sub->pattern_len != len || memcmp(sub->pattern, pattern, len) != 0) continue;
+  struct holt_bus *bus = holt_list_is_empty(&node->subs) ? NULL : holt_node_bus(node->node);
+  struct lua_sub *sub = bus == NULL ? NULL : holt_bus_subscriber(bus, pattern, len, on_event, NULL);
+  for (struct lua_sub *next; sub != NULL; sub = next) {
+    next = holt_bus_subscriber(bus, pattern, len, on_event, sub->sub);
     if (!is_all) {
       lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
       bool is_same = lua_rawequal(L, -1, 3);

@@ -45,6 +45,10 @@ struct holt_sub *holt_bus_subscribe(struct holt_bus *bus, const char *pattern, s
                                     void *arg);
 /* No further call of its callback; events handed out before are still owed their holt_event_done. */
 void holt_bus_unsubscribe(struct holt_bus *bus, struct holt_sub *sub);
+/* The `arg` of the oldest subscription with this very pattern and callback, or of the next one `after`. NULL:
+ * none. */
+void *holt_bus_subscriber(struct holt_bus *bus, const char *pattern, size_t len, holt_event_cb cb,
+                          const struct holt_sub *after);
 
 /* Whether anything has subscribed so far. */
 bool holt_bus_was_heard(const struct holt_bus *bus);

@@ -17,6 +17,7 @@
 #include "base/map.h"
 #include "bus/bus.h"
 #include "bus/trace.h"
+#include "bus/trie.h"
 #include "link/rights.h"
 
 /* The bit of all links that found no bit of their own: what they carry is never known to be dropped
@@ -34,29 +35,27 @@
 
 struct holt_sub {
   struct holt_list node; /* in subs->all, in the order they were made */
-  char *pattern;
-  size_t len;
-  bool is_exact, is_dead;
+  struct holt_trie_item item;
+  uint64_t number;
+  bool is_dead;
   holt_event_cb cb;
   void *arg;
 };
 
-/* The subscriptions of one subject, found once and kept until any subscription changes. */
+/* The subscriptions of one subject, in the order they were made. */
 struct holt_match {
-  struct holt_match *next;
-  char *subject;
-  size_t len;
-  size_t count;
-  struct holt_sub *subs[];
+  struct holt_sub **subs;
+  size_t count, cap;
+  size_t len; /* 0: subscriptions have changed since */
+  char subject[HOLT_SUBJECT_MAX];
 };
 
 struct holt_subs {
   struct holt_list all;
   struct holt_list dead;
-  struct holt_map cache; /* hash of subject -> chain of holt_match */
-  size_t cached;
-  const struct holt_match *latest; /* the one found last */
-  bool is_stale;
+  struct holt_trie index;
+  uint64_t made;
+  struct holt_match latest;
 };
 
 void holt__subs_init(struct holt_subs *subs);
@@ -176,13 +175,20 @@ struct holt_route {
   size_t neighbour_count;
   char **subjects;
   size_t subject_count;
+  struct holt_offer *offers;   /* one a subject; NULL: they are not in the index */
   uint32_t distance;           /* links to it, 0: none leads there */
   struct holt_bus_link *first; /* the link that the way begins with; NULL: none */
   uint64_t lost_ms;            /* since when it cannot be reached */
   size_t bytes;                /* of its word */
 };
 
+struct holt_offer {
+  struct holt_trie_item item;
+  struct holt_route *route;
+};
+
 struct holt_routes {
+  struct holt_trie offers;
   struct holt_map by_boot;
   struct holt_list all;
   uint64_t version;       /* of our own word … */
@@ -225,6 +231,7 @@ struct holt_route *holt__routes_nearest(struct holt_bus *bus, const char *subjec
 
 struct holt_serve {
   struct holt_list node; /* in calls->serves */
+  struct holt_trie_item item;
   char subject[HOLT_SUBJECT_MAX + 1];
   size_t len;
   holt_serve_cb cb;
@@ -257,6 +264,7 @@ struct holt_calls {
   struct holt_map open; /* our own, by id */
   struct holt_lines lines;
   struct holt_list serves, requests;
+  struct holt_trie served;
   struct holt_bus_limits limits;
   uint64_t refused_told_ms; /* when the log last told of a refused request; 0: never */
   uint64_t next_id, turn;

@@ -412,11 +412,8 @@ static void pass_reply_on(struct holt_bus *bus, const struct holt_wire_reply *re
 /* --- Requests ------------------------------------------------------------------------------------- */
 
 struct holt_serve *holt__calls_find_serve(struct holt_bus *bus, const char *subject, size_t len) {
-  HOLT_LIST_EACH(&bus->calls.serves, node, next) {
-    struct holt_serve *serve = HOLT_CONTAINER(node, struct holt_serve, node);
-    if (serve->len == len && memcmp(serve->subject, subject, len) == 0) return serve;
-  }
-  return NULL;
+  struct holt_trie_item *item = holt_trie_exact(&bus->calls.served, subject, len);
+  return item == NULL ? NULL : HOLT_CONTAINER(item, struct holt_serve, item);
 }
 
 struct holt_serve *holt_bus_serve(struct holt_bus *bus, const char *subject, size_t len, holt_serve_cb cb,
@@ -428,6 +425,7 @@ struct holt_serve *holt_bus_serve(struct holt_bus *bus, const char *subject, siz
   serve->cb = cb;
   serve->arg = arg;
   holt_list_push(&bus->calls.serves, &serve->node);
+  holt_trie_add(&bus->calls.served, subject, len, &serve->item);
   holt__routes_changed(bus);
   return serve;
 }
@@ -436,9 +434,14 @@ void holt_serve_exempt(struct holt_serve *serve) {
   serve->is_exempt = true;
 }
 
-void holt_bus_unserve(struct holt_bus *bus, struct holt_serve *serve) {
+static void free_serve(struct holt_bus *bus, struct holt_serve *serve) {
+  holt_trie_remove(&bus->calls.served, &serve->item);
   holt_list_remove(&serve->node);
   free(serve);
+}
+
+void holt_bus_unserve(struct holt_bus *bus, struct holt_serve *serve) {
+  free_serve(bus, serve);
   holt__routes_changed(bus);
 }
 
@@ -668,6 +671,7 @@ void holt__calls_init(struct holt_bus *bus) {
   bus->calls.limits.calls.max = CALLS_MAX;
   bus->calls.limits.requests.max = REQUESTS_MAX;
   holt_list_init(&bus->calls.serves);
+  bus->calls.served.is_flat = true;
   holt_list_init(&bus->calls.requests);
   holt__lines_init(&bus->calls.lines, bus->env, try_place);
 }
@@ -721,7 +725,8 @@ void holt__calls_free(struct holt_bus *bus) {
   }
   holt_map_free(&bus->calls.open);
   holt__lines_free(&bus->calls.lines);
-  HOLT_LIST_EACH(&bus->calls.serves, node, next) free(HOLT_CONTAINER(node, struct holt_serve, node));
+  HOLT_LIST_EACH(&bus->calls.serves, node, next)
+  free_serve(bus, HOLT_CONTAINER(node, struct holt_serve, node));
   HOLT_LIST_EACH(&bus->calls.requests, other, after) /* whoever handles one lets go later */
   disown(HOLT_CONTAINER(other, struct bus_request, node));
 }

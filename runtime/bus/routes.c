@@ -29,7 +29,20 @@
 #define KNOWN_RANGE 16 /* lowest and highest boot that a message about known versions covers */
 #define KNOWN_ENTRY 16 /* boot, version */
 
-static void clear_route(struct holt_route *route) {
+static void index_route(struct holt_bus *bus, struct holt_route *route) {
+  route->offers = holt_alloc((route->subject_count + 1) * sizeof *route->offers);
+  for (size_t i = 0; i < route->subject_count; i++) {
+    route->offers[i].route = route;
+    holt_trie_add(&bus->routes.offers, route->subjects[i], strlen(route->subjects[i]),
+                  &route->offers[i].item);
+  }
+}
+
+static void clear_route(struct holt_bus *bus, struct holt_route *route) {
+  for (size_t i = 0; route->offers != NULL && i < route->subject_count; i++)
+    holt_trie_remove(&bus->routes.offers, &route->offers[i].item);
+  free(route->offers);
+  route->offers = NULL;
   for (size_t i = 0; i < route->subject_count; i++) free(route->subjects[i]);
   free(route->subjects);
   free(route->neighbours);
@@ -42,7 +55,7 @@ static void free_route(struct holt_bus *bus, struct holt_route *route) {
   holt_map_remove(&bus->routes.by_boot, route->boot);
   holt_list_remove(&route->node);
   bus->routes.bytes -= route->bytes;
-  clear_route(route);
+  clear_route(bus, route);
   free(route);
 }
 
@@ -309,7 +322,7 @@ void holt__routes_hear(struct holt_bus *bus, struct holt_link *link, struct holt
   if (bus->routes.bytes - old_bytes + body.len > HOLT_ROUTES_BYTES_MAX) return;
   struct holt_route fresh = {0};
   if (!fill_route(&fresh, &in, &wire) || (route == NULL && bus->routes.by_boot.count >= HOLT_ORIGINS_MAX)) {
-    clear_route(&fresh);
+    clear_route(bus, &fresh);
     return;
   }
   bool is_cut = wire.boot == holt_link_boot(link) && cut_denied(&fresh, link);
@@ -319,7 +332,7 @@ void holt__routes_hear(struct holt_bus *bus, struct holt_link *link, struct holt
     holt_list_push(&bus->routes.all, &route->node);
     holt_map_set(&bus->routes.by_boot, wire.boot, route);
   } else {
-    clear_route(route);
+    clear_route(bus, route);
   }
   route->version = wire.version;
   bus->routes.bytes += body.len - old_bytes;
@@ -329,6 +342,7 @@ void holt__routes_hear(struct holt_bus *bus, struct holt_link *link, struct holt
   route->neighbour_count = fresh.neighbour_count;
   route->subjects = fresh.subjects;
   route->subject_count = fresh.subject_count;
+  index_route(bus, route);
   bus->routes.is_stale = true;
   holt__held_ways_changed(bus);
   if (is_cut)
@@ -434,13 +448,6 @@ static bool may_serve(const struct holt_route *route, const char *subject, size_
   return link == NULL || holt_link_may(link, HOLT_MAY_SERVE, subject, len);
 }
 
-static bool serves(const struct holt_route *route, const char *subject, size_t len) {
-  for (size_t i = 0; i < route->subject_count; i++)
-    if (strlen(route->subjects[i]) == len && memcmp(route->subjects[i], subject, len) == 0)
-      return may_serve(route, subject, len);
-  return false;
-}
-
 void holt_bus_served(const struct holt_bus *bus, void (*cb)(void *arg, const char *subject), void *arg) {
   const struct holt_list *all = &bus->routes.all;
   for (struct holt_list *at = all->next; at != all; at = at->next) {
@@ -460,9 +467,10 @@ struct holt_route *holt__routes_nearest(struct holt_bus *bus, const char *subjec
   compute_ways(bus);
   uint32_t nearest = UINT32_MAX;
   uint64_t count = 0;
-  HOLT_LIST_EACH(&bus->routes.all, node, next) {
-    const struct holt_route *route = HOLT_CONTAINER(node, struct holt_route, node);
-    if (route->distance == 0 || route->distance > nearest || !serves(route, subject, len) ||
+  struct holt_trie_item *first = holt_trie_exact(&bus->routes.offers, subject, len);
+  for (struct holt_trie_item *item = first; item != NULL; item = holt_trie_next(item)) {
+    const struct holt_route *route = HOLT_CONTAINER(item, struct holt_offer, item)->route;
+    if (route->distance == 0 || route->distance > nearest || !may_serve(route, subject, len) ||
         is_tried(route->boot, tried, tried_count))
       continue;
     count = route->distance < nearest ? 1 : count + 1;
@@ -470,9 +478,9 @@ struct holt_route *holt__routes_nearest(struct holt_bus *bus, const char *subjec
   }
   if (count == 0) return NULL;
   uint64_t wanted = bus->calls.turn % count;
-  HOLT_LIST_EACH(&bus->routes.all, other, after) {
-    struct holt_route *route = HOLT_CONTAINER(other, struct holt_route, node);
-    if (route->distance == nearest && serves(route, subject, len) &&
+  for (struct holt_trie_item *item = first; item != NULL; item = holt_trie_next(item)) {
+    struct holt_route *route = HOLT_CONTAINER(item, struct holt_offer, item)->route;
+    if (route->distance == nearest && may_serve(route, subject, len) &&
         !is_tried(route->boot, tried, tried_count) && wanted-- == 0)
       return route;
   }
@@ -481,6 +489,7 @@ struct holt_route *holt__routes_nearest(struct holt_bus *bus, const char *subjec
 
 void holt__routes_init(struct holt_bus *bus) {
   holt_list_init(&bus->routes.all);
+  bus->routes.offers.is_flat = true;
   holt_timer_init(&bus->routes.tell, bus->env, tell, bus);
 }
 

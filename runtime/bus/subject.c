@@ -2,12 +2,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "base/rand.h"
 #include "bus/bus_impl.h"
-
-#define CACHE_MAX 4096 /* subjects whose subscriptions are kept found */
-
-/* --- Subscriptions -------------------------------------------------------------------------------- */
 
 void holt__subs_init(struct holt_subs *subs) {
   *subs = (struct holt_subs){0};
@@ -15,86 +10,68 @@ void holt__subs_init(struct holt_subs *subs) {
   holt_list_init(&subs->dead);
 }
 
-static void free_sub(struct holt_sub *sub) {
-  holt_list_remove(&sub->node);
-  free(sub->pattern);
-  free(sub);
-}
-
-static void forget_matches(struct holt_subs *subs) {
-  size_t cursor = 0;
-  uint64_t key;
-  void *value;
-  while (holt_map_next(&subs->cache, &cursor, &key, &value)) {
-    for (struct holt_match *match = value, *next; match != NULL; match = next) {
-      next = match->next;
-      free(match->subject);
-      free(match);
-    }
-  }
-  holt_map_free(&subs->cache);
-  subs->cached = 0;
-  subs->latest = NULL;
-  subs->is_stale = false;
-  HOLT_LIST_EACH(&subs->dead, node, following) free_sub(HOLT_CONTAINER(node, struct holt_sub, node));
+static void free_dead(struct holt_subs *subs) {
+  HOLT_LIST_EACH(&subs->dead, node, next) free(HOLT_CONTAINER(node, struct holt_sub, node));
+  holt_list_init(&subs->dead);
 }
 
 void holt__subs_free(struct holt_subs *subs) {
-  forget_matches(subs);
-  HOLT_LIST_EACH(&subs->all, node, next) free_sub(HOLT_CONTAINER(node, struct holt_sub, node));
+  HOLT_LIST_EACH(&subs->all, node, next) holt__subs_remove(subs, HOLT_CONTAINER(node, struct holt_sub, node));
+  free_dead(subs);
+  free(subs->latest.subs);
 }
 
 struct holt_sub *holt__subs_add(struct holt_subs *subs, const char *pattern, size_t len, holt_event_cb cb,
                                 void *arg) {
   struct holt_sub *sub = holt_alloc(sizeof *sub);
-  *sub = (struct holt_sub){.pattern = holt_strndup(pattern, len), .len = len, .cb = cb, .arg = arg};
-  sub->is_exact = memchr(pattern, '*', len) == NULL && memchr(pattern, '>', len) == NULL;
+  *sub = (struct holt_sub){.number = ++subs->made, .cb = cb, .arg = arg};
   holt_list_push(&subs->all, &sub->node);
-  subs->is_stale = true;
+  holt_trie_add(&subs->index, pattern, len, &sub->item);
+  subs->latest.len = 0;
   return sub;
 }
 
 void holt__subs_remove(struct holt_subs *subs, struct holt_sub *sub) {
   sub->is_dead = true; /* a walk over a match may stand on it */
+  holt_trie_remove(&subs->index, &sub->item);
   holt_list_remove(&sub->node);
   holt_list_push(&subs->dead, &sub->node);
-  subs->is_stale = true;
+  subs->latest.len = 0;
 }
 
-static bool covers(const struct holt_sub *sub, const char *subject, size_t len) {
-  if (sub->is_exact) return sub->len == len && memcmp(sub->pattern, subject, len) == 0;
-  return holt_subject_match(sub->pattern, sub->len, subject, len);
+void *holt_bus_subscriber(struct holt_bus *bus, const char *pattern, size_t len, holt_event_cb cb,
+                          const struct holt_sub *after) {
+  struct holt_trie_item *item =
+      after != NULL ? holt_trie_next(&after->item) : holt_trie_exact(&bus->subs.index, pattern, len);
+  while (item != NULL && HOLT_CONTAINER(item, struct holt_sub, item)->cb != cb) item = holt_trie_next(item);
+  return item == NULL ? NULL : HOLT_CONTAINER(item, struct holt_sub, item)->arg;
 }
 
-static struct holt_match *find(struct holt_subs *subs, const char *subject, size_t len) {
-  size_t count = 0;
-  HOLT_LIST_EACH(&subs->all, node, next)
-  if (covers(HOLT_CONTAINER(node, struct holt_sub, node), subject, len)) count++;
-  struct holt_match *match = holt_alloc(sizeof *match + count * sizeof match->subs[0]);
-  match->subject = holt_strndup(subject, len);
-  match->len = len;
-  HOLT_LIST_EACH(&subs->all, other, after) {
-    struct holt_sub *sub = HOLT_CONTAINER(other, struct holt_sub, node);
-    if (covers(sub, subject, len)) match->subs[match->count++] = sub;
+static void add_to_match(void *arg, struct holt_trie_item *item) {
+  struct holt_match *match = arg;
+  if (match->count == match->cap) {
+    match->cap = match->cap == 0 ? 8 : match->cap * 2;
+    match->subs = holt_realloc(match->subs, match->cap * sizeof(struct holt_sub *));
   }
-  return match;
+  match->subs[match->count++] = HOLT_CONTAINER(item, struct holt_sub, item);
+}
+
+static int by_age(const void *a, const void *b) {
+  const struct holt_sub *const *x = a, *const *y = b;
+  return ((*x)->number > (*y)->number) - ((*x)->number < (*y)->number);
 }
 
 bool holt__subs_is_latest(const struct holt_subs *subs, const char *subject, size_t len) {
-  const struct holt_match *match = subs->latest;
-  return match != NULL && match->len == len && memcmp(match->subject, subject, len) == 0;
+  return len > 0 && subs->latest.len == len && memcmp(subs->latest.subject, subject, len) == 0;
 }
 
 const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *subject, size_t len) {
-  if (subs->is_stale || subs->cached >= CACHE_MAX) forget_matches(subs);
-  if (holt__subs_is_latest(subs, subject, len)) return subs->latest;
-  uint64_t hash = holt_hash_bytes(0, subject, len);
-  struct holt_match *first = holt_map_get(&subs->cache, hash);
-  for (struct holt_match *match = first; match != NULL; match = match->next)
-    if (match->len == len && memcmp(match->subject, subject, len) == 0) return subs->latest = match;
-  struct holt_match *match = find(subs, subject, len);
-  match->next = first;
-  holt_map_set(&subs->cache, hash, match);
-  subs->cached++;
-  return subs->latest = match;
+  struct holt_match *match = &subs->latest;
+  if (holt__subs_is_latest(subs, subject, len)) return match;
+  free_dead(subs);
+  memcpy(match->subject, subject, match->len = len);
+  match->count = 0;
+  holt_trie_match(&subs->index, subject, len, add_to_match, match);
+  if (match->count > 1) qsort(match->subs, match->count, sizeof(struct holt_sub *), by_age);
+  return match;
 }

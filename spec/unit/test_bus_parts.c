@@ -59,6 +59,43 @@ static void count_call(void *arg, struct holt_event *event) {
   calls++;
 }
 
+static size_t draw_words(struct holt_rand *rand, char *out, bool is_pattern) {
+  size_t len = 1 + 2 * holt_rand_below(rand, 5);
+  for (size_t i = 0; i < len; i++)
+    out[i] = i % 2 == 1 ? '.' : "abc*>"[holt_rand_below(rand, !is_pattern ? 3 : i + 1 < len ? 4 : 5)];
+  return len;
+}
+
+static void the_index_finds_what_trying_every_pattern_finds(void **state) {
+  enum { COUNT = 100 };
+  struct {
+    struct holt_sub *sub;
+    char text[10];
+    size_t len;
+  } all[COUNT] = {0};
+  struct holt_subs subs;
+  struct holt_rand rand;
+  (void)state;
+  holt_rand_seed(&rand, 12);
+  holt__subs_init(&subs);
+  for (size_t round = 0; round < 20000; round++) {
+    char subject[10];
+    size_t i = round % COUNT, len = draw_words(&rand, subject, false), found = 0;
+    if (all[i].sub != NULL) holt__subs_remove(&subs, all[i].sub);
+    all[i].len = draw_words(&rand, all[i].text, true);
+    all[i].sub = holt__subs_add(&subs, all[i].text, all[i].len, count_call, NULL);
+    const struct holt_match *match = holt__subs_match(&subs, subject, len);
+    for (size_t k = 0; k < COUNT; k++) { /* oldest first */
+      i = (i + 1) % COUNT;
+      if (all[i].sub == NULL || !holt_subject_match(all[i].text, all[i].len, subject, len)) continue;
+      assert_true(found < match->count && match->subs[found++] == all[i].sub);
+    }
+    assert_int_equal(found, match->count);
+  }
+  holt__subs_free(&subs);
+  assert_null(subs.index.root);
+}
+
 static void subscriptions_are_found_in_the_order_they_were_made(void **state) {
   (void)state;
   struct holt_subs subs;
@@ -317,6 +354,7 @@ int main(void) {
       cmocka_unit_test(subjects_are_words_joined_by_dots),
       cmocka_unit_test(wildcards_are_words_of_their_own),
       cmocka_unit_test(a_star_is_one_word_and_an_arrow_one_or_more),
+      cmocka_unit_test(the_index_finds_what_trying_every_pattern_finds),
       cmocka_unit_test(subscriptions_are_found_in_the_order_they_were_made),
       cmocka_unit_test_setup_teardown(an_event_is_new_once, setup_origins, teardown_origins),
       cmocka_unit_test_setup_teardown(a_hole_closes_after_five_seconds_and_is_told, setup_origins,

@@ -4,13 +4,14 @@
 local bench_cluster = require("holt.cli.bench_cluster")
 local bench_journal = require("holt.cli.bench_journal")
 local bench_queue = require("holt.cli.bench_queue")
+local bench_subjects = require("holt.cli.bench_subjects")
 local children = require("holt.cli.children")
 local core = require("holt.core")
 local json = require("holt.json")
 local term = require("holt.cli.term")
 
 local function workloads()
-  local list = { "bus_raw_64B", "bus_raw_1KiB", "bus_msgpack_5f", "bus_rtt_64B", "bus_call_64B" }
+  local list = { "bus_raw_64B", "bus_raw_1KiB", "bus_msgpack_5f", "bus_rtt_64B", "bus_call_64B", "bus_subjects" }
   table.move(bench_cluster.WORKLOADS, 1, #bench_cluster.WORKLOADS, #list + 1, list)
   table.move(bench_queue.WORKLOADS, 1, #bench_queue.WORKLOADS, #list + 1, list)
   return table.move(bench_journal.WORKLOADS, 1, #bench_journal.WORKLOADS, #list + 1, list)
@@ -65,6 +66,7 @@ local function new_node(values)
     connect = values.connect,
     keys = values.keys,
     overflow = "wait",
+    max_subscriptions = 200000,
     subjects = { ["flow.raw.>"] = "raw", [PATTERN_OF_RAW] = "raw" },
   }
 end
@@ -86,6 +88,7 @@ local function be_sink(values)
   end
   node:on("flow.raw.*", take)
   node:on("flow.fields", take)
+  bench_subjects.be_sink(node, take)
   node:on("raw.ping", function(text)
     node:emit("raw.pong", text)
   end)
@@ -100,8 +103,8 @@ local function be_sink(values)
   return nil
 end
 
-local function flow(node, name, seconds)
-  local subject = SUBJECTS[name]
+local function flow(node, name, seconds, metric, subjects)
+  local subject, at = SUBJECTS[name], 0
   local payload = name == "bus_raw_1KiB" and ("x"):rep(1024) or ("x"):rep(64)
   local emit, now = node.emit, core.now
   local is_fields = name == "bus_msgpack_5f"
@@ -110,6 +113,9 @@ local function flow(node, name, seconds)
       for i = 1, 256 do
         if is_fields then
           assert(emit(node, subject, { id = i, name = "sensor", value = 21.5, ok = true, tags = "a,b" }))
+        elseif subjects then
+          at = at % #subjects + 1
+          assert(emit(node, subjects[at], payload))
         else
           assert(emit(node, subject, payload))
         end
@@ -129,7 +135,7 @@ local function flow(node, name, seconds)
   end)
   node:emit("control.end")
   gate:wait()
-  tell { workload = name, metric = "received", value = math.floor(rate + 0.5), unit = "events/s" }
+  tell { workload = name, metric = metric or "received", value = math.floor(rate + 0.5), unit = "events/s" }
 end
 
 -- Percentiles of durations in seconds, told in microseconds.
@@ -211,6 +217,9 @@ local function be_source(values)
   if not values.only or values.only == "bus_call_64B" then
     calls(node, "bus_call_64B", seconds)
   end
+  if not values.only or values.only == "bus_subjects" then
+    bench_subjects.be_source(node, function(...) flow(node, "bus_subjects", seconds, ...) end)
+  end
   return 0
 end
 
@@ -282,7 +291,7 @@ function verb.run(values, arguments)
   local group, address, listening = children.new(), nil, core.gate()
   local folder = values.transport == "tls" and make_keys() or nil
   local seconds = values.seconds or 3
-  local total = (values.only and 1 or #FLOWS + 2) * (seconds + WARM_UP)
+  local total = (values.only == "bus_subjects" and 4 or values.only and 1 or #FLOWS + 6) * (seconds + WARM_UP)
   local began
   local function on_line(_, line, which)
     local result = which == "stdout" and json.decode(line)
