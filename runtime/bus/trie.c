@@ -48,11 +48,12 @@ static struct holt_trie_node *child_of(const struct holt_trie *trie, struct holt
 static struct holt_trie_node *node_new(struct holt_trie *trie, struct holt_trie_node *parent,
                                        struct holt_buf word) {
   struct holt_trie_node *node = holt_alloc(sizeof *node + word.len);
-  struct holt_trie_node **place = parent == NULL ? &trie->root : wildcard(parent, word);
+  struct holt_trie_node **place = parent == NULL ? NULL : wildcard(parent, word);
   node->parent = parent;
   node->len = (uint8_t)word.len;
   memcpy(node->word, word.data, word.len);
   holt_list_init(&node->items);
+  if (parent == NULL) return trie->root = node;
   if (place != NULL) return *place = node;
   node->same_hash = holt_map_set(&trie->edges, hash_of(parent, word), node);
   parent->children++;
@@ -72,7 +73,7 @@ void holt_trie_add(struct holt_trie *trie, const char *pattern, size_t len, stru
 
 static void detach(struct holt_trie *trie, struct holt_trie_node *node) {
   struct holt_buf word = holt_buf(node->word, node->len);
-  struct holt_trie_node **place = node->parent == NULL ? &trie->root : wildcard(node->parent, word);
+  struct holt_trie_node **place = wildcard(node->parent, word);
   if (place != NULL) {
     *place = NULL;
     return;
@@ -91,9 +92,10 @@ void holt_trie_remove(struct holt_trie *trie, struct holt_trie_item *item) {
     if (!holt_list_is_empty(&node->items) || node->children > 0 || node->any != NULL || node->rest != NULL)
       return;
     parent = node->parent;
-    detach(trie, node);
+    if (parent != NULL) detach(trie, node);
     free(node);
   }
+  trie->root = NULL;
   holt_map_free(&trie->edges);
 }
 

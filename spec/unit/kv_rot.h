@@ -40,6 +40,12 @@ static inline int rot_record(struct holt_sim *sim, struct holt_sim_disk *disk, c
       holt__kv_make_table(&kv->writer, name, strstr(name, "/log") || strstr(name, "/hash"), &table), 0);
   holt_kv_cursor_open(&kv->writer, table, &cursor);
   int rc = holt_kv_seek(cursor, holt_buf(NULL, 0), &key, &value);
+  if (rc == 0 && strstr(name, "/log") != NULL) { /* its numbers have no gaps */
+    uint8_t wanted[8];
+    holt__kv_list_key(wanted, (int64_t)(__builtin_bswap64(holt_get_u64(key.data)) + record));
+    rc = holt_kv_seek(cursor, holt_buf(wanted, 8), &key, &value);
+    record = 0;
+  }
   while (rc == 0 && record-- > 0) rc = holt_kv_next(cursor, &key, &value);
   if (rc == 0 && bit != ROT_LOSE && bit / 8 >= value.len) rc = HOLT_ENOTFOUND;
   if (rc == 0 && bit != ROT_LOSE) ((uint8_t *)value.data)[bit / 8] ^= (uint8_t)(1 << bit % 8);
