@@ -64,8 +64,9 @@ static int identify(struct holt_journal *j, struct holt__damage *damage) {
   holt_dag_author(j->dag, chain.author, &author);
   memcpy(damage->ref.author, author.key, sizeof author.key);
   damage->ref.number = damage->number;
-  find_before(j, damage);
-  return holt__damage_hash(j, damage->chain, damage->number, damage->ref.hash);
+  rc = holt__damage_hash(j, damage->chain, damage->number, damage->ref.hash);
+  if (rc == 0) find_before(j, damage); /* once for damaged neighbours: only the last can be asked for */
+  return rc;
 }
 
 /* --- Asking -------------------------------------------------------------------------------------------- */

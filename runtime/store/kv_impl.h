@@ -82,7 +82,7 @@ struct holt_kv {
   atomic_bool stop; /* the compaction shall end soon */
   void (*closed)(void *arg);
   void *closed_arg;
-  /* Of whoever holds the lock; the loop reads them between jobs. */
+  /* Of the thread that holds the lock; the loop reads them between jobs. */
   pthread_mutex_t lock;
   struct holt_kv_txn writer;
   struct holt_err failed; /* code not 0: no write is possible any more */
