@@ -68,6 +68,18 @@ describe("the view 'events'", function()
     assert.same({ { rows = 105, own = 4 } }, sql("SELECT count(*) AS rows, sum(CAST(payload AS TEXT) = journal) AS own FROM events"))
   end)
 
+  it("has more journals than can be open at once, also after a rebuild", function()
+    local a = start("a", { listen = false, flags = { "--data", data() } })
+    for round = 1, 3 do
+      a:eval(("for i = 1, 170 do assert(node:journal('%d-' .. i, { codec = 'raw' }):emit('A', '')) end"):format(round), 120)
+      a:stop()
+      assert.is_nil((holt.file.stat(data() .. "/journal/damaged")))
+      if round == 3 then files.write(data() .. "/journal/damaged", "") end
+      a:restart()
+    end
+    assert.equal(510, #sql("SELECT journal FROM events"))
+  end)
+
   it("ends at damage in the log of a killed node, which warns of it", function()
     local a = start("a", { listen = false, flags = { "--data", data() } })
     a:eval("for i = 1, 9 do assert(log:emit('A', 'number ' .. i)) end")

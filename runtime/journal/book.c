@@ -481,7 +481,7 @@ static int read_state(struct holt_book *book, struct holt_kv_txn *txn) {
   *now = (struct holt_book_state){.first = 1, .next = 1, .indexed = 1, .next_run = 1};
   int rc = holt__book_get(txn, book->state, holt_buf_text("s"), &value);
   if (rc == HOLT_ECORRUPT || rc == HOLT_ENOTFOUND ||
-      (value.len != STATE_BYTES && value.len != STATE_BYTES_BEFORE))
+      (rc == 0 && value.len != STATE_BYTES && value.len != STATE_BYTES_BEFORE))
     return guess_state(book, txn);
   if (rc != 0) return rc;
   struct holt_reader r = holt_reader(value);

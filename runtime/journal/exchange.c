@@ -248,7 +248,10 @@ static uint32_t send_run(struct holt_journal *j, struct holt__exchange *x, uint6
   holt_book_scan(&scan, j->book, at);
   while (*looks > 0) {
     int rc = holt_book_scan_next(&scan, &entry);
-    if (rc != 0 && rc != HOLT_ECORRUPT) break;
+    if (rc != 0 && rc != HOLT_ECORRUPT) {
+      if (rc != HOLT_ENOTFOUND) *looks = 0; /* again on a later turn */
+      break;
+    }
     at = entry.arrival;
     bool is_wanted = rc == 0 && (to > 0 || holt_dag_link_lacks(x->link, entry.chain, entry.number));
     if (pack.count > 0 && (!is_wanted || entry.chain != chain || at != began + pack.count)) break;

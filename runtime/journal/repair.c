@@ -82,14 +82,16 @@ static int next_run(struct holt_journal *j, uint64_t *position, uint32_t *chain,
   return rc;
 }
 
-/* Up to which position the log makes sense from its beginning on; the index is filled with it. */
+/* Up to which position the log makes sense from its beginning on; the index is filled with it. 0: it cannot
+ * be read now, which is no damage. */
 static uint64_t replay(struct holt_journal *j) {
   struct holt_dag_ops ops = holt__dag_ops(j->loop_crypto);
   struct holt_dag_run run = {0};
   struct holt_writer message = {0};
   uint64_t good = holt_book_first(j->book), next = good;
   uint32_t chain = 0;
-  while (next_run(j, &next, &chain, &message) == 0) {
+  int rc;
+  while ((rc = next_run(j, &next, &chain, &message)) == 0) {
     struct holt_dag_result result;
     if (holt_dag_run_read(&run, holt_buf(message.data, message.len), j->name, &ops, &j->options.limits) !=
         HOLT_DAG_NONE)
@@ -102,7 +104,7 @@ static uint64_t replay(struct holt_journal *j) {
   }
   holt_dag_run_free(&run);
   holt_writer_free(&message);
-  return good;
+  return rc == HOLT_EIO || rc == HOLT_ENOMEM || rc == HOLT_ELOCKED ? 0 : good;
 }
 
 static int open_book_again(struct holt_journal *j, const struct holt_book_options *options,
@@ -112,19 +114,24 @@ static int open_book_again(struct holt_journal *j, const struct holt_book_option
   return holt_book_open(options, &j->book, err);
 }
 
+static int fail_to_read(const struct holt_journal *j, struct holt_err *err) {
+  return holt_err_set(err, HOLT_EIO, "cannot read the store in '%s'; check the disk, and start again",
+                      holt_kv_path(j->all->kv));
+}
+
 /* The beginning that can be understood, and no more. */
 static int begin_anew(struct holt_journal *j, const struct holt_book_options *options, struct holt_err *err) {
   if (j->dag != NULL) holt_dag_free(j->dag);
   j->dag = holt_dag_new(&j->options);
   uint64_t good = replay(j);
+  if (good == 0) return fail_to_read(j, err);
   if (good == holt_book_next(j->book)) return 0;
   int rc = holt_book_shorten(j->book, good, err);
   if (rc == 0) rc = open_book_again(j, options, err);
   if (rc != 0) return rc;
   holt_dag_free(j->dag); /* it may have taken more than there is */
   j->dag = holt_dag_new(&j->options);
-  replay(j);
-  return 0;
+  return replay(j) == 0 ? fail_to_read(j, err) : 0;
 }
 
 /* --- Entries ---------------------------------------------------------------------------------------------

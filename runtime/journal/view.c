@@ -31,7 +31,8 @@ static const char EVENTS[] =
     "    json_each(" BEHIND_VARINT("n.value") " + " BYTE("item.value + 1") " % 2 * 64) AS e,\n"
     "    json_each(e.value + 75 + 72 * " BYTE("e.value + 74") ") AS t,\n"
     "    json_each(t.value + 9 + " BYTE("t.value + 8") ") AS p\n"
-    "  WHERE substr(items, e.value + 1, 1) = x'02')";
+    "  WHERE substr(items, e.value + 1, 1) = x'02'\n"
+    "  LIMIT -1)"; /* keeps it a subquery: else GROUP BY sorts a whole page for each event */
 /* clang-format on */
 
 static void write_text(struct holt_writer *w, const char *text) {
@@ -45,8 +46,17 @@ static void write_quoted(struct holt_writer *w, const char *text, uint8_t quote)
   holt_write_u8(w, quote);
 }
 
+enum { UNION_MAX = 400 }; /* SQLite takes 500 terms in one */
+
+struct logs {
+  struct holt_writer *sql;
+  unsigned count;
+};
+
 static void write_log(void *arg, const char *journal) {
-  struct holt_writer *w = arg;
+  struct logs *logs = arg;
+  struct holt_writer *w = logs->sql;
+  if (++logs->count % UNION_MAX == 0) write_text(w, ") UNION ALL SELECT * FROM (");
   char table[HOLT_BOOK_NAME_MAX + 8], name[HOLT_KV_SQL_NAME];
   snprintf(table, sizeof table, "%s/log", journal);
   write_text(w, w->data[w->len - 1] == '(' ? "SELECT " : "\n  UNION ALL SELECT ");
@@ -63,9 +73,9 @@ static int define(struct holt_journals *all, struct holt_err *err) {
     snprintf(digits, sizeof digits, "%02x", byte);
     write_text(&sql, digits);
   }
-  write_text(&sql, "' AS bytes\n  FROM (");
-  int rc = holt_journals_each(all, write_log, &sql, err);
-  write_text(&sql, "))\n");
+  write_text(&sql, "' AS bytes\n  FROM (SELECT * FROM (");
+  int rc = holt_journals_each(all, write_log, &(struct logs){.sql = &sql}, err);
+  write_text(&sql, ")))\n");
   holt_write_bytes(&sql, EVENTS, sizeof EVENTS);
   if (rc == 0) rc = holt_kv_view(all->kv, "events", (const char *)sql.data, err);
   holt_writer_free(&sql);

@@ -223,7 +223,7 @@ static void begin_sealing(struct holt_journal *j) {
   s->first = j->tip + 1;
   memcpy(s->prev, j->tip_hash, sizeof s->prev);
   s->head_count = holt_dag_heads(j->dag, holt_signer_public(j->chain), s->heads);
-  if (!j->commit.is_busy && s->batch->bytes.len <= HOLT__SEAL_HERE_BYTES) {
+  if (!j->commit.is_busy && holt_list_is_empty(&j->pending) && s->batch->bytes.len <= HOLT__SEAL_HERE_BYTES) {
     seal(s);
     sealed(s);
     return;

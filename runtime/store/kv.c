@@ -58,6 +58,14 @@ uint64_t holt_kv_free_bytes(struct holt_kv *kv) {
 
 /* --- Jobs ----------------------------------------------------------------------------------------- */
 
+/* A commit whose sync has failed is still in the log, and would count after a crash. An empty one goes over
+ * it. */
+static void overwrite_refused(struct holt_kv *kv) {
+  int64_t version;
+  if (holt__kv_ask(&kv->writer, &version, "PRAGMA user_version") == 0)
+    holt__kv_exec(&kv->writer, "PRAGMA user_version = %d", (int)version);
+}
+
 static int carry_out(struct holt_kv *kv, const struct holt_kv_job *job) {
   if (job == &kv->checkpoint)
     return holt__kv_checkpoint(kv, kv->is_settled ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE);
@@ -66,6 +74,7 @@ static int carry_out(struct holt_kv *kv, const struct holt_kv_job *job) {
   if (job == &kv->compaction) return kv->dir == NULL ? 0 : holt__kv_vacuum(kv);
   rc = holt__kv_begin(&kv->writer);
   if (rc == 0) rc = holt__kv_end(&kv->writer, job->write(job->arg, &kv->writer));
+  if (rc == HOLT_ENOSPC || rc == HOLT_EIO) overwrite_refused(kv);
   if (rc == HOLT_ENOSPC) kv->is_checkpoint_due = true; /* then the log's room is used again */
   return rc;
 }

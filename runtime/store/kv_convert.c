@@ -84,7 +84,7 @@ static int apply(struct conversion *c, const struct holt_legacy_change *change) 
     return 0;
   }
   if (strcmp(c->name, change->table) != 0) {
-    int rc = holt__kv_make_table(txn, change->table,
+    int rc = holt__kv_next_table(c->kv, change->table,
                                  last != NULL && (strcmp(last, "/log") == 0 || strcmp(last, "/hash") == 0),
                                  &c->table);
     if (rc != 0) return rc;

@@ -189,6 +189,10 @@ static int open_or_make(struct holt_kv *kv, const struct holt_kv_options *option
   if (rc == 0) rc = build(kv, options, holt__kv_convert, err);
   if (rc != 0 && rc != HOLT_ENOTFOUND) return rc;
   rc = open_database(kv, options, err);
+  if (rc == HOLT_ECORRUPT) { /* SQLite also says so of a read that has failed once */
+    holt__kv_disconnect(kv);
+    rc = open_database(kv, options, err);
+  }
   bool is_damaged = options->is_whole != NULL &&
                     (rc == HOLT_ECORRUPT || (is_ours && (rc == HOLT_ENOTFOUND || rc == HOLT_EFOREIGN)));
   if (!is_damaged && rc != HOLT_ENOTFOUND) return rc;

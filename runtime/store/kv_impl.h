@@ -14,7 +14,7 @@
 #define HOLT__KV_COMPACT "compact.db"
 #define HOLT__KV_MARK    "damaged"
 
-enum { HOLT__KV_PAGE = 4096, HOLT__KV_PACK_ITEMS = 64, HOLT__KV_NAME_MAX = 127 };
+enum { HOLT__KV_PAGE = 4096, HOLT__KV_PACK_ITEMS = 64, HOLT__KV_NAME_MAX = 127, HOLT__KV_BUSY_MS = 5000 };
 
 enum holt__kv_query {
   HOLT__KV_FORWARD, /* the rows from a key on, that one included */
@@ -89,7 +89,7 @@ struct holt_kv {
   int wal_pages;
   bool is_checkpoint_due;
   /* The log is of an earlier process, whose last sync may have failed: the system then shows commits that it
-   * will never write. Nothing is appended before a checkpoint has written them again. */
+   * will never write. Nothing is built on it before it is written again. */
   bool is_wal_inherited;
 };
 
@@ -124,6 +124,9 @@ void holt__kv_walk(struct holt_kv_txn *txn, sqlite3_stmt *statement, const void 
 int holt__kv_make_table(struct holt_kv_txn *txn, const char *name, bool is_list, uint32_t *table);
 int holt__kv_tables(struct holt_kv_txn *txn, int (*each)(void *arg, const char *name, bool is_list),
                     void *arg);
+/* For copying a store, which may have more tables than can be open: close table 0, the only one, and make
+ * this its successor. */
+int holt__kv_next_table(struct holt_kv *kv, const char *name, bool is_list, uint32_t *table);
 struct holt__kv_table *holt__kv_use(struct holt_kv_txn *txn, uint32_t table);
 /* Ready to be bound; it becomes txn->walk. */
 int holt__kv_query(struct holt__kv_table *t, enum holt__kv_query which, sqlite3_stmt **out);

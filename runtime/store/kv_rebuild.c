@@ -68,7 +68,7 @@ static int walk_behind_damage(struct rebuild *r) {
 
 static int copy_table(void *arg, const char *name, bool is_list) {
   struct rebuild *r = arg;
-  int rc = holt__kv_make_table(&r->kv->writer, name, is_list, &r->table);
+  int rc = holt__kv_next_table(r->kv, name, is_list, &r->table);
   if (rc != 0) return rc;
   r->from = holt__kv_use(&r->kv->reader, r->table);
   r->end = 0;

@@ -91,6 +91,27 @@ int holt__kv_make_table(struct holt_kv_txn *txn, const char *name, bool is_list,
   return rc == 0 ? holt__kv_exec(txn, SQL[is_list].create, holt_kv_sql_name(name, sql_name)) : rc;
 }
 
+static int close_first(struct holt_kv_txn *txn) {
+  struct holt__kv_table *t = txn->tables[0];
+  if (t == NULL) return 0;
+  int rc = holt__kv_list_flush(t);
+  holt__kv_walk(txn, NULL, NULL);
+  for (int i = 0; i < HOLT__KV_QUERIES; i++) sqlite3_finalize(t->queries[i]);
+  holt_list_remove(&t->node);
+  holt_writer_free(&t->pack.items);
+  free(t);
+  txn->tables[0] = NULL;
+  return rc;
+}
+
+int holt__kv_next_table(struct holt_kv *kv, const char *name, bool is_list, uint32_t *table) {
+  HOLT_ASSERT(kv->table_count <= 1);
+  close_first(&kv->reader);
+  int rc = close_first(&kv->writer);
+  if (kv->table_count == 1) free(kv->tables[--kv->table_count].name);
+  return rc == 0 ? holt__kv_make_table(&kv->writer, name, is_list, table) : rc;
+}
+
 static int write_table(void *arg, struct holt_kv_txn *txn) {
   uint32_t *table = arg;
   return holt__kv_make_table(txn, txn->kv->tables[*table].name, txn->kv->tables[*table].is_list, table);

@@ -5,7 +5,7 @@
 
 #include "store/kv_impl.h"
 
-enum { BUSY_MS = 5000, BUFFER_KEPT = 64 * 1024 };
+enum { BUFFER_KEPT = 64 * 1024 };
 
 /* SQLite reports a quota, or a sync without room, as any other failure. Callers clear errno beforehand. */
 static int system_code(void) {
@@ -153,7 +153,7 @@ int holt__kv_connect(struct holt_kv *kv, struct holt_kv_txn *txn, const char *fi
                       SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, kv->vfs == NULL ? NULL : kv->vfs->zName);
   if (result != SQLITE_OK) return holt__kv_code(kv, result);
   if (sqlite3_db_readonly(txn->db, "main") == 1) return HOLT_EPERMISSION;
-  sqlite3_busy_timeout(txn->db, BUSY_MS);
+  sqlite3_busy_timeout(txn->db, HOLT__KV_BUSY_MS);
   sqlite3_db_config(txn->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL); /* kv_wal.c does that */
   return holt__kv_exec(txn,
                        "PRAGMA cell_size_check = ON; PRAGMA secure_delete = OFF; PRAGMA temp_store = MEMORY");

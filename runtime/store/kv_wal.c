@@ -17,6 +17,7 @@
 #define MADV_POPULATE_WRITE 23 /* Linux 5.14; older ones refuse it, which does no harm */
 #endif
 
+enum { READERS_MS = 250 }; /* that a compaction or a close waits for them, to empty the log */
 enum { CHECKPOINT_PAGES = 500, REGION_BYTES = 32768, REGION_PAGES = 4096 };
 
 static bool is_mapped(const struct holt_kv *kv) {
@@ -71,16 +72,36 @@ void holt__kv_wal_watch(struct holt_kv *kv) {
   sqlite3_wal_hook(kv->writer.db, on_commit, kv);
 }
 
+static sqlite3_file *log_of(struct holt_kv *kv) {
+  sqlite3_file *log = NULL;
+  sqlite3_file_control(kv->writer.db, "main", SQLITE_FCNTL_JOURNAL_POINTER, &log);
+  return log == NULL || log->pMethods == NULL ? NULL : log;
+}
+
+/* The same bytes, so that the disk has what the system shows. */
+static int write_again(struct holt_kv *kv) {
+  uint8_t bytes[4 * HOLT__KV_PAGE];
+  sqlite3_file *log = log_of(kv);
+  sqlite3_int64 size = 0;
+  if (log == NULL) return 0;
+  errno = 0;
+  int result = log->pMethods->xFileSize(log, &size);
+  for (sqlite3_int64 at = 0; at < size && result == SQLITE_OK; at += (int)sizeof bytes) {
+    int len = size - at < (int)sizeof bytes ? (int)(size - at) : (int)sizeof bytes;
+    result = log->pMethods->xRead(log, bytes, len, at);
+    if (result == SQLITE_OK) result = log->pMethods->xWrite(log, bytes, len, at);
+  }
+  return holt__kv_code(kv, result == SQLITE_OK ? log->pMethods->xSync(log, SQLITE_SYNC_NORMAL) : result);
+}
+
 /* SQLite takes damage in the log for its end, and says nothing. A crash tears one commit at most, so more
  * behind the end are worth a warning. The layout is that of "The Write-Ahead Log" in SQLite's file format. */
 static void look_behind_end(struct holt_kv *kv, int pages) {
   uint8_t head[32], frame[24];
   const sqlite3_int64 step = sizeof frame + HOLT__KV_PAGE;
-  sqlite3_file *log = NULL;
+  sqlite3_file *log = log_of(kv);
   unsigned commits = 0;
-  sqlite3_file_control(kv->writer.db, "main", SQLITE_FCNTL_JOURNAL_POINTER, &log);
-  if (log == NULL || log->pMethods == NULL || log->pMethods->xRead(log, head, sizeof head, 0) != SQLITE_OK)
-    return;
+  if (log == NULL || log->pMethods->xRead(log, head, sizeof head, 0) != SQLITE_OK) return;
   for (sqlite3_int64 at = (int)sizeof head + pages * step;
        log->pMethods->xRead(log, frame, sizeof frame, at) == SQLITE_OK; at += step)
     commits += holt_get_u32(frame + 4) != 0 && memcmp(frame + 8, head + 16, 8) == 0; /* the same salt */
@@ -93,12 +114,16 @@ static void look_behind_end(struct holt_kv *kv, int pages) {
 
 int holt__kv_checkpoint(struct holt_kv *kv, int mode) {
   int pages = 0, copied = 0;
-  if (kv->is_settled) sqlite3_busy_timeout(kv->writer.db, 0); /* a close waits for no reader */
+  bool is_inherited = kv->is_wal_inherited;
+  int rc = is_inherited ? write_again(kv) : 0;
+  if (rc != 0) return rc;
+  kv->is_wal_inherited = false;
+  sqlite3_busy_timeout(kv->writer.db, READERS_MS);
   errno = 0;
-  int rc = holt__kv_code(kv, sqlite3_wal_checkpoint_v2(kv->writer.db, "main", mode, &pages, &copied));
+  rc = holt__kv_code(kv, sqlite3_wal_checkpoint_v2(kv->writer.db, "main", mode, &pages, &copied));
+  sqlite3_busy_timeout(kv->writer.db, HOLT__KV_BUSY_MS);
   if (rc == 0 && copied == pages) kv->wal_pages = 0; /* the next commit starts the log over */
   kv->is_checkpoint_due = false;
-  if (rc == 0 && kv->is_wal_inherited) look_behind_end(kv, pages);
-  if (rc == 0) kv->is_wal_inherited = false;
+  if (rc == 0 && is_inherited) look_behind_end(kv, pages);
   return rc == HOLT_ELOCKED ? 0 : rc; /* another program reads; the log keeps what it has */
 }

@@ -51,7 +51,24 @@ static void test_what_was_told_outlives_the_power(void **state) {
   assert_true(kept > 0 && lost > 0);
 }
 
+static void test_what_was_refused_does_not_come_back(void **state) {
+  (void)state;
+  for (uint64_t seed = 1; seed <= 30; seed++) {
+    struct machine m;
+    struct holt_rand rand;
+    struct holt_sim_disk *disk = begin_seeded(&m, &rand, seed);
+    assert_int_equal(open_numbers(&m), 0);
+    holt_sim_disk_fail(disk, HOLT_FILE_SYNC, 0, seed % 2 == 0 ? HOLT_ENOSPC : HOLT_EIO, 0);
+    assert_int_not_equal(put_numbers(&m, 0, 10), 0);
+    cut_power(&m);
+    assert_int_equal(open_numbers(&m), 0);
+    assert_int_equal(numbers_below(&m, 10), 0);
+    end(&m);
+  }
+}
+
 int main(void) {
-  const struct CMUnitTest tests[] = {cmocka_unit_test(test_what_was_told_outlives_the_power)};
+  const struct CMUnitTest tests[] = {cmocka_unit_test(test_what_was_told_outlives_the_power),
+                                     cmocka_unit_test(test_what_was_refused_does_not_come_back)};
   return cmocka_run_group_tests_name("kv_power", tests, NULL, NULL);
 }
