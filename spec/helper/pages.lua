@@ -6,7 +6,7 @@
 --   sh           commands. `holt run` and `holt up` go on in a terminal of their own. Of lines like `scripts/test` only the file is
 --                looked for: they build what the specs run on
 --   text         what the commands before it print, or a program that goes on
---   (none), json no code: the form of something; so is yaml
+--   (none), json no code: the form of something; so is yaml. journal_store_spec.lua runs sql
 -- A first line "-- not run: REASON" (in sh "# not run: REASON") tells readers and specs that a block needs what a spec does not have.
 -- "The specs do not run the commands of this page: REASON" does that for all commands of a page; their programs are looked for.
 local core = require("holt.core")
@@ -367,7 +367,7 @@ local function use(self, block)
     else
       self:type(block.text)
     end
-  elseif block.language ~= "" and block.language ~= "json" and block.language ~= "yaml" then
+  elseif not ({ [""] = true, json = true, yaml = true, sql = true })[block.language] then
     error("nothing runs the language " .. block.language)
   end
 end
