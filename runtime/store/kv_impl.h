@@ -173,4 +173,7 @@ sqlite3_vfs *holt__kv_vfs_new(struct holt_sim_disk *disk);
 void holt__kv_vfs_cut(sqlite3_vfs *vfs); /* its host has died: nothing reaches the disk any more */
 void holt__kv_vfs_free(sqlite3_vfs *vfs);
 
+/* kv_writeback.c: the name of the VFS for real disks. */
+const char *holt__kv_writeback_vfs(void);
+
 #endif /* HOLT_STORE_KV_IMPL_H */

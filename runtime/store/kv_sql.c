@@ -148,9 +148,9 @@ int holt__kv_connect(struct holt_kv *kv, struct holt_kv_txn *txn, const char *fi
     return 0;
   }
   errno = 0;
-  int result =
-      sqlite3_open_v2(file == NULL ? ":memory:" : holt__kv_file(kv, file, path), &txn->db,
-                      SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, kv->vfs == NULL ? NULL : kv->vfs->zName);
+  int result = sqlite3_open_v2(file == NULL ? ":memory:" : holt__kv_file(kv, file, path), &txn->db,
+                               SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX,
+                               kv->vfs == NULL ? holt__kv_writeback_vfs() : kv->vfs->zName);
   if (result != SQLITE_OK) return holt__kv_code(kv, result);
   if (sqlite3_db_readonly(txn->db, "main") == 1) return HOLT_EPERMISSION;
   sqlite3_busy_timeout(txn->db, HOLT__KV_BUSY_MS);

@@ -1,0 +1,74 @@
+/* kv_writeback.c - SQLite's default VFS with one addition: during a long run of writes the disk starts on the
+ * first ones, so that the sync at the end has less to wait for. Durability rests on that sync alone. */
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "store/kv_impl.h"
+
+enum { STEP_BYTES = 512 * 1024 };
+
+/* Lies behind the file object of the default VFS. */
+struct writeback {
+  sqlite3_io_methods methods;
+  const sqlite3_io_methods *inner;
+  const char *path; /* valid until the file is closed */
+  int fd, waiting_bytes;
+};
+
+static sqlite3_vfs vfs, *inner_vfs;
+
+static struct writeback *writeback_of(sqlite3_file *file) {
+  return (struct writeback *)((char *)file + inner_vfs->szOsFile);
+}
+
+static int on_write(sqlite3_file *file, const void *data, int len, sqlite3_int64 offset) {
+  struct writeback *w = writeback_of(file);
+  if ((w->waiting_bytes += len) > STEP_BYTES) {
+    w->waiting_bytes = 0;
+    if (w->fd < 0) w->fd = open(w->path, O_RDONLY | O_CLOEXEC);
+    if (w->fd >= 0) (void)sync_file_range(w->fd, 0, offset - offset % STEP_BYTES, SYNC_FILE_RANGE_WRITE);
+  }
+  return w->inner->xWrite(file, data, len, offset);
+}
+
+static int on_sync(sqlite3_file *file, int flags) {
+  writeback_of(file)->waiting_bytes = 0;
+  return writeback_of(file)->inner->xSync(file, flags);
+}
+
+/* Closing any descriptor ends the locks of the process on that file. Only the writer has one of ours, and it
+ * is the last connection to close. */
+static int on_close(sqlite3_file *file) {
+  struct writeback *w = writeback_of(file);
+  int result = w->inner->xClose(file);
+  if (w->fd >= 0) close(w->fd);
+  return result;
+}
+
+static int on_open(sqlite3_vfs *self, const char *path, sqlite3_file *file, int flags, int *out_flags) {
+  struct writeback *w = writeback_of(file);
+  (void)self;
+  int result = inner_vfs->xOpen(inner_vfs, path, file, flags, out_flags);
+  if (result != SQLITE_OK || path == NULL) return result;
+  *w = (struct writeback){.methods = *file->pMethods, .inner = file->pMethods, .path = path, .fd = -1};
+  w->methods.xWrite = on_write;
+  w->methods.xSync = on_sync;
+  w->methods.xClose = on_close;
+  file->pMethods = &w->methods;
+  return SQLITE_OK;
+}
+
+static void install(void) {
+  inner_vfs = sqlite3_vfs_find(NULL);
+  vfs = *inner_vfs;
+  vfs.zName = "holt-writeback";
+  vfs.szOsFile += (int)sizeof(struct writeback);
+  vfs.xOpen = on_open;
+  sqlite3_vfs_register(&vfs, 0);
+}
+
+const char *holt__kv_writeback_vfs(void) {
+  static pthread_once_t once = PTHREAD_ONCE_INIT;
+  pthread_once(&once, install);
+  return vfs.zName;
+}
