@@ -178,7 +178,7 @@ for name, method in pairs(cluster.methods) do
   Node[name] = method
 end
 
----Send an event to every other node. Waits where a present peer's window is full.
+---Send an event to every other node that listens to it. Waits where a present peer's window is full.
 Node.emit = core.node_emit
 
 local on, once, off = reload.on, reload.once, reload.off
@@ -289,17 +289,19 @@ end
 
 local WAYS_KNOWN = 0.5 -- seconds that this node needs after a link came up to learn which services it reaches
 
--- Whether a route to a service may still appear: a link is new, or an address is dialled for the first time.
-local function may_find_way(node)
-  if core.now() < (node[peers.LINKED] or -math.huge) + WAYS_KNOWN then
-    return true
-  end
+-- Whether an address is being dialled for the first time.
+local function is_dialling(node)
   for _, status in ipairs(core.node_peers(node)) do
     if status.connects == 0 and status.attempts == 0 and peers.of(node, status.number, status).wanted then
       return true
     end
   end
   return false
+end
+
+-- Whether a route to a service may still appear.
+local function may_find_way(node)
+  return core.now() < (node[peers.LINKED] or -math.huge) + WAYS_KNOWN or is_dialling(node)
 end
 
 local function ask(node, subject, count, request, deadline)
@@ -421,15 +423,32 @@ local function unlinked(node)
   return #list > 0 and table.concat(list, ", ") or nil
 end
 
+local function check_timeout(method, timeout)
+  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
+    error(("node:%s: the timeout must be a number of seconds, got %s"):format(method, tostring(timeout)), 3)
+  end
+end
+
+---Wait until this node and all that it is connected with know each other's subscriptions.
+function Node:flush(timeout)
+  check_timeout("flush", timeout)
+  local deadline = core.now() + (timeout or self[SETTINGS].request_timeout or REQUEST_TIMEOUT)
+  while self:is_open() and is_dialling(self) do
+    if core.now() >= deadline then
+      return errors.fail("timeout", "flush: no link yet to " .. unlinked(self))
+    end
+    core.sleep(0.002)
+  end
+  return core.node_flush(self, math.max(0, deadline - core.now()))
+end
+
 ---Wait until every address this node dials has been linked; in a cluster, until it is a member and a leader is known. An address
 ---that was given up (`attempts` of `connect`) is `unreachable` until it is dialled again, or its peer is closed.
 function Node:ready(timeout)
   if self.cluster_settings.is_member then
     return cluster.methods.ready(self, timeout)
   end
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
-    error(("node:ready: the timeout must be a number of seconds, got %s"):format(tostring(timeout)), 2)
-  end
+  check_timeout("ready", timeout)
   local deadline = core.now() + (timeout or READY_TIMEOUT)
   while self:is_open() do
     local missing, lost = unlinked(self), given_up(self)

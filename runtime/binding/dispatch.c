@@ -88,6 +88,7 @@ static int subscribe(lua_State *L, bool is_once) {
   holt_list_push(&node->subs, &sub->node_list);
   node->subscriptions.used++;
   sub->sub = holt_bus_subscribe(holt_node_bus(node->node), pattern, len, on_event, sub);
+  holt_bus_announce(holt_node_bus(node->node));
   lua_pushboolean(L, 1);
   return 1;
 }

@@ -232,6 +232,18 @@ static void read_config(lua_State *L, struct holt_node_config *config) {
   lua_pop(L, 1);
 }
 
+/* Of all nodes of this state. Lua frees it after their finalizers. */
+static struct holt_bus_group *bus_group(lua_State *L) {
+  static const char key = 0;
+  lua_rawgetp(L, LUA_REGISTRYINDEX, &key);
+  struct holt_bus_group *group = lua_touserdata(L, -1);
+  lua_pop(L, 1);
+  if (group != NULL) return group;
+  group = memset(lua_newuserdatauv(L, sizeof *group, 0), 0, sizeof *group);
+  lua_rawsetp(L, LUA_REGISTRYINDEX, &key);
+  return group;
+}
+
 /* node_new(config, self, dispatch) -> userdata | nil, err. `self` is the node's table. */
 static int l_node_new(lua_State *L) {
   luaL_checktype(L, 1, LUA_TTABLE);
@@ -275,6 +287,7 @@ static int l_node_new(lua_State *L) {
     return holt_lua_fail(L, &err);
   }
   *box = node;
+  holt_bus_join(holt_node_bus(node->node), bus_group(L));
   holt__limits_read(L, node);
   lua_pushvalue(L, 2);
   node->self_ref = luaL_ref(L, LUA_REGISTRYINDEX);
@@ -639,6 +652,7 @@ void holt_binding_nodes(lua_State *L) {
                                        {"patience", holt__l_patience},
                                        {"node_call", holt__l_call},
                                        {"node_call_patiently", holt__l_call_patiently},
+                                       {"node_flush", holt__l_flush},
                                        {"node_frame_max", holt__l_frame_max},
                                        {"node_listen", l_listen},
                                        {"node_connect", l_connect},

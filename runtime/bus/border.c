@@ -60,6 +60,39 @@ void holt__border_tell(struct holt_bus *bus, struct holt_bus_link *bl) {
   holt_writer_free(&body);
 }
 
+void holt__border_tell_all(struct holt_bus *bus) {
+  HOLT_LIST_EACH(&bus->links, node, next)
+  holt__border_tell(bus, HOLT_CONTAINER(node, struct holt_bus_link, node));
+}
+
+struct passing {
+  struct holt_bus *bus;
+  const struct holt_bus_link *from;
+  struct holt_wire_range range;
+};
+
+/* It concerns neighbours from which rules keep events, too; to others they are lost. */
+static void pass_on(void *arg, uint64_t from, uint64_t to) {
+  struct passing *p = arg;
+  p->range.from = from;
+  p->range.to = to;
+  HOLT_LIST_EACH(&p->bus->links, node, next) {
+    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
+    if (bl != p->from && holt_link_boot(bl->link) != p->range.boot &&
+        !holt_link_may_all(bl->link, HOLT_MAY_HEAR))
+      holt__border_withhold(p->bus, bl, &p->range);
+  }
+}
+
+void holt__border_hear(struct holt_bus *bus, struct holt_bus_link *from,
+                       const struct holt_wire_range *range) {
+  struct holt_origin *origin = holt__bus_origin_over(bus, from, range->boot, holt_buf_text(range->origin));
+  struct holt_report report = {
+      .kind = HOLT_REPORT_WITHHELD, .from = range->from, .to = range->to, .slot = from->slot};
+  holt__origin_report(&bus->origins, origin, &report, holt_env_now_ms(bus->env), pass_on,
+                      &(struct passing){bus, from, *range});
+}
+
 struct opening {
   struct holt_bus *bus;
   struct holt_bus_link *bl;

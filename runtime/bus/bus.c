@@ -1,11 +1,10 @@
 /* bus.c - emitting, receiving, passing on.
  *
- * - emit: when every link has room, the event gets the next number of this boot and goes into every link's
- * buffer. Whoever finds no room queues up and is called in turn.
+ * - emit: when each link that wants the event has room, it gets the next number of this boot and goes into
+ * their buffers. An emitter that finds no room queues up and is called in turn.
  * - receive: an event seen before, or of our own, is acknowledged and forgotten; any other is handed to its
- *   subscriptions and put into the buffer of every other link.
- * - dropped: what a link's buffer had to drop is told to its remote, behind what it still got; a node that
- * learns of it and misses these events too passes the word on.
+ * subscriptions and put into the buffer of every other link that wants it.
+ * - a link gets a summary of the events that it does not want, or that its buffer drops (unsent.c).
  * - the rules of a neighbour's certificate: what it may not emit is as if it had not come over its link; what
  *   it may not hear is not sent there (border.c).
  * - a link without credit for a second gets nothing passed on (it is told what it missed), so that it cannot
@@ -33,11 +32,52 @@ static void trace_link(struct holt_bus *bus, enum holt_step_kind kind, uint64_t 
                  holt_buf_text(holt_link_label(link)));
 }
 
+static void trace_unwanted(struct holt_bus *bus, const struct holt_run *run) {
+  for (size_t i = 0; bus->trace != NULL && i < bus->branches.every.count; i++)
+    if (run->accounted[i] < run->range.to)
+      trace_link(bus, HOLT_STEP_UNWANTED, run->range.boot, run->range.to, bus->branches.every.links[i]->link);
+}
+
+struct holt_wire_range holt__bus_range(uint64_t boot, struct holt_buf origin, uint64_t number) {
+  struct holt_wire_range range = {.boot = boot, .from = number, .to = number};
+  memcpy(range.origin, origin.data, origin.len < HOLT_NAME_MAX ? origin.len : HOLT_NAME_MAX);
+  return range;
+}
+
+struct holt_msg *holt__bus_quiet_msg(struct holt_bus *bus, enum holt_wire_type type, size_t len) {
+  struct holt_msg *msg = holt_realloc(NULL, sizeof *msg + len);
+  *msg = (struct holt_msg){.refs = 1,
+                           .type = (uint8_t)type,
+                           .is_quiet = true,
+                           .born_ms = holt_env_now_ms(bus->env),
+                           .len = (uint32_t)len};
+  return msg;
+}
+
+/* --- Gaps: those of one origin are joined within a message or a tick ------------------------------ */
+
+static void tell_gap(struct holt_bus *bus) {
+  uint64_t count = bus->gap_count;
+  bus->gap_count = 0;
+  if (count > 0 && bus->ops->on_gap != NULL)
+    bus->ops->on_gap(bus->arg, bus->gap.origin, bus->gap.boot, count);
+}
+
+static void note_gap(void *arg, const struct holt_origin *origin, uint64_t count) {
+  struct holt_bus *bus = arg;
+  if (bus->gap.boot != origin->boot) tell_gap(bus);
+  bus->gap = holt__bus_range(origin->boot, holt_buf_text(origin->name), 0);
+  bus->gap_count += count;
+  bus->stats.lost += count;
+}
+
 /* --- Links ---------------------------------------------------------------------------------------- */
 
 struct holt_bus_link *holt__bus_link(struct holt_bus *bus, struct holt_link *link) {
   struct holt_bus_link *bl = holt_link_data(link);
   if (bl != NULL) return bl;
+  holt__interest_links_changed(bus);
+  bus->link_count++;
   bl = holt_alloc(sizeof *bl);
   bl->link = link;
   bl->refs = 1;
@@ -60,6 +100,10 @@ static void unblock(struct holt_bus_link *bl) {
 static void forget_link(struct holt_bus *bus, struct holt_bus_link *bl) {
   unblock(bl);
   holt__held_link_down(bus, bl);
+  holt__flush_link_lost(bus, bl);
+  holt__interest_links_changed(bus);
+  bus->link_count--;
+  if (bus->awaited == bl) bus->awaited = NULL;
   holt__missed_keep(bus, bl);
   holt__origins_forget_slot(&bus->origins, bl->slot);
   if (bl->slot != HOLT_SLOT_SHARED) bus->slots &= ~bl->slot;
@@ -73,11 +117,18 @@ static void start_ticking(struct holt_bus *bus) {
   if (!holt_timer_is_active(&bus->timer)) holt_timer_start(&bus->timer, TICK_MS);
 }
 
+void holt_bus_link_unnamed(struct holt_bus *bus, struct holt_link *link) {
+  holt__bus_link(bus, link);
+  holt__interest_links_changed(bus);
+}
+
 void holt_bus_link_up(struct holt_bus *bus, struct holt_link *link) {
   struct holt_bus_link *bl = holt__bus_link(bus, link);
   if (!holt_link_is_resumed(link)) bl->told_changes = bl->told_sequence = 0;
+  holt__gossip_link_up(bus, bl);
   holt__border_open(bus, bl);
   holt__missed_tell(bus, bl);
+  holt__unsent_tell(bus, bl);
   holt__held_room(bus);
   start_ticking(bus);
   holt__routes_greet(bus, link);
@@ -89,7 +140,10 @@ void holt_bus_link_merged(struct holt_bus *bus, struct holt_link *link) {
 }
 
 void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link) {
-  holt__held_link_down(bus, holt__bus_link(bus, link));
+  struct holt_bus_link *bl = holt__bus_link(bus, link);
+  bl->gossip.told = bus->adverts.changes;
+  holt__flush_link_lost(bus, bl);
+  holt__held_link_down(bus, bl);
   holt__routes_lost(bus);
 }
 
@@ -100,50 +154,14 @@ void holt_bus_link_gone(struct holt_bus *bus, struct holt_link *link) {
 
 /* --- Dropped events ------------------------------------------------------------------------------- */
 
-/* Add the numbers to a recent range that ends just before them. False: there is none. */
-static bool extend_missed(struct holt_bus_link *bl, uint64_t boot, uint64_t from, uint64_t to) {
-  for (size_t i = bl->drop_count; i-- > 0 && i + 8 >= bl->drop_count;) {
-    struct holt_wire_range *last = &bl->drops[i];
-    if (last->boot != boot || last->to + 1 != from) continue;
-    last->to = to;
-    return true;
-  }
-  return false;
-}
-
-void holt__bus_link_missed(struct holt_bus_link *bl, const struct holt_wire_range *range) {
-  if (extend_missed(bl, range->boot, range->from, range->to)) return;
-  if (bl->drop_count ==
-      HOLT_DROPS_MAX) { /* the receiver finds out by the missing numbers, five seconds later */
-    bl->drop_count--;
-    memmove(bl->drops, bl->drops + 1, bl->drop_count * sizeof *bl->drops);
-  }
-  if (bl->drop_count == bl->drop_cap) {
-    bl->drop_cap = bl->drop_cap == 0 ? 4 : bl->drop_cap * 2;
-    bl->drops = holt_realloc(bl->drops, bl->drop_cap * sizeof *bl->drops);
-  }
-  bl->drops[bl->drop_count++] = *range;
-}
-
 void holt_bus_link_dropped(struct holt_bus *bus, struct holt_link *link, struct holt_msg *msg,
                            bool was_sent) {
   struct holt_bus_link *bl = holt__bus_link(bus, link);
   if (msg->type == HOLT_WIRE_EVENT) trace_link(bus, HOLT_STEP_DROPPED, msg->tag[0], msg->tag[1], link);
-  if (msg->type == HOLT_WIRE_EVENT && extend_missed(bl, msg->tag[0], msg->tag[1], msg->tag[1])) return;
-  struct holt_wire_range range = {0};
   holt__calls_on_dropped(bus, msg, was_sent);
-  struct holt_wire_event event;
-  if (msg->type == HOLT_WIRE_EVENT &&
-      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) == 0) {
-    range.boot = event.boot;
-    range.from = range.to = event.sequence;
-    snprintf(range.origin, sizeof range.origin, "%.*s", (int)event.origin.len,
-             (const char *)event.origin.data);
-    holt__bus_link_missed(bl, &range);
-  } else if (msg->type == HOLT_WIRE_DROPPED) { /* the word itself was dropped: give it again */
-    struct holt_reader in = holt_reader(holt_buf(msg->data, msg->len));
-    while (holt_wire_range_read(&in, &range, NULL) == 1) holt__bus_link_missed(bl, &range);
-  } else if (msg->type == HOLT_WIRE_LAST) { /* tell it all again */
+  holt__gossip_dropped(bus, bl, msg);
+  holt__unsent_dropped(bus, bl, msg);
+  if (msg->type == HOLT_WIRE_LAST) { /* tell it all again */
     bl->told_changes = bl->told_sequence = 0;
     start_ticking(bus);
   }
@@ -152,75 +170,58 @@ void holt_bus_link_dropped(struct holt_bus *bus, struct holt_link *link, struct 
 bool holt_bus_link_notice(struct holt_bus *bus, struct holt_link *link, size_t len_max,
                           struct holt_writer *out) {
   struct holt_bus_link *bl = holt__bus_link(bus, link);
-  size_t told = 0;
-  while (told < bl->drop_count && out->len + holt_wire_range_size(&bl->drops[told]) <= len_max)
-    holt_wire_range_write(out, &bl->drops[told++]);
-  if (told == 0) told = bl->drop_count; /* not even one fits: the receiver finds out by the missing numbers */
-  bl->drop_count -= told;
-  if (bl->drop_count > 0) memmove(bl->drops, bl->drops + told, bl->drop_count * sizeof *bl->drops);
-  return bl->drop_count > 0;
+  holt_summaries_write(&bl->drops, len_max, out);
+  return bl->drops.count > 0;
 }
 
 /* --- Passing on ----------------------------------------------------------------------------------- */
 
-/* Put `msg` into the buffer of `link`; `e` (may be NULL) is not acknowledged before there is credit for it.
- */
-static void pass_on(struct holt_bus *bus, struct holt_link *link, struct holt_msg *msg,
-                    struct holt_bus_event *e) {
-  struct holt_bus_link *bl = holt__bus_link(bus, link);
-  bool is_choked = holt_link_is_choked(link, HOLT_LANE_BUS);
-  if (is_choked && holt_link_is_stalled(link, HOLT_LANE_BUS)) {
-    holt_link_drop(link, HOLT_LANE_BUS, msg);
+/* Behind the summaries of what came before it. */
+static void send_event(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_msg *msg) {
+  if (bl->passed.count > 0) holt__unsent_tell(bus, bl);
+  trace_link(bus, HOLT_STEP_FORWARDED, msg->tag[0], msg->tag[1], bl->link);
+  holt_link_send(bl->link, HOLT_LANE_BUS, msg);
+}
+
+static void drop_event(struct holt_bus_link *bl, struct holt_msg *msg) {
+  holt_summaries_move(&bl->drops, &bl->passed);
+  holt_link_drop(bl->link, HOLT_LANE_BUS, msg);
+}
+
+static void withhold(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_wire_event *wire) {
+  struct holt_wire_range range = holt__bus_range(wire->boot, wire->origin, wire->sequence);
+  trace_link(bus, HOLT_STEP_WITHHELD, wire->boot, wire->sequence, bl->link);
+  holt__border_withhold(bus, bl, &range);
+}
+
+/* The event is not acknowledged before the link has credit for it. */
+static void pass_on(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_bus_event *e) {
+  bool is_choked = holt_link_is_choked(bl->link, HOLT_LANE_BUS);
+  if (is_choked && holt_link_is_stalled(bl->link, HOLT_LANE_BUS)) {
+    drop_event(bl, e->msg);
     return;
   }
-  holt_link_send(link, HOLT_LANE_BUS, msg);
+  send_event(bus, bl, e->msg);
   bus->stats.forwarded++;
-  if (e != NULL) trace_link(bus, HOLT_STEP_FORWARDED, msg->tag[0], msg->tag[1], link);
-  if (!is_choked || e == NULL || !holt_list_is_empty(&e->blocked))
-    return; /* one choked link holds it well enough */
+  if (!is_choked || !holt_list_is_empty(&e->blocked)) return; /* one choked link holds it well enough */
   e->owed++;
   holt_list_push(&bl->blocked, &e->blocked);
 }
 
-static bool wants(struct holt_link *link, const struct holt_link *from, uint64_t origin_boot) {
-  return link != from && holt_link_boot(link) != origin_boot;
-}
-
-static bool has_onward(struct holt_bus *bus, const struct holt_link *from, uint64_t origin_boot) {
-  for (struct holt_link *l = holt_links_first(bus->node_links); l != NULL;
-       l = holt_links_next(bus->node_links, l))
-    if (wants(l, from, origin_boot)) return true;
-  return false;
-}
-
-static void withhold(struct holt_bus *bus, struct holt_link *link, uint64_t boot, uint64_t number,
-                     const char *origin) {
-  struct holt_wire_range range = {.boot = boot, .from = number, .to = number};
-  snprintf(range.origin, sizeof range.origin, "%s", origin);
-  trace_link(bus, HOLT_STEP_WITHHELD, boot, number, link);
-  holt__border_withhold(bus, holt__bus_link(bus, link), &range);
-}
-
-static void flood(struct holt_bus *bus, const struct holt_link *from, struct holt_bus_event *e) {
-  const struct holt_event *event = &e->event;
-  for (struct holt_link *l = holt_links_first(bus->node_links); l != NULL;
-       l = holt_links_next(bus->node_links, l)) {
-    if (!wants(l, from, event->boot)) continue;
-    if (holt_link_may(l, HOLT_MAY_HEAR, event->subject, event->subject_len))
-      pass_on(bus, l, e->msg, e);
+static void forward(struct holt_bus *bus, struct holt_bus_event *e, const struct holt_wire_event *wire) {
+  const struct holt_targets *targets = holt__branches_match(bus, wire->subject);
+  struct holt_run *run = holt__unsent_begin(bus, wire->boot, wire->origin, wire->sequence, wire->sequence);
+  holt__unsent_except(bus, run, e->from, wire->sequence);
+  for (size_t i = 0; i < targets->count; i++) {
+    struct holt_bus_link *bl = targets->links[i];
+    holt__unsent_except(bus, run, bl, wire->sequence);
+    if (bl == e->from || holt_link_boot(bl->link) == wire->boot) continue;
+    if (holt_link_may(bl->link, HOLT_MAY_HEAR, e->event.subject, e->event.subject_len))
+      pass_on(bus, bl, e);
     else
-      withhold(bus, l, event->boot, event->sequence, event->origin);
+      withhold(bus, bl, wire);
   }
-}
-
-/* That something was withheld concerns those from which rules keep events, too; to others it is lost. */
-static void flood_word(struct holt_bus *bus, const struct holt_link *from, uint64_t origin_boot,
-                       struct holt_msg *msg) {
-  for (struct holt_link *l = holt_links_first(bus->node_links); l != NULL;
-       l = holt_links_next(bus->node_links, l)) {
-    bool is_concerned = msg->type != HOLT_WIRE_WITHHELD || !holt_link_may_all(l, HOLT_MAY_HEAR);
-    if (is_concerned && wants(l, from, origin_boot)) pass_on(bus, l, msg, NULL);
-  }
+  trace_unwanted(bus, run);
 }
 
 /* --- Receiving ------------------------------------------------------------------------------------ */
@@ -237,47 +238,16 @@ static void hand_out(struct holt_bus *bus, struct holt_bus_event *e, const struc
   if (is_delivered) bus->stats.delivered++;
 }
 
-struct passing {
-  struct holt_bus *bus;
-  struct holt_origin *origin;
-  struct holt_writer body;
-};
-
-static void pass_range(void *arg, uint64_t from, uint64_t to) {
-  struct passing *p = arg;
-  struct holt_wire_range range = {.boot = p->origin->boot, .from = from, .to = to};
-  snprintf(range.origin, sizeof range.origin, "%s", p->origin->name);
-  holt_wire_range_write(&p->body, &range);
-}
-
-static struct holt_origin *origin_over(struct holt_bus *bus, struct holt_link *link, uint64_t boot,
-                                       struct holt_buf name) {
+struct holt_origin *holt__bus_origin_over(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t boot,
+                                          struct holt_buf name) {
   struct holt_origin *origin = holt__origins_get(&bus->origins, boot, name, holt_env_now_ms(bus->env));
-  origin->carriers |= holt__bus_link(bus, link)->slot;
+  origin->carriers |= bl->slot;
+  start_ticking(bus);
   return origin;
 }
 
-/* `type`: HOLT_WIRE_DROPPED or HOLT_WIRE_WITHHELD. */
-static void report(struct holt_bus *bus, struct holt_link *link, enum holt_wire_type type,
-                   const struct holt_wire_range *range) {
-  uint64_t now = holt_env_now_ms(bus->env);
-  struct passing p = {.bus = bus};
-  p.origin = origin_over(bus, link, range->boot, holt_buf_text(range->origin));
-  uint64_t slot = holt__bus_link(bus, link)->slot;
-  if (type == HOLT_WIRE_WITHHELD)
-    holt__origin_withhold(&bus->origins, p.origin, range->from, range->to, now, slot, pass_range, &p);
-  else
-    holt__origin_report(&bus->origins, p.origin, range->from, range->to, now, slot, pass_range, &p);
-  struct holt_msg *msg = p.body.len == 0 ? NULL : holt_msg_new((uint8_t)type, p.body.len);
-  if (msg != NULL) {
-    memcpy(msg->data, p.body.data, p.body.len);
-    msg->is_quiet = type == HOLT_WIRE_WITHHELD;
-    msg->born_ms = now;
-    flood_word(bus, link, range->boot, msg);
-    holt_msg_release(msg);
-  }
-  holt_writer_free(&p.body);
-  start_ticking(bus);
+bool holt__bus_may_speak_of(const struct holt_bus_link *bl, uint64_t boot) {
+  return boot == holt_link_boot(bl->link) || holt_link_may_all(bl->link, HOLT_MAY_EMIT);
 }
 
 static void hear_last(struct holt_bus *bus, const struct holt_wire_range *range) {
@@ -289,19 +259,24 @@ static void hear_last(struct holt_bus *bus, const struct holt_wire_range *range)
   start_ticking(bus);
 }
 
-/* A neighbour that may not emit everything speaks for itself only: a false last number would make events of
- * others look old. */
-static void on_ranges(struct holt_bus *bus, struct holt_link *link, const struct holt_link_message *message) {
-  bool speaks_for_all = holt_link_may_all(link, HOLT_MAY_EMIT);
-  struct holt_reader in = holt_reader(message->body);
-  struct holt_wire_range range;
-  for (int i = 0; i < HOLT_WIRE_RANGE_MAX && holt_wire_range_read(&in, &range, NULL) == 1; i++) {
-    if (range.boot == bus->boot || (!speaks_for_all && range.boot != holt_link_boot(link))) continue;
-    if (message->type == HOLT_WIRE_LAST)
-      hear_last(bus, &range);
-    else
-      report(bus, link, (enum holt_wire_type)message->type, &range);
-  }
+struct hearing {
+  struct holt_bus *bus;
+  struct holt_bus_link *from;
+  uint8_t type;
+};
+
+/* LAST and WITHHELD are bare ranges, as is DROPPED for an older holt. */
+static void on_range(void *arg, const struct holt_summary *summary) {
+  const struct hearing *h = arg;
+  if (summary->range.boot == h->bus->boot || !holt__bus_may_speak_of(h->from, summary->range.boot)) return;
+  if (h->type == HOLT_WIRE_LAST)
+    hear_last(h->bus, &summary->range);
+  else if (h->type == HOLT_WIRE_WITHHELD)
+    holt__border_hear(h->bus, h->from, &summary->range);
+  else if (!h->bus->is_flooding)
+    holt__unsent_hear(h->bus, h->from, summary);
+  else if (summary->has_drops)
+    holt__unsent_hear(h->bus, h->from, &(struct holt_summary){.range = summary->range, .has_drops = true});
 }
 
 /* What the neighbour may not emit is left alone: the same event may come another way, and if not, its missing
@@ -317,7 +292,9 @@ static bool may_come_in(struct holt_bus *bus, struct holt_link *link, const stru
 }
 
 /* Takes the event over, or says that it is none of ours (any more). */
-static bool on_event(struct holt_bus *bus, struct holt_link *link, const struct holt_link_message *message) {
+static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
+                     const struct holt_link_message *message) {
+  struct holt_link *link = bl->link;
   struct holt_wire_event wire;
   struct holt_err err;
   bus->stats.received++;
@@ -333,15 +310,14 @@ static bool on_event(struct holt_bus *bus, struct holt_link *link, const struct 
   if (!may_come_in(bus, link, &wire)) return false;
   uint64_t now = holt_env_now_ms(bus->env);
   if (message->age_ms > bus->buffer_timeout_ms || wire.hops == UINT8_MAX) {
-    struct holt_wire_range range = {.boot = wire.boot, .from = wire.sequence, .to = wire.sequence};
-    snprintf(range.origin, sizeof range.origin, "%.*s", (int)wire.origin.len, (const char *)wire.origin.data);
+    struct holt_summary lost = {.range = holt__bus_range(wire.boot, wire.origin, wire.sequence),
+                                .has_drops = true};
     bus->stats.expired++;
-    report(bus, link, HOLT_WIRE_DROPPED, &range);
+    holt__unsent_hear(bus, bl, &lost);
     return false;
   }
-  struct holt_origin *origin = origin_over(bus, link, wire.boot, wire.origin);
+  struct holt_origin *origin = holt__bus_origin_over(bus, bl, wire.boot, wire.origin);
   enum holt_seen seen = holt__origin_see(&bus->origins, origin, wire.sequence, now);
-  start_ticking(bus);
   if (seen == HOLT_SEEN_DUPLICATE) {
     trace_link(bus, HOLT_STEP_DUPLICATE, wire.boot, wire.sequence, link);
     bus->stats.duplicates++;
@@ -350,12 +326,12 @@ static bool on_event(struct holt_bus *bus, struct holt_link *link, const struct 
   const struct holt_match *match = holt__subs_match(&bus->subs, subject, wire.subject.len);
   trace(bus, HOLT_STEP_RECEIVED, &wire, wire.subject);
   if (match->count == 0) trace(bus, HOLT_STEP_UNHEARD, &wire, holt_buf_text(""));
-  bool is_passed_on = has_onward(bus, link, wire.boot);
+  bool is_passed_on = bus->link_count > 1;
   if (match->count == 0 && !is_passed_on) return false;
-  struct holt_bus_event *e = holt__event_new(bus, holt__bus_link(bus, link), message, &wire);
+  struct holt_bus_event *e = holt__event_new(bus, bl, message, &wire);
   if (e == NULL) return false; /* out of memory: as if it had been dropped; the next event shows the hole */
   e->event.late = seen == HOLT_SEEN_LATE;
-  if (is_passed_on) flood(bus, link, e);
+  if (is_passed_on) forward(bus, e, &wire);
   hand_out(bus, e, match);
   holt_event_done(&e->event);
   return true;
@@ -363,16 +339,21 @@ static bool on_event(struct holt_bus *bus, struct holt_link *link, const struct 
 
 void holt_bus_link_message(struct holt_bus *bus, struct holt_link *link,
                            const struct holt_link_message *message) {
-  if (message->lane == HOLT_LANE_CALL) {
-    holt__calls_on_message(bus, link, message);
-    return;
-  }
-  if (message->type == HOLT_WIRE_EVENT && on_event(bus, link, message)) return;
-  if (message->type == HOLT_WIRE_DENIED)
+  struct holt_bus_link *bl = holt_link_data(link);
+  bool is_taken = false;
+  if (message->type == HOLT_WIRE_EVENT) {
+    is_taken = on_event(bus, bl, message);
+  } else if (message->lane == HOLT_LANE_CALL) {
+    is_taken = !holt__gossip_hear(bus, bl, message);
+    if (is_taken) holt__calls_on_message(bus, link, message);
+  } else if (message->type == HOLT_WIRE_DENIED) {
     holt_link_on_denied(link, bus->name, message->body);
-  else if (message->type != HOLT_WIRE_EVENT)
-    on_ranges(bus, link, message);
-  holt_link_consume(link, HOLT_LANE_BUS, message->number);
+  } else {
+    holt_summaries_read(message->body, on_range, &(struct hearing){bus, bl, message->type});
+    if (message->type == HOLT_WIRE_WITHHELD) holt__border_tell_all(bus);
+  }
+  if (!is_taken) holt_link_consume(link, message->lane, message->number);
+  tell_gap(bus);
 }
 
 /* --- Emitting ------------------------------------------------------------------------------------- */
@@ -435,9 +416,11 @@ int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len,
         (int)subject_len, subject, size, bus->frame_max);
   }
   if (!may_try(bus)) return HOLT_EAGAIN;
-  struct holt_links *links = bus->node_links;
-  struct holt_link *first = holt_links_first(links), *stalled = NULL;
-  for (struct holt_link *l = first; l != NULL; l = holt_links_next(links, l)) {
+  const struct holt_targets *targets = holt__branches_match(bus, wire.subject);
+  struct holt_link *stalled = NULL;
+  bus->awaited = NULL;
+  for (size_t i = 0; i < targets->count; i++) {
+    struct holt_link *l = targets->links[i]->link;
     if (!holt_link_may(l, HOLT_MAY_HEAR, subject, subject_len)) continue;
     int rc = holt_link_room(l, HOLT_LANE_BUS, size);
     if (rc == HOLT_ESTALLED)
@@ -445,15 +428,17 @@ int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len,
     else if (rc == HOLT_EFULL) {
       holt_env_post(bus->env, &bus->wake); /* whoever waits behind us shall hear the same */
       return fail_full(l, err);
-    } else if (rc != 0)
+    } else if (rc != 0) {
+      bus->awaited = targets->links[i];
       return rc;
+    }
   }
   if (!holt_list_is_empty(&bus->waiters)) holt_env_post(bus->env, &bus->wake);
   bus->sequence++;
   bus->stats.emitted++;
   trace(bus, HOLT_STEP_EMITTED, &wire, wire.subject);
   start_ticking(bus);
-  if (first == NULL) {
+  if (bus->link_count == 0) {
     note_no_peer(bus);
     return 0;
   }
@@ -463,17 +448,19 @@ int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len,
   msg->tag[0] = wire.boot;
   msg->tag[1] = wire.sequence;
   msg->born_ms = holt_env_now_ms(bus->env);
-  for (struct holt_link *l = first; l != NULL; l = holt_links_next(links, l)) {
-    holt__bus_link(bus, l);
-    if (!holt_link_may(l, HOLT_MAY_HEAR, subject, subject_len))
-      withhold(bus, l, bus->boot, bus->sequence, bus->name);
-    else if (stalled != NULL && holt_link_room(l, HOLT_LANE_BUS, size) == HOLT_ESTALLED)
-      holt_link_drop(l, HOLT_LANE_BUS, msg);
-    else {
-      trace_link(bus, HOLT_STEP_FORWARDED, wire.boot, wire.sequence, l);
-      holt_link_send(l, HOLT_LANE_BUS, msg);
-    }
+  struct holt_run *run = holt__unsent_begin(bus, wire.boot, wire.origin, wire.sequence, wire.sequence);
+  for (size_t i = 0; i < targets->count; i++) {
+    struct holt_bus_link *bl = targets->links[i];
+    holt__unsent_except(bus, run, bl, wire.sequence);
+    if (!holt_link_may(bl->link, HOLT_MAY_HEAR, subject, subject_len))
+      withhold(bus, bl, &wire);
+    else if (stalled != NULL && holt_link_is_stalled(bl->link, HOLT_LANE_BUS) &&
+             holt_link_room(bl->link, HOLT_LANE_BUS, size) == HOLT_ESTALLED)
+      drop_event(bl, msg);
+    else
+      send_event(bus, bl, msg);
   }
+  trace_unwanted(bus, run);
   holt_msg_release(msg);
   return stalled == NULL ? 0 : fail_stalled(stalled, err);
 }
@@ -487,17 +474,14 @@ void holt_bus_wait(struct holt_bus *bus, struct holt_bus_waiter *waiter, void (*
 
 void holt_bus_wait_cancel(struct holt_bus *bus, struct holt_bus_waiter *waiter) {
   if (waiter->node.next != NULL) holt_list_remove(&waiter->node);
-  if (bus->woken != waiter) return;
-  bus->woken = NULL;
+  if (bus->woken == waiter) bus->woken = NULL;
   waiter->is_woken = false;
+  bus->awaited = NULL; /* the next one may need other links */
   holt_env_post(bus->env, &bus->wake);
 }
 
 static bool is_there_room(struct holt_bus *bus) {
-  for (struct holt_link *l = holt_links_first(bus->node_links); l != NULL;
-       l = holt_links_next(bus->node_links, l))
-    if (holt_link_room(l, HOLT_LANE_BUS, 1) == HOLT_EAGAIN) return false;
-  return true;
+  return bus->awaited == NULL || holt_link_room(bus->awaited->link, HOLT_LANE_BUS, 1) != HOLT_EAGAIN;
 }
 
 static void wake_next(void *arg) {
@@ -529,14 +513,6 @@ void holt_bus_link_room(struct holt_bus *bus) {
   holt__held_room(bus);
   holt__lines_try(&bus->calls.lines);
   wake_next(bus);
-}
-
-/* --- Life ----------------------------------------------------------------------------------------- */
-
-static void on_gap(void *arg, const struct holt_origin *origin, uint64_t count) {
-  struct holt_bus *bus = arg;
-  bus->stats.lost += count;
-  if (bus->ops->on_gap != NULL) bus->ops->on_gap(bus->arg, origin->name, origin->boot, count);
 }
 
 /* --- Last numbers --------------------------------------------------------------------------------- */
@@ -571,13 +547,15 @@ static void add_last(struct telling *t, uint64_t boot, const char *name, uint64_
 
 /* May last numbers be told to this link now, and is there anything new to tell? */
 static bool lacks_last(struct holt_bus *bus, const struct holt_bus_link *bl) {
-  return (bl->told_changes < bus->origins.changes || bl->told_sequence < bus->sequence) &&
+  return (bl->passed.count > 0 || bl->told_changes < bus->origins.changes ||
+          bl->told_sequence < bus->sequence) &&
          holt_link_is_up(bl->link);
 }
 
 static void tell_last(struct holt_bus *bus, struct holt_bus_link *bl) {
   holt__border_tell(bus, bl);
   if (!lacks_last(bus, bl) || holt_link_is_stalled(bl->link, HOLT_LANE_BUS)) return;
+  holt__unsent_tell(bus, bl);
   struct telling t = {.bus = bus, .link = bl->link};
   if (bl->told_sequence < bus->sequence) add_last(&t, bus->boot, bus->name, bus->sequence);
   for (struct holt_list *node = bus->origins.changed.prev; node != &bus->origins.changed; node = node->prev) {
@@ -594,6 +572,7 @@ static void tell_last(struct holt_bus *bus, struct holt_bus_link *bl) {
 /* Tell every link what the last number of each origin is that has changed: it goes behind their events, so
  * that a neighbour notices when the last ones got lost. */
 static void tell_last_to_all(struct holt_bus *bus) {
+  holt__unsent_settle(bus);
   HOLT_LIST_EACH(&bus->links, node, next) tell_last(bus, HOLT_CONTAINER(node, struct holt_bus_link, node));
   bus->told_ms = holt_env_now_ms(bus->env);
 }
@@ -610,10 +589,13 @@ static void on_tick(void *arg) {
   struct holt_bus *bus = arg;
   uint64_t now = holt_env_now_ms(bus->env);
   holt__origins_close_holes(&bus->origins, now);
-  bool is_news = has_news(bus);
+  tell_gap(bus);
+  bool is_news = !holt_list_is_empty(&bus->runs.all) || has_news(bus);
   if (is_news && now - bus->told_ms >= HOLT_LAST_MS) tell_last_to_all(bus);
   if (bus->origins.hole_count > 0 || is_news) holt_timer_start(&bus->timer, TICK_MS);
 }
+
+/* --- Life ----------------------------------------------------------------------------------------- */
 
 struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, uint64_t boot, const char *name,
                               uint64_t buffer_timeout_ms, const struct holt_bus_ops *ops, void *arg) {
@@ -628,7 +610,7 @@ struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, ui
   snprintf(bus->name, sizeof bus->name, "%s", name);
   bus->name_len = strlen(bus->name);
   holt__subs_init(&bus->subs);
-  holt__origins_init(&bus->origins, 2 * buffer_timeout_ms, on_gap, bus);
+  holt__origins_init(&bus->origins, 2 * buffer_timeout_ms, note_gap, bus);
   holt_list_init(&bus->links);
   holt_list_init(&bus->events);
   holt_list_init(&bus->spares);
@@ -636,6 +618,10 @@ struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, ui
   holt_list_init(&bus->missed);
   holt_post_init(&bus->wake, wake_next, bus);
   holt_post_init(&bus->no_peer, tell_no_peer, bus);
+  holt_list_init(&bus->runs.all);
+  holt__interest_init(bus);
+  holt__adverts_init(bus);
+  holt__flush_init(bus);
   holt__held_init(bus);
   holt__routes_init(bus);
   holt__calls_init(bus);
@@ -643,8 +629,13 @@ struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, ui
   return bus;
 }
 
+void holt_bus_flood(struct holt_bus *bus) {
+  bus->is_flooding = true;
+}
+
 void holt_bus_close(struct holt_bus *bus) {
   bus->is_closed = true;
+  holt__flush_close(bus);
   holt__routes_close(bus);
   holt__calls_close(bus);
   while (!holt_list_is_empty(&bus->waiters)) {
@@ -656,6 +647,7 @@ void holt_bus_close(struct holt_bus *bus) {
 
 void holt_bus_free(struct holt_bus *bus) {
   if (bus == NULL) return;
+  holt__flush_close(bus);
   HOLT_LIST_EACH(&bus->links, node, next) forget_link(bus, HOLT_CONTAINER(node, struct holt_bus_link, node));
   HOLT_LIST_EACH(&bus->events, other, after) { /* whoever holds one lets go later */
     struct holt_bus_event *e = HOLT_CONTAINER(other, struct holt_bus_event, node);
@@ -669,6 +661,10 @@ void holt_bus_free(struct holt_bus *bus) {
   holt__missed_free(bus);
   holt__calls_free(bus);
   holt__routes_free(bus);
+  holt__branches_reset(bus);
+  holt__adverts_free(bus);
+  holt__interest_free(bus);
+  holt_writer_free(&bus->scratch);
   holt__subs_free(&bus->subs);
   holt__origins_free(&bus->origins);
   for (struct holt_list *spare = holt_list_shift(&bus->spares); spare != NULL;
@@ -680,10 +676,13 @@ void holt_bus_free(struct holt_bus *bus) {
 struct holt_sub *holt_bus_subscribe(struct holt_bus *bus, const char *pattern, size_t len, holt_event_cb cb,
                                     void *arg) {
   bus->was_heard = true;
-  return holt__subs_add(&bus->subs, pattern, len, cb, arg);
+  struct holt_sub *sub = holt__subs_add(&bus->subs, pattern, len, cb, arg);
+  holt__interest_add(bus, sub);
+  return sub;
 }
 
 void holt_bus_unsubscribe(struct holt_bus *bus, struct holt_sub *sub) {
+  holt__interest_remove(bus, sub);
   holt__subs_remove(&bus->subs, sub);
 }
 

@@ -2,7 +2,8 @@
  * gaps.
  *
  * An event is (origin boot, sequence). Each node handles it once per boot, in order per origin, and passes it
- * on to all its other links. Call from the loop's thread only. Durations are milliseconds. */
+ * on over its other links behind which a node listens to it. Call from the loop's thread only. Durations are
+ * milliseconds. */
 #ifndef HOLT_BUS_BUS_H
 #define HOLT_BUS_BUS_H
 
@@ -50,10 +51,36 @@ void holt_bus_unsubscribe(struct holt_bus *bus, struct holt_sub *sub);
 void *holt_bus_subscriber(struct holt_bus *bus, const char *pattern, size_t len, holt_event_cb cb,
                           const struct holt_sub *after);
 
+/* Write new subscriptions to the links now, instead of at the end of the turn; only the first few of a turn.
+ * Not from a callback. */
+void holt_bus_announce(struct holt_bus *bus);
+
+/* Buses of one loop. Each hears what the others emit from the moment it has subscribed. Zero-initialised. */
+struct holt_bus_group {
+  struct holt_list widened;
+};
+/* `group` is borrowed until the bus is freed. */
+void holt_bus_join(struct holt_bus *bus, struct holt_bus_group *group);
+/* For simulations of an upgrade: act as a holt that knows nothing of interest. Before the first link. */
+void holt_bus_flood(struct holt_bus *bus);
+
+/* The caller owns the memory. `cb` runs once, on a later turn: with 0, or HOLT_ECLOSED. */
+struct holt_bus_flush {
+  struct holt_list node;
+  void (*cb)(void *arg, int status);
+  void *arg;
+};
+/* Wait until this node and all that it is connected with, over any number of links, know each other's
+ * subscriptions. HOLT_ECLOSED: `cb` will not run. */
+int holt_bus_flush(struct holt_bus *bus, struct holt_bus_flush *flush);
+void holt_bus_flush_cancel(struct holt_bus_flush *flush); /* harmless after `cb` */
+/* A neighbour whose answer is missing, or NULL. Borrowed until the loop turns. */
+const char *holt_bus_flush_awaited(const struct holt_bus *bus);
+
 /* Whether anything has subscribed so far. */
 bool holt_bus_was_heard(const struct holt_bus *bus);
 
-/* Send an event to every other node. Own subscriptions do not run. The bytes are copied.
+/* Send an event to every other node that listens to it. Own subscriptions do not run. The bytes are copied.
  * 0, or: HOLT_EAGAIN     some link has no room and wants us to wait (see holt_bus_wait);
  *        HOLT_ETOOLARGE  the event would not fit into one frame;
  *        HOLT_EFULL      a link with overflow "error" is full (nothing was sent anywhere);
@@ -201,6 +228,7 @@ void holt_bus_free(struct holt_bus *bus);
 void holt_bus_link_message(struct holt_bus *bus, struct holt_link *link,
                            const struct holt_link_message *message);
 void holt_bus_link_dropped(struct holt_bus *bus, struct holt_link *link, struct holt_msg *msg, bool was_sent);
+void holt_bus_link_unnamed(struct holt_bus *bus, struct holt_link *link); /* new, or dialled in vain */
 void holt_bus_link_merged(struct holt_bus *bus, struct holt_link *link);
 void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link);
 bool holt_bus_link_notice(struct holt_bus *bus, struct holt_link *link, size_t len_max,

@@ -10,12 +10,15 @@
  *   held.c     replies and forwarded requests that wait for a route, or for room on it
  *   missed.c   events that forgotten neighbours have missed
  *   border.c   events that a neighbour may not hear, by the rules of its certificate
+ *
+ * interest.h lists the files that decide where an event goes.
  */
 #ifndef HOLT_BUS_BUS_IMPL_H
 #define HOLT_BUS_BUS_IMPL_H
 
 #include "base/map.h"
 #include "bus/bus.h"
+#include "bus/interest.h"
 #include "bus/trace.h"
 #include "bus/trie.h"
 #include "link/rights.h"
@@ -29,7 +32,6 @@
 #define HOLT_ORIGINS_MAX      65536 /* then the one silent for longest is forgotten */
 #define HOLT_HOLE_MS          5000  /* how long a hole may still be filled */
 #define HOLT_LAST_MS          1000  /* neighbours are told the last numbers this often */
-#define HOLT_DROPS_MAX        1024  /* dropped ranges remembered per link until they can be told */
 
 /* --- subject.c ------------------------------------------------------------------------------------ */
 
@@ -73,10 +75,18 @@ const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *su
 struct holt_hole {
   uint64_t from, to;
   uint64_t since_ms;
+  uint64_t lost_max;  /* so many of its events at most were for this node */
+  uint64_t reporters; /* links (by slot) that said that they do not bring it */
+  uint8_t told;       /* kinds of reports that have been passed on */
   bool is_silent;     /* lies before the first event seen: closes without gap */
-  bool is_told;       /* the word that it was dropped has been passed on */
-  bool is_withheld;   /* rules keep it from this node: closes without gap */
-  uint64_t reporters; /* links (by slot) that said it was dropped */
+};
+
+enum holt_report_kind { HOLT_REPORT_DROPPED = 1, HOLT_REPORT_WITHHELD = 2, HOLT_REPORT_PASSED = 4 };
+
+/* The link of `slot` (a bit of carriers) does not bring the numbers from..to. */
+struct holt_report {
+  enum holt_report_kind kind;
+  uint64_t from, to, slot, lost_max;
 };
 
 struct holt_origin {
@@ -87,7 +97,8 @@ struct holt_origin {
   uint64_t boot;
   char name[HOLT_NAME_MAX + 1];
   uint64_t highest;
-  uint64_t last_ms;
+  uint64_t first_ms, last_ms;
+  bool knows_us;           /* a summary of its events had this node in its audience */
   uint64_t carriers;       /* links (by slot) over which something of this origin came */
   struct holt_hole *holes; /* ascending */
   size_t hole_count, hole_cap;
@@ -116,16 +127,14 @@ struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boo
 /* Enter one event. */
 enum holt_seen holt__origin_see(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
                                 uint64_t now_ms);
-/* Numbers from..to were dropped on their way over the link of `slot` (a bit of carriers). Those that are
- * missing here and of which this is the first word are handed to `each` (in ranges). Those of which every
- * link that carries the origin has said so are given up at once. */
-void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin, uint64_t from, uint64_t to,
-                         uint64_t now_ms, uint64_t slot, void (*each)(void *arg, uint64_t from, uint64_t to),
-                         void *arg);
-/* The same for numbers that the rules of this node's certificate keep from it: they close without gap. */
-void holt__origin_withhold(struct holt_origins *origins, struct holt_origin *origin, uint64_t from,
-                           uint64_t to, uint64_t now_ms, uint64_t slot,
-                           void (*each)(void *arg, uint64_t from, uint64_t to), void *arg);
+/* Numbers that are missing here, and of which this is the first report of its kind, are handed to `each` in
+ * ranges. Those that every link that carries the origin has reported are given up at once. */
+void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin,
+                         const struct holt_report *report, uint64_t now_ms,
+                         void (*each)(void *arg, uint64_t from, uint64_t to), void *arg);
+/* Numbers above the highest that neither this node nor one behind it needs. */
+void holt__origin_pass(struct holt_origins *origins, struct holt_origin *origin, uint64_t from, uint64_t to,
+                       uint64_t now_ms);
 /* A neighbour says that `number` was the last one: what is missing up to it may still come, for five seconds.
  */
 void holt__origin_last(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
@@ -142,13 +151,19 @@ struct holt_bus_link {
   struct holt_list node;  /* in bus->links */
   struct holt_link *link; /* NULL: gone */
   uint32_t refs;
-  uint64_t slot;            /* its bit in holt_origin.carriers */
-  uint64_t told_changes;    /* last numbers were told up to this change … */
-  uint64_t told_sequence;   /* … and of our own events up to this one */
-  struct holt_list blocked; /* events that wait for its credit to be acknowledged */
-  struct holt_list held;    /* replies and requests that wait for room */
-  struct holt_wire_range *drops;
-  size_t drop_count, drop_cap;
+  uint64_t slot;                /* its bit in holt_origin.carriers */
+  uint64_t told_changes;        /* last numbers were told up to this change … */
+  uint64_t told_sequence;       /* … and of our own events up to this one */
+  struct holt_list blocked;     /* events that wait for its credit to be acknowledged */
+  struct holt_list held;        /* replies and requests that wait for room */
+  struct holt_summaries drops;  /* of what left its buffer: sent in that place */
+  struct holt_summaries passed; /* of what never entered it: sent behind it */
+  struct holt_gossip gossip;
+  size_t index; /* in branches->every; valid, as the next two, while branches are computed */
+  struct holt_bus_link *next_in_branch;
+  struct holt_audience *audience;
+  struct holt_audience *covering; /* the last for which holt__branches_are_within held … */
+  uint64_t covering_epoch;        /* … and when */
   struct holt_withheld *withheld; /* see border.c; NULL: nothing ever was */
 };
 
@@ -332,7 +347,7 @@ void holt__held_free(struct holt_bus *bus); /* when all links are gone */
 #define HOLT_MISSED_RANGES 16
 
 /* The link is about to be freed: keep the missed ranges that its remote has not been told about. */
-void holt__missed_keep(struct holt_bus *bus, const struct holt_bus_link *bl);
+void holt__missed_keep(struct holt_bus *bus, struct holt_bus_link *bl);
 /* The link is up: report the events that its remote missed before it was forgotten. */
 void holt__missed_tell(struct holt_bus *bus, struct holt_bus_link *bl);
 void holt__missed_free(struct holt_bus *bus);
@@ -342,9 +357,12 @@ void holt__missed_free(struct holt_bus *bus);
 /* These events are not for the node at the other end: it is told soon that it does not miss them. */
 void holt__border_withhold(struct holt_bus *bus, struct holt_bus_link *bl,
                            const struct holt_wire_range *range);
+/* A neighbour has withheld them from this node. */
+void holt__border_hear(struct holt_bus *bus, struct holt_bus_link *from, const struct holt_wire_range *range);
 /* Whether there is something to tell, and telling it. */
 bool holt__border_has_news(const struct holt_bus_link *bl);
 void holt__border_tell(struct holt_bus *bus, struct holt_bus_link *bl);
+void holt__border_tell_all(struct holt_bus *bus);
 /* The link is up, and its remote may be another than the events in the buffer were meant for. */
 void holt__border_open(struct holt_bus *bus, struct holt_bus_link *bl);
 
@@ -370,6 +388,17 @@ struct holt_bus {
   struct holt_timer timer; /* holes, and telling last numbers */
   uint64_t slots;          /* bits given to links */
   uint64_t told_ms;        /* when last numbers were told */
+  size_t link_count;
+  struct holt_bus_link *awaited; /* the link that had no room for the last emit */
+  struct holt_interest interest;
+  struct holt_adverts adverts;
+  struct holt_branches branches;
+  struct holt_runs runs;
+  struct holt_flushes flushes;
+  struct holt_writer scratch;
+  struct holt_wire_range gap; /* the origin of lost events that are not reported yet … */
+  uint64_t gap_count;         /* … and how many */
+  bool is_flooding;           /* see holt_bus_flood */
   struct holt_routes routes;
   struct holt_calls calls;
   struct holt_held held;
@@ -384,8 +413,16 @@ struct holt_bus {
 };
 
 struct holt_bus_link *holt__bus_link(struct holt_bus *bus, struct holt_link *link);
-/* These events will not be sent over the link: the next notice reports that. */
-void holt__bus_link_missed(struct holt_bus_link *bl, const struct holt_wire_range *range);
+/* A range of one number. */
+struct holt_wire_range holt__bus_range(uint64_t boot, struct holt_buf origin, uint64_t number);
+/* A message for housekeeping, of bounded size. Never NULL. */
+struct holt_msg *holt__bus_quiet_msg(struct holt_bus *bus, enum holt_wire_type type, size_t len);
+/* Something of this origin has come over the link. */
+struct holt_origin *holt__bus_origin_over(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t boot,
+                                          struct holt_buf name);
+/* A neighbour that may not emit everything speaks for itself only: a false number or advert would keep events
+ * of others from their handlers. */
+bool holt__bus_may_speak_of(const struct holt_bus_link *bl, uint64_t boot);
 
 /* The event of a message that came in, with a copy of its bytes. NULL when memory is out. */
 struct holt_bus_event *holt__event_new(struct holt_bus *bus, struct holt_bus_link *from,

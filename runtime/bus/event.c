@@ -13,7 +13,10 @@
 void holt__bus_link_release(struct holt_bus_link *bl) {
   if (--bl->refs > 0) return;
   HOLT_ASSERT(bl->link == NULL);
-  free(bl->drops);
+  holt_summaries_free(&bl->drops);
+  holt_summaries_free(&bl->passed);
+  holt_audience_release(bl->covering);
+  holt_writer_free(&bl->gossip.in);
   free(bl->withheld);
   free(bl);
 }

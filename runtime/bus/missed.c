@@ -11,13 +11,13 @@
 struct missed {
   struct holt_list node; /* in bus->missed, the one forgotten last at the end */
   char name[HOLT_NAME_MAX + 1];
-  size_t count;
-  struct holt_wire_range ranges[];
+  struct holt_summaries summaries;
 };
 
 static void let_go(struct holt_bus *bus, struct missed *missed) {
   bus->missed_count--;
   holt_list_remove(&missed->node);
+  holt_summaries_free(&missed->summaries);
   free(missed);
 }
 
@@ -29,16 +29,16 @@ static struct missed *find(const struct holt_bus *bus, const char *name) {
   return NULL;
 }
 
-void holt__missed_keep(struct holt_bus *bus, const struct holt_bus_link *bl) {
+void holt__missed_keep(struct holt_bus *bus, struct holt_bus_link *bl) {
   const char *name = holt_link_name(bl->link);
-  if (bl->drop_count == 0 || *name == '\0' || bus->is_closed || holt_link_is_left(bl->link)) return;
+  holt_summaries_move(&bl->drops, &bl->passed);
+  if (bl->drops.count == 0 || *name == '\0' || bus->is_closed || holt_link_is_left(bl->link)) return;
   struct missed *old = find(bus, name);
   if (old != NULL) let_go(bus, old);
-  size_t count = bl->drop_count < HOLT_MISSED_RANGES ? bl->drop_count : HOLT_MISSED_RANGES;
-  struct missed *missed = holt_alloc(sizeof *missed + count * sizeof missed->ranges[0]);
+  struct missed *missed = holt_alloc(sizeof *missed);
   snprintf(missed->name, sizeof missed->name, "%s", name);
-  missed->count = count;
-  memcpy(missed->ranges, bl->drops + bl->drop_count - count, count * sizeof missed->ranges[0]);
+  holt_summaries_shrink(&bl->drops, HOLT_MISSED_RANGES);
+  holt_summaries_move(&missed->summaries, &bl->drops);
   holt_list_push(&bus->missed, &missed->node);
   if (++bus->missed_count > HOLT_MISSED_MAX)
     let_go(bus, HOLT_CONTAINER(bus->missed.next, struct missed, node));
@@ -47,7 +47,7 @@ void holt__missed_keep(struct holt_bus *bus, const struct holt_bus_link *bl) {
 void holt__missed_tell(struct holt_bus *bus, struct holt_bus_link *bl) {
   struct missed *missed = bus->missed_count == 0 ? NULL : find(bus, holt_link_name(bl->link));
   if (missed == NULL) return;
-  for (size_t i = 0; i < missed->count; i++) holt__bus_link_missed(bl, &missed->ranges[i]);
+  holt_summaries_move(&bl->drops, &missed->summaries);
   let_go(bus, missed);
   holt_link_notice(bl->link);
 }

@@ -51,6 +51,7 @@ struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boo
     forget_old(origins, now_ms);
     origin = holt_alloc(sizeof *origin);
     origin->boot = boot;
+    origin->first_ms = now_ms;
     snprintf(origin->name, sizeof origin->name, "%.*s", (int)name.len, (const char *)name.data);
     holt_list_init(&origin->node);
     holt_list_init(&origin->changed);
@@ -78,7 +79,8 @@ static void remove_hole(struct holt_origins *origins, struct holt_origin *origin
 static void close_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at) {
   struct holt_hole hole = origin->holes[at];
   remove_hole(origins, origin, at);
-  if (!hole.is_silent && !hole.is_withheld) origins->on_gap(origins->arg, origin, hole.to - hole.from + 1);
+  uint64_t lost = hole.lost_max <= hole.to - hole.from ? hole.lost_max : hole.to - hole.from + 1;
+  if (!hole.is_silent && lost > 0) origins->on_gap(origins->arg, origin, lost);
 }
 
 static size_t oldest_hole(const struct holt_origin *origin) {
@@ -100,7 +102,19 @@ static void insert_hole(struct holt_origins *origins, struct holt_origin *origin
   origins->hole_count++;
 }
 
+/* In the older half: those that are open only for nodes behind this one. On a loop each second event can
+ * leave one. */
+static void close_unwanted(struct holt_origins *origins, struct holt_origin *origin) {
+  size_t kept = 0;
+  for (size_t i = 0; i < origin->hole_count; i++)
+    if (i >= origin->hole_count / 2 || origin->holes[i].lost_max > 0)
+      origin->holes[kept++] = origin->holes[i];
+  origins->hole_count -= origin->hole_count - kept;
+  origin->hole_count = kept;
+}
+
 static void bound_holes(struct holt_origins *origins, struct holt_origin *origin) {
+  if (origin->hole_count > HOLT_HOLES_MAX) close_unwanted(origins, origin);
   while (origin->hole_count > HOLT_HOLES_MAX) close_hole(origins, origin, oldest_hole(origin));
 }
 
@@ -132,6 +146,7 @@ static void miss_below(struct holt_origins *origins, struct holt_origin *origin,
               (struct holt_hole){.from = origin->highest + 1,
                                  .to = number - 1,
                                  .since_ms = now_ms,
+                                 .lost_max = UINT64_MAX,
                                  .is_silent = origin->highest == 0});
 }
 
@@ -173,24 +188,26 @@ static size_t split_hole(struct holt_origins *origins, struct holt_origin *origi
   return at + 1;
 }
 
-static void report(struct holt_origins *origins, struct holt_origin *origin, uint64_t from, uint64_t to,
-                   uint64_t now_ms, uint64_t slot, bool is_withheld,
-                   void (*each)(void *arg, uint64_t from, uint64_t to), void *arg) {
+void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin,
+                         const struct holt_report *report, uint64_t now_ms,
+                         void (*each)(void *arg, uint64_t from, uint64_t to), void *arg) {
+  uint64_t from = report->from, to = report->to;
   if (to > origin->highest) {
     uint64_t begin = from > origin->highest ? from : origin->highest + 1;
     miss_below(origins, origin, begin, now_ms);
     insert_hole(origins, origin, origin->hole_count,
-                (struct holt_hole){.from = begin, .to = to, .since_ms = now_ms});
+                (struct holt_hole){.from = begin, .to = to, .since_ms = now_ms, .lost_max = UINT64_MAX});
     raise_highest(origins, origin, to);
   }
   for (size_t at = hole_at(origin, from); at < origin->hole_count && origin->holes[at].from <= to;) {
     at = split_hole(origins, origin, at, from);
     if (origin->holes[at].to > to) split_hole(origins, origin, at, to + 1);
     struct holt_hole *hole = &origin->holes[at];
-    if (is_withheld ? !hole->is_withheld : !hole->is_told) each(arg, hole->from, hole->to);
-    hole->is_told = hole->is_told || !is_withheld;
-    hole->is_withheld = hole->is_withheld || is_withheld;
-    hole->reporters |= slot & ~HOLT_SLOT_SHARED;
+    bool is_sharper = report->lost_max < hole->lost_max;
+    if (is_sharper || (hole->told & report->kind) == 0) each(arg, hole->from, hole->to);
+    if (is_sharper) hole->lost_max = report->lost_max;
+    hole->told |= (uint8_t)report->kind;
+    hole->reporters |= report->slot & ~HOLT_SLOT_SHARED;
     hole->is_silent = false;
     if ((origin->carriers & ~hole->reporters) == 0)
       close_hole(origins, origin, at);
@@ -200,16 +217,12 @@ static void report(struct holt_origins *origins, struct holt_origin *origin, uin
   bound_holes(origins, origin);
 }
 
-void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin, uint64_t from, uint64_t to,
-                         uint64_t now_ms, uint64_t slot, void (*each)(void *arg, uint64_t from, uint64_t to),
-                         void *arg) {
-  report(origins, origin, from, to, now_ms, slot, false, each, arg);
-}
-
-void holt__origin_withhold(struct holt_origins *origins, struct holt_origin *origin, uint64_t from,
-                           uint64_t to, uint64_t now_ms, uint64_t slot,
-                           void (*each)(void *arg, uint64_t from, uint64_t to), void *arg) {
-  report(origins, origin, from, to, now_ms, slot, true, each, arg);
+void holt__origin_pass(struct holt_origins *origins, struct holt_origin *origin, uint64_t from, uint64_t to,
+                       uint64_t now_ms) {
+  HOLT_ASSERT(from > origin->highest);
+  miss_below(origins, origin, from, now_ms);
+  raise_highest(origins, origin, to);
+  bound_holes(origins, origin);
 }
 
 void holt__origin_last(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,

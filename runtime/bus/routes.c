@@ -157,6 +157,7 @@ void holt__routes_lost(struct holt_bus *bus) {
 }
 
 void holt__routes_hurry(struct holt_bus *bus) {
+  holt__interest_hurry(bus);
   if (holt_timer_is_active(&bus->routes.tell) && !bus->is_closed) tell(bus);
 }
 

@@ -15,6 +15,7 @@ enum { HOLT_TRACE_STEPS = 32768, HOLT_TRACE_TEXT = 95 };
   X(KEPT, "kept")           /* the peer, which is away */                                                    \
   X(DROPPED, "dropped")     /* the peer */                                                                   \
   X(WITHHELD, "withheld")   /* the peer */                                                                   \
+  X(UNWANTED, "unwanted")   /* the peer */                                                                   \
   X(UNHEARD, "unheard")     /* nothing: no handler matches */                                                \
   X(WAITING, "waiting")     /* the place of the handler, as for the next two */                              \
   X(HANDLED, "handled")                                                                                      \

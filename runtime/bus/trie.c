@@ -112,6 +112,15 @@ struct holt_trie_item *holt_trie_next(const struct holt_trie_item *item) {
                                              : HOLT_CONTAINER(item->node.next, struct holt_trie_item, node);
 }
 
+struct holt_buf holt_trie_pattern(const struct holt_trie_item *item, char room[256]) {
+  char *end = room + 256, *at = end;
+  for (const struct holt_trie_node *node = item->at; node->parent != NULL; node = node->parent) {
+    if (at != end) *--at = '.';
+    at = memcpy(at - node->len, node->word, node->len);
+  }
+  return holt_buf(at, (size_t)(end - at));
+}
+
 struct holt_trie_item *holt_trie_exact(const struct holt_trie *trie, const char *pattern, size_t len) {
   struct holt_trie_node *node = trie->root;
   for (size_t at = 0; at <= len && node != NULL;) {

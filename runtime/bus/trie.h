@@ -3,6 +3,7 @@
 #ifndef HOLT_BUS_TRIE_H
 #define HOLT_BUS_TRIE_H
 
+#include "base/buf.h"
 #include "base/list.h"
 #include "base/map.h"
 
@@ -24,6 +25,8 @@ void holt_trie_remove(struct holt_trie *trie, struct holt_trie_item *item);
 /* The oldest item of this very pattern, and the one after an item; NULL: none. */
 struct holt_trie_item *holt_trie_exact(const struct holt_trie *trie, const char *pattern, size_t len);
 struct holt_trie_item *holt_trie_next(const struct holt_trie_item *item);
+/* The pattern of an item; it lies in `room`. */
+struct holt_buf holt_trie_pattern(const struct holt_trie_item *item, char room[256]);
 /* Every item whose pattern covers a valid subject. `each` must not change the trie. */
 void holt_trie_match(const struct holt_trie *trie, const char *subject, size_t len,
                      void (*each)(void *arg, struct holt_trie_item *item), void *arg);

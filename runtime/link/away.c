@@ -91,9 +91,7 @@ static uint64_t events_left(const struct holt_link *link, uint64_t max) {
   return count < max ? count + count_events(&out->pending, max - count) : count;
 }
 
-/* Whether the address leads to a node of this bus, as far as is known: not to this node itself, nor to one of
- * another channel or version, and it was not only learned from other nodes. */
-static bool is_for_us(const struct holt_link *link) {
+bool holt_link_is_for_us(const struct holt_link *link) {
   if (link->name[0] != '\0') return true;
   if (link->refused_why == HOLT_ESELF || link->refused_why == HOLT_ECHANNEL ||
       link->refused_why == HOLT_EVERSION || link->refused_why == HOLT_ESECRET)
@@ -104,7 +102,8 @@ static bool is_for_us(const struct holt_link *link) {
 }
 
 static bool is_awaited(const struct holt_link *link, uint64_t patience_ms) {
-  if (link->is_doomed || link->has_parted || holt_link_is_up(link) || !is_for_us(link)) return false;
+  if (link->is_doomed || link->has_parted || holt_link_is_up(link) || !holt_link_is_for_us(link))
+    return false;
   uint64_t absent_ms = holt_env_now_ms(link->links->env) - link->absent_since_ms;
   return absent_ms < patience_ms && events_left(link, 1) > 0;
 }
@@ -135,7 +134,7 @@ uint64_t holt_links_give_up(struct holt_links *links, char whom[HOLT_WHOM_MAX]) 
   const char *first = NULL;
   HOLT_LIST_EACH(&links->links, node, next) {
     struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
-    uint64_t count = link->is_doomed || !is_for_us(link) ? 0 : events_left(link, UINT64_MAX);
+    uint64_t count = link->is_doomed || !holt_link_is_for_us(link) ? 0 : events_left(link, UINT64_MAX);
     if (count == 0) continue;
     if (first == NULL)
       first = holt_link_label(link);

@@ -225,6 +225,7 @@ struct holt_link *holt__link_new(struct holt_links *links) {
   }
   holt_list_push(&links->links, &link->node);
   holt_timer_start(&link->age_timer, 50);
+  if (links->ops->on_link_new != NULL) links->ops->on_link_new(links->arg, link);
   return link;
 }
 
@@ -443,8 +444,9 @@ bool holt_link_is_up(const struct holt_link *link) {
 static bool is_absent_buffer_full(const struct holt_link *link, enum holt_lane lane, size_t len) {
   const struct holt_links_config *config = &link->links->config;
   const struct holt_ring *pending = &link->out[lane].pending;
-  return pending->count >= config->buffer_max ||
-         (pending->count > 0 && pending->bytes + len > config->buffer_bytes);
+  size_t count = pending->count - pending->quiet;
+  return count >= config->buffer_max ||
+         (count > 0 && pending->bytes - pending->quiet_bytes + len > config->buffer_bytes);
 }
 
 static bool has_credit(const struct holt_link *link, enum holt_lane lane, size_t len) {
@@ -527,7 +529,7 @@ void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg
     return;
   }
   link->links->has_away_events = true;
-  while (out->pending.count > 0 && is_absent_buffer_full(link, lane, msg->len))
+  while (!msg->is_quiet && out->pending.count > 0 && is_absent_buffer_full(link, lane, msg->len))
     drop(link, lane, holt__lane_out_shift(out), HOLT_EFULL, false);
   if (link->links->config.buffer_max == 0)
     drop(link, lane, holt_msg_retain(msg), HOLT_EFULL, false);

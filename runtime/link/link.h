@@ -89,7 +89,7 @@ struct holt_msg {
   uint32_t refs;
   uint8_t type; /* enum holt_wire_type */
   uint8_t flags;
-  bool is_quiet;    /* housekeeping: when it is dropped only its owner hears of it (on_dropped) */
+  bool is_quiet;    /* housekeeping: takes no room from others; only on_dropped tells of its loss */
   uint64_t born_ms; /* loop time at which it was (or seems to have been) emitted */
   uint64_t tag[2];  /* for the owner: the bus keeps origin boot and sequence here */
   uint32_t queued;  /* for link/: how many rings hold it */
@@ -137,7 +137,8 @@ struct holt_peer_notice {
 /* All run inside the loop; none may free the links. Any may be NULL. */
 struct holt_links_ops {
   void (*on_peer)(void *arg, struct holt_peer *peer, const struct holt_peer_notice *notice);
-  /* A link exists (known or unknown by name), and it is about to be freed. */
+  /* A link was made, and has no name yet; it is up; down; about to be freed. */
+  void (*on_link_new)(void *arg, struct holt_link *link);
   void (*on_link_up)(void *arg, struct holt_link *link);
   void (*on_link_down)(void *arg, struct holt_link *link); /* it lost its connection */
   void (*on_link_gone)(void *arg, struct holt_link *link);
@@ -181,6 +182,8 @@ bool holt_links_is_alone(const struct holt_links *links);
 bool holt_links_is_leaf(const struct holt_links *links);
 /* Cut every connection; those that we dial are closed for good, listeners stay. */
 void holt_links_disconnect(struct holt_links *links);
+/* Write what waits for the end of the turn. Not from a callback. */
+void holt_links_flush(struct holt_links *links);
 /* Whether neighbours have to prove a secret. */
 bool holt_links_has_secret(const struct holt_links *links);
 /* The value of a limit and how often it was reached. Returns whether `used` has a meaning for it. */
@@ -235,6 +238,9 @@ struct holt_link_status {
 };
 void holt_link_status(const struct holt_link *link, struct holt_link_status *out);
 bool holt_link_is_up(const struct holt_link *link);
+/* Whether the address leads to a node of this bus, as far as is known: not to this node itself, nor to one of
+ * another channel or version, and it was not only learned from other nodes. */
+bool holt_link_is_for_us(const struct holt_link *link);
 /* Its node has said goodbye, and that no events need to be kept for it. */
 bool holt_link_is_left(const struct holt_link *link);
 /* Send a notice with the content from on_notice, before any other message. */

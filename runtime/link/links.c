@@ -45,6 +45,10 @@ static void flush(void *arg) {
     holt__conn_flush(HOLT_CONTAINER(node, struct holt_conn, dirty));
 }
 
+void holt_links_flush(struct holt_links *links) {
+  flush(links);
+}
+
 static void tell_room(void *arg) {
   struct holt_links *links = arg;
   if (links->ops->on_room != NULL) links->ops->on_room(links->arg);

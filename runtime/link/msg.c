@@ -31,13 +31,19 @@ void holt_msg_release(struct holt_msg *msg) {
 
 static void count_in(struct holt_ring *ring, struct holt_msg *msg) {
   ring->bytes += msg->len;
-  ring->quiet += msg->is_quiet;
+  if (msg->is_quiet) {
+    ring->quiet++;
+    ring->quiet_bytes += msg->len;
+  }
   if (ring->load != NULL && msg->queued++ == 0) *ring->load += sizeof *msg + msg->len;
 }
 
 static void count_out(struct holt_ring *ring, struct holt_msg *msg) {
   ring->bytes -= msg->len;
-  ring->quiet -= msg->is_quiet;
+  if (msg->is_quiet) {
+    ring->quiet--;
+    ring->quiet_bytes -= msg->len;
+  }
   if (ring->load != NULL && --msg->queued == 0) *ring->load -= sizeof *msg + msg->len;
 }
 

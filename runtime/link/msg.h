@@ -9,7 +9,7 @@ struct holt_ring {
   struct holt_msg **slots;
   size_t cap; /* power of two or 0 */
   size_t head, count;
-  uint64_t bytes;
+  uint64_t bytes, quiet_bytes;
   size_t quiet;   /* how many are housekeeping */
   size_t blank;   /* so many at the front are known to be empty messages */
   uint64_t *load; /* memory of the messages in all rings that share it, each counted once; or NULL */

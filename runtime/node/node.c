@@ -56,6 +56,8 @@ struct holt_node_config holt_node_defaults(void) {
 
 static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_notice *notice) {
   struct holt_node *node = arg;
+  struct holt_link *link = notice->event == HOLT_PEER_BACKOFF ? holt_peer_link(peer) : NULL;
+  if (link != NULL && *holt_link_name(link) == '\0') holt_bus_link_unnamed(node->bus, link);
   if (node->ops->on_peer != NULL) node->ops->on_peer(node->arg, peer, notice);
 }
 
@@ -70,6 +72,10 @@ static void tell_cluster(struct holt_node *node) {
 
 const char *holt_node_near_host(const struct holt_node *node) {
   return node->near_host;
+}
+
+static void on_link_new(void *arg, struct holt_link *link) {
+  holt_bus_link_unnamed(((struct holt_node *)arg)->bus, link);
 }
 
 static void on_link_up(void *arg, struct holt_link *link) {
@@ -146,6 +152,7 @@ static void on_no_peer(void *arg, uint64_t count) {
 }
 
 static const struct holt_links_ops links_ops = {.on_peer = on_peer,
+                                                .on_link_new = on_link_new,
                                                 .on_link_up = on_link_up,
                                                 .on_link_down = on_link_down,
                                                 .on_link_gone = on_link_gone,

@@ -19,6 +19,16 @@
 
 struct run;
 
+/* Each pattern covers its own subject only. */
+static const struct {
+  const char *subject, *pattern;
+} topics[] = {{"load.test", "load.test"},
+              {"load.more.test", "*.more.*"},
+              {"order.new.1", "order.>"},
+              {"tick", "*"},
+              {"a.b.c.d.e.f.g.h.i.j", "a.*.c.d.e.f.g.h.i.j"}};
+#define TOPICS (sizeof topics / sizeof topics[0])
+
 /* What one node has handled of one other. */
 struct tally {
   uint64_t highest; /* in this boot */
@@ -42,6 +52,8 @@ struct member {
   struct holt_node *node;
   uint64_t boot;
   unsigned emitted;
+  bool is_probed;  /* it has subscribed during the faults */
+  unsigned probes; /* heard */
   struct holt_timer emit_timer;
   struct holt_bus_waiter waiter;
   bool is_waiting;
@@ -92,6 +104,26 @@ static bool is_reborn(const struct run *run, unsigned index) {
   return run->config->restarts && index == 0;
 }
 
+/* --- Who listens to what: functions of the seed --------------------------------------------------- */
+
+static uint64_t draw(const struct member *m, uint64_t what) {
+  return holt_hash_u64(holt_hash_u64(m->run->config->seed * NODES_MAX + m->index) + what);
+}
+
+static size_t topic_of(const struct member *origin, uint64_t number) {
+  return draw(origin, 100 + number / (1 + draw(origin, 0) % 3)) % TOPICS;
+}
+
+static bool listens(const struct member *m, size_t topic) {
+  return !m->run->config->selective || draw(m, 10 + topic) % 3 == 0;
+}
+
+static uint64_t wanted_up_to(const struct member *m, const struct member *origin, uint64_t last) {
+  uint64_t count = 0;
+  for (uint64_t number = 1; number <= last; number++) count += listens(m, topic_of(origin, number));
+  return count;
+}
+
 /* --- Handling ------------------------------------------------------------------------------------- */
 
 static void handler_returns(void *arg) {
@@ -139,6 +171,11 @@ static bool has_loops(const struct holt_bus_sim_config *config) {
   return config->shape == HOLT_SHAPE_RING || config->shape == HOLT_SHAPE_RANDOM;
 }
 
+/* Otherwise a gap may also count events of other subjects: docs/guarantees.md lists when. */
+static bool are_gaps_exact(const struct holt_bus_sim_config *config) {
+  return !config->selective || !(config->old_nodes || config->restarts);
+}
+
 /* On a graph without loops there is one way for everything: events come in the order they were emitted, and
  * the word about those that were dropped comes in their place. */
 static void check_place(struct member *m, const struct member *origin, const struct holt_event *event) {
@@ -149,8 +186,8 @@ static void check_place(struct member *m, const struct member *origin, const str
     broken(run, "%s handled event %llu of %s late, though there is only one way", m->name,
            (unsigned long long)event->sequence, origin->name);
   /* What a stalled link drops may be told behind what its buffer drops later. */
-  if (run->config->slow_handlers || run->config->steady) return;
-  if (tally->handled_in_boot + tally->lost_in_boot != event->sequence - 1)
+  if (run->config->slow_handlers || run->config->steady || !are_gaps_exact(run->config)) return;
+  if (tally->handled_in_boot + tally->lost_in_boot != wanted_up_to(m, origin, event->sequence - 1))
     broken(run, "%s handled event %llu of %s when it had handled %llu before and was told of %llu lost",
            m->name, (unsigned long long)event->sequence, origin->name,
            (unsigned long long)tally->handled_in_boot, (unsigned long long)tally->lost_in_boot);
@@ -229,7 +266,8 @@ static void emit_next(void *arg) {
   uint8_t payload[8];
   holt_put_u64(payload, m->emitted + 1);
   struct holt_bus *bus = holt_node_bus(m->node);
-  int rc = holt_bus_emit(bus, "load.test", 9, 0, holt_buf(payload, sizeof payload), NULL);
+  const char *subject = topics[topic_of(m, m->emitted + 1)].subject;
+  int rc = holt_bus_emit(bus, subject, strlen(subject), 0, holt_buf(payload, sizeof payload), NULL);
   if (rc == HOLT_EAGAIN) {
     m->is_waiting = true;
     holt_bus_wait(bus, &m->waiter, emit_again, m);
@@ -283,6 +321,11 @@ static struct holt_node_config settings(const struct member *m) {
   return c;
 }
 
+/* By its boot: a restart may be an upgrade, or the way back. */
+static bool is_old(const struct member *m) {
+  return m->run->config->old_nodes && draw(m, m->boot) % 3 == 0;
+}
+
 static void start(struct run *run, unsigned index) {
   struct member *m = &run->members[index];
   struct holt_err err;
@@ -296,7 +339,11 @@ static void start(struct run *run, unsigned index) {
     if (holt_node_listen(m->node, address, NULL, &err) != 0) broken(run, "%s: %s", m->name, err.message);
   }
   m->boot = holt_node_boot(m->node);
-  holt_bus_subscribe(holt_node_bus(m->node), ">", 1, on_event, m);
+  m->is_probed = false;
+  if (is_old(m)) holt_bus_flood(holt_node_bus(m->node));
+  for (size_t i = 0; i < TOPICS; i++)
+    if (listens(m, i))
+      holt_bus_subscribe(holt_node_bus(m->node), topics[i].pattern, strlen(topics[i].pattern), on_event, m);
   holt_timer_init(&m->emit_timer, m->env, emit_next, m);
   holt_timer_init(&m->pace, m->env, handle_next, m);
   m->waiter = (struct holt_bus_waiter){0};
@@ -324,6 +371,74 @@ static void kill_member(struct run *run, unsigned index) {
   m->node = NULL;
   HOLT_LIST_EACH(&m->owing, node, next) handler_returns(HOLT_CONTAINER(node, struct owing, node));
   holt_env_free(m->env);
+}
+
+/* --- Probes: subscriptions made later ------------------------------------------------------------- */
+
+static void on_probe(void *arg, struct holt_event *event) {
+  ((struct member *)arg)->probes++;
+  holt_event_done(event);
+}
+
+static void subscribe_probe(struct member *m) {
+  if (m->node == NULL || m->is_probed) return;
+  m->is_probed = true;
+  holt_bus_subscribe(holt_node_bus(m->node), "probe.early", 11, on_probe, m);
+}
+
+static unsigned emitters(const struct run *run) {
+  return run->config->nodes < 8 ? run->config->nodes : 8;
+}
+
+/* Returns how many events came in at all nodes together. */
+static uint64_t emit_probes(struct run *run, const char *subject) {
+  struct holt_bus_stats stats;
+  uint64_t received = 0;
+  for (unsigned i = 0; i < run->config->nodes; i++) {
+    struct holt_bus *bus = holt_node_bus(run->members[i].node);
+    run->members[i].probes = 0;
+    holt_bus_stats(bus, &stats);
+    received -= stats.received;
+    if (i < emitters(run) && holt_bus_emit(bus, subject, strlen(subject), 0, holt_buf("", 0), NULL) != 0)
+      broken(run, "n%u could not emit %s", i, subject);
+  }
+  holt_sim_run(run->sim, 3000);
+  for (unsigned i = 0; i < run->config->nodes; i++) {
+    holt_bus_stats(holt_node_bus(run->members[i].node), &stats);
+    received += stats.received;
+  }
+  return received;
+}
+
+static void check_probes(struct member *m, const char *when) {
+  if (m->probes != emitters(m->run) - (m->index < emitters(m->run)))
+    broken(m->run, "%s subscribed %s, and heard only %u nodes", m->name, when, m->probes);
+}
+
+static void on_flushed(void *is_done, int status) {
+  *(bool *)is_done = status == 0;
+}
+
+static void probe(struct run *run) {
+  emit_probes(run, "probe.early");
+  for (unsigned i = 0; i < run->config->nodes; i++)
+    if (run->members[i].is_probed) check_probes(&run->members[i], "during the faults");
+  if (emit_probes(run, "probe.late") > 0 && !run->config->old_nodes)
+    broken(run, "an event without a listener was sent");
+  struct member *m = &run->members[holt_rand_below(&run->rand, run->config->nodes)];
+  const struct edge *e = &run->edges[holt_rand_below(&run->rand, run->edge_count)];
+  bool is_done = false;
+  struct holt_bus_flush flush = {.cb = on_flushed, .arg = &is_done};
+  holt_bus_subscribe(holt_node_bus(m->node), "probe.late", 10, on_probe, m);
+  if (holt_bus_flush(holt_node_bus(m->node), &flush) != 0) return;
+  if (run->config->shape == HOLT_SHAPE_RING)
+    holt_sim_break(run->sim, run->members[e->a].name, run->members[e->b].name);
+  for (uint64_t end = holt_sim_now_ms(run->sim) + SETTLE_MS; !is_done && holt_sim_now_ms(run->sim) < end;)
+    holt_sim_step(run->sim);
+  holt_bus_flush_cancel(&flush);
+  if (!is_done) broken(run, "the flush of %s did not end", m->name);
+  emit_probes(run, "probe.late");
+  check_probes(m, "before a flush");
 }
 
 /* --- Faults --------------------------------------------------------------------------------------- */
@@ -385,6 +500,7 @@ static void run_faults(struct run *run) {
       const struct edge *e = &run->edges[holt_rand_below(&run->rand, run->edge_count)];
       holt_sim_break(run->sim, run->members[e->a].name, run->members[e->b].name);
     }
+    if (holt_rand_below(&run->rand, 40) == 0) subscribe_probe(&run->members[fault.b]);
     if (fault.kind == FAULT_NONE)
       inject(run, &fault);
     else if (holt_sim_now_ms(run->sim) >= fault.heal_ms)
@@ -441,13 +557,14 @@ static void check_tally(struct run *run, const struct member *m, const struct me
   /* One boot may have handled what the next was told to have lost, or have died between hearing of a loss and
    * telling it. */
   bool is_excused = is_reborn(run, m->index) && may_lose;
-  bool is_too_few = !is_excused && ever + tally->lost < origin->emitted;
-  bool is_too_many = handled + tally->lost_in_boot > origin->emitted;
+  uint64_t wanted = wanted_up_to(m, origin, origin->emitted);
+  bool is_too_few = !is_excused && ever + tally->lost < wanted;
+  bool is_too_many = handled + tally->lost_in_boot > (are_gaps_exact(run->config) ? wanted : origin->emitted);
   if (is_too_few || is_too_many)
     broken(run,
            "%s handled %llu (%llu in its last boot) and was told to have lost %llu (%llu) of %u events of %s",
            m->name, (unsigned long long)ever, (unsigned long long)handled, (unsigned long long)tally->lost,
-           (unsigned long long)tally->lost_in_boot, origin->emitted, origin->name);
+           (unsigned long long)tally->lost_in_boot, (unsigned)wanted, origin->name);
 }
 
 static bool is_quiet(struct run *run) {
@@ -517,6 +634,8 @@ struct holt_bus_sim_config holt_bus_sim_draw(uint64_t seed) {
   config.steady = handlers == 2;
   config.crossed_dials = holt_rand_below(&r, 2) == 0;
   config.many_dials = holt_rand_below(&r, 3) == 0;
+  config.selective = holt_rand_below(&r, 4) != 0;
+  config.old_nodes = holt_rand_below(&r, 3) == 0;
   return config;
 }
 
@@ -532,13 +651,14 @@ struct holt_bus_sim_config holt_bus_sim_draw_large(uint64_t seed) {
 
 void holt_bus_sim_describe(const struct holt_bus_sim_config *c, char out[300]) {
   static const char *const shapes[] = {"pair", "chain", "tree", "ring", "random"};
-  snprintf(out, 300, "seed %llu: %s of %u nodes, %u emits each%s%s%s%s%s%s%s%s%s%s%s",
+  snprintf(out, 300, "seed %llu: %s of %u nodes, %u emits each%s%s%s%s%s%s%s%s%s%s%s%s%s",
            (unsigned long long)c->seed, shapes[c->shape], c->nodes, c->emits,
            c->small_buffers ? ", small buffers" : "", c->waits ? ", overflow wait" : "",
            c->errors ? ", overflow error" : "", c->breaks ? ", breaks" : "",
            c->partitions ? ", partitions" : "", c->pauses ? ", pauses" : "", c->restarts ? ", restarts" : "",
            c->slow_handlers ? ", slow handlers" : "", c->steady ? ", steady handlers" : "",
-           c->many_dials ? ", many dials" : "", c->crossed_dials ? ", crossed dials" : "");
+           c->many_dials ? ", many dials" : "", c->crossed_dials ? ", crossed dials" : "",
+           c->selective ? ", selective" : "", c->old_nodes ? ", old nodes" : "");
 }
 
 static void draw_room(struct run *run) {
@@ -578,6 +698,7 @@ static void start_all(struct run *run) {
       run->config->steady) { /* everybody has heard of everybody: what is lost from now on is told */
     emit_up_to(run, 1);
     for (unsigned i = 0; i < 30 && !is_quiet(run); i++) holt_sim_run(run->sim, 500);
+    holt_sim_run(run->sim, QUIET_MS); /* summaries take a second for each link */
   }
   emit_up_to(run, run->config->emits);
 }
@@ -610,6 +731,7 @@ void holt_bus_sim_run(const struct holt_bus_sim_config *config, struct holt_bus_
   run_faults(run);
   settle(run);
   check_all(run);
+  probe(run);
   stop_all(run);
   result->hash = holt_sim_hash(run->sim);
   result->events = holt_sim_events(run->sim);

@@ -30,6 +30,8 @@ struct holt_bus_sim_config {
   bool steady; /* some nodes handle one event after the other, at a rate that is lower than what comes */
   bool crossed_dials; /* both ends dial each other */
   bool many_dials;    /* each dials the other at three addresses at once */
+  bool selective;     /* nodes listen to some of the subjects; else to all */
+  bool old_nodes;     /* some know nothing of interest */
   unsigned flaps;     /* so many links more are reset at each step of the faults */
 };
 
@@ -51,9 +53,11 @@ struct holt_bus_sim_config holt_bus_sim_draw_large(uint64_t seed);
  *   - a link brings each message once to a boot, however often it breaks;
  *   - events of one origin come in order, and those that do not are marked late; on a graph without loops
  * none is late, and the word about those that were dropped comes in their place;
- *   - handled and lost together are all events emitted; on a graph without loops, and with buffers that are
- * large enough or wait, nothing is lost, not even behind a node that is slower than what comes; a node killed
- * and started again handles every event in one boot or another;
+ *   - handled and lost together are all events that the node listens to; on a graph without loops, and with
+ * buffers that are large enough or wait, nothing is lost, not even behind a node that is slower than what
+ * comes; a node killed and started again handles every event in one boot or another;
+ *   - a subscription made during the faults, or just before a flush, hears every node; an event without a
+ * listener goes nowhere;
  *   - links come up again after the last fault; buffers are empty in the end; nothing stays open. */
 void holt_bus_sim_run(const struct holt_bus_sim_config *config, struct holt_bus_sim_result *result);
 /* The settings as one line, for a failing run. */

@@ -2,6 +2,7 @@
  * nats-server and libnats are installed.
  *
  *   beside_nats core URL       publish to subscribe, and request to reply, two connections, one server
+ *   beside_nats many URL       a hundred subscribing connections, of which one listens, then all
  *   beside_nats tls URL FOLDER the same with TLS on both sides, and the keys of `holt keys issue beside`
  *   beside_nats stream URL     JetStream, three replicas in memory: key-value puts, one and 64 outstanding;
  *                              jobs: a work queue and its pull consumer, 64 messages at a time */
@@ -69,7 +70,7 @@ static void tell_median(const char *workload, double *times, int count) {
 /* --- One server ------------------------------------------------------------------------------------------
  */
 
-static volatile long received;
+static _Atomic long received;
 
 static void on_event(natsConnection *connection, natsSubscription *sub, natsMsg *message, void *arg) {
   (void)connection, (void)sub, (void)arg;
@@ -83,18 +84,40 @@ static void on_request(natsConnection *connection, natsSubscription *sub, natsMs
   natsMsg_Destroy(message);
 }
 
-static void core(const char *url) {
-  natsConnection *source = connect_to(url, false), *sink = connect_to(url, false);
+static void listen_to(natsConnection *sink, const char *subject) {
   natsSubscription *sub;
-  must(natsConnection_Subscribe(&sub, sink, "events", on_event, NULL), "subscribe");
+  must(natsConnection_Subscribe(&sub, sink, subject, on_event, NULL), "subscribe");
   natsSubscription_SetPendingLimits(sub, -1, -1);
   must(natsConnection_Flush(sink), "flush");
+}
+
+static void flow(natsConnection *source, const char *workload, long events, long listeners) {
   double began = now();
-  for (long i = 0; i < EVENTS; i++) must(natsConnection_Publish(source, "events", value, SIZE), "publish");
+  received = 0;
+  for (long i = 0; i < events; i++) must(natsConnection_Publish(source, "events", value, SIZE), "publish");
   must(natsConnection_FlushTimeout(source, 60000), "flush");
-  while (received < EVENTS && now() - began < 60) nats_Sleep(1);
-  tell(keys != NULL ? "nats_tls_core_64B" : "nats_core_64B", "received", (double)received / (now() - began),
-       "events/s");
+  while (received < events * listeners && now() - began < 60) nats_Sleep(1);
+  tell(workload, "received", (double)received / (now() - began), "events/s");
+}
+
+static void many(const char *url) {
+  enum { SINKS = 100 };
+  natsConnection *source = connect_to(url, false), *sinks[SINKS];
+  for (int i = 0; i < SINKS; i++) {
+    char other[16];
+    snprintf(other, sizeof other, "other.%d", i);
+    listen_to(sinks[i] = connect_to(url, false), i == 0 ? "events" : other);
+  }
+  flow(source, "nats_uninterested_100", EVENTS, 1);
+  for (int i = 1; i < SINKS; i++) listen_to(sinks[i], "events");
+  flow(source, "nats_fanout_100", EVENTS / 20, SINKS);
+}
+
+static void core(const char *url) {
+  natsConnection *source = connect_to(url, false);
+  natsSubscription *sub;
+  listen_to(connect_to(url, false), "events");
+  flow(source, keys != NULL ? "nats_tls_core_64B" : "nats_core_64B", EVENTS, 1);
 
   static double times[REQUESTS];
   natsConnection *asking = connect_to(url, true), *answering = connect_to(url, true);
@@ -196,7 +219,9 @@ static void stream(const char *url) {
 int main(int argc, char **argv) {
   if (argc != 3 && argc != 4) return 2;
   keys = argv[3]; /* NULL behind the last one */
-  if (strcmp(argv[1], "stream") != 0)
+  if (strcmp(argv[1], "many") == 0)
+    many(argv[2]);
+  else if (strcmp(argv[1], "stream") != 0)
     core(argv[2]);
   else
     stream(argv[2]);

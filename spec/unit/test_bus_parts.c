@@ -192,16 +192,22 @@ static void note_range(void *arg, uint64_t from, uint64_t to) {
   told++;
 }
 
+static void report_dropped(struct holt_origins *origins, struct holt_origin *origin, uint64_t from,
+                           uint64_t to, uint64_t now_ms, uint64_t slot) {
+  struct holt_report report = {HOLT_REPORT_DROPPED, from, to, slot, .lost_max = UINT64_MAX};
+  holt__origin_report(origins, origin, &report, now_ms, note_range, NULL);
+}
+
 static void what_was_dropped_is_given_up_only_where_it_is_missing(void **state) {
   struct seen_test *t = *state;
   told = 0;
   for (uint64_t i = 1; i <= 5; i++) holt__origin_see(&t->origins, t->one, i, 0);
-  holt__origin_report(&t->origins, t->one, 4, 8, 0, 1, note_range, NULL);
+  report_dropped(&t->origins, t->one, 4, 8, 0, 1);
   assert_int_equal(told, 1);
   assert_int_equal(told_from, 6);
   assert_int_equal(told_to, 8);
   assert_int_equal(lost, 3);
-  holt__origin_report(&t->origins, t->one, 4, 8, 0, 1, note_range, NULL); /* heard a second time */
+  report_dropped(&t->origins, t->one, 4, 8, 0, 1); /* heard a second time */
   assert_int_equal(lost, 3);
   assert_int_equal(told, 1);
   assert_int_equal(holt__origin_see(&t->origins, t->one, 9, 0), HOLT_SEEN_NEW);
@@ -211,7 +217,7 @@ static void with_several_ways_a_dropped_event_may_still_come(void **state) {
   struct seen_test *t = *state;
   holt__origin_see(&t->origins, t->one, 1, 0);
   t->one->carriers = 3;
-  holt__origin_report(&t->origins, t->one, 2, 9, 0, 1, note_range, NULL);
+  report_dropped(&t->origins, t->one, 2, 9, 0, 1);
   assert_int_equal(holt__origin_see(&t->origins, t->one, 4, 100), HOLT_SEEN_LATE);
   holt__origins_close_holes(&t->origins, 5000);
   assert_int_equal(lost, 7);
@@ -222,13 +228,13 @@ static void a_hole_closes_once_every_link_that_carries_the_origin_has_said_so(vo
   t->one->carriers = 3;
   told = 0;
   holt__origin_see(&t->origins, t->one, 1, 0);
-  holt__origin_report(&t->origins, t->one, 2, 9, 0, 1, note_range, NULL);
+  report_dropped(&t->origins, t->one, 2, 9, 0, 1);
   assert_int_equal(lost, 0);
-  holt__origin_report(&t->origins, t->one, 4, 6, 0, 2, note_range, NULL);
+  report_dropped(&t->origins, t->one, 4, 6, 0, 2);
   assert_int_equal(lost, 3);
   assert_int_equal(told, 1); /* the second word need not be passed on */
   holt__origins_forget_slot(&t->origins, 2);
-  holt__origin_report(&t->origins, t->one, 2, 9, 0, 1, note_range, NULL);
+  report_dropped(&t->origins, t->one, 2, 9, 0, 1);
   assert_int_equal(lost, 8);
 }
 
@@ -264,8 +270,7 @@ static void handled_and_lost_are_all_whatever_the_order(void **state) {
     now += holt_rand_below(&rand, 20);
     if (holt_rand_below(&rand, 10) == 0) {
       uint64_t to = number + holt_rand_below(&rand, 30);
-      holt__origin_report(&t->origins, t->one, number, to, now, 1 + holt_rand_below(&rand, 3), note_range,
-                          NULL);
+      report_dropped(&t->origins, t->one, number, to, now, 1 + holt_rand_below(&rand, 3));
       if (to > last) last = to;
     } else if (holt__origin_see(&t->origins, t->one, number, now) != HOLT_SEEN_DUPLICATE) {
       handled++;

@@ -2,7 +2,10 @@
  */
 #include "unit.h"
 
+#include "bus/bug.h"
 #include "sim/bus_sim.h"
+
+int holt_bus_bug;
 
 static unsigned seeds(void) {
   const char *text = getenv("HOLT_SEEDS");
@@ -59,6 +62,22 @@ static void two_hundred_nodes_with_flapping_links_converge(void **state) {
   }
 }
 
+static void every_seeded_bug_of_interest_is_noticed(void **state) {
+  (void)state;
+  for (int bug = 1; bug < HOLT_BUS_BUG_END; bug++) {
+    struct holt_bus_sim_result result = {.is_ok = true};
+    unsigned seed = 0;
+    holt_bus_bug = bug;
+    while (result.is_ok && seed < 1000) {
+      struct holt_bus_sim_config config = holt_bus_sim_draw(++seed);
+      holt_bus_sim_run(&config, &result);
+    }
+    holt_bus_bug = 0;
+    if (result.is_ok) fail_msg("bug %d is not noticed", bug);
+    printf("bug %d, seed %u: %s\n", bug, seed, result.what);
+  }
+}
+
 static void one_seed_gives_one_run(void **state) {
   (void)state;
   for (uint64_t seed = 1; seed <= 50; seed++) {
@@ -84,6 +103,7 @@ static void two_seeds_give_two_runs(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(one_seed_gives_one_run),
+      cmocka_unit_test(every_seeded_bug_of_interest_is_noticed),
       cmocka_unit_test(two_seeds_give_two_runs),
       cmocka_unit_test(two_hundred_nodes_with_flapping_links_converge),
       cmocka_unit_test(every_seed_keeps_the_promises_of_the_bus),

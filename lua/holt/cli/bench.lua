@@ -2,6 +2,7 @@
 -- The parent starts a sink and a source (`holt bench bus --role …`); the source drives one workload after the other and
 -- prints a line for each result, the sink measures what it receives.
 local bench_cluster = require("holt.cli.bench_cluster")
+local bench_fanout = require("holt.cli.bench_fanout")
 local bench_journal = require("holt.cli.bench_journal")
 local bench_queue = require("holt.cli.bench_queue")
 local bench_subjects = require("holt.cli.bench_subjects")
@@ -12,6 +13,7 @@ local term = require("holt.cli.term")
 
 local function workloads()
   local list = { "bus_raw_64B", "bus_raw_1KiB", "bus_msgpack_5f", "bus_rtt_64B", "bus_call_64B", "bus_subjects" }
+  table.move(bench_fanout.WORKLOADS, 1, #bench_fanout.WORKLOADS, #list + 1, list)
   table.move(bench_cluster.WORKLOADS, 1, #bench_cluster.WORKLOADS, #list + 1, list)
   table.move(bench_queue.WORKLOADS, 1, #bench_queue.WORKLOADS, #list + 1, list)
   return table.move(bench_journal.WORKLOADS, 1, #bench_journal.WORKLOADS, #list + 1, list)
@@ -49,6 +51,7 @@ local verb = {
 
 local FLOWS = { "bus_raw_64B", "bus_raw_1KiB", "bus_msgpack_5f" }
 local SUBJECTS = { bus_raw_64B = "flow.raw.a", bus_raw_1KiB = "flow.raw.b", bus_msgpack_5f = "flow.fields" }
+local ROUNDS = { bus_subjects = 4, bus_uninterested_100 = 2 }
 local PATTERN_OF_RAW = "raw.>"
 local WARM_UP = 0.3 -- seconds not counted
 
@@ -57,10 +60,10 @@ local function tell(result)
   io.stdout:flush()
 end
 
-local function new_node(values)
+local function new_node(values, name)
   local holt = require("holt")
   return holt.node {
-    name = "bench-" .. values.role,
+    name = name or "bench-" .. values.role,
     channel = "holt-bench",
     listen = values.role == "sink" and "127.0.0.1:0" or nil,
     connect = values.connect,
@@ -89,6 +92,7 @@ local function be_sink(values)
   node:on("flow.raw.*", take)
   node:on("flow.fields", take)
   bench_subjects.be_sink(node, take)
+  bench_fanout.be_sink(node, take, function(name) return new_node(values, name) end)
   node:on("raw.ping", function(text)
     node:emit("raw.pong", text)
   end)
@@ -104,7 +108,7 @@ local function be_sink(values)
 end
 
 local function flow(node, name, seconds, metric, subjects)
-  local subject, at = SUBJECTS[name], 0
+  local subject, at = SUBJECTS[name] or SUBJECTS.bus_raw_64B, 0
   local payload = name == "bus_raw_1KiB" and ("x"):rep(1024) or ("x"):rep(64)
   local emit, now = node.emit, core.now
   local is_fields = name == "bus_msgpack_5f"
@@ -220,6 +224,9 @@ local function be_source(values)
   if not values.only or values.only == "bus_subjects" then
     bench_subjects.be_source(node, function(...) flow(node, "bus_subjects", seconds, ...) end)
   end
+  if not values.keys then
+    bench_fanout.be_source(node, values.only, function(name, metric) flow(node, name, seconds, metric) end)
+  end
   return 0
 end
 
@@ -287,11 +294,14 @@ function verb.run(values, arguments)
     return be_sink(values)
   elseif values.role == "source" then
     return be_source(values)
+  elseif values.transport == "tls" and values.only and values.only:find("_100$") then
+    term.say("%s is measured over tcp only; leave out --transport", values.only)
+    return 2
   end
   local group, address, listening = children.new(), nil, core.gate()
   local folder = values.transport == "tls" and make_keys() or nil
   local seconds = values.seconds or 3
-  local total = (values.only == "bus_subjects" and 4 or values.only and 1 or #FLOWS + 6) * (seconds + WARM_UP)
+  local total = (ROUNDS[values.only] or values.only and 1 or #FLOWS + (folder and 6 or 9)) * (seconds + WARM_UP)
   local began
   local function on_line(_, line, which)
     local result = which == "stdout" and json.decode(line)

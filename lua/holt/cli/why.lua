@@ -11,6 +11,7 @@ local WORDS = {
   kept = "kept for %s, which is away",
   dropped = "dropped for %s",
   withheld = "not sent to %s: its certificate does not let it hear this",
+  unwanted = "not sent to %s: no node there or behind it listens to this",
   unheard = "no handler matches",
   waiting = "handler at %s has not ended",
   handled = "handled by %s in %s",

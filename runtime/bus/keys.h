@@ -1,0 +1,30 @@
+/* keys.h - patterns as they travel between nodes, and an index of them.
+ *
+ * A key is 64 bits: the shape of a pattern (how many words, which are '*', whether '>' follows) and a hash of
+ * its other words. Two patterns with the same key only attract each other's events. */
+#ifndef HOLT_BUS_KEYS_H
+#define HOLT_BUS_KEYS_H
+
+#include "base/buf.h"
+#include "base/map.h"
+
+#define HOLT_KEY_WORDS 8
+
+/* The key of a valid pattern. One of more than `depth` (0 to HOLT_KEY_WORDS) words is widened to its first
+ * words and '>'. */
+uint64_t holt_key_of(struct holt_buf pattern, unsigned depth);
+
+/* Zero-initialised it is empty, and an empty one holds no memory. */
+struct holt_key_index {
+  struct holt_map owners; /* key -> chain */
+  struct holt_key_shape *shapes;
+  size_t shape_count, count;
+};
+
+/* Add the pair, or remove it if it is there. */
+void holt_key_index_toggle(struct holt_key_index *index, uint64_t key, void *owner);
+/* The owner of each key that covers a valid subject. Costs a look-up for each shape in use. */
+void holt_key_index_match(const struct holt_key_index *index, struct holt_buf subject,
+                          void (*each)(void *arg, void *owner), void *arg);
+
+#endif /* HOLT_BUS_KEYS_H */

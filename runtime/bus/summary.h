@@ -1,0 +1,51 @@
+/* summary.h - what a link carries in place of events, and lists of these that wait to be sent. Pure. */
+#ifndef HOLT_BUS_SUMMARY_H
+#define HOLT_BUS_SUMMARY_H
+
+#include "base/set.h"
+#include "wire/wire.h"
+
+#define HOLT_AUDIENCE_MAX  256  /* nodes */
+#define HOLT_SUMMARY_BYTES 4096 /* hold the largest one */
+#define HOLT_SUMMARIES_MAX 1024 /* in a list; then the oldest goes, and its numbers count as lost */
+
+/* The nodes whose interest was considered, by the hashes of their names. Counted, immutable. */
+struct holt_audience {
+  uint32_t refs;
+  struct holt_set ids;
+};
+struct holt_audience *holt_audience_new(struct holt_set ids); /* taken */
+/* These three accept NULL. */
+struct holt_audience *holt_audience_retain(struct holt_audience *audience);
+void holt_audience_release(struct holt_audience *audience);
+bool holt_audience_is_equal(const struct holt_audience *a, const struct holt_audience *b);
+
+/* "No event of this range comes over this link, and each node of the audience wanted so many of them."
+ * That holds wherever it is passed on to. A node outside the audience must assume that it wanted all. */
+struct holt_summary {
+  struct holt_wire_range range;
+  struct holt_audience *audience; /* may be NULL with `has_drops` */
+  bool has_drops;                 /* false: all were passed over, and no node of the audience wanted any */
+  uint64_t *wanted;               /* in the order of the audience; NULL without drops or audience */
+};
+
+/* Zero-initialised it is empty. */
+struct holt_summaries {
+  struct holt_summary *items;
+  size_t count, cap;
+};
+void holt_summaries_free(struct holt_summaries *list);
+/* Copied, and joined with the range before it if the same nodes wanted every event of both. In a long list it
+ * is joined in any case: that keeps how many events each node wanted, but not which. */
+void holt_summaries_add(struct holt_summaries *list, const struct holt_summary *summary);
+void holt_summaries_move(struct holt_summaries *to, struct holt_summaries *from);
+/* Join all that can be joined, and keep the newest. */
+void holt_summaries_shrink(struct holt_summaries *list, size_t count_max);
+
+/* Take from the front what fits into a DROPPED message of `len_max` bytes; one at least. `out` is empty. */
+void holt_summaries_write(struct holt_summaries *list, size_t len_max, struct holt_writer *out);
+/* Those of a DROPPED message, up to the first malformed one; each is borrowed within the callback. */
+void holt_summaries_read(struct holt_buf body, void (*each)(void *arg, const struct holt_summary *summary),
+                         void *arg);
+
+#endif /* HOLT_BUS_SUMMARY_H */

@@ -1,0 +1,194 @@
+/* unsent.c - every number of an origin reaches a neighbour: as its event, or in a summary.
+ *
+ * - Passing an event over costs nothing for a link. The numbers since the last event that it got become one
+ *   summary, which goes before its next event, or within a second.
+ * - A dropped event is counted for each node behind the link that wanted it. Only those report a gap.
+ * - A dropped summary joins those of the dropped events, and is sent again.
+ * - A summary comes without drops, and speaks for all nodes behind this one: its numbers are passed over
+ * here.
+ * - Any other summary is passed on. Its numbers stay open for a while, as the events may come another way. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "bus/bus_impl.h"
+
+enum { MESSAGE_MAX = 16 * 1024, BATCH = 32 };
+
+void holt__unsent_tell(struct holt_bus *bus, struct holt_bus_link *bl) {
+  size_t len_max =
+      bl->gossip.frame_max != 0 && bl->gossip.frame_max < MESSAGE_MAX ? bl->gossip.frame_max : MESSAGE_MAX;
+  while (bl->passed.count > 0) {
+    bus->scratch.len = 0;
+    holt_summaries_write(&bl->passed, len_max, &bus->scratch);
+    if (bus->scratch.len == 0) continue;
+    struct holt_msg *msg = holt__bus_quiet_msg(bus, HOLT_WIRE_DROPPED, bus->scratch.len);
+    memcpy(msg->data, bus->scratch.data, bus->scratch.len);
+    holt_link_send(bl->link, HOLT_LANE_BUS, msg);
+    holt_msg_release(msg);
+  }
+}
+
+static void enqueue(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_summary *summary) {
+  if (summary->range.boot == holt_link_boot(bl->link)) return;
+  holt_summaries_add(&bl->passed, summary);
+  if ((summary->has_drops || bl->passed.count >= BATCH) && holt_link_is_up(bl->link) &&
+      !holt_link_is_choked(bl->link, HOLT_LANE_BUS))
+    holt__unsent_tell(bus, bl);
+}
+
+/* --- Runs ----------------------------------------------------------------------------------------- */
+
+void holt__unsent_except(struct holt_bus *bus, struct holt_run *run, struct holt_bus_link *bl,
+                         uint64_t from) {
+  uint64_t first = run->accounted[bl->index] + 1;
+  run->accounted[bl->index] = run->range.to;
+  if (first >= from || HOLT_BUS_BUG(NO_SUMMARY)) return;
+  HOLT_ASSERT(bl->audience != NULL);
+  struct holt_summary summary = {.range = run->range, .audience = bl->audience};
+  summary.range.from = first;
+  summary.range.to = from - 1;
+  enqueue(bus, bl, &summary);
+}
+
+static void end_run(struct holt_bus *bus, struct holt_run *run) {
+  if (run == NULL) return;
+  for (size_t i = 0; i < bus->branches.every.count; i++)
+    holt__unsent_except(bus, run, bus->branches.every.links[i], run->range.to + 1);
+  holt_map_remove(&bus->runs.by_boot, run->range.boot);
+  holt_list_remove(&run->node);
+  bus->runs.latest = NULL;
+  free(run);
+}
+
+void holt__unsent_settle(struct holt_bus *bus) {
+  HOLT_LIST_EACH(&bus->runs.all, node, next) end_run(bus, HOLT_CONTAINER(node, struct holt_run, node));
+  holt_map_free(&bus->runs.by_boot);
+}
+
+static struct holt_run *run_new(struct holt_bus *bus, uint64_t boot, struct holt_buf origin, uint64_t from) {
+  size_t links = bus->branches.every.count;
+  if (bus->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(bus);
+  struct holt_run *run = holt_alloc(sizeof *run + links * sizeof run->accounted[0]);
+  run->range = holt__bus_range(boot, origin, from);
+  for (size_t i = 0; i < links; i++) run->accounted[i] = from - 1;
+  holt_list_push(&bus->runs.all, &run->node);
+  holt_map_set(&bus->runs.by_boot, boot, run);
+  return run;
+}
+
+struct holt_run *holt__unsent_begin(struct holt_bus *bus, uint64_t boot, struct holt_buf origin,
+                                    uint64_t from, uint64_t to) {
+  struct holt_run *run = bus->runs.latest;
+  HOLT_ASSERT(bus->branches.all != NULL);
+  if (run == NULL || run->range.boot != boot) run = holt_map_get(&bus->runs.by_boot, boot);
+  if (run == NULL || run->range.to + 1 != from) {
+    end_run(bus, run);
+    run = run_new(bus, boot, origin, from);
+  }
+  run->range.to = to;
+  return bus->runs.latest = run;
+}
+
+/* --- Drops ---------------------------------------------------------------------------------------- */
+
+static void count_wanted(void *arg, void *owner) {
+  struct holt_summary *summary = arg;
+  ptrdiff_t at = holt_set_find(&summary->audience->ids, ((struct holt_advert *)owner)->id);
+  if (at >= 0) summary->wanted[at] = 1;
+}
+
+static void keep(void *list, const struct holt_summary *summary) {
+  if (summary->has_drops || !HOLT_BUS_BUG(LOSE_SUMMARY)) holt_summaries_add(list, summary);
+}
+
+void holt__unsent_dropped(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_msg *msg) {
+  struct holt_wire_event event;
+  uint64_t wanted[HOLT_AUDIENCE_MAX];
+  if (msg->type == HOLT_WIRE_DROPPED) {
+    holt_summaries_read(holt_buf(msg->data, msg->len), keep, &bl->drops);
+    holt_link_notice(bl->link);
+  }
+  if (msg->type != HOLT_WIRE_EVENT || holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0)
+    return;
+  holt__branches_compute(bus);
+  struct holt_summary summary = {.range = holt__bus_range(event.boot, event.origin, event.sequence),
+                                 .has_drops = true};
+  if (bl->audience != NULL && !HOLT_BUS_BUG(GAP_FOR_ALL) && !holt__interest_is_behind(bus)) {
+    summary.audience = bl->audience;
+    summary.wanted = memset(wanted, 0, bl->audience->ids.count * sizeof wanted[0]);
+    holt_key_index_match(&bus->adverts.index, event.subject, count_wanted, &summary);
+  }
+  holt_summaries_add(&bl->drops, &summary);
+}
+
+/* --- Hearing -------------------------------------------------------------------------------------- */
+
+struct passing {
+  struct holt_bus *bus;
+  const struct holt_bus_link *from;
+  const struct holt_summary *summary;
+};
+
+/* With the link's own audience where the summary covers it: that is shorter, and joins with others. */
+static void pass_over(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_summary *whole,
+                      uint64_t from, uint64_t to) {
+  struct holt_summary part = *whole;
+  uint64_t wanted[HOLT_AUDIENCE_MAX];
+  part.range.from = from;
+  part.range.to = to;
+  if (whole->audience != NULL && bl->audience != NULL &&
+      holt_set_is_subset(&bl->audience->ids, &whole->audience->ids))
+    part.audience = bl->audience;
+  if (whole->audience != NULL && whole->has_drops) {
+    part.wanted = wanted;
+    for (size_t i = 0; i < part.audience->ids.count; i++) {
+      uint64_t count = whole->wanted[holt_set_find(&whole->audience->ids, part.audience->ids.items[i])];
+      wanted[i] = count <= to - from ? count : to - from + 1;
+    }
+  }
+  enqueue(bus, bl, &part);
+}
+
+static void pass_on(void *arg, uint64_t from, uint64_t to) {
+  const struct passing *p = arg;
+  struct holt_bus *bus = p->bus;
+  holt__branches_compute(bus);
+  end_run(bus, holt_map_get(&bus->runs.by_boot, p->summary->range.boot));
+  for (size_t i = 0; i < bus->branches.every.count; i++)
+    if (bus->branches.every.links[i] != p->from)
+      pass_over(bus, bus->branches.every.links[i], p->summary, from, to);
+}
+
+/* A node that has just come within reach of an origin does not miss what was passed over before it was known.
+ */
+static bool is_newcomer(const struct holt_bus *bus, const struct holt_origin *origin) {
+  return !origin->knows_us && holt_env_now_ms(bus->env) - origin->first_ms < HOLT_HOLE_MS;
+}
+
+void holt__unsent_hear(struct holt_bus *bus, struct holt_bus_link *from, const struct holt_summary *summary) {
+  const struct holt_wire_range *range = &summary->range;
+  struct holt_origin *origin = holt__bus_origin_over(bus, from, range->boot, holt_buf_text(range->origin));
+  struct holt_report report = {.kind = summary->has_drops ? HOLT_REPORT_DROPPED : HOLT_REPORT_PASSED,
+                               .from = range->from,
+                               .to = range->to,
+                               .slot = from->slot,
+                               .lost_max = UINT64_MAX};
+  ptrdiff_t place =
+      summary->audience == NULL ? -1 : holt_set_find(&summary->audience->ids, bus->interest.own.id);
+  if (place >= 0) origin->knows_us = true;
+  if (summary->has_drops) {
+    if (place >= 0) report.lost_max = summary->wanted[place];
+  } else if (place >= 0 && range->from > origin->highest &&
+             holt__branches_are_within(bus, from, summary->audience)) {
+    holt__origin_pass(&bus->origins, origin, range->from, range->to, holt_env_now_ms(bus->env));
+    struct holt_run *run =
+        holt__unsent_begin(bus, range->boot, holt_buf_text(range->origin), range->from, range->to);
+    holt__unsent_except(bus, run, from, range->from);
+    return;
+  } else if (place >= 0 || !bus->was_heard || is_newcomer(bus, origin)) {
+    report.lost_max = 0;
+  }
+  holt__origin_report(&bus->origins, origin, &report, holt_env_now_ms(bus->env), pass_on,
+                      &(struct passing){bus, from, summary});
+}
