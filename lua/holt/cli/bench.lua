@@ -221,11 +221,11 @@ local function be_source(values)
   if not values.only or values.only == "bus_call_64B" then
     calls(node, "bus_call_64B", seconds)
   end
-  if not values.only or values.only == "bus_subjects" then
-    bench_subjects.be_source(node, function(...) flow(node, "bus_subjects", seconds, ...) end)
-  end
   if not values.keys then
     bench_fanout.be_source(node, values.only, function(name, metric) flow(node, name, seconds, metric) end)
+  end
+  if not values.only or values.only == "bus_subjects" then
+    bench_subjects.be_source(node, function(...) flow(node, "bus_subjects", seconds, ...) end)
   end
   return 0
 end

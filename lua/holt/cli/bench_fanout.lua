@@ -24,6 +24,12 @@ function M.be_sink(node, take, new_node)
     end
     return true
   end))
+  assert(node:serve("control.dismiss", function()
+    for _, other in ipairs(others) do
+      other:close()
+    end
+    return true
+  end))
 end
 
 ---@param node holt.Node
@@ -37,8 +43,9 @@ function M.be_source(node, only, measure)
   if only ~= fanout then
     measure(uninterested, "alone")
   end
-  for _, address in ipairs(assert(node:call("control.neighbours"))) do
-    assert(node:connect(address))
+  local peers = {}
+  for i, address in ipairs(assert(node:call("control.neighbours"))) do
+    peers[i] = assert(node:connect(address))
   end
   assert(node:ready())
   assert(node:flush())
@@ -50,6 +57,10 @@ function M.be_source(node, only, measure)
     assert(node:flush())
     measure(fanout)
   end
+  for _, peer in ipairs(peers) do
+    peer:close()
+  end
+  assert(node:call("control.dismiss", true, { timeout = 60 }))
 end
 
 return M
