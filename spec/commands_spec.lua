@@ -248,7 +248,8 @@ describe("the command line", function()
       got[#got + 1] = row.workload .. " " .. row.metric .. " " .. row.unit
     end
     assert.same({ "bus_raw_64B received events/s", "bus_raw_1KiB received events/s", "bus_msgpack_5f received events/s",
-      "bus_rtt_64B p50 us", "bus_rtt_64B p99 us", "bus_call_64B p50 us", "bus_call_64B p99 us", "bus_subjects 10x1 events/s",
+      "bus_rtt_64B p50 us", "bus_rtt_64B p99 us", "bus_call_64B p50 us", "bus_call_64B p99 us", "bus_uninterested_100 alone events/s",
+      "bus_uninterested_100 received events/s", "bus_fanout_100 received events/s", "bus_subjects 10x1 events/s",
       "bus_subjects 10x50000 events/s", "bus_subjects 100000x1 events/s", "bus_subjects 100000x50000 events/s" }, got)
   end)
 

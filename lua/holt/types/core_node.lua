@@ -122,6 +122,12 @@ function core.node_call(node, subject, timeout, request) end
 ---@return any ...
 function core.node_call_patiently(node, subject, timeout, request) end
 
+---@param node table
+---@param timeout number
+---@return true|nil ok
+---@return holt.Error? err
+function core.node_flush(node, timeout) end
+
 ---Bytes of the largest frame body; nil once the node is closed.
 ---@param node table
 ---@return integer?

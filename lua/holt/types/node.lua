@@ -80,7 +80,15 @@
 ---@field events holt.NodeEvents What the runtime tells about this node.
 local Node = {}
 
----Send an event to all other nodes. The node's own handlers do not run. Waits while a peer that is linked takes no more; if a peer
+---Wait for a round trip through the graph. Afterwards this node hears all that its subscriptions cover from every node that it is connected
+---with, and its own events reach the subscriptions that those nodes made before. It does not wait for events under way.
+---@param timeout? number Seconds. Default `request_timeout`.
+---@return true|nil ok
+---@return holt.Error? err timeout, closed
+function Node:flush(timeout) end
+
+---Send an event to all other nodes that listen to its subject. The node's own handlers do not run.
+---Waits while a peer that is linked takes no more; if a peer
 ---(`err.node`) takes nothing for a second, the error is `stalled`, and all others got the event.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
