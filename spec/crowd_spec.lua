@@ -144,7 +144,7 @@ describe("events of a good link go on beside a peer that", function()
 
   it("never reads, once it has been waited for", function()
     local hub, good = start(4000)
-    local deaf = nodes.start({ name = "deaf", connect = { hub }, listen = false })
+    local deaf = nodes.start({ name = "deaf", script = HUB, connect = { hub }, listen = false })
     hub:wait_links(2)
     deaf:pause()
     hub:wait_for([[(function()

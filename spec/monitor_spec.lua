@@ -86,8 +86,9 @@ describe("the dashboard", function()
       list[i] = start("n" .. i, [[
         local holt = require("holt")
         node = holt.node { cluster = { name = "shop", members = 3 } }
+        node:on("tick", function() end)
         holt.every(0.05, function()
-          for _ = 1, math.random(20) do node:emit("tick") end
+          for _ = 1, 10 do node:emit("tick") end
           node:counter("visits"):add(1)
         end)]], { table.unpack(list) })
     end

@@ -111,7 +111,7 @@ static void forget(struct holt_adverts *adverts, struct holt_advert *advert) {
 }
 
 void holt__adverts_tidy_later(struct holt_bus *bus) {
-  if (!holt_timer_is_active(&bus->adverts.tidy)) holt_timer_start(&bus->adverts.tidy, TIDY_MS);
+  holt__interest_arm(bus, &bus->adverts.tidy, TIDY_MS);
 }
 
 static void tidy_link(struct holt_bus *bus, struct holt_bus_link *bl) {

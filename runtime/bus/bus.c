@@ -76,8 +76,8 @@ static void note_gap(void *arg, const struct holt_origin *origin, uint64_t count
 struct holt_bus_link *holt__bus_link(struct holt_bus *bus, struct holt_link *link) {
   struct holt_bus_link *bl = holt_link_data(link);
   if (bl != NULL) return bl;
-  holt__interest_links_changed(bus);
   bus->link_count++;
+  holt__interest_links_changed(bus);
   bl = holt_alloc(sizeof *bl);
   bl->link = link;
   bl->refs = 1;
@@ -101,8 +101,8 @@ static void forget_link(struct holt_bus *bus, struct holt_bus_link *bl) {
   unblock(bl);
   holt__held_link_down(bus, bl);
   holt__flush_link_lost(bus, bl);
-  holt__interest_links_changed(bus);
   bus->link_count--;
+  holt__interest_links_changed(bus);
   if (bus->awaited == bl) bus->awaited = NULL;
   holt__missed_keep(bus, bl);
   holt__origins_forget_slot(&bus->origins, bl->slot);

@@ -10,7 +10,6 @@
 enum {
   KEYS_MAX = HOLT_ADVERT_KEYS_MAX / 2, /* the other half lets sweeps be rare */
   SWEEP_MS = 2000,
-  LATER_MS = 100,
   GROUP_MS = 1000, /* for which buses of a group make up for an advert that has not arrived */
   WRITES_MAX = 16,
 };
@@ -18,6 +17,14 @@ enum {
 static uint64_t key_of(const struct holt_sub *sub, unsigned depth) {
   char pattern[HOLT_SUBJECT_MAX + 1];
   return holt_key_of(holt_trie_pattern(&sub->item, pattern), depth);
+}
+
+/* A timer would keep a program alive that has no links. */
+void holt__interest_arm(struct holt_bus *bus, struct holt_timer *timer, uint64_t delay_ms) {
+  if (bus->link_count == 0)
+    holt_timer_stop(timer);
+  else if (!holt_timer_is_active(timer))
+    holt_timer_start(timer, delay_ms);
 }
 
 /* Empties the map. */
@@ -75,8 +82,8 @@ static void publish(struct holt_bus *bus, bool may_wait) {
     holt__advert_write(&body, &delta, true);
     holt__gossip_spread(bus, NULL, holt_buf(body.data, body.len));
     holt_writer_free(&body);
-  } else if (delta.neighbours.count > 0 && !holt_timer_is_active(&interest->later)) {
-    holt_timer_start(&interest->later, LATER_MS);
+  } else if (delta.neighbours.count > 0) {
+    holt__interest_arm(bus, &interest->later, SWEEP_MS);
   }
   if (interest->widened_version > own->version) interest->widened_version = own->version;
   holt_set_free(&delta.keys);
@@ -92,7 +99,8 @@ static void on_announce(void *arg) {
 }
 
 static void on_later(void *arg) {
-  publish(arg, false);
+  struct holt_bus *bus = arg;
+  if (!bus->is_closed) publish(bus, false);
 }
 
 static void announce_soon(struct holt_bus *bus) {
@@ -118,6 +126,9 @@ void holt_bus_announce(struct holt_bus *bus) {
 void holt__interest_links_changed(struct holt_bus *bus) {
   holt__branches_reset(bus);
   holt__adverts_tidy_later(bus);
+  if (bus->link_count == 0) holt_timer_stop(&bus->interest.later);
+  if (bus->link_count == 0 || bus->interest.ended > 0)
+    holt__interest_arm(bus, &bus->interest.sweep, SWEEP_MS);
   bus->interest.has_new_links = true;
   announce_soon(bus);
 }
@@ -142,7 +153,7 @@ static void sweep(struct holt_bus *bus, bool may_linger) {
   struct holt_set keys = live_keys(bus), lingering = take_keys(&interest->lingering);
   interest->ended = may_linger && lingering.count <= KEYS_MAX ? lingering.count : 0;
   for (size_t i = 0; i < interest->ended; i++) holt_set_append(&keys, lingering.items[i]);
-  if (interest->ended > 0) holt_timer_start(&interest->sweep, SWEEP_MS);
+  if (interest->ended > 0) holt__interest_arm(bus, &interest->sweep, SWEEP_MS);
   holt_set_sort(&keys);
   struct holt_set changes = holt_set_xor(&keys, &interest->own.keys);
   holt_map_free(&interest->toggled);
@@ -183,7 +194,7 @@ void holt__interest_remove(struct holt_bus *bus, const struct holt_sub *sub) {
   interest->subscriptions--;
   interest->ended++;
   holt_map_set(&interest->lingering, key_of(sub, interest->depth), bus);
-  if (!holt_timer_is_active(&interest->sweep)) holt_timer_start(&interest->sweep, SWEEP_MS);
+  holt__interest_arm(bus, &interest->sweep, SWEEP_MS);
 }
 
 /* --- Groups --------------------------------------------------------------------------------------- */

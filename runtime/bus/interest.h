@@ -58,6 +58,8 @@ void holt__interest_add(struct holt_bus *bus, const struct holt_sub *sub);
 void holt__interest_remove(struct holt_bus *bus, const struct holt_sub *sub);
 /* A link was made, is about to be freed, or may have changed in holt__gossip_is_known. */
 void holt__interest_links_changed(struct holt_bus *bus);
+/* Start a timer unless it runs; without links, stop it. */
+void holt__interest_arm(struct holt_bus *bus, struct holt_timer *timer, uint64_t delay_ms);
 /* Send the next version now, if the subjects that this node attracts have changed. */
 void holt__interest_hurry(struct holt_bus *bus);
 /* Drop the keys of ended subscriptions without the usual delay. */
