@@ -88,6 +88,7 @@ local ELSEWHERE = {
   ["docs/install.md"] = "below",
   ["docs/remote-map.md"] = "spec/remote_map_spec.lua",
   ["docs/shell.md"] = "below",
+  ["docs/simulation.md"] = "spec/sim_spec.lua",
   ["docs/testing.md"] = "spec/kit_spec.lua",
   ["docs/topology.md"] = "below",
 }

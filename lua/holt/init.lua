@@ -41,6 +41,7 @@ local M = {
   http = { request = lazy("holt.http.client", "request"), escape = lazy("holt.http.syntax", "escape") },
   process = lazy_all("holt.process", { "run", "spawn" }),
   file = lazy_all("holt.file", { "read", "write", "append", "open", "stat", "list", "mkdir", "remove", "rename" }),
+  mark = require("holt.marks").mark,
   metric = lazy("holt.metric", "new"),
   errors = require("holt.errors"),
   stash = require("holt.stash"),

@@ -15,6 +15,10 @@ void holt__sim_trace(struct holt_sim *sim, uint64_t value) {
   sim->hash = holt_hash_u64(sim->hash ^ value);
 }
 
+void holt_sim_note(struct holt_sim *sim, struct holt_buf bytes) {
+  holt__sim_trace(sim, holt_hash_bytes(0, bytes.data, bytes.len));
+}
+
 void holt__sim_event_init(struct sim_event *event, struct sim_host *host, const char *kind,
                           void (*run)(void *), void *arg) {
   *event = (struct sim_event){.host = host, .kind = kind, .run = run, .arg = arg};
@@ -34,10 +38,22 @@ void holt__sim_event_cancel(struct holt_sim *sim, struct sim_event *event) {
 /* See that the host wakes when its next timer or post is due. */
 static void schedule_wake(struct sim_host *host) {
   uint64_t due_ms = holt_list_is_empty(&host->env.posts) ? holt__env_next_due(&host->env) : 0;
+  uint64_t due_us = due_ms > UINT64_MAX / 1000 ? UINT64_MAX : due_ms * 1000;
+  struct holt_sim *sim = host->sim;
+  if (sim->config.turn_us > 0) { /* it keeps its place, so that a look from outside changes nothing */
+    bool is_set = holt_heap_holds(&host->wake.node), is_due = due_us <= sim->now_us;
+    if (is_due) due_us = sim->now_us + sim->config.turn_us;
+    if (is_set && (is_due ? host->wake.node.key <= due_us : host->wake.node.key == due_us)) return;
+  }
   if (due_ms == UINT64_MAX)
-    holt__sim_event_cancel(host->sim, &host->wake);
+    holt__sim_event_cancel(sim, &host->wake);
   else if (holt_list_is_empty(&host->wake.deferred))
-    holt__sim_event_at(host->sim, &host->wake, due_ms > UINT64_MAX / 1000 ? UINT64_MAX : due_ms * 1000);
+    holt__sim_event_at(sim, &host->wake, due_us);
+}
+
+void holt_sim_touch(struct holt_env *host) {
+  host->now_ms = ((struct sim_host *)host)->sim->now_us / 1000;
+  schedule_wake((struct sim_host *)host);
 }
 
 static void run_on_host(struct holt_sim *sim, struct sim_event *event) {
@@ -64,6 +80,18 @@ bool holt_sim_step(struct holt_sim *sim) {
   sim->now_us = first->key;
   run_on_host(sim, HOLT_CONTAINER(first, struct sim_event, node));
   return true;
+}
+
+struct holt_env *holt_sim_next(struct holt_sim *sim, uint64_t until_us, const char **kind) {
+  for (struct holt_heap_node *first;
+       (first = holt_heap_first(&sim->events)) != NULL && first->key <= until_us;) {
+    const struct sim_event *event = HOLT_CONTAINER(first, struct sim_event, node);
+    *kind = event->kind;
+    if (!event->host->is_paused) return &event->host->env;
+    holt_sim_step(sim); /* puts it aside */
+  }
+  if (until_us > sim->now_us) sim->now_us = until_us;
+  return NULL;
 }
 
 void holt_sim_run(struct holt_sim *sim, uint64_t duration_ms) {
@@ -108,7 +136,7 @@ static uint64_t clock_ns(struct holt_env *env) {
 }
 
 static double wall_s(struct holt_env *env) {
-  return 1.6e9 + (double)((struct sim_host *)env)->sim->now_us / 1e6;
+  return 1.6e9 + ((struct sim_host *)env)->skew_s + (double)((struct sim_host *)env)->sim->now_us / 1e6;
 }
 
 static uint64_t host_random(struct holt_env *env) {
@@ -185,14 +213,14 @@ struct holt_sim *holt_sim_new(const struct holt_sim_config *config) {
   sim->now_us = 1000000; /* no clock stands at zero */
   holt_rand_seed(&sim->rand, config->seed);
   holt_list_init(&sim->hosts);
-  holt_list_init(&sim->cuts);
+  holt_list_init(&sim->ways);
   holt_list_init(&sim->disks);
   return sim;
 }
 
 void holt_sim_free(struct holt_sim *sim) {
   HOLT_LIST_EACH(&sim->hosts, node, next) host_free(&HOLT_CONTAINER(node, struct sim_host, node)->env);
-  HOLT_LIST_EACH(&sim->cuts, cut, after) free(HOLT_CONTAINER(cut, struct sim_cut, node));
+  HOLT_LIST_EACH(&sim->ways, way, after) free(HOLT_CONTAINER(way, struct sim_way, node));
   holt__sim_disks_free(sim);
   holt_heap_free(&sim->events);
   free(sim);
@@ -200,6 +228,9 @@ void holt_sim_free(struct holt_sim *sim) {
 
 uint64_t holt_sim_now_ms(const struct holt_sim *sim) {
   return sim->now_us / 1000;
+}
+uint64_t holt_sim_now_us(const struct holt_sim *sim) {
+  return sim->now_us;
 }
 uint64_t holt_sim_events(const struct holt_sim *sim) {
   return sim->count;
@@ -227,29 +258,50 @@ uint64_t holt__sim_delay_us(struct holt_sim *sim) {
   return c->delay_min_us + holt_rand_below(&sim->rand, (uint64_t)c->delay_max_us - c->delay_min_us + 1);
 }
 
-static struct sim_cut *find_cut(struct holt_sim *sim, const char *from, const char *to) {
-  HOLT_LIST_EACH(&sim->cuts, node, next) {
-    struct sim_cut *cut = HOLT_CONTAINER(node, struct sim_cut, node);
-    if (strcmp(cut->from, from) == 0 && strcmp(cut->to, to) == 0) return cut;
+static struct sim_way *find_way(struct holt_sim *sim, const char *from, const char *to) {
+  HOLT_LIST_EACH(&sim->ways, node, next) {
+    struct sim_way *way = HOLT_CONTAINER(node, struct sim_way, node);
+    if (strcmp(way->from, from) == 0 && strcmp(way->to, to) == 0) return way;
   }
   return NULL;
 }
 
 bool holt__sim_is_cut(struct holt_sim *sim, const char *from, const char *to) {
-  return find_cut(sim, from, to) != NULL;
+  const struct sim_way *way = find_way(sim, from, to);
+  return way != NULL && way->is_cut;
+}
+
+uint64_t holt__sim_way_us(struct holt_sim *sim, const char *from, const char *to) {
+  const struct sim_way *way = find_way(sim, from, to);
+  return way == NULL ? 0 : way->delay_us;
+}
+
+static void set_way(struct holt_sim *sim, const char *from, const char *to, bool is_cut, uint64_t delay_us) {
+  struct sim_way *way = find_way(sim, from, to);
+  if (way != NULL) holt_list_remove(&way->node);
+  free(way);
+  if (!is_cut && delay_us == 0) return;
+  way = holt_alloc(sizeof *way);
+  *way = (struct sim_way){.is_cut = is_cut, .delay_us = delay_us};
+  snprintf(way->from, sizeof way->from, "%s", from);
+  snprintf(way->to, sizeof way->to, "%s", to);
+  holt_list_push(&sim->ways, &way->node);
 }
 
 void holt_sim_cut(struct holt_sim *sim, const char *from, const char *to, bool is_cut) {
-  struct sim_cut *cut = find_cut(sim, from, to);
-  if (is_cut && cut == NULL) {
-    cut = holt_alloc(sizeof *cut);
-    snprintf(cut->from, sizeof cut->from, "%s", from);
-    snprintf(cut->to, sizeof cut->to, "%s", to);
-    holt_list_push(&sim->cuts, &cut->node);
-  } else if (!is_cut && cut != NULL) {
-    holt_list_remove(&cut->node);
-    free(cut);
-  }
+  set_way(sim, from, to, is_cut, holt__sim_way_us(sim, from, to));
+}
+
+void holt_sim_delay(struct holt_sim *sim, const char *from, const char *to, uint64_t delay_us) {
+  set_way(sim, from, to, holt__sim_is_cut(sim, from, to), delay_us);
+}
+
+void holt_sim_skew(struct holt_env *host, double seconds) {
+  ((struct sim_host *)host)->skew_s = seconds;
+}
+
+void holt_sim_unplug(struct holt_env *host) {
+  ((struct sim_host *)host)->is_unplugged = true;
 }
 
 void holt_sim_pause(struct holt_sim *sim, const char *name, bool is_paused) {

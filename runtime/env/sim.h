@@ -9,6 +9,8 @@
 
 #include "env/env.h"
 
+#define HOLT_SIM_NAME_MAX 63
+
 struct holt_sim;
 
 struct holt_sim_config {
@@ -17,7 +19,8 @@ struct holt_sim_config {
   uint32_t chunk_max;                  /* largest piece that arrives at once, 0: whole writes */
   uint32_t send_buffer;                /* bytes in flight before a writer must wait; 0: 256 KiB */
   uint32_t disk_min_us, disk_max_us;   /* how long a file job or a work takes; drawn for each */
-  int disk_loss; /* what a host's death does to its disks: 1 + enum holt_sim_loss, 0: drawn */
+  uint32_t turn_us; /* until a host that has work left goes on; so time passes for one that never rests */
+  int disk_loss;    /* what a host's death does to its disks: 1 + enum holt_sim_loss, 0: drawn */
 };
 
 struct holt_sim *holt_sim_new(const struct holt_sim_config *config);
@@ -31,7 +34,15 @@ struct holt_env *holt_sim_host(struct holt_sim *sim, const char *name);
 bool holt_sim_step(struct holt_sim *sim);
 /* Run everything that happens in the next `duration_ms`, and let that much time pass. */
 void holt_sim_run(struct holt_sim *sim, uint64_t duration_ms);
+/* The host and the kind of the event that holt_sim_step runs next. NULL: there is none up to `until_us`, and
+ * that time has come. */
+struct holt_env *holt_sim_next(struct holt_sim *sim, uint64_t until_us, const char **kind);
+/* Before and after code runs on a host between two steps: sets its clock, and lets it wake for new posts. */
+void holt_sim_touch(struct holt_env *host);
 uint64_t holt_sim_now_ms(const struct holt_sim *sim);
+uint64_t holt_sim_now_us(const struct holt_sim *sim);
+/* Make these bytes a part of the hash. */
+void holt_sim_note(struct holt_sim *sim, struct holt_buf bytes);
 /* Events run so far, and the hash over all of them: time, host, kind, bytes. */
 uint64_t holt_sim_events(const struct holt_sim *sim);
 uint64_t holt_sim_hash(const struct holt_sim *sim);
@@ -41,6 +52,12 @@ struct holt_rand *holt_sim_rand(struct holt_sim *sim);
 /* Cut or heal the way from one host to another (one direction). While cut nothing passes: data waits as TCP
  * would resend it, resets are lost, dials time out after five seconds. */
 void holt_sim_cut(struct holt_sim *sim, const char *from, const char *to, bool is_cut);
+/* What is written on that way from now on takes so much longer. */
+void holt_sim_delay(struct holt_sim *sim, const char *from, const char *to, uint64_t delay_us);
+/* Set the wall clock of a host off. */
+void holt_sim_skew(struct holt_env *host, double seconds);
+/* A host is about to be freed as in a crash: it sends nothing any more, and its streams end by resets. */
+void holt_sim_unplug(struct holt_env *host);
 /* Break every stream between two hosts: what was under way is lost, both sides hear of a reset. */
 void holt_sim_break(struct holt_sim *sim, const char *a, const char *b);
 /* Stop and continue a host, as SIGSTOP does: its sockets go on accepting, its code does not run. */

@@ -18,8 +18,11 @@ struct sim_event {
   void *arg;
 };
 
-struct sim_cut {
+/* Kept while it is cut or slow. */
+struct sim_way {
   struct holt_list node;
+  bool is_cut;
+  uint64_t delay_us;
   char from[64], to[64];
 };
 
@@ -29,7 +32,7 @@ struct holt_sim {
   struct holt_heap events;
   uint64_t now_us;
   uint64_t count, hash;
-  struct holt_list hosts, cuts, disks;
+  struct holt_list hosts, ways, disks;
   unsigned open_streams;
   unsigned hosts_made;
 };
@@ -42,7 +45,8 @@ struct sim_host {
   unsigned number;
   struct holt_rand rand;
   struct sim_event wake; /* timers and posts */
-  bool is_paused;
+  bool is_paused, is_unplugged;
+  double skew_s;
   struct holt_list deferred; /* of sim_event */
   struct holt_list streams, listeners, dials, accepts, works;
   uint16_t next_port;
@@ -56,6 +60,7 @@ void holt__sim_event_cancel(struct holt_sim *sim, struct sim_event *event);
 void holt__sim_trace(struct holt_sim *sim, uint64_t value);
 struct sim_host *holt__sim_find_host(struct holt_sim *sim, const char *name);
 bool holt__sim_is_cut(struct holt_sim *sim, const char *from, const char *to);
+uint64_t holt__sim_way_us(struct holt_sim *sim, const char *from, const char *to);
 uint64_t holt__sim_delay_us(struct holt_sim *sim);
 
 int holt__sim_listen(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,

@@ -82,7 +82,8 @@ static void enqueue(struct sim_stream *s, enum item_kind kind, const void *data,
   item->kind = kind;
   item->len = len;
   if (len > 0) memcpy(item->data, data, len);
-  item->due_us = s->sim->now_us + holt__sim_delay_us(s->sim);
+  item->due_us =
+      s->sim->now_us + holt__sim_delay_us(s->sim) + holt__sim_way_us(s->sim, s->peer_host, s->host->name);
   if (item->due_us < s->last_due_us) item->due_us = s->last_due_us;
   s->last_due_us = item->due_us;
   holt_list_push(&s->inbound, &item->node);
@@ -122,7 +123,7 @@ static void deliver(void *arg) {
     return;
   }
   holt_list_remove(&item->node);
-  holt__sim_trace(sim, holt_hash_bytes(item->kind, item->data, item->len));
+  holt__sim_trace(sim, item->len << 2 | item->kind);
   if (item->kind == ITEM_DATA) data_arrived(s, item->len);
   schedule(s);
   /* From here on `s` may be closed, and with that freed, by its owner. */
@@ -149,6 +150,8 @@ static int end_write(struct holt_stream *stream, const void *data, size_t len) {
   struct sim_stream *peer = s->peer;
   HOLT_ASSERT(!s->wants_writable);
   if (s->is_ended) return HOLT_ERESET;
+  if (s->host->is_unplugged) return 0;
+  holt_sim_note(s->sim, holt_buf(data, len));
   if (peer == NULL) {
     enqueue(s, ITEM_RST, NULL, 0);
     return 0;
@@ -178,7 +181,7 @@ static void reset_peer(struct sim_stream *s) {
 
 static void end_close(struct holt_stream *stream, bool abort) {
   struct sim_stream *s = (struct sim_stream *)stream;
-  if (abort)
+  if (abort || s->host->is_unplugged)
     reset_peer(s);
   else if (s->peer != NULL)
     enqueue(s->peer, ITEM_FIN, NULL, 0);

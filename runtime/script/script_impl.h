@@ -55,6 +55,7 @@ struct holt_script {
   struct holt_env *env;
   bool owns_env;
   bool is_closing;
+  bool keeps_hooks;         /* of pooled coroutines: replay.c */
   struct holt_list ready;   /* tasks to go on with */
   struct holt_list sources; /* sources that have work */
   struct holt_list live;

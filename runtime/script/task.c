@@ -115,8 +115,8 @@ static void give_back(struct holt_task *task) {
     return;
   }
   lua_settop(task->co, 0);
-  lua_sethook(task->co, NULL, 0,
-              0); /* debug.sethook is for one coroutine; the next body never asked for it */
+  /* debug.sethook is for one coroutine; the next body never asked for it */
+  if (!script->keeps_hooks) lua_sethook(task->co, NULL, 0, 0);
   task->pooled = script->pool;
   script->pool = task;
   script->pool_count++;

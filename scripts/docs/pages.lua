@@ -26,6 +26,7 @@ local PAGES = {
     "How to use them: [processes-and-files.md](../processes-and-files.md), [operations.md](../operations.md)." },
   { "topology", "Topology files", { "topology" }, "How to use them: [topology.md](../topology.md).", keeps_order = true },
   { "test", "Tests of nodes", { "test" }, "What `require \"holt.test\"` returns. How to use it: [testing.md](../testing.md)." },
+  { "simulation", "Simulation", { "sim" }, "Options and methods of a scenario. How to use them: [simulation.md](../simulation.md)." },
 }
 local OPTIONS = "holt.NodeOptions" -- on the page of settings
 
@@ -36,6 +37,8 @@ local VARIABLES = {
   HOLT_LOG_LEVEL = "Write no log lines below this level: `trace`, `debug`, `info`, `warn`, `error`, `silent`.",
   HOLT_LOG_FORMAT = "Log lines as `text`, or as `json`: an object a line.",
   HOLT_PROGRAM = "The program `holt` that specs with `holt.test` start.",
+  HOLT_SIM_SEED = "The one seed that `test.sim` runs, as with `holt test --seed`.",
+  HOLT_SIM_STRICT = "1: `test.sim` runs every seed twice, as with `holt test --strict`.",
   HOLT_TEST_TIMEOUT = "Seconds that `holt.test` waits for something before the spec fails.",
   HOLT_LAUNCHED = false,
   HOLT_UP = false,

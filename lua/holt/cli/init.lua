@@ -40,6 +40,7 @@ local VERBS = {
   "types",
   "new",
   "test",
+  "sim",
   "explain",
   "completion",
   "man",

@@ -10,7 +10,7 @@ local PASSED = {
   { "tags", "t", value = "TAGS", help = "only specs with one of these #tags" },
   { "exclude-tags", value = "TAGS", help = "leave specs with these #tags out" },
   { "shuffle", help = "run files and specs in random order" },
-  { "seed", value = "NUMBER", help = "the random order of an earlier run, which has printed it", kind = "integer" },
+  { "seed", value = "NUMBER", help = "repeat this seed of simulations; with --shuffle, that order instead", kind = "integer" },
   { "repeat", value = "COUNT", help = "run everything so many times", kind = "integer", min = 1 },
   { "no-keep-going", help = "stop at the first failure" },
   { "list", "l", help = "print the names of the specs, and run none" },
@@ -27,7 +27,7 @@ local verb = {
     { "holt test spec/shop_spec.lua --filter \"sells\"", "some specs of one file" },
     { "holt test --shuffle --repeat 20", "look for specs that fail now and then" },
   },
-  flags = PASSED,
+  flags = { { "strict", help = "run every seed of a simulation twice, and fail if the runs differ" }, table.unpack(PASSED) },
   arguments = { min = 0, max = math.maxinteger, names = "PATH" },
   takes_rest = true,
 }
@@ -122,7 +122,8 @@ function verb.run(values, paths, rest)
   end
   local command = command_of(lua, values, paths, rest)
   command.die_with_parent = true
-  command.env = { HOLT_PROGRAM = core.executable() }
+  command.env = { HOLT_PROGRAM = core.executable(), HOLT_SIM_STRICT = values.strict and "1" or nil,
+    HOLT_SIM_SEED = values.seed and not values.shuffle and tostring(values.seed) or nil }
   local process, err = core.spawn(command)
   if not process then
     term.say("cannot start %s: %s", lua, err.message)

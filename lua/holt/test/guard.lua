@@ -51,6 +51,11 @@ function M.begin()
   before = leftovers.snapshot()
 end
 
+---@return boolean
+function M.is_in_spec()
+  return before ~= nil
+end
+
 ---Runs behind each spec.
 function M.finish()
   leave()

@@ -6,6 +6,7 @@ local group = require("holt.test.group")
 local guard = require("holt.test.guard")
 local leftovers = require("holt.test.leftovers")
 local program = require("holt.test.program")
+local sim = require("holt.test.sim")
 local start = require("holt.test.start")
 local waiting = require("holt.test.waiting")
 
@@ -13,6 +14,8 @@ local waiting = require("holt.test.waiting")
 local M = {
   up = start.up,
   run = start.run,
+  sim = sim,
+  real = sim.real,
   settle = start.settle,
   group = group.new,
   folder = folder.path,

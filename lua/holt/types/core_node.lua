@@ -128,6 +128,19 @@ function core.node_call_patiently(node, subject, timeout, request) end
 ---@return holt.Error? err
 function core.node_flush(node, timeout) end
 
+---A simulated machine room; runtime/binding/room.c has its methods.
+---@param seed integer
+---@param network_us integer Longest delay of a message.
+---@param disk_us integer Longest time of a write.
+---@param trace? boolean|string Whether to keep one, or the one to expect.
+---@return userdata
+function core.sim_room(seed, network_us, disk_us, trace) end
+
+---@param history string As in runtime/sim/history_file.h.
+---@return string|nil verdict
+---@return string|holt.Error why
+function core.sim_judge(history) end
+
 ---Bytes of the largest frame body; nil once the node is closed.
 ---@param node table
 ---@return integer?

@@ -20,6 +20,10 @@ function holt.sleep(seconds) end
 ---@return number seconds
 function holt.now() end
 
+---Say that this path of the script was taken. A simulation counts that; elsewhere it does nothing.
+---@param name string
+function holt.mark(name) end
+
 ---Start a task, which runs `f(...)` beside everything else. It begins after the present code waits or ends.
 ---@param f fun(...: any): ...
 ---@param ... any Arguments of `f`.

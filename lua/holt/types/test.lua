@@ -22,6 +22,20 @@ function test.run(script, options) end
 ---@param timeout? number Seconds. Default 10.
 function test.settle(timeout) end
 
+---Define a spec that runs `f` on simulated nodes, once for each seed.
+---@param name string
+---@param options holt.SimOptions
+---@param f fun(s: holt.Scenario)
+---@return holt.SimReport? report Within an `it`, where it runs at once.
+function test.sim(name, options, f) end
+
+---The same scenario once, on real processes.
+---@param name string
+---@param options holt.SimOptions
+---@param f fun(s: holt.Scenario)
+---@return holt.SimReport? report Within an `it`, where it runs at once.
+function test.real(name, options, f) end
+
 ---Make a group of some nodes.
 ---@param nodes holt.TestNode[]
 ---@return holt.TestGroup

@@ -1,0 +1,114 @@
+--- holt sim SCRIPT: nodes under simulated faults, from the shell.
+local json = require("holt.json")
+local term = require("holt.cli.term")
+local text = require("holt.text")
+
+local verb = {
+  name = "sim",
+  usage = "holt sim SCRIPT [options] [-- arguments of the script]",
+  summary = "Run nodes of a script on a virtual clock, network and disk, under faults. A run fails when the script raises an error.",
+  examples = {
+    { "holt sim node.lua --nodes 5 --seconds 600 --seeds 1000 --faults all", "for continuous integration; ends with 1 if a seed fails" },
+    { "holt sim node.lua --seed 4711 --verbose", "one seed, with all that happens" },
+    { "holt sim --topology shop.lua --history stock", "the nodes of a topology; checks the answers of a shared object" },
+  },
+  flags = {
+    { "nodes", value = "COUNT", help = "called n1, n2, …, all linked (3)", kind = "integer", min = 1 },
+    { "topology", "t", value = "FILE", help = "its nodes, in place of SCRIPT and --nodes" },
+    { "seconds", "s", value = "N", help = "simulated for each seed (60)", kind = "seconds" },
+    { "seeds", value = "COUNT", help = "runs (20; with --seed, 1)", kind = "integer", min = 1 },
+    { "seed", value = "NUMBER", help = "the first seed (1)", kind = "integer", min = 0 },
+    { "faults", value = "LIST", help = "none, network, all, or some of cut,delay,drop,crash,pause,skew (all)" },
+    { "history", value = "OBJECT", help = "check the calls on this map, record or queue; may be repeated", is_repeatable = true },
+    { "mark", value = "NAME", help = "fail unless a seed meets this holt.mark; may be repeated", is_repeatable = true },
+    { "setup", value = "FILE", help = "Lua that runs in each node before the script" },
+    { "allow", value = "WHAT", help = "files, shell, or a C module; may be repeated", is_repeatable = true },
+    { "env", value = "NAME=VALUE", help = "for os.getenv; may be repeated", is_repeatable = true },
+    { "no-data", help = "give the nodes no data folder" },
+    { "strict", help = "run every seed twice, and fail if the runs differ" },
+    { "verbose", "v", help = "print all that happens, to stderr" },
+    { "json", help = "print the summary as JSON" },
+  },
+  arguments = { min = 0, max = 1, names = "SCRIPT" },
+  takes_rest = true,
+}
+
+local function settings_of(values, script, rest)
+  local given = { script = script, topology = values.topology, nodes = values.nodes, seeds = values.seeds, seed = values.seed,
+    marks = values.mark, allow = values.allow, strict = values.strict, data = not values.no_data, args = rest[1] and rest,
+    faults = {}, env = {} }
+  if not (script or values.topology) then
+    error("name the script to simulate, as in: holt sim node.lua", 0)
+  end
+  for word in (values.faults or "all"):gmatch("[^,%s]+") do
+    table.insert(given.faults, word)
+  end
+  for _, pair in ipairs(values.env or {}) do
+    local name, value = pair:match("^([^=]+)=(.*)$")
+    given.env[name or error(("--env takes NAME=VALUE, got '%s'"):format(pair), 0)] = value
+  end
+  if values.setup then
+    local source, err = text.read_lua(values.setup)
+    given.setup = assert(load(source or error("cannot read --setup " .. err.message, 0), "@" .. values.setup))
+  end
+  return require("holt.test.sim.settings").new(given)
+end
+
+local function listed(by_name, describe)
+  local list = {}
+  for name, value in pairs(by_name) do
+    list[#list + 1] = describe(name, value)
+  end
+  table.sort(list)
+  return list
+end
+
+local function show(report)
+  local failure = report.failure
+  local failed = failure and failure.seed and 1 or 0
+  local function row(name, format, ...)
+    term.print(term.safe(1, ("%-10s " .. format):format(name, ...)))
+  end
+  local faults = listed(report.faults, function(kind, count) return kind .. " " .. count end)
+  row("seeds", "%d passed, %d failed", report.seeds - failed, failed)
+  row("simulated", "%.0f s in %.2f s: %.0f times faster than life", report.simulated, report.took, report.simulated / report.took)
+  row("events", "%d: %.0f a second", report.events, report.events / report.took)
+  row("faults", "%s", faults[1] and table.concat(faults, ", ") or "none")
+  if report.errors > 0 then
+    row("errors", "%d that faults explain, such as timeout; --verbose shows them", report.errors)
+  end
+  for _, name in ipairs(listed(report.marks, tostring)) do
+    row("mark", "%s: %d times, in %d of %d seeds", name, report.marks[name].count, report.marks[name].seeds, report.seeds)
+  end
+  row("hash", "%s", report.hash)
+  for line in (failure and "\n" .. failure.text .. "\n" or ""):gmatch("(.-)\n") do
+    term.print(term.safe(1, line))
+  end
+  if failed > 0 then
+    term.print(("To repeat it, run the same command with --seed %d in place of --seeds; --verbose shows more."):format(failure.seed))
+  end
+end
+
+function verb.run(values, arguments, rest)
+  local ok, settings = pcall(settings_of, values, arguments[1], rest)
+  if not ok then
+    term.say("%s", (settings:gsub("^lua/holt/%S+ ", "")))
+    return 2
+  end
+  local search = require("holt.test.sim.search")
+  settings.on_story = values.verbose and function(time, what) io.stderr:write(term.safe(2, search.line(time, what)), "\n") end
+  local report = search.run(settings, function(s)
+    for _, name in ipairs(values.history or {}) do
+      s:history(name)
+    end
+    s:run(values.seconds or 60)
+  end)
+  if values.json then
+    term.print(assert(json.encode(report)))
+  else
+    show(report)
+  end
+  return report.failure and 1 or 0
+end
+
+return verb

@@ -1,0 +1,18 @@
+--- holt.mark: names a path of a script, so that a simulation can tell whether it was taken.
+-- @module holt.marks
+local M = {}
+
+---Set within the nodes of a simulation.
+---@type nil|fun(name: string)
+M.on_mark = nil
+
+---@param name string
+function M.mark(name)
+  if type(name) ~= "string" then
+    error(("holt.mark: the name must be a string, got %s"):format(type(name)), 2)
+  elseif M.on_mark then
+    M.on_mark(name)
+  end
+end
+
+return M

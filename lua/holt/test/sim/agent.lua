@@ -1,0 +1,199 @@
+--- Within a node of a scenario, simulated or real: starts the script, runs what the spec sends, and reports what happens.
+-- @module holt.test.sim.agent
+-- luacheck: ignore 121 122
+local core = require("holt.core")
+local errors = require("holt.errors")
+local hints = require("holt.hints")
+local parcel = require("holt.test.sim.parcel")
+
+local M = {}
+
+local send, first_node
+
+local globals = setmetatable({}, {
+  __newindex = _G,
+  __index = function(_, name)
+    local value = _G[name]
+    if value ~= nil then
+      return value
+    end
+    return name == "node" and first_node or name == "holt" and require("holt") or nil
+  end,
+})
+
+local function tell(...)
+  send(parcel.to_spec(...))
+end
+
+local function capture_output()
+  local function joined(separator, ...)
+    local words = table.pack(...)
+    for i = 1, words.n do
+      words[i] = tostring(words[i])
+    end
+    return table.concat(words, separator)
+  end
+  local out = {}
+  function out:write(...)
+    tell("output", joined("", ...))
+    return self
+  end
+  function out:flush()
+    return self
+  end
+  out.setvbuf, out.close = out.flush, out.flush
+  io.stdout, io.stderr = out, out
+  function io.write(...) return out:write(...) end
+  function print(...) out:write(joined("\t", ...), "\n") end
+end
+
+local function describe(raised)
+  return hints.add(errors.text(raised))
+end
+
+-- A service refuses a request by an error without a place.
+local function is_refusal(raised, _, what)
+  return what:find("^handler of requests") and not errors.text(raised):find("^[^\n]-:%d+: ")
+end
+
+local function watch_nodes(plan)
+  local nodes, config = require("holt.node"), require("holt.config")
+  local on_new, resolve = nodes.on_new, config.resolve
+  config.set_layer("flags", plan.options)
+  function config.resolve(given)
+    local settings, origins = resolve(given)
+    if plan.data and not first_node then
+      settings.data, origins.data = plan.data, "flags"
+    end
+    return settings, origins
+  end
+  local report, is_reporting = nodes.report, false
+  function nodes.on_new(node)
+    local fire = node.events.fire
+    function node.events.fire(events, name, ...) -- workers and journals report their handlers here; a listener would change what is logged
+      if name == "leader" then
+        tell("leader")
+      elseif name == "error" and not is_reporting and ((...).code == "script_error" or (...).handler) then
+        tell("raised", describe(...))
+      end
+      return fire(events, name, ...)
+    end
+    first_node = first_node or node
+    return on_new and on_new(node)
+  end
+  function nodes.report(raised, ...)
+    if not is_refusal(raised, ...) then
+      tell("raised", describe(raised))
+    end
+    is_reporting = true
+    local is_told = report(raised, ...)
+    is_reporting = false
+    return is_told
+  end
+  core.set_error_sink(nodes.report)
+end
+
+local function compile(code)
+  return type(code) == "function" and code or load("return " .. code, "=eval", "t", globals) or assert(load(code, "=eval", "t", globals))
+end
+
+local function run_script(plan)
+  require("holt.marks").on_mark = function(name) tell("mark", name) end
+  capture_output()
+  watch_nodes(plan)
+  if next(plan.histories) then
+    require("holt.test.sim.recorder")(plan.histories, tell)
+  end
+  require("holt.loader").look_beside(plan.script)
+  _G.arg = table.move(plan.args, 1, #plan.args, 1, { [0] = plan.script })
+  core.go(function()
+    local ok, raised = pcall(function()
+      if plan.setup then
+        compile(plan.setup)()
+      end
+      local result = assert(load(plan.source, "@" .. plan.script))(table.unpack(plan.args))
+      if type(result) == "table" and result.nodes and not first_node then
+        error(("%s is a topology file; give it as `topology` (--topology)"):format(plan.script), 0)
+      end
+    end)
+    if not ok and not require("holt.node").is_end(raised) then
+      tell("raised", describe(raised))
+      core.exit(1)
+    end
+  end)
+  core.go(tell, "started")
+end
+
+local function outcome(ok, ...)
+  if ok then
+    return true, ...
+  end
+  return false, describe(...)
+end
+
+local function call(code, ...)
+  return compile(code)(...)
+end
+
+local requests = {}
+
+function requests.eval(id, ...)
+  core.go(function(...) tell("result", id, outcome(pcall(call, ...))) end, ...)
+end
+
+function requests.stop(is_for_good)
+  core.go(function()
+    local nodes = require("holt.node")
+    nodes.is_ending = true
+    for _, node in ipairs(nodes.all()) do
+      if is_for_good and node.cluster_settings.is_member then
+        node:leave()
+      end
+      node:close()
+    end
+    core.exit(0)
+  end)
+end
+
+function requests.paths(path, cpath)
+  package.path, package.cpath = path, cpath
+end
+
+-- Predicates ask the same at every step. What they send is kept if it has no values that a call could change.
+local peeks = setmetatable({}, { __mode = "v" })
+
+local function peek(...)
+  return parcel.to_spec(outcome(pcall(core.unblockable, ...)))
+end
+
+local function dispatch(bytes, kind, code, ...)
+  if kind ~= "peek" then
+    return requests[kind](code, ...)
+  end
+  local is_sound, f = pcall(compile, code)
+  if is_sound and select("#", ...) == 0 and not debug.getupvalue(f, debug.getupvalue(f, 1) == "_ENV" and 2 or 1) then
+    peeks[bytes] = f
+  end
+  return peek(call, code, ...)
+end
+
+local function receive(bytes)
+  local known = peeks[bytes]
+  return known and peek(known) or dispatch(bytes, parcel.open(bytes, globals))
+end
+
+---@param to_spec fun(parcel: string)
+---@param prepare? fun(plan: table) Runs before the script.
+---@return fun(parcel: string): string? receive
+function M.new(to_spec, prepare)
+  send = to_spec
+  function requests.start(plan)
+    if prepare then
+      prepare(plan)
+    end
+    run_script(plan)
+  end
+  return receive
+end
+
+return M

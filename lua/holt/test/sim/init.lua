@@ -1,0 +1,59 @@
+--- holt.test.sim: the scripts of a user on a virtual clock, network and disk. See docs/simulation.md.
+--
+--   in the spec:  search (many seeds), shrink, scenario (`s`), run, faults, history, settings; the machines are virtual or real
+--   in a node:    agent, recorder; in a simulated one also guest, seeded, sandbox
+-- @module holt.test.sim
+local search = require("holt.test.sim.search")
+local settings = require("holt.test.sim.settings")
+
+local M = {}
+
+---Run the seeds, and return what came of them instead of failing.
+---@param given holt.SimOptions
+---@param f fun(s: holt.Scenario)
+---@return holt.SimReport
+function M.run(given, f)
+  return search.run(settings.new(given), f)
+end
+
+local function check(name, given, f, is_real)
+  local chosen, seed = settings.new(given), math.tointeger(tonumber(os.getenv("HOLT_SIM_SEED") or ""))
+  chosen.is_real, chosen.strict = is_real, chosen.strict or os.getenv("HOLT_SIM_STRICT") == "1"
+  if seed or is_real then -- one seed need not meet the rare paths
+    chosen.seed, chosen.seeds, chosen.marks = seed or chosen.seed, 1, nil
+  end
+  local report = search.run(chosen, f)
+  local failure = report.failure
+  if not failure then
+    return report
+  end
+  local path = debug.getinfo(f, "S").source:match("^@(.*_spec%.lua)$")
+  local again = failure.seed and not is_real and ("\nTo repeat it: holt test %s--seed %d"):format(path and path .. " " or "", failure.seed)
+  local message, busted = ("%s: %s%s"):format(name, failure.text, again or ""), package.loaded.busted
+  if not busted then
+    error(message, 0)
+  end
+  local _, raised = pcall(busted.fail, message) -- a failure of busted, without a place in this file
+  raised.message = message
+  error(raised)
+end
+
+-- Within a spec, and without busted, it runs at once.
+local function define(name, given, f, is_real)
+  if type(name) ~= "string" or type(given) ~= "table" or type(f) ~= "function" then
+    error('a scenario has a name, options and a function: test.sim("name", { script = "node.lua" }, function(s) … end)', 2)
+  elseif not package.loaded.busted or require("holt.test.guard").is_in_spec() then
+    return check(name, given, f, is_real)
+  end
+  return require("busted").it(name, function() check(name, given, f, is_real) end)
+end
+
+---The same scenario once, on real processes.
+---@param name string
+---@param given holt.SimOptions
+---@param f fun(s: holt.Scenario)
+function M.real(name, given, f)
+  return define(name, given, f, true)
+end
+
+return setmetatable(M, { __call = function(_, name, given, f) return define(name, given, f, false) end })

@@ -1,0 +1,149 @@
+--- The machines of a scenario as real processes, linked through the network of the kit. See holt.test.sim.virtual for the methods.
+-- Each process dials the spec, and they exchange parcels as lines.
+-- @module holt.test.sim.real
+local core = require("holt.core")
+local folder = require("holt.test.folder")
+local links = require("holt.test.links")
+local parcel = require("holt.test.sim.parcel")
+local program = require("holt.test.program")
+local waiting = require("holt.test.waiting")
+
+local STEP = 0.01 -- seconds between two checks
+
+local AGENT = [[
+local core = require("holt.core")
+local spec, outbox, has_mail = assert(core.connect(...)), {}, core.gate()
+local function send(mark, bytes)
+  table.insert(outbox, mark .. core.to_base64(bytes) .. "\n")
+  has_mail:open()
+end
+local function flush()
+  local lines = table.concat(outbox)
+  outbox = {}
+  has_mail:shut()
+  return spec:write(lines)
+end
+core.go(function()
+  repeat has_mail:wait() until not flush()
+end)
+local wall, time, date, exit = core.wall, os.time, os.date, core.exit
+function core.wall() return wall() + (core.skew or 0) end
+function os.time(t) return t and time(t) or math.floor(core.wall()) end
+function os.date(format, t) return date(format, t or os.time()) end
+function core.exit(code)
+  flush()
+  return exit(code)
+end
+local receive = require("holt.test.sim.agent").new(function(bytes) send("!", bytes) end)
+for line in function() return spec:read_line() end do
+  local answer = receive(core.from_base64(line))
+  if answer then send("=", answer) end
+end
+]]
+
+local Machines = {}
+Machines.__index = Machines
+
+local runs = 0
+
+function Machines:address(name)
+  self.doors[name] = self.doors[name] or links.door(name)
+  return self.doors[name].address
+end
+
+local function read_parcels(self, name, process)
+  for line in function() return process.stream:read_line() end do
+    if line:sub(1, 1) == "=" then
+      process.answer = core.from_base64(line:sub(2))
+      process.answered:open()
+    else
+      table.insert(self.mail, table.pack(name, parcel.open(core.from_base64(line:sub(2)))))
+    end
+  end
+  process.has_ended = true
+  process.stream:close()
+  process.answered:open()
+  if not process.is_killed then
+    table.insert(self.mail, table.pack(name, "exit", (process.program:wait())))
+  end
+end
+
+function Machines:start(name, _, env)
+  local listener = assert(core.listen("127.0.0.1:0"))
+  local options = { listen = "127.0.0.1:" .. folder.free_port(), advertise = self:address(name) }
+  local process = { answered = core.gate(), program = program.start {
+    program.holt, "run", self.agent, "--control=none", "--", listener:address(), name = name, env = folder.environment(env) } }
+  local is_there, stream = core.go_quiet(listener.accept, listener):join(waiting.timeout)
+  listener:close()
+  process.stream = is_there and stream or error(("the process of %s has not started: %s"):format(name, process.program:output()), 0)
+  process.reader, self.processes[name] = core.go(read_parcels, self, name, process), process
+  self.doors[name]:belongs_to(process.program.process:pid())
+  self.doors[name]:open(options.listen)
+  return options, ("%s/run%d-%s"):format(folder.path(), self.number, name)
+end
+
+function Machines:send(name, bytes)
+  self.processes[name].stream:write(core.to_base64(bytes) .. "\n")
+end
+
+function Machines:ask(name, bytes)
+  local process = self.processes[name]
+  process.answer = nil
+  process.answered:shut()
+  if not process.has_ended then
+    self:send(name, bytes)
+    process.answered:wait(waiting.timeout)
+  end
+  return process.answer or process.has_ended and parcel.to_spec(true) or error(("%s does not answer"):format(name), 0)
+end
+
+function Machines:crash(name)
+  local process = self.processes[name]
+  process.is_killed = true
+  process.program:kill()
+  process.reader:join()
+end
+
+function Machines:pause(name, is_paused)
+  local one = self.processes[name].program
+  one[is_paused and "pause" or "resume"](one)
+end
+
+function Machines:skew(name, seconds)
+  self:send(name, parcel.to_node("eval", 0, "require('holt.core').skew = ...", seconds))
+end
+
+function Machines:way(from, to, is_cut, delay)
+  self.is_cut[from .. " " .. to] = is_cut
+  links[is_cut and "cut" or "heal"]({ from }, { to }, true)
+  links.delay({ from }, { to }, delay / 1e6)
+end
+
+function Machines:drop(a, b)
+  links.cut({ a }, { b }, false)
+  links[self.is_cut[a .. " " .. b] and "cut" or "heal"]({ a }, { b }, true)
+end
+
+function Machines:advance(up_to)
+  core.sleep(math.max(0, math.min(STEP, (up_to - self.now) / 1e6)))
+  local mail = self.mail
+  self.now, self.mail = math.floor((core.now() - self.began) * 1e6), {}
+  for _, one in ipairs(mail) do
+    self.hear(table.unpack(one, 1, one.n))
+  end
+end
+
+function Machines:close()
+  for name in pairs(self.processes) do
+    self:crash(name)
+  end
+  program.stop_after(self.programs)
+  return 0, 0
+end
+
+---@return holt.test.sim.Machines
+return function()
+  runs = runs + 1
+  return setmetatable({ number = runs, now = 0, began = core.now(), processes = {}, doors = {}, mail = {}, is_cut = {},
+    programs = #program.all(), agent = folder.write(".agent.lua", AGENT) }, Machines)
+end

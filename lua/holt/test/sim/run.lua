@@ -1,0 +1,277 @@
+--- One run of a scenario: its nodes, the coroutines of the spec that act on them, its checks and its story. Times are microseconds.
+-- @module holt.test.sim.run
+local core = require("holt.core")
+local errors = require("holt.errors")
+local parcel = require("holt.test.sim.parcel")
+
+local M = {}
+
+local BREATH = 0.1 -- real seconds until the loop of this process gets a turn, for Ctrl-C
+local DETAILS_MAX = 8 -- the latest prints, marks and changes of leader in a story
+
+-- Faults cause these errors in correct scripts.
+local EXPECTED = { timeout = true, no_quorum = true, unknown = true, no_responder = true, unreachable = true, closed = true,
+  canceled = true, stalled = true }
+
+---@class holt.test.sim.Node: holt.test.sim.Plan
+---@field state "new"|"running"|"paused"|"down"
+---@field starts integer
+
+---@class holt.test.sim.Run
+---@field nodes table<integer|string, holt.test.sim.Node>
+---@field machines holt.test.sim.Machines
+---@field failure? { kind: string, message: string, at: integer } Failures of one kind count as the same while a schedule is shrunk.
+local Run = {}
+Run.__index = Run
+
+-- --- The story ----------------------------------------------------------------------------------------------------
+
+---@param text string
+---@param is_detail? boolean Only the latest of these are kept.
+function Run:tell(text, is_detail)
+  self.told = self.told + 1
+  table.insert(is_detail and self.details or self.steps, { at = self.machines.now, text = text, order = self.told })
+  if #self.details > DETAILS_MAX then
+    table.remove(self.details, 1)
+  end
+  if self.settings.on_story then
+    self.settings.on_story(self.machines.now / 1e6, text)
+  end
+end
+
+---The first failure ends the run.
+---@param message string
+---@param kind? string Default: the place in the message.
+function Run:fail(message, kind)
+  self.failure = self.failure or { message = message, kind = kind or message:match("%S+:%d+:") or "error", at = self.machines.now }
+end
+
+-- --- Nodes --------------------------------------------------------------------------------------------------------
+
+---@param plan holt.test.sim.Plan
+---@return holt.test.sim.Node
+function Run:add(plan)
+  local node = setmetatable({ state = "new", starts = 0, output = {}, skew = 0 }, { __index = plan })
+  table.insert(self.nodes, node)
+  self.nodes[plan.name] = node
+  return node
+end
+
+---@param node holt.test.sim.Node
+function Run:start(node)
+  local settings, machines, histories = self.settings, self.machines, {}
+  node.state, node.starts, node.code = "running", node.starts + 1, nil
+  local given, data = machines:start(node.name, node.starts, node.env)
+  given.name, given.connect = node.name, {}
+  for i, other in ipairs(node.connect) do
+    given.connect[i] = other:find(":", 1, true) and other or machines:address(other)
+  end
+  given = settings.listen ~= false and given or {}
+  for option, value in pairs(node.options) do
+    given[option] = given[option] or value
+  end
+  for _, history in ipairs(self.histories) do
+    histories[history.name] = { reads = history.reads }
+  end
+  node.is_starting, self.starting = true, self.starting + 1
+  machines:skew(node.name, node.skew)
+  machines:send(node.name, parcel.to_node("paths", package.path, package.cpath))
+  machines:send(node.name, parcel.to_node("start", {
+    script = node.script, source = node.source, args = node.args, env = node.env, options = given, data = settings.data ~= false and data,
+    setup = settings.setup, allowed = settings.allowed, histories = histories,
+  }))
+end
+
+---Checks wait until a new script has had its first turn, in which it makes its node and its globals.
+---@param node holt.test.sim.Node
+function Run:started(node)
+  node.is_starting, self.starting = false, self.starting - (node.is_starting and 1 or 0)
+end
+
+---Nodes start when they are first needed, so that a spec can ask for histories before.
+function Run:begin()
+  for _, node in ipairs(self.has_begun and {} or self.nodes) do
+    self:start(node)
+  end
+  self.has_begun = true
+end
+
+-- --- What nodes report --------------------------------------------------------------------------------------------
+
+local reports = { started = Run.started }
+
+function reports:output(node, text)
+  table.insert(node.output, text)
+  self:tell(("%s prints: %s"):format(node.name, (text:gsub("\n$", ""))), true)
+end
+
+function reports:log(node, text)
+  table.insert(node.output, text .. "\n")
+  if self.settings.on_story then
+    self.settings.on_story(self.machines.now / 1e6, ("%s logs: %s"):format(node.name, text))
+  end
+end
+
+function reports:mark(node, name)
+  self.marks[name] = (self.marks[name] or 0) + 1
+  self:tell(("%s marks: %s"):format(node.name, name), true)
+end
+
+function reports:leader(node)
+  self:tell(node.name .. " becomes leader", true)
+end
+
+function reports:raised(node, message)
+  if self.settings.errors == "ignore" or EXPECTED[message:match("%[([%l_]+)%]")] then
+    self:tell(("%s raises: %s"):format(node.name, message), true)
+    self.tolerated = self.tolerated + 1
+  else
+    self:fail(("%s raises: %s"):format(node.name, message))
+  end
+end
+
+function reports:exit(node, code)
+  node.state, node.code = "down", code
+  self:started(node)
+  self:tell(("%s exits with %d"):format(node.name, code))
+end
+
+function reports:result(node, id, ...)
+  if self.results[id] then
+    self.results[id] = table.pack(...)
+  elseif not ... then
+    reports.raised(self, node, (select(2, ...)))
+  end
+end
+
+function reports:parted(node, number, event)
+  self:fail(("two runs of this seed part at event %d, where %s handles %s"):format(number, node.name, event), "parted")
+end
+
+function reports:unrecordable(node, name, what)
+  self:fail(("the history of '%s' cannot be judged: %s uses %s, which the checkers do not know"):format(name, node.name, what))
+end
+
+for _, kind in ipairs { "opened", "called", "answered" } do
+  reports[kind] = function(self, node, name, ...)
+    self.histories[name][kind](self.histories[name], node.name, ...)
+  end
+end
+
+-- --- Actors and checks --------------------------------------------------------------------------------------------
+
+---Run `f` in a coroutine, from that time on.
+---@param at integer
+---@param f function
+---@return table actor
+function Run:spawn(at, f)
+  table.insert(self.actors, { thread = coroutine.create(f), due = at })
+  self.due = math.min(self.due, at)
+  return self.actors[#self.actors]
+end
+
+---From an actor: let the nodes run until that time, or until `is_over()`.
+---@param due integer
+---@param is_over? fun(): any Cheap, and without effects.
+function Run:wait(due, is_over)
+  if self.checking then
+    error("a predicate cannot wait, nor can it let time pass; it may only look at the nodes", 0)
+  end
+  coroutine.yield(due, is_over)
+end
+
+local function resume(self, actor)
+  local ok, due, is_over = coroutine.resume(actor.thread)
+  if not ok then
+    self:fail(type(due) == "table" and not errors.is(due) and due.message or errors.text(due))
+  end
+  actor.has_ended = coroutine.status(actor.thread) == "dead"
+  actor.due, actor.is_over = due, not actor.has_ended and is_over
+end
+
+-- Resume the actors that can go on, in the order they were made.
+local function act(self)
+  local is_due = self.machines.now >= self.due
+  for _, actor in ipairs(self.watchful) do
+    is_due = is_due or actor.is_over()
+  end
+  if not is_due then
+    return false
+  end
+  local waiting, watchful, due = {}, {}, math.maxinteger
+  for _, actor in ipairs(self.actors) do
+    if not self.failure and (self.machines.now >= actor.due or actor.is_over and actor.is_over()) then
+      resume(self, actor)
+    end
+    if not actor.has_ended then
+      waiting[#waiting + 1], watchful[#watchful + 1], due = actor, actor.is_over and actor or nil, math.min(due, actor.due)
+    end
+  end
+  self.actors, self.watchful, self.due = waiting, watchful, due
+  return true
+end
+
+-- Returns the earliest deadline.
+local function check(self)
+  local i, due = 1, math.maxinteger
+  while self.checks[i] and not self.failure do
+    local one = self.checks[i]
+    self.checking = one
+    local ok, holds, why = pcall(one.predicate, self.scenario)
+    if not ok then
+      self:fail(("'%s' raises: %s"):format(one.name, errors.text(holds)), one.name)
+    elseif holds and one.due then
+      one.value, i = holds, i - 1
+      table.remove(self.checks, i + 1)
+    elseif not holds and self.machines.now >= (one.due or 0) then
+      why = why or one.has_waited and not one.has_seen and "its code in the nodes always had to wait, which a predicate cannot"
+      local what = one.due and ("has not come true within %g s"):format(one.within) or "does not hold"
+      self:fail(("'%s' %s%s"):format(one.name, what, why and ": " .. errors.text(why) or ""), one.name)
+    else
+      due = math.min(due, one.due or due)
+    end
+    i = i + 1
+  end
+  self.checking = nil
+  return due
+end
+
+---Until `main` has returned, or something fails.
+---@param main function
+function Run:play(main)
+  local actor, breathed, machines = self:spawn(0, main), core.now(), self.machines
+  act(self)
+  if not self.failure then
+    self:begin()
+  end
+  while not self.failure do
+    local deadline = self.starting == 0 and check(self) or math.maxinteger
+    if actor.has_ended then
+      return
+    elseif not self.failure and not act(self) then
+      machines:advance(math.min(self.due, deadline), self.checks[1] ~= nil)
+    end
+    if core.now() > breathed + BREATH then
+      core.sleep(0)
+      breathed = core.now()
+    end
+  end
+end
+
+---@param settings holt.test.sim.Settings
+---@param machines holt.test.sim.Machines
+---@return holt.test.sim.Run
+function M.new(settings, machines)
+  local self = setmetatable({ settings = settings, machines = machines, nodes = {}, ways = {}, actors = {}, watchful = {}, due = 0,
+    starting = 0, checks = {}, histories = {}, results = {}, evals = 0,
+    marks = {}, steps = {}, details = {}, told = 0, tolerated = 0 }, Run)
+  for _, plan in ipairs(settings.plans) do
+    self:add(plan)
+  end
+  function machines.hear(name, kind, ...)
+    reports[kind](self, self.nodes[name], ...)
+  end
+  return self
+end
+
+return M

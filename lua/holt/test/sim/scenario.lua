@@ -1,0 +1,402 @@
+--- The `s` of a simulated spec. Its methods are described in lua/holt/types/sim.lua.
+-- @module holt.test.sim.scenario
+local dice = require("holt.test.sim.dice")
+local errors = require("holt.errors")
+local faults = require("holt.test.sim.faults")
+local history = require("holt.test.sim.history")
+local options = require("holt.options")
+local parcel = require("holt.test.sim.parcel")
+local settings = require("holt.test.sim.settings")
+local waiting = require("holt.test.waiting")
+
+local M = {}
+
+local PATIENCE = 120 -- seconds for an eval, a stop, or a condition without a time of its own
+
+-- Each gets the run in place of `s`.
+local methods = {}
+
+local function refuse(format, ...)
+  waiting.fail(format:format(...))
+end
+
+local function microseconds(seconds)
+  if type(seconds) ~= "number" or not (seconds >= 0 and seconds <= 1e9) then
+    refuse("expected a number of seconds, got %s", tostring(seconds))
+  end
+  return math.floor(seconds * 1e6 + 0.5)
+end
+
+local function after(run, seconds)
+  return run.machines.now + microseconds(seconds)
+end
+
+local function node_of(run, name)
+  run:begin()
+  return run.nodes[name] or refuse("there is no node '%s'; there are: %s", tostring(name), table.concat(run.scenario.nodes, ", "))
+end
+
+-- --- Time ---------------------------------------------------------------------------------------------------------
+
+function methods.now(run)
+  return run.machines.now / 1e6
+end
+
+function methods.run(run, seconds)
+  run:wait(after(run, seconds))
+end
+
+function methods.at(run, time, f)
+  if type(f) ~= "function" then
+    refuse("s:at takes a time and a function, got %s", type(f))
+  end
+  run.errands = run.errands + 1
+  run:spawn(microseconds(time), function()
+    f(run.scenario)
+    run.errands = run.errands - 1
+  end)
+end
+
+function methods.random(run, ...)
+  return run.random(...)
+end
+
+function methods.note(run, text, ...)
+  run:tell(select("#", ...) > 0 and text:format(...) or tostring(text))
+end
+
+-- --- Code in nodes ------------------------------------------------------------------------------------------------
+
+local function request(code, ...)
+  if type(code) ~= "function" and type(code) ~= "string" then
+    refuse("expected a function or a text of Lua for the node, got %s", type(code))
+  end
+  local ok, bytes = pcall(parcel.to_node, ...)
+  return ok and bytes or refuse("%s", errors.text(bytes))
+end
+
+local function returned(node, ok, ...)
+  if not ok then
+    error(("in %s: %s"):format(node.name, ...), 0)
+  end
+  return ...
+end
+
+local function unreachable(node, what)
+  return errors.fail("unreachable", ("%s %s"):format(node.name, what or "is " .. node.state))
+end
+
+-- From a predicate. Reads wait while a member has no state yet: such a node is left out, as one that is down.
+local function peeked(run, node, ok, ...)
+  if not ok and (...):find("[cannot_block]", 1, true) then
+    run.checking.has_waited = true
+    return unreachable(node, "would have to wait, which a predicate cannot")
+  end
+  run.checking.has_seen = true
+  return returned(node, ok, ...)
+end
+
+function methods.go(run, name, code, ...)
+  local node = node_of(run, name)
+  if node.state == "down" then
+    return unreachable(node)
+  end
+  run.evals = run.evals + 1
+  run.machines:send(node.name, request(code, "eval", run.evals, code, ...))
+  return true
+end
+
+function methods.eval(run, name, code, ...)
+  local node = node_of(run, name)
+  if run.checking and node.state == "running" then
+    return peeked(run, node, parcel.open(run.machines:ask(node.name, request(code, "peek", code, ...))))
+  elseif run.checking or not methods.go(run, name, code, ...) then
+    return unreachable(node)
+  end
+  local id, starts = run.evals, node.starts
+  local function is_gone()
+    return node.state == "down" or node.starts ~= starts
+  end
+  run.results[id] = true
+  run:wait(after(run, PATIENCE), function() return run.results[id] ~= true or is_gone() end)
+  local result = run.results[id]
+  run.results[id] = nil
+  if result ~= true then
+    return returned(node, table.unpack(result, 1, result.n))
+  elseif not is_gone() then
+    refuse("%s, which is %s, has not returned from s:eval within %d s; s:go does not wait", node.name, node.state, PATIENCE)
+  end
+  return unreachable(node, "has ended before it answered")
+end
+
+function methods.each(run, code, ...)
+  local results, peek = {}, run.checking and request(code, "peek", code, ...)
+  run:begin()
+  for _, node in ipairs(run.nodes) do
+    if node.state == "running" and peek then
+      results[node.name] = peeked(run, node, parcel.open(run.machines:ask(node.name, peek)))
+    elseif node.state == "running" then
+      results[node.name] = methods.eval(run, node.name, code, ...)
+    end
+  end
+  return setmetatable(results, run.in_order)
+end
+
+function methods.count(run, ...)
+  local count = 0
+  for _, value in next, methods.each(run, ...) do
+    count = count + (value and 1 or 0)
+  end
+  return count
+end
+
+function methods.output(run, name)
+  local node = node_of(run, name)
+  if node.output[2] then
+    node.output = { table.concat(node.output) }
+  end
+  return node.output[1] or ""
+end
+
+function methods.state(run, name)
+  local node = node_of(run, name)
+  return node.state, node.code
+end
+
+function methods.address(run, name)
+  return run.machines:address(node_of(run, name).name)
+end
+
+-- --- Checks -------------------------------------------------------------------------------------------------------
+
+local function add_check(run, name, predicate, within)
+  if type(name) ~= "string" or type(predicate) ~= "function" then
+    refuse("a check takes a name and a function, got %s and %s", type(name), type(predicate))
+  end
+  table.insert(run.checks, { name = name, predicate = predicate, within = within, due = within and after(run, within) })
+  return run.checks[#run.checks]
+end
+
+function methods.always(run, name, predicate)
+  add_check(run, name, predicate)
+end
+
+function methods.eventually(run, name, predicate, within)
+  add_check(run, name, predicate, within or PATIENCE)
+end
+
+function methods.wait_until(run, name, predicate, within)
+  local check = add_check(run, name, predicate, within or PATIENCE)
+  run:wait(math.maxinteger, function() return check.value end)
+  return check.value
+end
+
+function methods.wait_output(run, name, pattern, within)
+  local searched
+  return methods.wait_until(run, ("%s prints %s"):format(name, pattern), function()
+    local text = methods.output(run, name)
+    local found = text ~= searched and text:match(pattern)
+    searched = text
+    return found
+  end, within)
+end
+
+function methods.ready(run)
+  methods.each(run, "if node then assert(node:ready(...)) node:flush() end", PATIENCE - 10)
+end
+
+function methods.history(run, name, given)
+  given = options.check("s:history", given, { reads = { "string", values = { "linearizable", "all" } } })
+  if type(name) ~= "string" then
+    refuse("s:history takes the name of a map, record or queue, got %s", type(name))
+  elseif not run.histories[name] then
+    if run.has_begun then
+      refuse("the history of '%s' would miss its beginning; call s:history before the nodes run", name)
+    end
+    run.histories[name] = history.new(name, given.reads or "linearizable", run.machines.began)
+    table.insert(run.histories, run.histories[name])
+  end
+  return run.histories[name]
+end
+
+-- --- The network --------------------------------------------------------------------------------------------------
+
+local function names_of(run, what)
+  local names = {}
+  for i, name in ipairs(type(what) == "table" and what or { what }) do
+    names[i] = node_of(run, name).name
+  end
+  return names
+end
+
+-- Without the second, all the others; without both, all.
+local function sides(run, a, b)
+  local from, others, is_named = names_of(run, a or run.scenario.nodes), {}, {}
+  for _, name in ipairs(from) do
+    is_named[name] = true
+  end
+  for _, name in ipairs(run.scenario.nodes) do
+    others[#others + 1] = not is_named[name] and name or nil
+  end
+  return from, b and names_of(run, b) or a and others or from
+end
+
+for name, is_cut in pairs { cut = true, heal = false } do
+  methods[name] = function(run, a, b)
+    local from, to = sides(run, a, b)
+    faults.cut(run, from, to, is_cut, "spec")
+  end
+end
+
+function methods.delay(run, seconds, a, b)
+  seconds = microseconds(seconds) / 1e6
+  local from, to = sides(run, a, b)
+  faults.delay(run, from, to, seconds, "spec")
+end
+
+function methods.drop(run, a, b)
+  faults.drop(run, sides(run, a, b))
+end
+
+function methods.calm(run)
+  run.is_calm = true
+  run:wait(math.maxinteger, function() return run.striking == 0 end)
+end
+
+-- --- Processes ----------------------------------------------------------------------------------------------------
+
+local function take_over(run, name)
+  local node = node_of(run, name)
+  node.fault = nil
+  return node
+end
+
+local function stop(run, node, is_for_good)
+  if node.state == "down" then
+    return
+  end
+  faults.pause(run, node, false)
+  node.is_stopping = true
+  run.machines:send(node.name, parcel.to_node("stop", is_for_good))
+  run:wait(after(run, PATIENCE), function() return node.state == "down" end)
+  node.is_stopping = false
+  faults.crash(run, node)
+end
+
+function methods.crash(run, name)
+  faults.crash(run, take_over(run, name))
+end
+
+function methods.stop(run, name)
+  stop(run, take_over(run, name), false)
+end
+
+function methods.restart(run, name, given)
+  local node = take_over(run, name)
+  node.args = options.check("s:restart", given, { args = { "list" } }).args or node.args
+  stop(run, node, false)
+  if node.state == "down" then
+    faults.restart(run, node)
+  end
+end
+
+function methods.pause(run, name, seconds)
+  local node = node_of(run, name)
+  if node.state == "down" then
+    return
+  end
+  faults.pause(run, take_over(run, name), true)
+  if seconds then
+    run:spawn(after(run, seconds), function() faults.pause(run, node, false) end)
+  end
+end
+
+function methods.resume(run, name)
+  faults.pause(run, node_of(run, name), false)
+end
+
+function methods.skew(run, name, seconds)
+  microseconds(type(seconds) == "number" and math.abs(seconds) or seconds)
+  faults.skew(run, node_of(run, name), seconds)
+end
+
+function methods.add(run, what)
+  local plan = settings.plan_of_newcomer(run.settings, what, run.scenario.nodes, run.nodes)
+  run:begin()
+  run:tell(plan.name .. " is added")
+  table.insert(run.scenario.nodes, plan.name)
+  run:start(run:add(plan))
+  return plan.name
+end
+
+function methods.remove(run, name)
+  local node = take_over(run, name)
+  run:tell(node.name .. " is removed")
+  stop(run, node, true)
+  for i = #run.nodes, 1, -1 do
+    if run.nodes[i] == node then
+      table.remove(run.nodes, i)
+      table.remove(run.scenario.nodes, i)
+    end
+  end
+end
+
+-- --- A whole scenario ---------------------------------------------------------------------------------------------
+
+local Scenario, RUN = {}, {}
+
+for name, method in pairs(methods) do
+  Scenario[name] = function(self, ...)
+    return method(type(self) == "table" and self[RUN] or refuse("s:%s: call it with a colon", name), ...)
+  end
+end
+Scenario.__index = Scenario
+
+local function has_open_checks(run)
+  for _, check in ipairs(run.checks) do
+    if check.due then
+      return true
+    end
+  end
+  return false
+end
+
+---Run `f(s)`, then what it has planned with `at`, then without faults until all of `eventually` has come true; judge the histories.
+---@param run holt.test.sim.Run
+---@param seed integer
+---@param f fun(s: holt.Scenario)
+function M.play(run, seed, f)
+  local s = setmetatable({ [RUN] = run, seed = seed, nodes = {} }, Scenario)
+  for i, node in ipairs(run.nodes) do
+    s.nodes[i] = node.name
+  end
+  run.scenario, run.random, run.errands = s, dice(seed, 3), 0
+  run.in_order = { __pairs = function(by_name)
+    local i = 0
+    return function()
+      repeat
+        i = i + 1
+      until s.nodes[i] == nil or by_name[s.nodes[i]] ~= nil
+      return s.nodes[i], by_name[s.nodes[i]]
+    end
+  end }
+  run:play(function()
+    f(s)
+    run:wait(math.maxinteger, function() return run.errands == 0 and run.starting == 0 end)
+    run.is_calm = run.is_calm or has_open_checks(run)
+    run:wait(math.maxinteger, function() return not has_open_checks(run) end)
+    for _, check in ipairs(run.checks) do
+      if check.has_waited and not check.has_seen then
+        run:fail(("'%s' has checked nothing: its code in the nodes always had to wait"):format(check.name), check.name)
+      end
+    end
+    for _, one in ipairs(run.histories) do
+      local ok, why = one:check()
+      if not ok then
+        run:fail(why, one.name)
+      end
+    end
+  end)
+end
+
+return M

@@ -1,0 +1,151 @@
+--- Runs a scenario under many seeds, and turns the first failure into a short story.
+-- @module holt.test.sim.search
+local core = require("holt.core")
+local errors = require("holt.errors")
+local faults = require("holt.test.sim.faults")
+local runs = require("holt.test.sim.run")
+local scenario = require("holt.test.sim.scenario")
+local shrink = require("holt.test.sim.shrink")
+local term = require("holt.cli.term")
+
+local M = {}
+
+local SEEDS, STORY_MAX = 20, 60
+local QUIET, LINE_EVERY = 0.3, 30 -- seconds until a bar appears on a terminal; between two lines elsewhere
+local CAUSES = "Something differs that the seed does not decide: an address (%p, %s of a table), the size of the memory, what `allow`\n"
+  .. "lets through, or in the spec a clock or a variable that outlives the run."
+
+---@class holt.test.sim.Result: holt.test.sim.Run
+---@field faults holt.test.sim.Fault[] Those that have happened.
+---@field events integer
+---@field hash integer
+---@field trace string
+
+-- One run, with the faults of the seed or those of a schedule.
+local function once(settings, f, seed, schedule, trace)
+  local machines = require(settings.is_real and "holt.test.sim.real" or "holt.test.sim.virtual")(seed, trace)
+  local run, i = runs.new(settings, machines), 0
+  run.faults = faults.play(run, not schedule and faults.drawn(run, seed) or function()
+    i = i + 1
+    return schedule[i]
+  end)
+  local later = math.random(0)
+  math.randomseed(seed)
+  local ok, raised = pcall(scenario.play, run, seed, f)
+  math.randomseed(later)
+  if not ok then
+    run:fail(errors.text(raised))
+  end
+  run.events, run.hash, run.trace = machines:close()
+  return run
+end
+
+-- A second run that has parted from the first, if it does.
+local function divergence(settings, f, seed, first)
+  local second = once(settings, f, seed, nil, first.trace)
+  local kind = second.failure and second.failure.kind
+  if kind ~= "parted" and (second.hash ~= first.hash or kind ~= (first.failure and first.failure.kind)) then
+    second.failure = nil
+    second:fail(("two runs of this seed part after event %d, the last of one of them"):format(second.events), "parted")
+  end
+  return second.failure and second.failure.kind == "parted" and second or nil
+end
+
+---@param time number Seconds.
+---@param text string
+---@return string
+function M.line(time, text)
+  return ("%9.3f s  %s"):format(time, (text:gsub("\n", "\n             ")))
+end
+
+local function story_of(run)
+  local steps, lines = table.move(run.details, 1, #run.details, #run.steps + 1, run.steps), {}
+  table.sort(steps, function(a, b) return a.order < b.order end)
+  if #steps > STORY_MAX then
+    lines[1] = ("             (%d earlier steps)"):format(#steps - STORY_MAX)
+  end
+  for i = math.max(1, #steps - STORY_MAX + 1), #steps do
+    lines[#lines + 1] = M.line(steps[i].at / 1e6, steps[i].text)
+  end
+  lines[#lines + 1] = M.line(run.failure.at / 1e6, run.failure.message)
+  return lines
+end
+
+local function failure_of(settings, f, seed, run, parted)
+  local drawn, heading = #run.faults, ("seed %d fails:"):format(seed)
+  if parted then
+    heading = ("seed %d is not deterministic:"):format(seed)
+    parted.failure.message = ("%s\n%s%s"):format(parted.failure.message, CAUSES,
+      run.failure and "\nThe first run failed: " .. run.failure.message or "")
+    run = parted
+  elseif drawn > 0 and not settings.is_real then
+    run = shrink(run, function(schedule) return once(settings, f, seed, schedule) end)
+    heading = ("seed %d fails; shrunk from %d %s to %d:"):format(seed, drawn, drawn == 1 and "fault" or "faults", #run.faults)
+  end
+  local story = story_of(run)
+  return { seed = seed, message = run.failure.message, faults = #run.faults, story = story,
+    text = heading .. "\n" .. table.concat(story, "\n") }
+end
+
+local function add_up(report, run)
+  report.seeds, report.events, report.errors = report.seeds + 1, report.events + run.events, report.errors + run.tolerated
+  report.simulated, report.hash = report.simulated + run.machines.now / 1e6, report.hash * 31 + run.hash
+  for _, fault in ipairs(run.faults) do
+    report.faults[fault.kind] = (report.faults[fault.kind] or 0) + 1
+  end
+  for name, count in pairs(run.marks) do
+    local mark = report.marks[name] or { count = 0, seeds = 0 }
+    report.marks[name], mark.count, mark.seeds = mark, mark.count + count, mark.seeds + 1
+  end
+end
+
+local function missed_mark(settings, report)
+  for _, name in ipairs(settings.marks or {}) do
+    if not report.marks[name] then
+      local text = ("none of %d seeds has met the mark '%s'; try more seeds, more time or other faults"):format(report.seeds, name)
+      return { message = text, text = text }
+    end
+  end
+end
+
+local function progress(count)
+  local due, is_shown = core.now() + (core.is_terminal(2) and QUIET or LINE_EVERY), false
+  return function(done)
+    if not done then
+      return is_shown and term.progress("", nil)
+    elseif core.now() >= due and core.is_terminal(2) then
+      due, is_shown = core.now() + QUIET, true
+      term.progress(("seed %d/%d"):format(done, count), done / count)
+    elseif core.now() >= due then
+      due = core.now() + LINE_EVERY
+      io.stderr:write(("simulated %d of %d seeds\n"):format(done, count))
+    end
+  end
+end
+
+---@param settings holt.test.sim.Settings
+---@param f fun(s: holt.Scenario)
+---@return holt.SimReport
+function M.run(settings, f)
+  local first, began = settings.seed or 1, core.now()
+  local count = settings.is_real and 1 or settings.seeds or settings.seed and 1 or SEEDS
+  local report, show = { seeds = 0, events = 0, simulated = 0, errors = 0, hash = 0, faults = {}, marks = {} }, progress(count)
+  local quietly = setmetatable({ on_story = false }, { __index = settings })
+  local is_compared = not settings.is_real and (settings.strict or next(settings.allowed) == nil)
+  for seed = first, first + count - 1 do
+    local run = once(settings, f, seed, nil, is_compared)
+    local parted = is_compared and (settings.strict or seed == first or run.failure) and divergence(quietly, f, seed, run)
+    add_up(report, run)
+    if parted or run.failure then
+      report.failure = failure_of(quietly, f, seed, run, parted)
+      break
+    end
+    show(report.seeds)
+  end
+  show(nil)
+  report.failure = report.failure or missed_mark(settings, report)
+  report.took, report.hash = core.now() - began, ("%016x"):format(report.hash)
+  return report
+end
+
+return M

@@ -1,0 +1,167 @@
+--- Within a simulated node: the parts of Lua's library that depend on the machine follow the seed instead.
+-- @module holt.test.sim.seeded
+-- luacheck: ignore 121 122
+local core = require("holt.core")
+
+local WEAK = { __mode = "k" }
+local SORT_MAX = 100 -- in longer lists table.sort may choose its pivots by the clock
+local OBJECTS = { table = true, ["function"] = true, thread = true, userdata = true }
+
+local function metafield(value, name)
+  local class = debug.getmetatable(value)
+  return class and rawget(class, name)
+end
+
+local function order_keys(host)
+  local keys_of, first, own_pairs = host.keys, host.first, pairs
+  local walks = setmetatable({}, WEAK) -- of `next`, by table
+
+  local function walk(t, after)
+    local keys, i = keys_of(t, after), 0
+    return function()
+      repeat
+        i = i + 1
+      until keys[i] == nil or rawget(t, keys[i]) ~= nil
+      return keys[i], rawget(t, keys[i])
+    end
+  end
+
+  function pairs(t)
+    if metafield(t, "__pairs") then
+      return own_pairs(t)
+    elseif type(t) ~= "table" then
+      error(("bad argument #1 to 'for iterator' (table expected, got %s)"):format(type(t)), 2)
+    end
+    return walk(t), t, nil
+  end
+
+  function next(t, key)
+    local present = key ~= nil and walks[t]
+    if key == nil then
+      key = first(t)
+    else
+      present = present and rawequal(present.key, key) and present or { step = walk(t, key) }
+      key = present.step()
+      present.key = key
+    end
+    walks[t] = key ~= nil and present or nil
+    if key == nil then
+      return nil
+    end
+    return key, rawget(t, key)
+  end
+end
+
+-- cjson writes fields in the order of Lua's own `next`.
+local function in_order(cjson)
+  local encode, new = cjson.encode, cjson.new
+  function cjson.encode(value)
+    local text, parts = encode(value), {}
+    if type(value) ~= "table" or not text:find("{", 1, true) then
+      return text
+    end
+    local is_list = text:sub(1, 1) == "["
+    for key, item in next, value do
+      while is_list and #parts + 1 < key do
+        parts[#parts + 1] = "null"
+      end
+      parts[#parts + 1] = (is_list and "" or encode(tostring(key)) .. ":") .. cjson.encode(item)
+    end
+    return text:sub(1, 1) .. table.concat(parts, ",") .. text:sub(-1)
+  end
+  function cjson.new()
+    return in_order(new())
+  end
+  return cjson
+end
+
+local function order_json()
+  local loadlib = package.loadlib
+  function package.preload.cjson()
+    return in_order(assert(loadlib(assert(package.searchpath("cjson", package.cpath)), "luaopen_cjson"))())
+  end
+end
+
+-- Equal items keep their order, so the result does not depend on the pivots.
+local function steady_sort()
+  local sort = table.sort
+  function table.sort(list, less)
+    if type(list) ~= "table" or #list <= SORT_MAX then
+      return sort(list, less)
+    end
+    less = less or function(a, b) return a < b end
+    local items, places = table.move(list, 1, #list, 1, {}), {}
+    for i = 1, #items do
+      places[i] = i
+    end
+    sort(places, function(a, b) return less(items[a], items[b]) or a < b and not less(items[b], items[a]) end)
+    for i, place in ipairs(places) do
+      list[i] = items[place]
+    end
+  end
+end
+
+-- Objects show a number in place of their address.
+local function hide_addresses()
+  local own_tostring, numbers, count = tostring, setmetatable({}, WEAK), 0
+  function tostring(value)
+    if not OBJECTS[type(value)] then
+      return own_tostring(value)
+    end
+    return (own_tostring(value):gsub("0x%x%x%x%x%x%x%x%x%x+(%)?)$", function(bracket)
+      count = count + (numbers[value] and 0 or 1)
+      numbers[value] = numbers[value] or count
+      return ("0x%08x%s"):format(numbers[value], bracket)
+    end))
+  end
+end
+
+-- The zone is UTC.
+local function simulate_clocks()
+  local date, began = os.date, core.now()
+  function os.time(t)
+    if t == nil then
+      return math.floor(core.wall())
+    end
+    local year, month = t.year + (t.month - 3) // 12, (t.month - 3) % 12 -- years begin in March, so leap days come last
+    local days = year * 365 + year // 4 - year // 100 + year // 400 + (153 * month + 2) // 5 + t.day - 719469
+    local time = math.floor(days * 86400 + (t.hour or 12) * 3600 + (t.min or 0) * 60 + (t.sec or 0))
+    for field, value in pairs(date("!*t", time)) do
+      t[field] = value
+    end
+    return time
+  end
+  function os.date(format, time)
+    return date((format or "%c"):gsub("^!?", "!"), time or os.time())
+  end
+  function os.clock()
+    return core.now() - began
+  end
+end
+
+local function seed_chance(seed)
+  local randomseed, collect = math.randomseed, collectgarbage
+  randomseed(seed)
+  function math.randomseed(given, more) -- scripts seed by the time, which is the same in every run
+    return randomseed(given or math.random(0), given and given ~= os.time() and (more or 0) or seed)
+  end
+  function collectgarbage(what)
+    if what == nil or what == "collect" or what == "count" then
+      return collect(what or "collect")
+    end
+    return what == "step" and collect() == 0 or what == "isrunning" or 0
+  end
+  function core.pid()
+    return 2 + seed % 32000
+  end
+end
+
+---@param host holt.test.sim.Host
+return function(host)
+  order_keys(host)
+  order_json()
+  steady_sort()
+  hide_addresses()
+  simulate_clocks()
+  seed_chance(host.seed)
+end

@@ -1,0 +1,167 @@
+--- The options of a simulation: checked, and turned into a plan for each node.
+-- @module holt.test.sim.settings
+local faults = require("holt.test.sim.faults")
+local options = require("holt.options")
+local text = require("holt.text")
+local topology = require("holt.topology")
+local waiting = require("holt.test.waiting")
+
+local M = {}
+
+local NODES_MAX, EVERY = 100, 2
+
+local RULES = {
+  script = { "string" },
+  nodes = { "any" },
+  topology = { "string" },
+  args = { "list" },
+  env = { "table" },
+  options = { "table" },
+  data = { "boolean" },
+  listen = { "boolean" },
+  seeds = { "integer", min = 1 },
+  seed = { "integer", min = 0 },
+  faults = { "string|table" },
+  marks = { "list" },
+  setup = { "any" },
+  allow = { "list" },
+  errors = { "string", values = { "fail", "ignore" } },
+  strict = { "boolean" },
+}
+
+---@class holt.test.sim.Plan
+---@field name string
+---@field script string
+---@field source string
+---@field connect string[] Names of nodes, or addresses.
+---@field args string[]
+---@field env table<string, string>
+---@field options table
+
+---@class holt.test.sim.Settings: holt.SimOptions
+---@field plans holt.test.sim.Plan[]
+---@field allowed table<string, true>
+---@field on_story? fun(time: number, text: string)
+
+local function refuse(format, ...)
+  waiting.fail(format:format(...))
+end
+
+local function merged(a, b)
+  local result = {}
+  for _, one in ipairs { a or {}, b or {} } do
+    for key, value in pairs(one) do
+      result[key] = value
+    end
+  end
+  return result
+end
+
+local function plans_of(given, resolved, err)
+  local names = {}
+  for _, node in ipairs((resolved or refuse("%s", err.message)).nodes) do
+    names[node.listen[1]] = node.name
+  end
+  for _, node in ipairs(resolved.nodes) do
+    if not node.name:find("^[%w_][%w_.-]*$") or #node.name > 63 or node.name == "localhost" then
+      refuse("'%s' cannot name a simulated machine; use up to 63 letters, digits, - and _", node.name)
+    end
+    for i, address in ipairs(node.connect) do
+      node.connect[i] = names[address] or address
+    end
+    local source, why = text.read_lua(node.script)
+    node.source = source or refuse("cannot read the script %s", why.message)
+    local _, broken = load(source, "@" .. node.script)
+    if broken then
+      refuse("the script is broken: %s", broken)
+    elseif resolved.path == given.topology then
+      node.args, node.env, node.options = given.args or node.args, merged(node.env, given.env), merged(node.options, given.options)
+    end
+  end
+  return resolved.nodes
+end
+
+local function resolve(given, nodes, script)
+  return plans_of(given, topology.resolve({ script = script, nodes = nodes, args = given.args, env = given.env, options = given.options,
+    base_port = 1 }, "the simulation"))
+end
+
+-- Nodes that are only counted or named all dial each other.
+local function nodes_of(given)
+  local count = type(given) == "table" and #given or math.tointeger(given)
+  if not count or count < 1 or count > NODES_MAX then
+    refuse("option 'nodes' is a number from 1 to %d, a list of names, or a shape of holt.topology", NODES_MAX)
+  end
+  local nodes = {}
+  for i = 1, count do
+    nodes[i] = { name = type(given) == "table" and given[i] or "n" .. i, connect = {} }
+    if type(nodes[i].name) ~= "string" then
+      return given
+    end
+    for k = 1, i - 1 do
+      table.insert(nodes[i].connect, nodes[k].name)
+      table.insert(nodes[k].connect, nodes[i].name)
+    end
+  end
+  return nodes
+end
+
+local function profile_of(given)
+  local profile, all = { every = EVERY }, faults.PROFILES.all
+  given = type(given) == "table" and given or { given }
+  for key, value in pairs(given) do
+    if key == "every" and type(value) == "number" and value >= 0.001 and value <= 1e9 then
+      profile.every = value
+    elseif math.type(key) ~= "integer" then
+      refuse("option 'faults' lists kinds, and the mean seconds between two: { \"cut\", \"crash\", every = 5 }; '%s' is wrong", key)
+    end
+  end
+  for _, word in ipairs(given) do
+    if not faults.PROFILES[word] and options.nearest(tostring(word), all) ~= word then
+      refuse("there are no faults called '%s'; there are: none, network, all, %s", word, table.concat(all, ", "))
+    end
+    local kinds = faults.PROFILES[word] or { word }
+    table.move(kinds, 1, #kinds, #profile + 1, profile)
+  end
+  return profile
+end
+
+---@param given holt.SimOptions
+---@return holt.test.sim.Settings
+function M.new(given)
+  local problem = type(given) ~= "table" and "expected a table of options, got " .. type(given) or options.problems(given, RULES)
+  if problem then
+    refuse("%s", problem)
+  elseif given.topology and (given.script or given.nodes) then
+    refuse("a topology file names the nodes and their scripts; leave out 'nodes' and 'script'")
+  end
+  local self = merged(given, { faults = profile_of(given.faults), allowed = {} })
+  self.plans = given.topology and plans_of(given, topology.load(given.topology)) or resolve(given, nodes_of(given.nodes or 3), given.script)
+  for _, word in ipairs(given.allow or {}) do
+    self.allowed[word] = true
+  end
+  return self
+end
+
+---The plan of a node that is added during a run.
+---@param self holt.test.sim.Settings
+---@param what? string|table Its name, or a node as in a topology.
+---@param present string[] The nodes that it dials by default.
+---@param used table<string, any> Names that are or were in use.
+---@return holt.test.sim.Plan
+function M.plan_of_newcomer(self, what, present, used)
+  local node, number = merged(type(what) == "table" and what or { name = what }), 1
+  while used["n" .. number] do
+    number = number + 1
+  end
+  local connect = merged(node.connect or present)
+  node.name, node.connect = node.name or "n" .. number, nil
+  if used[node.name] then
+    refuse("the name '%s' is taken; s:restart starts that node again", node.name)
+  end
+  local plan = resolve(self, { node }, self.script or self.plans[1].script)[1]
+  plan.connect = connect
+  return plan
+end
+
+return M

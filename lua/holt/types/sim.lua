@@ -1,0 +1,211 @@
+---@meta
+-- luacheck: ignore 241
+-- Nodes on a virtual clock, network and disk. See docs/simulation.md.
+
+---Options of `test.sim`, `test.sim.run` and `test.real`.
+---@class holt.SimOptions
+---@field script? string Path of the Lua file that the nodes run.
+---@field nodes? integer|table A count up to 100 (n1, n2, …) or names, all linked; or nodes as in a topology file. Default 3.
+---@field topology? string Path of a topology file, in place of `script` and `nodes`.
+---@field args? string[] Arguments of the script.
+---@field env? table<string, string> All that `os.getenv` finds.
+---@field options? holt.NodeOptions Win over those of the script.
+---@field data? boolean Whether each node gets a data folder. Default true.
+---@field listen? boolean false: the script alone names and links its nodes.
+---@field seeds? integer Number of runs. Default 20; with `seed`, 1.
+---@field seed? integer The first seed. Default 1.
+---@field faults? string|table "none", "network", "all", or kinds and the mean seconds between two: `{ "cut", every = 5 }`. Default "none".
+---@field marks? string[] Each must be met by `holt.mark` in at least one seed.
+---@field setup? function|string Runs in each node before the script, at every start.
+---@field allow? string[] What may reach the real machine: "files", "shell", "loadlib", names of C modules.
+---@field errors? "fail"|"ignore" What an error of a script does to the run. Default "fail".
+---@field strict? boolean Run every seed twice, and fail if the runs differ.
+
+---What `test.sim.run(options, f)` returns, and `holt sim --json` prints.
+---@class holt.SimReport
+---@field seeds integer That were run, the failed one included.
+---@field simulated number Seconds in all of them.
+---@field took number Real seconds, with repeated and shrunk runs.
+---@field events integer Timers, messages and writes to disks.
+---@field errors integer Errors of scripts that failed no run.
+---@field hash string Over all runs.
+---@field faults table<string, integer> How many were drawn of each kind.
+---@field marks table<string, { count: integer, seeds: integer }> How often each was met, and in how many seeds.
+---@field failure? { seed?: integer, message: string, faults?: integer, story?: string[], text: string } The first one, shrunk.
+
+---The `s` of a scenario. A node is given by its name, or by its place in `nodes`. Times are seconds.
+---@class holt.Scenario
+---@field seed integer Of this run.
+---@field nodes string[] Names.
+local Scenario = {}
+
+---The time since the start.
+---@return number
+function Scenario:now() end
+
+---Let time pass.
+---@param seconds number
+function Scenario:run(seconds) end
+
+---Run `f(s)` at that time, beside the rest of the scenario. The run lasts until it has returned.
+---@param time number
+---@param f function
+function Scenario:at(time, f) end
+
+---Wait until each running node is ready, and has told its subscriptions.
+function Scenario:ready() end
+
+---As `math.random`, from the seed.
+---@param low? integer
+---@param high? integer
+---@return number
+function Scenario:random(low, high) end
+
+---Add a line to the story; with more arguments, as `string.format` makes it.
+---@param text string
+---@param ... any
+function Scenario:note(text, ...) end
+
+---Run code in a node, and wait for copies of what it returns, 120 s at most. A node that is down gives `nil, err` (`unreachable`).
+---@param node string|integer
+---@param code function|string
+---@param ... any
+---@return any ...
+function Scenario:eval(node, code, ...) end
+
+---Start code in a node, and go on at once.
+---@param node string|integer
+---@param code function|string
+---@param ... any
+---@return true|nil ok
+---@return holt.Error? err unreachable
+function Scenario:go(node, code, ...) end
+
+---The first result of `eval` at each running node, by name.
+---@param code function|string
+---@param ... any
+---@return table<string, any>
+function Scenario:each(code, ...) end
+
+---At how many running nodes the code gives something true.
+---@param code function|string
+---@param ... any
+---@return integer
+function Scenario:count(code, ...) end
+
+---All that the node has printed and logged.
+---@param node string|integer
+---@return string
+function Scenario:output(node) end
+
+---The state of a node, and its exit code if it has one.
+---@param node string|integer
+---@return "running"|"paused"|"down" state
+---@return integer? code
+function Scenario:state(node) end
+
+---Where other nodes dial it.
+---@param node string|integer
+---@return string
+function Scenario:address(node) end
+
+---Fail as soon as the predicate is not true. Its second result is shown.
+---@param name string
+---@param predicate fun(): any, string?
+function Scenario:always(name, predicate) end
+
+---Fail unless the predicate is true once in that time. Does not wait.
+---@param name string
+---@param predicate fun(): any, string?
+---@param within? number Default 120.
+function Scenario:eventually(name, predicate, within) end
+
+---The same, but waits, and returns what the predicate gave.
+---@param name string
+---@param predicate fun(): any, string?
+---@param within? number Default 120.
+---@return any
+function Scenario:wait_until(name, predicate, within) end
+
+---Wait until the output of the node matches, and return the match.
+---@param node string|integer
+---@param pattern string
+---@param within? number Default 120.
+---@return string
+function Scenario:wait_output(node, pattern, within) end
+
+---Record the calls on a map, record or queue, and judge them at the end. Call it before the nodes run.
+---@param name string
+---@param options? { reads?: "linearizable"|"all" } Which calls of `get` are judged. Default "linearizable".
+---@return holt.History
+function Scenario:history(name, options) end
+
+---Let no bytes pass between these nodes, in either direction.
+---@param a? string|string[] Default all.
+---@param b? string|string[] Default all others.
+function Scenario:cut(a, b) end
+
+---End a cut.
+---@param a? string|string[] Default all.
+---@param b? string|string[] Default all others.
+function Scenario:heal(a, b) end
+
+---Make bytes take so much longer, each way; 0 ends that.
+---@param seconds number
+---@param a? string|string[] Default all.
+---@param b? string|string[] Default all others.
+function Scenario:delay(seconds, a, b) end
+
+---Reset the connections; bytes under way are lost.
+---@param a? string|string[] Default all.
+---@param b? string|string[] Default all others.
+function Scenario:drop(a, b) end
+
+---End all drawn faults, and draw no more.
+function Scenario:calm() end
+
+---Cut the power of a node: writes that were not synced are lost, torn or kept, as the seed decides.
+---@param node string|integer
+function Scenario:crash(node) end
+
+---End a node cleanly, and wait for that.
+---@param node string|integer
+function Scenario:stop(node) end
+
+---Start a node again with its disk; one that runs is stopped first.
+---@param node string|integer
+---@param options? { args?: string[] }
+function Scenario:restart(node, options) end
+
+---Freeze a node, for that time or until `resume`.
+---@param node string|integer
+---@param seconds? number
+function Scenario:pause(node, seconds) end
+
+---Let a paused node go on.
+---@param node string|integer
+function Scenario:resume(node) end
+
+---Set the wall clock of a node ahead, or behind. Timers and `holt.now` are not affected.
+---@param node string|integer
+---@param seconds number
+function Scenario:skew(node, seconds) end
+
+---Start another node, which by default dials all others.
+---@param node? string|table A name, or a node as in a topology file.
+---@return string name
+function Scenario:add(node) end
+
+---Let a node leave its cluster, and stop it for good.
+---@param node string|integer
+function Scenario:remove(node) end
+
+---The calls of all nodes on one shared object.
+---@class holt.History
+---@field count integer Calls so far.
+local History = {}
+
+---Judge them now.
+---@return true|nil ok
+---@return string? why
+function History:check() end

@@ -1,0 +1,246 @@
+/* room.c - a simulated machine room for holt.test.sim: its guests, its faults, and the trace by which two
+ * runs are compared. Times are microseconds since the room was made. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/rand.h"
+#include "binding/binding.h"
+#include "binding/guest.h"
+#include "binding/sources.h"
+#include "sim/history_file.h"
+
+#define ROOM   "holt.room"
+#define CHUNKS "holt.chunks"
+
+enum { TURN_US = 20 };
+
+struct room {
+  struct holt_guests guests;
+  uint64_t began_us;
+  bool is_traced;
+  struct holt_writer trace; /* four bytes of the hash after each event */
+  struct holt_buf expected; /* the trace of an earlier run; anchored as a user value */
+};
+
+static struct room *check_room(lua_State *L) {
+  struct room *room = luaL_checkudata(L, 1, ROOM);
+  luaL_argcheck(L, room->guests.sim != NULL, 1, "this simulation has ended");
+  return room;
+}
+
+/* By its env, or without one by its name. */
+static struct holt_guest *find_guest(struct room *room, const struct holt_env *env, const char *name) {
+  HOLT_LIST_EACH(&room->guests.all, node, next) {
+    struct holt_guest *guest = HOLT_CONTAINER(node, struct holt_guest, node);
+    if (env != NULL ? guest->env == env : strcmp(guest->name, name) == 0) return guest;
+  }
+  return NULL;
+}
+
+static struct holt_guest *check_guest(lua_State *L) {
+  struct holt_guest *guest = find_guest(check_room(L), NULL, luaL_checkstring(L, 2));
+  luaL_argcheck(L, guest != NULL, 2, "no such node runs");
+  return guest;
+}
+
+static int push_bytes(lua_State *L, const struct holt_writer *bytes) {
+  lua_pushlstring(L, (const char *)bytes->data, bytes->len);
+  return 1;
+}
+
+/* --- Guests and faults ---------------------------------------------------------------------------- */
+
+/* start(name, seed) */
+static int l_start(lua_State *L) {
+  struct room *room = check_room(L);
+  struct holt_err err;
+  const char *name = luaL_checkstring(L, 2);
+  uint64_t seed = holt_hash_bytes(holt_hash_u64((uint64_t)luaL_checkinteger(L, 3)), name, strlen(name));
+  luaL_argcheck(L, strlen(name) <= HOLT_SIM_NAME_MAX && find_guest(room, NULL, name) == NULL, 2,
+                "too long, or in use");
+  return holt_guest_start(&room->guests, name, seed, &err) == 0 ? 0 : luaL_error(L, "%s", err.message);
+}
+
+/* ask(name, parcel) -> answer */
+static int l_ask(lua_State *L) {
+  struct holt_guest *guest = check_guest(L);
+  struct holt_err err;
+  struct holt_buf parcel;
+  parcel.data = (const uint8_t *)luaL_checklstring(L, 3, &parcel.len);
+  if (holt_guest_ask(guest, parcel, &err) != 0) return luaL_error(L, "%s", err.message);
+  return push_bytes(L, &guest->guests->answer);
+}
+
+static int l_crash(lua_State *L) {
+  holt_guest_free(check_guest(L), true);
+  return 0;
+}
+
+static int l_pause(lua_State *L) {
+  holt_sim_pause(check_room(L)->guests.sim, luaL_checkstring(L, 2), lua_toboolean(L, 3));
+  return 0;
+}
+
+static int l_skew(lua_State *L) {
+  holt_sim_skew(check_guest(L)->env, luaL_checknumber(L, 3));
+  return 0;
+}
+
+/* way(from, to, is_cut, delay) */
+static int l_way(lua_State *L) {
+  struct holt_sim *sim = check_room(L)->guests.sim;
+  const char *from = luaL_checkstring(L, 2), *to = luaL_checkstring(L, 3);
+  holt_sim_delay(sim, from, to, (uint64_t)luaL_checkinteger(L, 5));
+  holt_sim_cut(sim, from, to, lua_toboolean(L, 4));
+  return 0;
+}
+
+static int l_drop(lua_State *L) {
+  holt_sim_break(check_room(L)->guests.sim, luaL_checkstring(L, 2), luaL_checkstring(L, 3));
+  return 0;
+}
+
+/* --- Running -------------------------------------------------------------------------------------- */
+
+static bool is_as_expected(struct room *room) {
+  size_t at = room->trace.len;
+  holt_write_u32(&room->trace, (uint32_t)holt_sim_hash(room->guests.sim));
+  if (room->expected.data == NULL) return true;
+  return at + 4 <= room->expected.len && memcmp(room->expected.data + at, room->trace.data + at, 4) == 0;
+}
+
+/* run(until, events_max) -> now, mail?, and where it parted from the expected trace: name, kind of the event.
+ * Ends early when there is mail. */
+static int l_run(lua_State *L) {
+  struct room *room = check_room(L);
+  struct holt_guests *guests = &room->guests;
+  uint64_t until_us = room->began_us + (uint64_t)luaL_checkinteger(L, 2);
+  const char *kind = NULL;
+  char name[HOLT_SIM_NAME_MAX + 1];
+  bool has_parted = false;
+  for (lua_Integer left = luaL_checkinteger(L, 3); left > 0 && guests->mail.len == 0 && !has_parted; left--) {
+    struct holt_env *env = holt_sim_next(guests->sim, until_us, &kind);
+    if (env == NULL) break;
+    struct holt_guest *guest = find_guest(room, env, NULL);
+    HOLT_ASSERT(guest != NULL);
+    memcpy(name, guest->name, sizeof name);
+    holt_guest_step(guest);
+    has_parted = room->is_traced && !is_as_expected(room);
+  }
+  lua_pushinteger(L, (lua_Integer)(holt_sim_now_us(guests->sim) - room->began_us));
+  push_bytes(L, &guests->mail);
+  guests->mail.len = 0;
+  if (!has_parted) return 2;
+  lua_pushstring(L, name);
+  lua_pushstring(L, kind);
+  return 4;
+}
+
+/* result() -> events, hash, trace */
+static int l_result(lua_State *L) {
+  const struct room *room = check_room(L);
+  lua_pushinteger(L, (lua_Integer)holt_sim_events(room->guests.sim));
+  lua_pushinteger(L, (lua_Integer)holt_sim_hash(room->guests.sim));
+  return 2 + push_bytes(L, &room->trace);
+}
+
+/* --- Life ----------------------------------------------------------------------------------------- */
+
+static int l_close(lua_State *L) {
+  struct room *room = luaL_checkudata(L, 1, ROOM);
+  if (room->guests.sim == NULL) return 0;
+  HOLT_LIST_EACH(&room->guests.all, node, next)
+  holt_guest_free(HOLT_CONTAINER(node, struct holt_guest, node), true);
+  holt_sim_free(room->guests.sim);
+  room->guests.sim = NULL;
+  holt_writer_free(&room->guests.mail);
+  holt_writer_free(&room->guests.answer);
+  holt_writer_free(&room->trace);
+  return 0;
+}
+
+static int l_free_chunks(lua_State *L) {
+  struct holt_writer *chunks = lua_touserdata(L, 1);
+  for (size_t i = 0; holt_lua_sources[i].module != NULL; i++) holt_writer_free(&chunks[i]);
+  return 0;
+}
+
+static int write_chunk(lua_State *L, const void *data, size_t len, void *chunk) {
+  (void)L;
+  holt_write_bytes(chunk, data, len);
+  return 0;
+}
+
+/* Compiled once, as a run starts many states. Leaves a value on the stack. */
+static struct holt_writer *compile_modules(lua_State *L) {
+  if (lua_getfield(L, LUA_REGISTRYINDEX, CHUNKS) == LUA_TUSERDATA) return lua_touserdata(L, -1);
+  size_t count = 0;
+  while (holt_lua_sources[count].module != NULL) count++;
+  struct holt_writer *chunks =
+      memset(lua_newuserdatauv(L, count * sizeof *chunks, 0), 0, count * sizeof *chunks);
+  lua_createtable(L, 0, 1);
+  lua_pushcfunction(L, l_free_chunks);
+  lua_setfield(L, -2, "__gc");
+  lua_setmetatable(L, -2);
+  for (size_t i = 0; i < count; i++) {
+    const struct holt_lua_source *source = &holt_lua_sources[i];
+    if (luaL_loadbuffer(L, source->text, source->len, lua_pushfstring(L, "@%s", source->path)) != LUA_OK)
+      lua_error(L);
+    lua_dump(L, write_chunk, &chunks[i], 0);
+    lua_pop(L, 2);
+  }
+  lua_setfield(L, LUA_REGISTRYINDEX, CHUNKS);
+  return chunks;
+}
+
+/* sim_room(seed, longest delay of the network, of a disk, trace) -> room. `trace`: true, or the one to expect
+ */
+static int l_sim_room(lua_State *L) {
+  static const luaL_Reg methods[] = {{"start", l_start}, {"ask", l_ask},    {"crash", l_crash},
+                                     {"pause", l_pause}, {"skew", l_skew},  {"way", l_way},
+                                     {"drop", l_drop},   {"run", l_run},    {"result", l_result},
+                                     {"close", l_close}, {"__gc", l_close}, {NULL, NULL}};
+  struct holt_sim_config config = {.seed = (uint64_t)luaL_checkinteger(L, 1), .turn_us = TURN_US};
+  config.delay_max_us = (uint32_t)luaL_checkinteger(L, 2);
+  config.disk_max_us = (uint32_t)luaL_checkinteger(L, 3);
+  config.delay_min_us = 1 + config.delay_max_us / 10;
+  config.disk_min_us = 1 + config.disk_max_us / 10;
+  lua_settop(L, 4);
+  struct holt_writer *chunks = compile_modules(L);
+  struct room *room = lua_newuserdatauv(L, sizeof *room, 1);
+  *room = (struct room){.guests.chunks = chunks, .is_traced = lua_toboolean(L, 4)};
+  room->expected.data = (const uint8_t *)lua_tolstring(L, 4, &room->expected.len);
+  lua_pushvalue(L, 4);
+  lua_setiuservalue(L, -2, 1);
+  if (luaL_newmetatable(L, ROOM)) {
+    luaL_setfuncs(L, methods, 0);
+    lua_pushvalue(L, -1);
+    lua_setfield(L, -2, "__index");
+  }
+  lua_setmetatable(L, -2);
+  holt_list_init(&room->guests.all);
+  room->guests.sim = holt_sim_new(&config);
+  room->began_us = holt_sim_now_us(room->guests.sim);
+  return 1;
+}
+
+/* sim_judge(text of a history) -> the word of the verdict, why | nil, err */
+static int l_sim_judge(lua_State *L) {
+  struct holt_history history = {0};
+  struct holt_verdict verdict = {0};
+  struct holt_err err;
+  int rc = holt_history_read(&history, holt_buf_text(luaL_checkstring(L, 1)), &err);
+  if (rc == 0) holt_history_check_fifo(&history, &verdict);
+  if (rc == 0 && verdict.kind == HOLT_VERDICT_OK)
+    holt_history_check_map(&history, HOLT_HISTORY_STEPS, &verdict);
+  holt_history_free(&history);
+  if (rc != 0) return holt_lua_fail(L, &err);
+  lua_pushstring(L, holt_verdict_word(verdict.kind));
+  lua_pushstring(L, verdict.why);
+  return 2;
+}
+
+void holt_binding_rooms(lua_State *L) {
+  static const luaL_Reg functions[] = {{"sim_room", l_sim_room}, {"sim_judge", l_sim_judge}, {NULL, NULL}};
+  luaL_setfuncs(L, functions, 0);
+}

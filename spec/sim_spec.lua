@@ -1,0 +1,263 @@
+local holt = require("holt")
+local test = require("holt.test")
+
+local MEMBER = [[
+  holt = require "holt"
+  node = holt.node { cluster = { members = 3 } }
+  stock, line = node:map("stock", { initial = { pear = 1 } }), node:queue "line"
+]]
+local PLAIN = [[
+  holt, heard = require "holt", {}
+  node = holt.node {}
+  node:on("say", function(word) heard[#heard + 1] = word end)
+]]
+
+local function run(script, given, f)
+  given.script, given.seeds = test.write("node.lua", script), given.seeds or 2
+  return test.sim.run(given, f or function(s) s:run(5) end)
+end
+
+local function passes(...)
+  local report = run(...)
+  assert(not report.failure, report.failure and report.failure.text)
+  return report
+end
+
+local function fails(pattern, ...)
+  local failure = assert(run(...).failure, "it has passed")
+  assert.matches(pattern, failure.text)
+  return failure
+end
+
+-- One scenario for both kinds of machines.
+for _, kind in ipairs { "sim", "real" } do
+  it(("test.%s cuts, delays, drops, pauses, skews, crashes, adds and removes"):format(kind), function()
+    local script = test.write("node.lua", MEMBER)
+    local report = test[kind]("a tour", { script = script, seeds = 3, options = { backoff_max = 0.5 } }, function(s)
+      s:history("stock")
+      s:always("the stock is never negative", function() return s:count("(stock:get('apple') or 0) < 0") == 0 end)
+      s:ready()
+      s:cut("n1")
+      assert.is_nil(s:eval("n1", "stock:set('apple', 1, { timeout = 0.3 })"))
+      s:heal()
+      s:drop("n1", "n2")
+      s:delay(0.05)
+      local began = s:now()
+      assert.is_true(s:eval("n2", "holt.mark('set') return stock:set('plum', 2, { timeout = 30 })"))
+      assert.is_true(s:now() - began >= 0.08)
+      s:delay(0)
+      s:pause("n3", 0.3)
+      assert.equal("paused", s:state("n3"))
+      s:skew("n3", 3600)
+      assert.is_near(3600, s:eval("n3", "os.time()") - s:eval("n2", "os.time()"), 30)
+      for _, name in ipairs(s.nodes) do
+        s:crash(name)
+        assert.equal("unreachable", select(2, s:eval(name, "1")).code)
+      end
+      for _, name in ipairs(s.nodes) do
+        s:restart(name)
+      end
+      s:ready()
+      assert.equal("n4", s:add())
+      s:wait_until("all four have the plums", function() return s:count("stock:get('plum') == 2") == 4 end)
+      s:remove("n1")
+      assert.same({ "n2", "n3", "n4" }, s.nodes)
+      s:eventually("three members are left", function() return s:count("#node:members() == 3") == 3 end)
+    end)
+    assert.equal(report.seeds, report.marks.set.count)
+  end)
+end
+
+describe("a scenario", function()
+  it("hands functions with their locals to a node, and takes data and errors back", function()
+    local factor = { 6 }
+    local function sum(n) return n == 0 and 0 or n + sum(n - 1) end
+    passes(PLAIN, {}, function(s)
+      assert.same({ 36, nil, { [5] = "\255" } }, { s:eval(1, function(n)
+        holt.sleep(60)
+        return sum(n) * factor[1], nil, { [5] = "\255" }
+      end, 3) })
+      assert.is_near(60, s:now(), 0.01)
+      assert.matches("%[no_responder%]", tostring(select(2, s:eval("n2", "node:call('nothing')"))))
+    end)
+    fails("sim_spec.lua:%d+: 's' cannot go to a node", PLAIN, {}, function(s) s:eval(1, function() s:note("") end) end)
+    fails("there is no node 'n9'; there are: n1, n2, n3", PLAIN, {}, function(s) s:crash("n9") end)
+  end)
+
+  it("checks after every step, and tells what was planned and noted", function()
+    local failure = fails("'never between' does not hold", PLAIN, {}, function(s)
+      s:always("never between", function() return not s:eval("n2", "is_between") end)
+      s:at(7, function()
+        s:note("now %d", 7)
+        s:eval("n2", "is_between = true holt.sleep(0) is_between = false")
+      end)
+    end)
+    assert.equal("    7.000 s  now 7", failure.story[1])
+    fails("9.000 s  'heard' has not come true within 9 s: none", PLAIN, {}, function(s)
+      s:eventually("heard", function() return s:eval("n1", "heard[1]"), "none" end, 9)
+    end)
+    fails("'sleepy' has checked nothing", PLAIN, {}, function(s)
+      s:always("sleepy", function() return s:count("holt.sleep(1)") == 0 end)
+      s:run(1)
+    end)
+    fails("a predicate cannot wait", PLAIN, {}, function(s) s:always("slow", function() s:run(1) end) end)
+  end)
+
+  it("loses in a crash what was not synced, and nothing else", function()
+    local outcomes = {}
+    passes(PLAIN .. "log = node:journal('log', { codec = 'json' })", { nodes = 1, seeds = 40, strict = true }, function(s)
+      assert(s:eval(1, "log:emit('Synced', { a = 1, b = 2, c = 3 })"))
+      s:go(1, "log:emit('Begun', 2) print('acknowledged')")
+      s:run(s:random() / 1000)
+      s:crash(1)
+      s:restart(1)
+      local names = s:eval(1, "local all = '' for entry in log:read() do all = all .. entry.name .. ' ' end return all")
+      outcomes[names:gsub("EventPeer ", "") .. s:output(1)] = true
+    end)
+    assert.same({ ["Synced "] = true, ["Synced Begun "] = true, ["Synced Begun acknowledged\n"] = true }, outcomes)
+  end)
+
+  local CLIENTS = MEMBER .. [[
+    holt.every(0.2, function()
+      local key, value = ({ "apple", "pear" })[math.random(2)], math.random(1 << 30)
+      local seen = stock:get(key, { linearizable = true })
+      if seen then stock:update_if(key, value, seen) else stock:insert(key, value) end
+      stock:set(key, value + 1)
+      stock:remove_if(key, stock:get(key) or 0)
+      line:push(value)
+      line:pop()
+    end)]]
+
+  it("judges the histories of maps and queues", function()
+    passes(CLIENTS, { faults = "all", seeds = 5 }, function(s)
+      local stock, line = s:history("stock"), s:history("line")
+      s:run(30)
+      assert.is_true(stock.count > 30 and line.count > 10)
+    end)
+    local function judge(name, options)
+      return function(s)
+        s:history(name, options)
+        s:run(10)
+      end
+    end
+    fails("the history of 'stock' is not linearizable.*\"[ap]%a+\"", MEMBER .. [[
+      holt.every(0.1, function() stock:set("apple", math.random(99)) end)
+      holt.every(0.1, function() stock:get("apple") end)]], { faults = "network", seeds = 20 }, judge("stock", { reads = "all" }))
+    fails("the history of 'line' is not that of a queue", MEMBER .. [[
+      line:push(node.name) getmetatable(line).pop(line) line:pop()]], {}, judge("line"))
+    fails("uses txn", MEMBER .. "node:txn(function(t) t:set(stock, 'a', 1) end)", {}, judge("stock"))
+    fails("no node has opened a map, record or queue called 'stok'", MEMBER, {}, judge("stok"))
+  end)
+
+  it("counts marks over seeds, and demands those that are named", function()
+    local script = PLAIN .. "if math.random(4) == 1 then holt.mark('rare') end"
+    local mark = passes(script, { seeds = 30, marks = { "rare" } }).marks.rare
+    assert.is_true(mark.seeds < 30 and mark.count > mark.seeds)
+    fails("none of 2 seeds has met the mark 'never'", script, { marks = { "never" } })
+  end)
+
+  it("ends a script that never waits, and lets time pass for one that only yields", function()
+    fails("node.lua:1: 100 million instructions", "while true do pcall(function() while true do end end) end", { nodes = 1 })
+    passes(PLAIN .. "repeat holt.sleep(0) until os.clock() > 0.1 print('over')", {}, function(s) s:wait_output(1, "over") end)
+  end)
+
+  it("names a wrong option", function()
+    for message, given in pairs { ["did you mean 'seeds'"] = { seedss = 1 }, ["no faults called 'crush'"] = { faults = { "crush" } },
+      ["a number from 1 to 100"] = { nodes = 0 } } do
+      assert.error_matches(function() run(PLAIN, given) end, message)
+    end
+  end)
+end)
+
+describe("a simulated script", function()
+  local CHATTY = PLAIN .. [[
+    local weak = setmetatable({}, { __mode = "k" })
+    holt.every(0.5, function()
+      local set, seen, list = { a = 1, b = 2, c = 3, d = 4, [{}] = 5, [function() end] = 6, [coroutine.create(print)] = 7 }, {}, {}
+      for _, value in pairs(set) do seen[#seen + 1] = value end
+      for key, value in next, set do seen[#seen + 1], set[key] = value, nil end
+      for i = 1, 3000 do list[i] = { i % 3, i } weak[ list[i] ] = true end
+      table.sort(list, function(a, b) return a[1] < b[1] end)
+      local alive = 0
+      for _ in pairs(weak) do alive = alive + 1 end
+      print(table.concat(seen), math.random(1000), os.time(), os.clock(), os.date(), set, alive, list[9][2],
+        holt.json.encode { x = { 1, { p = 1, q = 2 } }, y = 2.5, z = "z" })
+    end)]]
+
+  it("follows its seed in chance, time, the order of keys, addresses and the collector", function()
+    local outputs = {}
+    passes(CHATTY, { nodes = 1, strict = true }, function(s)
+      s:run(5.1)
+      outputs[s.seed] = s:output(1)
+      assert.equal(951827696, s:eval(1, "os.time { year = 2000, month = 2, day = 29, min = 34, sec = 56 }"))
+    end)
+    assert.matches("^(%d%d%d%d%d%d%d)%1\t%d+\t1600000001\t0.5%d*\tSun Sep 13 12:26:41 2020\ttable: 0x00000001\t", outputs[1])
+    assert.same({ x = { 1, { p = 1, q = 2 } }, y = 2.5, z = "z" }, holt.json.decode(outputs[1]:match("%b{}")))
+    assert.not_equal(outputs[1]:match("%d+"), outputs[2]:match("%d+"))
+  end)
+
+  it("runs alike in another process, with another zone", function()
+    local report = passes(CHATTY, { faults = "all" })
+    local other = test.holt { "sim", test.folder() .. "/node.lua", "--seeds=2", "--seconds=5", "--json", env = { TZ = "XYZ-9" } }
+    assert.equal(0, (other:wait()))
+    assert.equal(report.hash, holt.json.decode(other:output("stdout")).hash)
+  end)
+
+  it("is kept from the real machine, unless the spec allows it", function()
+    for code, hint in pairs {
+      ["io.open('/dev/null')"] = '"files"', ["holt.file.read('/dev/null')"] = '"files"', ["io.popen('true'):close()"] = '"shell"',
+      ["os.execute('true')"] = '"shell"', ["require('lfs')"] = '"lfs"', ["holt.http.request('http://127.0.0.1:1')"] = "`setup`",
+      ["holt.process.run { 'true' }"] = "`setup`", ["io.read()"] = "`setup`",
+    } do
+      fails("would leave the simulation.*" .. hint, PLAIN .. code, {})
+      if hint ~= "`setup`" then
+        passes(PLAIN .. code, { allow = { hint:sub(2, -2) } })
+      end
+    end
+  end)
+
+  it("is told at which event two runs of a seed part", function()
+    fails("seed 1 is not deterministic.* 3%.00%d s  two runs of this seed part at event %d+, where n2 handles a timer", PLAIN .. [[
+      holt.sleep(3)
+      local file <close> = io.open("/dev/urandom")
+      if node.name == "n2" then node:emit("say", file:read(8)) end]], { allow = { "files" }, strict = true })
+  end)
+end)
+
+describe("from the shell", function()
+  it("holt test --seed repeats the story of a failure", function()
+    local spec = test.write("lease_spec.lua", [[
+      require("holt.test").sim("the lease", { script = "examples/bugs/expired_lease.lua", faults = "all" }, function(s) s:run(30) end)]])
+    local first = test.holt("test", spec)
+    assert.equal(1, (first:wait()))
+    local story, seed = first:output():match("(the lease: seed.*)To repeat it: holt test %S+ %-%-seed (%d+)")
+    local again, other = test.holt("test", spec, "--seed", seed), test.holt("test", spec, "--seed", tostring(seed - 1))
+    assert.same({ 1, 0 }, { again:wait(), (other:wait()) })
+    assert.matches(story, again:output(), 1, true)
+  end)
+
+  it("the bug of docs/simulation.md is told as it stands there, and its fix passes", function()
+    local wrong, spec, story, fixed = table.unpack(require("spec.helper.pages").blocks("docs/simulation.md"))
+    local path = test.write(spec.file, (spec.text:gsub('"printer.lua"', ("%q"):format(test.write(wrong.file, wrong.text)))))
+    local program = test.holt("test", path)
+    assert.equal(1, (program:wait(120)))
+    assert.matches(story.text:match("(.*)To repeat"), program:output(), 1, true)
+    test.write(fixed.file, fixed.text)
+    assert.equal(0, (test.holt("test", path):wait(120)))
+  end)
+
+  it("holt sim sums up, and ends with 1 for a failure and 2 for a wrong command", function()
+    local script = test.write("node.lua", "\239\187\191" .. PLAIN .. "holt.mark(os.getenv('WORD') or 'none') assert(not ...)")
+    for _, case in ipairs {
+      { 0, "3 passed, 0 failed.*mark +up: 15 times, in 3 of 3", script, "--nodes=5", "--seeds=3", "--faults=network", "--env=WORD=up" },
+      { 1, "seed 7 fails.*assertion failed", script, "--seed=7", "--", "x" },
+      { 1, "is a topology file", "examples/shop/topology.lua" },
+      { 2, "^holt: cannot read the script", "none.lua" },
+      { 2, "^holt: there are no faults called 'some'", script, "--faults=some" },
+    } do
+      local program = test.holt("sim", table.unpack(case, 3))
+      assert.equal(case[1], (program:wait()))
+      assert.matches(case[2], program:output())
+    end
+  end)
+end)
