@@ -240,7 +240,8 @@ describe("making a node:", function()
   end)
 
   it("a quiet link is acknowledged once every ack_interval, and the buffer is empty then", function()
-    local _, b, peer = pair({ ack_interval = 0.02 })
+    local a, b, peer = pair({ ack_interval = 0.02 })
+    a:on("n", function() end)
     local last
     peer:on("acknowledge", function(sequence)
       last = sequence
@@ -557,6 +558,7 @@ describe("a peer", function()
 
   it("shows its figures: up, name, id, buffered, acknowledged, attempts, connects", function()
     local a, b, peer = pair({ ack_interval = 0.01 })
+    a:on("n", function() end)
     b:emit("n", ("x"):rep(100))
     assert.equal(1, peer:status().buffered)
     assert.is_true(peer:status().buffered_bytes > 100)

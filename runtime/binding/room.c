@@ -121,7 +121,7 @@ static int l_run(lua_State *L) {
   for (lua_Integer left = luaL_checkinteger(L, 3); left > 0 && guests->mail.len == 0 && !has_parted; left--) {
     struct holt_env *env = holt_sim_next(guests->sim, until_us, &kind);
     if (env == NULL) break;
-    struct holt_guest *guest = find_guest(room, env, NULL);
+    struct holt_guest *guest = find_guest(room, env, "");
     HOLT_ASSERT(guest != NULL);
     memcpy(name, guest->name, sizeof name);
     holt_guest_step(guest);

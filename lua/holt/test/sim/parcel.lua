@@ -1,5 +1,6 @@
 --- Values on their way between a spec and a node, which share no memory.
--- A function travels to the node with copies of the locals that it uses; a module by its name. On the way back, what is not data becomes text.
+-- A function travels to the node with copies of the locals that it uses; a module by its name.
+-- On the way back, what is not data becomes text.
 -- @module holt.test.sim.parcel
 local core = require("holt.core")
 

@@ -1,4 +1,5 @@
---- Within a simulated node: what would reach the real machine raises, unless the spec allows it. This guards against slips, not against attacks.
+--- Within a simulated node: what would reach the real machine raises, unless the spec allows it.
+-- This guards against slips, not against attacks.
 -- @module holt.test.sim.sandbox
 -- luacheck: ignore 122
 local core = require("holt.core")
