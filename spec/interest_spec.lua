@@ -107,6 +107,52 @@ describe("an event", function()
   end)
 end)
 
+describe("a listener", function()
+  local function simulate(f)
+    test.sim("a graph", { seeds = 5, script = test.write("node.lua", [[
+      node = require("holt").node {}
+      if node.name == "ear" then node:on("x", print) end]]),
+      nodes = { "source", { name = "left", connect = { "source" } }, { name = "right", connect = { "source" } },
+        { name = "ear", connect = { "left" } } } }, function(s)
+      s:run(10)
+      f(s)
+    end)
+  end
+
+  it("that moves behind a broken link is told what it missed", function()
+    simulate(function(s)
+      s:cut("source", "right")
+      s:eval("ear", "node:disconnect() node:connect(...)", s:address("right"))
+      s:run(5)
+      s:eval("source", "for i = 1, 7 do node:emit('x', i) end")
+      s:heal()
+      s:eventually("a gap", function() return s:eval("ear", "node:stats().lost == 7") end)
+    end)
+  end)
+
+  it("has no gap for what a hub passed over just before its clean restart", function()
+    simulate(function(s)
+      s:eval("left", "node:on('noise', print):flush()")
+      s:eval("source", "node:emit('x', 'first') holt.sleep(0.5) node:emit('noise') holt.sleep(0.1)")
+      s:restart("left")
+      s:run(10)
+      s:eval("source", "node:emit('x', 'last') holt.sleep(10)")
+      assert.same({ "first\nlast\n", 0 }, { s:output("ear"), s:eval("ear", "node:stats().lost") })
+    end)
+  end)
+
+  it("gets through a flush while clients come and go", function()
+    simulate(function(s)
+      s:delay(0.05)
+      s:go("right", [[local hub = ... holt.every(0.05, function()
+        holt.go(function() local client <close> = holt.node { connect = hub } client:ready() end)
+      end)]], s:address("left"))
+      s:run(1)
+      assert(s:eval("ear", "node:flush(2)"))
+    end)
+  end)
+end)
+
 describe("node:flush", function()
   it("names the peer behind which a node does not answer, and ends with its node", function()
     local script = test.write("idle.lua", 'require("holt").node {}')

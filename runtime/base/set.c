@@ -33,10 +33,22 @@ void holt_set_sort(struct holt_set *set) {
   set->count = kept;
 }
 
+/* How many items are smaller. */
+static size_t place_of(const struct holt_set *set, uint64_t item) {
+  size_t low = 0;
+  for (size_t high = set->count; low < high;) {
+    size_t middle = (low + high) / 2;
+    if (set->items[middle] < item)
+      low = middle + 1;
+    else
+      high = middle;
+  }
+  return low;
+}
+
 ptrdiff_t holt_set_find(const struct holt_set *set, uint64_t item) {
-  const uint64_t *at =
-      set->count == 0 ? NULL : bsearch(&item, set->items, set->count, sizeof item, ascending);
-  return at == NULL ? -1 : at - set->items;
+  size_t at = place_of(set, item);
+  return at < set->count && set->items[at] == item ? (ptrdiff_t)at : -1;
 }
 
 bool holt_set_is_equal(const struct holt_set *a, const struct holt_set *b) {
@@ -63,6 +75,19 @@ struct holt_set holt_set_xor(const struct holt_set *a, const struct holt_set *b)
     }
   }
   return out;
+}
+
+void holt_set_toggle(struct holt_set *set, const struct holt_set *changes) {
+  if (changes->count == 1 && holt_set_find(set, changes->items[0]) < 0) { /* the usual change */
+    size_t at = place_of(set, changes->items[0]);
+    holt_set_append(set, 0);
+    memmove(set->items + at + 1, set->items + at, (set->count - 1 - at) * sizeof *set->items);
+    set->items[at] = changes->items[0];
+  } else if (changes->count > 0) {
+    struct holt_set next = holt_set_xor(set, changes);
+    holt_set_free(set);
+    *set = next;
+  }
 }
 
 void holt_set_write(struct holt_writer *out, const struct holt_set *set, size_t width) {

@@ -21,6 +21,8 @@ bool holt_set_is_equal(const struct holt_set *a, const struct holt_set *b);
 bool holt_set_is_subset(const struct holt_set *part, const struct holt_set *whole);
 /* The items that are in exactly one of the two. */
 struct holt_set holt_set_xor(const struct holt_set *a, const struct holt_set *b);
+/* The same in place. */
+void holt_set_toggle(struct holt_set *set, const struct holt_set *changes);
 
 /* The count in two bytes, then the items in `width` (4 or 8) each. */
 void holt_set_write(struct holt_writer *out, const struct holt_set *set, size_t width);

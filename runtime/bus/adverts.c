@@ -21,17 +21,10 @@ void holt__advert_write(struct holt_writer *out, const struct holt_advert *adver
   holt_set_write(out, &advert->keys, 8);
 }
 
-static void toggle(struct holt_set *set, const struct holt_set *changes) {
-  if (changes->count == 0) return;
-  struct holt_set next = holt_set_xor(set, changes);
-  holt_set_free(set);
-  *set = next;
-}
-
 void holt__advert_apply(struct holt_advert *advert, const struct holt_advert *delta) {
   advert->version = delta->version;
-  toggle(&advert->neighbours, &delta->neighbours);
-  toggle(&advert->keys, &delta->keys);
+  holt_set_toggle(&advert->neighbours, &delta->neighbours);
+  holt_set_toggle(&advert->keys, &delta->keys);
 }
 
 static size_t items_of(const struct holt_advert *advert) {
@@ -60,7 +53,8 @@ static int store(struct holt_bus *bus, struct holt_advert *advert, const struct 
   if (advert == NULL || delta->neighbours.count > 0) holt__interest_links_changed(bus);
   if (advert == NULL) {
     advert = holt_alloc(sizeof *advert);
-    *advert = (struct holt_advert){.boot = delta->boot, .id = delta->id};
+    *advert =
+        (struct holt_advert){.boot = delta->boot, .id = delta->id, .first_ms = holt_env_now_ms(bus->env)};
     holt_list_push(&adverts->all, &advert->node);
     holt_map_set(&adverts->by_boot, advert->boot, advert);
   }
@@ -88,8 +82,8 @@ int holt__adverts_hear(struct holt_bus *bus, struct holt_bus_link *from, struct 
   heard.neighbours = holt_set_read(in, 8, 2 * (size_t)HOLT_WIRE_NEIGHBOURS_MAX);
   heard.keys = holt_set_read(in, 8, 2 * (size_t)HOLT_ADVERT_KEYS_MAX);
   if (!is_delta && advert != NULL) {
-    toggle(&heard.neighbours, &advert->neighbours);
-    toggle(&heard.keys, &advert->keys);
+    holt_set_toggle(&heard.neighbours, &advert->neighbours);
+    holt_set_toggle(&heard.keys, &advert->keys);
   }
   int rc = in->failed ? HOLT_EPROTOCOL : store(bus, advert, &heard);
   holt_set_free(&heard.neighbours);

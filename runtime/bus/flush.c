@@ -105,14 +105,18 @@ void holt__flush_link_ready(struct holt_bus *bus, struct holt_bus_link *bl) {
 }
 
 void holt__flush_link_lost(struct holt_bus *bus, struct holt_bus_link *bl) {
+  const struct holt_advert *advert = holt_map_get(&bus->adverts.by_boot, bl->gossip.boot);
+  bool is_leaf = advert != NULL && advert->neighbours.count <= 1;
   HOLT_LIST_EACH(&bus->flushes.waves, node, next) {
     struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
     if (wave->parent == bl) {
       send_wave(bus, bl, HOLT_GOSSIP_FLUSHED, wave->id, false);
       wave->parent = NULL;
     }
-    holt_map_remove(&wave->unasked, (uintptr_t)bl);
-    if (holt_map_remove(&wave->awaited, (uintptr_t)bl) != NULL) wave->is_whole = false;
+    /* Clients may come and go all the time; the wave waits for no other node through them. */
+    bool is_spared =
+        (holt_map_remove(&wave->unasked, (uintptr_t)bl) != NULL || is_leaf) && !holt_link_is_up(bl->link);
+    if (holt_map_remove(&wave->awaited, (uintptr_t)bl) != NULL && !is_spared) wave->is_whole = false;
     end_if_answered(bus, wave);
   }
 }

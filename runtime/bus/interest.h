@@ -30,6 +30,7 @@ struct holt_advert {
   struct holt_set neighbours; /* boots, also of those that are away */
   struct holt_set keys;
   uint64_t change;            /* adverts->changes at its last one */
+  uint64_t first_ms;          /* when it was first heard of */
   uint64_t lost_ms;           /* since when no link leads to it; 0: one does */
   struct holt_branch *branch; /* NULL: none does */
 };

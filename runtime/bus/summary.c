@@ -39,6 +39,7 @@ static size_t wanted_count(const struct holt_summary *s) {
 
 static void remove_first(struct holt_summaries *list, size_t count) {
   for (size_t i = 0; i < count; i++) {
+    /* The analyser does not count references. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
     holt_audience_release(list->items[i].audience);
     free(list->items[i].wanted);
   }

@@ -66,6 +66,17 @@ void holt__unsent_settle(struct holt_bus *bus) {
   holt_map_free(&bus->runs.by_boot);
 }
 
+void holt_bus_part(struct holt_bus *bus) {
+  bool has_told = false;
+  holt__unsent_settle(bus);
+  HOLT_LIST_EACH(&bus->links, node, next) {
+    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
+    has_told = has_told || bl->passed.count > 0;
+    holt__unsent_tell(bus, bl);
+  }
+  if (has_told) holt_links_flush(bus->node_links);
+}
+
 static struct holt_run *run_new(struct holt_bus *bus, uint64_t boot, struct holt_buf origin, uint64_t from) {
   size_t links = bus->branches.every.count;
   if (bus->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(bus);
@@ -163,7 +174,10 @@ static void pass_on(void *arg, uint64_t from, uint64_t to) {
 /* A node that has just come within reach of an origin does not miss what was passed over before it was known.
  */
 static bool is_newcomer(const struct holt_bus *bus, const struct holt_origin *origin) {
-  return !origin->knows_us && holt_env_now_ms(bus->env) - origin->first_ms < HOLT_HOLE_MS;
+  const struct holt_advert *advert = holt_map_get(&bus->adverts.by_boot, origin->boot);
+  uint64_t since_ms =
+      advert != NULL && advert->first_ms < origin->first_ms ? advert->first_ms : origin->first_ms;
+  return !origin->knows_us && holt_env_now_ms(bus->env) - since_ms < HOLT_HOLE_MS;
 }
 
 void holt__unsent_hear(struct holt_bus *bus, struct holt_bus_link *from, const struct holt_summary *summary) {

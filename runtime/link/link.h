@@ -182,7 +182,7 @@ bool holt_links_is_alone(const struct holt_links *links);
 bool holt_links_is_leaf(const struct holt_links *links);
 /* Cut every connection; those that we dial are closed for good, listeners stay. */
 void holt_links_disconnect(struct holt_links *links);
-/* Write what waits for the end of the turn. Not from a callback. */
+/* Write what waits for the end of the turn. Not from a callback of the links. */
 void holt_links_flush(struct holt_links *links);
 /* Whether neighbours have to prove a secret. */
 bool holt_links_has_secret(const struct holt_links *links);

@@ -278,6 +278,7 @@ static void close_now(struct holt_node *node) {
 static void end(struct holt_node *node) {
   if (!node->is_closed) holt_bus_give_up_answers(node->bus);
   if (!node->is_closed && node->cluster != NULL) holt_cluster_step_down(node->cluster);
+  if (!node->is_closed) holt_bus_part(node->bus);
   close_now(node);
 }
 
