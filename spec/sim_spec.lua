@@ -37,6 +37,8 @@ for _, kind in ipairs { "sim", "real" } do
       s:history("stock")
       s:always("the stock is never negative", function() return s:count("(stock:get('apple') or 0) < 0") == 0 end)
       s:ready()
+      s:eval("n1", "holt.log.level('info') holt.log.info('hello')")
+      s:wait_output("n1", "%f[%a]hello\n", 10)
       s:cut("n1")
       assert.is_nil(s:eval("n1", "stock:set('apple', 1, { timeout = 0.3 })"))
       s:heal()
@@ -96,7 +98,7 @@ describe("a scenario", function()
     fails("9.000 s  'heard' has not come true within 9 s: none", PLAIN, {}, function(s)
       s:eventually("heard", function() return s:eval("n1", "heard[1]"), "none" end, 9)
     end)
-    fails("'sleepy' has checked nothing", PLAIN, {}, function(s)
+    fails("always had to wait, which a predicate cannot: holt.sleep", PLAIN, {}, function(s)
       s:always("sleepy", function() return s:count("holt.sleep(1)") == 0 end)
       s:run(1)
     end)
@@ -161,6 +163,24 @@ describe("a scenario", function()
     passes(PLAIN .. "repeat holt.sleep(0) until os.clock() > 0.1 print('over')", {}, function(s) s:wait_output(1, "over") end)
   end)
 
+  it("does not pass for want of something to check", function()
+    fails("reads the global 'is_mine', which no node has set", PLAIN .. "local is_mine = true", {}, function(s)
+      s:always("one has it", function() return s:count("is_mine") <= 1 end)
+      s:run(1)
+    end)
+    fails("no time passes after s:always 'sure'", PLAIN, {}, function(s) s:always("sure", function() return true end) end)
+    fails("its history is empty", MEMBER, {}, function(s) s:history("stock") end)
+    fails("no_responder", PLAIN .. "assert(node:call('confg'))", {})
+    fails("n1 exits with 3", PLAIN .. "os.exit(3)", {})
+    fails("%[codec%]", PLAIN .. "node:serve('a', function() assert(node:emit('b', print)) end) holt.sleep(1) node:call('a')", {})
+  end)
+
+  it("adds a node with the options of its topology file", function()
+    test.write("node.lua", PLAIN)
+    local file = test.write("all.lua", "return { script = 'node.lua', base_port = 1, nodes = { 'a' }, options = { channel = 'ours' } }")
+    test.sim("a newcomer", { topology = file, seeds = 1 }, function(s) assert(s:eval(s:add(), "node:ready(5)")) end)
+  end)
+
   it("names a wrong option", function()
     for message, given in pairs { ["did you mean 'seeds'"] = { seedss = 1 }, ["no faults called 'crush'"] = { faults = { "crush" } },
       ["a number from 1 to 100"] = { nodes = 0 } } do
@@ -180,7 +200,7 @@ describe("a simulated script", function()
       table.sort(list, function(a, b) return a[1] < b[1] end)
       local alive = 0
       for _ in pairs(weak) do alive = alive + 1 end
-      print(table.concat(seen), math.random(1000), os.time(), os.clock(), os.date(), set, alive, list[9][2],
+      print(table.concat(seen), math.random(1000), os.time(), os.clock(), os.date(), set, alive, list[9][2], node:status().memory,
         holt.json.encode { x = { 1, { p = 1, q = 2 } }, y = 2.5, z = "z" })
     end)]]
 

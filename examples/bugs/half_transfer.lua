@@ -13,6 +13,7 @@ holt.every(0.3, function()
     bank:set_all { checking = was.checking - 1, savings = was.savings + 1 }
   else
     assert(bank:set("checking", was.checking - 1))
+    holt.sleep(0.1) -- the transfer is reviewed
     assert(bank:set("savings", was.savings + 1))
   end
 end)

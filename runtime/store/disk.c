@@ -36,6 +36,7 @@ struct disk_store {
   struct holt_post refuse;
   void (*closed)(void *arg);
   void *closed_arg;
+  struct holt_env_end end; /* while it closes */
 };
 
 /* --- Writing -------------------------------------------------------------------------------------- */
@@ -215,10 +216,15 @@ static void dir_closed(void *arg) {
   struct disk_store *d = arg;
   void (*closed)(void *) = d->closed;
   void *closed_arg = d->closed_arg;
+  holt_env_end_cancel(&d->end);
   refuse(d);
   holt_wal_free(d->wal);
   free(d);
   if (closed != NULL) closed(closed_arg);
+}
+
+static void on_env_end(void *store) {
+  holt_store_forget(store);
 }
 
 static void close_store(struct holt_store *store, void (*closed)(void *arg), void *arg) {
@@ -227,6 +233,8 @@ static void close_store(struct holt_store *store, void (*closed)(void *arg), voi
   d->is_closed = true;
   d->closed = closed;
   d->closed_arg = arg;
+  d->end = (struct holt_env_end){.cb = on_env_end, .arg = store};
+  holt_env_at_end(store->env, &d->end);
   holt_post_cancel(&d->flush);
   holt_post_cancel(&d->refuse);
   holt_timer_stop(&d->note);

@@ -75,7 +75,7 @@ local function show(report)
   row("events", "%d: %.0f a second", report.events, report.events / report.took)
   row("faults", "%s", faults[1] and table.concat(faults, ", ") or "none")
   if report.errors > 0 then
-    row("errors", "%d that faults explain, such as timeout; --verbose shows them", report.errors)
+    row("errors", "%d refusals of services, or errors that faults explain; --verbose shows them", report.errors)
   end
   for _, name in ipairs(listed(report.marks, tostring)) do
     row("mark", "%s: %d times, in %d of %d seeds", name, report.marks[name].count, report.marks[name].seeds, report.seeds)

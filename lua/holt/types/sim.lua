@@ -18,7 +18,7 @@
 ---@field marks? string[] Each must be met by `holt.mark` in at least one seed.
 ---@field setup? function|string Runs in each node before the script, at every start.
 ---@field allow? string[] What may reach the real machine: "files", "shell", "loadlib", names of C modules.
----@field errors? "fail"|"ignore" What an error of a script does to the run. Default "fail".
+---@field errors? "fail"|"ignore" What an error of a script, or an exit code other than 0, does to the run. Default "fail".
 ---@field strict? boolean Run every seed twice, and fail if the runs differ.
 
 ---What `test.sim.run(options, f)` returns, and `holt sim --json` prints.
@@ -191,7 +191,7 @@ function Scenario:resume(node) end
 ---@param seconds number
 function Scenario:skew(node, seconds) end
 
----Start another node, which by default dials all others.
+---Start another node, which by default dials all others. With a topology file it has the options of the first node.
 ---@param node? string|table A name, or a node as in a topology file.
 ---@return string name
 function Scenario:add(node) end

@@ -8,22 +8,27 @@ local parcel = require("holt.test.sim.parcel")
 
 local M = {}
 
-local send, first_node
-
-local globals = setmetatable({}, {
-  __newindex = _G,
-  __index = function(_, name)
-    local value = _G[name]
-    if value ~= nil then
-      return value
-    end
-    return name == "node" and first_node or name == "holt" and require("holt") or nil
-  end,
-})
+local send, first_node, is_peeking
+local is_set = {} -- by the names of the globals that predicates have read
 
 local function tell(...)
   send(parcel.to_spec(...))
 end
+
+local globals = setmetatable({}, {
+  __newindex = _G,
+  __index = function(_, name)
+    local value = rawget(_G, name)
+    if value == nil then
+      value = name == "node" and first_node or name == "holt" and require("holt") or nil
+    end
+    if is_peeking and not is_set[name] and is_set[name] ~= (value ~= nil) then
+      is_set[name] = value ~= nil
+      tell("global", name, value ~= nil)
+    end
+    return value
+  end,
+})
 
 local function capture_output()
   local function joined(separator, ...)
@@ -48,12 +53,7 @@ local function capture_output()
 end
 
 local function describe(raised)
-  return hints.add(errors.text(raised))
-end
-
--- A service refuses a request by an error without a place.
-local function is_refusal(raised, _, what)
-  return what:find("^handler of requests") and not errors.text(raised):find("^[^\n]-:%d+: ")
+  return (hints.add(errors.text(raised)):gsub("%(global 'assert'%)", "%0; a node has no busted: return the value, and assert in the spec"))
 end
 
 local function watch_nodes(plan)
@@ -82,9 +82,7 @@ local function watch_nodes(plan)
     return on_new and on_new(node)
   end
   function nodes.report(raised, ...)
-    if not is_refusal(raised, ...) then
-      tell("raised", describe(raised))
-    end
+    tell("raised", describe(raised), select(2, ...):find("^handler of requests"))
     is_reporting = true
     local is_told = report(raised, ...)
     is_reporting = false
@@ -117,7 +115,7 @@ local function run_script(plan)
       end
     end)
     if not ok and not require("holt.node").is_end(raised) then
-      tell("raised", describe(raised))
+      tell("fatal", describe(raised))
       core.exit(1)
     end
   end)
@@ -163,7 +161,10 @@ end
 local peeks = setmetatable({}, { __mode = "v" })
 
 local function peek(...)
-  return parcel.to_spec(outcome(pcall(core.unblockable, ...)))
+  is_peeking = true
+  local answer = parcel.to_spec(outcome(pcall(core.unblockable, ...)))
+  is_peeking = false
+  return answer
 end
 
 local function dispatch(bytes, kind, code, ...)

@@ -11,6 +11,11 @@ local DELAYS, SKEWS = { 0.02, 0.1, 0.5, 2 }, { -3600, -60, -5, -1, 1, 5, 60, 360
 
 -- --- Effects ------------------------------------------------------------------------------------------------------
 
+local function disturb(run, text)
+  run.is_disturbed = true
+  run:tell(text)
+end
+
 -- The spec and the schedule each have their own cuts and delays, so that neither ends those of the other.
 local function set_ways(run, from, to, field, value)
   for _, a in ipairs(from) do
@@ -37,7 +42,7 @@ end
 ---@param owner "spec"|"drawn"
 function M.cut(run, from, to, is_cut, owner)
   set_ways(run, from, to, owner .. "_cut", is_cut)
-  run:tell(("the network between %s %s"):format(between(from, to), is_cut and "is cut" or "heals"))
+  disturb(run, ("the network between %s %s"):format(between(from, to), is_cut and "is cut" or "heals"))
 end
 
 ---@param run holt.test.sim.Run
@@ -47,7 +52,8 @@ end
 ---@param owner "spec"|"drawn"
 function M.delay(run, from, to, seconds, owner)
   set_ways(run, from, to, owner .. "_delay", seconds)
-  run:tell(("the network between %s %s"):format(between(from, to), seconds > 0 and ("takes %g s"):format(seconds) or "is fast again"))
+  local how = seconds > 0 and ("takes %g s"):format(seconds) or "is fast again"
+  disturb(run, ("the network between %s %s"):format(between(from, to), how))
 end
 
 ---@param run holt.test.sim.Run
@@ -61,7 +67,7 @@ function M.drop(run, from, to)
       end
     end
   end
-  run:tell(("the connections between %s drop"):format(between(from, to)))
+  disturb(run, ("the connections between %s drop"):format(between(from, to)))
 end
 
 ---@param run holt.test.sim.Run
@@ -71,14 +77,14 @@ function M.crash(run, node)
     run.machines:crash(node.name)
     node.state = "down"
     run:started(node)
-    run:tell(node.name .. " crashes")
+    disturb(run, node.name .. " crashes")
   end
 end
 
 ---@param run holt.test.sim.Run
 ---@param node holt.test.sim.Node One that is down.
 function M.restart(run, node)
-  run:tell(node.name .. " starts again")
+  disturb(run, node.name .. " starts again")
   run:start(node)
 end
 
@@ -90,7 +96,7 @@ function M.pause(run, node, is_paused)
     run.machines:pause(node.name, is_paused)
     run:started(node)
     node.state = is_paused and "paused" or "running"
-    run:tell(node.name .. (is_paused and " is paused" or " goes on"))
+    disturb(run, node.name .. (is_paused and " is paused" or " goes on"))
   end
 end
 
@@ -103,7 +109,7 @@ function M.skew(run, node, seconds)
     run.machines:skew(node.name, seconds)
   end
   local how = seconds == 0 and "right again" or ("%g s %s"):format(math.abs(seconds), seconds > 0 and "ahead" or "behind")
-  run:tell(("the clock of %s is %s"):format(node.name, how))
+  disturb(run, ("the clock of %s is %s"):format(node.name, how))
 end
 
 -- --- Schedules ----------------------------------------------------------------------------------------------------

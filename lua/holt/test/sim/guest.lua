@@ -23,10 +23,29 @@ local function simulate_links()
   end
 end
 
+local LEVELS = { trace = 1, debug = 2, info = 3, warn = 4, error = 5, silent = 6 }
+
+-- The level and the format of the runtime are those of the whole process. Lua of a node gets its own.
+local function separate_log(level)
+  local log, log_format = core.log, core.log_format
+  function core.log_format()
+    return log_format()
+  end
+  function core.log_level(word)
+    local before = level
+    level = LEVELS[word] and word or word and error("not a log level: trace, debug, info, warn, error, silent", 2) or level
+    return before
+  end
+  function core.log_enabled(word)
+    return LEVELS[word] >= LEVELS[level]
+  end
+  function core.log(word, text)
+    return core.log_enabled(word) and log("error", text)
+  end
+end
+
 local function prepare(plan)
-  local log_level, log_format = core.log_level, core.log_format -- those are of the whole process
-  function core.log_level() return log_level() end
-  function core.log_format() return log_format() end
+  separate_log(LEVELS[plan.env.HOLT_LOG_LEVEL] and plan.env.HOLT_LOG_LEVEL or "warn")
   function os.getenv(name)
     return plan.env[name] and tostring(plan.env[name]) or nil
   end

@@ -106,6 +106,7 @@ function History:answered(node, id, now, first, second)
   self.open[node .. " " .. id] = nil
   for _, number in ipairs(call) do
     if first ~= nil or not errors.is(second) then
+      self.has_answers = true
       table.insert(self.lines, ("ok %d %d %s"):format(number, time, number_of(self, found(call, first, second))))
     elseif second.code ~= "unknown" and second.code ~= "closed" then
       table.insert(self.lines, ("fail %d %d"):format(number, time))

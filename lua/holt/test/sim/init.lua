@@ -29,13 +29,8 @@ local function check(name, given, f, is_real)
   end
   local path = debug.getinfo(f, "S").source:match("^@(.*_spec%.lua)$")
   local again = failure.seed and not is_real and ("\nTo repeat it: holt test %s--seed %d"):format(path and path .. " " or "", failure.seed)
-  local message, busted = ("%s: %s%s"):format(name, failure.text, again or ""), package.loaded.busted
-  if not busted then
-    error(message, 0)
-  end
-  local _, raised = pcall(busted.fail, message) -- a failure of busted, without a place in this file
-  raised.message = message
-  error(raised)
+  local fail = (package.loaded.busted or {}).fail or error
+  fail(("%s: %s%s"):format(name, failure.text, again or ""), 0)
 end
 
 -- Within a spec, and without busted, it runs at once.

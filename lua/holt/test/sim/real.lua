@@ -71,7 +71,7 @@ end
 function Machines:start(name, _, env)
   local listener = assert(core.listen("127.0.0.1:0"))
   local options = { listen = "127.0.0.1:" .. folder.free_port(), advertise = self:address(name) }
-  local process = { answered = core.gate(), program = program.start {
+  local process = { logged = 0, answered = core.gate(), program = program.start {
     program.holt, "run", self.agent, "--control=none", "--", listener:address(), name = name, env = folder.environment(env) } }
   local is_there, stream = core.go_quiet(listener.accept, listener):join(waiting.timeout)
   listener:close()
@@ -128,6 +128,12 @@ function Machines:advance(up_to)
   core.sleep(math.max(0, math.min(STEP, (up_to - self.now) / 1e6)))
   local mail = self.mail
   self.now, self.mail = math.floor((core.now() - self.began) * 1e6), {}
+  for name, process in pairs(self.processes) do
+    for i = process.logged + 1, #process.program.lines do
+      process.logged = i
+      self.hear(name, "log", (process.program.lines[i].text:gsub("^%S+ holt: %a+: ", "")))
+    end
+  end
   for _, one in ipairs(mail) do
     self.hear(table.unpack(one, 1, one.n))
   end

@@ -13,6 +13,11 @@ local DETAILS_MAX = 8 -- the latest prints, marks and changes of leader in a sto
 local EXPECTED = { timeout = true, no_quorum = true, unknown = true, no_responder = true, unreachable = true, closed = true,
   canceled = true, stalled = true }
 
+local CODES = {}
+for _, item in ipairs(core.error_list()) do
+  CODES[item[1]] = true
+end
+
 ---@class holt.test.sim.Node: holt.test.sim.Plan
 ---@field state "new"|"running"|"paused"|"down"
 ---@field starts integer
@@ -44,6 +49,13 @@ end
 ---@param kind? string Default: the place in the message.
 function Run:fail(message, kind)
   self.failure = self.failure or { message = message, kind = kind or message:match("%S+:%d+:") or "error", at = self.machines.now }
+end
+
+---Note a sign that a check is empty. It fails the search unless some run disproves it.
+---@param doubt string
+---@param is_disproved boolean
+function Run:observe(doubt, is_disproved)
+  self.doubts[doubt] = self.doubts[doubt] or is_disproved
 end
 
 -- --- Nodes --------------------------------------------------------------------------------------------------------
@@ -121,8 +133,11 @@ function reports:leader(node)
   self:tell(node.name .. " becomes leader", true)
 end
 
-function reports:raised(node, message)
-  if self.settings.errors == "ignore" or EXPECTED[message:match("%[([%l_]+)%]")] then
+-- A service refuses a request by an error without a place, and without a code of holt.
+function reports:raised(node, message, is_of_service)
+  local code = message:match("%[([%l_]+)%]")
+  local is_refusal = is_of_service and not (CODES[code] or message:find("^[^\n]-:%d+: "))
+  if self.settings.errors == "ignore" or is_refusal or EXPECTED[code] and self.is_disturbed then
     self:tell(("%s raises: %s"):format(node.name, message), true)
     self.tolerated = self.tolerated + 1
   else
@@ -133,7 +148,20 @@ end
 function reports:exit(node, code)
   node.state, node.code = "down", code
   self:started(node)
-  self:tell(("%s exits with %d"):format(node.name, code))
+  if code ~= 0 and node.ended_by_error ~= node.starts and self.settings.errors ~= "ignore" then
+    self:fail(("%s exits with %d"):format(node.name, code), "exit")
+  else
+    self:tell(("%s exits with %d"):format(node.name, code))
+  end
+end
+
+function reports:fatal(node, message)
+  node.ended_by_error = node.starts
+  reports.raised(self, node, message)
+end
+
+function reports:global(_, name, is_set)
+  self:observe(("a predicate reads the global '%s', which no node has set; is it misspelt, or a local?"):format(name), is_set)
 end
 
 function reports:result(node, id, ...)
@@ -216,7 +244,7 @@ local function check(self)
   local i, due = 1, math.maxinteger
   while self.checks[i] and not self.failure do
     local one = self.checks[i]
-    self.checking = one
+    self.checking, one.has_waited = one, false
     local ok, holds, why = pcall(one.predicate, self.scenario)
     if not ok then
       self:fail(("'%s' raises: %s"):format(one.name, errors.text(holds)), one.name)
@@ -224,7 +252,7 @@ local function check(self)
       one.value, i = holds, i - 1
       table.remove(self.checks, i + 1)
     elseif not holds and self.machines.now >= (one.due or 0) then
-      why = why or one.has_waited and not one.has_seen and "its code in the nodes always had to wait, which a predicate cannot"
+      why = why or one.due and one.has_waited and "its code in the nodes had to wait, which a predicate cannot"
       local what = one.due and ("has not come true within %g s"):format(one.within) or "does not hold"
       self:fail(("'%s' %s%s"):format(one.name, what, why and ": " .. errors.text(why) or ""), one.name)
     else
@@ -247,7 +275,7 @@ function Run:play(main)
   while not self.failure do
     local deadline = self.starting == 0 and check(self) or math.maxinteger
     if actor.has_ended then
-      return
+      return machines:advance(machines.now, true) -- for what the last look at the nodes has reported
     elseif not self.failure and not act(self) then
       machines:advance(math.min(self.due, deadline), self.checks[1] ~= nil)
     end
@@ -264,7 +292,7 @@ end
 function M.new(settings, machines)
   local self = setmetatable({ settings = settings, machines = machines, nodes = {}, ways = {}, actors = {}, watchful = {}, due = 0,
     starting = 0, checks = {}, histories = {}, results = {}, evals = 0,
-    marks = {}, steps = {}, details = {}, told = 0, tolerated = 0 }, Run)
+    marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0 }, Run)
   for _, plan in ipairs(settings.plans) do
     self:add(plan)
   end

@@ -32,6 +32,9 @@ return function(allowed)
   guard(io, "io.", "files", "open lines input output tmpfile")
   guard(os, "os.", "files", "remove rename tmpname")
   guard(holt.file, "holt.file.", "files", "read write append open stat list mkdir remove rename")
+  if not allowed.files then
+    function core.fs() refuse("reading files, as web:files does,", "files", 0) end
+  end
   guard(io, "io.", "shell", "popen")
   guard(os, "os.", "shell", "execute")
   guard(package, "package.", "loadlib", "loadlib")

@@ -87,12 +87,14 @@ local function unreachable(node, what)
 end
 
 -- From a predicate. Reads wait while a member has no state yet: such a node is left out, as one that is down.
-local function peeked(run, node, ok, ...)
-  if not ok and (...):find("[cannot_block]", 1, true) then
+local function peeked(run, node, code, ok, ...)
+  local has_waited = not ok and (...):find("[cannot_block]", 1, true)
+  local place = type(code) == "string" and code or debug.getinfo(code, "S").linedefined
+  run.looks[place] = run.looks[place] or not has_waited
+  if has_waited then
     run.checking.has_waited = true
     return unreachable(node, "would have to wait, which a predicate cannot")
   end
-  run.checking.has_seen = true
   return returned(node, ok, ...)
 end
 
@@ -109,7 +111,7 @@ end
 function methods.eval(run, name, code, ...)
   local node = node_of(run, name)
   if run.checking and node.state == "running" then
-    return peeked(run, node, parcel.open(run.machines:ask(node.name, request(code, "peek", code, ...))))
+    return peeked(run, node, code, parcel.open(run.machines:ask(node.name, request(code, "peek", code, ...))))
   elseif run.checking or not methods.go(run, name, code, ...) then
     return unreachable(node)
   end
@@ -134,7 +136,7 @@ function methods.each(run, code, ...)
   run:begin()
   for _, node in ipairs(run.nodes) do
     if node.state == "running" and peek then
-      results[node.name] = peeked(run, node, parcel.open(run.machines:ask(node.name, peek)))
+      results[node.name] = peeked(run, node, code, parcel.open(run.machines:ask(node.name, peek)))
     elseif node.state == "running" then
       results[node.name] = methods.eval(run, node.name, code, ...)
     end
@@ -173,7 +175,8 @@ local function add_check(run, name, predicate, within)
   if type(name) ~= "string" or type(predicate) ~= "function" then
     refuse("a check takes a name and a function, got %s and %s", type(name), type(predicate))
   end
-  table.insert(run.checks, { name = name, predicate = predicate, within = within, due = within and after(run, within) })
+  table.insert(run.checks, { name = name, predicate = predicate, within = within, since = run.machines.now,
+    due = within and after(run, within) })
   return run.checks[#run.checks]
 end
 
@@ -276,7 +279,7 @@ local function stop(run, node, is_for_good)
     return
   end
   faults.pause(run, node, false)
-  node.is_stopping = true
+  node.is_stopping, run.is_disturbed = true, true
   run.machines:send(node.name, parcel.to_node("stop", is_for_good))
   run:wait(after(run, PATIENCE), function() return node.state == "down" end)
   node.is_stopping = false
@@ -361,6 +364,19 @@ local function has_open_checks(run)
   return false
 end
 
+local function observe_checks(run)
+  for _, check in ipairs(run.checks) do
+    run:observe(("no time passes after s:always '%s'; add s:run(seconds)"):format(check.name), run.machines.now - check.since > 100)
+  end
+  for place, has_answered in pairs(run.looks) do
+    local what = type(place) == "string" and place or "the function in line " .. place
+    run:observe("this always had to wait, which a predicate cannot: " .. what, has_answered)
+  end
+  for _, one in ipairs(run.histories) do
+    run:observe(("no call on '%s' was answered, so its history is empty"):format(one.name), one.has_answers or false)
+  end
+end
+
 ---Run `f(s)`, then what it has planned with `at`, then without faults until all of `eventually` has come true; judge the histories.
 ---@param run holt.test.sim.Run
 ---@param seed integer
@@ -385,11 +401,7 @@ function M.play(run, seed, f)
     run:wait(math.maxinteger, function() return run.errands == 0 and run.starting == 0 end)
     run.is_calm = run.is_calm or has_open_checks(run)
     run:wait(math.maxinteger, function() return not has_open_checks(run) end)
-    for _, check in ipairs(run.checks) do
-      if check.has_waited and not check.has_seen then
-        run:fail(("'%s' has checked nothing: its code in the nodes always had to wait"):format(check.name), check.name)
-      end
-    end
+    observe_checks(run)
     for _, one in ipairs(run.histories) do
       local ok, why = one:check()
       if not ok then

@@ -12,8 +12,8 @@ local M = {}
 
 local SEEDS, STORY_MAX = 20, 60
 local QUIET, LINE_EVERY = 0.3, 30 -- seconds until a bar appears on a terminal; between two lines elsewhere
-local CAUSES = "Something differs that the seed does not decide: an address (%p, %s of a table), the size of the memory, what `allow`\n"
-  .. "lets through, or in the spec a clock or a variable that outlives the run."
+local CAUSES = "Something differs that the seed does not decide: an address (%p, %s of a table), what `allow` lets through,\n"
+  .. "or in the spec a clock or a variable that outlives the run."
 
 ---@class holt.test.sim.Result: holt.test.sim.Run
 ---@field faults holt.test.sim.Fault[] Those that have happened.
@@ -108,6 +108,15 @@ local function missed_mark(settings, report)
   end
 end
 
+local function empty_check(doubts)
+  local open = {}
+  for doubt, is_disproved in pairs(doubts) do
+    open[#open + 1] = not is_disproved and "nothing was checked: " .. doubt or nil
+  end
+  table.sort(open)
+  return open[1] and { message = open[1], text = table.concat(open, "\n") }
+end
+
 local function progress(count)
   local due, is_shown = core.now() + (core.is_terminal(2) and QUIET or LINE_EVERY), false
   return function(done)
@@ -130,12 +139,15 @@ function M.run(settings, f)
   local first, began = settings.seed or 1, core.now()
   local count = settings.is_real and 1 or settings.seeds or settings.seed and 1 or SEEDS
   local report, show = { seeds = 0, events = 0, simulated = 0, errors = 0, hash = 0, faults = {}, marks = {} }, progress(count)
-  local quietly = setmetatable({ on_story = false }, { __index = settings })
+  local quietly, doubts = setmetatable({ on_story = false }, { __index = settings }), {}
   local is_compared = not settings.is_real and (settings.strict or next(settings.allowed) == nil)
   for seed = first, first + count - 1 do
     local run = once(settings, f, seed, nil, is_compared)
     local parted = is_compared and (settings.strict or seed == first or run.failure) and divergence(quietly, f, seed, run)
     add_up(report, run)
+    for doubt, is_disproved in pairs(run.doubts) do
+      doubts[doubt] = doubts[doubt] or is_disproved
+    end
     if parted or run.failure then
       report.failure = failure_of(quietly, f, seed, run, parted)
       break
@@ -143,7 +155,7 @@ function M.run(settings, f)
     show(report.seeds)
   end
   show(nil)
-  report.failure = report.failure or missed_mark(settings, report)
+  report.failure = report.failure or missed_mark(settings, report) or empty_check(doubts)
   report.took, report.hash = core.now() - began, ("%016x"):format(report.hash)
   return report
 end

@@ -4,6 +4,7 @@
 local core = require("holt.core")
 
 local WEAK = { __mode = "k" }
+local MEMORY = 1 << 20 -- bytes that a state seems to hold: the true size depends on hashes
 local SORT_MAX = 100 -- in longer lists table.sort may choose its pivots by the clock
 local OBJECTS = { table = true, ["function"] = true, thread = true, userdata = true }
 
@@ -146,10 +147,13 @@ local function seed_chance(seed)
     return randomseed(given or math.random(0), given and given ~= os.time() and (more or 0) or seed)
   end
   function collectgarbage(what)
-    if what == nil or what == "collect" or what == "count" then
-      return collect(what or "collect")
+    if what == nil or what == "collect" then
+      return collect()
     end
-    return what == "step" and collect() == 0 or what == "isrunning" or 0
+    return what == "count" and MEMORY / 1024 or what == "step" and collect() == 0 or what == "isrunning" or 0
+  end
+  function core.memory()
+    return { bytes = MEMORY, peak_bytes = MEMORY, limit_bytes = 0 }
   end
   function core.pid()
     return 2 + seed % 32000

@@ -159,7 +159,7 @@ function M.plan_of_newcomer(self, what, present, used)
   if used[node.name] then
     refuse("the name '%s' is taken; s:restart starts that node again", node.name)
   end
-  local plan = resolve(self, { node }, self.script or self.plans[1].script)[1]
+  local plan = resolve(self.topology and self.plans[1] or self, { node }, self.script or self.plans[1].script)[1]
   plan.connect = connect
   return plan
 end

@@ -2,6 +2,7 @@
 -- @module holt.test.sim.shrink
 
 local RUNS_MAX = 500
+local FEW, NUDGES, NUDGE = 4, 12, 270000
 local EARLIEST = { 1000000, 3000000, 10000000 } -- microseconds at which the first fault is tried
 
 local function without(faults, from, count)
@@ -36,11 +37,24 @@ return function(result, try)
       from = from + (improves(without(result.faults, from, size)) and 0 or size)
     end
   end
+  -- A fault may matter only by shifting what follows: try the others at slightly later times.
+  local function remove_and_nudge()
+    for i = 1, #result.faults do
+      for nudges = 1, NUDGES do
+        if improves(moved(without(result.faults, i, 1), -nudges * NUDGE)) then
+          return
+        end
+      end
+    end
+  end
   repeat
     local before, size = result, #result.faults
     while size > 0 do
       remove_pieces(size)
       size = size // 2
+    end
+    if #result.faults > 1 and #result.faults <= FEW then
+      remove_and_nudge()
     end
     for _, at in ipairs(EARLIEST) do
       if result.faults[1] and result.faults[1].at > at and improves(moved(result.faults, result.faults[1].at - at)) then
