@@ -97,7 +97,11 @@ static int io_persist(void *arg, const struct holt_raft_persist *persist) {
 static void io_send(void *arg, const struct holt_raft_message *message, struct holt_buf bytes) {
   struct holt_cluster *c = arg;
   const struct holt__neighbour *to = holt__form_by_id(c, message->to);
-  if (to) (void)holt_link_post(to->link, HOLT_WIRE_RAFT, bytes); /* lost: Raft copes */
+  /* News of a commit goes with the next write of the caller that waited for it. */
+  bool may_wait = message->type == HOLT_RAFT_APPEND && message->count == 0 && !holt_env_is_held(c->env);
+  if (to)
+    (void)(may_wait ? holt_link_post_with_next : holt_link_post)(to->link, HOLT_WIRE_RAFT,
+                                                                 bytes); /* lost: Raft copes */
 }
 
 static void io_apply(void *arg, const struct holt_raft_entry *entry) {

@@ -56,7 +56,8 @@ void holt_sim_cut(struct holt_sim *sim, const char *from, const char *to, bool i
 void holt_sim_delay(struct holt_sim *sim, const char *from, const char *to, uint64_t delay_us);
 /* Set the wall clock of a host off. */
 void holt_sim_skew(struct holt_env *host, double seconds);
-/* A host is about to be freed as in a crash: it sends nothing any more, and its streams end by resets. */
+/* A host is about to be freed as in a crash: it sends and saves nothing any more, and its streams end by
+ * resets. */
 void holt_sim_unplug(struct holt_env *host);
 /* Break every stream between two hosts: what was under way is lost, both sides hear of a reset. */
 void holt_sim_break(struct holt_sim *sim, const char *a, const char *b);

@@ -53,7 +53,8 @@ static struct sim_slot *need_slot(struct holt_sim *sim, const char *host, const 
 /* --- Jobs ----------------------------------------------------------------------------------------- */
 
 static int run(struct holt_dir *dir, const struct holt_file_op *ops, size_t count, size_t *failed) {
-  return holt_sim_disk_run(((struct sim_dir *)dir)->slot->disk, ops, count, failed);
+  const struct sim_dir *d = (struct sim_dir *)dir;
+  return holt_sim_disk_run(d->slot->disk, ops, d->host->is_unplugged ? 0 : count, failed);
 }
 
 static void job_ends(void *arg) {

@@ -47,15 +47,36 @@ void holt__conn_ping(struct holt_conn *conn) {
   holt__conn_control(conn, HOLT_WIRE_PING, NULL);
 }
 
-int holt_link_post(struct holt_link *link, enum holt_wire_type type, struct holt_buf body) {
+static int put_post(struct holt_link *link, enum holt_wire_type type, struct holt_buf body) {
   struct holt_conn *conn = link->conn;
   if (conn == NULL || conn->state != HOLT_CONN_UP) return HOLT_EUNREACHABLE;
   if (body.len > conn->links->config.frame_max || body.len > conn->hello.frame_max) return HOLT_ETOOLARGE;
   if (conn->control.len + body.len > HOLT_POST_MAX) return HOLT_EFULL;
   put_frame(&conn->control, type, HOLT_LANE_RAFT, 0, body.data, body.len);
   holt__conn_weigh(conn);
-  holt__conn_dirty(conn);
   return 0;
+}
+
+int holt_link_post(struct holt_link *link, enum holt_wire_type type, struct holt_buf body) {
+  int rc = put_post(link, type, body);
+  if (rc == 0) holt__conn_dirty(link->conn);
+  return rc;
+}
+
+/* Posts run before and after the script has its turn; the flush follows in the third round. */
+static void on_linger(void *arg) {
+  struct holt_conn *conn = arg;
+  conn->has_lingered = !conn->has_lingered && conn->control.len > 0;
+  if (conn->has_lingered)
+    holt_env_post(conn->links->env, &conn->linger);
+  else if (conn->control.len > 0)
+    holt__conn_dirty(conn);
+}
+
+int holt_link_post_with_next(struct holt_link *link, enum holt_wire_type type, struct holt_buf body) {
+  int rc = put_post(link, type, body);
+  if (rc == 0) holt_env_post(link->links->env, &link->conn->linger);
+  return rc;
 }
 
 static void put_acks(struct holt_conn *conn, struct holt_writer *out) {
@@ -347,6 +368,7 @@ struct holt_conn *holt__conn_new(struct holt_links *links, struct holt_stream *s
   holt_list_push(&links->conns, &conn->node);
   conn->began_ms = conn->heard_ms = conn->said_ms = holt_env_now_ms(links->env);
   holt_timer_init(&conn->timer, links->env, on_timer, conn);
+  holt_post_init(&conn->linger, on_linger, conn);
   holt__throttle_init(conn);
   stream->on_data = on_data;
   stream->on_end = on_end;
@@ -375,6 +397,7 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   if (is_polite) send_last_words(conn);
   holt_stream_close(conn->stream, !is_polite);
   holt_timer_stop(&conn->timer);
+  holt_post_cancel(&conn->linger);
   holt_timer_stop(&conn->throttle.pause);
   holt_list_remove(&conn->dirty);
   holt_list_remove(&conn->node);

@@ -274,6 +274,8 @@ void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg
  * arrives by on_message with number 0, which is not to be consumed. */
 #define HOLT_POST_MAX (32 * 1024 * 1024)
 int holt_link_post(struct holt_link *link, enum holt_wire_type type, struct holt_buf body);
+/* The same, but it waits one turn of the loop, to share a write with what the script sends then. */
+int holt_link_post_with_next(struct holt_link *link, enum holt_wire_type type, struct holt_buf body);
 /* True while the lane of a present peer holds more than its window; on_room follows when that has gone down,
  * and when it has lasted for a second. */
 bool holt_link_is_choked(struct holt_link *link, enum holt_lane lane);

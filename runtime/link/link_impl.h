@@ -77,6 +77,8 @@ struct holt_conn {
   struct holt_door_pass pass; /* of one that came in */
   uint64_t buffers;           /* what it has taken of links->buffers */
   size_t unsent;              /* bytes that the stream has copied and not sent */
+  struct holt_post linger;    /* holt_link_post_with_next */
+  bool has_lingered;
   struct holt_throttle throttle;
   uint64_t began_ms, heard_ms, said_ms;
   uint64_t watch_ms; /* when the timer is due */

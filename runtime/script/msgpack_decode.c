@@ -25,9 +25,10 @@ struct reader {
   struct holt_texts *texts;
 };
 
-/* What the reader keeps for each container: the place its next item goes to. */
+/* What the reader keeps of a value, which saves asking Lua for its type. */
 typedef struct {
-  lua_Integer next;
+  enum { FIT_FOR_KEY, NO_KEY, NIL } kind;
+  uint32_t next; /* of an array: the place its next item goes to */
 } object;
 
 #define msgpack_unpack_struct(name)    struct lua_unpack##name
@@ -41,41 +42,41 @@ static inline object on_root(struct reader *r) {
   return (object){0};
 }
 
-static inline int push_integer(struct reader *r, lua_Integer v) {
+static inline int push_integer(struct reader *r, lua_Integer v, object *o) {
+  o->kind = FIT_FOR_KEY;
   lua_pushinteger(r->L, v);
   return 0;
 }
 static inline int on_uint8(struct reader *r, uint8_t v, object *o) {
-  return (void)o, push_integer(r, v);
+  return push_integer(r, v, o);
 }
 static inline int on_uint16(struct reader *r, uint16_t v, object *o) {
-  return (void)o, push_integer(r, v);
+  return push_integer(r, v, o);
 }
 static inline int on_uint32(struct reader *r, uint32_t v, object *o) {
-  return (void)o, push_integer(r, v);
+  return push_integer(r, v, o);
 }
 static inline int on_int8(struct reader *r, int8_t v, object *o) {
-  return (void)o, push_integer(r, v);
+  return push_integer(r, v, o);
 }
 static inline int on_int16(struct reader *r, int16_t v, object *o) {
-  return (void)o, push_integer(r, v);
+  return push_integer(r, v, o);
 }
 static inline int on_int32(struct reader *r, int32_t v, object *o) {
-  return (void)o, push_integer(r, v);
+  return push_integer(r, v, o);
 }
 static inline int on_int64(struct reader *r, int64_t v, object *o) {
-  return (void)o, push_integer(r, v);
+  return push_integer(r, v, o);
 }
 static inline int on_uint64(struct reader *r, uint64_t v, object *o) {
-  (void)o;
   if (v > INT64_MAX) {
     r->problem = "a whole number beyond 64 bits with sign";
     return -1;
   }
-  return push_integer(r, (lua_Integer)v);
+  return push_integer(r, (lua_Integer)v, o);
 }
 static inline int on_double(struct reader *r, double v, object *o) {
-  (void)o;
+  o->kind = isnan(v) ? NO_KEY : FIT_FOR_KEY;
   lua_pushnumber(r->L, v);
   return 0;
 }
@@ -83,23 +84,23 @@ static inline int on_float(struct reader *r, float v, object *o) {
   return on_double(r, (double)v, o);
 }
 static inline int on_nil(struct reader *r, object *o) {
-  (void)o;
+  o->kind = NIL;
   lua_pushnil(r->L);
   return 0;
 }
 static inline int on_true(struct reader *r, object *o) {
-  (void)o;
+  o->kind = FIT_FOR_KEY;
   lua_pushboolean(r->L, 1);
   return 0;
 }
 static inline int on_false(struct reader *r, object *o) {
-  (void)o;
+  o->kind = FIT_FOR_KEY;
   lua_pushboolean(r->L, 0);
   return 0;
 }
 static inline int on_str(struct reader *r, const char *base, const char *at, unsigned int len, object *o) {
   (void)base;
-  (void)o;
+  o->kind = FIT_FOR_KEY;
   holt_texts_push(r->L, r->texts, at, len);
   return 0;
 }
@@ -123,7 +124,7 @@ static int open_table(struct reader *r, unsigned int count, bool is_array, objec
   luaL_checkstack(r->L, 4, NULL);
   int room = count < PREALLOCATE_MAX ? (int)count : PREALLOCATE_MAX;
   lua_createtable(r->L, is_array ? room : 0, is_array ? 0 : room);
-  o->next = 1;
+  *o = (object){.kind = NO_KEY, .next = 1};
   return 0;
 }
 /* `at` is the last byte of the array's header: the short form of an empty one is the byte 0x90. */
@@ -138,36 +139,30 @@ static inline int on_map(struct reader *r, unsigned int count, object *o) {
 }
 
 /* Within tables nil would be no entry at all. */
-static inline void keep_null(lua_State *L) {
-  if (!lua_isnil(L, -1)) return;
+static inline void keep_null(lua_State *L, object value) {
+  if (value.kind != NIL) return;
   lua_pop(L, 1);
   lua_pushlightuserdata(L, NULL);
 }
 
 static inline int on_array_item(struct reader *r, object *array, object item) {
-  (void)item;
-  keep_null(r->L);
+  keep_null(r->L, item);
   lua_rawseti(r->L, -2, array->next++);
   return 0;
 }
 
 static inline int on_map_item(struct reader *r, object *map, object key, object value) {
   (void)map;
-  (void)key;
-  (void)value;
-  int type = lua_type(r->L, -2);
-  bool is_key =
-      type == LUA_TSTRING || type == LUA_TBOOLEAN || (type == LUA_TNUMBER && !isnan(lua_tonumber(r->L, -2)));
-  if (!is_key) {
+  if (key.kind != FIT_FOR_KEY) {
     r->problem = "a key that Lua cannot have";
     return -1;
   }
-  keep_null(r->L);
+  keep_null(r->L, value);
   lua_rawset(r->L, -3);
   return 0;
 }
 
-/* The template hands a scalar's object on without looking at it, and so do we. */
+/* The template copies a scalar's object, whose `next` is not set. */
 #if defined(__GNUC__) && !defined(__clang__)
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
