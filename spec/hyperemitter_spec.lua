@@ -182,8 +182,8 @@ describe("a journal in HyperEmitter's manner", function()
     local a = start("a")
     a:eval([[
       function collect(options)
-        local list = {}
-        holt.go(function() for entry in log:read(options) do list[#list + 1] = entry.payload.from end end)
+        local list, reader = {}, table.pack(log:read(options)) -- here: the task may begin after the next commit
+        holt.go(function() for entry in table.unpack(reader, 1, reader.n) do list[#list + 1] = entry.payload.from end end)
         return list
       end
       log:emit('Hello', { from = '1' })

@@ -328,7 +328,7 @@ describe("lua/holt/types/test.lua", function()
       Group = require("holt.test.group").Group,
     }) do
       for name, value in pairs(functions) do
-        if type(value) == "function" and not name:find("^__") and not IS_INTERNAL[name] then
+        if (type(value) == "function" or value == test.sim) and not name:find("^__") and not IS_INTERNAL[name] then
           there[receiver .. "." .. name] = true
         end
       end

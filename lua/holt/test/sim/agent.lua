@@ -79,6 +79,7 @@ local function watch_nodes(plan)
       return fire(events, name, ...)
     end
     first_node = first_node or node
+    tell("made")
     return on_new and on_new(node)
   end
   function nodes.report(raised, ...)

@@ -129,6 +129,10 @@ function reports:mark(node, name)
   self:tell(("%s marks: %s"):format(node.name, name), true)
 end
 
+function reports:made()
+  self.has_node = true
+end
+
 function reports:leader(node)
   self:tell(node.name .. " becomes leader", true)
 end

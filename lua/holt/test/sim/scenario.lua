@@ -365,6 +365,7 @@ local function has_open_checks(run)
 end
 
 local function observe_checks(run)
+  run:observe("no script has called holt.node", run.has_node or false)
   for _, check in ipairs(run.checks) do
     run:observe(("no time passes after s:always '%s'; add s:run(seconds)"):format(check.name), run.machines.now - check.since > 100)
   end
