@@ -29,6 +29,7 @@ enum holt__kv_key_query {
   HOLT__KV_KEY_FIND,
   HOLT__KV_KEY_COUNT,
   HOLT__KV_KEY_BLOCK, /* from here on they write */
+  HOLT__KV_KEY_FILL,
   HOLT__KV_KEY_PUT,
   HOLT__KV_KEY_DROP,
   HOLT__KV_KEY_QUERIES

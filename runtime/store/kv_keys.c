@@ -7,11 +7,12 @@
 
 #include "store/kv_impl.h"
 
-enum { BLOCK = 256, STATEMENT_ROWS = 64 };
+enum { BLOCK = 256, STATEMENT_ROWS = 51 }; /* the first row of a block, and five statements */
 
-#define ROWS_4(n)  "(?1 + " n "), (?1 + " n " + 1), (?1 + " n " + 2), (?1 + " n " + 3)"
-#define ROWS_16(n) ROWS_4(n) ", " ROWS_4(n " + 4") ", " ROWS_4(n " + 8") ", " ROWS_4(n " + 12")
-#define ROWS_64    ROWS_16("0") ", " ROWS_16("16") ", " ROWS_16("32") ", " ROWS_16("48")
+/* A row without a number gets the one behind the last, and SQLite does not search for its place. */
+#define ROWS_3  "(NULL), (NULL), (NULL)"
+#define ROWS_12 ROWS_3 ", " ROWS_3 ", " ROWS_3 ", " ROWS_3
+#define ROWS_51 ROWS_12 ", " ROWS_12 ", " ROWS_12 ", " ROWS_12 ", " ROWS_3
 
 /* ?1 is a number, ?2 a key. */
 static const char *const SQL[HOLT__KV_KEY_QUERIES] = {
@@ -19,7 +20,8 @@ static const char *const SQL[HOLT__KV_KEY_QUERIES] = {
     [HOLT__KV_KEY_FIND] =
         "SELECT position FROM \"%w/keys\" WHERE key = ?2 AND position >= ?1 ORDER BY position LIMIT 1",
     [HOLT__KV_KEY_COUNT] = "SELECT count(*) FROM \"%w/keys\" WHERE position < ?1 AND key != ''",
-    [HOLT__KV_KEY_BLOCK] = "INSERT OR IGNORE INTO \"%w/keys\" (position) VALUES " ROWS_64,
+    [HOLT__KV_KEY_BLOCK] = "INSERT OR IGNORE INTO \"%w/keys\" (position) VALUES (?1)",
+    [HOLT__KV_KEY_FILL] = "INSERT INTO \"%w/keys\" (position) VALUES " ROWS_51,
     [HOLT__KV_KEY_PUT] = "REPLACE INTO \"%w/keys\" VALUES (?1, ?2)",
     [HOLT__KV_KEY_DROP] = "DELETE FROM \"%w/keys\" WHERE position < ?1",
 };
@@ -38,7 +40,8 @@ static int query(struct holt_kv_txn *txn, uint32_t list, enum holt__kv_key_query
     sqlite3_free(sql);
   }
   *out = t->key_queries[which];
-  if (result == SQLITE_OK) result = sqlite3_bind_int64(*out, 1, (sqlite3_int64)number);
+  if (result == SQLITE_OK && which != HOLT__KV_KEY_FILL)
+    result = sqlite3_bind_int64(*out, 1, (sqlite3_int64)number);
   return holt__kv_code(txn->kv, result);
 }
 
@@ -114,9 +117,11 @@ int holt_kv_keys_reset(struct holt_kv_txn *txn, uint32_t list, uint64_t first) {
 int holt_kv_keys_add(struct holt_kv_txn *txn, uint32_t list, uint64_t number) {
   sqlite3_stmt *change;
   if (number % BLOCK != 0 || txn->kv->dir == NULL) return 0;
-  int rc = 0;
-  for (uint64_t at = number; at < number + BLOCK && rc == 0; at += STATEMENT_ROWS) {
-    rc = query(txn, list, HOLT__KV_KEY_BLOCK, at, &change);
+  int rc = query(txn, list, HOLT__KV_KEY_BLOCK, number, &change);
+  if (rc == 0) rc = holt__kv_do(txn, change);
+  if (rc != 0 || sqlite3_changes(txn->db) == 0) return rc; /* blocks are made whole, and in order */
+  for (int made = 1; made < BLOCK && rc == 0; made += STATEMENT_ROWS) {
+    rc = query(txn, list, HOLT__KV_KEY_FILL, 0, &change);
     if (rc == 0) rc = holt__kv_do(txn, change);
   }
   return rc;
