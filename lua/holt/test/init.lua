@@ -80,7 +80,7 @@ function M.wait_until(what, check, timeout)
   end)
 end
 
--- `test.executable` is the program that all parts of the kit run.
+-- `test.executable` is the program that nodes and verbs run.
 setmetatable(M, {
   __index = function(_, key)
     return key == "executable" and program.holt or nil

@@ -4,6 +4,7 @@
 local folder = require("holt.test.folder")
 local literal = require("holt.test.literal")
 local node = require("holt.test.node")
+local program = require("holt.test.program")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -34,7 +35,8 @@ Door.__index = Door
 ---@return holt.test.Door
 function M.door(name)
   if not (network and network:is_running()) then
-    network = node.launch({ name = "network", script = folder.write(".network.lua", SCRIPT), control = folder.path() .. "/.network" })
+    network = node.launch({ name = "network", script = folder.write(".network.lua", SCRIPT), control = folder.path() .. "/.network",
+      program = program.own })
     network.is_hidden = true
     network:wait_start()
   end

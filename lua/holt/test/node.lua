@@ -36,6 +36,7 @@ M.Node = Node
 ---@field env? table<string, string|false>
 ---@field prefix? string[] Words in front of the command.
 ---@field input? boolean
+---@field program? string Default: `test.executable`.
 ---@field control? string Path of the control socket; default: in the folder of the spec.
 
 -- --- Starting ---------------------------------------------------------------------------------------------------
@@ -43,7 +44,7 @@ M.Node = Node
 local function command_of(self)
   local given = self.given
   local command = table.move(given.prefix or {}, 1, #(given.prefix or {}), 1, {})
-  for _, word in ipairs({ program.holt, "run", self.script, "--name=" .. self.name, "--control=" .. self.control }) do
+  for _, word in ipairs({ given.program or program.holt, "run", self.script, "--name=" .. self.name, "--control=" .. self.control }) do
     command[#command + 1] = word
   end
   for _, address in ipairs(self.listen) do

@@ -49,6 +49,10 @@ end
 ---@type string
 M.holt = find_holt()
 
+---The program for the kit's own helpers, whichever release a spec runs.
+---@type string
+M.own = M.holt
+
 -- --- Starting ---------------------------------------------------------------------------------------------------
 
 local function gather(self, stream, which)
