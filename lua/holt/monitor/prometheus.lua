@@ -1,6 +1,7 @@
 --- The text of /metrics: the node's figures, then the script's.
 -- @module holt.monitor.prometheus
 local backlog = require("holt.collections.backlog")
+local connectors = require("holt.connector.stats")
 local core = require("holt.core")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
@@ -181,6 +182,7 @@ return function(node)
   put(out, journals.METRICS, labelled("journal", open))
   put(out, journals.STORE_METRICS, { [""] = open[1] })
   put_servers(out, node)
+  connectors.put_all(out)
   metric.put_all(out)
   out[#out + 1] = ""
   return table.concat(out, "\n")

@@ -1,0 +1,131 @@
+--- The options that all clients of outside services have: URL, user, password, time-out, name, TLS.
+-- @module holt.connector.settings
+local errors = require("holt.errors")
+local options = require("holt.util.options")
+local secret = require("holt.util.secret")
+
+local M = {}
+
+---Where a password or a token is. It is read again for each connection.
+---@class holt.PasswordSource
+---@field file? string Path of a file.
+---@field env? string Name of an environment variable.
+
+---How a client speaks TLS.
+---@class holt.ClientTls
+---@field authority? string PEM file with the authorities that it trusts. Default: those of the system.
+---@field keys? string PEM file with its own certificate and private key.
+---@field name? string The name that the server's certificate must have. Default: the host.
+---@field verify? boolean `false`: it accepts any certificate. Default true.
+
+local COMMON = {
+  url = { "string", is_hidden = true },
+  user = { "string" },
+  password = { "table", is_hidden = true, example = "{ file = '/run/secrets/password' } or { env = 'PASSWORD' }" },
+  timeout = { "seconds", min = 0.001 },
+  name = { "string" },
+  tls = { "boolean|table" },
+}
+local SOURCE = { file = { "string" }, env = { "string" } }
+local TLS = { authority = { "string" }, keys = { "string" }, name = { "string" }, verify = { "boolean" } }
+
+---@param what string
+---@param format string
+---@param ... any
+local function refuse(what, format, ...)
+  error(what .. ": " .. format:format(...), options.script_level())
+end
+
+---The common rules, and a client's own, which win.
+---@param own table<string, holt.OptionRule>
+---@return table<string, holt.OptionRule>
+function M.rules(own)
+  for name, rule in pairs(COMMON) do
+    own[name] = own[name] or rule
+  end
+  return own
+end
+
+---Read a password or a token for one connection.
+---@param source holt.PasswordSource|string|nil A string is the password of a URL.
+---@return string|nil password
+---@return holt.Error? err `permission`: there is a source, and it cannot be read.
+function M.password(source)
+  if type(source) ~= "table" then
+    return source
+  end
+  local text, why = secret.read("password", { file = source.file, env = source.env })
+  if not text then
+    return errors.fail("permission", "the password cannot be read: " .. (why or ""):gsub("^cannot read the password file ", ""))
+  end
+  return text
+end
+
+---Check an option that says where a secret is, and that it can be read now. Raises at the script's line.
+---@param what string The function, for the message: "holt.mqtt".
+---@param name string The option.
+---@param source? table
+function M.check_source(what, name, source)
+  if source == nil then
+    return
+  elseif options.problems(source, SOURCE) or (source.file == nil) == (source.env == nil) then
+    refuse(what, "option '%s' says where it is: { file = '/run/secrets/%s' } or { env = '%s' }", name, name, name:upper())
+  end
+  local _, err = M.password(source)
+  if err then
+    refuse(what, "%s", err.message)
+  end
+end
+
+---Check the option `tls`, and that its files can be read. Raises at the script's line.
+---@param what string
+---@param given? boolean|table
+---@return holt.ClientTls|false|nil tls `true` becomes an empty table.
+function M.check_tls(what, given)
+  if type(given) ~= "table" then
+    return given and {}
+  end
+  local problem = options.problems(given, TLS)
+  if problem then
+    refuse(what, "in option 'tls': %s", problem)
+  end
+  for _, name in ipairs({ "authority", "keys" }) do
+    if given[name] then
+      local file <close>, why = io.open(given[name], "rb")
+      if not file then
+        refuse(what, "in option 'tls': cannot read the %s file %s", name, why)
+      end
+    end
+  end
+  return given
+end
+
+---The arguments of `holt.NAME(url, options)` or `holt.NAME(options)` as one checked table. Raises at the script's line.
+---@param what string
+---@param rules table<string, holt.OptionRule> From `M.rules`.
+---@param first? string|table
+---@param second? table
+---@return table settings A copy; its `tls` is as `check_tls` returns it.
+function M.check(what, rules, first, second)
+  local given = first
+  if type(first) == "string" or first == nil then
+    given = second
+  elseif second ~= nil and first ~= options.api then
+    refuse(what, "give a URL and a table of options, or only that table")
+  end
+  local settings = {}
+  for name, value in pairs(options.check(what, given --[[@as table?]], rules)) do
+    settings[name] = value
+  end
+  if type(first) == "string" then
+    if settings.url then
+      refuse(what, "the URL is given twice: as the first argument, and as option 'url'")
+    end
+    settings.url = first
+  end
+  M.check_source(what, "password", settings.password)
+  settings.tls = M.check_tls(what, settings.tls)
+  return settings
+end
+
+return M

@@ -1,0 +1,87 @@
+--- The URL of an outside service: `scheme://user:password@host:port/path?name=value`.
+-- Pure. No message quotes a password.
+-- @module holt.connector.url
+local M = {}
+
+---@class holt.ServiceUrl
+---@field scheme string In lower case.
+---@field user? string
+---@field password? string
+---@field host string Without the brackets of IPv6; 127.0.0.1 if the URL names none.
+---@field port integer
+---@field path string Without its first slash.
+---@field query table<string, string>
+
+---@param text string
+---@return string
+local function unescape(text)
+  return (text:gsub("%%(%x%x)", function(digits)
+    return string.char(tonumber(digits, 16))
+  end))
+end
+
+---The URL without what could be a secret: all in front of the last `@`, and the query. It also takes a text that is no URL.
+---@param text string
+---@return string
+function M.hide(text)
+  local scheme, rest = text:match("^%s*(%a[%w+.-]*://)(.*)$")
+  rest = (rest or text):gsub("^.*@", "")
+  return (scheme or "") .. rest:match("^[^?#]*")
+end
+
+---"host:port", as `holt.net` takes it.
+---@param host string
+---@param port integer
+---@return string
+function M.address(host, port)
+  return (host:find(":", 1, true) and "[%s]:%d" or "%s:%d"):format(host, port)
+end
+
+---@param ports table<string, integer>
+---@return string
+local function schemes_of(ports)
+  local list = {}
+  for scheme in pairs(ports) do
+    list[#list + 1] = scheme .. "://"
+  end
+  table.sort(list)
+  return table.concat(list, " or ")
+end
+
+---@param text string Spaces and line ends around it are no part of it.
+---@param ports table<string, integer> The schemes that are allowed, with their default ports.
+---@return holt.ServiceUrl|nil url
+---@return string? problem
+function M.parse(text, ports)
+  local scheme, authority, path, query = text:match("^%s*(%a[%w+.-]*)://([^/?#]*)/?([^?#]*)%??([^#]*)$")
+  scheme = scheme and scheme:lower()
+  if text:find("://[^/?#]*[/?#].*@") and not (authority or ""):find("@", 1, true) or text:find("#", 1, true) then
+    return nil, "in a URL, write the characters / ? # @ of a user, a password or a value as %2F %3F %23 %40"
+  elseif not ports[scheme] then
+    return nil, ("a URL begins with %s, but this one is %q"):format(schemes_of(ports), M.hide(text))
+  end
+  local login, place = authority:match("^(.*)@(.*)$")
+  place = place or authority
+  local host, port = place:match("^%[([%x:.%%%w]+)%]:?(%d*)%s*$")
+  if not host then
+    host, port = place:match("^([^%s%c:,%[%]]*):?(%d*)%s*$")
+  end
+  local number = port == "" and ports[scheme] or math.tointeger(tonumber(port or ""))
+  if not number or number < 1 or number > 65535 then
+    return nil, ("a URL names one host and a port from 1 to 65535, such as %s://example.org:%d or %s://[::1]; this one is %q")
+      :format(scheme, ports[scheme], scheme, M.hide(text))
+  end
+  local url = { scheme = scheme, host = host ~= "" and unescape(host) or "127.0.0.1", port = number, query = {} }
+  url.path = unescape(path:match("^.*%S") or "")
+  if login then
+    local user, password = login:match("^([^:]*):(.*)$")
+    user = user or login
+    url.user, url.password = user ~= "" and unescape(user) or nil, password and unescape(password)
+  end
+  for name, value in (query:match("^.*%S") or ""):gmatch("([^&=]+)=?([^&]*)") do
+    url.query[unescape(name)] = unescape(value)
+  end
+  return url
+end
+
+return M
