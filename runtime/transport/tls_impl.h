@@ -49,7 +49,7 @@ struct holt_tls_verdict {
  * OpenSSL sends the alert that tells the other side the right reason. */
 int holt__tls_on_verify(int is_good, X509_STORE_CTX *context);
 /* Whether an error of a revocation list is passed over: see tls_keys.c. */
-bool holt__tls_is_forgiven(int error);
+bool holt__tls_is_forgiven(X509_STORE_CTX *context);
 void holt__tls_verdict_clear(struct holt_tls_verdict *verdict);
 /* The code and sentence of a verdict on the other side's certificate. */
 int holt__tls_why_refused(const struct holt_tls_verdict *verdict, struct holt_err *err);

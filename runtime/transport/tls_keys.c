@@ -1,7 +1,8 @@
 /* tls_keys.c - keys from PEM, and what a certificate proves.
  *
  * - the private key chooses the node's certificate among those of the text; every certificate of an authority
- *   in it is trusted, an intermediate one too.
+ *   in it is trusted, an intermediate one too, unless a list revokes it or an authority above it.
+ * - the other side gets the node's certificate and all intermediate ones above it.
  * - revocation lists count for as long as there is no newer one of the same authority, past their end as
  * well: a list that was not renewed must not stop a cluster. An authority without a list has revoked nothing.
  * - no session is resumed: each connection has its certificates judged anew, and a ticket would be one more
@@ -103,12 +104,39 @@ static bool is_outdated(const X509_CRL *list, const struct holt_pem *pem) {
   return is_found;
 }
 
+static bool is_root(X509 *certificate) {
+  return (X509_get_extension_flags(certificate) & EXFLAG_SS) != 0;
+}
+
+static bool is_listed(X509 *certificate, const struct holt_pem *pem) {
+  X509 *issuer = holt_pem_issuer(pem, certificate);
+  for (int i = 0; i < sk_X509_CRL_num(pem->lists); i++) {
+    X509_CRL *list = sk_X509_CRL_value(pem->lists, i);
+    X509_REVOKED *entry;
+    if (X509_CRL_get0_by_cert(list, &entry, certificate) != 1 || is_outdated(list, pem)) continue;
+    if (issuer == NULL || X509_CRL_verify(list, X509_get0_pubkey(issuer)) == 1) return true;
+  }
+  return false;
+}
+
+/* OpenSSL ends a chain at its first trusted authority and cannot check the lists above that one. */
+static bool is_revoked(X509 *authority, const struct holt_pem *pem) {
+  int steps_max = sk_X509_num(pem->certificates); /* authorities may sign each other */
+  for (int i = 0; i < steps_max && authority != NULL && !is_root(authority); i++) {
+    if (is_listed(authority, pem)) return true;
+    authority = holt_pem_issuer(pem, authority);
+  }
+  return false;
+}
+
 /* Returns how many authorities there are. */
 static int trust(X509_STORE *store, const struct holt_pem *pem) {
   int authorities = 0;
   for (int i = 0; i < sk_X509_num(pem->certificates); i++) {
     X509 *certificate = sk_X509_value(pem->certificates, i);
-    if (X509_check_ca(certificate) > 0 && X509_STORE_add_cert(store, certificate) == 1) authorities++;
+    if (X509_check_ca(certificate) == 0) continue;
+    authorities++;
+    if (!is_revoked(certificate, pem)) X509_STORE_add_cert(store, certificate);
   }
   for (int i = 0; i < sk_X509_CRL_num(pem->lists); i++) {
     X509_CRL *list = sk_X509_CRL_value(pem->lists, i);
@@ -118,6 +146,27 @@ static int trust(X509_STORE *store, const struct holt_pem *pem) {
   if (sk_X509_CRL_num(pem->lists) > 0)
     X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
   return authorities;
+}
+
+/* False: it is a root, which the other side has, or in the chain already. */
+static bool add_to_chain(SSL_CTX *context, X509 *authority) {
+  if (is_root(authority)) return false;
+  STACK_OF(X509) *chain = NULL;
+  SSL_CTX_get0_chain_certs(context, &chain);
+  for (int i = 0; i < sk_X509_num(chain); i++)
+    if (X509_cmp(sk_X509_value(chain, i), authority) == 0) return false;
+  return SSL_CTX_add1_chain_cert(context, authority) == 1;
+}
+
+/* The issuers of `own`, from the bottom up. A web server sends the other authorities of its file as well: a
+ * cross-signed one leads some clients to their root. */
+static void set_chain(SSL_CTX *context, X509 *own, const struct holt_pem *pem, bool is_web) {
+  X509 *issuer = holt_pem_issuer(pem, own);
+  while (issuer != NULL && add_to_chain(context, issuer)) issuer = holt_pem_issuer(pem, issuer);
+  for (int i = 0; is_web && i < sk_X509_num(pem->certificates); i++) {
+    X509 *other = sk_X509_value(pem->certificates, i);
+    if (X509_cmp(other, own) != 0 && X509_check_ca(other) > 0) add_to_chain(context, other);
+  }
 }
 
 static int fill(struct holt_tls_keys *keys, const struct holt_pem *pem, bool is_web, struct holt_err *err) {
@@ -144,7 +193,7 @@ static int fill(struct holt_tls_keys *keys, const struct holt_pem *pem, bool is_
     return holt_err_set(err, HOLT_EINVAL, "the certificate of '%s' cannot be used: %s", keys->identity->names,
                         why != NULL ? why : "OpenSSL refuses it");
   }
-  SSL_CTX_build_cert_chain(keys->context, SSL_BUILD_CHAIN_FLAG_NO_ROOT | SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR);
+  set_chain(keys->context, own, pem, is_web);
   return 0;
 }
 
@@ -166,7 +215,9 @@ int holt__tls_keys_check(const struct holt_tls_keys *keys, int64_t now_s, struct
                         "the certificate of '%s' is not valid before %s; is the clock of this machine right?",
                         name, date);
   }
-  if (holt__tls_judge_again(keys, own, NULL, err) != HOLT_EREVOKED)
+  STACK_OF(X509) *chain = NULL;
+  SSL_CTX_get0_chain_certs(keys->context, &chain);
+  if (holt__tls_judge_again(keys, own, chain, err) != HOLT_EREVOKED)
     return 0; /* others may trust its authority */
   return holt_err_set(err, HOLT_EREVOKED,
                       "the certificate of '%s' was revoked; make a new one (holt keys issue %s)", name, name);
@@ -214,7 +265,7 @@ bool holt__tls_has_same_rules(const struct holt_tls_keys *one, const struct holt
 static int forgive_time(int is_good, X509_STORE_CTX *context) {
   int error = X509_STORE_CTX_get_error(context);
   return is_good || error == X509_V_ERR_CERT_HAS_EXPIRED || error == X509_V_ERR_CERT_NOT_YET_VALID ||
-         holt__tls_is_forgiven(error);
+         holt__tls_is_forgiven(context);
 }
 
 int holt__tls_judge_again(const struct holt_tls_keys *keys, X509 *certificate, STACK_OF(X509) * chain,

@@ -12,9 +12,28 @@
 /* Alerts of RFC 8446, section 6, which OpenSSL reports as reasons from SSL_AD_REASON_OFFSET on. */
 #define ALERT(number) (SSL_AD_REASON_OFFSET + (number))
 
-bool holt__tls_is_forgiven(int error) {
-  return error == X509_V_ERR_UNABLE_TO_GET_CRL || error == X509_V_ERR_CRL_HAS_EXPIRED ||
-         error == X509_V_ERR_CRL_NOT_YET_VALID;
+/* Whether the error is about an intermediate authority at the top of the chain. OpenSSL checks the list of
+ * its issuer with the wrong key, as the issuer is not in the chain; tls_keys.c has checked that list. */
+static bool is_about_intermediate_anchor(X509_STORE_CTX *context) {
+  int depth = X509_STORE_CTX_get_error_depth(context);
+  const STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(context);
+  return depth == sk_X509_num(chain) - 1 &&
+         (X509_get_extension_flags(sk_X509_value(chain, depth)) & EXFLAG_SS) == 0;
+}
+
+bool holt__tls_is_forgiven(X509_STORE_CTX *context) {
+  switch (X509_STORE_CTX_get_error(context)) {
+  case X509_V_ERR_UNABLE_TO_GET_CRL:
+  case X509_V_ERR_CRL_HAS_EXPIRED:
+  case X509_V_ERR_CRL_NOT_YET_VALID:
+    return true;
+  case X509_V_ERR_UNABLE_TO_GET_CRL_ISSUER:
+  case X509_V_ERR_CRL_SIGNATURE_FAILURE:
+  case X509_V_ERR_KEYUSAGE_NO_CRL_SIGN:
+    return is_about_intermediate_anchor(context);
+  default:
+    return false;
+  }
 }
 
 /* --- Verdicts ------------------------------------------------------------------------------------- */
@@ -50,7 +69,7 @@ static bool is_unknown_authority(int error) {
 int holt__tls_on_verify(int is_good, X509_STORE_CTX *context) {
   if (is_good) return 1;
   int error = X509_STORE_CTX_get_error(context);
-  if (holt__tls_is_forgiven(error)) {
+  if (holt__tls_is_forgiven(context)) {
     X509_STORE_CTX_set_error(context, X509_V_OK);
     return 1;
   }
