@@ -45,6 +45,9 @@ void holt__make_type(lua_State *L, const char *name, const luaL_Reg *methods, lu
 
 void holt__binding_fs(lua_State *L);
 void holt__binding_poll(lua_State *L);
+void holt__binding_resolve(lua_State *L);
+void holt__binding_udp(lua_State *L);
+void holt__binding_crypto(lua_State *L);
 void holt__binding_stream(lua_State *L);
 void holt__binding_process(lua_State *L);
 void holt__binding_control(lua_State *L);

@@ -213,6 +213,7 @@ void holt_binding_outside(lua_State *L) {
   luaL_setfuncs(L, functions, 0);
   holt__binding_fs(L);
   holt__binding_poll(L);
+  holt__binding_resolve(L);
   holt__binding_stream(L);
   holt__binding_process(L);
   holt__binding_control(L);

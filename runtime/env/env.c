@@ -212,6 +212,36 @@ uint64_t holt_dial_tried_ms(const struct holt_dial *dial) {
   return dial->tried_since_ms == HOLT__NOT_YET ? 0 : dial->env->now_ms - dial->tried_since_ms;
 }
 
+struct holt_resolve *holt_env_resolve(struct holt_env *env, const char *host, holt_resolve_cb cb, void *arg) {
+  return env->ops->resolve(env, host, cb, arg);
+}
+
+void holt_resolve_cancel(struct holt_resolve *resolve) {
+  resolve->env->ops->resolve_cancel(resolve);
+}
+
+int holt_env_udp(struct holt_env *env, const struct holt_udp_options *options, struct holt_udp **out,
+                 char actual[128], struct holt_err *err) {
+  return env->ops->udp(env, options, out, actual, err);
+}
+
+int holt_udp_send(struct holt_udp *udp, const char *to, struct holt_buf data, struct holt_err *err) {
+  HOLT_ASSERT(data.len <= HOLT_UDP_BYTES_MAX);
+  return udp->ops->send(udp, to, data, err);
+}
+
+void holt_udp_keep_alive(struct holt_udp *udp, bool is_on) {
+  udp->ops->keep_alive(udp, is_on);
+}
+
+uint64_t holt_udp_dropped(struct holt_udp *udp) {
+  return udp->ops->dropped(udp);
+}
+
+void holt_udp_close(struct holt_udp *udp) {
+  udp->ops->close(udp);
+}
+
 int holt_env_spawn(struct holt_env *env, const struct holt_process_options *options,
                    struct holt_process **out, struct holt_stream *pipes[3], struct holt_err *err) {
   return env->ops->spawn(env, options, out, pipes, err);

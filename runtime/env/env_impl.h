@@ -4,6 +4,8 @@
 
 #include "env/env.h"
 #include "env/file.h"
+#include "env/resolve.h"
+#include "env/udp.h"
 
 struct holt_env_ops {
   bool (*turn)(struct holt_env *env, bool wait);
@@ -19,6 +21,10 @@ struct holt_env_ops {
   void (*listener_close)(struct holt_listener *listener);
   struct holt_dial *(*dial)(struct holt_env *env, const char *address, holt_dial_cb cb, void *arg);
   void (*dial_cancel)(struct holt_dial *dial);
+  struct holt_resolve *(*resolve)(struct holt_env *env, const char *host, holt_resolve_cb cb, void *arg);
+  void (*resolve_cancel)(struct holt_resolve *resolve);
+  int (*udp)(struct holt_env *env, const struct holt_udp_options *options, struct holt_udp **out,
+             char actual[128], struct holt_err *err);
   int (*spawn)(struct holt_env *env, const struct holt_process_options *options, struct holt_process **out,
                struct holt_stream *pipes[3], struct holt_err *err);
   int (*signal)(struct holt_env *env, int signal_number, void (*cb)(void *arg, int signal_number), void *arg);
@@ -31,7 +37,7 @@ struct holt_env_ops {
   int (*dir_open)(struct holt_env *env, const char *path, struct holt_dir **out, struct holt_err *err);
 };
 
-/* First member of each implementation's own struct; so are the next two of theirs. */
+/* First member of each implementation's own struct; so are the next ones of theirs. */
 struct holt_env {
   const struct holt_env_ops *ops;
   uint64_t now_ms;
@@ -55,6 +61,21 @@ struct holt_dial {
   uint64_t tried_since_ms; /* when the last of the addresses was tried; HOLT__NOT_YET: it was not tried */
 };
 #define HOLT__NOT_YET UINT64_MAX
+
+struct holt_resolve {
+  struct holt_env *env;
+};
+
+struct holt_udp_ops {
+  int (*send)(struct holt_udp *udp, const char *to, struct holt_buf data, struct holt_err *err);
+  void (*keep_alive)(struct holt_udp *udp, bool is_on);
+  uint64_t (*dropped)(struct holt_udp *udp);
+  void (*close)(struct holt_udp *udp);
+};
+
+struct holt_udp {
+  const struct holt_udp_ops *ops;
+};
 
 /* --- Directories (file.c) ------------------------------------------------------------------------- */
 

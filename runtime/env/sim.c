@@ -174,6 +174,9 @@ static const struct holt_env_ops sim_ops = {
     .listener_close = holt__sim_listener_close,
     .dial = holt__sim_dial,
     .dial_cancel = holt__sim_dial_cancel,
+    .resolve = holt__sim_resolve,
+    .resolve_cancel = holt__sim_resolve_cancel,
+    .udp = holt__sim_udp,
     .spawn = no_spawn,
     .signal = no_signal,
     .stdio = no_stdio,
@@ -197,6 +200,7 @@ struct holt_env *holt_sim_host(struct holt_sim *sim, const char *name) {
   holt_list_init(&host->dials);
   holt_list_init(&host->accepts);
   holt_list_init(&host->works);
+  holt_list_init(&host->udps);
   holt__sim_event_init(&host->wake, host, "wake", wake, host);
   holt_list_push(&sim->hosts, &host->node);
   return &host->env;

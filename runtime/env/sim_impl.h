@@ -29,6 +29,7 @@ struct sim_way {
   bool is_cut;
   uint64_t delay_us;
   uint64_t written_bytes;
+  struct holt_sim_datagram_faults datagram_faults;
   struct sim_bottleneck link, *uplink; /* no uplink from a host to itself */
   char to[HOLT_SIM_NAME_MAX + 1];
 };
@@ -56,6 +57,7 @@ struct sim_host {
   double skew_s;
   struct holt_list deferred; /* of sim_event */
   struct holt_list streams, listeners, dials, accepts, works;
+  struct holt_list udps; /* sim_udp.c */
   uint16_t next_port;
 };
 
@@ -85,6 +87,10 @@ int holt__sim_listen(struct holt_env *env, const char *address, holt_accept_cb c
 void holt__sim_listener_close(struct holt_listener *listener);
 struct holt_dial *holt__sim_dial(struct holt_env *env, const char *address, holt_dial_cb cb, void *arg);
 void holt__sim_dial_cancel(struct holt_dial *dial);
+struct holt_resolve *holt__sim_resolve(struct holt_env *env, const char *host, holt_resolve_cb cb, void *arg);
+void holt__sim_resolve_cancel(struct holt_resolve *resolve);
+int holt__sim_udp(struct holt_env *env, const struct holt_udp_options *options, struct holt_udp **out,
+                  char actual[128], struct holt_err *err);
 /* The host's process is gone: break its streams, forget its listeners and dials. */
 void holt__sim_host_sockets_free(struct sim_host *host);
 

@@ -107,9 +107,15 @@ int holt__uv_listen(struct holt_env *env, const char *address, holt_accept_cb cb
 void holt__uv_listener_close(struct holt_listener *listener);
 struct holt_dial *holt__uv_dial(struct holt_env *env, const char *address, holt_dial_cb cb, void *arg);
 void holt__uv_dial_cancel(struct holt_dial *dial);
+struct holt_resolve *holt__uv_resolve(struct holt_env *env, const char *host, holt_resolve_cb cb, void *arg);
+void holt__uv_resolve_cancel(struct holt_resolve *resolve);
+int holt__uv_udp(struct holt_env *env, const struct holt_udp_options *options, struct holt_udp **out,
+                 char actual[128], struct holt_err *err);
 void holt__uv_dials_free(struct holt_uv *uv);
 /* Close every listener and give up every dial, without calling back. */
 void holt__uv_close_sockets(struct holt_uv *uv);
+/* "127.0.0.1", "::1", "fe80::1%eth0" */
+void holt__uv_ip_text(const union holt_uv_address *address, char out[64]);
 /* "127.0.0.1:7001", "[::1]:7001" */
 void holt__uv_address_text(const struct sockaddr *address, char out[128]);
 /* Set TCP_NODELAY, and the readable address of the other end. */

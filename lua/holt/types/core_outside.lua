@@ -25,6 +25,13 @@ function core.fs(op, subject, bytes, offset, size) end
 ---@return holt.Error? err
 function core.poller(descriptor) end
 
+---The IP addresses of a host, in the order in which to try them. It waits, five seconds at most. A simulated host's is its name.
+---@param host string A name or an IP address, without brackets.
+---@param timeout? number
+---@return string[]|nil
+---@return holt.Error? err unknown_host, timeout, bad_address
+function core.resolve(host, timeout) end
+
 ---Whether only this machine reaches it.
 ---@param address string
 ---@return boolean
