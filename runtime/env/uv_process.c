@@ -2,10 +2,12 @@
  *
  * A child that must not outlive us asks the kernel to kill it when we die. Children inherit only the three
  * standard streams, and the limit of open files that this process had at its start. */
+#include <linux/close_range.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -34,8 +36,11 @@ static void on_exit_cb(uv_process_t *handle, int64_t exit_code, int signal_numbe
 
 /* libuv runs no code of ours between fork and exec, so a handler of fork does the asking. */
 static _Thread_local pid_t mortal_parent; /* this process, while it starts a child that dies with it */
+static _Thread_local bool is_spawning;
 
 static void on_fork_in_child(void) {
+  /* Libraries open descriptors without O_CLOEXEC. A kernel before 5.11 refuses this call. */
+  if (is_spawning) (void)syscall(SYS_close_range, 3U, ~0U, CLOSE_RANGE_CLOEXEC);
   if (mortal_parent == 0) return;
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (getppid() != mortal_parent) _exit(127); /* it died before we asked */
@@ -82,7 +87,9 @@ static int spawn(struct holt_uv *uv, uv_process_t *handle, const uv_process_opti
   pthread_once(&once, watch_forks);
   bool is_lent = holt_limits_lend();
   mortal_parent = dies_with_us ? getpid() : 0;
+  is_spawning = true;
   int rc = uv_spawn(&uv->loop, handle, options);
+  is_spawning = false;
   mortal_parent = 0;
   if (is_lent)
     holt_limits_return();
