@@ -81,6 +81,10 @@ local function decode_with_point(text)
   if not decode_text then
     load()
   end
+  local zero = text:find("\0", 1, true) -- cjson takes it for the end, which is right only for the padding of a C string
+  if zero and text:find("[^\0 \t\r\n]", zero) then
+    error(("the text goes on after a zero byte at character %d"):format(zero), 0)
+  end
   local marked = scan(text)
   if #marked > DECODE_MAX then
     error("the text is larger than 1 GiB; read it in pieces", 0)

@@ -381,6 +381,12 @@ static const char *skip_space(const char *at, const char *end) {
   return at;
 }
 
+/* Whether what ends at `at` stands in the place of a key. */
+static bool is_before_colon(const char *at, const char *end) {
+  at = skip_space(at, end);
+  return at < end && *at == ':';
+}
+
 /* scan(text) -> text with marks (the same string when it needs none) */
 static int l_scan(lua_State *L) {
   size_t len;
@@ -391,13 +397,10 @@ static int l_scan(lua_State *L) {
     const char *mark = NULL, *from = at, *to = at;
     if (*at == '"') {
       const char *close = string_end(at + 1, end);
-      if (end - at > 7 && memcmp(at + 1, "\\u0000", 6) == 0) {
-        const char *next = skip_space(close, end);
-        if (next >= end || *next != ':') {
-          mark = "\"\\u0000s";
-          from = at;
-          to = at + 1;
-        }
+      if (end - at > 7 && memcmp(at + 1, "\\u0000", 6) == 0 && !is_before_colon(close, end)) {
+        mark = "\"\\u0000s";
+        from = at;
+        to = at + 1;
       }
       at = close;
     } else if (*at == '-' || is_digit(*at)) {
@@ -407,7 +410,7 @@ static int l_scan(lua_State *L) {
         at++;
         continue;
       }
-      if (is_risky) {
+      if (is_risky && !is_before_colon(stop, end)) { /* a mark would make a valid key of it */
         mark = "\"\\u0000n";
         from = at;
         to = at;
@@ -415,7 +418,7 @@ static int l_scan(lua_State *L) {
       at = stop;
     } else if (*at == '[') {
       const char *next = skip_space(at + 1, end);
-      if (next < end && *next == ']') {
+      if (next < end && *next == ']' && !is_before_colon(next + 1, end)) {
         mark = "\"\\u0000a\"";
         from = at;
         to = next + 1;

@@ -239,6 +239,13 @@ describe("json raises nothing but says what has no form:", function()
     end)
   end
 
+  it("a text that goes on after a zero byte, or has a list or a number as a key", function()
+    for _, text in ipairs({ '{"paid":1}\0{"paid":2}', "{[]:1}", "{1.0 :2}", "{12345678901234567:1}" }) do
+      assert.equal("codec", select(2, json.decode(text)).code)
+    end
+    assert.same({ 1 }, json.decode("[1]\0\0"))
+  end)
+
   it("text that is nested too deeply", function()
     local _, err = json.decode(("["):rep(200) .. ("]"):rep(200))
     assert.equal("codec", err.code)
