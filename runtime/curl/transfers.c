@@ -4,10 +4,15 @@
  *   libcurl's time has come, Lua calls multi:step, and learns which transfers have news.
  * - libcurl calls back into C buffers only. Lua takes from them, and gives pieces of a streamed body.
  * - BUFFER_BYTES of a response wait: the transfer is paused until Lua takes them.
+ * - a kept connection ends without a response: libcurl sends the request again, which on_request allows only
+ *   for idempotent methods.
  * - a transfer is closed midway: its connection is cut; a name that is being looked up is not waited for. */
 #include <curl/curl.h>
+#include <fcntl.h>
 #include <lauxlib.h>
 #include <lua.h>
+#include <netdb.h>
+#include <stdlib.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
@@ -20,15 +25,21 @@
 
 enum { BUFFER_BYTES = 256 * 1024, HEAD_BYTES = 256 * 1024, EVENTS_MAX = 64, CONNECTIONS_KEPT = 64 };
 
+/* Transfers of HTTP/2 share a connection in the first pool. In the second each has one to itself: libcurl
+ * goes on reading for a paused transfer while another uses its connection, and fails it after 64 MiB. */
+enum pool { MULTIPLEXED, EXCLUSIVE, POOLS };
+
 struct multi {
-  CURLM *handle;
+  CURLM *pools[POOLS]; /* NULL once collected */
   int epoll;
+  int hangups;           /* an epoll descriptor that lists the connections which their servers have closed */
   struct holt_list news; /* struct transfer */
 };
 
 /* Its user value keeps the multi, which is older, so Lua finalises that one later. */
 struct transfer {
   struct multi *multi;
+  CURLM *pool;
   struct holt_list node; /* in multi->news, or alone */
   lua_Integer number;
   CURL *handle; /* NULL once closed */
@@ -38,6 +49,8 @@ struct transfer {
   int paused;          /* CURLPAUSE_* */
   bool is_out_whole;   /* no piece follows `out` */
   bool has_final_head; /* of a response that no other can follow */
+  bool has_acted;      /* a request that is not idempotent has gone out */
+  bool is_unanswered;  /* and no byte of its response has come */
   int result;          /* a CURLcode; -1 while it runs */
   char why[CURL_ERROR_SIZE];
 };
@@ -62,10 +75,66 @@ static int on_socket(CURL *handle, curl_socket_t fd, int what, void *arg, void *
                                                              : epoll_ctl(m->epoll, EPOLL_CTL_ADD, fd, &event);
 }
 
+static int on_new_socket(void *arg, curl_socket_t fd, curlsocktype purpose) {
+  const struct multi *m = arg;
+  struct epoll_event event = {.events = EPOLLRDHUP, .data.fd = fd};
+  (void)purpose;
+  bool is_ready =
+      fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 && epoll_ctl(m->hangups, EPOLL_CTL_ADD, fd, &event) == 0;
+  return is_ready ? CURL_SOCKOPT_OK : CURL_SOCKOPT_ERROR;
+}
+
+static bool has_address(int fd, bool is_local, const char *ip, int port) {
+  struct sockaddr_storage storage;
+  struct sockaddr *address = (struct sockaddr *)&storage;
+  socklen_t len = sizeof storage;
+  char host[NI_MAXHOST], service[NI_MAXSERV];
+  return (is_local ? getsockname(fd, address, &len) : getpeername(fd, address, &len)) == 0 &&
+         getnameinfo(address, len, host, sizeof host, service, sizeof service,
+                     NI_NUMERICHOST | NI_NUMERICSERV) == 0 &&
+         strcmp(host, ip) == 0 && strtol(service, NULL, 10) == port;
+}
+
+/* The socket of this connection, if its server has closed it; else -1. libcurl 7.88 takes the close_notify of
+ * TLS on a kept connection for a sign of life. */
+static int find_hangup(const struct multi *m, const char *ip, int port, const char *local_ip,
+                       int local_port) {
+  struct epoll_event events[POOLS * CONNECTIONS_KEPT];
+  int count = epoll_wait(m->hangups, events, POOLS * CONNECTIONS_KEPT, 0);
+  for (int i = 0; i < count; i++) {
+    int fd = events[i].data.fd;
+    if (has_address(fd, true, local_ip, local_port) && has_address(fd, false, ip, port)) return fd;
+  }
+  return -1;
+}
+
+static bool is_idempotent(const char *method) {
+  static const char *const methods[] = {"GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"}; /* RFC 9110 */
+  for (size_t i = 0; i < sizeof methods / sizeof *methods; i++)
+    if (strcmp(method, methods[i]) == 0) return true;
+  return false;
+}
+
+/* Runs before each request that a transfer sends: the first, one after a redirect, and a repetition. */
+// NOLINTNEXTLINE(readability-non-const-parameter): libcurl sets the type
+static int on_request(void *arg, char *ip, char *local_ip, int port, int local_port) {
+  struct transfer *t = arg;
+  const char *method = NULL;
+  if (t->is_unanswered) return CURL_PREREQFUNC_ABORT;
+  if (curl_easy_getinfo(t->handle, CURLINFO_EFFECTIVE_METHOD, &method) == CURLE_OK && is_idempotent(method))
+    return CURL_PREREQFUNC_OK;
+  int closed = find_hangup(t->multi, ip, port, local_ip, local_port);
+  if (closed >= 0 && shutdown(closed, SHUT_WR) == 0)
+    return CURL_PREREQFUNC_OK; /* no byte can leave, so libcurl may try again */
+  t->has_acted = t->is_unanswered = true;
+  return CURL_PREREQFUNC_OK;
+}
+
 static size_t on_header(char *line, size_t one, size_t len, void *arg) {
   struct transfer *t = arg;
   long status = 0;
   (void)one;
+  t->is_unanswered = false;
   if (t->has_final_head) return len; /* a trailer */
   if (len > 5 && memcmp(line, "HTTP/", 5) == 0) t->head.len = 0;
   if (t->head.len + len > HEAD_BYTES) return 0;
@@ -130,6 +199,7 @@ static int code_of(int result) {
     return HOLT_ELIMIT;
   case CURLE_WRITE_ERROR:
     return HOLT_ETOOLARGE;
+  case CURLE_ABORTED_BY_CALLBACK:
   case CURLE_GOT_NOTHING:
   case CURLE_PARTIAL_FILE:
   case CURLE_SEND_ERROR:
@@ -153,7 +223,8 @@ static void resume(struct transfer *t, int direction) {
   if (code != CURLE_OK && t->result < 0) t->result = (int)code;
 }
 
-/* transfer:state() -> "running" | "wanting" (a piece of the body) | "done" | "failed", code, message */
+/* transfer:state() -> "running" | "wanting" (a piece of the body) | "done" | "failed", code, message,
+ * whether a request that is not idempotent has gone out */
 static int l_state(lua_State *L) {
   const struct transfer *t = check_transfer(L);
   if (t->result <= 0) {
@@ -162,8 +233,12 @@ static int l_state(lua_State *L) {
   }
   lua_pushliteral(L, "failed");
   lua_pushstring(L, holt_err_word(code_of(t->result)));
-  lua_pushstring(L, t->why[0] != '\0' ? t->why : curl_easy_strerror((CURLcode)t->result));
-  return 3;
+  if (t->result == CURLE_ABORTED_BY_CALLBACK)
+    lua_pushliteral(L, "the connection ended without a response");
+  else
+    lua_pushstring(L, t->why[0] != '\0' ? t->why : curl_easy_strerror((CURLcode)t->result));
+  lua_pushboolean(L, t->has_acted);
+  return 4;
 }
 
 /* transfer:head() -> status line and headers of the last response, its URL, where it redirects to | nothing
@@ -203,7 +278,7 @@ static int l_give(lua_State *L) {
 static int l_transfer_close(lua_State *L) {
   struct transfer *t = luaL_checkudata(L, 1, TRANSFER);
   if (t->handle == NULL) return 0;
-  (void)curl_multi_remove_handle(t->multi->handle, t->handle); /* it may never have been added */
+  (void)curl_multi_remove_handle(t->pool, t->handle); /* it may never have been added */
   curl_easy_cleanup(t->handle);
   t->handle = NULL;
   curl_slist_free_all(t->headers);
@@ -219,18 +294,21 @@ static int l_transfer_close(lua_State *L) {
 
 static struct multi *check_multi(lua_State *L) {
   struct multi *m = luaL_checkudata(L, 1, MULTI);
-  luaL_argcheck(L, m->handle != NULL, 1, "it has been collected");
+  luaL_argcheck(L, m->pools[0] != NULL, 1, "it has been collected");
   return m;
 }
 
 static bool set_callbacks(struct transfer *t) {
   CURL *h = t->handle;
-  return !(curl_easy_setopt(h, CURLOPT_PRIVATE, t) || curl_easy_setopt(h, CURLOPT_ERRORBUFFER, t->why) ||
-           curl_easy_setopt(h, CURLOPT_HEADERFUNCTION, on_header) ||
-           curl_easy_setopt(h, CURLOPT_HEADERDATA, t) ||
-           curl_easy_setopt(h, CURLOPT_WRITEFUNCTION, on_data) || curl_easy_setopt(h, CURLOPT_WRITEDATA, t) ||
-           curl_easy_setopt(h, CURLOPT_READFUNCTION, on_wanted) || curl_easy_setopt(h, CURLOPT_READDATA, t) ||
-           curl_easy_setopt(h, CURLOPT_NOSIGNAL, 1L) || curl_easy_setopt(h, CURLOPT_QUICK_EXIT, 1L));
+  return !(
+      curl_easy_setopt(h, CURLOPT_PRIVATE, t) || curl_easy_setopt(h, CURLOPT_ERRORBUFFER, t->why) ||
+      curl_easy_setopt(h, CURLOPT_SOCKOPTFUNCTION, on_new_socket) ||
+      curl_easy_setopt(h, CURLOPT_SOCKOPTDATA, t->multi) ||
+      curl_easy_setopt(h, CURLOPT_PREREQFUNCTION, on_request) || curl_easy_setopt(h, CURLOPT_PREREQDATA, t) ||
+      curl_easy_setopt(h, CURLOPT_HEADERFUNCTION, on_header) || curl_easy_setopt(h, CURLOPT_HEADERDATA, t) ||
+      curl_easy_setopt(h, CURLOPT_WRITEFUNCTION, on_data) || curl_easy_setopt(h, CURLOPT_WRITEDATA, t) ||
+      curl_easy_setopt(h, CURLOPT_READFUNCTION, on_wanted) || curl_easy_setopt(h, CURLOPT_READDATA, t) ||
+      curl_easy_setopt(h, CURLOPT_NOSIGNAL, 1L) || curl_easy_setopt(h, CURLOPT_QUICK_EXIT, 1L));
 }
 
 /* The option whose name and value are on top of the stack. libcurl copies texts. */
@@ -259,13 +337,15 @@ static CURLcode set_option(lua_State *L, struct transfer *t) {
   return curl_easy_setopt(t->handle, option->id, (long)lua_tointeger(L, -1));
 }
 
-/* multi:start(number, { URL = "…", … }) -> transfer. Options have libcurl's names; false is NULL. */
+/* multi:start(number, { URL = "…", … }, is_exclusive) -> transfer. Options have libcurl's names; false is
+ * NULL. */
 static int l_start(lua_State *L) {
   struct multi *m = check_multi(L);
   lua_Integer number = luaL_checkinteger(L, 2);
   luaL_checktype(L, 3, LUA_TTABLE);
+  CURLM *pool = m->pools[lua_toboolean(L, 4) ? EXCLUSIVE : MULTIPLEXED];
   struct transfer *t = lua_newuserdatauv(L, sizeof *t, 1);
-  *t = (struct transfer){.multi = m, .number = number, .result = -1};
+  *t = (struct transfer){.multi = m, .pool = pool, .number = number, .result = -1};
   holt_list_init(&t->node);
   luaL_setmetatable(L, TRANSFER);
   lua_pushvalue(L, 1);
@@ -278,17 +358,17 @@ static int l_start(lua_State *L) {
     CURLcode code = set_option(L, t);
     if (code != CURLE_OK) return luaL_error(L, "libcurl refuses %s: %s", name, curl_easy_strerror(code));
   }
-  CURLMcode code = curl_multi_add_handle(m->handle, t->handle);
+  CURLMcode code = curl_multi_add_handle(pool, t->handle);
   return code == CURLM_OK ? 1 : luaL_error(L, "libcurl: %s", curl_multi_strerror(code));
 }
 
-/* A failure of the multi itself ends each transfer by its time-out. */
-static void act(struct multi *m) {
-  struct epoll_event events[EVENTS_MAX];
-  int left, count = epoll_wait(m->epoll, events, EVENTS_MAX, 0);
-  for (int i = 0; i < count; i++) (void)curl_multi_socket_action(m->handle, events[i].data.fd, 0, &left);
-  (void)curl_multi_socket_action(m->handle, CURL_SOCKET_TIMEOUT, 0, &left);
-  for (CURLMsg *message; (message = curl_multi_info_read(m->handle, &left)) != NULL;) {
+/* A pool ignores the sockets of the other. A failure of the pool itself ends each transfer by its time-out.
+ */
+static void act(CURLM *pool, const struct epoll_event *events, int count) {
+  int left;
+  for (int i = 0; i < count; i++) (void)curl_multi_socket_action(pool, events[i].data.fd, 0, &left);
+  (void)curl_multi_socket_action(pool, CURL_SOCKET_TIMEOUT, 0, &left);
+  for (CURLMsg *message; (message = curl_multi_info_read(pool, &left)) != NULL;) {
     char *owner = NULL;
     if (curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &owner) != CURLE_OK) continue;
     struct transfer *t = (struct transfer *)owner;
@@ -300,36 +380,53 @@ static void act(struct multi *m) {
 /* multi:step() -> the numbers of transfers with news, seconds until the next step or nothing */
 static int l_step(lua_State *L) {
   struct multi *m = check_multi(L);
+  struct epoll_event events[EVENTS_MAX];
+  int count = epoll_wait(m->epoll, events, EVENTS_MAX, 0);
   long wait_ms = -1;
-  act(m);
+  for (int i = 0; i < POOLS; i++) {
+    long ms = -1;
+    act(m->pools[i], events, count);
+    if (curl_multi_timeout(m->pools[i], &ms) == CURLM_OK && ms >= 0 && (wait_ms < 0 || ms < wait_ms))
+      wait_ms = ms;
+  }
   lua_newtable(L);
   for (lua_Integer i = 1; !holt_list_is_empty(&m->news); i++) {
     lua_pushinteger(L, HOLT_CONTAINER(holt_list_shift(&m->news), struct transfer, node)->number);
     lua_rawseti(L, -2, i);
   }
-  if (curl_multi_timeout(m->handle, &wait_ms) != CURLM_OK || wait_ms < 0) return 1;
+  if (wait_ms < 0) return 1;
   lua_pushnumber(L, (lua_Number)wait_ms / 1000);
   return 2;
 }
 
 static int l_multi_gc(lua_State *L) {
   struct multi *m = luaL_checkudata(L, 1, MULTI);
-  if (m->handle != NULL) (void)curl_multi_cleanup(m->handle);
+  for (int i = 0; i < POOLS; i++) {
+    if (m->pools[i] != NULL) (void)curl_multi_cleanup(m->pools[i]);
+    m->pools[i] = NULL;
+  }
   if (m->epoll >= 0) close(m->epoll);
-  m->handle = NULL;
-  m->epoll = -1;
+  if (m->hangups >= 0) close(m->hangups);
+  m->epoll = m->hangups = -1;
   return 0;
+}
+
+static bool open_pool(struct multi *m, enum pool which, long pipelining) {
+  CURLM *pool = m->pools[which] = curl_multi_init();
+  return pool != NULL && !(curl_multi_setopt(pool, CURLMOPT_SOCKETFUNCTION, on_socket) ||
+                           curl_multi_setopt(pool, CURLMOPT_SOCKETDATA, m) ||
+                           curl_multi_setopt(pool, CURLMOPT_PIPELINING, pipelining) ||
+                           curl_multi_setopt(pool, CURLMOPT_MAXCONNECTS, (long)CONNECTIONS_KEPT));
 }
 
 /* () -> multi, the descriptor to watch */
 static int l_multi(lua_State *L) {
   struct multi *m = lua_newuserdatauv(L, sizeof *m, 0);
-  *m = (struct multi){.handle = curl_multi_init(), .epoll = epoll_create1(EPOLL_CLOEXEC)};
+  *m = (struct multi){.epoll = epoll_create1(EPOLL_CLOEXEC), .hangups = epoll_create1(EPOLL_CLOEXEC)};
   holt_list_init(&m->news);
   luaL_setmetatable(L, MULTI);
-  if (m->handle == NULL || m->epoll < 0 || curl_multi_setopt(m->handle, CURLMOPT_SOCKETFUNCTION, on_socket) ||
-      curl_multi_setopt(m->handle, CURLMOPT_SOCKETDATA, m) ||
-      curl_multi_setopt(m->handle, CURLMOPT_MAXCONNECTS, (long)CONNECTIONS_KEPT))
+  if (m->epoll < 0 || m->hangups < 0 || !open_pool(m, MULTIPLEXED, CURLPIPE_MULTIPLEX) ||
+      !open_pool(m, EXCLUSIVE, CURLPIPE_NOTHING))
     return luaL_error(L, "libcurl cannot start: no memory, or too many open files");
   lua_pushinteger(L, m->epoll);
   return 2;

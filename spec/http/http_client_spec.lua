@@ -18,8 +18,136 @@ local function code_of(...)
   return select(2, request(...)).code
 end
 
+-- A server of Node.js with TLS for localhost. `code` makes it from `keys`. Returns its URL and the options that trust it.
+local function node_server(code)
+  local pem = keys.authority():issue("localhost")
+  local server = assert(holt.process.spawn({ "node", "-e", [[
+    const read = require("fs").readFileSync, keys = { key: read(process.argv[1]), cert: read(process.argv[1].replace(/pem$/, "crt")) };
+    const server = ]] .. code .. [[.listen(0, "127.0.0.1", () => console.log(String(server.address().port)));]], pem },
+    { env = { LD_PRELOAD = false } }))
+  webs.keep({ close = function() return server:kill(), server:wait() end })
+  return "https://localhost:" .. server.stdout:read_line(), pem, server
+end
+
+-- A server that cuts the connection of the first request for /dies, after it has taken it. `taken` lists those requests.
+local function dying()
+  local web, taken = mirror(), {}
+  web:any("/dies", function(r)
+    taken[#taken + 1] = r.method
+    for connection in pairs(#taken == 1 and web.server.connections or {}) do
+      connection.stream:close()
+    end
+  end)
+  return web, taken
+end
+
 describe("holt.http.request", function()
   after_each(webs.close_all)
+
+  for _, method in ipairs({ "POST", "PATCH", "LOCK" }) do
+    it(("sends a %s once, and says unknown if no response comes"):format(method), function()
+      for _, is_kept in ipairs({ true, false }) do
+        local web, taken = dying()
+        assert(not is_kept or request(web.url))
+        assert.equal("unknown", code_of(web.url .. "/dies", { method = method, body = method ~= "LOCK" and "a" or nil }))
+        assert.same({ method }, taken)
+      end
+    end)
+  end
+
+  it("sends an idempotent request again when a kept connection ends, also the GET after a POST", function()
+    for _, case in ipairs({ { "GET", "/dies", "GET" }, { "PUT", "/dies", "PUT" }, { "POST", "/go/303?to=/dies", "GET" } }) do
+      local web, taken = dying()
+      assert(request(web.url))
+      assert.equal(204, assert(request(web.url .. case[2], { method = case[1] })).status)
+      assert.same({ case[3], case[3] }, taken)
+    end
+  end)
+
+  it("says connection_refused only of a write that no server has got", function()
+    local url, gone = mirror().url, mirror()
+    gone:close()
+    for _, method in ipairs({ "POST", "PATCH" }) do
+      assert.equal("connection_refused", code_of(gone.url, { method = method }))
+      local _, err = request(url .. "/go/303?to=" .. gone.url, { method = method })
+      assert.same({ "unknown", "connection_refused" }, { err.code, err.cause.code })
+    end
+  end)
+
+  for name, make in pairs({ ["HTTP/1.1"] = "require('https').createServer", ["HTTP/2"] = "require('http2').createSecureServer" }) do
+    it(("sends a POST over a new connection when the server has closed the kept one: %s with TLS"):format(name), function()
+      local url, pem, server = node_server(make .. [[(keys, (request, response) => response.end("taken", () => setTimeout(() => {
+        request.stream ? session.close() : socket.end();
+        setTimeout(() => console.log("closed"), 50);
+      }, 50))).on("secureConnection", s => globalThis.socket = s).on("session", s => globalThis.session = s)]])
+      for _, body in ipairs({ "a", "b", ("c"):gmatch(".") }) do
+        assert.equal("taken", assert(request(url, { body = body, authority = pem })).body)
+        assert.equal("closed", server.stdout:read_line())
+      end
+    end)
+  end
+
+  it("sends tables in forms and queries with brackets, and refuses what has no text", function()
+    local url = mirror().url
+    local form = { amount = 20, details = { order = "A17" }, items = { { n = 1 }, { n = 2 } }, tag = { "b", "a" }, none = holt.null }
+    assert.equal("amount=20&details[order]=A17&items[0][n]=1&items[1][n]=2&none=&tag=b&tag=a",
+      (request(url, { form = form }):json().body:gsub("%%5B", "["):gsub("%%5D", "]")))
+    assert.equal("/?a%5B1%5D=x&a%5B3%5D=z", request(url, { query = { a = { "x", nil, "z" } } }):json().target)
+    form.details.form = form
+    for pattern, options in pairs({ ["option 'form': the field 'details' .* contains itself"] = { form = form },
+      ["option 'query': the field 'a%[b%]' is a function"] = { query = { a = { b = print } } },
+      ["the header 'X' must be a string"] = { headers = { X = { a = "b" } } } }) do
+      assert.matches("http_client_spec.lua:%d+: .*" .. pattern, select(2, pcall(function() holt.http.request(url, options) end)))
+    end
+  end)
+
+  it("encodes the letters of a URL that are not ASCII", function()
+    assert.equal("/?town=K%C3%B6ln&a=%20", request(mirror().url .. "/?town=Köln&a=%20"):json().target)
+  end)
+
+  it("sends an empty header, and announces no body after a redirect has dropped it", function()
+    local url = mirror().url
+    assert.equal("", request(url, { headers = { X = "" } }):json().x)
+    for name, value in pairs({ ["Content-Length"] = 3, ["Transfer-Encoding"] = "chunked" }) do
+      assert.equal("fig", request(url, { body = "fig", headers = { [name] = value } }):json().body)
+      assert.equal("fig", request(url, { body = ("fig"):gmatch("."), headers = { [name] = value } }):json().body)
+      local seen = assert(request(url .. "/go/303?to=/", { body = "fig", headers = { [name] = value }, timeout = 5 })):json()
+      assert.same({ "GET", "" }, { seen.method, seen.body })
+    end
+  end)
+
+  it("reads the file of authorities again", function()
+    local tls, old, new = require("holt.link.tls"), keys.authority(), keys.authority()
+    local interval, trusted = tls.interval, old.folder .. "/ca.pem"
+    tls.interval = 0.05
+    finally(function() tls.interval = interval end)
+    local url = webs.serve({ tls = new:issue("localhost") }).url:gsub("127.0.0.1", "localhost") .. "/health"
+    assert.is_nil((request(url, { authority = trusted })))
+    assert(holt.file.write(trusted, holt.file.read(new.folder .. "/ca.pem")))
+    assert.equal(200, assert(request(url, { authority = trusted })).status)
+  end)
+
+  it("gives a streamed response of HTTP/2 a connection of its own, so that it waits for its reader", function()
+    local url, pem = node_server([[require("http2").createSecureServer(keys, (request, response) => {
+      response.setHeader("port", request.socket.remotePort);
+      request.url == "/open" ? response.write("more") : response.end();
+    })]])
+    local first <close> = assert(request(url .. "/open", { authority = pem, stream = true }))
+    local second <close> = assert(request(url .. "/open", { authority = pem, stream = true }))
+    local port = assert(request(url, { authority = pem })).headers.port
+    assert.equal("2", first.version)
+    assert.is_true(first.headers.port ~= second.headers.port and port ~= first.headers.port and port ~= second.headers.port)
+  end)
+
+  it("leaves no socket to a program that the script starts", function()
+    local function sockets()
+      return select(2, webs.output({ "ls", "-l", "/proc/self/fd" }):gsub("socket:", ""))
+    end
+    require("holt.http.client").release()
+    local before = sockets()
+    assert(request((mirror().url:gsub("127.0.0.1", "localhost"))))
+    assert.equal(before, sockets())
+  end)
 
   it("sends JSON, forms, queries and headers over one connection", function()
     local url = mirror().url

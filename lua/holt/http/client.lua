@@ -3,6 +3,7 @@
 -- - One task drives libcurl while there are transfers, and opens the gate of each that has news.
 -- - The caller's task does the rest: it feeds a streamed body, and takes the response.
 -- - The caller is canceled, or fails: its transfer is closed. One that is collected unread is closed, too.
+-- - A request that is not idempotent gets no response: it is not sent again, and the error is `unknown`.
 -- @module holt.http.client
 local authorities = require("holt.http.authorities")
 local core = require("holt.core")
@@ -76,6 +77,17 @@ local function fail(call, code, message)
   return errors.fail(code, ("%s: %s"):format(call.label, message))
 end
 
+-- These say by themselves that the server got the request, or may have.
+local AFTER_SENDING = { bad_address = true, limit = true, timeout = true, too_large = true, unknown = true }
+
+-- The failure of a request that is not idempotent, after it has gone out.
+local function in_doubt(err)
+  if AFTER_SENDING[err.code] then
+    return nil, err
+  end
+  return errors.fail("unknown", err.message .. "; the server may have acted, so the request was not sent again", { cause = err })
+end
+
 local function feed(call)
   local task = core.go_quiet(pcall, call.source)
   local stop <close> = setmetatable({}, { __close = function() task:cancel() end }) -- luacheck: ignore 211
@@ -100,13 +112,17 @@ local function pull(call, method)
   local transfer = call.transfer
   while true do
     local found, more = transfer[method](transfer)
-    local state, code, message = transfer:state()
+    local state, code, message, has_acted = transfer:state()
     if found then
       return found, more
     elseif state == "done" then
       return nil
     elseif state == "failed" then
-      return fail(call, code, message .. authorities.advice(code, message))
+      local _, err = fail(call, code, message .. authorities.advice(code, message))
+      if has_acted and method == "head" then
+        return in_doubt(err)
+      end
+      return nil, err
     elseif state == "wanting" then
       local ok, err = feed(call)
       if not ok then
@@ -147,7 +163,11 @@ local Response = {}
 Response.__index = Response
 
 function Response:json()
-  return json.decode(self.body or error("response:json: a response with stream = true has no body; use response:read()", 2))
+  local value, err = json.decode(self.body or error("response:json: a response with stream = true has no body; use response:read()", 2))
+  if err then
+    return nil, err
+  end
+  return json.keep_lists(value)
 end
 
 function Response:read()
@@ -198,7 +218,9 @@ end
 local function body_of(opts)
   local body = opts.body
   if opts.form then
-    return body and misuse("give 'body' or 'form', not both") or syntax.encode_query(opts.form), "application/x-www-form-urlencoded"
+    local text, problem = syntax.encode_query(opts.form)
+    return body and misuse("give 'body' or 'form', not both") or text or misuse("option 'form': " .. problem),
+      "application/x-www-form-urlencoded"
   elseif type(body) ~= "table" then
     return body, type(body) == "string" and utf8.len(body) and "text/plain; charset=utf-8" or "application/octet-stream"
   elseif type(body.read) == "function" then
@@ -210,12 +232,35 @@ local function body_of(opts)
   return text or misuse("the body: " .. err.message), "application/json"
 end
 
+local function with_query(url, query)
+  local text, problem = syntax.encode_query(query)
+  url = url:match("^[^#]*")
+  return url .. (url:find("?", 1, true) and "&" or "?") .. (text or misuse("option 'query': " .. problem))
+end
+
+local NEVER_EMPTY = { expect = true, host = true, ["transfer-encoding"] = true }
+
+-- Lines of headers as libcurl takes them. It frames the body itself, because it would repeat the script's Content-Length in the GET
+-- after a redirect. "Name:" leaves a header out, and "Name;" sends it empty.
+local function for_libcurl(lines, has_body)
+  local kept = {}
+  for _, line in ipairs(lines) do
+    local name, value = line:lower():match("^(.-):[ \t]*(.*)$")
+    local is_framing = name == "content-length" and (has_body or value ~= "0") or name == "transfer-encoding" and value == "chunked"
+    if not is_framing then
+      kept[#kept + 1] = value == "" and not NEVER_EMPTY[name] and line:sub(1, #name) .. ";" or line
+    end
+  end
+  return kept
+end
+
 -- The options of libcurl, by its names.
 local function settings_of(url, method, body, body_type, opts)
   local lines, given = syntax.encode_headers(opts.headers or {})
   if not lines or not method:find(syntax.TOKEN) then
     misuse(lines and ("%q is no method"):format(method) or given)
   end
+  lines = for_libcurl(lines, body ~= nil)
   lines[#lines + 1] = body and not given["content-type"] and "Content-Type: " .. body_type or nil
   lines[#lines + 1] = not given.expect and "Expect:" or nil -- libcurl would wait a second for servers that ignore it
   local is_streamed = type(body) == "function"
@@ -237,15 +282,17 @@ local function settings_of(url, method, body, body_type, opts)
     PROXY = opts.proxy,
     CAINFO = opts.authority or authorities.of_system(),
     PROXY_CAINFO = authorities.of_system(),
+    CA_CACHE_TIMEOUT = authorities.seconds_cached(opts.authority),
     CAPATH = false, -- with a folder, libcurl reads all authorities again for each connection
     SSLCERT = opts.keys,
   }
 end
 
 local CREDENTIALS = { authorization = true, cookie = true, host = true }
+local IDEMPOTENT = { PUT = true, DELETE = true, OPTIONS = true, TRACE = true } -- besides those that libcurl follows
 
 -- Follow a redirect as browsers do.
-local function follow(call, status, from, to, opts)
+local function follow(call, method, status, from, to, opts)
   local again, is_same_site = {}, from:match("^.-//[^/?#]*") == to:match("^.-//[^/?#]*")
   for name, value in pairs(opts) do
     again[name] = value
@@ -266,6 +313,8 @@ local function follow(call, status, from, to, opts)
   if response and again.redirects == 0 and response.status // 100 == 3 and response.headers.location then
     response:close()
     return fail(call, "limit", "too many redirects (option 'redirects')")
+  elseif err and not IDEMPOTENT[method] then
+    return in_doubt(err)
   end
   return response, err
 end
@@ -288,14 +337,14 @@ function M.request(url, opts)
   if not url:lower():find("^https?://") or url:find("[%c ]") then
     return fail(call, "bad_address", "a URL begins with http:// or https:// and has no spaces; holt.http.escape encodes its parts")
   elseif opts.query and next(opts.query) then
-    url = url:match("^[^#]*")
-    url = url .. (url:find("?", 1, true) and "&" or "?") .. syntax.encode_query(opts.query)
+    url = with_query(url, opts.query)
   end
+  url = syntax.ascii_url(url)
   if not multi then
     local made, descriptor = native("holt.http.curl", WHAT, 2)()
     multi, poller = made, assert(core.poller(descriptor))
   end
-  call.transfer = multi:start(call.number, settings_of(url, method, body or HAS_BODY[method], body_type, opts))
+  call.transfer = multi:start(call.number, settings_of(url, method, body or HAS_BODY[method], body_type, opts), opts.stream)
   local head, last_url = pull(call, "head")
   if not head then
     return nil, last_url
@@ -310,7 +359,7 @@ function M.request(url, opts)
     if err then
       return nil, err
     end
-    return follow(call, status, url, select(3, call.transfer:head()) or headers.location, opts)
+    return follow(call, method, status, url, select(3, call.transfer:head()) or headers.location, opts)
   end
   local response = setmetatable({ status = tonumber(status), ok = status:find("^2") ~= nil, version = version, url = last_url,
     headers = headers }, Response)

@@ -1,10 +1,14 @@
 --- The small grammars of HTTP: percent-encoding, queries, forms, header lines. Pure.
 -- @module holt.http.syntax
+local null = require("holt.core").null
+
 local M = {}
 
 M.TOKEN = "^[A-Za-z0-9!#$%%&'*+.^_`|~-]+$"
 
 local FIELDS_MAX = 10000
+local DEPTH_MAX = 16
+local SCALARS = { string = true, number = true, boolean = true }
 local PART_HEAD_MAX = 8192
 local TOO_MANY = ("more than %d fields"):format(FIELDS_MAX)
 
@@ -30,24 +34,61 @@ function M.unescape(text)
   return (text:gsub("%%(%x%x)", byte_of))
 end
 
-local function list_of(value)
-  return type(value) == "table" and value or { value }
+local function is_list(t)
+  local count = 0
+  for _ in pairs(t) do
+    count = count + 1
+    if t[count] == nil then
+      return false
+    end
+  end
+  return true
 end
 
----Sorted by name; a list repeats its name.
----@param fields table<string, any>
----@return string
-function M.encode_query(fields)
-  local parts = {}
-  for name, values in pairs(fields) do
-    local each = {}
-    for i, value in ipairs(list_of(values)) do
-      each[i] = M.escape(name) .. "=" .. M.escape(tostring(value))
-    end
-    parts[#parts + 1] = each[1] and table.concat(each, "&")
+local function has_text(value)
+  local meta = getmetatable(value)
+  return SCALARS[type(value)] or type(meta) == "table" and meta.__tostring ~= nil
+end
+
+-- The value of a field as "name=value&…", or nil and what is wrong.
+local function encode_field(name, value, depth)
+  if value == null or has_text(value) then
+    return M.escape(name) .. "=" .. (value == null and "" or M.escape(tostring(value)))
+  elseif type(value) ~= "table" then
+    return nil, ("the field '%s' is a %s; give a string, a number, a boolean or a table of those"):format(name, type(value))
+  elseif depth > DEPTH_MAX then
+    return nil, ("the field '%s' is nested more than %d deep, or contains itself"):format(name:match("^[^[]*"), DEPTH_MAX)
   end
-  table.sort(parts)
+  local parts, is_ordered = {}, depth > 0 and is_list(value)
+  for key, item in (is_ordered and ipairs or pairs)(value) do
+    local inner = depth == 0 and tostring(key) or is_ordered and has_text(item) and name
+      or ("%s[%s]"):format(name, is_ordered and key - 1 or key)
+    local text, problem = encode_field(inner, item, depth + 1)
+    if not text then
+      return nil, problem
+    end
+    parts[#parts + 1] = text ~= "" and text or nil
+  end
+  if not is_ordered then
+    table.sort(parts)
+  end
   return table.concat(parts, "&")
+end
+
+---Sorted by name. A list repeats its name; other tables take brackets: `details[order]=7`, `items[0][price]=3`.
+---@param fields table<string, any>
+---@return string|nil text
+---@return string? problem
+function M.encode_query(fields)
+  return encode_field("", fields, 0)
+end
+
+---Percent-encode the bytes outside ASCII behind the host. The host keeps them: its encoding is Punycode.
+---@param url string With a scheme.
+---@return string
+function M.ascii_url(url)
+  local site, rest = url:match("^(.-//[^/?#]*)(.*)$")
+  return site .. rest:gsub("[\128-\255]+", M.escape)
 end
 
 local function add(first, all, name, value)
@@ -71,6 +112,19 @@ function M.decode_query(text)
   return first, all
 end
 
+-- The quoted string at `from`, and the place behind it. Some clients escape with a backslash; browsers send it as it is, so it
+-- escapes only a quote or a backslash, and only if the string then ends where a parameter can end.
+local function quoted(value, from)
+  local at = value:find('["\\]', from + 1)
+  while at and value:sub(at, at) == "\\" do
+    at = value:find('["\\]', at + 2)
+  end
+  if at and (value:find("^[ \t]*;", at + 1) or value:find("^[ \t]*$", at + 1)) then
+    return value:sub(from + 1, at - 1):gsub('\\(["\\])', "%1"), at + 1
+  end
+  return value:match('^"([^"]*)"?()', from)
+end
+
 ---The parameters of a header such as `form-data; name="a"`, by their names in lower case.
 ---@param value string
 ---@return table<string, string>
@@ -81,11 +135,11 @@ function M.parameters(value)
     if not name then
       return found
     end
-    local text, ends = value:match('^"([^"]*)"?()', from)
-    if not text then
-      text, ends = value:match("^([^; \t]*)()", from)
+    if value:sub(from, from) == '"' then
+      found[name:lower()], at = quoted(value, from)
+    else
+      found[name:lower()], at = value:match("^([^; \t]*)()", from)
     end
-    found[name:lower()], at = text, ends
   end
 end
 
@@ -115,7 +169,7 @@ function M.encode_headers(headers)
     if type(name) ~= "string" or not name:find(M.TOKEN) then
       return nil, ('%q is no name of a header; write { ["Content-Type"] = "text/html" }'):format(tostring(name))
     end
-    for _, value in ipairs(list_of(values)) do
+    for _, value in ipairs(type(values) == "table" and is_list(values) and values or { values }) do
       if type(value) ~= "string" and type(value) ~= "number" or string.find(value, "[\0-\8\10-\31\127]") then
         return nil, ("the header '%s' must be a string without line breaks and control characters"):format(name)
       end
@@ -123,6 +177,13 @@ function M.encode_headers(headers)
     end
   end
   return lines, by_name
+end
+
+-- The name or the filename of a part. Browsers write a quote as %22; other clients add `filename*` (RFC 8187).
+local function name_of(parameters, key)
+  local extended = (parameters[key .. "*"] or ""):match("^[Uu][Tt][Ff]%-8'[^']*'(.*)$")
+  local name = extended and M.unescape(extended)
+  return name and not name:find("%c") and name or parameters[key] and (parameters[key]:gsub("%%22", '"'))
 end
 
 ---The fields of multipart/form-data, as decode_query gives them; a file is a table.
@@ -147,10 +208,11 @@ function M.decode_multipart(body, boundary)
     end
     local headers, content = M.decode_headers(body:sub(at + 1, head_end)), body:sub(head_end + 4, ends - 1)
     local named = M.parameters(headers["content-disposition"] or "")
-    if not named.name then
+    local name, filename = name_of(named, "name"), name_of(named, "filename")
+    if not name then
       return nil, "a part has no name"
     end
-    add(first, all, named.name, named.filename and { filename = named.filename, type = headers["content-type"], body = content } or content)
+    add(first, all, name, filename and { filename = filename, type = headers["content-type"], body = content } or content)
     at = ends + #mark - 1
   end
   return nil, TOO_MANY
