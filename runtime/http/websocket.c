@@ -13,6 +13,8 @@ struct framer {
   struct holt_reader in;           /* borrowed within l_feed */
   struct holt_writer messages;     /* each: opcode u8, length u64, bytes */
   struct holt_writer out;
+  unsigned code_bytes_left; /* of the code of a close frame that is arriving */
+  uint16_t code;
 };
 
 static ssize_t on_read(wslay_event_context_ptr context, uint8_t *into, size_t len, int flags, void *arg) {
@@ -32,6 +34,25 @@ static ssize_t on_write(wslay_event_context_ptr context, const uint8_t *data, si
   (void)context, (void)flags;
   holt_write_bytes(&((struct framer *)arg)->out, data, len);
   return (ssize_t)len;
+}
+
+static void on_frame(wslay_event_context_ptr context, const struct wslay_event_on_frame_recv_start_arg *frame,
+                     void *arg) {
+  (void)context;
+  ((struct framer *)arg)->code_bytes_left = frame->opcode == WSLAY_CONNECTION_CLOSE ? 2 : 0;
+}
+
+/* wslay takes the codes that were registered after RFC 6455 for a broken rule. The first close in its queue
+ * counts, so this confirms them before it does. */
+static void on_chunk(wslay_event_context_ptr context, const struct wslay_event_on_frame_recv_chunk_arg *chunk,
+                     void *arg) {
+  enum { SERVICE_RESTART = 1012, BAD_GATEWAY = 1014 };
+  struct framer *f = arg;
+  for (size_t i = 0; i < chunk->data_length && f->code_bytes_left > 0; i++) {
+    f->code = (uint16_t)(f->code << 8 | chunk->data[i]);
+    if (--f->code_bytes_left == 0 && f->code >= SERVICE_RESTART && f->code <= BAD_GATEWAY)
+      (void)wslay_event_queue_close(context, f->code, NULL, 0); /* fails if this side has closed first */
+  }
 }
 
 static void on_message(wslay_event_context_ptr context, const struct wslay_event_on_msg_recv_arg *message,
@@ -112,8 +133,11 @@ static int l_close(lua_State *L) {
 
 /* framer(max_message_bytes) */
 static int l_framer(lua_State *L) {
-  static const struct wslay_event_callbacks callbacks = {
-      .recv_callback = on_read, .send_callback = on_write, .on_msg_recv_callback = on_message};
+  static const struct wslay_event_callbacks callbacks = {.recv_callback = on_read,
+                                                         .send_callback = on_write,
+                                                         .on_frame_recv_start_callback = on_frame,
+                                                         .on_frame_recv_chunk_callback = on_chunk,
+                                                         .on_msg_recv_callback = on_message};
   uint64_t most = (uint64_t)luaL_checkinteger(L, 1);
   struct framer *f = lua_newuserdatauv(L, sizeof *f, 0);
   *f = (struct framer){0};

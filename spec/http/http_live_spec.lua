@@ -84,6 +84,44 @@ describe("a WebSocket", function()
     assert.equal("\x88\2\3\xE9", webs.read(stream))
   end)
 
+  it("knows its own site and named ones however their ports and letters are written", function()
+    local web = webs.serve({ origins = { "https://B:443/" } }):websocket("/", echo)
+    for _, case in ipairs({ { "a:443", "https://a", 101 }, { "A:80", "http://a", 101 }, { "a", "https://b", 101 },
+      { "a:443", "http://a", 403 }, { "a:8443", "https://a", 403 }, { "a", "https://b:4443", 403 } }) do
+      local stream = webs.connect(web, UPGRADE:gsub("Host: a", "Host: " .. case[1]) .. "Origin: " .. case[2] .. "\r\n\r\n")
+      assert.matches("^HTTP/1.1 " .. case[3], webs.read(stream, "\r\n\r\n"))
+    end
+  end)
+
+  it("confirms every registered code of a close, and passes on none that must not be sent", function()
+    local web, codes = webs.serve(), {}
+    web:websocket("/", function(socket) codes[#codes + 1] = not socket:receive() and socket.code or socket:close(1006) end)
+    for i, case in ipairs({ { 1012, 1012 }, { 1014, 1014 }, { 1015, 1002 } }) do
+      local answer = webs.read(webs.connect(web, UPGRADE .. "\r\n\x88\x83\1\1\1\1" .. string.pack(">I2", case[1] ~ 0x101) .. "x"))
+      assert.equal("\r\n\x88\2" .. string.pack(">I2", case[2]), answer:sub(-6))
+      nodes.wait_until(function() return codes[i] end)
+      assert.equal(case[2], codes[i])
+    end
+    assert.matches("\r\n\x88\0$", webs.read(webs.connect(web, UPGRADE .. "\r\n\x81\x81\0\0\0\0m"), "\x88."))
+  end)
+
+  it("agrees on a subprotocol", function()
+    local web = webs.serve():websocket("/", function(socket) socket:send(socket.protocol or "none") end, { protocols = { "v2", "v1" } })
+    assert.same({ "v2", "v2" }, webs.javascript(([[
+      const socket = new WebSocket("ws://%s/", ["v1", "v2"]);
+      return new Promise(done => socket.onmessage = socket.onerror = ({ data }) => done([socket.protocol, data]));]]):format(web.address)))
+    assert.matches("\r\n\r\n\x81\4none", webs.read(webs.connect(web, UPGRADE .. "\r\n"), "none"))
+    assert.matches("^HTTP/1.1 400.*v2, v1", webs.read(webs.connect(web, UPGRADE .. "Sec-WebSocket-Protocol: v\r\n\r\n"), "}$"))
+    assert.error_matches(function() web:websocket("/a", echo, { protocols = { "a, b" } }) end, "a list of names")
+  end)
+
+  it("says in the log what to set when a client asks for a subprotocol and it has none", function()
+    local node = nodes.start({ name = "a", script = 'web = require("holt").node {}:http { listen = ":0" }:websocket("/", print)' })
+    local stream = webs.connect({ address = node:eval("web.address") }, UPGRADE .. "Sec-WebSocket-Protocol: chat\r\n\r\n")
+    assert.matches("^HTTP/1.1 101", webs.read(stream, "\r\n\r\n"))
+    nodes.wait_until(function() return node:output():find("protocols = ") end)
+  end)
+
   it("hears and emits the subjects that it is bound to, and no others", function()
     local web, node = webs.serve({}, { name = "a", transport = "memory", listen = "a" })
     local other = webs.keep(holt.node({ name = "b", transport = "memory", connect = "a" }))
@@ -106,6 +144,16 @@ describe("server-sent events", function()
       stream:send({ 1 })
     end)
     assert.equal("id: 7\ndata: a\ndata: \ndata: event: b\n\ndata: [1]\n\n", webs.curl(web.url))
+  end)
+
+  it("may be read by pages of the sites that origins names", function()
+    local function headers(origins, origin)
+      local got = webs.request(webs.serve({ origins = origins }):events("/", function() end).url, { headers = { Origin = origin } }).headers
+      return { got["access-control-allow-origin"], got["access-control-allow-credentials"] }
+    end
+    assert.same({ "https://b", "true" }, headers({ "*", "https://b" }, "https://b"))
+    assert.same({ "*" }, headers({ "*", "https://b" }, "https://c"))
+    assert.same({ {}, {} }, { headers({ "https://b" }, "https://c"), headers(nil, "https://b") })
   end)
 
   it("bring the node's own events too, and tell a slow client how many it missed", function()

@@ -93,6 +93,37 @@ describe("an HTTP server", function()
     assert.equal("", webs.read(webs.connect(web, "")))
   end)
 
+  it("waits for a body that comes slowly but steadily, and not for one that drips", function()
+    local web = webs.serve({ read_timeout = 0.5 }):post("/", function(r) return { #r.body } end)
+    for piece, pattern in pairs({ [("x"):rep(300)] = "^HTTP/1.1 200.*%[4500%]", x = "^HTTP/1.1 408" }) do
+      local stream, answer = webs.connect(web, POST .. "Content-Length: 4500\r\n\r\n"), nil
+      for _ = 1, 15 do
+        answer = answer or stream:read(nil, 0.05)
+        stream:write(piece)
+      end
+      assert.matches(pattern, answer or webs.read(stream, "[%]}]$"))
+    end
+  end)
+
+  it("reads the name of an upload as each kind of client writes it", function()
+    local web = webs.serve():post("/", function(r) return r:form().file.filename end)
+    for written, name in pairs({ ['"3\\" wide; \\\\.pdf"'] = '3" wide; \\.pdf', ['"3%22 wide"'] = '3" wide', ['"C:\\a\\"'] = "C:\\a\\",
+      ["x; filename*=utf-8''K%C3%B6ln"] = "Köln" }) do
+      local body = ('--cut\r\nContent-Disposition: form-data; filename=%s; name="file"\r\n\r\na\r\n--cut--'):format(written)
+      assert.equal(name, request(web.url, { body = body, headers = { ["Content-Type"] = "multipart/form-data; boundary=cut" } }).body)
+    end
+  end)
+
+  it("gives an empty list back as a list after it was stored", function()
+    local web, node = webs.serve({}, { cluster = { members = 1 } })
+    local orders, text = assert(node:ready(20)) and node:map("orders"), '{"items":[[],{}]}'
+    web:put("/", function(r) return orders:set("7", r:json()) end):get("/", function() return 200, orders:get("7") end)
+    assert.is_true(request(web.url, { method = "PUT", body = text }).ok)
+    assert.equal(text, request(web.url).body)
+    assert(orders:set("7", request(web.url):json()))
+    assert.equal(text, request(web.url).body)
+  end)
+
   it("lets slow senders make room at its limit, and says 503 when all connections are at work", function()
     local web, gate, inside = webs.serve({ max_connections = 2 }), core.gate(), 0
     web:get("/", function()
@@ -156,6 +187,21 @@ describe("an HTTP server", function()
     for _, path in ipairs({ ".env", "link", "pipe", "../public2", "..%2fpublic2", "empty%00", "absent", "", "/empty", "%2Fempty" }) do
       assert.matches("^HTTP/1.1 40[04]", curl("-i", "--path-as-is", url .. path))
     end
+  end)
+
+  it("serves .well-known, and the folder that a link names now", function()
+    local root = nodes.folder()
+    for _, name in ipairs({ "one/.well-known/a", "one/.well-known/.b", "one/.well-known-not/a", "two/.well-known/a" }) do
+      assert(holt.file.mkdir(root .. "/" .. name:match("^(.*)/")))
+      assert(holt.file.write(root .. "/" .. name, name))
+    end
+    webs.output({ "ln", "-s", "one", root .. "/current" })
+    local url = webs.serve():files("/", root .. "/current").url .. "/.well-known"
+    assert.same({ "one/.well-known/a", 404, 404 }, { curl(url .. "/a"), request(url .. "/.b").status, request(url .. "-not/a").status })
+    webs.output({ "ln", "-sfn", "two", root .. "/current" })
+    assert.equal("two/.well-known/a", curl(url .. "/a"))
+    assert(os.remove(root .. "/current"))
+    assert.equal(404, request(url .. "/a").status)
   end)
 
   it("runs filters before every route", function()

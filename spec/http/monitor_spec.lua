@@ -1,5 +1,6 @@
 local browser = require("spec.helper.browser")
 local holt = require("holt")
+local keys = require("spec.helper.keys")
 local nodes = require("holt.test")
 local webs = require("spec.helper.web")
 
@@ -45,6 +46,22 @@ describe("/metrics", function()
     for name in rules:gmatch("holt_[%l_]+") do
       assert.is_truthy(name:find("certificate") or text:find("\n" .. name .. "[ {]"), name)
     end
+  end)
+
+  it("stays closed to a proxy on this machine when --insecure is for the links", function()
+    local a = start("a", 'require("holt").node {}', nil, "--insecure")
+    assert.equal(200, webs.request(a.url .. "/metrics").status)
+    assert.equal(403, webs.request(a.url .. "/metrics", { headers = { ["X-Forwarded-For"] = "192.0.2.7" } }).status)
+  end)
+
+  it("tells when the certificate of an HTTPS server ends, as the log and the dashboard do", function()
+    local tomorrow = os.time() + 24 * 3600
+    local pem = keys.authority():issue("localhost", 1)
+    local a = start("a", ('require("holt").node {}:http { listen = ":0", tls = %q }'):format(pem))
+    nodes.wait_until(function() return a:output():find("certificate of HTTPS at %S+ ends on") end)
+    local ends = webs.curl(a.url .. "/metrics"):match("\nholt_http_certificate_expiry_timestamp_seconds%b{} (%d+)")
+    assert.near(tomorrow, tonumber(ends), 600)
+    assert.equal("site_expiry", webs.request(a.url .. "/dashboard/state"):json().alerts[1].code)
   end)
 
   it("refuses misuse of a metric at the script's line, and bounds its labels", function()

@@ -99,7 +99,7 @@ local function emit(self, text)
   elseif message.subject:find("^_holt%.") or not first_covering(self.emit, message.subject) then
     return errors.fail("denied", ("this WebSocket may not emit '%s'"):format(message.subject))
   end
-  return self.node:emit(message.subject, table.unpack(values))
+  return self.node:emit(message.subject, table.unpack(json.keep_lists(values)))
 end
 
 ---Both directions for a WebSocket, until it closes.

@@ -14,6 +14,7 @@ local requests = require("holt.http.request")
 local responses = require("holt.http.response")
 
 local PIECE = 256 * 1024
+local STEP = 256 -- bytes of a body that earn their sender another read_timeout
 local LINGER = 2 -- seconds
 local BURST = 16 -- requests or pieces in a row, before other tasks have their turn
 
@@ -29,7 +30,7 @@ local STATUSES = {
 ---@field server holt.HttpServer
 ---@field stream holt.Stream
 ---@field state "idle"|"reading"|"handling"|"sending"|"streaming"|"leaving"
----@field since number When it came into that state.
+---@field since number When it came into that state; while a body arrives, when it last made a step.
 ---@field since_request number When its latest request began to arrive.
 ---@field bytes string Read; those from `at` on are not parsed yet.
 ---@field at integer
@@ -97,7 +98,7 @@ end
 
 --- Reading ------------------------------------------------------------------------------------------------------------
 
-local function read_more(self)
+local function read_more(self, is_body)
   local settings, is_idle = self.server.settings, self.state == "idle"
   local left = is_idle and settings.idle_timeout or self.since + settings.read_timeout - core.now()
   local bytes, err
@@ -107,7 +108,8 @@ local function read_more(self)
   if bytes then
     self.bytes, self.at = bytes, 1
   elseif not is_idle and (not err or err.code == "timeout") then
-    self:refuse(408, ("the request was not complete within %g s"):format(settings.read_timeout))
+    local what = is_body and ("less than %d bytes of the body came"):format(STEP) or "the request was not complete"
+    self:refuse(408, ("%s within %g s"):format(what, settings.read_timeout))
   elseif not is_idle and err.code == "end_of_stream" then
     self:refuse(400, "the request ends before it is complete")
   end
@@ -120,7 +122,8 @@ local function read_request(self, parser)
   if self.at <= #self.bytes then
     self:breathe()
   end
-  while self.at <= #self.bytes or read_more(self) do
+  local body_bytes -- since its last step; nil until the headers are whole
+  while self.at <= #self.bytes or read_more(self, body_bytes ~= nil) do
     local outcome, found, at, keeps_alive = parser:feed(self.bytes, self.at)
     if outcome == "request" then
       self.at = at
@@ -131,8 +134,10 @@ local function read_request(self, parser)
     elseif outcome == "head" and found.version == "1.1" and (found.headers.expect or ""):lower() == "100-continue" then
       self:write("HTTP/1.1 100 Continue\r\n\r\n")
     end
+    body_bytes = outcome == "head" and STEP or body_bytes and body_bytes + #self.bytes
     self.bytes, self.at = "", 1
-    if self.state == "idle" then
+    if self.state == "idle" or body_bytes and body_bytes >= STEP then
+      body_bytes = body_bytes and 0
       self:enter("reading")
     end
   end

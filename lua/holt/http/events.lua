@@ -5,6 +5,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local options = require("holt.util.options")
+local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
 
 local HEAD = "Content-Type: text/event-stream\r\nCache-Control: no-cache\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n"
@@ -53,12 +54,13 @@ end
 
 ---The handler of a route.
 ---@param handler fun(stream: holt.EventStream, request: holt.HttpRequest)
+---@param sites? string[] The option `origins`.
 ---@return fun(request: holt.HttpRequest): ...
-return function(handler)
+return function(handler, sites)
   return function(request)
     return Connection.TAKE_OVER, function(connection)
       connection.server:count(200)
-      if write(connection, responses.begin(200) .. HEAD) and request.method ~= "HEAD" then
+      if write(connection, responses.begin(200) .. origins.cors_lines(request.headers, sites) .. HEAD) and request.method ~= "HEAD" then
         local watcher = core.go(watch, connection)
         connection:protect(handler, setmetatable({ connection = connection }, Stream), request)
         watcher:cancel()

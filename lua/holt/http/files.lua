@@ -1,4 +1,5 @@
---- The files of a folder as a route. Nothing outside the folder is served, by link either, and no name that begins with a dot.
+--- The files of a folder as a route. Nothing outside the folder is served, by link either, and no name that begins with a dot,
+-- except the folder .well-known (RFC 8615).
 -- @module holt.http.files
 local files = require("holt.file")
 local responses = require("holt.http.response")
@@ -47,22 +48,34 @@ local function respond(request, name, file)
   return from and 206 or 200, file, headers
 end
 
+-- What `name` is in the folder; nil, and perhaps an error, if it is not served.
+local function find(folder, name)
+  if ("/" .. name):gsub("/%.well%-known%f[/\0]", "/_"):find("/[/.]") then
+    return nil
+  end
+  local root, err = files.stat(folder .. "/") -- for each request: it may be a link that a release moves
+  if not root then
+    return nil, err
+  end
+  local prefix = root.path:gsub("/$", "") .. "/"
+  local found, problem = files.stat(prefix .. name)
+  return found and (found.path .. "/"):sub(1, #prefix) == prefix and found or nil, problem
+end
+
 ---The handler for a route with the parameter `file`.
----@param root string The real path of the folder.
+---@param folder string
 ---@return fun(request: holt.HttpRequest): ...
-return function(root)
-  root = root:gsub("/$", "") .. "/"
+return function(folder)
   return function(request)
     local name = (request.params.file or "") .. (request.path:find("/$") and "index.html" or "")
-    local found, err = files.stat(root .. name)
-    local is_inside = found and (found.path .. "/"):sub(1, #root) == root and not ("/" .. name):find("/[/.]")
-    if is_inside and found.kind == "folder" then
+    local found, err = find(folder, name)
+    if found and found.kind == "folder" then
       local path, query = request.target:match("^([^?]*)(.*)$")
       return 301, nil, { Location = "./" .. path:match("^.*/(.*)$") .. "/" .. query }
-    elseif is_inside then
+    elseif found then
       found, err = files.open(found.path)
     end
-    if is_inside and found then
+    if found then
       return respond(request, name, found)
     elseif err and not ABSENT[err.code] then
       error(err, 0)

@@ -20,7 +20,7 @@ function Request:json()
   elseif not utf8.len(self.body) and not self.body:find("^[\xFE\xFF]") then
     refuse(400, "the body is not in UTF-8, which JSON must be")
   end
-  return value
+  return json.keep_lists(value)
 end
 
 function Request:form()

@@ -16,6 +16,8 @@ local WAITING = { idle = true, reading = true, leaving = true }
 local REFUSALS_MAX = 64 -- connections beyond the limit that are told so at a time; more are reset
 local GRACE = 0.1 -- seconds that a connection has for its request before it may have to make room
 local TOLD_EVERY = 60
+local DAY = 24 * 3600
+local SOON = 14 * DAY -- before a certificate ends; clients of ACME renew earlier
 
 ---@class holt.HttpServer
 ---@field node holt.Node
@@ -24,6 +26,7 @@ local TOLD_EVERY = 60
 ---@field address string
 ---@field wire table The module holt.http.wire.
 ---@field open integer Connections.
+---@field expires? integer When its certificate ends, in seconds since 1970.
 ---@field answers table<integer, integer> How many had each status.
 ---@field answer fun(request: holt.HttpRequest, path: string, connection: holt.HttpConnection): ... Set by its routes.
 local Server = {}
@@ -137,12 +140,33 @@ local function use_keys(self, pem)
   if not ok then
     return errors.new(err.code, ("%s: %s"):format(table.concat(self.key_files, " with "), err.message))
   end
-  self.pem = pem
+  self.pem, self.expires, self.expiry_told = pem, nil, nil
+  for _, certificate in ipairs((core.keys_read(pem) or {}).certificates or {}) do
+    self.expires = self.expires or certificate.has_key and certificate.expires or nil
+  end
+end
+
+---What to tell a person if the certificate ends soon. A node tells of its own certificate itself.
+---@return string|nil
+function Server:expiry_warning()
+  if self.expires and self.expires < os.time() + SOON and self.settings.tls ~= true then
+    return ("certificate of HTTPS at %s %s on %s; renew %s"):format(self.address, self.expires > os.time() and "ends" or "expired",
+      os.date("!%Y-%m-%d %H:%M UTC", self.expires), self.key_files[1])
+  end
+end
+
+local function warn_of_expiry(self)
+  local warning = self:expiry_warning()
+  if warning and core.now() >= (self.expiry_told or -DAY) + DAY then
+    self.expiry_told = core.now()
+    core.log("warn", ("%s: the %s"):format(self.node.name, warning))
+  end
 end
 
 local function watch_keys(self)
   local problem
   while true do
+    warn_of_expiry(self)
     core.sleep(tls.interval)
     local pem, err = read_keys(self)
     if pem and pem ~= self.pem then

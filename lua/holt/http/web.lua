@@ -15,6 +15,7 @@ local responses = require("holt.http.response")
 local router = require("holt.http.router")
 local scope = require("holt.script.scope")
 local secret = require("holt.util.secret")
+local syntax = require("holt.http.syntax")
 
 local M = {}
 
@@ -36,6 +37,7 @@ local RULES = {
 }
 local TLS_RULES = { certificate = { "string" }, key = { "string" } }
 local SUBJECT_RULES = { hear = { "string|list" }, emit = { "string|list" } }
+local WEBSOCKET_RULES = { protocols = { "list" } }
 local LAST_ANSWERS = 0.2 -- seconds for the answers to requests that a drain has canceled
 local BUSY = { reading = true, handling = true, sending = true }
 
@@ -86,11 +88,10 @@ end
 
 function Web:files(path, folder)
   check_self(self, "files")
-  local root = type(folder) == "string" and core.real_path(folder .. "/")
-  if not root then
+  if type(folder) ~= "string" or not core.real_path(folder .. "/") then
     error(("web:files: there is no folder %s, seen from %s"):format(tostring(folder), core.real_path(".")), 2)
   end
-  local handler, prefix = require("holt.http.files")(root), tostring(path):gsub("/$", "")
+  local handler, prefix = require("holt.http.files")(folder), tostring(path):gsub("/$", "")
   add(self, "files", "GET", prefix .. "/*file", handler)
   if prefix ~= "" then
     add(self, "files", "GET", prefix, handler)
@@ -115,17 +116,24 @@ local function handler_of(self, name, given, rules, method)
   end
 end
 
-function Web:websocket(path, given)
+function Web:websocket(path, given, opts)
   check_self(self, "websocket")
   local handler = handler_of(self, "websocket", given, SUBJECT_RULES, "serve")
-  add(self, "websocket", "GET", path, require("holt.http.websocket")(handler, self.settings.origins))
+  local protocols = options.check("web:websocket", opts, WEBSOCKET_RULES).protocols
+  for _, protocol in ipairs(protocols or {}) do
+    if type(protocol) ~= "string" or not protocol:find(syntax.TOKEN) then
+      error(("web:websocket: option 'protocols' is a list of names such as \"chat.v2\", got %q"):format(tostring(protocol)), 2)
+    end
+  end
+  local route = { path = path, origins = self.settings.origins, protocols = protocols }
+  add(self, "websocket", "GET", path, require("holt.http.websocket")(handler, route))
   return self
 end
 
 function Web:events(path, given)
   check_self(self, "events")
   local handler = handler_of(self, "events", given, { hear = SUBJECT_RULES.hear }, "feed")
-  add(self, "events", "GET", path, require("holt.http.events")(handler))
+  add(self, "events", "GET", path, require("holt.http.events")(handler, self.settings.origins))
   return self
 end
 

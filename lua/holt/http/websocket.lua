@@ -9,12 +9,14 @@ local Connection = require("holt.http.connection")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
 local turns = require("holt.util.turns")
 
 local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455
 local NORMAL, GOING_AWAY, ABNORMAL, FAILED = 1000, 1001, 1006, 1011
 local BROKE_A_RULE = { [1002] = true, [1007] = true, [1009] = true }
+local NEVER_SENT = { [1005] = true, [1006] = true, [1015] = true } -- they say that a close had no code
 local READ_BYTES = 16 * 1024
 local INBOX_BYTES, MESSAGE_COST = 256 * 1024, 64
 local FAREWELL = 1 -- seconds that the client has to confirm a close
@@ -134,17 +136,18 @@ function Socket:close(code, reason)
     error("socket:close: the code is from 1000 to 4999, and the reason has at most 123 bytes", 2)
   elseif not self.code then
     over(self, code)
-    write(self, self.framer:frame("close", reason, code))
+    write(self, self.framer:frame("close", reason, NEVER_SENT[code] and 0 or code))
   end
 end
 
-local function serve(connection, request, handler)
+local function serve(connection, request, handler, protocol)
   local server = connection.server
   local self = setmetatable({ connection = connection, framer = server.wire.framer(server.settings.max_body_bytes), turns = turns(1),
-    inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = core.gate() }, Socket)
+    inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = core.gate(), protocol = protocol }, Socket)
   server:count(101)
-  connection:write(("%sUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n\r\n"):format(responses.begin(101),
-    server.wire.digest("SHA1", request.headers["sec-websocket-key"] .. GUID)))
+  connection:write(("%sUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n%s\r\n"):format(responses.begin(101),
+    server.wire.digest("SHA1", request.headers["sec-websocket-key"] .. GUID),
+    protocol and ("Sec-WebSocket-Protocol: %s\r\n"):format(protocol) or ""))
   local reader = core.go(function()
     local framer <close> = self.framer -- luacheck: ignore 211
     read(self)
@@ -165,32 +168,41 @@ local function serve(connection, request, handler)
   reader:join()
 end
 
--- Browsers let any page open a WebSocket, with the user's cookies; the header Origin tells which page it is.
-local function is_welcome(headers, origins)
-  for _, origin in ipairs(origins or {}) do
-    if origin == "*" or origin == headers.origin then
-      return true
+-- The first of the route's subprotocols that the client offers.
+local function choose(protocols, offered)
+  local list = "," .. offered:gsub("[ \t]", "") .. ","
+  for _, protocol in ipairs(protocols) do
+    if list:find("," .. protocol .. ",", 1, true) then
+      return protocol
     end
   end
-  return not headers.origin or headers.origin:lower():match("^https?://(.+)$") == (headers.host or ""):lower()
 end
 
 ---The handler of a route.
 ---@param handler fun(socket: holt.WebSocket, request: holt.HttpRequest)
----@param origins? string[]
+---@param route { path: string, origins?: string[], protocols?: string[] }
 ---@return fun(request: holt.HttpRequest): ...
-return function(handler, origins)
+return function(handler, route)
+  local has_warned = false
   return function(request)
     local headers = request.headers
+    local offered = (headers["sec-websocket-protocol"] or ""):match(".+")
+    local protocol = offered and route.protocols and choose(route.protocols, offered)
     if (headers.upgrade or ""):lower() ~= "websocket" or headers["sec-websocket-version"] ~= "13" then
       return responses.refusal(426, "this path is a WebSocket", { Upgrade = "websocket", ["Sec-WebSocket-Version"] = 13 })
     elseif request.method ~= "GET" or #(headers["sec-websocket-key"] or "") ~= 24 then
       return responses.refusal(400, "a WebSocket begins with GET and a Sec-WebSocket-Key of 16 bytes")
-    elseif not is_welcome(headers, origins) then
+    elseif not origins.is_welcome(headers, route.origins) then -- browsers let any page open a WebSocket, with the user's cookies
       return responses.refusal(403, ("pages of %s may not open this WebSocket (option 'origins' of node:http)"):format(headers.origin))
+    elseif offered and route.protocols and not protocol then
+      return responses.refusal(400, "this WebSocket speaks only these subprotocols: " .. table.concat(route.protocols, ", "))
+    elseif offered and not protocol and not has_warned then -- without the client's words: some put a token there
+      has_warned = true
+      core.log("warn", ("a client of the WebSocket %s asks for a subprotocol, and browsers give up if the answer names none; "
+        .. 'write web:websocket(path, handler, { protocols = { "NAME" } })'):format(route.path))
     end
     return Connection.TAKE_OVER, function(connection)
-      serve(connection, request, handler)
+      serve(connection, request, handler, protocol)
     end
   end
 end

@@ -12,6 +12,7 @@ local RECENT = 300 -- seconds for which something that has happened stays an ale
 local SOON = 30 * 24 * 3600
 local ALERTS_MAX = 50
 local ADVICE = { -- of alerts that are no error codes
+  site_expiry = "Clients refuse an expired certificate. Find out why its renewal failed; the server takes new files within ten seconds.",
   near_quota = "At the quota, writes that grow the state are refused. Remove entries, start workers, or raise the quota: "
     .. "`holt member quota SIZE` (docs/run/full-state.md).",
   small_member = "This member may run out of memory. Give it more, or lower the quota (docs/run/full-state.md).",
@@ -105,6 +106,12 @@ return function(node, status, seen)
   local ends = core.node_certificate(node)
   if ends and ends < os.time() + SOON then
     add("warning", "expired", "The certificate of this node ends on %s", os.date("!%Y-%m-%d", ends))
+  end
+  for server in pairs(require("holt.http.web").servers(node)) do
+    local warning = server:expiry_warning()
+    if warning then
+      add("warning", "site_expiry", "The %s", warning)
+    end
   end
   for _, queue in ipairs(status.queues or {}) do
     of_queue(add, queue)

@@ -143,6 +143,7 @@ local function put_servers(out, node)
     end
   end
   put(out, { { "http_connections", "open", "Open connections of an HTTP server." } }, servers)
+  put(out, { { "http_certificate_expiry_timestamp_seconds", "expires", "When the certificate of an HTTPS server ends." } }, servers)
   put(out, { { "http_responses_total", 1, "Responses of an HTTP server." } }, answers)
 end
 

@@ -147,8 +147,10 @@ local function start_monitor(node, settings)
     require("holt.monitor.inspect").start(node)
   end
   if settings.http then
-    local has_tls = settings.keys ~= nil and not core.address_is_local(settings.http)
-    local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls, insecure = not has_tls and settings.insecure })
+    local is_outside = not core.address_is_local(settings.http) -- on this machine, `insecure` is about the links alone
+    local has_tls = is_outside and settings.keys ~= nil
+    local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls,
+      insecure = is_outside and not has_tls and settings.insecure })
     core.log("info", ("%s: dashboard at %s/dashboard"):format(node.name, web.url))
   end
 end

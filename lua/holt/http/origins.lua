@@ -1,0 +1,50 @@
+--- Which sites' pages may use a WebSocket or read server-sent events. Browsers name the site in the header Origin. Pure.
+-- @module holt.http.origins
+local M = {}
+
+local DEFAULT_PORTS = { http = ":80", https = ":443" }
+
+-- As browsers write an origin: in lower case, without a default port and a final slash.
+local function normalize(origin)
+  local text = origin:lower():gsub("/$", "")
+  local port = DEFAULT_PORTS[text:match("^%a+")]
+  return port and text:sub(-#port) == port and text:sub(1, -#port - 1) or text
+end
+
+-- The origin if the list names it, "*" if the list admits all, else nil.
+local function admitted(origin, list)
+  local found
+  for _, entry in ipairs(list or {}) do
+    if normalize(entry) == normalize(origin) then
+      return origin
+    end
+    found = entry == "*" and entry or found
+  end
+  return found
+end
+
+---Whether a request comes from no page, from a page of this site, or from one of the list.
+---@param headers table<string, string>
+---@param list? string[] The option `origins`.
+---@return boolean
+function M.is_welcome(headers, list)
+  local origin = headers.origin
+  if not origin or admitted(origin, list) then
+    return true
+  end
+  local scheme = origin:lower():match("^https?://")
+  return scheme ~= nil and headers.host ~= nil and normalize(origin) == normalize(scheme .. headers.host)
+end
+
+---The headers that let a page of the list read a response. Only a site that the list names may send cookies with its request.
+---@param headers table<string, string> Of the request.
+---@param list? string[] The option `origins`.
+---@return string lines Each with its CR LF.
+function M.cors_lines(headers, list)
+  local allowed = headers.origin and admitted(headers.origin, list)
+  return (list and "Vary: Origin\r\n" or "")
+    .. (allowed and ("Access-Control-Allow-Origin: %s\r\n"):format(allowed) or "")
+    .. (allowed and allowed ~= "*" and "Access-Control-Allow-Credentials: true\r\n" or "")
+end
+
+return M
