@@ -14,22 +14,24 @@ local http = {}
 ---@class holt.HttpRequestOptions
 ---@field method? string Default "GET"; "POST" with a body.
 ---@field headers? table<string, string|string[]> By name; a list repeats the header.
----@field query? table<string, any> Encoded, and added to the URL.
+---@field query? table<string, any> Encoded like `form`, and added to the URL.
 ---@field body? string|table|function A text; a table, sent as JSON; or a stream: a function, or an object with `read`.
----@field form? table<string, any> A body of the type application/x-www-form-urlencoded.
+---@field form? table<string, any> A body of the type application/x-www-form-urlencoded. A list repeats its name; tables take brackets.
 ---@field timeout? number Seconds for all of it; with `stream`, for the headers and for each read. Default 30.
 ---@field redirects? integer How many are followed; with 0 the redirect is the response. Default 10.
 ---@field proxy? string Its URL; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
----@field authority? string A PEM file with the authorities to trust. Default: those of the system.
+---@field authority? string A PEM file with the authorities to trust; changes are taken within 10 s. Default: those of the system.
 ---@field keys? string A PEM file with a certificate and its key, for servers that ask for one.
 ---@field stream? boolean Return after the headers; `response:read()` gives the body.
 ---@field max_bytes? integer The largest body of a response, unpacked, unless it is streamed. Default 64 MiB.
 
----Send a request and wait for the response. Any status is a response; see its `ok`.
+---Send a request and wait for the response. Any status is a response; see its `ok`. A POST or PATCH whose connection ends before the
+---response fails with `unknown`, and is not sent again.
 ---@param url string
 ---@param options? holt.HttpRequestOptions
 ---@return holt.HttpResponse|nil response
----@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, timeout, too_large, limit
+---@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, timeout, unknown,
+---too_large, limit
 function http.request(url, options) end
 
 ---Percent-encode a text, so that it can be a part of a URL.
@@ -69,11 +71,11 @@ function Response:close() end
 ---@field monitor? boolean Serve /metrics, /health, /ready and /status. Default: true on this machine, false outside.
 ---@field dashboard? boolean Serve those, and /dashboard, which shows the contents of shared objects.
 ---@field token? string What /metrics, /status and /dashboard ask for. Default: `HOLT_HTTP_TOKEN`.
----@field origins? string[] Other sites whose pages may open WebSockets, such as "https://example.org"; "*": all.
+---@field origins? string[] Other sites whose pages may use WebSockets and server-sent events, such as "https://example.org"; "*": all.
 ---@field max_connections? integer Open connections. Default 1024.
 ---@field max_header_bytes? integer URL and headers of a request. Default 16384.
 ---@field max_body_bytes? integer The body of a request, or a message of a WebSocket. Default 1 MiB.
----@field read_timeout? number Seconds from the first byte of a request to its last. Default 10.
+---@field read_timeout? number Seconds for the headers of a request, and for each 256 bytes of its body. Default 10.
 ---@field handler_timeout? number Seconds until a handler is canceled. Default 30.
 ---@field write_timeout? number Seconds that a client has for each 256 KiB of a response. Default 30.
 ---@field idle_timeout? number Seconds of silence between requests, or on a WebSocket. Default 60.
@@ -139,8 +141,9 @@ function Web:files(path, folder) end
 ---Accept WebSockets: with a function `(socket, request)`, after which the socket is closed; or bound to subjects of the bus.
 ---@param path string
 ---@param handler function|{ hear?: string|string[], emit?: string|string[] }
+---@param options? { protocols?: string[] } Its subprotocols, the preferred one first. A client that asks only for others gets 400.
 ---@return holt.Web self
-function Web:websocket(path, handler) end
+function Web:websocket(path, handler, options) end
 
 ---Send server-sent events: with a function `(stream, request)`, which is canceled when the client leaves; or those of subjects.
 ---@param path string
@@ -182,6 +185,7 @@ function Request:form() end
 ---The server's side of a WebSocket.
 ---@class holt.WebSocket
 ---@field code? integer Of the close, once it is closed.
+---@field protocol? string The agreed subprotocol; nil if the client asked for none.
 local Socket = {}
 
 ---Wait for the next message.
