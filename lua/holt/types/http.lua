@@ -1,5 +1,5 @@
 ---@meta holt.http
--- luacheck: ignore 241
+-- luacheck: ignore 241 631
 -- HTTP in both directions. See docs/use/http.md.
 
 ---@class holt
@@ -30,8 +30,7 @@ local http = {}
 ---@param url string
 ---@param options? holt.HttpRequestOptions
 ---@return holt.HttpResponse|nil response
----@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, timeout, unknown,
----too_large, limit
+---@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, timeout, unknown, too_large, limit
 function http.request(url, options) end
 
 ---Percent-encode a text, so that it can be a part of a URL.
