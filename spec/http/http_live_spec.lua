@@ -122,6 +122,11 @@ describe("a WebSocket", function()
     nodes.wait_until(function() return node:output():find("protocols = ") end)
   end)
 
+  it("passes an empty list from one client to another as a list", function()
+    local web = webs.serve():websocket("/", { hear = "a", emit = "a" })
+    assert.matches('"values":[[],{}]', talk(web, [=[['{"subject":"a","values":[[],{}]}']]=], 1)[1], 1, true)
+  end)
+
   it("hears and emits the subjects that it is bound to, and no others", function()
     local web, node = webs.serve({}, { name = "a", transport = "memory", listen = "a" })
     local other = webs.keep(holt.node({ name = "b", transport = "memory", connect = "a" }))
