@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "binding/encoding.h"
 #include "binding/outside.h"
 #include "env/file.h"
 #include "env/watchdog.h"
@@ -214,6 +215,9 @@ void holt_binding_outside(lua_State *L) {
   holt__binding_fs(L);
   holt__binding_poll(L);
   holt__binding_resolve(L);
+  holt__binding_udp(L);
+  holt__binding_crypto(L);
+  holt__binding_encoding(L);
   holt__binding_stream(L);
   holt__binding_process(L);
   holt__binding_control(L);

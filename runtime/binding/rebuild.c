@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
+#include "binding/encoding.h"
 #include "binding/object_impl.h"
 #include "env/file.h"
 
@@ -12,61 +13,6 @@
 #define STATE "holt.state"
 
 enum { PIECE_MAX = 3 << 20 };
-
-/* --- Bytes in a text of JSON --------------------------------------------------------------------------- */
-
-static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-static void push_base64(lua_State *L, const uint8_t *bytes, size_t len) {
-  luaL_Buffer text;
-  char *out = luaL_buffinitsize(L, &text, (len + 2) / 3 * 4);
-  size_t at = 0;
-  for (size_t i = 0; i < len; i += 3) {
-    uint32_t three = (uint32_t)bytes[i] << 16;
-    if (i + 1 < len) three |= (uint32_t)bytes[i + 1] << 8;
-    if (i + 2 < len) three |= bytes[i + 2];
-    out[at++] = DIGITS[three >> 18];
-    out[at++] = DIGITS[three >> 12 & 63];
-    out[at++] = i + 1 < len ? DIGITS[three >> 6 & 63] : '=';
-    out[at++] = i + 2 < len ? DIGITS[three & 63] : '=';
-  }
-  luaL_pushresultsize(&text, at);
-}
-
-/* to_base64(bytes) -> text */
-static int l_to_base64(lua_State *L) {
-  size_t len;
-  const char *bytes = luaL_checklstring(L, 1, &len);
-  push_base64(L, (const uint8_t *)bytes, len);
-  return 1;
-}
-
-/* from_base64(text) -> bytes | nil: the text is no base64 */
-static int l_from_base64(lua_State *L) {
-  size_t len;
-  const char *text = luaL_checklstring(L, 1, &len);
-  uint8_t value_of[256];
-  memset(value_of, 64, sizeof value_of);
-  for (uint8_t i = 0; i < 64; i++) value_of[(uint8_t)DIGITS[i]] = i;
-  size_t padding = len > 0 && text[len - 1] == '=' ? 1 + (len > 1 && text[len - 2] == '=') : 0;
-  if (len % 4 != 0) return 0;
-  luaL_Buffer bytes;
-  char *out = luaL_buffinitsize(L, &bytes, len / 4 * 3 + 1);
-  size_t at = 0;
-  for (size_t i = 0; i < len; i += 4) {
-    uint32_t three = 0;
-    for (size_t k = i; k < i + 4; k++) {
-      uint8_t value = k >= len - padding ? 0 : value_of[(uint8_t)text[k]];
-      if (value == 64) return 0;
-      three = three << 6 | value;
-    }
-    out[at++] = (char)(three >> 16);
-    out[at++] = (char)(three >> 8);
-    out[at++] = (char)three;
-  }
-  luaL_pushresultsize(&bytes, at - padding);
-  return 1;
-}
 
 /* --- A copy of a running node's state ------------------------------------------------------------------ */
 
@@ -91,7 +37,7 @@ static int l_copy_read(lua_State *L) {
   luaL_argcheck(L, most > 0 && most <= PIECE_MAX, 2, "out of range");
   if (copy->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   uint8_t *bytes = lua_newuserdatauv(L, (size_t)most, 0);
-  push_base64(L, bytes, holt_cluster_copy_read(copy->copy, bytes, (size_t)most));
+  holt__push_base64(L, holt_buf(bytes, holt_cluster_copy_read(copy->copy, bytes, (size_t)most)));
   return 1;
 }
 
@@ -294,8 +240,6 @@ void holt_binding_rebuild(lua_State *L) {
                                    {NULL, NULL}};
   static const luaL_Reg functions[] = {{"cluster_copy", l_cluster_copy},
                                        {"state_new", l_state_new},
-                                       {"to_base64", l_to_base64},
-                                       {"from_base64", l_from_base64},
                                        {"file_begin", l_file_begin},
                                        {"file_settle", l_file_settle},
                                        {NULL, NULL}};

@@ -138,6 +138,13 @@ static int l_stream_pace(lua_State *L) {
   return 0;
 }
 
+/* stream:hold(): nothing more arrives, and the stream keeps no loop alive, until a read has to wait */
+static int l_stream_hold(lua_State *L) {
+  struct holt__lua_stream *s = check_stream(L);
+  if (s->stream != NULL && holt_list_is_empty(&s->readers)) holt_stream_hold(s->stream, true);
+  return 0;
+}
+
 static int l_stream_peer(lua_State *L) {
   lua_pushstring(L, check_stream(L)->peer);
   return 1;
@@ -430,13 +437,10 @@ void holt__make_type(lua_State *L, const char *name, const luaL_Reg *methods, lu
 }
 
 void holt__binding_stream(lua_State *L) {
-  static const luaL_Reg stream[] = {{"read", l_stream_read},
-                                    {"read_line", l_stream_read_line},
-                                    {"write", l_stream_write},
-                                    {"close", l_stream_close},
-                                    {"peer", l_stream_peer},
-                                    {"pace", l_stream_pace},
-                                    {NULL, NULL}};
+  static const luaL_Reg stream[] = {{"read", l_stream_read},   {"read_line", l_stream_read_line},
+                                    {"write", l_stream_write}, {"close", l_stream_close},
+                                    {"peer", l_stream_peer},   {"pace", l_stream_pace},
+                                    {"hold", l_stream_hold},   {NULL, NULL}};
   static const luaL_Reg listener[] = {{"accept", l_listener_accept},
                                       {"close", l_listener_close},
                                       {"address", l_listener_address},

@@ -58,14 +58,6 @@ void holt_sim_delay(struct holt_sim *sim, const char *from, const char *to, uint
  * all ways from that host share. Streams share a limit evenly. Their send buffers then follow bandwidth and
  * delay, from 64 KiB to 4 MiB, in place of `send_buffer`. */
 void holt_sim_throttle(struct holt_sim *sim, const char *from, const char *to, uint64_t bytes_per_s);
-/* What happens to UDP datagrams on that way from now on; each share is from 0 to 1, and the seed draws. A cut
- * loses them all. */
-struct holt_sim_datagram_faults {
-  double lost, repeated;
-  uint64_t jitter_us; /* each takes up to so much longer, so that later ones overtake it */
-};
-void holt_sim_datagrams(struct holt_sim *sim, const char *from, const char *to,
-                        struct holt_sim_datagram_faults faults);
 /* Bytes that the streams of that way have taken from their writers so far. */
 uint64_t holt_sim_bytes(struct holt_sim *sim, const char *from, const char *to);
 /* Set the wall clock of a host off. */
@@ -73,7 +65,8 @@ void holt_sim_skew(struct holt_env *host, double seconds);
 /* A host is about to be freed as in a crash: it sends and saves nothing any more, and its streams end by
  * resets. */
 void holt_sim_unplug(struct holt_env *host);
-/* Break every stream between two hosts: what was under way is lost, both sides hear of a reset. */
+/* Break every stream between two hosts: what was under way is lost, both sides hear of a reset. For five
+ * seconds, datagrams between them are lost, repeated and reordered. */
 void holt_sim_break(struct holt_sim *sim, const char *a, const char *b);
 /* Stop and continue a host, as SIGSTOP does: its sockets go on accepting, its code does not run. */
 void holt_sim_pause(struct holt_sim *sim, const char *name, bool is_paused);

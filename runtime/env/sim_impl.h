@@ -29,7 +29,7 @@ struct sim_way {
   bool is_cut;
   uint64_t delay_us;
   uint64_t written_bytes;
-  struct holt_sim_datagram_faults datagram_faults;
+  uint64_t lossy_until_us;             /* for datagrams */
   struct sim_bottleneck link, *uplink; /* no uplink from a host to itself */
   char to[HOLT_SIM_NAME_MAX + 1];
 };
@@ -91,6 +91,8 @@ struct holt_resolve *holt__sim_resolve(struct holt_env *env, const char *host, h
 void holt__sim_resolve_cancel(struct holt_resolve *resolve);
 int holt__sim_udp(struct holt_env *env, const struct holt_udp_options *options, struct holt_udp **out,
                   char actual[128], struct holt_err *err);
+/* Make the ways between two hosts unreliable for datagrams, for a while. */
+void holt__sim_udp_disturb(struct holt_sim *sim, const char *a, const char *b);
 /* The host's process is gone: break its streams, forget its listeners and dials. */
 void holt__sim_host_sockets_free(struct sim_host *host);
 

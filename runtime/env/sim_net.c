@@ -273,6 +273,7 @@ static struct sim_stream *new_end(struct sim_host *host, const struct sim_host *
 }
 
 void holt_sim_break(struct holt_sim *sim, const char *a, const char *b) {
+  holt__sim_udp_disturb(sim, a, b);
   struct sim_host *host = holt__sim_find_host(sim, a);
   if (host == NULL) return;
   HOLT_LIST_EACH(&host->streams, node, next) {

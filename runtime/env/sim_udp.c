@@ -1,7 +1,8 @@
 /* sim_udp.c - UDP in the machine room.
  *
  * - send: the datagram passes the bottlenecks of its way and takes a delay of its own, so datagrams may
- *   overtake each other. The faults of the way lose, repeat and hold back a share of them.
+ *   overtake each other. A delayed way holds each back by up to half as much again.
+ * - the streams of the way broke within LOSSY_US: a share of them is lost, repeated and held back.
  * - the way is cut, or the queue before a bottleneck is too long: it is lost.
  * - the receiving socket closes, or its host dies, before it arrives: it is lost.
  * - the host runs, but no socket has the port: a connected sender hears of the refusal.
@@ -12,9 +13,12 @@
 #include "base/mem.h"
 #include "env/sim_impl.h"
 
-#define QUEUE_US       1000000
-#define BUFFER_BYTES   (4u << 20)
-#define OVERHEAD_BYTES 512 /* of the buffer, for each datagram */
+#define LOSSY_US        5000000
+#define LOSSY_JITTER_US 200000
+#define LOSSY_ONE_IN    4 /* is lost; and of the others, repeated */
+#define QUEUE_US        1000000
+#define BUFFER_BYTES    (4u << 20)
+#define OVERHEAD_BYTES  512 /* of the buffer, for each datagram */
 
 struct sim_udp {
   struct holt_udp udp;
@@ -39,9 +43,9 @@ struct datagram {
   uint8_t data[];
 };
 
-void holt_sim_datagrams(struct holt_sim *sim, const char *from, const char *to,
-                        struct holt_sim_datagram_faults faults) {
-  holt__sim_way(sim, from, to)->datagram_faults = faults;
+void holt__sim_udp_disturb(struct holt_sim *sim, const char *a, const char *b) {
+  holt__sim_way(sim, a, b)->lossy_until_us = sim->now_us + LOSSY_US;
+  holt__sim_way(sim, b, a)->lossy_until_us = sim->now_us + LOSSY_US;
 }
 
 static struct sim_udp *find(struct sim_host *host, uint16_t port) {
@@ -86,10 +90,6 @@ static void propagate(struct sim_udp *to, int status, const char *from, struct h
   holt__sim_event_at(to->host->sim, &d->event, start_us + holt__sim_delay_us(to->host->sim));
 }
 
-static bool happens(struct holt_sim *sim, double share) {
-  return share > 0 && (double)holt_rand_below(&sim->rand, 1000000) < share * 1e6;
-}
-
 static bool is_congested(const struct sim_way *way, uint64_t now_us) {
   return way->link.free_us > now_us + QUEUE_US ||
          (way->uplink != NULL && way->uplink->free_us > now_us + QUEUE_US);
@@ -104,11 +104,11 @@ static int udp_send(struct holt_udp *udp, const char *to, struct holt_buf data, 
   if (rc != 0 || u->host->is_unplugged) return rc;
   holt_sim_note(sim, data);
   struct sim_way *way = holt__sim_way(sim, u->host->name, name);
-  const struct holt_sim_datagram_faults *faults = &way->datagram_faults;
   struct sim_host *target = holt__sim_find_host(sim, name);
   if (target == NULL || way->is_cut || is_congested(way, sim->now_us)) return 0;
   uint64_t start_us = holt__sim_way_occupy(way, sim->now_us, data.len) + way->delay_us;
-  if (happens(sim, faults->lost)) return 0;
+  bool is_lossy = sim->now_us < way->lossy_until_us;
+  if (is_lossy && holt_rand_below(&sim->rand, LOSSY_ONE_IN) == 0) return 0;
   snprintf(from, sizeof from, "%s:%u", u->host->name, u->port);
   struct sim_udp *receiver = find(target, port);
   if (receiver == NULL || (receiver->peer[0] != '\0' && strcmp(receiver->peer, from) != 0)) {
@@ -117,8 +117,9 @@ static int udp_send(struct holt_udp *udp, const char *to, struct holt_buf data, 
       propagate(u, HOLT_EREFUSED, "", holt_buf(NULL, 0), start_us + back->delay_us);
     return 0;
   }
-  for (int copies = happens(sim, faults->repeated) ? 2 : 1; copies > 0; copies--)
-    propagate(receiver, 0, from, data, start_us + holt_rand_below(&sim->rand, faults->jitter_us + 1));
+  uint64_t jitter_us = way->delay_us / 2 + (is_lossy ? LOSSY_JITTER_US : 0);
+  for (int copies = is_lossy && holt_rand_below(&sim->rand, LOSSY_ONE_IN) == 0 ? 2 : 1; copies > 0; copies--)
+    propagate(receiver, 0, from, data, start_us + holt_rand_below(&sim->rand, jitter_us + 1));
   return 0;
 }
 

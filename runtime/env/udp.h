@@ -17,7 +17,6 @@ typedef void (*holt_udp_cb)(void *arg, int status, struct holt_buf data, const c
 struct holt_udp_options {
   const char *address; /* borrowed */
   bool is_connected;   /* `address` is the one peer, and the port is a free one; else it is bound */
-  bool may_broadcast;
   holt_udp_cb cb;
   void *arg;
 };

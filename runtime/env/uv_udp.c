@@ -106,8 +106,7 @@ static const struct holt_udp_ops udp_ops = {
 /* 0 or a code of libuv. `address` becomes the socket's own. */
 static int start(struct uv_udp *u, const struct holt_udp_options *options, union holt_uv_address *address) {
   int len = sizeof *address, size = SYSTEM_BUFFER_BYTES;
-  int rc = options->may_broadcast ? uv_udp_set_broadcast(&u->handle, 1) : 0;
-  if (rc == 0) rc = uv_recv_buffer_size((uv_handle_t *)&u->handle, &size);
+  int rc = uv_recv_buffer_size((uv_handle_t *)&u->handle, &size);
   if (rc != 0) return rc;
   rc = options->is_connected ? uv_udp_connect(&u->handle, &address->any)
                              : uv_udp_bind(&u->handle, &address->any, 0);

@@ -4,7 +4,7 @@
 local core = require("holt.core")
 local holt = require("holt")
 
-local FILES = { "cluster", "held", "holt", "http", "journal", "node", "redis", "schedule", "system", "topology" }
+local FILES = { "cluster", "crypto", "held", "holt", "http", "journal", "node", "redis", "schedule", "system", "topology" }
 local LEFT_OUT = { ["holt.exit"] = true, ["holt.run"] = true, ["Node:leave"] = true } -- they end this script
 local ENDS = { close = true, destroy = true } -- tried last
 
@@ -24,6 +24,8 @@ local web = assert(node:http { listen = "127.0.0.1:0" })
 local objects = {
   holt = { holt }, log = { holt.log }, json = { holt.json }, errors = { holt.errors }, schema = { holt.schema }, codec = { holt.codec },
   http = { holt.http }, process = { holt.process }, file = { holt.file }, shape = { require("holt.topology") },
+  crypto = { holt.crypto }, Hash = { holt.crypto.hash("sha256") }, uuid = { holt.uuid }, base64 = { holt.base64 }, hex = { holt.hex },
+  time = { holt.time },
   Node = { node }, NodeEvents = { node.events }, Emitter = { node.events }, Service = { node:serve("s", nothing) },
   Peer = { (node:connect("nowhere")) }, Office = { node:on_leader(nothing) }, Schedule = { node:every("0 3 1 1 *", { id = "s" }, nothing) },
   Task = { holt.go(nothing) }, Timer = { holt.after(3600, nothing) }, Metric = { holt.metric("slips", "counter") },

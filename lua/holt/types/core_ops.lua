@@ -48,6 +48,43 @@ function core.to_base64(bytes) end
 ---@return string|nil bytes nil: the text is not base64.
 function core.from_base64(text) end
 
+---@param bytes string
+---@return string
+function core.to_hex(bytes) end
+
+---@param text string
+---@return string|nil bytes nil: the text is not hex.
+function core.from_hex(text) end
+
+---@param algorithm holt.HashAlgorithm
+---@param text string
+---@return string
+function core.digest(algorithm, text) end
+
+---@param algorithm holt.HashAlgorithm
+---@param key string
+---@param text string
+---@return string
+function core.hmac(algorithm, key, text) end
+
+---@class holt.CoreHash
+---@field update fun(self: holt.CoreHash, text: string)
+---@field digest fun(self: holt.CoreHash): string
+
+---@param algorithm holt.HashAlgorithm
+---@return holt.CoreHash
+function core.hash(algorithm) end
+
+---Compares in a time that depends only on the lengths.
+---@param a string
+---@param b string
+---@return boolean
+function core.is_same_secret(a, b) end
+
+---@param count integer
+---@return string
+function core.random_bytes(count) end
+
 ---Make an empty file that only this user can read.
 ---@param folder string
 ---@param name string

@@ -25,6 +25,20 @@ function core.fs(op, subject, bytes, offset, size) end
 ---@return holt.Error? err
 function core.poller(descriptor) end
 
+---@class holt.CoreUdp
+---@field receive fun(self: holt.CoreUdp, timeout?: number): string|nil, string|holt.Error Hold it in a `<close>` variable meanwhile.
+---@field send fun(self: holt.CoreUdp, data: string, to?: string): true|nil, holt.Error?
+---@field limit fun(self: holt.CoreUdp, count: integer, bytes: integer) Of its queue; both begin as 0.
+---@field counts fun(self: holt.CoreUdp): integer, integer, integer Queued, received and dropped datagrams.
+---@field close fun(self: holt.CoreUdp)
+
+---A UDP socket that is bound to an address, or connected to it.
+---@param address string An IP address with a port.
+---@param is_connected boolean
+---@return holt.CoreUdp|nil
+---@return string|holt.Error own Its address, or the error.
+function core.udp(address, is_connected) end
+
 ---The IP addresses of a host, in the order in which to try them. It waits, five seconds at most. A simulated host's is its name.
 ---@param host string A name or an IP address, without brackets.
 ---@param timeout? number

@@ -1,0 +1,186 @@
+/* udp.c - UDP sockets for Lua, each with a bounded queue of what it has received.
+ *
+ * - A datagram waits in the queue; a receive takes the oldest, or parks until one comes.
+ * - The queue is full: the new datagram is dropped and counted; a warning says so once a minute at most.
+ * - The peer of a connected socket refuses a datagram: the next receive says so, unless a send comes first.
+ * - The socket keeps the loop alive only while a task waits for it. */
+#include "env/udp.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "binding/outside.h"
+
+#define SOCKET     "holt.udp"
+#define SILENCE_MS 60000
+
+struct datagram {
+  struct holt_list node;
+  size_t len;
+  char bytes[]; /* the data, then the sender's address with its zero */
+};
+
+struct udp_socket {
+  struct holt_env *env;
+  struct holt_udp *udp; /* NULL once closed */
+  struct holt_list queue, waiters;
+  uint64_t count, bytes, count_max, bytes_max;
+  uint64_t received, dropped;
+  uint64_t warned_ms; /* 0: never */
+  int refusal;
+  char address[128];
+};
+
+static void drop(struct udp_socket *s) {
+  uint64_t now_ms = holt_env_now_ms(s->env);
+  s->dropped++;
+  if (s->count_max == 0 || (s->warned_ms != 0 && now_ms < s->warned_ms + SILENCE_MS)) return;
+  s->warned_ms = now_ms | 1;
+  holt_log(HOLT_LOG_WARN,
+           "UDP %s drops datagrams (%llu so far), as its queue is full; take them faster, or raise max_queue "
+           "and max_queue_bytes",
+           s->address, (unsigned long long)s->dropped);
+}
+
+static void on_datagram(void *arg, int status, struct holt_buf data, const char *from) {
+  struct udp_socket *s = arg;
+  if (status != 0) {
+    s->refusal = status;
+  } else if (s->count >= s->count_max || s->bytes + data.len > s->bytes_max) {
+    drop(s);
+    return;
+  } else {
+    size_t from_size = strlen(from) + 1;
+    struct datagram *d = holt_alloc(sizeof *d + data.len + from_size);
+    d->len = data.len;
+    if (data.len > 0) memcpy(d->bytes, data.data, data.len);
+    memcpy(d->bytes + data.len, from, from_size);
+    holt_list_push(&s->queue, &d->node);
+    s->count++;
+    s->bytes += data.len;
+    s->received++;
+  }
+  holt__pending_wake(&s->waiters);
+}
+
+static int go_receive(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
+  struct udp_socket *s = owner;
+  if (s->udp == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  if (s->count > 0) {
+    struct datagram *d = HOLT_CONTAINER(s->queue.next, struct datagram, node);
+    lua_pushlstring(L, d->bytes, d->len);
+    lua_pushstring(L, d->bytes + d->len);
+    holt_list_remove(&d->node);
+    s->count--;
+    s->bytes -= d->len;
+    free(d);
+    return 2;
+  }
+  if (s->refusal != 0) status = s->refusal;
+  s->refusal = 0;
+  if (status != 0) return holt_lua_fail_code(L, status);
+  holt_wait_check(L);
+  holt_udp_keep_alive(s->udp, true);
+  return holt__pend(L, &s->waiters, deadline_ms, go_receive, s);
+}
+
+/* socket:receive(timeout?) -> data, from | nil, err. Hold the socket in a <close> variable meanwhile. */
+static int l_receive(lua_State *L) {
+  return go_receive(L, luaL_checkudata(L, 1, SOCKET), 0, holt__deadline(L, 2));
+}
+
+/* __close: a receive has ended, perhaps because its task was canceled. */
+static int l_rest(lua_State *L) {
+  struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
+  if (s->udp != NULL && holt_list_is_empty(&s->waiters)) holt_udp_keep_alive(s->udp, false);
+  return 0;
+}
+
+/* socket:send(data, to?) -> true | nil, err */
+static int l_send(lua_State *L) {
+  struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
+  size_t len;
+  const char *data = luaL_checklstring(L, 2, &len), *to = luaL_optstring(L, 3, NULL);
+  struct holt_err err = {0};
+  if (s->udp == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  if (len > HOLT_UDP_BYTES_MAX) {
+    holt_err_set(&err, HOLT_ETOOLARGE, "a datagram has %d bytes at most, this one has %zu",
+                 HOLT_UDP_BYTES_MAX, len);
+    return holt_lua_fail(L, &err);
+  }
+  s->refusal = 0;
+  int rc = holt_udp_send(s->udp, to, holt_buf(data, len), &err);
+  if (rc == HOLT_EREFUSED) /* that is about an earlier datagram, and this one has not left */
+    rc = holt_udp_send(s->udp, to, holt_buf(data, len), &err);
+  if (rc != 0) return holt_lua_fail(L, &err);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
+/* socket:limit(count, bytes): of the queue. With a count of 0 it takes nothing new, and does not warn. */
+static int l_limit(lua_State *L) {
+  struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
+  s->count_max = (uint64_t)luaL_checkinteger(L, 2);
+  s->bytes_max = (uint64_t)luaL_checkinteger(L, 3);
+  return 0;
+}
+
+/* socket:counts() -> queued, received, dropped */
+static int l_counts(lua_State *L) {
+  struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
+  lua_pushinteger(L, (lua_Integer)s->count);
+  lua_pushinteger(L, (lua_Integer)s->received);
+  lua_pushinteger(L, (lua_Integer)(s->dropped + (s->udp == NULL ? 0 : holt_udp_dropped(s->udp))));
+  return 3;
+}
+
+/* What is still queued counts as dropped. */
+static int l_close(lua_State *L) {
+  struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
+  if (s->udp == NULL) return 0;
+  s->dropped += s->count + holt_udp_dropped(s->udp);
+  s->count = s->bytes = 0;
+  holt_udp_close(s->udp);
+  s->udp = NULL;
+  HOLT_LIST_EACH(&s->queue, node, next) free(HOLT_CONTAINER(node, struct datagram, node));
+  holt_list_init(&s->queue);
+  holt__pending_wake(&s->waiters);
+  return 0;
+}
+
+static int l_gc(lua_State *L) {
+  struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
+  while (holt_list_shift(&s->waiters) != NULL) continue; /* the state ends; they are canceled later */
+  return l_close(L);
+}
+
+/* udp(address, is_connected) -> socket, its address | nil, err */
+static int l_udp(lua_State *L) {
+  static const luaL_Reg methods[] = {{"receive", l_receive}, {"send", l_send},   {"limit", l_limit},
+                                     {"counts", l_counts},   {"close", l_close}, {NULL, NULL}};
+  struct holt_udp_options options = {
+      .address = luaL_checkstring(L, 1), .is_connected = lua_toboolean(L, 2), .cb = on_datagram};
+  if (luaL_getmetatable(L, SOCKET) == LUA_TNIL) {
+    holt__make_type(L, SOCKET, methods, l_gc);
+    luaL_getmetatable(L, SOCKET);
+    lua_pushcfunction(L, l_rest);
+    lua_setfield(L, -2, "__close");
+  }
+  struct udp_socket *s = options.arg = lua_newuserdatauv(L, sizeof *s, 0);
+  *s = (struct udp_socket){.env = holt_script_env(holt_script_of(L))};
+  holt_list_init(&s->queue);
+  holt_list_init(&s->waiters);
+  luaL_setmetatable(L, SOCKET);
+  struct holt_err err = {0};
+  if (holt_env_udp(s->env, &options, &s->udp, s->address, &err) != 0) return holt_lua_fail(L, &err);
+  lua_pushstring(L, s->address);
+  return 2;
+}
+
+void holt__binding_udp(lua_State *L) {
+  lua_pushcfunction(L, l_udp);
+  lua_setfield(L, -2, "udp");
+}
