@@ -9,6 +9,8 @@ local M = {}
 
 local OUTPUT_MAX = 64 * 1024 * 1024
 local TERM_GRACE = 1 -- seconds between SIGTERM and SIGKILL, when the script ends
+local LOOK = 0.02 -- seconds between two checks whether descendants have ended
+local KILL_GRACE = 0.1 -- seconds in which killed programs close their output
 local STREAM = { "string", values = { "pipe", "inherit" } }
 local SPAWN_RULES = { env = { "table" }, directory = { "string" }, stdin = STREAM, stdout = STREAM, stderr = STREAM }
 local RUN_RULES = {
@@ -82,7 +84,7 @@ function Child:kill(signal)
 end
 
 function Child:close()
-  self.process:kill("KILL")
+  self.process:kill_family("KILL")
   for _, name in ipairs({ "stdin", "stdout", "stderr" }) do
     if self[name] then
       self[name].stream:close(true)
@@ -98,6 +100,19 @@ Child.__close = Child.close
 ---@field handle holt.Child[] Weak: empty once the script has dropped the handle and its pipes.
 ---@field is_of_run boolean The top level or a background task started it.
 
+-- SIGTERM to a program and its descendants, then SIGKILL to those that go on.
+local function terminate(process)
+  local deadline = core.now() + TERM_GRACE
+  if not process:kill_family("TERM") then
+    return
+  end
+  process:wait(TERM_GRACE)
+  while process:kill_family(0) and core.now() < deadline do
+    core.sleep(LOOK)
+  end
+  process:kill_family("KILL")
+end
+
 local has_collected = false
 
 local CHILD = scope.kind({
@@ -107,8 +122,8 @@ local CHILD = scope.kind({
       has_collected = true -- the process stops once
       collectgarbage()
     end
-    if (resource.is_of_run or resource.handle[1]) and resource.process:kill("TERM") and not resource.process:wait(TERM_GRACE) then
-      resource.process:kill("KILL")
+    if resource.is_of_run or resource.handle[1] then
+      terminate(resource.process)
     end
   end,
 })
@@ -199,6 +214,15 @@ local function follow(child, input, most)
   return result
 end
 
+-- A `run` without a result kills descendants too. Those whose parent has ended are known only by the output that they hold.
+local Unfinished = {
+  __close = function(self)
+    if self.follower:status() ~= "done" and not self.process:is_running() then
+      self.process:adopt_writers()
+    end
+  end,
+}
+
 ---@param command (string|number)[]
 ---@param opts? holt.RunOptions
 ---@return holt.Exit|nil, holt.Error?
@@ -210,10 +234,15 @@ function M.run(command, opts)
     return nil, err
   end
   local most = opts.max_bytes or OUTPUT_MAX
-  local ok, result = core.go_quiet(follow, child, opts.input or "", most):join(opts.timeout)
+  local follower = core.go_quiet(follow, child, opts.input or "", most)
+  local unfinished <close> = setmetatable({ follower = follower, process = child.process }, Unfinished) -- luacheck: ignore 211
+  local ok, result = follower:join(opts.timeout)
   if not ok and result.code == "timeout" then
     local text = child:wait(0) and "%s has ended, but after %g s a program that it started still holds its output; redirect that"
       or "%s did not end within %g s, and was killed"
+    if child.process:kill_family("KILL") then
+      follower:join(KILL_GRACE)
+    end
     return errors.fail("timeout", text:format(child.name, opts.timeout))
   elseif not ok then
     return nil, result

@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "binding/outside.h"
+#include "env/family.h"
 
 #define PROCESS "holt.process"
 
@@ -21,6 +22,7 @@ struct lua_process {
   bool is_ended;
   int exit_code, signal_number;
   struct holt_list waiters;
+  struct holt_family family;
 };
 
 static const struct {
@@ -155,6 +157,7 @@ static int l_spawn(lua_State *L) {
   }
   holt__handles.processes++;
   p->pid = holt_process_pid(p->process);
+  holt_family_init(&p->family, p->process);
   struct holt__lua_stream *streams[3] = {NULL, NULL, NULL};
   for (int i = 0; i < 3; i++) {
     if (pipes[i] != NULL) streams[i] = holt__stream_adopt(pipes[i]);
@@ -204,6 +207,24 @@ static int l_process_kill(lua_State *L) {
   return 1;
 }
 
+/* process:kill_family(signal) -> whether any of them ran: the process, its descendants, and those that an
+ * earlier call has found. Signal 0 only asks. */
+static int l_process_kill_family(lua_State *L) {
+  struct lua_process *p = check_process(L);
+  int number = check_signal(L, 2);
+  if (p->process != NULL) holt_family_add(&p->family, p->pid);
+  bool is_any = holt_family_signal(&p->family, number) > 0;
+  if (!is_any && p->process != NULL) is_any = holt_process_kill(p->process, number) == 0; /* without /proc */
+  lua_pushboolean(L, is_any);
+  return 1;
+}
+
+/* process:adopt_writers(): the programs that hold its output join its family */
+static int l_process_adopt_writers(lua_State *L) {
+  holt_family_add_writers(&check_process(L)->family);
+  return 0;
+}
+
 static int l_process_pid(lua_State *L) {
   lua_pushinteger(L, check_process(L)->pid);
   return 1;
@@ -216,6 +237,7 @@ static int l_process_is_running(lua_State *L) {
 
 static int l_process_gc(lua_State *L) {
   struct lua_process *p = check_process(L);
+  holt_family_close(&p->family);
   if (p->process == NULL) return 0;
   holt_process_close(p->process);
   p->process = NULL;
@@ -242,6 +264,8 @@ static int l_process_index(lua_State *L) {
 void holt__binding_process(lua_State *L) {
   static const luaL_Reg process[] = {{"wait", l_process_wait},
                                      {"kill", l_process_kill},
+                                     {"kill_family", l_process_kill_family},
+                                     {"adopt_writers", l_process_adopt_writers},
                                      {"pid", l_process_pid},
                                      {"is_running", l_process_is_running},
                                      {NULL, NULL}};

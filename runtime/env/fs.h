@@ -14,7 +14,7 @@ enum holt_fs_op {
   HOLT_FS_READ,    /* up to `size` bytes of `fd` at `offset` into `bytes` */
   HOLT_FS_WRITE,   /* all of `bytes` to `fd` */
   HOLT_FS_SYNC,    /* `fd` */
-  HOLT_FS_REPLACE, /* `path` gets `bytes`, whole or not at all, synced; its permissions stay */
+  HOLT_FS_REPLACE, /* `path` gets `bytes`, whole or not at all, synced; owner and permissions stay */
   HOLT_FS_STAT,    /* sets `kind`, `size` and `modified_s`, and `bytes` to the path behind all links */
   HOLT_FS_LIST,    /* the names in the folder `path` into `bytes`, each with a zero behind it */
   HOLT_FS_MKDIR,

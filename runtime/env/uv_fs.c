@@ -5,10 +5,14 @@
 #include <libgen.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "env/fs.h"
 #include "env/uv_impl.h"
+
+enum { LINKS_MAX = 40 }; /* as in Linux */
 
 static int checked(int result) {
   return result < 0 ? errno : 0;
@@ -52,16 +56,52 @@ static int write_all(int fd, const struct holt_writer *bytes) {
   return 0;
 }
 
-static int replace_in(int folder, const char *path, const struct holt_fs_call *call) {
+/* These vouch for the old content. */
+static bool is_about_content(const char *attribute) {
+  return strcmp(attribute, "security.capability") == 0 || strcmp(attribute, "security.ima") == 0 ||
+         strcmp(attribute, "security.evm") == 0;
+}
+
+/* Access lists and security labels are among them. */
+static void copy_extended_attributes(const char *path, int fd) {
+  fremovexattr(fd, "system.posix_acl_access"); /* the folder's default */
+  if (listxattr(path, NULL, 0) <= 0) return;
+  char *names = holt_alloc(XATTR_LIST_MAX + XATTR_SIZE_MAX), *value = names + XATTR_LIST_MAX;
+  ssize_t len = listxattr(path, names, XATTR_LIST_MAX);
+  for (const char *name = names; name - names < len; name += strlen(name) + 1) {
+    ssize_t size = is_about_content(name) ? -1 : getxattr(path, name, value, XATTR_SIZE_MAX);
+    if (size >= 0) fsetxattr(fd, name, value, (size_t)size, 0);
+  }
+  free(names);
+}
+
+/* Give `fd` the permissions of the file at `path`, and its group, extended attributes and owner as far as
+ * this process may. The owner comes last: the other steps need a file of our own. */
+static int keep_attributes(int fd, const char *path, const struct stat *old) {
+  int refused = fchown(fd, (uid_t)-1, old->st_gid);
+  copy_extended_attributes(path, fd);
+  int error = checked(fchmod(fd, old->st_mode & 0777));
+  refused |= fchown(fd, old->st_uid, (gid_t)-1);
+  (void)refused; /* only root may give a file away */
+  return error;
+}
+
+static int replace_in(int folder, const char *path, struct holt_fs_call *call) {
   struct stat old;
   char name[32];
   bool has_old = stat(path, &old) == 0;
   if (has_old && check_regular(&old) != 0) return check_regular(&old);
   snprintf(name, sizeof name, ".holt-%016llx", (unsigned long long)call->nonce);
   int fd = openat(folder, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, has_old ? 0600 : 0666);
-  if (fd < 0) return errno;
+  if (fd < 0) {
+    int error = errno;
+    if (has_old && (error == EACCES || error == EROFS || error == ENOENT) && access(path, W_OK) == 0)
+      snprintf(call->why, sizeof call->why,
+               "its folder or mount takes no new file; holt.file.open(path, \"w\") writes in place");
+    return error;
+  }
   int error = write_all(fd, &call->bytes);
-  if (error == 0 && has_old) error = checked(fchmod(fd, old.st_mode & 0777));
+  if (error == 0 && has_old) error = keep_attributes(fd, path, &old);
   if (error == 0) error = checked(fsync(fd));
   if (error == 0) error = checked(renameat(folder, name, AT_FDCWD, path));
   if (error != 0) unlinkat(folder, name, 0);
@@ -69,13 +109,30 @@ static int replace_in(int folder, const char *path, const struct holt_fs_call *c
   return error != 0 ? error : checked(fsync(folder));
 }
 
-static int replace(const struct holt_fs_call *call) {
-  char real[PATH_MAX], copy[PATH_MAX];
-  const char *path = realpath(call->path, real) != NULL ? real : call->path; /* a link stays a link */
-  if ((size_t)snprintf(copy, sizeof copy, "%s", path) >= sizeof copy) return ENAMETOOLONG;
+/* Replace `path` by the target of its link until it is no link. The last target need not exist. */
+static int follow_links(char path[PATH_MAX]) {
+  for (int i = 0; i < LINKS_MAX; i++) {
+    char target[PATH_MAX];
+    ssize_t len = readlink(path, target, sizeof target);
+    if (len <= 0) return 0;
+    const char *slash = strrchr(path, '/');
+    size_t kept = target[0] == '/' || slash == NULL ? 0 : (size_t)(slash + 1 - path);
+    if (kept + (size_t)len >= PATH_MAX) return ENAMETOOLONG;
+    memcpy(path + kept, target, (size_t)len);
+    path[kept + (size_t)len] = '\0';
+  }
+  return ELOOP;
+}
+
+static int replace(struct holt_fs_call *call) {
+  char path[PATH_MAX], copy[PATH_MAX];
+  if ((size_t)snprintf(path, sizeof path, "%s", call->path) >= sizeof path) return ENAMETOOLONG;
+  int error = follow_links(path); /* a link stays a link */
+  if (error != 0) return error;
+  memcpy(copy, path, strlen(path) + 1);
   int folder = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (folder < 0) return errno;
-  int error = replace_in(folder, path, call);
+  error = replace_in(folder, path, call);
   close(folder);
   return error;
 }
@@ -145,12 +202,33 @@ static int code_of(int error) {
   }
 }
 
+/* NULL: the system's words say it well. */
+static const char *explain(enum holt_fs_op op, int error) {
+  switch (error) {
+  case EISDIR:
+    return "it is a folder";
+  case ENXIO:
+    return "it is no regular file";
+  case EXDEV:
+    return "they are on different mounts; copy the file, then remove it";
+  case EBUSY:
+    if (op == HOLT_FS_REPLACE)
+      return "it is a mount point; mount its folder, or write in place with holt.file.open(path, \"w\")";
+    return op == HOLT_FS_RENAME || op == HOLT_FS_REMOVE ? "a mount point cannot be moved or removed" : NULL;
+  default:
+    return NULL;
+  }
+}
+
 void holt_fs_run(struct holt_fs_call *call) {
+  call->why[0] = '\0';
   int error = run(call);
   call->code = code_of(error);
-  if (error == ENXIO || error == EISDIR)
-    snprintf(call->why, sizeof call->why, "it is %s", error == EISDIR ? "a folder" : "no regular file");
-  else if (error != 0)
+  if (error == 0 || call->why[0] != '\0') return;
+  const char *text = explain(call->op, error);
+  if (text != NULL)
+    snprintf(call->why, sizeof call->why, "%s", text);
+  else
     uv_strerror_r(uv_translate_sys_error(error), call->why, sizeof call->why);
 }
 

@@ -2,24 +2,30 @@
  *
  * A child that must not outlive us asks the kernel to kill it when we die. Children inherit only the three
  * standard streams, and the limit of open files that this process had at its start. */
+#include <fcntl.h>
 #include <linux/close_range.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "env/family.h"
 #include "env/limits.h"
 #include "env/uv_impl.h"
+
+enum { INPUT_BYTES = 256 << 10 }; /* that a child can be sent before it reads */
 
 struct holt_process {
   uv_process_t handle;
   struct holt_uv *uv;
   holt_exit_cb exit_cb;
   void *arg;
+  uint64_t outputs[2]; /* as in struct holt_family */
 };
 
 static void free_process(uv_handle_t *handle) {
@@ -51,8 +57,8 @@ static void watch_forks(void) {
   HOLT_ASSERT(rc == 0);
 }
 
-/* Input comes from a socket; output goes into a pipe, which the child can open again as /dev/stdout. `lent`
- * gets the child's ends, to be closed once it has them. */
+/* Pipes, not libuv's sockets: the child can open a pipe again as /dev/stdin or /dev/stdout. `lent` gets the
+ * child's ends, to be closed once it has them. */
 static int open_pipes(struct holt_uv *uv, const struct holt_process_options *options,
                       uv_stdio_container_t stdio[3], struct holt_uv_stream *ends[3], uv_file lent[3]) {
   const bool wanted[3] = {options->pipe_stdin, options->pipe_stdout, options->pipe_stderr};
@@ -63,22 +69,25 @@ static int open_pipes(struct holt_uv *uv, const struct holt_process_options *opt
     ends[i] = holt__uv_stream_new(uv);
     int rc = uv_pipe_init(&uv->loop, &ends[i]->h.pipe, 0);
     if (rc != 0) return rc;
-    if (i == 0) {
-      stdio[i].flags = UV_CREATE_PIPE | UV_READABLE_PIPE;
-      stdio[i].data.stream = &ends[i]->h.stream;
-      continue;
-    }
+    bool is_input = i == STDIN_FILENO;
     uv_file pair[2];
-    rc = uv_pipe(pair, UV_NONBLOCK_PIPE, 0);
+    rc = uv_pipe(pair, is_input ? 0 : UV_NONBLOCK_PIPE, is_input ? UV_NONBLOCK_PIPE : 0);
     if (rc != 0) return rc;
-    stdio[i].data.fd = lent[i] = pair[1];
-    rc = uv_pipe_open(&ends[i]->h.pipe, pair[0]);
+    uv_file ours = pair[is_input ? 1 : 0];
+    stdio[i].data.fd = lent[i] = pair[is_input ? 0 : 1];
+    if (is_input) fcntl(ours, F_SETPIPE_SZ, INPUT_BYTES); /* if that is refused, a writer waits sooner */
+    rc = uv_pipe_open(&ends[i]->h.pipe, ours);
     if (rc != 0) {
-      close(pair[0]);
+      close(ours);
       return rc;
     }
   }
   return 0;
+}
+
+static uint64_t inode_of(uv_file file) {
+  struct stat status;
+  return file >= 0 && fstat(file, &status) == 0 ? status.st_ino : 0;
 }
 
 static int spawn(struct holt_uv *uv, uv_process_t *handle, const uv_process_options_t *options,
@@ -117,6 +126,8 @@ int holt__uv_spawn(struct holt_env *env, const struct holt_process_options *opti
   };
   int rc = open_pipes(uv, options, stdio, ends, lent);
   p->handle.data = p;
+  p->outputs[0] = inode_of(lent[STDOUT_FILENO]);
+  p->outputs[1] = inode_of(lent[STDERR_FILENO]);
   bool is_begun = rc == 0;
   if (rc == 0) rc = spawn(uv, &p->handle, &uv_options, options->die_with_parent);
   for (int i = 0; i < 3; i++)
@@ -141,6 +152,10 @@ int holt__uv_spawn(struct holt_env *env, const struct holt_process_options *opti
 
 int holt_process_pid(const struct holt_process *process) {
   return process->handle.pid;
+}
+
+void holt_family_init(struct holt_family *family, const struct holt_process *process) {
+  *family = (struct holt_family){.outputs = {process->outputs[0], process->outputs[1]}};
 }
 
 int holt_process_kill(struct holt_process *process, int signal_number) {

@@ -35,6 +35,75 @@ describe("holt.process", function()
     nodes.wait_until(function() return not file.stat("/proc/" .. tonumber((file.read(path)))) end)
   end)
 
+  -- The shell notes the ids of its descendants in the file $0, then "ready".
+  local function noted(path)
+    local pids = {}
+    nodes.wait_until(function() return (file.read(path) or ""):find("ready") end)
+    for pid in file.read(path):gmatch("%d+") do
+      pids[#pids + 1] = pid
+    end
+    return pids
+  end
+
+  local function is_running(pid)
+    return (file.read(("/proc/%s/stat"):format(pid)) or ""):find("%) [^Z]") ~= nil
+  end
+
+  local function wait_for_ends(pids, count)
+    assert.equal(count, #pids)
+    for _, pid in ipairs(pids) do
+      nodes.wait_until(("%s has ended"):format(pid), function() return not is_running(pid) end)
+    end
+  end
+
+  local FAMILY = [[trap '' TERM; sh -c 'sleep 60 & echo $$ $! ready >>"$0"; wait' "$0" >/dev/null 2>&1 & trap - TERM; wait]]
+  local ORPHAN = '(sleep 60 & echo $! >>"$0"); '
+
+  it("kills the descendants of a program at its time-out, also one whose parent has ended", function()
+    local path = nodes.folder() .. "/pids"
+    assert.equal("timeout", code_of(process.run({ "sh", "-c", ORPHAN .. FAMILY, path }, { timeout = 1 })))
+    wait_for_ends(noted(path), 3)
+  end)
+
+  it("kills the descendants that hold the output of an ended program when its task is canceled", function()
+    local path = nodes.folder() .. "/pids"
+    local task = holt.go(process.run, { "sh", "-c", ORPHAN .. 'echo $$ ready >>"$0"', path })
+    local pids = noted(path)
+    nodes.wait_until(function() return not file.stat("/proc/" .. pids[2]) end)
+    task:cancel()
+    wait_for_ends(pids, 2)
+  end)
+
+  it("leaves a daemon alone that a finished program has started", function()
+    local pid = process.run({ "sh", "-c", "sleep 60 >/dev/null 2>&1 & echo $!" }, { timeout = 20 }).stdout:match("%d+")
+    assert.is_true(process.run({ "sh", "-c", 'sleep 0.1; grep -q ") [^Z]" /proc/$0/stat && kill $0', pid }).ok)
+  end)
+
+  it("ends the descendants of a program at a reload and at a stop, also those that ignore SIGTERM", function()
+    local path = nodes.folder() .. "/pids"
+    local script = 'node = require("holt").node {} require("holt").process.spawn { "sh", "-c", %q, %q }'
+    local node = nodes.start { name = "a", script = script:format(FAMILY, path) }
+    local first = noted(path)
+    assert(file.remove(path))
+    assert.equal(0, (node:holt("reload"):wait(20)))
+    local second = noted(path)
+    wait_for_ends(first, 2)
+    assert.is_true(is_running(second[2]))
+    assert.equal(0, (node:stop()))
+    wait_for_ends(second, 2)
+  end)
+
+  it("keeps a program in the process group that a terminal sends Ctrl-C to", function()
+    local group = "%) . %d+ (%d+)"
+    assert.equal(file.read("/proc/self/stat"):match(group), process.run({ "cat", "/proc/self/stat" }).stdout:match(group))
+  end)
+
+  it("gives input that a program can open by name, and takes 200 kB of it before the program reads", function()
+    assert.equal("apple\npear\n", process.run({ "sort", "/dev/stdin" }, { input = "pear\napple\n" }).stdout)
+    local child <close> = assert(process.spawn({ "sleep", "60" }))
+    assert(child.stdin:write(("x"):rep(200000), 5))
+  end)
+
   it("talks to a program line by line", function()
     local child <close> = assert(process.spawn({ "cat" }))
     assert(child.stdin:write("a\nb"))
@@ -70,6 +139,35 @@ describe("holt.file", function()
     local before <close> = assert(file.open(path))
     assert(file.write(path .. ".link", "new"))
     assert.same({ "old", "new", "640\n" }, { before:read(), file.read(path), process.run({ "stat", "-c%a", path }).stdout })
+  end)
+
+  it("writes through a link whose target does not exist yet", function()
+    local folder = nodes.folder()
+    assert(process.run({ "sh", "-c", "ln -s target second; ln -s second first; ln -s loop loop" }, { directory = folder }).ok)
+    assert(file.write(folder .. "/first", "new"))
+    assert.equal("new", file.read(folder .. "/target"))
+    assert.equal("invalid", code_of(file.write(folder .. "/loop", "new")))
+  end)
+
+  it("keeps the owner and the group of a file that it replaces", function()
+    local path = nodes.write("theirs", "old")
+    if not process.run({ "chown", "1234:4321", path }).ok then
+      return pending("it needs root")
+    end
+    assert(file.write(path, "new"))
+    assert.equal("1234:4321\n", process.run({ "stat", "-c%u:%g", path }).stdout)
+  end)
+
+  it("says that a mounted file cannot be replaced, and leaves it whole", function()
+    local outside, inside = nodes.write("outside", "old"), nodes.write("inside", "")
+    local script = nodes.write("write.lua", 'print(require("holt").file.write(..., "new"))')
+    local mounted = { "unshare", "-rm", "sh", "-c", 'mount --bind "$0" "$1" && echo bound && "$2" run "$3" -- "$1"' }
+    local said = process.run(table.move({ outside, inside, require("holt.test.program").holt, script }, 1, 4, 6, mounted))
+    if not (said and said.stdout:find("bound")) then
+      return pending("it needs a mount namespace")
+    end
+    assert.matches("it is a mount point; mount its folder", said.stdout .. said.stderr)
+    assert.equal("old", file.read(outside))
   end)
 
   it("writes to one path in the order of the calls, and closes a file behind its writes", function()

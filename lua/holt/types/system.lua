@@ -11,7 +11,7 @@ local process = {}
 
 ---@class holt.RunOptions
 ---@field input? string Its standard input. Default: empty.
----@field timeout? number Seconds until it is killed. Default: no limit.
+---@field timeout? number Seconds until it and its descendants are killed. Default: no limit.
 ---@field max_bytes? integer Of each output; beyond that it is killed. Default 64 MiB.
 ---@field env? table<string, string|false> Variables to add; false removes one.
 ---@field directory? string Where it runs.
@@ -67,7 +67,7 @@ function Child:wait(timeout) end
 ---@return holt.Error? err closed
 function Child:kill(signal) end
 
----Kill it if it still runs, and close its pipes. `<close>` does this too.
+---Kill it and its descendants if it still runs, and close its pipes. `<close>` does this too.
 function Child:close() end
 
 ---A pipe to or from a program.
