@@ -172,6 +172,14 @@ void holt_stream_hold(struct holt_stream *stream, bool is_held) {
   if (stream->ops->hold != NULL) stream->ops->hold(stream, is_held);
 }
 
+int holt_stream_shutdown(struct holt_stream *stream) {
+  return stream->ops->shutdown != NULL ? stream->ops->shutdown(stream) : HOLT_EUNSUPPORTED;
+}
+
+void holt_stream_ref(struct holt_stream *stream, bool is_referenced) {
+  if (stream->ops->ref != NULL) stream->ops->ref(stream, is_referenced);
+}
+
 void holt_stream_close(struct holt_stream *stream, bool abort) {
   stream->on_data = NULL;
   stream->on_end = NULL;

@@ -138,6 +138,11 @@ struct holt_stream_ops {
   void (*hold)(struct holt_stream *stream, bool is_held);
   /* The local IP address of the stream, "" when it has none. NULL: never has one. */
   void (*near_host)(const struct holt_stream *stream, char host[64]);
+  /* Its local port, 0 when it has none. NULL: never has one. */
+  uint16_t (*near_port)(const struct holt_stream *stream);
+  /* See holt_stream_shutdown and holt_stream_ref; NULL: it cannot. */
+  int (*shutdown)(struct holt_stream *stream);
+  void (*ref)(struct holt_stream *stream, bool is_referenced);
 };
 
 struct holt_stream {
@@ -169,8 +174,13 @@ int holt_stream_write(struct holt_stream *stream, const void *data, size_t len);
 void holt_stream_close(struct holt_stream *stream, bool abort);
 
 /* While a stream is held it delivers no data, so that the sender has to wait (back-pressure). What TLS has
- * read already is still delivered. Simulated streams and those in memory ignore this. */
+ * read already is still delivered. Streams in memory ignore this. */
 void holt_stream_hold(struct holt_stream *stream, bool is_held);
+/* Half-close: the other side reads what was written, then the end; data still arrives. Call it once, and
+ * write nothing afterwards. Errors: HOLT_EUNSUPPORTED, or the stream is broken. */
+int holt_stream_shutdown(struct holt_stream *stream);
+/* Whether waiting for data keeps the loop alive; at first it does. Data that waits to be sent always does. */
+void holt_stream_ref(struct holt_stream *stream, bool is_referenced);
 
 #define HOLT_HOST_BYTES    254 /* a host name (253 at most, RFC 1035) and its zero */
 #define HOLT_ADDRESS_BYTES 272 /* "host:port" with the longest of them */

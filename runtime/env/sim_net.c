@@ -5,7 +5,10 @@
  * back, which is how a half-open connection is noticed.
  *
  * On a way with limited bandwidth, data and the end first wait in a second queue, the sender's socket buffer.
- * They leave it a segment at a time. A cut, or a receiver that is paused, stops that. */
+ * They leave it a segment at a time. A cut, or a receiver that is paused, stops that.
+ *
+ * An end that is held keeps what arrives in a third queue, and the sender's window stays closed. A Unix
+ * socket is a port that only its own host finds, by the path. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -34,7 +37,7 @@ struct sim_stream {
   struct sim_stream *peer; /* NULL: gone */
   struct holt_list node;   /* in host->streams */
   struct sim_way *way_in, *way_out;
-  struct holt_list unsent, inbound; /* of item: both lead to this end */
+  struct holt_list unsent, inbound, held; /* of item: all lead to this end */
   struct sim_event transmit, deliver;
   size_t unsent_at;       /* bytes of the first unsent item that have left */
   uint64_t sent_until_us; /* when the last segment has passed the bottlenecks */
@@ -42,6 +45,7 @@ struct sim_stream {
   size_t in_flight; /* bytes this end sent that have not arrived */
   bool wants_writable;
   bool is_ended;
+  bool is_held;
 };
 
 struct sim_listener {
@@ -49,6 +53,7 @@ struct sim_listener {
   struct sim_host *host;
   struct holt_list node;
   uint16_t port;
+  char path[128]; /* "unix:PATH", or "" */
   holt_accept_cb cb;
   void *arg;
 };
@@ -154,6 +159,7 @@ static void clear_unsent(struct sim_stream *s) {
 static void clear_inbound(struct sim_stream *s) {
   clear_unsent(s);
   free_items(&s->inbound);
+  free_items(&s->held);
 }
 
 static void free_end(struct sim_stream *s) {
@@ -175,6 +181,15 @@ static void data_arrived(struct sim_stream *s, size_t len) {
   }
 }
 
+/* The other end is gone, so a writer need not wait: its next write fails. */
+static void release_writer(struct sim_stream *s) {
+  if (s->peer != NULL || !s->wants_writable) return;
+  struct item *item = new_item(ITEM_WRITABLE, NULL, 0);
+  item->due_us = s->sim->now_us;
+  s->wants_writable = false;
+  holt_list_push(&s->inbound, &item->node);
+}
+
 static void deliver(void *arg) {
   struct sim_stream *s = arg;
   struct holt_sim *sim = s->sim;
@@ -184,6 +199,13 @@ static void deliver(void *arg) {
     return;
   }
   holt_list_remove(&item->node);
+  if (item->kind == ITEM_FIN || item->kind == ITEM_RST) release_writer(s);
+  if (s->is_held && (item->kind == ITEM_DATA || item->kind == ITEM_FIN)) {
+    holt_list_push(&s->held, &item->node);
+    schedule(s);
+    return;
+  }
+  if (item->kind == ITEM_RST) free_items(&s->held);
   holt__sim_trace(sim, item->len << 2 | item->kind);
   if (item->kind == ITEM_DATA) data_arrived(s, item->len);
   schedule(s);
@@ -210,7 +232,7 @@ static int end_write(struct holt_stream *stream, const void *data, size_t len) {
   struct sim_stream *s = (struct sim_stream *)stream;
   struct sim_stream *peer = s->peer;
   HOLT_ASSERT(!s->wants_writable);
-  if (s->is_ended) return HOLT_ERESET;
+  if (s->is_ended && peer == NULL) return HOLT_ERESET;
   if (s->host->is_unplugged) return 0;
   holt_sim_note(s->sim, holt_buf(data, len));
   s->way_out->written_bytes += len;
@@ -252,7 +274,23 @@ static void end_close(struct holt_stream *stream, bool abort) {
   free_end(s);
 }
 
-static const struct holt_stream_ops end_ops = {.write = end_write, .close = end_close};
+static int end_shutdown(struct holt_stream *stream) {
+  struct sim_stream *s = (struct sim_stream *)stream;
+  if (s->peer != NULL && !s->host->is_unplugged) send_to(s->peer, ITEM_FIN, NULL, 0);
+  return 0;
+}
+
+static void end_hold(struct holt_stream *stream, bool is_held) {
+  struct sim_stream *s = (struct sim_stream *)stream;
+  s->is_held = is_held;
+  if (is_held || holt_list_is_empty(&s->held)) return;
+  for (struct holt_list *node; (node = holt_list_shift(&s->inbound)) != NULL;) holt_list_push(&s->held, node);
+  for (struct holt_list *node; (node = holt_list_shift(&s->held)) != NULL;) holt_list_push(&s->inbound, node);
+  schedule(s);
+}
+
+static const struct holt_stream_ops end_ops = {
+    .write = end_write, .close = end_close, .hold = end_hold, .shutdown = end_shutdown};
 
 static struct sim_stream *new_end(struct sim_host *host, const struct sim_host *other) {
   struct sim_stream *s = holt_alloc(sizeof *s);
@@ -265,6 +303,7 @@ static struct sim_stream *new_end(struct sim_host *host, const struct sim_host *
   s->way_out = holt__sim_way(host->sim, host->name, other->name);
   holt_list_init(&s->unsent);
   holt_list_init(&s->inbound);
+  holt_list_init(&s->held);
   holt_list_push(&host->streams, &s->node);
   holt__sim_event_init(&s->transmit, host, "transmit", transmit, s);
   holt__sim_event_init(&s->deliver, host, "deliver", deliver, s);
@@ -278,7 +317,7 @@ void holt_sim_break(struct holt_sim *sim, const char *a, const char *b) {
   if (host == NULL) return;
   HOLT_LIST_EACH(&host->streams, node, next) {
     struct sim_stream *s = HOLT_CONTAINER(node, struct sim_stream, node);
-    if (strcmp(s->peer_host, b) != 0 || s->is_ended) continue;
+    if (strcmp(s->peer_host, b) != 0 || (s->is_ended && s->peer == NULL)) continue;
     struct sim_stream *ends[2] = {s, s->peer};
     if (s->peer != NULL) s->peer->peer = NULL;
     s->peer = NULL;
@@ -301,12 +340,29 @@ static struct sim_listener *find_listener(struct sim_host *host, uint16_t port) 
   return NULL;
 }
 
+static bool is_path(const char *address) {
+  return strncmp(address, "unix:", 5) == 0;
+}
+
+/* As holt_address_split. The port of a Unix socket is that of its listener, or 0. */
+static int split(struct sim_host *host, const char *address, char name[HOLT_HOST_BYTES], uint16_t *port,
+                 struct holt_err *err) {
+  if (!is_path(address)) return holt_address_split(address, name, port, err);
+  snprintf(name, HOLT_HOST_BYTES, "%s", host->name);
+  *port = 0;
+  HOLT_LIST_EACH(&host->listeners, node, next) {
+    const struct sim_listener *l = HOLT_CONTAINER(node, struct sim_listener, node);
+    if (strcmp(l->path, address) == 0) *port = l->port;
+  }
+  return 0;
+}
+
 int holt__sim_listen(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
                      struct holt_listener **out, char actual[128], struct holt_err *err) {
   struct sim_host *host = (struct sim_host *)env;
   char name[HOLT_HOST_BYTES];
   uint16_t port;
-  int rc = holt_address_split(address, name, &port, err);
+  int rc = split(host, address, name, &port, err);
   if (rc != 0) return rc;
   if (port == 0) port = host->next_port++;
   if (find_listener(host, port) != NULL)
@@ -315,6 +371,8 @@ int holt__sim_listen(struct holt_env *env, const char *address, holt_accept_cb c
   *l = (struct sim_listener){.listener.env = env, .host = host, .port = port, .cb = cb, .arg = arg};
   holt_list_push(&host->listeners, &l->node);
   if (actual != NULL) snprintf(actual, 128, "%s:%u", host->name, port);
+  if (is_path(address)) snprintf(l->path, sizeof l->path, "%s", address);
+  if (is_path(address) && actual != NULL) memcpy(actual, l->path, sizeof l->path);
   *out = &l->listener;
   return 0;
 }
@@ -375,7 +433,7 @@ static void dial_step(void *arg) {
   struct holt_sim *sim = d->host->sim;
   char name[HOLT_HOST_BYTES];
   uint16_t port;
-  if (d->end != NULL || holt_address_split(d->address, name, &port, &d->err) != 0) {
+  if (d->end != NULL || split(d->host, d->address, name, &port, &d->err) != 0) {
     dial_done(d);
     return;
   }

@@ -73,6 +73,7 @@ struct holt_uv_stream {
   char *dialled;      /* the address that led here, when its name has others; else NULL */
   uint64_t full_turn; /* the turn that filled the read buffer last */
   bool is_closing;    /* holt_stream_close was called */
+  bool is_shutting;   /* `shutdown` is in use */
   bool is_handle_closing;
   bool is_reading;
   bool is_held; /* reading is paused by holt_stream_hold */

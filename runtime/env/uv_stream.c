@@ -7,6 +7,7 @@
  * told by the next write.
  * - close: abort closes at once (TCP resets); otherwise what is pending is sent, then a shutdown, bounded by
  * a timer of five seconds. Memory is freed when libuv has let go of every handle. */
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -83,7 +84,17 @@ static void on_linger(uv_timer_t *timer) {
 
 static void on_shutdown(uv_shutdown_t *request, int status) {
   (void)status;
-  close_handles(HOLT_CONTAINER(request, struct holt_uv_stream, shutdown));
+  struct holt_uv_stream *s = HOLT_CONTAINER(request, struct holt_uv_stream, shutdown);
+  s->is_shutting = false;
+  if (s->is_closing) close_handles(s);
+}
+
+static int stream_shutdown(struct holt_stream *stream) {
+  struct holt_uv_stream *s = (struct holt_uv_stream *)stream;
+  if (s->is_shutting) return 0;
+  int rc = uv_shutdown(&s->shutdown, &s->h.stream, on_shutdown);
+  s->is_shutting = rc == 0;
+  return rc == 0 ? 0 : holt__uv_code(rc);
 }
 
 static void stream_close(struct holt_stream *stream, bool abort) {
@@ -94,7 +105,7 @@ static void stream_close(struct holt_stream *stream, bool abort) {
   s->is_reading = false;
   if (abort || s->is_file)
     reset_handles(s);
-  else if (s->uv->is_closing || uv_shutdown(&s->shutdown, &s->h.stream, on_shutdown) != 0)
+  else if (s->uv->is_closing || stream_shutdown(stream) != 0)
     close_handles(s);
   else
     uv_timer_start(&s->linger, on_linger, LINGER_MS, 0);
@@ -114,6 +125,15 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf) {
   *buf = uv_buf_init((char *)s->uv->read_buffer, had_its_turn ? 0 : sizeof s->uv->read_buffer);
 }
 
+/* libuv takes a hang-up behind a short read for the end, also when it is a reset. */
+static bool was_reset(const struct holt_uv_stream *s) {
+  uv_os_fd_t fd;
+  int error = 0;
+  socklen_t len = sizeof error;
+  return s->h.handle.type == UV_TCP && uv_fileno(&s->h.handle, &fd) == 0 &&
+         getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) == 0 && error == ECONNRESET;
+}
+
 static void on_read(uv_stream_t *handle, ssize_t count, const uv_buf_t *buf) {
   struct holt_uv_stream *s = handle->data;
   if (count == UV_ENOBUFS) return;
@@ -126,7 +146,7 @@ static void on_read(uv_stream_t *handle, ssize_t count, const uv_buf_t *buf) {
   } else if (count < 0) {
     uv_read_stop(handle);
     s->is_reading = false;
-    holt__stream_end(&s->stream, holt__uv_code((int)count));
+    holt__stream_end(&s->stream, count == UV_EOF && was_reset(s) ? HOLT_ERESET : holt__uv_code((int)count));
   }
 }
 
@@ -141,6 +161,22 @@ static void stream_near_host(const struct holt_stream *stream, char host[64]) {
   static const char mapped[] = "::ffff:"; /* IPv4 on a dual-stack socket */
   if (strncmp(host, mapped, sizeof mapped - 1) == 0 && strchr(host, '.') != NULL)
     memmove(host, host + sizeof mapped - 1, strlen(host) - (sizeof mapped - 1) + 1);
+}
+
+static uint16_t stream_near_port(const struct holt_stream *stream) {
+  const struct holt_uv_stream *s = (const struct holt_uv_stream *)stream;
+  union holt_uv_address near = {.v6 = {0}};
+  int len = sizeof near;
+  if (s->h.handle.type != UV_TCP || uv_tcp_getsockname(&s->h.tcp, &near.any, &len) != 0) return 0;
+  return ntohs(near.any.sa_family == AF_INET6 ? near.v6.sin6_port : near.v4.sin_port);
+}
+
+static void stream_ref(struct holt_stream *stream, bool is_referenced) {
+  struct holt_uv_stream *s = (struct holt_uv_stream *)stream;
+  if (is_referenced)
+    uv_ref(&s->h.handle);
+  else
+    uv_unref(&s->h.handle);
 }
 
 static void stream_hold(struct holt_stream *stream, bool is_held) {
@@ -159,7 +195,10 @@ static const struct holt_stream_ops stream_ops = {.write = stream_write,
                                                   .close = stream_close,
                                                   .shun = holt__uv_shun,
                                                   .hold = stream_hold,
-                                                  .near_host = stream_near_host};
+                                                  .near_host = stream_near_host,
+                                                  .near_port = stream_near_port,
+                                                  .shutdown = stream_shutdown,
+                                                  .ref = stream_ref};
 
 struct holt_uv_stream *holt__uv_stream_new(struct holt_uv *uv) {
   struct holt_uv_stream *s = holt_alloc(sizeof *s);
