@@ -5,32 +5,19 @@
  * - The other side ends: what is gathered can still be read, then end_of_stream.
  * - A paced stream, such as standard input, is paused while HOLD_MAX bytes wait: it is read on demand.
  *
- * Nobody reads and more than UNREAD_MAX bytes have come: the stream is cut and reads say buffer_full. The box
- * in Lua is one pointer; the struct lives until the collector takes the box or close() lets go of the stream
- * inside. */
+ * Nobody reads and more than HOLT__UNREAD_MAX bytes have come: the stream is cut and reads say buffer_full.
+ * The box in Lua is one pointer; the struct lives until the collector takes the box or close() lets go of the
+ * stream inside. */
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "binding/outside.h"
+#include "binding/stream_impl.h"
 #include "transport/tls.h"
 
-#define UNREAD_MAX  (256u * 1024 * 1024)
 #define HOLD_MAX    (64u << 10)
 #define BACKLOG_MAX 1024 /* connections nobody has accepted yet */
 #define STREAM      "holt.stream"
 #define LISTENER    "holt.listener"
-
-struct holt__lua_stream {
-  struct holt_list node;      /* among the accepted ones of a listener */
-  struct holt_stream *stream; /* NULL once closed */
-  struct holt_writer in;
-  size_t start, scanned; /* bytes [start, len) are unread; no newline before `scanned` */
-  int end;               /* 0 while more may come */
-  bool is_choked;
-  bool is_paced; /* paused at HOLD_MAX */
-  struct holt_list readers, writers;
-  char peer[128];
-};
 
 /* --- The stream itself ---------------------------------------------------------------------------- */
 
@@ -46,7 +33,7 @@ static void let_go(struct holt__lua_stream *s, bool abort, int why) {
 
 static void on_data(void *arg, const uint8_t *data, size_t len) {
   struct holt__lua_stream *s = arg;
-  if (s->in.len - s->start + len > UNREAD_MAX) {
+  if (s->in.len - s->start + len > HOLT__UNREAD_MAX) {
     let_go(s, true, HOLT_EFULL);
     return;
   }
@@ -57,6 +44,7 @@ static void on_data(void *arg, const uint8_t *data, size_t len) {
     s->start = 0;
   }
   holt_write_bytes(&s->in, data, len);
+  s->received += len;
   if (s->is_paced && s->in.len - s->start > HOLD_MAX) holt_stream_hold(s->stream, true);
   holt__pending_wake(&s->readers);
 }
@@ -64,6 +52,7 @@ static void on_data(void *arg, const uint8_t *data, size_t len) {
 static void on_end(void *arg, int status) {
   struct holt__lua_stream *s = arg;
   s->end = status;
+  if (s->tls != NULL && status != HOLT_EEOF) s->why = holt_strdup(s->stream->why);
   if (status != HOLT_EEOF) let_go(s, true, status);
   holt__pending_wake(&s->readers);
 }
@@ -74,17 +63,21 @@ static void on_writable(void *arg) {
   holt__pending_wake(&s->writers);
 }
 
-struct holt__lua_stream *holt__stream_adopt(struct holt_stream *stream) {
-  struct holt__lua_stream *s = holt_alloc(sizeof *s);
+void holt__stream_attach(struct holt__lua_stream *s, struct holt_stream *stream) {
   s->stream = stream;
-  holt_list_init(&s->node);
-  holt_list_init(&s->readers);
-  holt_list_init(&s->writers);
-  memcpy(s->peer, stream->peer, sizeof s->peer);
   stream->on_data = on_data;
   stream->on_end = on_end;
   stream->on_writable = on_writable;
   stream->arg = s;
+}
+
+struct holt__lua_stream *holt__stream_adopt(struct holt_stream *stream) {
+  struct holt__lua_stream *s = holt_alloc(sizeof *s);
+  holt_list_init(&s->node);
+  holt_list_init(&s->readers);
+  holt_list_init(&s->writers);
+  memcpy(s->peer, stream->peer, sizeof s->peer);
+  holt__stream_attach(s, stream);
   holt__handles.streams++;
   return s;
 }
@@ -102,6 +95,8 @@ void holt__stream_drop(struct holt__lua_stream *s) {
   forget_all(&s->writers);
   holt_list_remove(&s->node);
   holt_writer_free(&s->in);
+  holt__tls_context_release(s->tls);
+  free(s->why);
   free(s);
 }
 
@@ -111,7 +106,7 @@ void holt__stream_push(lua_State *L, struct holt__lua_stream *s) {
   luaL_setmetatable(L, STREAM);
 }
 
-static struct holt__lua_stream *check_stream(lua_State *L) {
+struct holt__lua_stream *holt__stream_check(lua_State *L) {
   struct holt__lua_stream **box = luaL_checkudata(L, 1, STREAM);
   luaL_argcheck(L, *box != NULL, 1, "stream has been collected");
   return *box;
@@ -125,7 +120,7 @@ static int l_stream_gc(lua_State *L) {
 }
 
 static int l_stream_close(lua_State *L) {
-  struct holt__lua_stream *s = check_stream(L);
+  struct holt__lua_stream *s = holt__stream_check(L);
   let_go(s, lua_toboolean(L, 2), HOLT_ECLOSED);
   if (!s->is_paced) return 0;
   holt_writer_free(&s->in); /* the collector does not know of this memory, and may come late */
@@ -134,27 +129,28 @@ static int l_stream_close(lua_State *L) {
 }
 
 static int l_stream_pace(lua_State *L) {
-  check_stream(L)->is_paced = true;
+  holt__stream_check(L)->is_paced = true;
   return 0;
 }
 
 /* stream:hold(): nothing more arrives, and the stream keeps no loop alive, until a read has to wait */
 static int l_stream_hold(lua_State *L) {
-  struct holt__lua_stream *s = check_stream(L);
+  struct holt__lua_stream *s = holt__stream_check(L);
   if (s->stream != NULL && holt_list_is_empty(&s->readers)) holt_stream_hold(s->stream, true);
   return 0;
 }
 
 static int l_stream_peer(lua_State *L) {
-  lua_pushstring(L, check_stream(L)->peer);
+  lua_pushstring(L, holt__stream_check(L)->peer);
   return 1;
 }
 
 /* --- Reading -------------------------------------------------------------------------------------- */
 
-static void take(lua_State *L, struct holt__lua_stream *s, size_t len, size_t skip) {
+void holt__stream_take(lua_State *L, struct holt__lua_stream *s, size_t len, size_t skip) {
   lua_pushlstring(L, (const char *)s->in.data + s->start, len);
   s->start += len + skip;
+  s->searched = 0;
   if (s->scanned < s->start) s->scanned = s->start;
   if (s->start < s->in.len) return;
   s->start = s->scanned = s->in.len = 0;
@@ -164,7 +160,12 @@ static void take(lua_State *L, struct holt__lua_stream *s, size_t len, size_t sk
   }
 }
 
-static int fail_end(lua_State *L, struct holt__lua_stream *s, int status) {
+int holt__stream_fail(lua_State *L, struct holt__lua_stream *s, int status) {
+  if (status == 0 && s->why != NULL) {
+    struct holt_err err;
+    holt_err_set(&err, s->end, "%s", s->why);
+    return holt_lua_fail(L, &err);
+  }
   return holt_lua_fail_code(L, status != 0 ? status : s->end != 0 ? s->end : HOLT_ECLOSED);
 }
 
@@ -173,17 +174,17 @@ static int go_read(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
   size_t left = s->in.len - s->start;
   if (left > 0 && s->end != HOLT_ECLOSED) {
     lua_Integer most = luaL_optinteger(L, 2, 1 << 20);
-    take(L, s, left < (size_t)most ? left : (size_t)most, 0);
+    holt__stream_take(L, s, left < (size_t)most ? left : (size_t)most, 0);
     return 1;
   }
-  if (status != 0 || s->end != 0 || s->stream == NULL) return fail_end(L, s, status);
+  if (status != 0 || s->end != 0 || s->stream == NULL) return holt__stream_fail(L, s, status);
   holt_stream_hold(s->stream, false);
   return holt__pend(L, &s->readers, deadline_ms, go_read, s);
 }
 
 /* stream:read(most?, timeout?) */
 static int l_stream_read(lua_State *L) {
-  struct holt__lua_stream *s = check_stream(L);
+  struct holt__lua_stream *s = holt__stream_check(L);
   luaL_argcheck(L, luaL_optinteger(L, 2, 1) > 0, 2, "a number of bytes above 0 was expected");
   return go_read(L, s, 0, holt__deadline(L, 3));
 }
@@ -194,23 +195,23 @@ static int go_read_line(lua_State *L, void *owner, int status, uint64_t deadline
     size_t left = s->in.len - s->scanned;
     const uint8_t *newline = left == 0 ? NULL : memchr(s->in.data + s->scanned, '\n', left);
     if (newline != NULL) {
-      take(L, s, (size_t)(newline - s->in.data) - s->start, 1);
+      holt__stream_take(L, s, (size_t)(newline - s->in.data) - s->start, 1);
       return 1;
     }
     s->scanned = s->in.len;
     if (s->end != 0 && s->in.len > s->start) { /* the last line needs no newline */
-      take(L, s, s->in.len - s->start, 0);
+      holt__stream_take(L, s, s->in.len - s->start, 0);
       return 1;
     }
   }
-  if (status != 0 || s->end != 0 || s->stream == NULL) return fail_end(L, s, status);
+  if (status != 0 || s->end != 0 || s->stream == NULL) return holt__stream_fail(L, s, status);
   holt_stream_hold(s->stream, false);
   return holt__pend(L, &s->readers, deadline_ms, go_read_line, s);
 }
 
 /* stream:read_line(timeout?) */
 static int l_stream_read_line(lua_State *L) {
-  struct holt__lua_stream *s = check_stream(L);
+  struct holt__lua_stream *s = holt__stream_check(L);
   return go_read_line(L, s, 0, holt__deadline(L, 2));
 }
 
@@ -220,7 +221,8 @@ static int go_write(lua_State *L, void *owner, int status, uint64_t deadline_ms)
   struct holt__lua_stream *s = owner;
   size_t len;
   const char *text = luaL_checklstring(L, 2, &len);
-  if (s->stream == NULL || (s->end != 0 && s->end != HOLT_EEOF)) return fail_end(L, s, 0);
+  if (s->stream == NULL || (s->end != 0 && s->end != HOLT_EEOF)) return holt__stream_fail(L, s, 0);
+  if (s->is_shut) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (s->is_choked) {
     if (status != 0) return holt_lua_fail_code(L, status);
     return holt__pend(L, &s->writers, deadline_ms, go_write, s);
@@ -234,7 +236,7 @@ static int go_write(lua_State *L, void *owner, int status, uint64_t deadline_ms)
 
 /* stream:write(text, timeout?) */
 static int l_stream_write(lua_State *L) {
-  struct holt__lua_stream *s = check_stream(L);
+  struct holt__lua_stream *s = holt__stream_check(L);
   luaL_checkstring(L, 2);
   return go_write(L, s, 0, holt__deadline(L, 3));
 }
@@ -309,6 +311,7 @@ struct lua_listener {
   struct holt_transport *tls;     /* NULL: plain. Its streams keep the listener from the collector */
   struct holt_list accepted;      /* of struct holt__lua_stream */
   unsigned count;
+  bool is_paced; /* its streams are, also before Lua takes them */
   struct holt_list waiters;
   char address[128];
 };
@@ -321,6 +324,7 @@ static void on_accept(void *arg, struct holt_stream *stream) {
   }
   struct holt__lua_stream *s =
       holt__stream_adopt(l->tls != NULL ? holt_transport_tls_accept(l->tls, stream) : stream);
+  s->is_paced = l->is_paced;
   holt_list_push(&l->accepted, &s->node);
   l->count++;
   holt__pending_wake(&l->waiters);
@@ -386,6 +390,11 @@ static int l_listener_accept(lua_State *L) {
   return go_accept(L, check_listener(L), 0, holt__deadline(L, 2));
 }
 
+static int l_listener_pace(lua_State *L) {
+  check_listener(L)->is_paced = true;
+  return 0;
+}
+
 static int l_listener_address(lua_State *L) {
   lua_pushstring(L, check_listener(L)->address);
   return 1;
@@ -436,16 +445,21 @@ void holt__make_type(lua_State *L, const char *name, const luaL_Reg *methods, lu
   lua_pop(L, 1);
 }
 
+void holt__stream_add_methods(lua_State *L, const luaL_Reg *methods) {
+  luaL_getmetatable(L, STREAM);
+  lua_getfield(L, -1, "__index");
+  luaL_setfuncs(L, methods, 0);
+  lua_pop(L, 2);
+}
+
 void holt__binding_stream(lua_State *L) {
   static const luaL_Reg stream[] = {{"read", l_stream_read},   {"read_line", l_stream_read_line},
                                     {"write", l_stream_write}, {"close", l_stream_close},
                                     {"peer", l_stream_peer},   {"pace", l_stream_pace},
                                     {"hold", l_stream_hold},   {NULL, NULL}};
-  static const luaL_Reg listener[] = {{"accept", l_listener_accept},
-                                      {"close", l_listener_close},
-                                      {"address", l_listener_address},
-                                      {"secure", l_listener_secure},
-                                      {NULL, NULL}};
+  static const luaL_Reg listener[] = {{"accept", l_listener_accept},   {"close", l_listener_close},
+                                      {"address", l_listener_address}, {"secure", l_listener_secure},
+                                      {"pace", l_listener_pace},       {NULL, NULL}};
   static const luaL_Reg none[] = {{NULL, NULL}};
   static const luaL_Reg functions[] = {{"connect", l_connect},
                                        {"listen", l_listen},
@@ -456,4 +470,6 @@ void holt__binding_stream(lua_State *L) {
   holt__make_type(L, LISTENER, listener, l_listener_gc);
   holt__make_type(L, "holt.dial", none, l_dial_gc);
   luaL_setfuncs(L, functions, 0);
+  holt__binding_stream_socket(L);
+  holt__binding_stream_tls(L);
 }

@@ -96,6 +96,16 @@ static int64_t now_s(struct holt_env *env) {
   return (int64_t)holt_env_wall_s(env);
 }
 
+static struct holt_tls *tls_new(struct holt_env *env, struct holt_tls_keys *keys) {
+  struct holt_tls *tls = holt_alloc(sizeof *tls);
+  tls->transport = (struct holt_transport){.ops = &tls_ops, .env = env};
+  tls->tcp = holt_transport_tcp(env);
+  tls->keys = keys;
+  tls->method = holt__tls_bio_method();
+  holt_list_init(&tls->streams);
+  return tls;
+}
+
 int holt_transport_tls(struct holt_env *env, const struct holt_tls_config *config,
                        struct holt_transport **out, struct holt_err *err) {
   struct holt_tls_keys *keys = NULL;
@@ -106,16 +116,29 @@ int holt_transport_tls(struct holt_env *env, const struct holt_tls_config *confi
     if (config->from != NULL) holt_err_prefix(err, "%s", config->from);
     return rc;
   }
-  struct holt_tls *tls = holt_alloc(sizeof *tls);
-  tls->transport = (struct holt_transport){.ops = &tls_ops, .env = env};
-  tls->tcp = holt_transport_tcp(env);
-  tls->keys = keys;
+  struct holt_tls *tls = tls_new(env, keys);
   tls->accept_plain = config->accept_plain;
   tls->is_web = config->is_web;
-  tls->method = holt__tls_bio_method();
-  holt_list_init(&tls->streams);
   *out = &tls->transport;
   return 0;
+}
+
+int holt_transport_tls_for_sockets(struct holt_env *env, const struct holt_tls_socket_config *config,
+                                   struct holt_transport **out, struct holt_err *err) {
+  struct holt_tls_keys *keys = NULL;
+  int rc = holt__tls_keys_for_sockets(config, &keys, err);
+  if (rc != 0) return rc;
+  struct holt_tls *tls = tls_new(env, keys);
+  tls->is_for_sockets = true;
+  *out = &tls->transport;
+  return 0;
+}
+
+struct holt_stream *holt_transport_tls_start(struct holt_transport *transport, struct holt_stream *stream,
+                                             const char *name) {
+  struct holt_tls *tls = (struct holt_tls *)transport;
+  HOLT_ASSERT(tls->is_for_sockets);
+  return holt__tls_stream_new(tls, stream, name);
 }
 
 int holt_transport_tls_renew(struct holt_transport *transport, const char *name, struct holt_buf text,

@@ -27,6 +27,27 @@ int holt_transport_tls_renew(struct holt_transport *transport, const char *name,
                              struct holt_err *err);
 /* TLS over a connection that came in, which is taken. Set the callbacks of the result at once. */
 struct holt_stream *holt_transport_tls_accept(struct holt_transport *transport, struct holt_stream *stream);
+
+/* TLS with other programs, for the sockets of scripts: versions 1.2 and 1.3. All is borrowed until return. */
+struct holt_tls_socket_config {
+  struct holt_buf keys;      /* PEM with a certificate and its private key; empty: it shows none */
+  struct holt_buf authority; /* PEM: the other side needs a certificate of one of these */
+  const char *bundle;        /* or of this file of the system; with neither, nothing is verified */
+};
+
+/* A transport for holt_transport_tls_start only. Errors, with a sentence: HOLT_EINVAL, HOLT_ECORRUPT,
+ * HOLT_ETOOLARGE. */
+int holt_transport_tls_for_sockets(struct holt_env *env, const struct holt_tls_socket_config *config,
+                                   struct holt_transport **out, struct holt_err *err);
+/* Begin TLS on an open connection, which is taken and must be writable: as the client of the host or IP
+ * address `name`, or as the server if that is NULL. Set the callbacks of the result at once, and write
+ * nothing before its on_writable, which says that the handshake is finished. Its `identity` is that of a
+ * verified certificate. */
+struct holt_stream *holt_transport_tls_start(struct holt_transport *transport, struct holt_stream *stream,
+                                             const char *name);
+/* Of a result of holt_transport_tls_start, after the handshake: "TLSv1.3". Static. */
+const char *holt_transport_tls_version(const struct holt_stream *stream);
+
 /* Which node the keys are for, and until when (seconds since 1970). Borrowed until the next renewal. */
 const struct holt_identity *holt_transport_tls_identity(const struct holt_transport *transport);
 

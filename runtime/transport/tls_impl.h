@@ -24,6 +24,9 @@ struct holt_tls_keys {
 };
 
 int holt__tls_keys_new(struct holt_buf pem, bool is_web, struct holt_tls_keys **out, struct holt_err *err);
+/* Its `identity` is NULL without a certificate. */
+int holt__tls_keys_for_sockets(const struct holt_tls_socket_config *config, struct holt_tls_keys **out,
+                               struct holt_err *err);
 /* HOLT_EEXPIRED or HOLT_EREVOKED: other nodes would refuse the node's own certificate. */
 int holt__tls_keys_check(const struct holt_tls_keys *keys, int64_t now_s, struct holt_err *err);
 void holt__tls_keys_free(struct holt_tls_keys *keys);
@@ -55,6 +58,9 @@ void holt__tls_verdict_clear(struct holt_tls_verdict *verdict);
 int holt__tls_why_refused(const struct holt_tls_verdict *verdict, struct holt_err *err);
 /* The code and sentence of any other error of OpenSSL, alerts of the other side included. */
 int holt__tls_why_failed(unsigned long error, struct holt_err *err);
+/* Both for a socket of a script. `name` is the server's, NULL on the server. */
+int holt__tls_why_socket_failed(const struct holt_tls_verdict *verdict, unsigned long error, const char *name,
+                                struct holt_err *err);
 
 /* --- tls_stream.c --------------------------------------------------------------------------------- */
 
@@ -63,6 +69,7 @@ struct holt_tls {
   struct holt_transport *tcp;
   struct holt_tls_keys *keys;
   bool accept_plain, is_web;
+  bool is_for_sockets; /* the other side is any program, not a node or a browser */
   struct holt_list streams;
   uint64_t partings_since_ms; /* see tls_stream.c */
   unsigned partings;          /* since then */

@@ -240,6 +240,51 @@ int holt__tls_keys_new(struct holt_buf text, bool is_web, struct holt_tls_keys *
   return 0;
 }
 
+/* A text without authorities names the very certificates to accept, such as a self-signed one. */
+static int trust_text(X509_STORE *store, struct holt_buf text, struct holt_err *err) {
+  struct holt_pem pem;
+  int rc = holt_pem_read(text, &pem, err);
+  if (rc != 0) return rc;
+  int count = sk_X509_num(pem.certificates);
+  if (trust(store, &pem) == 0)
+    for (int i = 0; i < count; i++) X509_STORE_add_cert(store, sk_X509_value(pem.certificates, i));
+  holt_pem_free(&pem);
+  return count > 0 ? 0 : holt_err_set(err, HOLT_EINVAL, "there is no certificate in it");
+}
+
+/* The store is a new one: authorities in the text of the keys are not trusted. */
+static int set_verification(SSL_CTX *context, const struct holt_tls_socket_config *config,
+                            struct holt_err *err) {
+  if (config->authority.data == NULL && config->bundle == NULL) return 0;
+  X509_STORE *store = X509_STORE_new();
+  HOLT_ASSERT(store != NULL);
+  SSL_CTX_set_cert_store(context, store);
+  SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, holt__tls_on_verify);
+  if (config->authority.data != NULL) return trust_text(store, config->authority, err);
+  if (X509_STORE_load_file(store, config->bundle) == 1) return 0;
+  return holt_err_set(err, HOLT_EINVAL, "no certificates can be read from it");
+}
+
+int holt__tls_keys_for_sockets(const struct holt_tls_socket_config *config, struct holt_tls_keys **out,
+                               struct holt_err *err) {
+  struct holt_tls_keys *keys = NULL;
+  if (config->keys.data != NULL) {
+    int rc = holt__tls_keys_new(config->keys, true, &keys, err);
+    if (rc != 0) return rc;
+  } else {
+    keys = holt_alloc(sizeof *keys);
+    keys->context = new_context(true);
+  }
+  int rc = set_verification(keys->context, config, err);
+  ERR_clear_error();
+  if (rc != 0) {
+    holt__tls_keys_free(keys);
+    return rc;
+  }
+  *out = keys;
+  return 0;
+}
+
 void holt__tls_keys_free(struct holt_tls_keys *keys) {
   if (keys == NULL) return;
   holt_identity_release(keys->identity);

@@ -12,8 +12,10 @@
  * - closed politely before the other side has said anything, with words in `early` (too many connections):
  * the stream goes on without its owner until TLS has taken them to the other side. At most PARTINGS_A_SECOND
  * do, for PARTING_MS: the limit that turns nodes away also saves their handshakes.
+ * - a socket of a script: plain bytes are an error, and on_writable tells the end of the handshake.
  * - on_end and put-off on_writable are told on a later turn. */
 #include <openssl/err.h>
+#include <openssl/x509v3.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -41,7 +43,7 @@ struct tls_stream {
   struct holt_stream *inner;
   SSL *ssl;
   enum state state;
-  char *address; /* that was dialled, NULL: the connection came in */
+  char *address; /* that was dialled, or a socket's server name; NULL: the connection came in */
   struct holt_transport_handle *dial;
   uint8_t head[HEAD_BYTES]; /* the first bytes, until there are enough */
   size_t head_len;
@@ -53,6 +55,7 @@ struct tls_stream {
   bool is_telling;         /* in on_data of the owner */
   bool is_closed;          /* by the owner, within that */
   bool has_alerted;        /* the other side must get an alert before the end */
+  bool owes_shutdown;      /* to `inner`, behind `held` */
   bool is_parting;         /* has no owner: ends when `early` is sent, or at `timer` */
   struct holt_timer timer; /* runs only then */
   uint64_t records;
@@ -94,12 +97,23 @@ static long bio_control(BIO *bio, int command, long number, void *pointer) {
 }
 
 BIO_METHOD *holt__tls_bio_method(void) {
-  BIO_METHOD *method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "holt");
+  /* No index of BIO_get_new_index: a process has few of them, and nothing looks for this type. */
+  BIO_METHOD *method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "holt");
   HOLT_ASSERT(method != NULL);
   BIO_meth_set_read(method, bio_read);
   BIO_meth_set_write(method, bio_write);
   BIO_meth_set_ctrl(method, bio_control);
   return method;
+}
+
+/* The certificate must be for this name. SNI takes host names only (RFC 6066, section 3). */
+static void expect_name(SSL *ssl, char *name) {
+  X509_VERIFY_PARAM *param = SSL_get0_param(ssl);
+  if (X509_VERIFY_PARAM_set1_ip_asc(param, name) == 1) return;
+  X509_VERIFY_PARAM_set_hostflags(param, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+  int rc = X509_VERIFY_PARAM_set1_host(param, name, 0);
+  HOLT_ASSERT(rc == 1);
+  SSL_set_tlsext_host_name(ssl, name);
 }
 
 static void start_tls(struct tls_stream *s) {
@@ -112,6 +126,7 @@ static void start_tls(struct tls_stream *s) {
   SSL_set_bio(s->ssl, bio, bio);
   SSL_set_app_data(s->ssl, &s->verdict);
   X509_VERIFY_PARAM_set_time(SSL_get0_param(s->ssl), (time_t)holt_env_wall_s(s->tls->transport.env));
+  if (s->address != NULL && s->tls->is_for_sockets) expect_name(s->ssl, s->address);
   if (s->address != NULL)
     SSL_set_connect_state(s->ssl);
   else
@@ -156,7 +171,9 @@ static void break_off(struct tls_stream *s, const struct holt_err *err) {
 /* OpenSSL gave up: it has written an alert, unless the other side sent one. */
 static void fail(struct tls_stream *s) {
   struct holt_err err;
-  if (s->verdict.error != 0)
+  if (s->tls->is_for_sockets)
+    holt__tls_why_socket_failed(&s->verdict, ERR_peek_error(), s->address, &err);
+  else if (s->verdict.error != 0)
     holt__tls_why_refused(&s->verdict, &err);
   else
     holt__tls_why_failed(ERR_peek_error(), &err);
@@ -179,16 +196,19 @@ static void release(struct tls_stream *s) {
   free(s);
 }
 
+static void send_close_notify(struct tls_stream *s) {
+  if ((SSL_get_shutdown(s->ssl) & SSL_SENT_SHUTDOWN) != 0) return;
+  SSL_shutdown(s->ssl);
+  ERR_clear_error();
+  (void)flush(s);
+}
+
 static void close_now(struct tls_stream *s, bool abort) {
   HOLT_ASSERT(!s->is_closed);
   if (s->dial != NULL) s->dial->close(s->dial);
   s->dial = NULL;
   if (s->inner != NULL) {
-    if (s->state == UP && !abort && !s->is_blocked) {
-      SSL_shutdown(s->ssl);
-      ERR_clear_error();
-      (void)flush(s);
-    }
+    if (s->state == UP && !abort && !s->is_blocked) send_close_notify(s);
     holt_stream_close(s->inner, abort && !s->has_alerted);
   }
   s->inner = NULL;
@@ -269,6 +289,14 @@ static int stream_write(struct holt_stream *stream, const void *data, size_t len
   return rc;
 }
 
+static int stream_shutdown(struct holt_stream *stream) {
+  struct tls_stream *s = (struct tls_stream *)stream;
+  if (s->state != UP) return HOLT_ERESET;
+  send_close_notify(s);
+  s->owes_shutdown = s->held.len > 0;
+  return s->owes_shutdown ? 0 : holt_stream_shutdown(s->inner);
+}
+
 /* What was written early can go out now. */
 static void send_early(struct tls_stream *s) {
   struct holt_writer early = s->early;
@@ -311,7 +339,10 @@ static void on_inner_writable(void *arg) {
     (void)pass_out(s, held.data, held.len);
     holt_writer_free(&held);
   }
+  if (s->owes_shutdown) (void)holt_stream_shutdown(s->inner); /* a failure also ends the reading */
+  s->owes_shutdown = false;
   if (s->is_blocked || !s->owes_writable || s->state == BROKEN) return;
+  if (s->tls->is_for_sockets && s->state != UP) return;
   s->owes_writable = false;
   if (s->stream.on_writable != NULL) s->stream.on_writable(s->stream.arg);
 }
@@ -339,13 +370,23 @@ static void identify(struct tls_stream *s) {
   s->stream.why = s->why;
 }
 
+/* Rules in a certificate are for links: a socket needs only the names. */
+static void identify_socket(struct tls_stream *s) {
+  X509 *certificate = SSL_get0_peer_certificate(s->ssl);
+  if (certificate != NULL && SSL_get_verify_mode(s->ssl) != SSL_VERIFY_NONE)
+    (void)holt__tls_identify(certificate, &s->stream.identity, NULL);
+}
+
 /* Returns whether the handshake is finished. */
 static bool shake(struct tls_stream *s) {
   ERR_clear_error();
   int rc = SSL_do_handshake(s->ssl);
   if (rc == 1) {
     s->state = UP;
-    if (!s->tls->is_web) identify(s);
+    if (s->tls->is_for_sockets)
+      identify_socket(s);
+    else if (!s->tls->is_web)
+      identify(s);
     send_early(s);
     return s->state == UP;
   }
@@ -436,6 +477,12 @@ static void refuse_plain_http(struct tls_stream *s) {
   end(s, HOLT_ENEEDSTLS);
 }
 
+static void refuse_plain_socket(struct tls_stream *s) {
+  struct holt_err err;
+  holt_err_set(&err, HOLT_ENOTLS, "the other side does not speak TLS");
+  break_off(s, &err);
+}
+
 /* Returns false when the stream is gone. */
 static bool take_plain(struct tls_stream *s, const uint8_t *data, size_t len) {
   uint8_t head[HEAD_BYTES];
@@ -480,7 +527,9 @@ static void on_inner_data(void *arg, const uint8_t *data, size_t len) {
     }
     if (s->head_len < HEAD_BYTES) return;
     if (!is_tls(s)) {
-      if (s->tls->is_web)
+      if (s->tls->is_for_sockets)
+        refuse_plain_socket(s);
+      else if (s->tls->is_web)
         refuse_plain_http(s);
       else
         (void)take_plain(s, data, len);
@@ -498,6 +547,15 @@ static void on_inner_data(void *arg, const uint8_t *data, size_t len) {
 static void on_inner_end(void *arg, int status) {
   struct tls_stream *s = arg;
   struct holt_err err;
+  if (s->tls->is_for_sockets && (s->state == LOOKING || s->state == SHAKING)) {
+    holt_err_set(&err, HOLT_ERESET, "the other side closed the connection during the TLS handshake");
+    break_off(s, &err);
+    return;
+  }
+  if (s->end_status == HOLT_EEOF && status != HOLT_EEOF) { /* the next write tells it */
+    on_inner_writable(s);
+    return;
+  }
   bool is_unanswered = s->address != NULL && s->state == SHAKING;
   if (is_unanswered) {
     holt_err_set(&err, HOLT_ERESET, "%s closed the connection %s", s->address,
@@ -549,11 +607,29 @@ static void stream_near_host(const struct holt_stream *stream, char host[64]) {
   if (s->inner != NULL && s->inner->ops->near_host != NULL) s->inner->ops->near_host(s->inner, host);
 }
 
+static uint16_t stream_near_port(const struct holt_stream *stream) {
+  const struct holt_stream *inner = ((const struct tls_stream *)stream)->inner;
+  return inner != NULL && inner->ops->near_port != NULL ? inner->ops->near_port(inner) : 0;
+}
+
+static void stream_ref(struct holt_stream *stream, bool is_referenced) {
+  struct tls_stream *s = (struct tls_stream *)stream;
+  if (s->inner != NULL) holt_stream_ref(s->inner, is_referenced);
+}
+
 static const struct holt_stream_ops stream_ops = {.write = stream_write,
                                                   .close = stream_close,
                                                   .shun = stream_shun,
                                                   .hold = stream_hold,
-                                                  .near_host = stream_near_host};
+                                                  .near_host = stream_near_host,
+                                                  .near_port = stream_near_port,
+                                                  .shutdown = stream_shutdown,
+                                                  .ref = stream_ref};
+
+const char *holt_transport_tls_version(const struct holt_stream *stream) {
+  HOLT_ASSERT(stream->ops == &stream_ops);
+  return SSL_get_version(((const struct tls_stream *)stream)->ssl);
+}
 
 struct holt_stream *holt__tls_stream_new(struct holt_tls *tls, struct holt_stream *inner,
                                          const char *address) {
@@ -561,6 +637,7 @@ struct holt_stream *holt__tls_stream_new(struct holt_tls *tls, struct holt_strea
   s->stream.ops = &stream_ops;
   s->tls = tls;
   s->address = holt_strdup(address);
+  s->owes_writable = tls->is_for_sockets;
   holt_post_init(&s->post, on_turn, s);
   holt_list_push(&tls->streams, &s->node);
   adopt(s, inner);

@@ -167,3 +167,36 @@ int holt__tls_why_failed(unsigned long error, struct holt_err *err) {
   return holt_err_set(err, HOLT_EPROTOCOL, "TLS failed: %s",
                       text != NULL ? text : "a message cannot be read");
 }
+
+/* --- Sockets of scripts --------------------------------------------------------------------------- */
+
+static int why_socket_refused(const struct holt_tls_verdict *verdict, const char *wanted,
+                              struct holt_err *err) {
+  char name[HOLT_TLS_NAME_BYTES];
+  name_of(verdict->about, name);
+  if (verdict->error == X509_V_ERR_HOSTNAME_MISMATCH || verdict->error == X509_V_ERR_IP_ADDRESS_MISMATCH)
+    return holt_err_set(err, HOLT_EWRONGNAME,
+                        "the certificate of '%s' is not for '%s'; tls.name sets the name that it must have",
+                        name, wanted);
+  if (is_unknown_authority(verdict->error))
+    return holt_err_set(
+        err, HOLT_EAUTHORITY,
+        "the certificate of '%s' is from an unknown authority; tls.authority names a file to trust", name);
+  return holt_err_set(err, code_of(verdict->error), "the certificate of '%s' cannot be accepted: %s", name,
+                      X509_verify_cert_error_string(verdict->error));
+}
+
+int holt__tls_why_socket_failed(const struct holt_tls_verdict *verdict, unsigned long error, const char *name,
+                                struct holt_err *err) {
+  if (verdict->error != 0) return why_socket_refused(verdict, name != NULL ? name : "", err);
+  int code = holt__tls_why_failed(error, err);
+  if (code == HOLT_EPROTOCOL) return code;
+  if (code == HOLT_EVERSION) return holt_err_set(err, code, "the other side speaks neither TLS 1.2 nor 1.3");
+  if (code == HOLT_ENOCERTIFICATE)
+    return holt_err_set(err, code, "%s",
+                        name != NULL ? "the server asks for a certificate; tls.keys names a file with one"
+                                     : "the client showed no certificate");
+  const char *text = ERR_reason_error_string(error);
+  return holt_err_set(err, code, "the other side refused our certificate: %s",
+                      text != NULL ? text : "no reason");
+}

@@ -1,0 +1,52 @@
+/* stream_impl.h - what the files of a stream in Lua share:
+ *
+ *   stream.c         its life, plain reads and writes; connecting and listening
+ *   stream_socket.c  what holt.net adds: reads by count and delimiter, flush, half-close
+ *   stream_tls.c     TLS that begins on an open stream
+ */
+#ifndef HOLT_BINDING_STREAM_IMPL_H
+#define HOLT_BINDING_STREAM_IMPL_H
+
+#include "binding/outside.h"
+
+#define HOLT__UNREAD_MAX (256u << 20) /* bytes; more cut the stream */
+
+struct holt__tls_context; /* stream_tls.c */
+
+struct holt__lua_stream {
+  struct holt_list node;      /* among the accepted ones of a listener */
+  struct holt_stream *stream; /* NULL once closed */
+  struct holt_writer in;
+  size_t start, scanned; /* bytes [start, len) are unread; no newline before `scanned` */
+  size_t searched;       /* so many unread bytes do not begin `delimiter` */
+  const void *delimiter; /* of the latest search; only compared */
+  uint64_t received;     /* bytes in all */
+  int end;               /* 0 while more may come */
+  char *why;             /* a sentence for `end`, or NULL */
+  bool is_choked;
+  bool is_paced;                 /* held while many bytes are unread */
+  bool is_shut;                  /* its own half is closed */
+  bool is_hurried;               /* a read fails instead of waiting */
+  struct holt__tls_context *tls; /* counted; NULL unless stream:start_tls was called */
+  struct holt_list readers, writers;
+  char peer[128];
+};
+
+/* The stream at index 1. May raise. */
+struct holt__lua_stream *holt__stream_check(lua_State *L);
+/* From now on `s` reads from and writes to `stream`, which is taken. */
+void holt__stream_attach(struct holt__lua_stream *s, struct holt_stream *stream);
+/* Push `len` unread bytes, and drop `skip` more. May raise; then nothing is taken. */
+void holt__stream_take(lua_State *L, struct holt__lua_stream *s, size_t len, size_t skip);
+/* Push nil and the error `status`, or with 0 the reason why the stream has ended; returns 2. */
+int holt__stream_fail(lua_State *L, struct holt__lua_stream *s, int status);
+void holt__stream_add_methods(lua_State *L, const luaL_Reg *methods);
+
+/* Harmless for NULL. */
+void holt__tls_context_release(struct holt__tls_context *context);
+
+void holt__binding_stream_socket(lua_State *L);
+/* Also adds tls_context to the table on top of the stack. */
+void holt__binding_stream_tls(lua_State *L);
+
+#endif /* HOLT_BINDING_STREAM_IMPL_H */
