@@ -5,7 +5,7 @@
 -- - The caller is canceled, or fails: its transfer is closed. One that is collected unread is closed, too.
 -- - A request that is not idempotent gets no response: it is not sent again, and the error is `unknown`.
 -- @module holt.http.client
-local authorities = require("holt.http.authorities")
+local authorities = require("holt.connector.authorities")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")

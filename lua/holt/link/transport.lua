@@ -2,6 +2,7 @@
 -- Every function but `listen` may wait. The C side queues what the links want; the tasks here carry it out.
 -- @module holt.link.transport
 local core = require("holt.core")
+local scope = require("holt.script.scope")
 
 local M = {}
 
@@ -108,8 +109,9 @@ local function accept(listener, stream)
   end
 end
 
+-- What the transport opens belongs to the process: the node outlives the run that made it.
 local function listen(impl, listener, address)
-  local ok, handle, err = pcall(impl.listen, address, function(stream)
+  local ok, handle, err = pcall(scope.within, nil, impl.listen, address, function(stream)
     accept(listener, stream)
   end)
   if not ok then

@@ -1,5 +1,5 @@
 --- Finds the system's CA certificates. libcurl knows only the place of the distribution that built it, and the archive runs on others.
--- @module holt.http.authorities
+-- @module holt.connector.authorities
 local core = require("holt.core")
 local tls = require("holt.link.tls")
 

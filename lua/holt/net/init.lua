@@ -1,0 +1,48 @@
+--- `holt.net`: TCP, TLS and Unix sockets, as client and as server.
+-- @module holt.net
+local Connection = require("holt.net.connection")
+local core = require("holt.core")
+local options = require("holt.util.options")
+local tls = require("holt.net.tls")
+
+local M = {}
+
+local TIMEOUT = 10 -- seconds
+local RULES = Connection.rules({ tls = { "boolean|table" } })
+
+---@param address string "host:port" or "unix:PATH".
+---@param given? holt.ConnectOptions
+---@return holt.Connection|nil
+---@return holt.Error? err
+function M.connect(address, given)
+  Connection.check_address("holt.net.connect", address)
+  local settings = options.check("holt.net.connect", given, RULES)
+  local host = address:match("^%[(.*)%]:%d+$") or address:match("^(.*):%d+$")
+  if address:find("^unix:") or host == "" then
+    host = "localhost"
+  end
+  local wanted = tls.check_client("holt.net.connect", settings.tls, host or "localhost")
+  local deadline = core.now() + (settings.timeout or TIMEOUT)
+  local stream, err = core.connect(address, settings.timeout or TIMEOUT)
+  if not stream then
+    return nil, err
+  end
+  local connection = Connection.new(stream, settings, host)
+  if wanted then
+    local ok, why = Connection.secure(connection, wanted, math.max(0, deadline - core.now()))
+    if not ok then
+      return nil, why
+    end
+  end
+  return Connection.own(connection)
+end
+
+---@param address string
+---@param given? holt.ListenOptions|fun(connection: holt.Connection)
+---@param handler? fun(connection: holt.Connection)
+---@return holt.Server
+function M.listen(address, given, handler)
+  return require("holt.net.server").new(address, given, handler)
+end
+
+return M
