@@ -145,17 +145,23 @@ void holt__rsim_recover_step(struct rsim *w) {
     if (has_leader(w)) {
       enter(w, PROBE, 10);
       probe(w);
+      w->probe_commit = holt__rsim_leader(w)->commit;
     } else if (is_late) {
       fail_late(w, "no leader within ten election time-outs");
     }
     break;
   case PROBE: {
     struct rsim_host *leader = holt__rsim_leader(w);
-    if (leader != NULL && leader->term != w->probe_term)
+    if (leader != NULL && leader->term != w->probe_term) {
       probe(w); /* what the last one was given may be lost */
+      w->probe_commit = UINT64_MAX;
+    }
     if (leader != NULL && leader->term == w->probe_term && leader->commit >= w->probe_index)
       enter(w, CONVERGE, 300);
-    else if (is_late)
+    else if (is_late && leader != NULL && leader->commit > w->probe_commit) {
+      w->probe_commit = leader->commit; /* the first leader still works off a backlog */
+      enter(w, PROBE, 10);
+    } else if (is_late)
       fail_late(w, "a new proposal does not commit");
     break;
   }
