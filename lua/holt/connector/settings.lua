@@ -52,7 +52,7 @@ end
 ---@return holt.Error? err `permission`: there is a source, and it cannot be read.
 function M.password(source)
   if type(source) ~= "table" then
-    return source
+    return source --[[@as string?]]
   end
   local text, why = secret.read("password", { file = source.file, env = source.env })
   if not text then
