@@ -8,13 +8,20 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "binding/emit.h"
 #include "binding/node_impl.h"
+#include "bus/own.h"
+
+/* holt_bus_emit, or holt_bus_emit_to_all */
+typedef int (*send_cb)(struct holt_bus *bus, const char *subject, size_t subject_len, uint8_t codec,
+                       struct holt_buf payload, struct holt_err *err);
 
 struct emit {
   struct holt_wait wait;
   struct holt_bus_waiter waiter;
   struct holt_list node_list;
   struct lua_node *node;
+  send_cb send;
   struct holt_err err;
   int status;
   uint8_t codec;
@@ -58,7 +65,7 @@ static void on_turn(void *arg) {
   struct emit *emit = arg;
   struct holt_bus *bus = holt_node_bus(emit->node->node);
   struct holt_buf payload = holt_buf(emit->bytes + emit->subject_len, emit->payload_len);
-  int rc = holt_bus_emit(bus, emit->bytes, emit->subject_len, emit->codec, payload, &emit->err);
+  int rc = emit->send(bus, emit->bytes, emit->subject_len, emit->codec, payload, &emit->err);
   if (rc == HOLT_EAGAIN) {
     holt_bus_wait(bus, &emit->waiter, on_turn, emit);
     return;
@@ -80,7 +87,7 @@ void holt__emits_close(struct lua_node *node) {
 }
 
 static int emit_wait(lua_State *L, struct lua_node *node, struct holt_buf subject, uint8_t codec,
-                     struct holt_buf payload) {
+                     struct holt_buf payload, send_cb send) {
   holt_wait_check(L); /* may raise; nothing is held */
   struct emit *emit = holt_alloc(sizeof *emit + subject.len + payload.len);
   memcpy(emit->bytes, subject.data, subject.len);
@@ -88,6 +95,7 @@ static int emit_wait(lua_State *L, struct lua_node *node, struct holt_buf subjec
   emit->subject_len = subject.len;
   emit->payload_len = payload.len;
   emit->codec = codec;
+  emit->send = send;
   emit->node = holt__node_retain(node);
   holt_list_push(&node->emits, &emit->node_list);
   holt_wait_init(&emit->wait, L, emit_finish, emit_cancel);
@@ -144,8 +152,7 @@ static int end_emit(lua_State *L, struct lua_node *node, int status, size_t len,
   return take_breath(L, status, err);
 }
 
-/* emit(node, subject, ...) -> true | nil, err. Scripts call it as node:emit. */
-int holt__l_emit(lua_State *L) {
+static inline int emit_with(lua_State *L, send_cb send) {
   struct lua_node *node = holt__find_node(L, 1);
   struct holt_buf subject = {0}, payload = {0};
   if (node == NULL)
@@ -166,8 +173,24 @@ int holt__l_emit(lua_State *L) {
   if (rc == 0 && node->node == NULL) /* closed by a codec written in Lua */
     rc = holt_err_set(&err, HOLT_ECLOSED, "the node was closed before the event could be sent");
   if (rc == 0)
-    rc = holt_bus_emit(holt_node_bus(node->node), (const char *)subject.data, subject.len, codec, payload,
-                       &err);
-  if (rc == HOLT_EAGAIN) return emit_wait(L, node, subject, codec, payload);
+    rc = send(holt_node_bus(node->node), (const char *)subject.data, subject.len, codec, payload, &err);
+  if (rc == HOLT_EAGAIN) return emit_wait(L, node, subject, codec, payload, send);
   return end_emit(L, node, rc, payload.len, &err);
+}
+
+/* emit(node, subject, ...) -> true | nil, err. Scripts call it as node:emit. */
+int holt__l_emit(lua_State *L) {
+  return emit_with(L, holt_bus_emit);
+}
+
+/* import(node, subject, ...): the same, and the handlers of this node hear it too */
+int holt__l_import(lua_State *L) {
+  return emit_with(L, holt_bus_emit_to_all);
+}
+
+/* backlog(node) -> bytes of imported events whose handlers have not begun */
+int holt__l_backlog(lua_State *L) {
+  const struct lua_node *node = holt__check_node(L, 1);
+  lua_pushinteger(L, node->node == NULL ? 0 : (lua_Integer)holt_bus_own_backlog(holt_node_bus(node->node)));
+  return 1;
 }

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
+#include "binding/emit.h"
 #include "binding/lua_transport.h"
 #include "binding/node_impl.h"
 
@@ -654,6 +655,8 @@ void holt_binding_nodes(lua_State *L) {
                                        {"node_codec", l_node_codec},
                                        {"node_use_codec", l_node_use_codec},
                                        {"node_emit", holt__l_emit},
+                                       {"node_import", holt__l_import},
+                                       {"node_backlog", holt__l_backlog},
                                        {"node_on", holt__l_on},
                                        {"node_once", holt__l_once},
                                        {"node_off", holt__l_off},

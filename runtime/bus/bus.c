@@ -410,6 +410,7 @@ static int fail_stalled(const struct holt_link *link, struct holt_err *err) {
 
 /* A node that neither listens nor dials is alone on purpose. */
 static void note_no_peer(struct holt_bus *bus) {
+  if (bus->is_heard_here) return;
   bus->stats.no_peer++;
   if (holt_links_is_alone(bus->node_links)) return;
   bus->no_peer_untold++;

@@ -201,10 +201,10 @@ struct holt_bus_event {
   struct holt_graft *graft; /* NULL, or the one that confirms it … */
   struct holt_list open;    /* … and its place there */
   uint32_t refs, owed;
-  struct holt_bus_link *from;
-  uint64_t number;      /* at its link */
-  struct holt_msg *msg; /* of a spare it may be NULL */
-  size_t msg_bytes;     /* room in it */
+  struct holt_bus_link *from; /* NULL: see own.h */
+  uint64_t number;            /* at its link */
+  struct holt_msg *msg;       /* of a spare it may be NULL */
+  size_t msg_bytes;           /* room in it */
 };
 
 /* --- routes.c ------------------------------------------------------------------------------------- */
@@ -447,6 +447,8 @@ struct holt_bus {
   size_t missed_count;
   struct holt_post no_peer; /* reports events without a peer … */
   uint64_t no_peer_untold;  /* … and how many there are */
+  size_t own_backlog;       /* bytes; see own.h */
+  bool is_heard_here;       /* the event that is being emitted */
   bool was_heard;           /* there has been a subscription */
   bool is_withdrawn;        /* it serves only its own calls */
   bool is_closed;

@@ -71,7 +71,7 @@ struct holt_bus_event *holt__event_new(struct holt_bus *bus, struct holt_bus_lin
   e->refs = e->owed = 1; /* ours, while it is being handed out */
   e->from = from;
   e->number = message->number;
-  from->refs++;
+  if (from != NULL) from->refs++;
   holt_list_push(&bus->events, &e->node);
   holt_list_init(&e->blocked);
   e->event = (struct holt_event){
@@ -96,7 +96,7 @@ void holt_event_release(struct holt_event *event) {
   if (--e->refs > 0) return;
   holt_list_remove(&e->node);
   holt_list_remove(&e->blocked);
-  holt__bus_link_release(e->from);
+  if (e->from != NULL) holt__bus_link_release(e->from);
   if (e->bus == NULL || e->bus->spare_count == HOLT_SPARES_MAX) {
     holt__event_free(e);
     return;
@@ -114,7 +114,10 @@ void holt_event_done(struct holt_event *event) {
   HOLT_ASSERT(e->owed > 0);
   if (--e->owed > 0) return;
   if (e->graft != NULL) holt__graft_done(e);
-  if (e->bus != NULL && e->from->link != NULL) holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
+  if (e->bus != NULL && e->from == NULL)
+    e->bus->own_backlog -= e->msg->len;
+  else if (e->bus != NULL && e->from->link != NULL)
+    holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
   holt_event_release(event); /* the one reference that all owners of `owed` share */
 }
 

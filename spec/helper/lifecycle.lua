@@ -168,6 +168,13 @@ M.ROWS = {
     open = "holt.go(function() repeat holt.sleep(0.1) until is_ready holt.sleep(0.1) keep_polling() end)", outlives_node = true,
     cells = cells { sigterm = BACKGROUND, close = { "old", "old", "new" }, reload = CANCELED },
   },
+  bridge = { -- an export to a stand-in, whose `publish` is the work
+    open = [[
+      local client = { subscribe = error, publish = function(_, _, payload) work(tonumber(payload)) return true end }
+      assert(node:bridge(client, { export = "piece" }))]],
+    give = 'node:emit("piece", n)', is_serial = true,
+    cells = cells { sigterm = KEPT, reload = IN_TURN },
+  },
   hook = { -- busy: the event meets the hook of an earlier run, which a reload has begun
     open = "if RUN == 'earlier' then holt.on_stop(function() work(1) end) end", is_of_earlier_run = true,
     give = "true",

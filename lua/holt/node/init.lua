@@ -77,6 +77,11 @@ function Node:http(opts)
   return require("holt.http.web").new(self, opts, WEB_HOOKS)
 end
 
+---Carry messages between a broker's topics and subjects.
+function Node:bridge(client, opts)
+  return require("holt.connector.bridge").new(self, client, opts)
+end
+
 -- A method that is not called on a node raises an error with its own name.
 for name, method in pairs(Node) do
   if type(method) == "function" and name ~= "emit" then -- emit has its own check, because it is called too often for a wrapper

@@ -36,6 +36,18 @@ function core.node_use_codec(node, id, pattern) end
 ---@return holt.Error? err
 function core.node_emit(node, subject, ...) end
 
+---The same for a bridge: the handlers of this node hear the event too, with 0 hops.
+---@param node table
+---@param subject string
+---@param ... any
+---@return true|nil ok
+---@return holt.Error? err
+function core.node_import(node, subject, ...) end
+
+---@param node table
+---@return integer bytes Of imported events whose handlers on this node have not begun.
+function core.node_backlog(node) end
+
 ---@param node table
 ---@param pattern string
 ---@param f function
