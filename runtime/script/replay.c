@@ -80,52 +80,64 @@ void holt_replay_close(struct holt_replay *replay) {
 
 /* --- The order of keys ---------------------------------------------------------------------------- */
 
-enum key_class { KEY_INTEGER, KEY_FLOAT, KEY_BOOLEAN, KEY_STRING, KEY_OBJECT, KEY_BUILT_IN };
-
 struct rank {
-  enum key_class key_class;
+  bool is_in_sequence;
   uint64_t value;
+  int type; /* of Lua; it parts keys whose values are equal */
   lua_Integer place;
 };
 
-static struct rank rank_of_object(const struct holt_replay *replay, uintptr_t address, int type) {
+/* The age of an object. A C function has none, and its address differs between two processes. */
+static uint64_t serial_of(const struct holt_replay *replay, uintptr_t address, int type) {
   size_t header_max = type == LUA_TUSERDATA || type == LUA_TTHREAD ? HEADER_MAX : 0;
   for (size_t back = 0; back <= header_max; back += sizeof(void *)) {
     uint64_t serial = (uintptr_t)holt_map_get(&replay->births, address - back);
-    if (serial != 0) return (struct rank){KEY_OBJECT, replay->seed % 2 == 0 ? serial : ~serial, 0};
+    if (serial != 0) return serial;
   }
-  return (struct rank){KEY_BUILT_IN, address, 0};
+  return 0;
 }
 
-static struct rank rank_of(lua_State *L, int index) {
-  const uint64_t sign = (uint64_t)1 << 63;
+static struct rank rank_of(lua_State *L, int index, lua_Integer length) {
+  const struct holt_replay *replay = replay_of(L);
   int type = lua_type(L, index);
+  uint64_t bits;
   if (type == LUA_TSTRING) {
     size_t len;
     const char *text = lua_tolstring(L, index, &len);
-    return (struct rank){KEY_STRING, holt_hash_bytes(replay_of(L)->seed, text, len), 0};
+    return (struct rank){.value = holt_hash_bytes(replay->seed, text, len), .type = type};
   }
-  if (type == LUA_TBOOLEAN) return (struct rank){KEY_BOOLEAN, (uint64_t)lua_toboolean(L, index), 0};
-  if (type != LUA_TNUMBER) return rank_of_object(replay_of(L), (uintptr_t)lua_topointer(L, index), type);
-  if (lua_isinteger(L, index)) return (struct rank){KEY_INTEGER, (uint64_t)lua_tointeger(L, index) ^ sign, 0};
-  uint64_t bits;
-  memcpy(&bits, &(double){lua_tonumber(L, index)}, sizeof bits);
-  return (struct rank){KEY_FLOAT, (bits & sign) != 0 ? ~bits : bits | sign, 0};
+  if (lua_isinteger(L, index)) {
+    lua_Integer key = lua_tointeger(L, index);
+    bits = (uint64_t)key;
+    if (key >= 1 && key <= length) return (struct rank){.is_in_sequence = true, .value = bits, .type = type};
+  } else if (type == LUA_TNUMBER) {
+    memcpy(&bits, &(double){lua_tonumber(L, index)}, sizeof bits);
+    type = LUA_NUMTYPES;
+  } else if (type == LUA_TBOOLEAN) {
+    bits = (uint64_t)lua_toboolean(L, index);
+  } else {
+    uintptr_t address = (uintptr_t)lua_topointer(L, index);
+    bits = serial_of(replay, address, type);
+    if (bits == 0) return (struct rank){.value = UINT64_MAX - address, .type = type};
+  }
+  return (struct rank){.value = holt_hash_u64(bits ^ replay->seed), .type = type};
 }
 
 static int by_rank(const void *a, const void *b) {
   const struct rank *x = a, *y = b;
-  if (x->key_class != y->key_class) return x->key_class < y->key_class ? -1 : 1;
-  return (x->value > y->value) - (x->value < y->value);
+  if (x->is_in_sequence != y->is_in_sequence) return x->is_in_sequence ? -1 : 1;
+  if (x->value != y->value) return x->value < y->value ? -1 : 1;
+  return x->type - y->type;
 }
 
 int holt_replay_first(lua_State *L) {
   struct rank least = {0};
   luaL_checktype(L, 1, LUA_TTABLE);
+  lua_Integer length = luaL_checkinteger(L, 2);
   lua_settop(L, 1);
   lua_pushnil(L);
   for (lua_pushnil(L); lua_next(L, 1) != 0; lua_pop(L, 1)) {
-    struct rank rank = rank_of(L, -2);
+    struct rank rank = rank_of(L, -2, length);
     if (!lua_isnil(L, 2) && by_rank(&rank, &least) >= 0) continue;
     least = rank;
     lua_copy(L, -2, 2);
@@ -136,8 +148,10 @@ int holt_replay_first(lua_State *L) {
 int holt_replay_keys(lua_State *L) {
   int count = 0;
   luaL_checktype(L, 1, LUA_TTABLE);
-  lua_settop(L, 2);
-  struct rank after = rank_of(L, 2);
+  lua_Integer length = luaL_checkinteger(L, 2);
+  lua_settop(L, 3);
+  lua_remove(L, 2);
+  struct rank after = rank_of(L, 2, length);
   for (lua_pushnil(L); lua_next(L, 1) != 0; lua_pop(L, 1)) count++;
   struct rank *ranks = lua_newuserdatauv(L, (size_t)count * sizeof *ranks, 0);
   replay_of(L)->debt += (size_t)count * OBJECT_BYTES / 2;
@@ -145,7 +159,7 @@ int holt_replay_keys(lua_State *L) {
   lua_createtable(L, count, 0); /* [5] in order */
   count = 0;
   for (lua_pushnil(L); lua_next(L, 1) != 0; lua_pop(L, 1)) {
-    struct rank rank = rank_of(L, -2);
+    struct rank rank = rank_of(L, -2, length);
     if (!lua_isnil(L, 2) && by_rank(&rank, &after) <= 0) continue;
     rank.place = count + 1;
     ranks[count++] = rank;

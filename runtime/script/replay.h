@@ -24,8 +24,9 @@ void holt_replay_close(struct holt_replay *replay);
 /* Before each piece of Lua. One that never waits is ended by an error, as no simulated time passes in it. */
 void holt_replay_step(struct holt_replay *replay, lua_State *L);
 
-/* For Lua. The order: numbers ascending, booleans, strings as the seed decides, objects by age.
- * keys(table, after?) -> the list of its keys, or of those that follow `after`;  first(table) -> key? */
+/* For Lua. The order: the integers from 1 to `length` ascending, then all other keys as the seed decides.
+ * keys(table, length, after?) -> the list of its keys, or of those that follow `after`;
+ * first(table, length) -> key? */
 int holt_replay_keys(lua_State *L);
 int holt_replay_first(lua_State *L);
 

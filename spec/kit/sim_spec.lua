@@ -262,7 +262,7 @@ describe("a scenario", function()
       holt.every(0.1, function() stock:get("apple") end)]], { faults = "network", seeds = 20 }, judge("stock", { reads = "all" }))
     fails("the history of 'line' is not that of a queue", MEMBER .. [[
       line:push(node.name) getmetatable(line).pop(line) line:pop()]], {}, judge("line"))
-    fails("uses txn", MEMBER .. "node:txn(function(t) t:set(stock, 'a', 1) end)", {}, judge("stock"))
+    fails("uses clear", MEMBER .. "node:txn(function(t) t:clear(stock) end)", {}, judge("stock"))
     fails("no node has opened a map, record or queue called 'stok'", MEMBER, {}, judge("stok"))
   end)
 

@@ -15,7 +15,8 @@
 ---@field seeds? integer Number of runs. Default 20; with `seed`, 1.
 ---@field seed? integer The first seed. Default 1.
 ---"none", "network" (cut, delay, drop), "deploy" (stop, reload, bad_reload), "all" (also crash, pause, skew), "throttle" (not part
----of "all"); or a list of these, with the mean seconds between two faults: `{ "cut", "deploy", every = 5 }`.
+---of "all"); or a list of these, with the mean seconds between two faults: `{ "cut", "deploy", every = 5 }`. "outside" (slow,
+---unreachable, lost_request, lost_answer) strikes stand-ins, and is part of "network" and "all".
 ---@field faults? string|table Default "none".
 ---@field marks? string[] Each must be met by `holt.mark` in at least one seed.
 ---@field setup? function|string Runs in each node before the script, at every start.
@@ -136,11 +137,25 @@ function Scenario:wait_until(name, predicate, within) end
 ---@return string
 function Scenario:wait_output(node, pattern, within) end
 
----Record the calls on a map, record or queue, and judge them at the end. Call it before the nodes run.
+---Record the calls on a map, record or queue, with transactions and jobs, and judge them at the end. Call it before the nodes run.
 ---@param name string
 ---@param options? { reads?: "linearizable"|"all" } Which calls of `get` are judged. Default "linearizable".
 ---@return holt.History
 function Scenario:history(name, options) end
+
+---Answer in place of an outside server. Call it before the nodes run. `cut`, `heal`, `delay` and `drop` take the result like a node.
+---@param server string A URL without user and path; or "http" or "redis" for all servers of that kind.
+---@param f? function Runs in the spec for each request, statement, command or message. A broker needs none.
+---@return holt.StandIn
+function Scenario:stand_in(server, f) end
+
+---Send an HTTP request from the machine "outside" to a node, and wait for the response.
+---@param node string|integer
+---@param path string "/orders" for its first server, or ":8080/orders".
+---@param options? holt.HttpRequestOptions Without `stream`.
+---@return holt.HttpResponse|nil response
+---@return holt.Error? err connection_refused, connection_reset, timeout, unknown
+function Scenario:request(node, path, options) end
 
 ---Let no bytes pass between these nodes, in either direction.
 ---@param a? string|string[] Default all.
@@ -236,3 +251,20 @@ local History = {}
 ---@return true|nil ok
 ---@return string? why
 function History:check() end
+
+---An outside server, played by the spec.
+---@class holt.StandIn
+---@field name string As it was given.
+---@field count integer Requests that it has carried out.
+local StandIn = {}
+
+---Reset the connection at the next request: before the server acts, or after it.
+---@param what "request"|"answer"
+---@param pattern? string Only a request that matches: its method and path, its SQL, its words, or its topic.
+function StandIn:lose(what, pattern) end
+
+---Reset all connections, and refuse new ones.
+function StandIn:stop() end
+
+---Take connections again.
+function StandIn:start() end

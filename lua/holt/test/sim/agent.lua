@@ -4,6 +4,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local hints = require("holt.script.hints")
+local lines = require("holt.test.sim.inside.lines")
 local parcel = require("holt.test.sim.parcel")
 
 local M = {}
@@ -105,6 +106,7 @@ local function compile(code)
 end
 
 local function set_up(plan, prepare)
+  lines.start(plan, tell)
   if prepare then
     prepare(plan)
   end
@@ -112,7 +114,7 @@ local function set_up(plan, prepare)
   capture_output()
   watch_nodes(plan)
   if next(plan.histories) then
-    require("holt.test.sim.recorder")(plan.histories, tell)
+    require("holt.test.sim.recorder").start(plan.histories, tell)
   end
   require("holt.script.loader").look_beside(plan.script)
   _G.arg = table.move(plan.args, 1, #plan.args, 1, { [0] = plan.script })
@@ -194,6 +196,8 @@ function requests.stop(is_for_good)
     core.exit(0)
   end)
 end
+
+requests.line, requests.hosts = lines.receive, lines.set_hosts
 
 function requests.paths(path, cpath)
   package.path, package.cpath = path, cpath

@@ -6,9 +6,11 @@ local parcel = require("holt.test.sim.parcel")
 local M = {
   PROFILES = {
     none = {},
-    network = { "cut", "delay", "drop" },
+    network = { "cut", "delay", "drop", "slow", "unreachable", "lost_request", "lost_answer" },
+    outside = { "slow", "unreachable", "lost_request", "lost_answer" },
     deploy = { "stop", "reload", "bad_reload" },
-    all = { "cut", "delay", "drop", "crash", "pause", "skew", "stop", "reload", "bad_reload" },
+    all = { "cut", "delay", "drop", "crash", "pause", "skew", "stop", "reload", "bad_reload", "slow", "unreachable", "lost_request",
+      "lost_answer" },
     throttle = { "throttle" },
   },
 }
@@ -16,7 +18,9 @@ local M = {
 local DURATIONS = { 0.1, 0.5, 1, 2, 5, 10, 20 } -- seconds at most
 local DELAYS, SKEWS = { 0.02, 0.1, 0.5, 2 }, { -3600, -60, -5, -1, 1, 5, 60, 3600 }
 local RATES = { 8000, 32000, 125000, 1250000 } -- bytes a second
-local AMOUNTS = { skew = SKEWS, throttle = RATES }
+local AMOUNTS = { skew = SKEWS, throttle = RATES, slow = { 0.1, 0.5, 2, 10, 20 }, unreachable = { 0, 1 }, lost_request = { 0, 0, 1, 2, 3 },
+  lost_answer = { 0, 0, 1, 2, 3 } }
+local IS_OUTSIDE = { slow = true, unreachable = true, lost_request = true, lost_answer = true }
 local IS_DEPLOY = { stop = true, reload = true, bad_reload = true }
 local PATIENCE = 120000000 -- for a stop or a reload
 
@@ -31,17 +35,34 @@ local function disturb(run, text)
   run:tell(text)
 end
 
+-- A list with `is_rest` stands for all others: also the stand-ins, and the machine of the spec.
+local function widened(run, names)
+  if not names.is_rest then
+    return names
+  end
+  local all = table.move(names, 1, #names, 1, {})
+  for _, service in ipairs(run.stand_ins) do
+    all[#all + 1] = service.name
+  end
+  all[#all + 1] = not run.settings.is_real and run.nodes.outside == run.outside and "outside" or nil
+  return all
+end
+
 -- The spec and the schedule each have their own cuts, delays and limits, so that neither ends those of the other.
 local function set_ways(run, from, to, field, value)
-  for _, a in ipairs(from) do
-    for _, b in ipairs(to) do
+  local is_rate = field:find("_rate$")
+  for _, a in ipairs(is_rate and from or widened(run, from)) do
+    for _, b in ipairs(is_rate and to or widened(run, to)) do
       if a ~= b then
         local way = run.ways[a .. " " .. b] or { spec_delay = 0, drawn_delay = 0 }
         run.ways[a .. " " .. b], run.ways[b .. " " .. a], way[field] = way, way, value
         local is_cut, delay = way.spec_cut or way.drawn_cut, math.floor((way.spec_delay + way.drawn_delay) * 1e6)
-        run.machines:way(a, b, is_cut, delay)
-        run.machines:way(b, a, is_cut, delay)
-        if field:find("_rate$") then
+        way.is_cut, way.delay = is_cut, delay
+        if not (run.stand_ins[a] or run.stand_ins[b]) then
+          run.machines:way(a, b, is_cut, delay)
+          run.machines:way(b, a, is_cut, delay)
+        end
+        if is_rate then
           local rate = way.spec_rate and way.drawn_rate and math.min(way.spec_rate, way.drawn_rate) or way.spec_rate or way.drawn_rate or 0
           run.machines:throttle(a, b, rate)
           run.machines:throttle(b, a, rate)
@@ -52,7 +73,7 @@ local function set_ways(run, from, to, field, value)
 end
 
 local function between(from, to)
-  return from == to and "all nodes" or ("%s and %s"):format(table.concat(from, ", "), table.concat(to, ", "))
+  return from == to and "all nodes" or ("%s and %s"):format(table.concat(from, ", "), to[1] and table.concat(to, ", ") or "the outside")
 end
 
 ---@param run holt.test.sim.Run
@@ -104,9 +125,11 @@ end
 ---@param from string[]
 ---@param to string[]
 function M.drop(run, from, to)
-  for _, a in ipairs(from) do
-    for _, b in ipairs(to) do
-      if a ~= b then
+  for _, a in ipairs(widened(run, from)) do
+    for _, b in ipairs(widened(run, to)) do
+      if run.stand_ins[a] or run.stand_ins[b] then
+        (run.stand_ins[a] or run.stand_ins[b]):reset(run.stand_ins[a] and b or a)
+      elseif a ~= b then
         run.machines:drop(a, b)
       end
     end
@@ -119,8 +142,7 @@ end
 function M.crash(run, node)
   if node.state ~= "down" then
     run.machines:crash(node.name)
-    node.state = "down"
-    run:started(node)
+    run:ended(node)
     disturb(run, node.name .. " crashes")
   end
 end
@@ -204,7 +226,8 @@ end
 ---@field duration integer
 ---@field from string[] The first is the victim of a fault that has one.
 ---@field to string[]
----@field amount number Seconds of a delay or skew; bytes a second of a throttle.
+---Seconds of a delay or skew; bytes a second of a throttle; the requests that pass before a loss; 1 if an unreachable service is silent.
+---@field amount number
 
 -- The script is the one that runs, so an error of its own in the second run counts as any other.
 local function reload_drawn(run, node, is_bad)
@@ -217,7 +240,9 @@ end
 -- `last()` returns when the fault is over. A node that the spec has taken over meanwhile is left alone.
 local function strike(run, fault, last)
   local kind, node = fault.kind, run.nodes[fault.from[1]]
-  if kind == "drop" then
+  if IS_OUTSIDE[kind] then
+    run.stand_ins[fault.from[1]]:suffer(kind, fault.amount, last)
+  elseif kind == "drop" then
     M.drop(run, fault.from, fault.to)
   elseif kind == "cut" or kind == "delay" or kind == "throttle" then
     M[kind](run, fault.from, fault.to, kind == "cut" or fault.amount, "drawn")
@@ -248,13 +273,14 @@ end
 
 local function draw(run, random, kind, at)
   local from, to = {}, {}
-  for i, node in ipairs(run.nodes) do
-    to[i] = node.name
+  for i, victim in ipairs(IS_OUTSIDE[kind] and run.stand_ins or run.nodes) do
+    to[i] = victim.name
   end
   for i = 1, random(math.max(1, #to // 2)) do
     from[i] = table.remove(to, random(#to))
   end
   local amounts = AMOUNTS[kind] or DELAYS
+  to.is_rest = true
   return { kind = kind, at = at, from = from, to = #to > 1 and random(3) == 1 and { to[random(#to)] } or to,
     duration = random(math.floor(DURATIONS[random(#DURATIONS)] * 1000)) * 1000, amount = amounts[random(#amounts)] }
 end
@@ -273,21 +299,23 @@ local function series(run, random, kinds, every)
   end
 end
 
----The faults of a seed, one at each call, for ever. Faults of one kind do not overlap. Deploys and throttles each are a series of their
----own, so that adding them to a list leaves the other faults of a seed where they are.
+---The faults of a seed, one at each call, for ever. Faults of one kind do not overlap. Deploys, throttles and the faults of stand-ins
+---each are a series of their own, so that adding them to a list leaves the other faults of a seed where they are.
 ---@param run holt.test.sim.Run
 ---@param seed integer
 ---@return fun(): holt.test.sim.Fault?
 function M.drawn(run, seed)
-  local profile, failures, deploys, throttles = run.settings.faults, {}, {}, {}
+  local profile, failures, deploys, throttles, outside = run.settings.faults, {}, {}, {}, {}
   for _, kind in ipairs(profile) do
-    table.insert(IS_DEPLOY[kind] and deploys or kind == "throttle" and throttles or failures, kind)
+    table.insert(IS_DEPLOY[kind] and deploys or kind == "throttle" and throttles or IS_OUTSIDE[kind] and outside or failures, kind)
   end
   local sources, upcoming = {
     series(run, dice(seed, 2), failures, profile.every),
     series(run, dice(seed, 4), deploys, profile.every * (failures[1] and 2 or 1)),
     series(run, dice(seed, 5), throttles, profile.every * ((failures[1] or deploys[1]) and 2 or 1)),
   }, {}
+  local of_stand_ins = series(run, dice(seed, 6), outside, profile.every)
+  sources[4] = function() return run.stand_ins[1] and of_stand_ins() end
   return function()
     local first = 1
     for i, source in ipairs(sources) do
@@ -313,6 +341,7 @@ function M.play(run, next_fault)
   end
   run.striking = 0
   run:spawn(0, function()
+    run:wait(0) -- until the spec has named its stand-ins
     for fault in next_fault do
       run:wait(fault.at)
       if run.is_calm then

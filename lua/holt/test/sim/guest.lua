@@ -6,8 +6,8 @@ local core = require("holt.core")
 ---@class holt.test.sim.Host
 ---@field seed integer
 ---@field send fun(parcel: string)
----@field keys fun(t: table, after?: any): any[]
----@field first fun(t: table): any
+---@field keys fun(t: table, length: integer, after?: any): any[]
+---@field first fun(t: table, length: integer): any
 
 -- Simulated links are not encrypted, since OpenSSL draws its own random numbers.
 local function simulate_links()

@@ -1,8 +1,11 @@
---- The calls of all nodes on one shared object, and the verdict of the checkers in runtime/sim on them.
+--- The calls of all nodes on one shared object, and the verdict on them: of the checkers in runtime/sim on plain keys and queues, of
+-- holt.test.sim.ledger on the keys of transactions, and of holt.test.sim.jobs on a queue with jobs.
 -- @module holt.test.sim.history
 local core = require("holt.core")
-local errors = require("holt.errors")
+local jobs = require("holt.test.sim.jobs")
+local ledger = require("holt.test.sim.ledger")
 local show = require("holt.util.show")
+local text_of = require("holt.test.sim.canonical")
 
 local M = {}
 
@@ -14,43 +17,79 @@ History.__index = History
 
 ---@param name string
 ---@param reads string
----@param began number `holt.now()` of the nodes at the start of the run.
+---@param shared holt.test.sim.Ledger
 ---@return holt.test.History
-function M.new(name, reads, began)
-  return setmetatable({ name = name, reads = reads, began = began, count = 0, lines = {}, open = {}, numbers = {}, values = {},
-    clients = {}, last = {} }, History)
+function M.new(name, reads, shared)
+  local self = setmetatable({ name = name, reads = reads, ledger = shared, count = 0, lines = {}, open = {}, numbers = {}, values = {},
+    clients = {}, cells = {} }, History)
+  self.jobs = jobs.new(self)
+  return self
 end
 
 local function number_of(self, value)
   if value == nil then
     return "nil"
   end
-  local bytes = core.msgpack_encode(value)
-  if not self.numbers[bytes] then
+  local text = text_of(value)
+  if not self.numbers[text] then
     table.insert(self.values, value)
-    self.numbers[bytes] = FIRST_VALUE + #self.values
+    self.numbers[text] = FIRST_VALUE + #self.values
   end
-  return self.numbers[bytes]
+  return self.numbers[text]
 end
 
--- Microseconds; what one node does within one of them keeps its order.
-local function time_of(self, node, now)
-  self.last[node] = math.max((self.last[node] or -1) + 1, math.floor((now - self.began) * 1e6 + 0.5))
-  return self.last[node]
+local function cell_of(self, key)
+  local text = text_of(key)
+  self.cells[text] = self.cells[text] or { history = self, label = ("%s[%s]"):format(self.name, text) }
+  return self.cells[text]
 end
 
-local function add_call(self, node, time, method, key, ...)
+-- Write a call down for the checkers in runtime/sim. Returns the function that writes its end.
+local function add_lines(self, cell, node, time, method, key, ...)
   if not self.clients[node] then
     table.insert(self.clients, node)
     self.clients[node] = FIRST_CLIENT + #self.clients
   end
   self.count = self.count + 1
-  local words = { "call", self.count, self.clients[node], method, number_of(self, key), time }
+  local number = self.count
+  local words = { "call", number, self.clients[node], method, number_of(self, key), time }
   for i = 1, select("#", ...) do
     words[#words + 1] = number_of(self, (select(i, ...)))
   end
-  table.insert(self.lines, table.concat(words, " "))
-  return self.count
+  table.insert(self.lines, { text = table.concat(words, " "), cell = cell })
+  return function(returned, is_failed, result)
+    local text = is_failed and ("fail %d %d"):format(number, returned) or ("ok %d %d %s"):format(number, returned, number_of(self, result))
+    table.insert(self.lines, { text = text, cell = cell })
+  end
+end
+
+local function add_item(self, node, time, method, ...)
+  local end_lines, end_job = add_lines(self, nil, node, time, method, self.name, ...), self.jobs:add(method, node, ...)
+  return function(returned, is_failed, item)
+    end_lines(returned, is_failed, item)
+    end_job(returned, is_failed, item)
+  end
+end
+
+-- What a method must find in order to write, and what it writes.
+local EFFECTS = {
+  get = function() end,
+  set = function(value) return nil, text_of(value) end,
+  insert = function(value) return ledger.ABSENT, text_of(value) end,
+  update_if = function(value, expected) return text_of(expected), text_of(value) end,
+  remove = function() return nil, ledger.ABSENT end,
+  remove_if = function(expected) return text_of(expected), ledger.ABSENT end,
+}
+
+local function add_keyed(self, node, time, method, key, ...)
+  local cell, call = cell_of(self, key), self.ledger:add(node, time)
+  local end_lines, needed, written = add_lines(self, cell, node, time, method, key, ...), EFFECTS[method](...)
+  ledger.touch(call, cell, needed, written)
+  return function(returned, is_failed, result)
+    end_lines(returned, is_failed, result)
+    call.returned, call.is_failed, call.needs[cell] = returned, is_failed, text_of(result)
+    call.writes[cell] = (not needed or needed == call.needs[cell]) and written or nil
+  end
 end
 
 ---A node has opened the object. Its initial entries go in at a moment that no call shows.
@@ -59,7 +98,7 @@ end
 ---@param initial? table
 function History:opened(node, now, initial)
   for key, value in pairs(initial or {}) do
-    add_call(self, node, time_of(self, node, now), "insert", key, value)
+    add_keyed(self, node, self.ledger:time(now, node), "insert", key, value)
   end
   self.is_used = true
 end
@@ -72,15 +111,15 @@ local VALUES = { get = 0, remove = 0, set = 1, insert = 1, remove_if = 1, update
 ---@param method string
 ---@param ... any Its arguments.
 function History:called(node, id, now, method, ...)
-  local call, time, arguments = { method = method }, time_of(self, node, now), { ... }
+  local call, time, arguments = { method = method }, self.ledger:time(now, node), { ... }
   if method == "push" then
     for i, item in ipairs(arguments) do
-      call[i] = add_call(self, node, time, method, self.name, item)
+      call[i] = add_item(self, node, time, method, item)
     end
   elseif method == "pop" then
-    call[1] = add_call(self, node, time, method, self.name)
+    call[1] = add_item(self, node, time, method)
   elseif arguments[1] ~= nil then
-    call[1] = add_call(self, node, time, method, table.unpack(arguments, 1, 1 + VALUES[method]))
+    call[1] = add_keyed(self, node, time, method, table.unpack(arguments, 1, 1 + VALUES[method]))
     call.expected = arguments[1 + VALUES[method]]
   end
   self.open[node .. " " .. id] = call
@@ -102,14 +141,44 @@ end
 ---@param first any
 ---@param second any
 function History:answered(node, id, now, first, second)
-  local call, time = self.open[node .. " " .. id], time_of(self, node, now)
+  local call, time, is_failed = self.open[node .. " " .. id], self.ledger:time(now, node), ledger.has_failed(first, second)
   self.open[node .. " " .. id] = nil
-  for _, number in ipairs(call) do
-    if first ~= nil or not errors.is(second) then
+  for _, ending in ipairs(is_failed ~= false and call or {}) do
+    if is_failed then
+      ending(time, true)
+    else
       self.has_answers = true
-      table.insert(self.lines, ("ok %d %d %s"):format(number, time, number_of(self, found(call, first, second))))
-    elseif second.code ~= "unknown" and second.code ~= "closed" then
-      table.insert(self.lines, ("fail %d %d"):format(number, time))
+      ending(time, nil, found(call, first, second))
+    end
+  end
+end
+
+---One step of a transaction.
+---@param call holt.test.sim.Call
+---@param method "read"|"write"|"push"|"pop"|"put"|"ack"
+---@param a any The key, the item, or the number of the job.
+---@param b any The value, the id of the job, or its fence.
+---@return fun(time: integer, is_failed?: boolean) ending
+function History:step(call, method, a, b)
+  local ending, popped
+  if method == "push" then
+    ending = add_item(self, call.node, call.called, method, a)
+  elseif method == "pop" then
+    ending, popped = add_item(self, call.node, call.called, method), a
+  elseif method == "put" then
+    ending = self.jobs:add(method, call.node, a, b)
+  elseif method == "ack" then
+    self.jobs:acknowledge(call, a, b)
+  else
+    ledger.touch(call, cell_of(self, a), method == "read" and text_of(b) or nil, method == "write" and text_of(b) or nil)
+  end
+  self.count = self.count + 1
+  return function(time, is_failed)
+    self.has_answers = self.has_answers or not is_failed
+    if ending and is_failed then
+      ending(time, true)
+    elseif ending then
+      ending(time, nil, popped)
     end
   end
 end
@@ -120,6 +189,20 @@ local VERDICTS = {
   not_linearizable = "is not linearizable",
 }
 
+local function judge_lines(self)
+  local lines = {}
+  for _, line in ipairs(self.lines) do
+    lines[#lines + 1] = not (line.cell and line.cell.is_in_txn) and line.text or nil
+  end
+  local verdict, why = assert(core.sim_judge(table.concat(lines, "\n")))
+  return verdict ~= "ok" and verdict or nil, why:gsub("client (%d+)", function(number)
+    return self.clients[number - FIRST_CLIENT]
+  end):gsub("%d+", function(number)
+    local value = self.values[number - FIRST_VALUE]
+    return value ~= nil and show.text(value)
+  end)
+end
+
 ---Whether one object can have given all answers so far.
 ---@return true|nil ok
 ---@return string? why
@@ -127,14 +210,19 @@ function History:check()
   if not self.is_used then
     return nil, ("no node has opened a map, record or queue called '%s'"):format(self.name)
   end
-  local verdict, why = assert(core.sim_judge(table.concat(self.lines, "\n")))
-  if verdict == "ok" then
+  local verdict, why
+  if self.jobs.is_used then -- leases, delays and priorities change the order of the items
+    why = self.jobs:check()
+    verdict = why and "jobs"
+  else
+    verdict, why = judge_lines(self)
+  end
+  if not verdict then
+    verdict, why = self.ledger:check(self)
+  end
+  if not verdict then
     return true
   end
-  why = why:gsub("client (%d+)", function(number) return self.clients[number - FIRST_CLIENT] end):gsub("%d+", function(number)
-    local value = self.values[number - FIRST_VALUE]
-    return value ~= nil and show.text(value)
-  end)
   return nil, ("the history of '%s' %s (times in microseconds):\n%s"):format(self.name, VERDICTS[verdict] or "is not that of a queue", why)
 end
 

@@ -1,88 +1,292 @@
 --- Within a node: reports the calls on the shared objects of `s:history`, and their answers.
 -- @module holt.test.sim.recorder
 local core = require("holt.core")
+local errors = require("holt.errors")
+local parcel = require("holt.test.sim.parcel")
+
+local M = {}
 
 local KEYED = "get set insert update_if remove remove_if"
-local KINDS = {
+local KINDS = { -- the methods that are recorded, and those that the checkers do not know
   map = { KEYED, "set_all insert_all remove_all clear import touch" },
   record = { KEYED, "set_all insert_all update_all_if clear import" },
-  queue = { "push pop", "put reserve work clear import purge" },
+  queue = { "push pop", "clear import cancel retry" },
 }
 local OPTIONS_AT = { get = 2, set = 3, insert = 3, update_if = 4 }
+local CONFLICT = errors.new("contended", "the body runs again")
 
----@param histories table<string, { reads: string }> By the name of the object.
----@param tell fun(kind: string, ...: any)
-return function(histories, tell)
-  local names, count = setmetatable({}, { __mode = "k" }), 0
+local histories, tell
+local names, count = setmetatable({}, { __mode = "k" }), 0
+local openers = {} -- of the recorded queues, by name
 
-  local function answered(name, id, ...)
-    tell("answered", name, id, core.now(), ...)
-    return ...
+local function next_id()
+  count = count + 1
+  return count
+end
+
+-- An item as it comes out of the queue: a codec may change it.
+local function as_stored(handle, item)
+  local bytes = item ~= nil and core.object_encode(handle[1], item)
+  local ok, decoded = false, nil
+  if bytes then
+    ok, decoded = core.object_decode(handle[1], bytes)
   end
-
-  local function record(handle, name, method)
-    local own = handle[method]
-    handle[method] = own and function(self, ...)
-      local options = OPTIONS_AT[method] and select(OPTIONS_AT[method], ...)
-      options = type(options) == "table" and options or {}
-      if method == "get" and not options.linearizable and histories[name].reads ~= "all" then
-        return own(self, ...)
-      elseif options.ttl then
-        tell("unrecordable", name, "ttl")
-      end
-      count = count + 1
-      local id = count
-      tell("called", name, id, core.now(), method, ...)
-      return answered(name, id, own(self, ...))
-    end
+  if ok then
+    return decoded
   end
+  return item
+end
 
-  local function refuse(handle, name, method)
-    local own = handle[method]
-    handle[method] = own and function(...)
-      tell("unrecordable", name, method)
-      return own(...)
-    end
-  end
+-- --- Keys and items -----------------------------------------------------------------------------------------------
 
-  local function watch(handle, kind, name, given)
-    if not (handle and histories[name]) or names[handle] then
-      return handle
-    end
-    names[handle] = name
-    tell("opened", name, core.now(), given and given.initial)
-    if given and given.ttl then
+local function answered(name, id, ...)
+  tell("answered", name, id, core.now(), ...)
+  return ...
+end
+
+local function record(handle, name, method)
+  local own = handle[method]
+  handle[method] = own and function(self, ...)
+    local options = OPTIONS_AT[method] and select(OPTIONS_AT[method], ...)
+    options = type(options) == "table" and options or {}
+    if method == "get" and not options.linearizable and histories[name].reads ~= "all" then
+      return own(self, ...)
+    elseif options.ttl then
       tell("unrecordable", name, "ttl")
     end
-    for i, wrap in ipairs { record, refuse } do
-      for method in KINDS[kind][i]:gmatch("%S+") do
-        wrap(handle, name, method)
-      end
+    local id, arguments = next_id(), table.pack(...)
+    for i = 1, method == "push" and arguments.n or 0 do
+      arguments[i] = as_stored(handle, arguments[i])
     end
+    tell("called", name, id, core.now(), method, table.unpack(arguments, 1, arguments.n))
+    return answered(name, id, own(self, ...))
+  end
+end
+
+local function refuse(handle, name, method)
+  local own = handle[method]
+  handle[method] = own and function(...)
+    tell("unrecordable", name, method)
+    return own(...)
+  end
+end
+
+-- --- Jobs ---------------------------------------------------------------------------------------------------------
+
+local function job_answered(name, id, ...)
+  tell("job", name, "answered", id, core.now(), ...)
+  return ...
+end
+
+local function id_of(options)
+  return type(options) == "table" and options.id or nil
+end
+
+local function record_puts(queue, name)
+  local put = queue.put
+  function queue.put(self, item, options)
+    local id = next_id()
+    tell("job", name, "put", id, as_stored(queue, item), id_of(options))
+    return job_answered(name, id, put(self, item, options))
+  end
+end
+
+local on_job = {}
+
+function on_job.ack(name, own, job, ...)
+  local id = next_id()
+  tell("job", name, "ack", id, core.now(), job.number, job.fence)
+  return job_answered(name, id, own(job, ...))
+end
+
+function on_job.nack(name, own, job, ...)
+  tell("job", name, "released", core.now(), job.number, job.fence)
+  return own(job, ...)
+end
+
+on_job.give_back = on_job.nack
+
+function on_job.extend(name, own, job, seconds, ...)
+  if type(seconds) == "number" and core.now() + seconds < job.ends then
+    tell("job", name, "extended", job.number, job.fence, core.now() + seconds)
+  end
+  local ok, err = own(job, seconds, ...)
+  tell("job", name, "extended", job.number, job.fence, job.ends)
+  return ok, err
+end
+
+local function watch_job_methods(owner)
+  for method, watcher in pairs(on_job) do
+    local own = owner[method]
+    owner[method] = own and function(job, ...)
+      local name = type(job) == "table" and names[job.queue]
+      if name then
+        return watcher(name, own, job, ...)
+      end
+      return own(job, ...)
+    end
+  end
+end
+
+-- Every lease, of `reserve` and of `work`, passes through holt.collections.job.
+local function watch_leases()
+  local jobs = require("holt.collections.job")
+  local new, class = jobs.new, nil
+  watch_job_methods(jobs)
+  function jobs.new(queue, bytes, asked, visibility)
+    local job, err = new(queue, bytes, asked, visibility)
+    if job and not class then
+      class = getmetatable(job)
+      watch_job_methods(class)
+    end
+    if job and names[queue] then
+      tell("job", names[queue], "leased", core.now(), { number = job.number, fence = job.fence, body = job.body, asked = asked,
+        ends = job.ends, is_letter = job.from ~= nil, is_last = queue.policy.attempts > 0 and job.attempts >= queue.policy.attempts })
+    end
+    if job and histories[job.from] then
+      tell("job", job.from, "buried_one", job.number, job.body)
+    end
+    return job, err
+  end
+end
+
+-- `retry` puts dead letters into their queues once more.
+local function watch_retry(queue)
+  local retry = queue.retry
+  function queue.retry(...)
+    for name in pairs(histories) do
+      tell("job", name, "retried")
+    end
+    return retry(...)
+  end
+end
+
+---What a queue holds, with its dead letters; nil if this node cannot tell.
+---@param name string
+---@return { number?: integer, body: any }[]|nil
+function M.list_jobs(name)
+  local list = {}
+  return openers[name] and pcall(function()
+    local queue = openers[name]()
+    for job in queue:jobs { linearizable = true, timeout = 5 } do
+      list[#list + 1] = { number = job.number, body = job.body }
+    end
+    for letter in queue:jobs { state = "dead" } do
+      list[#list + 1] = { body = letter.body }
+    end
+  end) and list or nil
+end
+
+-- --- Transactions -------------------------------------------------------------------------------------------------
+
+-- Each gets a function that notes a step, the first two results of the method, and its arguments.
+local STEPS = {
+  get = function(note, value, _, _, key) note("read", key, value) end,
+  set = function(note, _, _, _, key, value) note("write", key, value) end,
+  pop = function(note, item) note("pop", item) end,
+  put = function(note, _, _, queue, item, options) note("put", as_stored(queue, item), id_of(options)) end,
+  ack = function(note, _, _, job) note("ack", job.number, job.fence) end,
+}
+
+function STEPS.insert(note, is_done, found, _, key, value)
+  note("read", key, found)
+  return is_done and note("write", key, value)
+end
+
+function STEPS.remove(note, is_done, found, _, key)
+  note("read", key, found)
+  return is_done and note("write", key, nil)
+end
+
+function STEPS.push(note, _, _, queue, ...)
+  for i = 1, select("#", ...) do
+    note("push", as_stored(queue, (select(i, ...))))
+  end
+end
+
+-- A step is a parcel at once, since the body may change a table that it has read.
+local function watch_draft(t, steps)
+  return setmetatable({}, { __index = function(_, method)
+    return function(_, subject, ...)
+      local name = names[method == "ack" and type(subject) == "table" and subject.queue or subject]
+      if name and method == "clear" then
+        tell("unrecordable", name, "clear")
+      end
+      if not (name and STEPS[method]) then
+        return t[method](t, subject, ...)
+      end
+      local results = table.pack(t[method](t, subject, ...))
+      STEPS[method](function(...) steps[#steps + 1] = parcel.to_spec(name, ...) end, results[1], results[2], subject, ...)
+      return table.unpack(results, 1, results.n)
+    end
+  end })
+end
+
+local function record_txn(own, node, body, options)
+  local id = next_id()
+  local function report(verb, detail, ...)
+    tell("txn", verb, id, detail, ...)
+    return ...
+  end
+  report("begun", core.now())
+  local results = table.pack(own(node, type(body) ~= "function" and body or function(t)
+    local steps = {}
+    report("ended", core.now(), nil, CONFLICT)
+    local returned = table.pack(body(watch_draft(t, steps)))
+    report("drafted", steps)
+    return table.unpack(returned, 1, returned.n)
+  end, options))
+  report("ended", core.now(), results[1], not results[1] and results[2] or nil)
+  return table.unpack(results, 1, results.n)
+end
+
+-- --- Handles ------------------------------------------------------------------------------------------------------
+
+local is_watched = setmetatable({}, { __mode = "k" })
+
+local function watch(handle, kind, name, given)
+  if not handle or is_watched[handle] then
     return handle
   end
-
-  local function watch_txn(t)
-    return setmetatable({}, { __index = function(_, method)
-      return function(_, handle, ...)
-        if names[handle] and method ~= "get" then
-          tell("unrecordable", names[handle], "txn")
-        end
-        return t[method](t, handle, ...)
-      end
-    end })
+  is_watched[handle] = true
+  if not histories[name] then
+    return kind == "queue" and watch_retry(handle) or handle
   end
+  names[handle] = name
+  tell("opened", name, core.now(), given and given.initial)
+  if given and given.ttl then
+    tell("unrecordable", name, "ttl")
+  end
+  for i, wrap in ipairs { record, refuse } do
+    for method in KINDS[kind][i]:gmatch("%S+") do
+      wrap(handle, name, method)
+    end
+  end
+  return kind == "queue" and record_puts(handle, name) or handle
+end
 
+---@param recorded table<string, { reads: string }> By the name of the object.
+---@param to_spec fun(kind: string, ...: any)
+function M.start(recorded, to_spec)
+  histories, tell = recorded, to_spec
+  watch_leases()
   local nodes = require("holt.node")
   local on_new = nodes.on_new
   function nodes.on_new(node)
     local class = getmetatable(node)
     for kind in pairs(KINDS) do
-      node[kind] = function(self, name, given) return watch(class[kind](self, name, given), kind, name, given) end
+      node[kind] = function(self, name, given)
+        if kind == "queue" and histories[name] then
+          openers[name] = function() return class.queue(self, name, given) end
+        end
+        return watch(class[kind](self, name, given), kind, name, given)
+      end
     end
-    function node:txn(f, ...)
-      return class.txn(self, function(t) return f(watch_txn(t)) end, ...)
+    function node:txn(body, options)
+      return record_txn(class.txn, self, body, options)
     end
     on_new(node)
   end
 end
+
+return M

@@ -2,9 +2,13 @@
 -- @module holt.test.sim.run
 local core = require("holt.core")
 local errors = require("holt.errors")
+local ledger = require("holt.test.sim.ledger")
 local parcel = require("holt.test.sim.parcel")
 
 local M = {}
+
+---The name of the machine without a script from which the spec sends requests.
+M.OUTSIDE = "outside"
 
 local BREATH = 0.1 -- real seconds until the loop of this process gets a turn, for Ctrl-C
 local DETAILS_MAX = 8 -- the latest prints, marks and changes of leader in a story
@@ -22,6 +26,7 @@ end
 ---@field state "new"|"running"|"paused"|"down"
 ---@field starts integer
 ---@field is_stopping? boolean It was told to stop since its last start.
+---@field urls? string[] Of the HTTP servers that its latest script has opened.
 
 ---@class holt.test.sim.Run
 ---@field nodes table<integer|string, holt.test.sim.Node>
@@ -66,13 +71,18 @@ end
 function Run:add(plan)
   local node = setmetatable({ state = "new", starts = 0, output = {}, skew = 0 }, { __index = plan })
   table.insert(self.nodes, node)
-  self.nodes[plan.name] = node
+  self.nodes[plan.name], self.hosts[plan.name:lower()] = node, plan.name
+  for _, other in ipairs(self.nodes) do
+    if other.state == "running" or other.state == "paused" then
+      self.machines:send(other.name, parcel.to_node("hosts", self.hosts))
+    end
+  end
   return node
 end
 
 ---@param node holt.test.sim.Node
 function Run:start(node)
-  local settings, machines, histories = self.settings, self.machines, {}
+  local settings, machines, histories, stand_ins = self.settings, self.machines, {}, {}
   node.state, node.starts, node.code, node.is_stopping = "running", node.starts + 1, nil, false
   local given, data = machines:start(node.name, node.starts, node.env)
   given.name, given.connect = node.name, {}
@@ -86,13 +96,38 @@ function Run:start(node)
   for _, history in ipairs(self.histories) do
     histories[history.name] = { reads = history.reads }
   end
+  for i, service in ipairs(self.stand_ins) do
+    stand_ins[i] = service.place
+  end
   node.is_starting, self.starting = true, self.starting + 1
   machines:skew(node.name, node.skew)
   machines:send(node.name, parcel.to_node("paths", package.path, package.cpath))
   machines:send(node.name, parcel.to_node("start", {
     script = node.script, source = node.source, args = node.args, env = node.env, options = given, data = settings.data ~= false and data,
-    setup = settings.setup, allowed = settings.allowed, histories = histories,
+    setup = node ~= self.outside and settings.setup, allowed = settings.allowed, histories = histories, stand_ins = stand_ins,
+    starts = node.starts, hosts = self.hosts, is_real = settings.is_real,
   }))
+end
+
+---The process of a node has crashed or exited.
+---@param node holt.test.sim.Node
+function Run:ended(node)
+  node.state = "down"
+  self:started(node)
+  for _, history in ipairs(self.histories) do
+    history.jobs:ended(node.name, self.machines.now)
+  end
+  for _, service in ipairs(self.stand_ins) do
+    service:forget(node)
+  end
+end
+
+---Start the machine of the spec, which is no node: faults do not strike it, and `s:each` leaves it out.
+function Run:start_outside()
+  self.outside = self:add { name = M.OUTSIDE, script = M.OUTSIDE, source = "", connect = {}, args = {}, env = self.settings.env or {},
+    options = {} }
+  table.remove(self.nodes)
+  self:start(self.outside)
 end
 
 ---Checks wait until a new script has had its first turn, in which it makes its node and its globals.
@@ -172,8 +207,8 @@ end
 reports.raised = Run.raised
 
 function reports:exit(node, code)
-  node.state, node.code = "down", code
-  self:started(node)
+  node.code = code
+  self:ended(node)
   if code ~= 0 and node.ended_by_error ~= node.starts and self.settings.errors ~= "ignore" then
     self:fail(("%s exits with %d"):format(node.name, code), "exit")
   else
@@ -204,6 +239,28 @@ end
 
 function reports:unrecordable(node, name, what)
   self:fail(("the history of '%s' cannot be judged: %s uses %s, which the checkers do not know"):format(name, node.name, what))
+end
+
+function reports:refused(node, message)
+  self:fail(("%s: %s"):format(node.name, message), "refused")
+end
+
+function reports.http(_, node, url, is_first)
+  node.urls = not is_first and node.urls or {}
+  table.insert(node.urls, url)
+end
+
+function reports:line(node, name, ...)
+  self.stand_ins[name]:hear(node, ...)
+end
+
+function reports:txn(node, verb, ...)
+  self.ledger[verb](self.ledger, node.name, ...)
+end
+
+function reports:job(node, name, verb, ...)
+  local jobs = self.histories[name].jobs
+  jobs[verb](jobs, node.name, ...)
 end
 
 for _, kind in ipairs { "opened", "called", "answered" } do
@@ -318,7 +375,8 @@ end
 function M.new(settings, machines)
   local self = setmetatable({ settings = settings, machines = machines, nodes = {}, ways = {}, actors = {}, watchful = {}, due = 0,
     starting = 0, checks = {}, histories = {}, results = {}, evals = 0,
-    marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0 }, Run)
+    marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0, stand_ins = {}, hosts = {} }, Run)
+  self.ledger = ledger.new(self.histories, machines.began)
   for _, plan in ipairs(settings.plans) do
     self:add(plan)
   end

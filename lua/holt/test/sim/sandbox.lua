@@ -3,6 +3,7 @@
 -- @module holt.test.sim.sandbox
 -- luacheck: ignore 122
 local core = require("holt.core")
+local lines = require("holt.test.sim.inside.lines")
 
 local function refuse(what, word, level)
   local allow = word and (', or let it through with allow = { "%s" } (--allow %s)'):format(word, word) or ""
@@ -39,8 +40,9 @@ return function(allowed)
   guard(os, "os.", "shell", "execute")
   guard(package, "package.", "loadlib", "loadlib")
   guard(holt.process, "holt.process.", nil, "run spawn")
-  guard(holt.http, "holt.http.", nil, "request")
-  guard(holt, "holt.", nil, "redis")
+  for _, kind in ipairs(lines.CLIENTS) do
+    holt[kind] = lines.find(kind) and holt[kind] or holt[kind] and function() error(lines.advice("holt." .. kind, kind), 2) end
+  end
   guard(os, "os.", nil, "setlocale")
   guard(io, "io.", nil, "read")
   guard(core, "holt.core.", nil, "stdio spawn control_open keys_folder file_begin")

@@ -4,9 +4,11 @@ local dice = require("holt.test.sim.dice")
 local errors = require("holt.errors")
 local faults = require("holt.test.sim.faults")
 local history = require("holt.test.sim.history")
+local json = require("holt.json")
 local links = require("holt.test.links")
 local options = require("holt.util.options")
 local parcel = require("holt.test.sim.parcel")
+local runs = require("holt.test.sim.run")
 local settings = require("holt.test.sim.settings")
 local waiting = require("holt.test.waiting")
 
@@ -34,6 +36,9 @@ end
 
 local function node_of(run, name)
   run:begin()
+  if name == runs.OUTSIDE and not run.nodes[name] then
+    run:start_outside()
+  end
   return run.nodes[name] or refuse("there is no node '%s'; there are: %s", tostring(name), table.concat(run.scenario.nodes, ", "))
 end
 
@@ -216,18 +221,51 @@ function methods.history(run, name, given)
     if run.has_begun then
       refuse("the history of '%s' would miss its beginning; call s:history before the nodes run", name)
     end
-    run.histories[name] = history.new(name, given.reads or "linearizable", run.machines.began)
+    run.histories[name] = history.new(name, given.reads or "linearizable", run.ledger)
     table.insert(run.histories, run.histories[name])
   end
   return run.histories[name]
+end
+
+-- --- The outside --------------------------------------------------------------------------------------------------
+
+function methods.stand_in(run, url, f)
+  if run.has_begun then
+    refuse("the nodes would miss the stand-in for %s; call s:stand_in before they run", tostring(url))
+  end
+  return require("holt.test.sim.outside.service").new(run, url, f)
+end
+
+local function send_request(url, given)
+  local response, err = require("holt").http.request(url, given)
+  return response, err
+end
+
+local Response = { __index = { json = function(self) return json.decode(self.body) end } }
+
+function methods.request(run, name, path, given)
+  local node, port, rest = node_of(run, name), tostring(path):match("^(:?%d*)(/.*)$")
+  if not port or type(given) == "table" and given.stream then
+    refuse('s:request takes a node, a path such as "/orders" or ":8080/orders", and options of holt.http.request except stream')
+  end
+  run:wait(math.maxinteger, function() return not node.is_starting end)
+  for _, url in ipairs(node.urls or {}) do
+    if port == "" or url:match(":%d+$") == port then
+      local response, err = methods.eval(run, runs.OUTSIDE, send_request, url .. rest, given)
+      return response and setmetatable(response, Response), err
+    end
+  end
+  return errors.fail("connection_refused", ("%s has not opened an HTTP server%s"):format(node.name, port ~= "" and " at " .. port or ""))
 end
 
 -- --- The network --------------------------------------------------------------------------------------------------
 
 local function names_of(run, what)
   local names = {}
-  for i, name in ipairs(type(what) == "table" and what or { what }) do
-    names[i] = node_of(run, name).name
+  run:begin()
+  for i, one in ipairs(type(what) == "table" and not what.name and what or { what }) do
+    local name = type(one) == "table" and one.name or one
+    names[i] = type(name) == "string" and run.stand_ins[name] and name or node_of(run, name).name
   end
   return names
 end
@@ -241,6 +279,7 @@ local function sides(run, a, b)
   for _, name in ipairs(run.scenario.nodes) do
     others[#others + 1] = not is_named[name] and name or nil
   end
+  others.is_rest, from.is_rest = true, not (a or b) or nil
   return from, b and names_of(run, b) or a and others or from
 end
 
@@ -262,6 +301,8 @@ function methods.throttle(run, rate, a, b, ...)
   local from, to = sides(run, a, b)
   if ... ~= nil then
     refuse("s:throttle takes a rate and two sides; give several nodes as a list")
+  elseif run.stand_ins[from[1]] or run.stand_ins[to[1]] then
+    refuse("s:throttle: the way to a stand-in has no bandwidth; s:delay makes it slow")
   elseif b and #from == 1 and #to == 1 and from[1] == to[1] then
     refuse("s:throttle: '%s' has no link to itself; name two nodes, or use s:throttle_uplink", from[1])
   end
@@ -398,6 +439,24 @@ local function has_open_checks(run)
   return false
 end
 
+local LIST_JOBS = "require('holt.test.sim.recorder').list_jobs(...)"
+
+-- Whether a job is lost shows only beside what its queue still holds.
+local function take_stock(run, one)
+  run.is_calm = true
+  local deadline, asked, left = after(run, PATIENCE), nil, nil
+  while not left and run.machines.now < deadline do
+    for _, node in ipairs(run.nodes) do
+      if not left and node.state == "running" then
+        asked, left = run.machines.now, methods.eval(run, node.name, LIST_JOBS, one.name)
+      end
+    end
+    run:wait(after(run, left and 0 or 1))
+  end
+  run:observe(("no node could list the jobs of '%s' at the end; leave a majority running"):format(one.name), left ~= nil)
+  one.jobs.stock = left and { at = asked, jobs = left }
+end
+
 local function observe_checks(run)
   run:observe("no script has called holt.node", run.has_node or false)
   for _, check in ipairs(run.checks) do
@@ -438,6 +497,9 @@ function M.play(run, seed, f)
     run:wait(math.maxinteger, function() return not has_open_checks(run) end)
     observe_checks(run)
     for _, one in ipairs(run.histories) do
+      if one.jobs.is_used then
+        take_stock(run, one)
+      end
       local ok, why = one:check()
       if not ok then
         run:fail(why, one.name)

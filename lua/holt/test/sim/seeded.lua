@@ -2,6 +2,7 @@
 -- @module holt.test.sim.seeded
 -- luacheck: ignore 121 122
 local core = require("holt.core")
+local dice = require("holt.test.sim.dice")
 
 local WEAK = { __mode = "k" }
 local MEMORY = 1 << 20 -- bytes that a state seems to hold: the true size depends on hashes
@@ -13,12 +14,31 @@ local function metafield(value, name)
   return class and rawget(class, name)
 end
 
+-- The keys from 1 up to the first gap behind `length`.
+local function sequence_of(t, length)
+  while rawget(t, length + 1) ~= nil do
+    length = length + 1
+  end
+  return length
+end
+
+-- A sequence comes first and in order, as the array part of a table does in Lua; the seed shuffles all other keys.
 local function order_keys(host)
   local keys_of, first, own_pairs = host.keys, host.first, pairs
   local walks = setmetatable({}, WEAK) -- of `next`, by table
+  local lengths = setmetatable({}, WEAK) -- the longest sequence that `next` has seen: removing keys must not change the order of the rest
 
-  local function walk(t, after)
-    local keys, i = keys_of(t, after), 0
+  local function length_for_next(t)
+    if type(t) ~= "table" then
+      error(("bad argument #1 to 'next' (table expected, got %s)"):format(type(t)), 3)
+    end
+    local length = sequence_of(t, lengths[t] or 0)
+    lengths[t] = length > 0 and length or nil
+    return length
+  end
+
+  local function walk(t, length, after)
+    local keys, i = keys_of(t, length, after), 0
     return function()
       repeat
         i = i + 1
@@ -33,15 +53,15 @@ local function order_keys(host)
     elseif type(t) ~= "table" then
       error(("bad argument #1 to 'for iterator' (table expected, got %s)"):format(type(t)), 2)
     end
-    return walk(t), t, nil
+    return walk(t, sequence_of(t, 0)), t, nil
   end
 
   function next(t, key)
     local present = key ~= nil and walks[t]
     if key == nil then
-      key = first(t)
+      key = first(t, length_for_next(t))
     else
-      present = present and rawequal(present.key, key) and present or { step = walk(t, key) }
+      present = present and rawequal(present.key, key) and present or { step = walk(t, length_for_next(t), key) }
       key = present.step()
       present.key = key
     end
@@ -61,12 +81,13 @@ local function in_order(cjson)
     if type(value) ~= "table" or not text:find("{", 1, true) then
       return text
     end
-    local is_list = text:sub(1, 1) == "["
+    local is_list, length = text:sub(1, 1) == "[", 0
     for key, item in next, value do
-      while is_list and #parts + 1 < key do
-        parts[#parts + 1] = "null"
-      end
-      parts[#parts + 1] = (is_list and "" or encode(tostring(key)) .. ":") .. cjson.encode(item)
+      local place = is_list and key or length + 1
+      parts[place], length = (is_list and "" or encode(tostring(key)) .. ":") .. cjson.encode(item), math.max(length, place)
+    end
+    for i = 1, length do
+      parts[i] = parts[i] or "null"
     end
     return text:sub(1, 1) .. table.concat(parts, ",") .. text:sub(-1)
   end
@@ -83,10 +104,14 @@ local function order_json()
   end
 end
 
--- Equal items keep their order, so the result does not depend on the pivots.
-local function steady_sort()
-  local sort = table.sort
+-- The seed shuffles the list, and so decides the order of equal items. In a long list they keep that order, whatever the pivots.
+local function order_ties(seed)
+  local sort, random = table.sort, dice(seed, 1)
   function table.sort(list, less)
+    for i = type(list) == "table" and #list or 0, 2, -1 do
+      local other = random(i)
+      list[i], list[other] = list[other], list[i]
+    end
     if type(list) ~= "table" or #list <= SORT_MAX then
       return sort(list, less)
     end
@@ -182,7 +207,7 @@ end
 return function(host)
   order_keys(host)
   order_json()
-  steady_sort()
+  order_ties(host.seed)
   hide_addresses()
   steady_tracebacks()
   simulate_clocks()

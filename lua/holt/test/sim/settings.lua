@@ -116,7 +116,7 @@ local function profile_of(given)
   end
   for _, word in ipairs(given) do
     if not faults.PROFILES[word] and options.nearest(tostring(word), all) ~= word then
-      refuse("there are no faults called '%s'; there are: none, network, deploy, all, %s, throttle", word, table.concat(all, ", "))
+      refuse("there are no faults called '%s'; there are: none, network, deploy, outside, all, %s, throttle", word, table.concat(all, ", "))
     end
     local kinds = faults.PROFILES[word] or { word }
     table.move(kinds, 1, #kinds, #profile + 1, profile)

@@ -1,0 +1,283 @@
+--- Within a node: lines to the stand-ins of the spec, and the switch that makes the clients of outside services use them.
+--
+-- The Lua of each client runs as it is. Only its library in C is replaced, by a module of this folder with the same functions.
+-- A line is a connection whose messages travel as parcels; holt.test.sim.outside.service gives it delays and faults.
+-- @module holt.test.sim.inside.lines
+local core = require("holt.core")
+local errors = require("holt.errors")
+
+local M = {}
+
+-- The modules in C that reach outside services, and their kinds.
+local LIBRARIES = { ["holt.http.curl"] = "http" }
+
+---The clients that need a stand-in in a simulation: `holt.NAME`.
+M.CLIENTS = { "postgres", "redis", "mqtt", "nats" }
+
+local plan, tell
+local open, count = {}, 0 -- lines, by their numbers
+
+---The simulated machines, by their names in lower case.
+---@type table<string, string>
+M.hosts = {}
+
+---The ports at which this node has opened HTTP servers.
+---@type table<integer, true>
+M.http_ports = {}
+
+---@param hosts table<string, string>
+function M.set_hosts(hosts)
+  M.hosts = hosts
+end
+
+-- --- Lines --------------------------------------------------------------------------------------------------------
+
+---Gets "open"; "message" and its values; last "end", a code and words. It runs outside of tasks, and cannot wait.
+---@alias holt.test.sim.Hearer fun(event: "open"|"message"|"end", ...: any)
+
+---@class holt.test.sim.Line
+---@field private service string
+---@field private number integer
+---@field package hear holt.test.sim.Hearer
+local Line = {}
+Line.__index = Line
+
+---@param ... any
+function Line:send(...)
+  if open[self.number] then
+    tell("line", self.service, self.number, "send", ...)
+  end
+end
+
+---What was sent before still arrives.
+function Line:close()
+  if open[self.number] then
+    open[self.number] = nil
+    tell("line", self.service, self.number, "close")
+  end
+end
+
+---The name of the stand-in for this server. One that names the host wins over one for all servers of the kind.
+---@param kind string
+---@param host? string
+---@param port? integer
+---@return string|nil
+function M.find(kind, host, port)
+  local best, best_rank = nil, -1
+  host = host and host:lower():gsub("^localhost$", "127.0.0.1")
+  for _, place in ipairs(plan.stand_ins) do
+    local rank = (place.host and 1 or 0) + (place.port and 1 or 0)
+    local is_there = not host or (place.host or host) == host and (place.port or port) == port
+    if place.kind == kind and is_there and rank > best_rank then
+      best, best_rank = place.name, rank
+    end
+  end
+  return best
+end
+
+---What to tell a script that wants to reach a server without a stand-in.
+---@param what string
+---@param url string
+---@return string
+function M.advice(what, url)
+  return ('%s would leave the simulation; stand in for the server with s:stand_in("%s", …), or replace it in `setup` (--setup FILE)')
+    :format(what, url)
+end
+
+---Begin to connect. Without a stand-in for this server the run fails.
+---@param kind string
+---@param host string
+---@param port integer
+---@param hear holt.test.sim.Hearer
+---@return holt.test.sim.Line
+function M.dial(kind, host, port, hear)
+  count = count + 1
+  local line = setmetatable({ service = M.find(kind, host, port), number = plan.starts << 32 | count, hear = hear }, Line)
+  if line.service then
+    open[line.number] = line
+    tell("line", line.service, line.number, "dial")
+  else
+    tell("refused", M.advice("holt." .. kind, ("%s://%s:%d"):format(kind, host, port)))
+  end
+  return line
+end
+
+---A parcel of the spec for a line.
+---@param number integer
+---@param event "open"|"message"|"end"
+---@param ... any
+function M.receive(number, event, ...)
+  local line = open[number]
+  if line then
+    open[number] = event ~= "end" and line or nil
+    line.hear(event, ...)
+  end
+end
+
+-- --- In place of descriptors and streams --------------------------------------------------------------------------
+
+---What a replaced library gives in place of its descriptor, and `core.poller` gives back.
+---@class holt.test.sim.Poller
+---@field private gate holt.Gate
+local Poller = {}
+Poller.__index = Poller
+
+---@return holt.test.sim.Poller
+function M.poller()
+  return setmetatable({ gate = core.gate() }, Poller)
+end
+
+---@param timeout? number
+---@return true|nil ok
+---@return holt.Error? err
+function Poller:wait(timeout)
+  local ok, err = self.gate:wait(timeout)
+  self.gate:shut()
+  return ok, err
+end
+
+---End the present wait, or the next one.
+function Poller:wake()
+  self.gate:open()
+end
+
+---A line with the methods of a stream.
+---@class holt.test.sim.LineStream
+---@field line holt.test.sim.Line
+---@field package pieces string[]
+---@field package news holt.Gate
+---@field package is_open? boolean
+---@field package err? holt.Error
+local Stream = {}
+Stream.__index = Stream
+
+local function await(self, is_ready, timeout)
+  local deadline = timeout and core.now() + timeout
+  while not (is_ready(self) or self.err) do
+    self.news:shut()
+    local ok, err = self.news:wait(deadline and math.max(0, deadline - core.now()))
+    if not ok then
+      return nil, err
+    end
+  end
+  return is_ready(self), self.err
+end
+
+---@param timeout? number
+---@return string|nil bytes
+---@return holt.Error? err
+function Stream:read(_, timeout)
+  local piece, err = await(self, function() return self.pieces[1] end, timeout)
+  return piece and table.remove(self.pieces, 1), not piece and err or nil
+end
+
+---@param bytes string
+---@return true|nil ok
+---@return holt.Error? err
+function Stream:write(bytes)
+  self.line:send(bytes)
+  return not self.err or nil, self.err
+end
+
+function Stream:close()
+  self.line:close()
+  self.err = self.err or errors.new("closed", "the stream is closed")
+  self.news:open()
+end
+
+---As `core.connect`.
+---@param kind string
+---@param host string
+---@param port integer
+---@param timeout? number
+---@return holt.test.sim.LineStream|nil
+---@return holt.Error? err
+function M.connect(kind, host, port, timeout)
+  local self = setmetatable({ pieces = {}, news = core.gate() }, Stream)
+  self.line = M.dial(kind, host, port, function(event, first, words)
+    self.is_open = self.is_open or event == "open"
+    self.pieces[#self.pieces + 1] = event == "message" and first or nil
+    self.err = event == "end" and errors.new(first, words) or nil
+    self.news:open()
+  end)
+  local unless_open <close> = setmetatable({}, { __close = function() return self.is_open or self:close() end }) -- luacheck: ignore 211
+  local is_open, err = await(self, function() return self.is_open end, timeout)
+  return is_open and self or nil, not is_open and err or nil
+end
+
+-- --- The switch ---------------------------------------------------------------------------------------------------
+
+-- Change a module of holt once it is loaded.
+local function patch(name, change)
+  package.preload[name] = function(...)
+    package.preload[name] = nil
+    for _, searcher in ipairs(package.searchers) do
+      local loader = searcher(name)
+      if type(loader) == "function" then
+        local module = loader(...)
+        change(module)
+        return module
+      end
+    end
+  end
+end
+
+-- The spec learns where the servers are. Simulated ones speak no TLS, since OpenSSL draws its own random numbers.
+local function watch_servers(Server)
+  local new = Server.new
+  function Server.new(node, settings, key_files, wire)
+    local server, err = new(node, settings, plan.is_real and key_files or {}, wire)
+    if server then
+      local address = server.address:gsub("^0%.0%.0%.0:", "127.0.0.1:"):gsub("^%[::%]:", "127.0.0.1:")
+      tell("http", (key_files[1] and "https://" or "http://") .. address, next(M.http_ports) == nil)
+      M.http_ports[tonumber(address:match("%d+$"))] = true
+    end
+    return server, err
+  end
+end
+
+-- The clients look the name of their server up, and that of Redis has a stream of the env.
+local function divert_sockets()
+  local connect, resolve = core.connect, core.resolve
+  local function kind_of_caller()
+    local kind = debug.getinfo(3, "S").source:match("lua/holt/(%a+)")
+    return kind and M.find(kind) and kind
+  end
+  function core.connect(address, timeout)
+    if kind_of_caller() ~= "redis" then
+      return connect(address, timeout)
+    end
+    local host, port = address:match("^%[?(.-)%]?:(%d+)$")
+    return M.connect("redis", host, tonumber(port) --[[@as integer]], timeout)
+  end
+  function core.resolve(host, timeout)
+    if kind_of_caller() then
+      return { host }
+    end
+    return resolve(host, timeout)
+  end
+end
+
+---Before the script runs.
+---@param given table The plan of the node.
+---@param to_spec fun(kind: string, ...: any)
+function M.start(given, to_spec)
+  plan, tell, M.hosts = given, to_spec, given.hosts
+  local native, poller = require("holt.util.native"), core.poller
+  package.loaded["holt.util.native"] = function(name, what, level)
+    local kind = LIBRARIES[name]
+    if not kind or plan.is_real and not M.find(kind) then
+      return native(name, what, level)
+    end
+    return require("holt.test.sim.inside." .. kind)(function() return native(name, what, level) end, plan.is_real)
+  end
+  function core.poller(descriptor)
+    return type(descriptor) == "number" and assert(poller(descriptor)) or descriptor
+  end
+  patch("holt.http.server", watch_servers)
+  if plan.stand_ins[1] then
+    divert_sockets()
+  end
+end
+
+return M

@@ -1,0 +1,155 @@
+local scenarios = require("spec.helper.scenarios")
+local test = require("holt.test")
+
+local passes, fails = scenarios.passes, scenarios.fails
+
+local PLAIN = "holt = require 'holt' node = holt.node {} "
+
+local function code_of(_, err)
+  return err and err.code
+end
+
+for _, kind in ipairs { "sim", "real" } do
+  local function scenario(name, script, f)
+    it(("test.%s: %s"):format(kind, name), function()
+      test[kind](name, { script = test.write("node.lua", PLAIN .. script), nodes = 1, seeds = 2 }, f)
+    end)
+  end
+
+  scenario("a webhook reaches a node, which calls an API that loses requests and answers", [[
+    node:http { listen = "127.0.0.1:0" }:post("/hook", function(request)
+      local response, err = holt.http.request("https://pay.example/charge", { body = request:json(), query = { v = 2 }, timeout = 0.5 })
+      return 200, response and response:json() or { code = err.code }
+    end)]], function(s)
+    local sum = 0
+    local api = s:stand_in("https://pay.example", function(request)
+      assert.same({ "POST", "/charge", "2" }, { request.method, request.path, request.query.v })
+      sum = sum + request:json().amount
+      return 201, { sum = sum }
+    end)
+    local function pay(amount)
+      return assert(s:request("n1", "/hook", { body = { amount = amount } })):json()
+    end
+    assert.same({ sum = 1 }, pay(1))
+    api:lose("request")
+    assert.same({ code = "unknown" }, pay(10))
+    api:lose("answer", "^POST /charge")
+    assert.same({ code = "unknown" }, pay(100))
+    api:stop()
+    assert.same({ code = "connection_refused" }, pay(1000))
+    api:start()
+    s:cut("n1", api)
+    assert.same({ code = "timeout" }, pay(10000))
+    s:heal()
+    assert.same({ sum = 103 }, pay(2))
+    s:crash("n1")
+    assert.equal("connection_refused", code_of(s:request("n1", "/hook")))
+  end)
+
+  -- On real processes libcurl gives the expected values.
+  scenario("requests to a server of a node have the results of libcurl", [[
+    web = node:http { listen = "127.0.0.1:0" }
+    web:any("/a/echo", function(r) return 200, ("%s %s %s"):format(r.method, r.body, r.headers.authorization) end)
+    web:any("/a/b/:status", function(r) return tonumber(r.params.status), "", { Location = "../echo" } end)
+    web:get("/loop", function() return 302, "", { Location = "/loop" } end)
+    web:get("/long", function() return 200, ("x"):rep(600000):gmatch(("."):rep(100)) end)
+    function ask(path, options)
+      local response, err = holt.http.request(web.url .. path, options)
+      return response and response.status .. " " .. (#response.body > 99 and #response.body or response.body) or err.code
+    end]], function(s)
+    for call, expected in pairs {
+      ["'/a/echo', { body = ('a b'):gmatch('%a') }"] = "200 POST ab nil",
+      ["'/a/echo', { method = 'HEAD' }"] = "200 ",
+      ["'/a/b/303', { body = 'x', headers = { Authorization = 'me' } }"] = "200 GET  me",
+      ["'/a/b/307', { body = 'x' }"] = "200 POST x nil",
+      ["'/a/b/308', { method = 'PUT', body = 'x' }"] = "200 PUT x nil",
+      ["'/a/b/302', { redirects = 0 }"] = "302 ",
+      ["'/loop'"] = "limit",
+      ["'/long'"] = "200 600000",
+      ["'/long', { max_bytes = 9 }"] = "too_large",
+    } do
+      assert.equal(expected, s:eval(1, "ask(" .. call .. ")"), call)
+    end
+  end)
+
+  scenario("a stand-in answers for Redis", "redis = holt.redis { host = 'cache' }", function(s)
+    local count = 0
+    local redis = s:stand_in("redis://cache", function(command, key)
+      if command ~= "INCR" then
+        return nil, "ERR unknown command"
+      end
+      count = count + 1
+      return { key, count }
+    end)
+    assert.same({ "k", 1 }, s:eval(1, "redis:call('incr', 'k')"))
+    assert.equal("remote_error", code_of(s:eval(1, "redis:call('GET', 'k')")))
+    redis:lose("answer")
+    assert.is_nil(s:eval(1, "redis:call('INCR', 'k')"))
+    assert.same({ "k", 3 }, s:eval(1, "redis:call('INCR', 'k')"))
+  end)
+end
+
+describe("the outside of a simulation", function()
+  it("carries HTTP between nodes over the network, with its faults", function()
+    passes(PLAIN .. [[node:http { listen = ":80", insecure = true }:any("/", function() holt.sleep(1) return 200, node.name end)]], {},
+      function(s)
+        local function ask(method, fault)
+          s:at(s:now() + 0.5, fault or function() end)
+          local response, err = s:eval("n1", "holt.http.request('http://n2/', { method = ..., timeout = 3 })", method)
+          return response and response.body or err.code
+        end
+        assert.equal("n2", ask("POST"))
+        assert.equal("unknown", ask("POST", function() s:drop("n1", "n2") end))
+        assert.equal("connection_reset", ask("GET", function() s:drop("n1", "n2") end))
+        assert.equal("timeout", ask("GET", function() s:cut("n2") end))
+        assert.equal("timeout", code_of(s:request("n2", "/", { timeout = 2 })))
+        s:heal()
+        assert.equal("n2", s:request("n2", ":80/").body)
+      end)
+  end)
+
+  it("finds with the faults of a seed that a script pays twice, and passes with a key", function()
+    local script = PLAIN .. [[
+      for order = 1, 40 do
+        while not holt.http.request("https://pay.example/", { body = { order = order } }) do holt.sleep(1) end
+        holt.sleep(0.3)
+      end
+      print("done")]]
+    local function pay(has_keys)
+      return function(s)
+        local is_paid = {}
+        s:stand_in("https://pay.example", function(request)
+          assert(has_keys or not is_paid[request:json().order], "paid twice")
+          is_paid[request:json().order] = true
+          return 200
+        end)
+        s:run(20)
+        s:eventually("all are paid", function() return #is_paid == 40 end)
+      end
+    end
+    fails("to 1:.*loses the answer to a request of n1: POST /\n.*paid twice", script, { nodes = 1, faults = "outside", seeds = 10 }, pay())
+    local drawn = passes(script, { nodes = 1, faults = "outside", seeds = 5, strict = true }, pay(true)).faults
+    assert(drawn.slow and drawn.unreachable and drawn.lost_request and drawn.lost_answer)
+  end)
+
+  it("shows the bug of docs/use/stand-ins.md, and passes with the fix of that page", function()
+    local script, spec = table.unpack(require("spec.helper.pages").blocks("docs/use/stand-ins.md"))
+    local path = test.write(spec.file, (spec.text:gsub('"shop.lua"', ("%q"):format(test.write(script.file, script.text)))))
+    local program = test.holt("test", path)
+    assert.equal(1, (program:wait(60)))
+    assert.matches("loses the answer.*is paid twice", program:output())
+    test.write(script.file, (script.text:gsub("body = order", '%0, headers = { ["Idempotency-Key"] = order.id }')))
+    assert.equal(0, (test.holt("test", path):wait(60)))
+  end)
+
+  it("is refused without a stand-in, with advice", function()
+    fails('node.lua:1: .*s:stand_in%("https://pay.example"', PLAIN .. "holt.http.request('https://me:secret@pay.example/x')", {})
+    fails('node.lua:1: .*s:stand_in%("redis"', PLAIN .. "holt.redis {}", {})
+    fails('s:stand_in%("redis://other:6379"', PLAIN .. "holt.redis { host = 'other' }:call('PING')", {}, function(s)
+      s:stand_in("redis://cache", print)
+      s:run(1)
+    end)
+    fails("takes a server such as", PLAIN, {}, function(s) s:stand_in("ftp://a", print) end)
+    fails("before they run", PLAIN, {}, function(s) s:run(1) s:stand_in("redis", print) end)
+  end)
+end)
