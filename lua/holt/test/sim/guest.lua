@@ -53,6 +53,7 @@ local function prepare(plan)
     return core.exit(math.tointeger(code) or code == false and 1 or 0)
   end
   simulate_links()
+  core.is_simulated = true -- sockets are not encrypted either
   require("holt.test.sim.sandbox")(plan.allowed)
 end
 
