@@ -89,7 +89,8 @@ static int l_hurry(lua_State *L) {
   return 0;
 }
 
-/* stream:state() -> unread bytes, bytes received in all, whether a read waits, whether it has ended */
+/* stream:state() -> unread bytes, bytes received in all, whether a read waits, whether it has ended,
+ * whether a write would wait */
 static int l_state(lua_State *L) {
   struct holt__lua_stream *s = holt__stream_check(L);
   settle_ref(s);
@@ -97,7 +98,8 @@ static int l_state(lua_State *L) {
   lua_pushinteger(L, (lua_Integer)s->received);
   lua_pushboolean(L, !holt_list_is_empty(&s->readers));
   lua_pushboolean(L, s->end != 0);
-  return 4;
+  lua_pushboolean(L, s->is_choked && s->stream != NULL);
+  return 5;
 }
 
 /* --- Writing -------------------------------------------------------------------------------------- */

@@ -277,7 +277,7 @@ function Connection:__tostring()
 end
 
 local CONNECTION = scope.kind({
-  name = "connection",
+  name = "route",
   is_weak = true,
   close = function(group, reason)
     for connection in pairs(group.members) do

@@ -40,7 +40,8 @@ end
 ---@param address string
 ---@param given? holt.ListenOptions|fun(connection: holt.Connection)
 ---@param handler? fun(connection: holt.Connection)
----@return holt.Server
+---@return holt.Server|nil
+---@return holt.Error? err
 function M.listen(address, given, handler)
   return require("holt.net.server").new(address, given, handler)
 end

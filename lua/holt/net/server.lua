@@ -189,7 +189,7 @@ local function sessions_of(self)
 end
 
 local SERVER = scope.kind({
-  name = "server",
+  name = "route",
   is_kept = true,
   start = function(self)
     local former = self.port.server
@@ -264,7 +264,8 @@ end
 
 -- The port that a former run has at this address, or a new one.
 ---@param address string
----@return holt.Port
+---@return holt.Port|nil
+---@return holt.Error? err
 local function port_at(address)
   local run = scope.current()
   for _, port in ipairs(ports) do
@@ -275,18 +276,18 @@ local function port_at(address)
   end
   local listener, err = core.listen(address)
   if not listener then
-    error(err, 0)
+    return nil, err
   end
   listener:pace()
   ports[#ports + 1] = { wanted = address, listener = listener, run = run, sessions = {}, count = 0, told = {} }
   return ports[#ports]
 end
 
----Raises like `node:http`: wrong options at the caller's line, an address or keys that cannot be used as an error table.
 ---@param address string
 ---@param given? holt.ListenOptions|function
 ---@param handler? function|holt.ListenOptions
----@return holt.ServerState
+---@return holt.ServerState|nil
+---@return holt.Error? err
 function M.new(address, given, handler)
   Connection.check_address("holt.net.listen", address)
   if type(given) == "function" then
@@ -299,13 +300,21 @@ function M.new(address, given, handler)
   local plan, is_unix = tls.check_server("holt.net.listen", settings.tls), address:find("^unix:")
   local problem = not is_unix and core.address_problem(address)
   if problem then
-    error(errors.new("bad_address", problem), 0)
+    return errors.fail("bad_address", problem)
   elseif not (is_unix or plan or settings.insecure or core.address_is_local(address)) then
     local text = "the server at %s would be open to other machines without TLS; give it keys (option 'tls'), or allow that (insecure = true)"
-    error(errors.new("insecure", text:format(address)), 0)
+    return errors.fail("insecure", text:format(address))
   end
-  local context = plan and assert(tls.context(plan))
-  local port = port_at(address)
+  local context, port, err
+  if plan then
+    context, err = tls.context(plan)
+  end
+  if not err then
+    port, err = port_at(address)
+  end
+  if not port then
+    return nil, err
+  end
   local self = setmetatable({ port = port, address = port.listener:address(), settings = settings, handler = handler, plan = plan,
     context = context, is_draining = false }, Server)
   scope.add(SERVER, self)
