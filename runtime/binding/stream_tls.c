@@ -82,7 +82,7 @@ static int l_start_tls(lua_State *L) {
 /* stream:tls() -> the version, and the names of the other side's verified certificate; nothing without TLS */
 static int l_tls(lua_State *L) {
   struct holt__lua_stream *s = holt__stream_check(L);
-  if (s->tls == NULL || s->stream == NULL || (s->is_choked && s->received == 0)) return 0;
+  if (s->tls == NULL || s->stream == NULL) return 0;
   lua_pushstring(L, holt_transport_tls_version(s->stream));
   lua_newtable(L);
   lua_Integer count = 0;

@@ -2,6 +2,7 @@
 --
 -- - With a handler each connection gets a task, which is work under way except while it waits in a read.
 -- - A reload gives the port to the new run's server of the same address. Open connections stay with their handlers.
+--   A server in `holt.stash` outlives its run.
 -- - Draining: the port closes. A read that waits for a new request fails, so that the handler ends.
 -- @module holt.net.server
 local Connection = require("holt.net.connection")
@@ -48,6 +49,7 @@ local RULES = Connection.rules({ tls = { "string|table" }, insecure = { "boolean
 ---@field context? userdata|true The last one that could be made.
 ---@field accepting? holt.Task
 ---@field is_draining boolean
+---@field holder? table What the script holds in its place.
 local Server = {}
 Server.__index = Server
 
@@ -100,9 +102,10 @@ local Session = {}
 -- A handler may raise an error of its own connection: a client that goes away is no fault of the script. The task is marked as
 -- canceled, so that this error is not reported.
 ---@param session holt.Session
----@param raised any
-function Session.__close(session, raised)
+---@param failure any The scheduler wraps what was raised: { value, traceback }.
+function Session.__close(session, failure)
   forget(session, false)
+  local raised = type(failure) == "table" and rawget(failure, "value") or nil
   if raised ~= nil and raised == session.connection.failure then
     if raised.code == "too_large" then
       warn(session.server.port, "has closed a connection: %s", raised.message)
@@ -158,6 +161,7 @@ local function end_idle(port)
     end
     core.sleep(LOOK)
   end
+  scope.remove(port.server)
 end
 
 ---@param self holt.ServerState
@@ -188,7 +192,8 @@ local function sessions_of(self)
   return list
 end
 
-local SERVER = scope.kind({
+local SERVER ---@type holt.ResourceKind
+SERVER = scope.kind({
   name = "route",
   is_kept = true,
   start = function(self)
@@ -196,9 +201,19 @@ local SERVER = scope.kind({
     if former and former.accepting then
       former.accepting:cancel()
     end
+    if former and former ~= self then
+      former.is_draining = true
+    end
     self.port.server, self.accepting = self, self.handler and core.go(accept_all, self)
   end,
-  drain = drain,
+  drain = function(self, reason)
+    if reason == "reload" and self.port.server == self and not self.is_draining and scope.is_stashed(self.holder or self) then
+      scope.remove(self)
+      scope.add_to(scope.process, SERVER, self)
+    else
+      drain(self)
+    end
+  end,
   work = function(self, visit)
     for _, session in ipairs(sessions_of(self)) do
       local _, _, is_waiting = session.connection.stream:state()
@@ -247,7 +262,7 @@ end
 
 function Server:close()
   drain(self)
-  if self.port.count == 0 or not self.port.is_closed then -- else a stop still waits for its handlers
+  if self.port.server ~= self then -- else end_idle does that: a stop waits for its handlers
     scope.remove(self)
   end
 end
@@ -302,7 +317,8 @@ function M.new(address, given, handler)
   if problem then
     return errors.fail("bad_address", problem)
   elseif not (is_unix or plan or settings.insecure or core.address_is_local(address)) then
-    local text = "the server at %s would be open to other machines without TLS; give it keys (option 'tls'), or allow that (insecure = true)"
+    local text = "the server at %s would be open to other machines without TLS; "
+      .. "give it keys (option 'tls'), or allow that (insecure = true)"
     return errors.fail("insecure", text:format(address))
   end
   local context, port, err

@@ -5,6 +5,7 @@
 ---@class holt.core
 ---@field version string
 ---@field null lightuserdata
+---@field is_simulated? true In a simulated node.
 ---@field reserve_tasks table<any, true> The tasks whose writes may use the reserve above the quota.
 ---@field array_metatable table
 ---@field kept_metatable table The metatable of empty lists that stay distinct from {} in MessagePack.
