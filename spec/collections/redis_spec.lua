@@ -137,6 +137,211 @@ describe("a client of Redis", function()
     end, "holt.redis: the password cannot be read: the environment has no variable HOLT_NO_SUCH_VARIABLE")
   end)
 
+  it("runs as a user that needs no password, and never as another", function()
+    local server = redis.start()
+    assert(server.client:call("ACL", "SETUSER", "reader", "on", "nopass", "+acl|whoami"))
+    assert.equal("reader", holt.redis({ port = server.port, user = "reader" }):call("ACL", "WHOAMI"))
+    local _, err = holt.redis({ port = server.port, user = "stranger" }):call("ACL", "WHOAMI")
+    assert.equal("permission", err.code)
+    assert.matches("WRONGPASS", err.message)
+  end)
+
+  it("takes a URL, and shows its password nowhere", function()
+    local server = redis.start()
+    assert(server.client:call("ACL", "SETUSER", "shop", "on", ">se/s@me", "~*", "+@all"))
+    local client <close> = holt.redis(("redis://shop:se%%2Fs%%40me@127.0.0.1:%d/2"):format(server.port), { name = "by URL" })
+    assert.is_false(client:status().connected)
+    assert.matches(" db=2 .* user=shop ", client:call("CLIENT", "INFO"))
+    local address = "127.0.0.1:" .. server.port
+    assert.same({ connected = true, closed = false, server = address, connections = 1, waiting = 0 }, client:status())
+    assert.equal("redis " .. address, tostring(client))
+    client:call("NONSENSE")
+    client:close()
+    assert.same({ connections = 0, waiting = 0, connects = 1, failures = 0, sent = 4, received = 0, errors = 1, dropped = 0 },
+      require("holt.connector.stats").of("redis", "by URL"))
+    for _, url in ipairs({ "http://:sesame@host", "redis://:sesame@host/a", "redis://host?password=sesame", "redis://:sesame@host:0" }) do
+      local _, problem = pcall(function() holt.redis(url) end)
+      assert.matches("redis_spec.lua:%d+: holt.redis: .*URL", problem)
+      assert.not_matches("sesame", problem)
+    end
+  end)
+
+  it("speaks TLS for rediss://, and checks the server's authority and name", function()
+    local authority, port = require("spec.helper.keys").authority(), nodes.free_port()
+    local own, keys, trusted = authority:issue("localhost"), authority:issue("client"), authority.folder .. "/ca.pem"
+    local folder, url = authority.folder, ("rediss://127.0.0.1:%d/1"):format(port)
+    local server = redis.start("--tls-port", tostring(port), "--tls-cert-file", folder .. "/localhost.crt", "--tls-key-file", own,
+      "--tls-ca-cert-file", trusted)
+    local function failure(tls)
+      return select(2, holt.redis(url, { tls = tls }):call("PING")).code
+    end
+    assert.equal("wrong_authority", failure({ keys = keys, name = "localhost" }))
+    assert.equal("wrong_name", failure({ keys = keys, authority = trusted }))
+    local client <close> = holt.redis(url, { tls = { keys = keys, authority = trusted, name = "localhost" } })
+    local large = ("0123456789"):rep(300000)
+    assert.equal("OK", client:call("SET", "k", large))
+    assert.is_true(large == client:call("GET", "k"))
+    server:kill()
+    server:restart()
+    assert.equal("PONG", client:call("PING"))
+  end)
+
+  it("says that a command without a reply may have been done, and does not send it again", function()
+    local count = 0
+    local client <const>, ending <close> = mock(function(stream) -- luacheck: ignore 211
+      count = count + select(2, stream:read():gsub("INCR", ""))
+    end)
+    local _, err = client:call("INCR", "n")
+    assert.same({ "connection_reset", true }, { err.code, err.may_have_run })
+    _, err = holt.redis("redis://" .. client:status().server):call("INCR", "n")
+    assert.same({ "unknown", "connection_reset", true, 2 }, { err.code, err.cause, err.may_have_run, count })
+  end)
+
+  it("holds back commands that a paused server does not take, and sends all when it goes on", function()
+    local server, tasks, large = redis.start(), {}, ("x"):rep(1024 * 1024)
+    local client <close> = holt.redis({ port = server.port, timeout = 30 })
+    assert(client:call("PING"))
+    server:pause()
+    for i = 1, 80 do
+      tasks[i] = holt.go(client.call, client, "SET", i % 2, large)
+    end
+    holt.sleep(0.05)
+    assert.is_true(client:status().waiting <= 48) -- 16 MiB in the system's hands, in the writer's, and queued
+    server:resume()
+    for _, task in ipairs(tasks) do
+      assert.same({ true, "OK" }, { task:join() })
+    end
+  end)
+
+  it("leaves a server that has become a replica", function()
+    local connections = 0
+    local client <const>, ending <close> = mock(function(stream) -- luacheck: ignore 211
+      connections = connections + 1
+      while stream:read() do
+        stream:write(connections == 1 and "-READONLY You can't write against a read only replica.\r\n" or "+OK\r\n")
+      end
+    end)
+    assert.equal("again", select(2, client:call("SET", "k", 1)).code)
+    assert.equal("OK", client:call("SET", "k", 1))
+  end)
+
+  describe("with state on a connection", function()
+    local server, client
+    before_each(function()
+      server = redis.start()
+      client = holt.redis({ port = server.port })
+    end)
+    after_each(function() client:close() end)
+
+    local function in_task(f, ...)
+      return select(2, assert(holt.go(f, ...):join()))
+    end
+
+    local function cut()
+      assert(server.client:call("CLIENT", "KILL", "TYPE", "normal"))
+      nodes.wait_until(function() return client:status().connections == 0 end)
+    end
+
+    it("keeps WATCH while the task does something else for longer than an idle connection lasts", function()
+      assert(client:call("WATCH", "stock"))
+      assert(server.client:call("SET", "stock", 6))
+      holt.sleep(1.2)
+      assert.same({ "OK", "QUEUED" }, { client:call("MULTI"), client:call("SET", "stock", 9) })
+      assert.same({ n = 1 }, table.pack(client:call("EXEC")))
+      assert.equal("6", client:call("GET", "stock"))
+    end)
+
+    it("keeps the commands of other tasks out of a transaction", function()
+      assert(client:call("SET", "colour", "green"))
+      assert(client:call("MULTI"))
+      assert(client:call("INCR", "visits"))
+      assert.equal("green", in_task(client.call, client, "GET", "colour"))
+      assert.same({ 1 }, client:call("EXEC"))
+    end)
+
+    it("runs more transactions than it has connections for, and takes back those of tasks that have ended", function()
+      local tasks = {}
+      client = holt.redis({ port = server.port, timeout = 30 })
+      for i = 1, 400 do
+        tasks[i] = holt.go(function()
+          assert(client:call("MULTI"))
+          assert(client:call("INCR", "n"))
+          assert.is_true(client:status().connections <= 129)
+          if i % 2 == 0 then
+            return #assert(client:call("EXEC"))
+          end
+          return client:call("DISCARD") and client:call("WATCH", "n") and 1
+        end)
+      end
+      for _, task in ipairs(tasks) do
+        assert.same({ true, 1 }, { task:join() })
+      end
+      assert.equal("200", client:call("GET", "n"))
+    end)
+
+    it("fails the EXEC of a task that has lost its WATCH, and takes the next transaction", function()
+      for _, expected in ipairs({ "connection_reset", "done" }) do
+        assert(client:call("WATCH", "n"))
+        if expected ~= "done" then
+          cut()
+        end
+        assert.is_nil(client:call("GET", "n"))
+        assert(client:call("MULTI"))
+        assert(client:call("INCR", "n"))
+        local replies, err = client:call("EXEC")
+        assert.equal(expected, replies and "done" or err.code)
+      end
+      assert.equal("1", client:call("GET", "n"))
+    end)
+
+    it("runs no command of a transaction that has lost its connection", function()
+      assert(client:call("MULTI"))
+      assert(client:call("INCR", "n"))
+      cut()
+      for _, words in ipairs({ { "INCR", "n" }, { "INCR", "n" }, { "EXEC" } }) do
+        assert.equal("connection_reset", select(2, client:call(table.unpack(words))).code)
+      end
+      assert.equal(0, client:call("EXISTS", "n"))
+    end)
+
+    it("keeps the SELECT of the top level for all tasks, and that of a task for it alone, on every connection", function()
+      local function database()
+        return client:call("CLIENT", "INFO"):match(" db=(%d+)")
+      end
+      assert.equal("OK", client:call("SELECT", 3))
+      assert.equal("remote_error", select(2, client:call("SELECT", 99)).code)
+      assert.same({ "5", "3" }, { in_task(function()
+        assert(client:call("SELECT", 5))
+        cut()
+        return database(), in_task(database)
+      end) })
+      assert.same({ "OK", "QUEUED", { "OK" } }, { client:call("MULTI"), client:call("SELECT", 4), client:call("EXEC") })
+      assert.equal("4", database())
+      assert.same({ "RESET", "0" }, { client:call("RESET"), database() })
+    end)
+
+    it("repeats the script's AUTH and name on every connection", function()
+      assert(server.client:call("ACL", "SETUSER", "shop", "on", ">sesame", "+@all"))
+      assert.equal("permission", select(2, client:call("AUTH", "shop", "wrong")).code)
+      assert.same({ "OK", "OK" }, { client:call("AUTH", "shop", "sesame"), client:call("CLIENT", "SETNAME", "till") })
+      cut()
+      assert.matches(" name=till .* user=shop ", client:call("CLIENT", "INFO"))
+    end)
+
+    it("refuses a subscription, whose messages would be taken for replies", function()
+      assert.equal("unsupported", select(2, client:call("subscribe", "news")).code)
+    end)
+  end)
+
+  it("does what docs/use/redis.md says", function()
+    local server, page = redis.start(), assert(holt.file.read("docs/use/redis.md"))
+    for text in page:gmatch("```lua\n(.-)```") do
+      local environment = setmetatable({ holt = holt, print = function() end }, { __index = _G })
+      assert(load((text:gsub("6379", tostring(server.port))), "=block", "t", environment))()
+    end
+    assert.equal("9", server.client:call("GET", "stock"))
+  end)
+
   it("keeps no process alive that has nothing else to do", function()
     local server = redis.start()
     local script = nodes.write("once.lua", ("print(require('holt').redis { port = %d }:call('PING'))"):format(server.port))

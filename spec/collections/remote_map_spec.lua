@@ -229,6 +229,53 @@ describe("a remote map", function()
     end
   end)
 
+  it("goes on with the entries of an older copy after resume, and tells its listeners", function()
+    local client = redis.start().client
+    local users, resyncs = cluster.start(1)[1]:remote_map("users", { store = client }), 0
+    users:on("resync", function() resyncs = resyncs + 1 end)
+    users:set("ada", 1)
+    assert.is_true(users:resume()) -- nothing is lost
+    for round, is_noticed in ipairs({ true, false }) do
+      local entries, steps = client:call("DUMP", "holt:{users}"), client:call("DUMP", "holt:{users}:steps")
+      users:set("bob", 2)
+      assert(client:call("RESTORE", "holt:{users}", 0, entries, "REPLACE"))
+      assert(client:call("RESTORE", "holt:{users}:steps", 0, steps, "REPLACE"))
+      if is_noticed then
+        assert.equal("store_lost", select(2, users:get("ada")).code)
+      end
+      assert.is_true(users:resume())
+      assert.same({ ada = round }, users:get_all({ "ada", "bob" }))
+      assert.same({ true, round }, { users:set("ada", round + 1) })
+      assert.equal(round, resyncs)
+    end
+  end)
+
+  it("goes on after resume with a store of functions that has lost its index", function()
+    local store, kept = table_store(), nil
+    function store.atomic(change)
+      kept = change(kept)
+    end
+    local users = cluster.start(1)[1]:remote_map("users", { store = store })
+    users:set("ada", 1)
+    kept = nil
+    assert.equal("store_lost", select(2, users:set("bob", 2)).code)
+    assert.is_true(users:resume())
+    assert.same({ true, 1 }, { users:set("ada", 2) })
+  end)
+
+  for _, denied in ipairs({ "del", "hdel", "exists" }) do
+    it("runs an operation once if its Redis user may not run " .. denied .. " at first", function()
+      local server = redis.start()
+      assert(server.client:call("ACL", "SETUSER", "shop", "on", "nopass", "~*", "+@all", "-" .. denied))
+      local store <close> = holt.redis({ port = server.port, user = "shop" })
+      local seats = cluster.start(1)[1]:remote_map("seats", { store = store })
+      local inserting = holt.go(seats.insert, seats, "12a", "guest", { timeout = 20 })
+      require("holt.test").wait_until(function() return server.client:call("INFO", "commandstats"):find("cmdstat_eval") end)
+      assert(server.client:call("ACL", "SETUSER", "shop", "+@all"))
+      assert.same({ true, true }, { inserting:join() })
+    end)
+  end
+
   it("is taken over with its entries by a new cluster, and the one before is told", function()
     local client = redis.start().client
     local before = cluster.start(1)[1]:remote_map("users", { store = client })

@@ -117,6 +117,7 @@ WORDS["docs/HACKING.md"] = {
 local ELSEWHERE = {
   ["docs/start/guide.md"] = "spec/project/guide_spec.lua",
   ["docs/start/install.md"] = "below",
+  ["docs/use/redis.md"] = "spec/collections/redis_spec.lua",
   ["docs/use/remote-map.md"] = "spec/collections/remote_map_spec.lua",
   ["docs/run/shell.md"] = "below",
   ["docs/use/simulation.md"] = "spec/kit/sim_spec.lua",

@@ -4,7 +4,7 @@
 -- the answer, which reaches every member: the one that asked returns it to the caller, and all raise the events.
 --
 -- - No answer until the deadline: `unknown` for a write, which is still carried out once the store answers; `timeout` for a read.
--- - Too many operations wait: `busy`. The store has lost completed writes: `store_lost`, until `clear`.
+-- - Too many operations wait: `busy`. The store has lost completed writes: `store_lost`, until `resume` or `clear`.
 -- @module holt.collections.remote_map
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
@@ -53,7 +53,10 @@ end
 local function tell(self, asked, answer)
   local done, found = words.answer(answer)
   local events, verb, width = self.events, asked.verb, words.WRITES[asked.verb]
-  if not done or answer == "" then
+  if asked.begins and verb ~= "clear" then -- `resume`: the entries may differ from what the events have said
+    events:miss(nil)
+    return
+  elseif not done or answer == "" then
     return
   elseif verb == "clear" then
     events:fire_bounded(0, "clear")
@@ -80,7 +83,7 @@ local function tell(self, asked, answer)
 end
 
 local function is_heard(events)
-  return events:has("insert") or events:has("update") or events:has("remove") or events:has("clear")
+  return events:has("insert") or events:has("update") or events:has("remove") or events:has("clear") or events:has("resync")
 end
 
 -- Changes of the box of bytes: an "insert" is a request that waits for the store, an "update" has the request and its answer.
@@ -100,7 +103,7 @@ function RemoteMap.internal.changed(self, type, key, old, new, count)
       question.answer = new
       question.gate:open()
     end
-    if has_listeners and asked.is_write and asked.flags & words.SILENT == 0 then
+    if has_listeners and asked.is_write and (asked.flags & words.SILENT == 0 or asked.begins and asked.verb ~= "clear") then
       tell(self, asked, new)
     end
   elseif type == "clear" then -- the map is destroyed, and the operations that waited with it

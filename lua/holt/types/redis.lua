@@ -1,6 +1,6 @@
 ---@meta holt.redis
 -- luacheck: ignore 241
--- A client of Redis, and maps whose entries live there. See docs/use/remote-map.md.
+-- A client of Redis, and maps whose entries live there. See docs/use/redis.md and docs/use/remote-map.md.
 
 ---@class holt
 local holt = {}
@@ -8,35 +8,52 @@ local holt = {}
 local Node = {}
 
 ---@class holt.RedisOptions
+---@field url? string `redis://user:password@host:port/database`, or `rediss://` for TLS. The other options win over its parts.
 ---@field host? string Name or address of the server. Default "127.0.0.1".
 ---@field port? integer Port of the server. Default 6379.
----@field user? string Of the server. Default: none.
+---@field user? string A user of the server's access list. Default: the user `default`.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password.
 ---@field database? integer Number of the database. Default 0.
+---@field tls? boolean|{ authority?: string, keys?: string, name?: string, verify?: boolean } Default: only with `rediss://`.
 ---@field timeout? number Seconds until a command that is not answered fails. Default 5.
+---@field name? string Its label in metrics. Default: the address.
 ---@field prefix? string Of the keys of remote maps. Default "holt:".
 
 ---Create a client; it connects on first use.
+---@param url? string|holt.RedisOptions A URL, or only the options.
 ---@param options? holt.RedisOptions
 ---@return holt.Redis
-function holt.redis(options) end
+function holt.redis(url, options) end
+
+---@class holt.RedisStatus
+---@field connected boolean False for an idle client too.
+---@field closed boolean
+---@field server string Its address.
+---@field connections integer
+---@field waiting integer Commands that wait for their reply.
+---@field problem? holt.Error The last failure of a connection, until the next login.
 
 ---A client of a Redis server.
 ---@class holt.Redis
 local Redis = {}
 
----Run a command and wait for its reply: `redis:call("SET", "key", 1)`.
+---Run a command and wait for its reply: `redis:call("SET", "key", 1)`. WATCH and MULTI belong to the calling task.
 ---@param ... string|number
 ---@return any reply A null reply is nil, and `holt.null` within lists.
----@return holt.Error? err connection_refused, timeout, remote_error, closed
+---@return holt.Error? err unknown, connection_refused, connection_reset, timeout, permission, again, busy, remote_error, closed
 function Redis:call(...) end
 
 ---Send commands together; for the runtime.
 ---@package
 ---@param commands string[][]
+---@param database? integer
 ---@return table[]|nil requests
 ---@return holt.Error? err
-function Redis:send(commands) end
+function Redis:send(commands, database) end
+
+---The state of its connections. It does not ask the server.
+---@return holt.RedisStatus
+function Redis:status() end
 
 ---Close the client. False if it was already closed.
 ---@return boolean
@@ -79,3 +96,9 @@ local RemoteMap = {}
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, closed
 function RemoteMap:sync(timeout) end
+
+---After `store_lost`: accept the loss, and go on with the entries that the store has. Listeners get `resync`.
+---@param options? { timeout?: number, fence?: integer }
+---@return true|nil ok
+---@return holt.Error? err unknown, no_quorum, timeout, closed
+function RemoteMap:resume(options) end

@@ -67,7 +67,7 @@ return {
   script_error = "The script raised an error; the message names file and line.",
   self_connect = "The node dialled its own address. Take it out of connect.",
   stalled = "The peer is alive but takes nothing: it is overloaded, paused or its handlers wait. Look at it there.",
-  store_lost = "The store of a remote map was wiped, or replaced by an older copy. Bring it back, or clear the map to begin anew.",
+  store_lost = "A remote map's store was wiped, or is an older copy. map:resume() goes on with what it has; map:clear() begins anew.",
   timeout = "No answer in time. It may still have been done; ask again if doing it twice is harmless.",
   too_many_files = "The process or the system has no file descriptor left. Raise the limit (ulimit -n, LimitNOFILE=), or use fewer links.",
   too_large = "One event may have as many bytes as a frame, an entry of a journal max_entry_bytes (1 MiB). Send it in pieces, "

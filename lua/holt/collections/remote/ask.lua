@@ -3,17 +3,18 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local object = require("holt.collections.object")
-local redis = require("holt.redis")
+local redis_codes = require("holt.redis.codes")
 local words = require("holt.collections.remote.words")
 
 local M = {}
 
 local OP = object.ops("remote_map")
 local BUSY, WAITS = 1, 3 -- enum holt_remote_refusal
-local WRITES, CLEARS = 1, 2 -- enum holt_remote_flag
+local WRITES, RESETS = 1, 2 -- enum holt_remote_flag
 
 local function lost(self)
-  return object.fail(self, "store_lost", "its store has lost what was done (wiped, an old copy, or another database); clear begins it anew")
+  return object.fail(self, "store_lost", "its store has lost what was done (wiped, an old copy, or another database); "
+    .. "resume goes on with what the store has, clear begins anew")
 end
 
 -- Fetch a result from the cluster after its event was missed.
@@ -69,12 +70,12 @@ function await(self, question)
       question.gate:shut()
     end
   end
-  if question.answer == "" then
+  if question.answer == "" and not question.is_empty then
     return lost(self)
   end
   local done, texts = words.answer(question.answer)
   if not done then
-    local code = texts:find("^TOOLARGE") and "too_large" or redis.code_of(texts)
+    local code = texts:find("^TOOLARGE") and "too_large" or redis_codes.of(texts)
     return object.fail(self, code, "its store refused: %s", texts)
   end
   return question.shape(done, texts)
@@ -96,8 +97,9 @@ function M.ask(self, method, verb, texts, opts, shape)
     gate = core.gate(),
     deadline = core.now() + (opts.timeout or core.patience(self.timeout)),
     shape = shape,
+    is_empty = method == "resume" and verb == "set", -- its answer has no entries, just as that of a lost store
   }
-  local flags = (words.WRITES[verb] and WRITES or 0) | (verb == "clear" and CLEARS or 0)
+  local flags = (words.WRITES[verb] and WRITES or 0) | ((verb == "clear" or question.is_empty) and RESETS or 0)
   local args = {
     value = words.ask(verb, self.is_silent and words.SILENT or 0, question.nonce, texts),
     numbers = { flags },

@@ -1,23 +1,27 @@
 --- A remote map in Redis: the entries are the fields of one hash, PREFIX{NAME}. PREFIX{NAME}:steps has the number of the
 -- last step, and the answers that the cluster may request again.
 -- @module holt.collections.remote.redis
+local database_of = require("holt.redis").database_of
+
 local M = {}
 
 ---@class holt.RedisStore
----@field redis holt.Redis
+---@field redis holt.RedisClient
+---@field database integer A later SELECT does not move the map.
 local Store = {}
 Store.__index = Store
 
 -- Runs one operation atomically. The script writes the entry first, because a full server refuses only the first write. Then it
 -- stores the step with its answer, which may be a refusal, and whether the map has entries: that detects a server that evicts
--- one of the two keys.
+-- one of the two keys. Redis takes nothing back when a script fails, and the operation would then run again: so behind the entry only
+-- the last HSET may raise, and the script asks beforehand whether the user may run it.
 local SCRIPT = [[
 local entries, steps = KEYS[1], KEYS[2]
 local id, sure, step, begins, verb = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4] == '1', ARGV[5]
 local kept = redis.call('HMGET', steps, 'id', 'at', 'low', ARGV[3], 'full')
 local is_ours = kept[1] == id
 local at = is_ours and tonumber(kept[2]) or 0
-local is_gone = is_ours and kept[5] == '1' and redis.call('EXISTS', entries) == 0
+local is_gone = redis.call('EXISTS', entries) == 0 and is_ours and kept[5] == '1'
 if (at < sure or is_gone) and not begins then return {'lost'} end
 
 local problem
@@ -64,6 +68,9 @@ end
 
 if is_ours and at >= step then return kept[4] and {'done', kept[4]} or {'past'} end
 if at < step - 1 and not begins then return {'gap'} end
+if redis.acl_check_cmd and not (redis.acl_check_cmd('HSET', steps, '', '') and redis.acl_check_cmd('HDEL', steps, '')) then
+  return redis.error_reply('NOPERM a remote map needs HSET and HDEL on ' .. steps)
+end
 local width = {set = 2, insert = 2, update_if = 3, remove = 1, remove_if = 2}
 if verb == 'clear' then
   call('UNLINK', entries)
@@ -84,15 +91,16 @@ else
   end
 end
 local low = is_ours and not begins and tonumber(kept[3]) or step
-if low == step then redis.call('DEL', steps) end
-for i = low, math.min(sure, step - 1) do redis.call('HDEL', steps, string.format('%.0f', i)) end
-redis.call('HDEL', steps, '')
+if low == step then redis.pcall('DEL', steps) end
+for i = low, math.min(sure, step - 1) do redis.pcall('HDEL', steps, string.format('%.0f', i)) end
+redis.pcall('HDEL', steps, '')
 low = string.format('%.0f', math.max(low, math.min(sure + 1, step)))
 redis.call('HSET', steps, 'id', id, 'at', ARGV[3], 'low', low, ARGV[3], answer(), 'full', redis.call('EXISTS', entries))
 return {'done', answer()}
 ]]
 
-local function attempt(redis, map, list)
+local function attempt(self, map, list)
+  local redis = self.redis
   local key = ("%s{%s}"):format(redis.prefix, map.name)
   if not redis.script then
     local sha, err = redis:call("SCRIPT", "LOAD", SCRIPT)
@@ -109,7 +117,7 @@ local function attempt(redis, map, list)
     commands[i] = table.move(asked.texts, 1, #asked.texts, 11, words)
   end
   redis.is_forgetful = false
-  local requests, err = redis:send(commands)
+  local requests, err = redis:send(commands, self.database)
   if not requests then
     return {}, err
   end
@@ -135,19 +143,18 @@ end
 ---@return string[] answers
 ---@return "lost"|"past"|holt.Error|nil stop
 function Store:run(map, list)
-  local redis = self.redis
-  local answers, stop = attempt(redis, map, list)
-  if redis.is_forgetful and #answers == 0 then
-    return attempt(redis, map, list)
+  local answers, stop = attempt(self, map, list)
+  if self.redis.is_forgetful and #answers == 0 then
+    return attempt(self, map, list)
   end
   return answers, stop
 end
 
 ---The store of a remote map on a client.
----@param redis holt.Redis
+---@param redis holt.RedisClient
 ---@return holt.RedisStore
 function M.new(redis)
-  return setmetatable({ redis = redis }, Store)
+  return setmetatable({ redis = redis, database = database_of(redis) }, Store)
 end
 
 return M

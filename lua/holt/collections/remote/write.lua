@@ -116,6 +116,27 @@ function RemoteMap:clear(opts)
   end)
 end
 
+local function succeeded()
+  return true
+end
+
+---After `store_lost`: go on with the entries that the store has.
+function RemoteMap:resume(opts)
+  opts = options.check("remote_map:resume", opts, object.WRITE_RULES)
+  local ok, err
+  for _ = 1, 2 do -- the first round may be the operation that discovers the loss
+    ok, err = ask(self, "resume", "set", {}, opts, function() -- a write of no entries, which members of every release can run
+      return ask(self, "resume", "sync", {}, { timeout = opts.timeout }, succeeded)
+    end)
+    if ok then
+      return true
+    elseif err.code ~= "store_lost" then
+      break
+    end
+  end
+  return nil, err
+end
+
 -- Write many keys, in as many steps as their size requires. `keys`: in order; `texts`: `width` for each. `shape(done, found)` gets
 -- the answers of all steps.
 local function write_all(self, method, verb, keys, texts, opts, shape)

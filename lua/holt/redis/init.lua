@@ -1,0 +1,172 @@
+--- A client of Redis: `holt.redis("redis://host")`, `redis:call("GET", "k")`. It is also the store of a remote map.
+--
+-- It connects when there is a command to send, and closes a connection that is idle. So it needs no place in a scope: the tasks that use
+-- it are the work that a stop or a reload waits for. session.lua chooses the connection of a command, pool.lua opens it, line.lua talks.
+-- @module holt.redis
+local core = require("holt.core")
+local native = require("holt.util.native")
+local options = require("holt.util.options")
+local pools = require("holt.redis.pool")
+local sessions = require("holt.redis.session")
+local settings = require("holt.connector.settings")
+local stats = require("holt.connector.stats")
+local urls = require("holt.connector.url")
+
+local M = {}
+
+local RULES = settings.rules({
+  host = { "string" },
+  port = { "integer", min = 1, max = 65535 },
+  database = { "integer", min = 0 },
+  prefix = { "string" },
+})
+local PORTS = { redis = 6379, rediss = 6379 }
+local TIMEOUT = 5
+
+---What lua/holt/types describes as holt.Redis.
+---@class holt.RedisClient
+---@field package pool holt.RedisPool
+---@field package sessions holt.RedisSessions
+local Redis = {}
+Redis.__index = Redis
+
+---@param value any
+---@param place integer
+---@return string
+local function word(value, place)
+  local kind = math.type(value)
+  if type(value) == "string" then
+    return value
+  elseif kind then
+    return kind == "integer" and tostring(value) or ("%.17g"):format(value)
+  end
+  error(("redis:call: word %d must be a string or a number, got %s"):format(place, type(value)), 3)
+end
+
+---Send commands together, in this order, on a shared connection. Returns a request for each, whose gate opens when the reply arrives.
+---@param commands string[][]
+---@param database? integer Default: that of the client.
+---@return holt.RedisRequest[]|nil
+---@return holt.Error? err
+function Redis:send(commands, database)
+  local deadline = core.now() + self.pool.timeout
+  local line, err = self.pool:share(database or self.sessions.database, deadline)
+  if not line then
+    return nil, err
+  end
+  local requests = {}
+  for i, words in ipairs(commands) do
+    requests[i] = line:ask(words, deadline)
+  end
+  return requests
+end
+
+---Run a command: its reply, nil for a null reply; or `nil, err`. Within lists holt.null stands for null.
+---@param ... string|number
+---@return any reply
+---@return holt.Error? err
+function Redis:call(...)
+  if getmetatable(self) ~= Redis then
+    error("call is a method: call it with a colon, redis:call(…)", 2)
+  end
+  local words = { ... }
+  for i = 1, math.max(1, select("#", ...)) do
+    words[i] = word(words[i], i)
+  end
+  local reply, err = self.sessions:call(words)
+  if err then
+    self.pool.stats.errors = self.pool.stats.errors + 1
+    return nil, err
+  end
+  return reply
+end
+
+---@return holt.RedisStatus
+function Redis:status()
+  return self.pool:status()
+end
+
+---Close the client; calls under way and later ones fail. False if it was already closed.
+---@return boolean
+function Redis:close()
+  if self.pool.is_closed then
+    return false
+  end
+  self.pool:close()
+  return true
+end
+
+Redis.__close = Redis.close
+
+---@return string
+function Redis:__tostring()
+  return self.pool.label
+end
+
+---Whether a value is a client.
+---@param value any
+---@return boolean
+function M.is_client(value)
+  return getmetatable(value) == Redis
+end
+
+---The database of tasks that have chosen none.
+---@param redis holt.RedisClient
+---@return integer
+function M.database_of(redis)
+  return redis.sessions.database
+end
+
+-- Fill in from the URL what the options do not say. Returns a problem, if there is one.
+---@param given table
+---@return string|nil
+local function take_url(given)
+  local url, problem = urls.parse(given.url, PORTS)
+  if not url then
+    return problem
+  end
+  local database = url.path ~= "" and url.path or url.query.db or "0"
+  url.query.db = nil
+  if next(url.query) then
+    return "the query of a URL may have only 'db'; give the rest as options"
+  elseif not database:find("^%d%d?%d?%d?%d?%d?$") then
+    return "the path of a URL is the number of a database, such as redis://example.org/2"
+  elseif url.scheme == "rediss" and given.tls == false then
+    return "rediss:// asks for TLS, but option 'tls' is false"
+  end
+  for _, name in ipairs({ "host", "port", "user", "password" }) do
+    given[name] = given[name] or url[name] ~= "" and url[name] or nil
+  end
+  given.database, given.tls = given.database or tonumber(database), given.tls or url.scheme == "rediss" and {}
+end
+
+---Create a client; it connects on first use.
+---@param first? string|table
+---@param second? table
+---@return holt.RedisClient
+function M.new(first, second)
+  local given = settings.check("holt.redis", RULES, first, second)
+  local problem = given.url and take_url(given)
+  if problem then
+    error("holt.redis: " .. problem, options.script_level())
+  end
+  local replies = native("holt.redis.replies", "holt.redis", 2)
+  local host = given.host or "127.0.0.1"
+  local address = urls.address(host, given.port or PORTS.redis)
+  local pool = pools.new({
+    address = address,
+    label = "redis " .. address,
+    user = given.user,
+    password = given.password,
+    tls = given.tls and require("holt.net.tls").check_client("holt.redis", given.tls, host) or nil,
+    timeout = given.timeout or TIMEOUT,
+    says_unknown = given.url ~= nil,
+    stats = stats.of("redis", given.name or address),
+    replies = replies,
+  })
+  return setmetatable({ pool = pool, sessions = sessions.new(pool, given.database or 0), prefix = given.prefix or "holt:" }, Redis)
+end
+
+options.check_self(Redis, "redis", "close status")
+
+return M

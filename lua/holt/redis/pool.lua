@@ -1,0 +1,437 @@
+--- The connections of one client of Redis. All tasks share one for each database; a transaction holds one alone.
+--
+-- - The server cannot be reached: callers wait until their deadline, and the pool retries with growing pauses.
+-- - It refuses the login: callers get its error at once.
+-- - It has become a replica: the pool retires all connections, so that new ones look the address up again.
+-- @module holt.redis.pool
+local backoff = require("holt.connector.backoff")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local lines = require("holt.redis.line")
+local settings = require("holt.connector.settings")
+
+local M = {}
+
+local HELD_MAX = 128 -- connections that transactions hold at a time
+local REPLICA_PAUSE = 0.05 -- seconds before the next connection to an address that led to a replica
+local PASSING = { again = true, connection_reset = true, end_of_stream = true, timeout = true } -- errors that a retry may mend
+local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT NO-TOUCH", "READONLY" } -- in the order of a login
+
+---What the options of a client say.
+---@class holt.RedisServer
+---@field address string
+---@field label string For messages.
+---@field user? string
+---@field password? holt.PasswordSource|string
+---@field tls? holt.TlsPlan
+---@field timeout number
+---@field says_unknown boolean An unanswered command fails with `unknown`, not with the code of its cause.
+---@field stats holt.ConnectorStats
+---@field replies table The module holt.redis.replies.
+
+---The attempts to open one shared connection.
+---@class holt.RedisDial
+---@field gate holt.Gate Opens when they end.
+---@field deadline number The latest one of its callers.
+---@field refusal? holt.Error
+
+---@class holt.RedisPool: holt.RedisServer
+---@field is_closed boolean
+---@field waiting integer Commands that wait for their reply.
+---@field problem? holt.Error The last failure, until a login succeeds.
+---@field private lines table<holt.RedisLine, true> All that are not over.
+---@field private shared table<integer, holt.RedisLine> By database.
+---@field private spare holt.RedisLine[] Transactions have given them back.
+---@field private dials table<integer, holt.RedisDial> By database.
+---@field private settings table<string, string[]> Commands of the script that each login repeats, by their name in SETTINGS.
+---@field private held integer Places that transactions have.
+---@field private queue table<integer, { gate: holt.Gate, is_waiting: boolean }> Tasks that wait for a place, from `first` to `last`.
+---@field private first integer
+---@field private last integer
+---@field private not_before number
+local Pool = {}
+Pool.__index = Pool
+
+---@param f function
+---@return table closable
+local function on_close(f)
+  return setmetatable({}, { __close = f })
+end
+
+--- Connecting ----------------------------------------------------------------------------------------------------------
+
+---@private
+---@return nil, holt.Error
+function Pool:closed()
+  return errors.fail("closed", self.label .. ": this client is closed")
+end
+
+---The commands of a login.
+---@private
+---@param database integer
+---@param first? string[] It replaces the client's own AUTH.
+---@return string[][]|nil
+---@return holt.Error? err
+function Pool:greetings(database, first)
+  local list = { first }
+  if not first and not self.settings.AUTH and (self.user or self.password) then
+    local password, err = settings.password(self.password)
+    if err then
+      return errors.fail(err.code, ("%s: %s"):format(self.label, err.message))
+    end
+    list[1] = self.user and { "AUTH", self.user, password or "" } or { "AUTH", password } -- a user with `nopass` takes any
+  end
+  for i = first and 2 or 1, #SETTINGS do
+    list[#list + 1] = self.settings[SETTINGS[i]]
+  end
+  list[#list + 1] = database > 0 and { "SELECT", tostring(database) } or nil
+  return list
+end
+
+---@private
+---@param line holt.RedisLine
+---@param first? string[]
+---@return holt.Error|nil err
+function Pool:log_in(line, first)
+  local greetings, problem = self:greetings(line.database, first)
+  local deadline = core.now() + self.timeout
+  for _, words in ipairs(greetings or {}) do
+    local _, err = line:call(words, deadline)
+    if err and err.may_have_run then -- no command of a caller was sent
+      return errors.new(err.cause or err.code, line.why)
+    elseif err and err.cause and words[1]:upper() == "AUTH" then -- some servers repeat the command, with the password, in their error
+      local is_safe = err.cause:find("^WRONGPASS") or err.cause:find("^ERR AUTH") or err.cause:find("^ERR invalid password")
+      local text = #words == 3 and words[3] == "" and "%s refused the user without a password (%s)" or "%s refused the password (%s)"
+      return errors.new(err.code, text:format(self.label, is_safe and err.cause or err.code), { cause = is_safe and err.cause or nil })
+    elseif err then
+      return err
+    end
+  end
+  return problem
+end
+
+---Shake hands. The stream is not a connection of `holt.net`, because that would end with the run of the script.
+---@private
+---@param stream holt.Stream
+---@return holt.Error|nil err
+function Pool:secure(stream)
+  local context, err = require("holt.net.tls").context(self.tls)
+  if context then
+    err = select(2, stream:start_tls(context --[[@as userdata]], self.tls.name))
+  end
+  if not err then
+    err = select(2, stream:flush(self.timeout))
+  end
+  return err and errors.new(err.code, ("TLS with %s: %s"):format(self.label, err.message))
+end
+
+---One attempt.
+---@private
+---@param database integer
+---@param first? string[]
+---@return holt.RedisLine|nil
+---@return holt.Error? err
+---@return boolean? is_final A retry does not help.
+function Pool:attempt(database, first)
+  local stream, err = core.connect(self.address, self.timeout)
+  if not stream then
+    return nil, err, false
+  end
+  err = self.tls and self:secure(stream)
+  if err then
+    stream:close(true)
+    return nil, err, not PASSING[err.code]
+  end
+  local line = lines.new(self, stream, database)
+  self.lines[line] = true
+  err = self.is_closed and select(2, self:closed()) or self:log_in(line, first)
+  if err or line.state ~= "open" then
+    line:close("closed", "the login has failed")
+    return nil, err or errors.new("connection_reset", line.why), err and not PASSING[err.code]
+  end
+  line.is_logged_in, self.problem = true, nil
+  self.stats.connects, self.stats.connections = self.stats.connects + 1, self.stats.connections + 1
+  return line
+end
+
+---Try until there is a connection, a refusal, or the deadline has passed.
+---@private
+---@param database integer
+---@param dial { deadline: number }
+---@param first? string[]
+---@return holt.RedisLine|nil
+---@return holt.Error? refusal
+function Pool:connect(database, dial, first)
+  local pauses = backoff.new()
+  if self.not_before > core.now() then
+    core.sleep(self.not_before - core.now())
+  end
+  repeat
+    if self.is_closed then
+      return self:closed()
+    end
+    local line, err, is_final = self:attempt(database, first)
+    if line then
+      return line
+    end
+    self.problem, self.stats.failures = err, self.stats.failures + 1
+    if is_final then
+      return nil, err
+    end
+    core.sleep(math.max(0, math.min(pauses:next_delay(), dial.deadline - core.now())))
+  until core.now() >= dial.deadline
+end
+
+---@private
+---@return nil, holt.Error
+function Pool:unreachable()
+  local problem = self.problem or errors.new("timeout", "timed out")
+  return errors.fail(problem.code, ("%s cannot be reached (%s); tried for %g s"):format(self.label, problem.message, self.timeout))
+end
+
+---@private
+---@param database integer
+---@return holt.RedisDial
+function Pool:start_dial(database)
+  local dial = { gate = core.gate(), deadline = 0 }
+  self.dials[database] = dial
+  core.go_quiet(function()
+    local ending <close> = on_close(function() -- luacheck: ignore 211
+      self.dials[database] = nil
+      dial.gate:open()
+    end)
+    local line
+    line, dial.refusal = self:connect(database, dial)
+    if line then
+      self:offer(line)
+    end
+  end)
+  return dial
+end
+
+---The connection that all tasks share, once it has room for a command.
+---@param database integer
+---@param deadline number
+---@return holt.RedisLine|nil
+---@return holt.Error? err Nothing was sent.
+function Pool:share(database, deadline)
+  while not self.is_closed do
+    local line = self.shared[database]
+    local is_open = line and line.state == "open"
+    if is_open and not line:is_full() then
+      return line
+    elseif core.now() >= deadline and is_open then
+      return errors.fail("busy", self.label .. " takes commands more slowly than they come; this one was not sent")
+    elseif core.now() >= deadline then
+      return self:unreachable()
+    elseif is_open then
+      line:await_room(deadline)
+    else
+      local dial = self.dials[database] or self:start_dial(database)
+      dial.deadline = math.max(dial.deadline, deadline)
+      dial.gate:wait(math.max(0, deadline - core.now()))
+      if dial.refusal then
+        return nil, dial.refusal
+      end
+    end
+  end
+  return self:closed()
+end
+
+---A connection without work becomes the shared one, or a spare.
+---@private
+---@param line holt.RedisLine
+function Pool:offer(line)
+  local shared = self.shared[line.database]
+  if line.state ~= "open" then
+    line:retire()
+  elseif shared and shared.state == "open" then
+    self.spare[#self.spare + 1] = line
+  else
+    self.shared[line.database] = line
+  end
+end
+
+--- Connections of transactions -----------------------------------------------------------------------------------------
+
+---Pass a place to the task that has waited longest.
+---@private
+function Pool:free_place()
+  while self.first <= self.last do
+    local waiter = self.queue[self.first]
+    self.queue[self.first], self.first = nil, self.first + 1
+    if waiter.is_waiting then
+      waiter.is_waiting = false
+      return waiter.gate:open()
+    end
+  end
+  self.held = self.held - 1
+end
+
+---@private
+---@param database integer
+---@return holt.RedisLine|nil
+function Pool:take_idle(database)
+  local shared = self.shared[database]
+  for i = #self.spare, 1, -1 do
+    if self.spare[i].database == database then
+      return table.remove(self.spare, i)
+    end
+  end
+  if shared and shared.state == "open" and shared:is_quiet() then
+    self.shared[database] = nil
+    return shared
+  end
+end
+
+---A connection for one task, until `give_back`. It is closed when `holder` returns false.
+---@param database integer
+---@param deadline number
+---@param holder fun(used_at: number): boolean
+---@return holt.RedisLine|nil
+---@return holt.Error? err
+function Pool:hold(database, deadline, holder)
+  local waiter, line, refusal = { gate = core.gate(), is_waiting = self.held >= HELD_MAX }, nil, nil
+  local ending <close> = on_close(function() -- luacheck: ignore 211
+    if not line and not waiter.is_waiting then
+      self:free_place()
+    end
+    waiter.is_waiting = false
+  end)
+  if waiter.is_waiting then
+    self.last = self.last + 1
+    self.queue[self.last] = waiter
+    waiter.gate:wait(math.max(0, deadline - core.now()))
+  else
+    self.held = self.held + 1
+  end
+  if waiter.is_waiting then
+    return errors.fail("busy", ("%s: %d transactions are open; end each with EXEC, DISCARD or UNWATCH"):format(self.label, HELD_MAX))
+  end
+  line = self:take_idle(database)
+  if not line then
+    line, refusal = self:connect(database, { deadline = deadline })
+  end
+  if line then
+    line.holder = holder
+    return line
+  end
+  return nil, refusal or select(2, self:unreachable())
+end
+
+---The transaction has ended.
+---@param line holt.RedisLine
+function Pool:give_back(line)
+  if line.holder then
+    line.holder = nil
+    self:offer(line)
+    self:free_place()
+  end
+end
+
+--- All connections -----------------------------------------------------------------------------------------------------
+
+---A line is over.
+---@param line holt.RedisLine
+---@param failure? holt.Error
+function Pool:forget(line, failure)
+  self.lines[line] = nil
+  if self.shared[line.database] == line then
+    self.shared[line.database] = nil
+  end
+  for i = #self.spare, 1, -1 do
+    if self.spare[i] == line then
+      table.remove(self.spare, i)
+    end
+  end
+  if line.is_logged_in then
+    self.problem = failure or self.problem
+    self.stats.connections, self.stats.failures = self.stats.connections - 1, self.stats.failures + (failure and 1 or 0)
+  end
+  self:give_back(line)
+end
+
+---@param change integer
+function Pool:count_waiting(change)
+  self.waiting, self.stats.waiting = self.waiting + change, self.stats.waiting + change
+end
+
+---@private
+function Pool:retire_all()
+  self.spare = {}
+  for line in pairs(self.lines) do
+    line:retire()
+  end
+end
+
+---The server is a replica.
+function Pool:leave_server()
+  self.not_before = core.now() + REPLICA_PAUSE
+  self:retire_all()
+end
+
+---Each later command runs on a connection that has had this one.
+---@param name string One of SETTINGS.
+---@param words? string[] nil: it is taken back.
+function Pool:remember(name, words)
+  if table.concat(self.settings[name] or {}, "\0") ~= table.concat(words or {}, "\0") then
+    self.settings[name] = words
+    self:retire_all()
+  end
+end
+
+---Take back all that `remember` has got.
+function Pool:reset()
+  for _, name in ipairs(SETTINGS) do
+    self:remember(name, nil)
+  end
+end
+
+---Try the script's AUTH on a new connection, because the present login may not work.
+---@param words string[]
+---@param deadline number
+---@return "OK"|nil
+---@return holt.Error? err
+function Pool:authenticate(words, deadline)
+  local line, refusal = self:connect(0, { deadline = deadline }, words)
+  if not line then
+    return nil, refusal or select(2, self:unreachable())
+  end
+  line:retire()
+  self:remember("AUTH", words)
+  return "OK"
+end
+
+---@return holt.RedisStatus
+function Pool:status()
+  local connections = 0
+  for line in pairs(self.lines) do
+    connections = connections + (line.is_logged_in and 1 or 0)
+  end
+  return { connected = connections > 0, closed = self.is_closed, server = self.address, connections = connections, waiting = self.waiting,
+    problem = self.problem }
+end
+
+function Pool:close()
+  self.is_closed = true
+  for line in pairs(self.lines) do
+    line:close("closed", "this client is closed")
+  end
+  for _, dial in pairs(self.dials) do
+    dial.deadline = 0
+    dial.gate:open()
+  end
+end
+
+---@param server holt.RedisServer Taken.
+---@return holt.RedisPool
+function M.new(server)
+  local self = { is_closed = false, waiting = 0, lines = {}, shared = {}, spare = {}, dials = {}, settings = {}, held = 0, queue = {},
+    first = 1, last = 0, not_before = 0 }
+  for name, value in pairs(server) do
+    self[name] = value
+  end
+  return setmetatable(self, Pool)
+end
+
+return M

@@ -1,0 +1,354 @@
+--- Sends each command to a connection that has the state which its task has set: a database, watched keys, a transaction.
+--
+--   plain ──WATCH──> watching ──MULTI──> queuing ──its connection ends──> broken
+--     └───────────── MULTI ────────────────┘
+--
+-- `watching` and `queuing` hold a connection. EXEC and DISCARD lead back to `plain`, and so does UNWATCH from `watching`.
+--
+-- - The connection of a WATCH ends: the task goes on, but its next EXEC runs nothing and fails.
+-- - `broken`: commands fail, so that none runs outside of its transaction, until that ends or a new one begins.
+-- - The task ends: its connection is closed.
+-- @module holt.redis.session
+local core = require("holt.core")
+local errors = require("holt.errors")
+local lines = require("holt.redis.line")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local MAIN = {} -- stands for the main thread, which is no task
+local MAIN_HOLD_MAX = 60 -- seconds that it holds an unused connection; it never ends, and the connection keeps the loop alive
+local BROKEN_PAUSE = 0.01 -- seconds; a loop around a call that fails must not spin
+local SWEEP_MIN = 64 -- sessions
+
+---@class holt.RedisSession
+---@field state "plain"|"watching"|"queuing"|"broken"
+---@field is_live? fun(): boolean nil: the main thread.
+---@field line? holt.RedisLine
+---@field database? integer Of its SELECT.
+---@field queued_database? integer Of a SELECT that waits for EXEC.
+---@field watch? "held"|"lost"
+---@field why? string Why its connection has ended.
+
+---@class holt.RedisSessions
+---@field database integer Of tasks without a SELECT of their own.
+---@field private first_database integer
+---@field private pool holt.RedisPool
+---@field private by_task table<any, holt.RedisSession>
+---@field private until_sweep integer New sessions until those of ended tasks are removed.
+---@field private has_warned? boolean
+local Sessions = {}
+Sessions.__index = Sessions
+
+--- The state of a task -------------------------------------------------------------------------------------------------
+
+---@private
+---@return holt.RedisSession|nil
+function Sessions:find()
+  local session = self.by_task[core.current() or MAIN]
+  return session and (not session.is_live or session.is_live()) and session or nil -- a new task may have an old one's address
+end
+
+---@private
+function Sessions:sweep()
+  local count = 0
+  for task, session in pairs(self.by_task) do
+    if session.is_live and not session.is_live() then
+      self.by_task[task] = nil
+    else
+      count = count + 1
+    end
+  end
+  self.until_sweep = math.max(SWEEP_MIN, count)
+end
+
+---@private
+---@return holt.RedisSession
+function Sessions:open()
+  local session = self:find()
+  if not session then
+    self.until_sweep = self.until_sweep - 1
+    if self.until_sweep <= 0 then
+      self:sweep()
+    end
+    session = { state = "plain", is_live = core.lifetime() }
+    self.by_task[core.current() or MAIN] = session
+  end
+  return session
+end
+
+---The top level chooses the database of the client, another task only its own.
+---@private
+---@param database integer
+function Sessions:choose(database)
+  if not core.current() or (scope.context() or {}).role == "top" then
+    self.database = database
+    return
+  end
+  self:open().database = database
+  if not self.has_warned and database ~= self.database then
+    self.has_warned = true
+    core.log("warn", self.pool.label .. ": SELECT holds only for the task that sends it; the option 'database' holds for all")
+  end
+end
+
+--- Transactions --------------------------------------------------------------------------------------------------------
+
+---@private
+---@param session holt.RedisSession
+---@param is_clean boolean The connection has no state left, and can serve others.
+function Sessions:finish(session, is_clean)
+  local line = session.line
+  session.state, session.line, session.watch, session.queued_database = "plain", nil, nil, nil
+  if line and is_clean then
+    self.pool:give_back(line)
+  elseif line then
+    line:close("closed", "its transaction has ended")
+  end
+end
+
+---@param session holt.RedisSession
+---@param why? string
+local function lose(session, why)
+  session.state = session.state == "queuing" and "broken" or "plain"
+  session.line, session.why, session.watch, session.queued_database = nil, why, session.watch and "lost", nil
+end
+
+---@private
+---@param session holt.RedisSession
+---@param advice string
+---@return nil, holt.Error
+function Sessions:lost(session, advice)
+  local text = "%s: this task has lost its WATCH or MULTI with the connection (%s); the transaction was not run: %s"
+  return errors.fail(self.pool.is_closed and "closed" or "connection_reset", text:format(self.pool.label, session.why, advice))
+end
+
+-- The state of a connection is not known if the task is canceled before the reply.
+local Unanswered = {
+  __close = function(self)
+    if self.line then
+      self.line:close("closed", "its task was canceled")
+    end
+  end,
+}
+
+---@private
+---@param session holt.RedisSession
+---@param deadline number
+---@return holt.Error|nil err
+function Sessions:begin(session, deadline)
+  local line, err = self.pool:hold(session.database or self.database, deadline, function(used_at)
+    local is_live = session.is_live and session.is_live() or not session.is_live and core.now() < used_at + MAIN_HOLD_MAX
+    if not is_live and session.state == "queuing" then
+      core.log("warn", self.pool.label .. ": a task has left its MULTI without EXEC; a transaction belongs to the task that begins it")
+    end
+    return is_live
+  end)
+  session.line = line
+  return err
+end
+
+---Follow the server's state after a command on the task's own connection.
+---@private
+---@param session holt.RedisSession
+---@param name string
+---@param words string[]
+---@param reply any
+---@param err? holt.Error
+function Sessions:follow(session, name, words, reply, err)
+  local state = session.state
+  if state == "queuing" and (name == "EXEC" or name == "DISCARD") then
+    if name == "EXEC" and reply and session.queued_database then
+      self:choose(session.queued_database)
+    end
+    self:finish(session, not err)
+  elseif err then
+    if state == "plain" then -- its WATCH or MULTI was refused
+      self.pool:give_back(session.line)
+      session.line = nil
+    end
+  elseif name == "MULTI" then
+    session.state = "queuing"
+  elseif name == "WATCH" then
+    session.state, session.watch = "watching", session.watch or "held"
+  elseif name == "UNWATCH" and state == "watching" then
+    self:finish(session, true)
+  elseif name == "SELECT" then
+    session.line:retire()
+    if state == "queuing" then
+      session.queued_database = math.tointeger(tonumber(words[2]))
+    else
+      self:choose(math.tointeger(tonumber(words[2])) --[[@as integer]])
+    end
+  elseif M.SETTINGS[name] then
+    session.line:retire()
+    if state == "watching" then
+      self:remember(name, words)
+    end
+  end
+end
+
+---Run a command of a task that holds a connection, or begins to.
+---@private
+---@param session holt.RedisSession
+---@param name string
+---@param words string[]
+---@param deadline number
+---@return any reply
+---@return holt.Error? err
+function Sessions:transact(session, name, words, deadline)
+  if name == "EXEC" and session.state == "queuing" and session.watch == "lost" then
+    self:finish(session, false)
+    return self:lost(session, "begin it again")
+  end
+  local problem = not session.line and self:begin(session, deadline)
+  if problem then
+    return nil, problem
+  end
+  local unanswered <close> = setmetatable({ line = session.line }, Unanswered)
+  local reply, err = session.line:call(words, deadline)
+  unanswered.line = nil
+  self:follow(session, name, words, reply, err)
+  if err then
+    return nil, err
+  end
+  return reply
+end
+
+---Run WATCH or MULTI.
+---@private
+---@param session holt.RedisSession
+---@param name string
+---@param words string[]
+---@param deadline number
+---@return any reply
+---@return holt.Error? err
+function Sessions:enter(session, name, words, deadline)
+  if session.state == "broken" then -- neither is allowed within MULTI, so this is a new transaction
+    session.state, session.watch = "plain", name == "MULTI" and session.watch or nil
+  end
+  local reply, err = self:transact(session, name, words, deadline)
+  if not err then
+    return reply
+  elseif name == "MULTI" and session.watch and (not session.line or session.line.state == "over") then
+    session.state = "queuing" -- the commands that follow rely on the WATCH
+    lose(session, session.line and session.line.why or session.why)
+  end
+  return nil, err
+end
+
+---Run a command of a task whose transaction has lost its connection.
+---@private
+---@param session holt.RedisSession
+---@param name string
+---@return "OK"|nil
+---@return holt.Error? err
+function Sessions:refuse(session, name)
+  if name == "EXEC" or name == "DISCARD" then
+    self:finish(session, false)
+  end
+  if name == "DISCARD" then
+    return "OK"
+  end
+  core.sleep(BROKEN_PAUSE)
+  return self:lost(session, name == "EXEC" and "begin it again" or "end it with DISCARD, and begin it again")
+end
+
+--- Other commands ------------------------------------------------------------------------------------------------------
+
+---Commands whose effect holds for the whole client, by name: each login repeats the last one.
+M.SETTINGS = { AUTH = true, HELLO = true, READONLY = true, READWRITE = true, ["CLIENT SETNAME"] = true, ["CLIENT NO-EVICT"] = true,
+  ["CLIENT NO-TOUCH"] = true }
+
+-- After these a connection does not give one reply for each command.
+local UNSUPPORTED = { SUBSCRIBE = true, PSUBSCRIBE = true, SSUBSCRIBE = true, MONITOR = true, SYNC = true, PSYNC = true,
+  ["CLIENT REPLY"] = true }
+
+---@private
+---@param name string
+---@param words string[]
+function Sessions:remember(name, words)
+  if name == "READWRITE" then
+    self.pool:remember("READONLY", nil)
+  elseif name ~= "HELLO" or #words > 2 then -- without options it only asks
+    self.pool:remember(name, words)
+  end
+end
+
+---@private
+---@param session? holt.RedisSession
+---@return "RESET"
+function Sessions:reset(session)
+  if session then
+    self:finish(session, false)
+  end
+  self.pool:reset()
+  self:choose(self.first_database)
+  return "RESET"
+end
+
+---Run a command on a shared connection.
+---@private
+---@param database integer
+---@param name string
+---@param words string[]
+---@param deadline number
+---@return any reply
+---@return holt.Error? err
+function Sessions:share(database, name, words, deadline)
+  local chosen = name == "SELECT" and #words == 2 and words[2]:find("^%d+$") and math.tointeger(tonumber(words[2]))
+  local line, problem = self.pool:share(chosen or database, deadline)
+  if not line then
+    return nil, problem
+  end
+  local request = line:ask(words, deadline)
+  if name == "QUIT" or M.SETTINGS[name] then -- the commands of other tasks do not follow it
+    line:retire()
+  end
+  local reply, err = lines.reply_of(request)
+  if err then
+    return nil, err
+  elseif chosen then
+    self:choose(chosen)
+  elseif M.SETTINGS[name] then
+    self:remember(name, words)
+  end
+  return reply
+end
+
+---Run a command for the running task.
+---@param words string[]
+---@return any reply
+---@return holt.Error? err
+function Sessions:call(words)
+  local name, session, deadline = words[1]:upper(), self:find(), core.now() + self.pool.timeout
+  name = name == "CLIENT" and words[2] and "CLIENT " .. words[2]:upper() or name
+  if session and session.line and session.line.state == "over" then
+    lose(session, session.line.why)
+  end
+  if UNSUPPORTED[name] then
+    return errors.fail("unsupported", ("%s: redis:call takes commands that have one reply, and %s has not"):format(self.pool.label, name))
+  elseif name == "RESET" and not self.pool.is_closed then
+    return self:reset(session)
+  elseif name == "WATCH" or name == "MULTI" then
+    return self:enter(self:open(), name, words, deadline)
+  elseif session and session.line then
+    return self:transact(session, name, words, deadline)
+  elseif session and session.state == "broken" then
+    return self:refuse(session, name)
+  elseif name == "AUTH" then
+    return self.pool:authenticate(words, deadline)
+  elseif session and name == "UNWATCH" then
+    session.watch = nil
+  end
+  return self:share(session and session.database or self.database, name, words, deadline)
+end
+
+---@param pool holt.RedisPool
+---@param database integer
+---@return holt.RedisSessions
+function M.new(pool, database)
+  return setmetatable({ pool = pool, database = database, first_database = database, by_task = {}, until_sweep = SWEEP_MIN }, Sessions)
+end
+
+return M
