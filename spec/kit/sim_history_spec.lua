@@ -115,6 +115,16 @@ describe("the seed", function()
     assert.same({ all, all, all, all }, seen)
   end)
 
+  it("leaves imported jobs without numbers in their order", function()
+    passes("node = require('holt').node { cluster = { members = 1 } }", { nodes = 1, seeds = 5 }, function(s)
+      assert.equal("abc", s:eval(1, [[
+        local queue, jobs = node:queue "mails", {}
+        for id in ("abc"):gmatch "." do table.insert(jobs, { body = id == "c" and "bye" or "hello", id = id, state = "ready" }) end
+        assert(queue:import { kind = "queue", items = { "hello", "hello", "bye" }, jobs = jobs })
+        return queue:reserve().id .. queue:reserve().id .. queue:reserve().id]]))
+    end)
+  end)
+
   it("finds a script that relies on one of these orders", function()
     fails("the oldest order is 1001", PLAIN .. [[
       assert(next { [1001] = "bread", [1002] = "milk" } == 1001, "the oldest order is 1001")]], { nodes = 1, seeds = 10 })

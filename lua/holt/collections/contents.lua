@@ -342,15 +342,18 @@ end
 ---@param given table
 ---@return holt.ExportedJob[]
 local function chosen_jobs(queue, given)
-  local ready, leased, later = {}, {}, {}
-  for _, job in ipairs(given.jobs or {}) do
+  local ready, leased, later, places = {}, {}, {}, {}
+  for place, job in ipairs(given.jobs or {}) do
+    places[job] = place
     table.insert(job.state == "ready" and ready or job.state == "leased" and leased or later, job)
   end
   table.sort(ready, function(a, b)
-    if a.priority ~= b.priority then
+    if (a.priority or 0) ~= (b.priority or 0) then
       return (a.priority or 0) > (b.priority or 0)
+    elseif (a.number or 0) ~= (b.number or 0) then
+      return (a.number or 0) < (b.number or 0)
     end
-    return (a.number or 0) < (b.number or 0)
+    return places[a] < places[b]
   end)
   local by_body, is_edited = {}, #ready ~= #given.items
   for i = #ready, 1, -1 do
