@@ -144,7 +144,7 @@ function Scenario:wait_output(node, pattern, within) end
 function Scenario:history(name, options) end
 
 ---Answer in place of an outside server. Call it before the nodes run. `cut`, `heal`, `delay` and `drop` take the result like a node.
----@param server string A URL without user and path; or "http" or "redis" for all servers of that kind.
+---@param server string A URL without user and path; or "http", "postgres", "redis", "mqtt" or "nats" for all servers of that kind.
 ---@param f? function Runs in the spec for each request, statement, command or message. A broker needs none.
 ---@return holt.StandIn
 function Scenario:stand_in(server, f) end
@@ -252,10 +252,21 @@ local History = {}
 ---@return string? why
 function History:check() end
 
+---A message that a node has published to the stand-in for a broker.
+---@class holt.StandInMessage
+---@field topic string Or the subject.
+---@field payload string
+---@field node? string Its sender; a reply to `request` has none.
+---@field qos? integer MQTT.
+---@field retain? boolean MQTT.
+---@field reply? string NATS: the subject for the reply.
+---@field headers? table NATS.
+
 ---An outside server, played by the spec.
 ---@class holt.StandIn
 ---@field name string As it was given.
 ---@field count integer Requests that it has carried out.
+---@field messages? holt.StandInMessage[] Of a broker, the oldest first.
 local StandIn = {}
 
 ---Reset the connection at the next request: before the server acts, or after it.
@@ -268,3 +279,23 @@ function StandIn:stop() end
 
 ---Take connections again.
 function StandIn:start() end
+
+---Of a broker: publish as another client does.
+---@param topic string
+---@param payload string|number|table A table becomes JSON.
+---@param options? { qos?: integer, retain?: boolean, headers?: table } Default QoS 1.
+---@return boolean has_subscribers
+function StandIn:publish(topic, payload, options) end
+
+---Of NATS: send a request, and wait for the reply.
+---@param subject string
+---@param payload string|number|table
+---@param options? { timeout?: number, headers?: table } Default 5 s.
+---@return holt.StandInMessage|nil reply
+---@return holt.Error? err no_responder, timeout
+function StandIn:request(subject, payload, options) end
+
+---Of PostgreSQL: notify the connections that listen.
+---@param channel string
+---@param payload? string
+function StandIn:notify(channel, payload) end

@@ -93,8 +93,8 @@ local function watch_nodes(plan)
   end
   core.set_error_sink(nodes.report)
   local log = core.log
-  function core.log(level, text) -- the error of a hook is only logged
-    if level == "error" and text:find("^an on_stop hook raised") then
+  function core.log(level, text) -- the error of a hook, or of the handler of an outside service, is only logged
+    if level == "error" and (text:find("^an on_stop hook raised") or text:find("^the [^\n]* raised an error: ")) then
       tell("raised", text)
     end
     return log(level, text)

@@ -12,6 +12,11 @@ local M = {}
 local FIRST_VALUE, FIRST_CLIENT = 7000000000000000, 4000000000 -- the checkers take numbers; these stand out in their reports
 
 ---@class holt.test.History
+---@field name string
+---@field count integer
+---@field ledger holt.test.sim.Ledger
+---@field jobs holt.test.sim.Jobs
+---@field open table<string, table> Calls without an answer, by "node id".
 local History = {}
 History.__index = History
 

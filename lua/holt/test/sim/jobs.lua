@@ -10,6 +10,15 @@ local text_of = require("holt.test.sim.canonical")
 local M = {}
 
 ---@class holt.test.sim.Jobs
+---@field history holt.test.History
+---@field ledger holt.test.sim.Ledger
+---@field puts table[] Also the pushes.
+---@field pops table[]
+---@field jobs table[] Those that were leased, in that order.
+---@field by_number table<integer, table>
+---@field leases table<string, table> By "number fence".
+---@field buried table<integer, string> The bodies of dead letters that were leased, by their numbers.
+---@field open table<string, function> What ends a call, by "node id".
 ---@field is_used boolean The queue has had a `put` or a lease.
 ---@field stock? { at: integer, jobs: { number?: integer, body: any }[] } What it held at the end; dead letters have no number.
 local Jobs = {}
@@ -133,7 +142,7 @@ end
 
 local function held_twice(job)
   table.sort(job.leases, function(a, b) return a.got < b.got or a.got == b.got and a.node < b.node end)
-  local holder, held_until = nil, -1
+  local holder, held_until = {}, -1
   for _, lease in ipairs(job.leases) do
     local ends = math.min(lease.ends, lease.released)
     if lease.got < held_until and lease.got < ends then

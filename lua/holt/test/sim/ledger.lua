@@ -30,6 +30,11 @@ local NEIGHBOURS_MAX = 6 -- calls that a report shows beside the one that fits n
 ---@field is_in_txn? boolean
 
 ---@class holt.test.sim.Ledger
+---@field histories table<string, holt.test.History>
+---@field began number
+---@field last table<string, integer> The latest time of each node.
+---@field calls holt.test.sim.Call[]
+---@field open table<string, table> Transactions, by "node id".
 local Ledger = {}
 Ledger.__index = Ledger
 

@@ -31,6 +31,8 @@ end
 ---@class holt.test.sim.Run
 ---@field nodes table<integer|string, holt.test.sim.Node>
 ---@field machines holt.test.sim.Machines
+---@field scenario holt.Scenario
+---@field stand_ins table<integer|string, holt.test.sim.Service>
 ---@field failure? { kind: string, message: string, at: integer } Failures of one kind count as the same while a schedule is shrunk.
 local Run = {}
 Run.__index = Run

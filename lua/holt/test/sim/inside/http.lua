@@ -31,11 +31,12 @@ end
 local function parse(text)
   local site, path, query = text:match("^(%a+://[^/?#]+)([^?#]*)([^#]*)")
   local url = site and urls.parse(site, PORTS)
-  if url then
-    url.site, url.path = site, without_dots(path)
-    url.target, url.text = url.path .. query, site .. url.path .. query
+  if not url then
+    return nil
   end
-  return url
+  path = without_dots(path)
+  return { scheme = url.scheme, user = url.user, password = url.password, host = url.host, port = url.port, site = site, path = path,
+    target = path .. query, text = site .. path .. query }
 end
 
 local function resolve(base, location)
@@ -61,6 +62,7 @@ end
 local Transfer = {}
 Transfer.__index = Transfer
 
+---@return any never
 local function fail(code, message)
   error({ code = code, message = message }, 0)
 end
@@ -115,8 +117,7 @@ local function send(self, request)
   if is_stand_in then
     self.stream = must(lines.connect("http", url.host, url.port))
   else
-    local stream, err = core.connect(address)
-    self.stream = stream or fail(err.code, err.message)
+    self.stream = assert(core.connect(address --[[@as string]]))
     self.stream:pace()
   end
   self.has_acted = self.has_acted or not IDEMPOTENT[request.method]
@@ -222,7 +223,7 @@ local function exchange(self, url)
 end
 
 local function perform(self, url)
-  local ok, err = pcall(exchange, self, url)
+  local ok, err = pcall(exchange, self, url) ---@type boolean, any
   self.result = ok and { "done" } or { "failed", err.code or "internal", err.message or err, self.has_acted or false }
   if self.stream then
     self.stream:close(not ok)

@@ -9,7 +9,8 @@ local errors = require("holt.errors")
 local M = {}
 
 -- The modules in C that reach outside services, and their kinds.
-local LIBRARIES = { ["holt.http.curl"] = "http" }
+local LIBRARIES = { ["holt.http.curl"] = "http", ["holt.postgres.libpq"] = "postgres", ["holt.nats.line"] = "nats",
+  ["holt.mqtt.handle"] = "mqtt" }
 
 ---The clients that need a stand-in in a simulation: `holt.NAME`.
 M.CLIENTS = { "postgres", "redis", "mqtt", "nats" }
@@ -36,8 +37,8 @@ end
 ---@alias holt.test.sim.Hearer fun(event: "open"|"message"|"end", ...: any)
 
 ---@class holt.test.sim.Line
----@field private service string
----@field private number integer
+---@field package service? string
+---@field package number integer
 ---@field package hear holt.test.sim.Hearer
 local Line = {}
 Line.__index = Line
@@ -178,6 +179,14 @@ function Stream:write(bytes)
   self.line:send(bytes)
   return not self.err or nil, self.err
 end
+
+---A stand-in speaks no TLS, and a line has no buffer.
+---@return true ok
+function Stream.start_tls()
+  return true
+end
+
+Stream.flush = Stream.start_tls
 
 function Stream:close()
   self.line:close()

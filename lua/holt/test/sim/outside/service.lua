@@ -141,7 +141,7 @@ end
 
 ---Carry out a request, unless it is lost. A loss resets the line.
 ---@param text string The request, for the story and for the patterns of `lose`.
----@param act fun(): any
+---@param act fun(): ...
 ---@return boolean is_to_be_answered
 ---@return any ... What `act` has returned.
 function Line:serve(text, act)
@@ -281,6 +281,7 @@ local function place_of(name)
     refuse('s:stand_in takes a server such as "https://api.example.org" or "postgres://db:5432", without user and path; or one of '
       .. '"http", "postgres", "redis", "mqtt" and "nats" for all servers of that kind; got %s', urls.hide(tostring(name)))
   end
+  ---@cast url -nil
   return { name = name, kind = KINDS[scheme], host = host ~= "" and url.host:gsub("^localhost$", "127.0.0.1") or nil,
     port = host:find(":%d+$") and url.port or nil }
 end
