@@ -8,6 +8,7 @@ option(HOLT_DEVELOP "Also build tests, measurements and the simulator" ON)
 # The optional parts. AUTO builds a part where its libraries are, ON insists on them, OFF leaves the part out.
 set(HOLT_SCHEMAS AUTO CACHE STRING "Schemas from .proto files: AUTO, ON or OFF")
 set(HOLT_HTTP AUTO CACHE STRING "The HTTP server and client: AUTO, ON or OFF")
+set(HOLT_MQTT AUTO CACHE STRING "The MQTT client: AUTO, ON or OFF")
 set(HOLT_REDIS AUTO CACHE STRING "The Redis client: AUTO, ON or OFF")
 set(HOLT_OLD_JOURNALS AUTO CACHE STRING "The reader of journals in LMDB: AUTO, ON or OFF")
 

@@ -39,6 +39,7 @@ local M = {
   json = require("holt.json"),
   log = require("holt.log"),
   schema = require("holt.schema"),
+  mqtt = lazy("holt.mqtt", "new"),
   redis = lazy("holt.redis", "new"),
   http = { request = lazy("holt.http.client", "request"), escape = lazy("holt.http.syntax", "escape") },
   process = lazy_all("holt.process", { "run", "spawn" }),

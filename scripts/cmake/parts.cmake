@@ -99,6 +99,11 @@ if(HOLT_REDIS)
 endif()
 holt_module(redis redis/replies OPTION HOLT_REDIS TARGETS PkgConfig::HIREDIS NEEDS hiredis DEBIAN libhiredis-dev)
 
+if(HOLT_MQTT)
+  pkg_check_modules(MOSQUITTO IMPORTED_TARGET libmosquitto>=2.0.11 libssl libcrypto)
+endif()
+holt_module(mqtt mqtt/handle OPTION HOLT_MQTT TARGETS PkgConfig::MOSQUITTO NEEDS libmosquitto DEBIAN libmosquitto-dev USES holt_base)
+
 if(HOLT_HTTP)
   pkg_check_modules(CURL IMPORTED_TARGET libcurl>=7.87)
   holt_find(WSLAY wslay/wslay.h wslay)

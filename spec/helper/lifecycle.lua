@@ -168,6 +168,22 @@ M.ROWS = {
     open = "holt.go(function() repeat holt.sleep(0.1) until is_ready holt.sleep(0.1) keep_polling() end)", outlives_node = true,
     cells = cells { sigterm = BACKGROUND, close = { "old", "old", "new" }, reload = CANCELED },
   },
+  mqtt = { -- the connection is a stand-in, which takes its messages from the inbox
+    open = [[
+      local connection = require "holt.mqtt.connection"
+      local function nothing() end
+      local handle = { read = nothing, write = nothing, subscribe = function() return 1 end, unsubscribe = nothing, take = function()
+        local n = table.remove(holt.stash.inbox, 1)
+        return { connection.MESSAGE, 0, 1, "piece", n, false }, n and connection.NEWS_SIZE or 0
+      end }
+      connection.library, connection.new = nothing, function()
+        return { handle = handle, connect = function() return true end, wait = function() holt.sleep(0.05) end, wake = nothing,
+          failure = nothing, close = nothing, error = nothing }
+      end
+      require("holt.mqtt").new({ timeout = 0.001 }):subscribe("piece", work)]],
+    give = "table.insert(holt.stash.inbox, n)", giver = "a", is_serial = true, outlives_node = true,
+    cells = cells { close = { "old", "old", "new" }, reload = IN_TURN },
+  },
   bridge = { -- an export to a stand-in, whose `publish` is the work
     open = [[
       local client = { subscribe = error, publish = function(_, _, payload) work(tonumber(payload)) return true end }

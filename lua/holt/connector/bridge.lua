@@ -205,13 +205,10 @@ local function importer(self, index)
     if value == nil and why then
       return self:drop("codec", "the message of topic", topic, why)
     end
-    local ok, err
-    if route.source then
-      ok, err = emitted(pcall(import, node, route.to, value, route.source))
-    end
+    local err = route.source and select(2, emitted(pcall(import, node, route.to, value, route.source))) or nil
     if not route.source or (err and err.code == "codec") then
-      ok, err = emitted(pcall(import, node, route.to, value))
-      route.source = not ok and route.source or nil
+      err = select(2, emitted(pcall(import, node, route.to, value)))
+      route.source = err and route.source or nil
     end
     if err and err.code ~= "stalled" then -- a stalled peer is told by a gap
       return self:drop(err.code, "the message of topic", topic, err)
@@ -339,7 +336,7 @@ end
 
 ---@return table status
 function Bridge:status()
-  local status = { name = self.name, is_open = not self.is_closed, last_error = self.last_error }
+  local status = { is_open = not self.is_closed, last_error = self.last_error }
   for name, count in pairs(self.counts) do
     status[name] = count
   end

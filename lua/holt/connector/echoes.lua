@@ -12,14 +12,22 @@ local KEPT_MAX, KEPT_SECONDS = 100000, 60 -- of each of two generations
 ---@return fun(origin: string): boolean
 function M.by_origin(node)
   local known, count, looked = { [node.boot] = true }, 0, -math.huge
+  local function note(boot)
+    known[boot], count = true, count + (known[boot] and 0 or 1)
+  end
   return function(origin)
     if not known[origin] and core.now() >= looked + GRAPH_AGE then
       if count > KEPT_MAX then
         known, count = { [node.boot] = true }, 0
       end
-      for boot in pairs(core.probe_graph(node)) do
-        local text = ("%016x"):format(boot)
-        known[text], count = true, count + (known[text] and 0 or 1)
+      for boot, neighbours in pairs(core.probe_graph(node)) do
+        note(("%016x"):format(boot))
+        for _, neighbour in ipairs(neighbours) do
+          note(("%016x"):format(neighbour))
+        end
+      end
+      for _, peer in ipairs(core.node_peers(node)) do
+        note(peer.boot or node.boot)
       end
       looked = core.now()
     end

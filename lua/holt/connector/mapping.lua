@@ -36,7 +36,7 @@ M.MQTT = {
     elseif not utf8.len(name) or name:find("[%z\1-\31\127]") or name:find("\194[\128-\159]") then
       return "a topic is UTF-8 without control characters"
     elseif plain:find("[+#]") then
-      return is_pattern and "in a filter + is a whole level, and # is the whole last level" or "only a filter can have the wildcards + and #"
+      return is_pattern and "in a filter + is a whole level, and # is the whole last level" or "only a filter has the wildcards + and #"
     end
   end,
 }

@@ -1,0 +1,116 @@
+---@meta holt.mqtt
+-- luacheck: ignore 241
+-- A client of an MQTT broker, and bridges between topics and subjects. See docs/use/mqtt.md and docs/use/bridges.md.
+
+---@class holt
+local holt = {}
+---@class holt.Node
+local Node = {}
+
+---@class holt.MqttOptions
+---@field url? string `mqtt://host:1883` or `mqtts://host:8883`, also with `user:password@`. Default "mqtt://127.0.0.1".
+---@field user? string Of the broker. Default: none.
+---@field password? { file?: string, env?: string } The file or environment variable with the password.
+---@field tls? boolean|{ authority?: string, keys?: string, name?: string, verify?: boolean } Default: on for `mqtts://`.
+---@field timeout? number Seconds for a login, and for a call. Default 5.
+---@field name? string In metrics. Default: the URL without its login.
+---@field version? "5"|"3.1.1" Of the protocol. Default "5".
+---@field client_id? string Of the connection that subscribes. Default: a random one.
+---@field publisher_id? string Of the connection that publishes. Default: `client_id` and "-out".
+---@field persistent? boolean The broker keeps the subscriptions of `client_id`, and their messages, while it is away. Default false.
+---@field session_expiry? integer Seconds for which it keeps them, with version 5. Default 604800, a week.
+---@field keepalive? integer Seconds of silence until a ping, at least 5. Default 60.
+---@field will? { topic: string, payload?: string, qos?: integer, retain?: boolean } The broker publishes it if the client dies.
+---@field buffer_max? integer Messages that wait to be sent or acknowledged. Default 10000.
+---@field buffer_bytes? integer Their bytes. Default 16 MiB.
+
+---Create a client; it connects on first use.
+---@param url? string|holt.MqttOptions
+---@param options? holt.MqttOptions
+---@return holt.Mqtt
+function holt.mqtt(url, options) end
+
+---A client of an MQTT broker.
+---@class holt.Mqtt
+local Mqtt = {}
+
+---@class holt.MqttPublishOptions
+---@field qos? 0|1|2 Default 1.
+---@field retain? boolean The broker keeps the message for later subscribers. Default false.
+---@field wait? boolean `false`: return once the message is in the buffer. Default true.
+---@field timeout? number Seconds. Default: the client's.
+
+---Publish a message, and wait until the broker has acknowledged it; with QoS 0, until it is written.
+---@param topic string
+---@param payload string
+---@param options? holt.MqttPublishOptions
+---@return true|nil ok
+---@return holt.Error? err unknown (the broker may have it), timeout, connection_refused, permission, buffer_full, too_large, closed
+function Mqtt:publish(topic, payload, options) end
+
+---Wait until the buffer is empty.
+---@param timeout? number Seconds. Default: the client's.
+---@return true|nil ok
+---@return holt.Error? err timeout
+function Mqtt:flush(timeout) end
+
+---@class holt.MqttSubscribeOptions
+---@field qos? 0|1 Default 1.
+---@field group? string Subscribers with the same group share the messages. Default: none.
+
+---Run `f` for each message that the filter covers. Waits for the broker's answer; if the broker is away, it subscribes later.
+---@param filter string
+---@param f fun(payload: string, message: { topic: string, qos: integer, retained: boolean })
+---@param options? holt.MqttSubscribeOptions
+---@return holt.MqttSubscription|nil subscription
+---@return holt.Error? err permission, wrong_authority, wrong_name, remote_error, closed
+function Mqtt:subscribe(filter, f, options) end
+
+---The state of its connections, and the number of messages in its buffer.
+---@return { url: string, client_id: string, is_open: boolean, is_connected: boolean, waiting: integer, error?: holt.Error }
+function Mqtt:status() end
+
+---What a bridge uses; for the runtime.
+---@package
+---@return table
+function Mqtt:broker() end
+
+---Send what is in the buffer, within `timeout`, and disconnect. False if it was already closed.
+---@return boolean
+function Mqtt:close() end
+
+---What `mqtt:subscribe` returns.
+---@class holt.MqttSubscription
+local Subscription = {}
+
+---Unsubscribe, also from a persistent session. False if it was already closed.
+---@return boolean
+function Subscription:close() end
+
+---@class holt.BridgeOptions
+---@field import? string|table Filters of topics, and pairs `[filter] = pattern of subjects`.
+---@field export? string|table Patterns of subjects, and pairs `[pattern] = filter of topics`.
+---@field codec? "json"|"raw"|{ encode: function, decode: function } Of payloads. Default "json".
+---@field group? string Bridges with the same group share the messages that they import. Default: none.
+---@field name? string In messages and metrics. Default: the client's.
+---@field qos? 0|1|2 MQTT only; imports take at most 1. Default 1.
+---@field retain? boolean MQTT only: the broker retains what is exported. Default false.
+
+---Carry messages between a broker's topics and subjects.
+---@param client table Of `holt.mqtt` or `holt.nats`.
+---@param options holt.BridgeOptions
+---@return holt.Bridge|nil bridge
+---@return holt.Error? err As of the client's `subscribe`.
+function Node:bridge(client, options) end
+
+---What `node:bridge` returns.
+---@class holt.Bridge
+local Bridge = {}
+
+---What has crossed, and what has not.
+---@return { is_open: boolean, imported: integer, exported: integer, echoes: integer, dropped: integer, last_error?: holt.Error }
+function Bridge:status() end
+
+---Import and export no more; the client stays open. False if it was already closed.
+---@return boolean
+function Bridge:close() end

@@ -1,0 +1,231 @@
+-- holt.mqtt against a real mosquitto; mosquitto_pub and mosquitto_sub are the other side.
+local holt = require("holt")
+local mosquitto = require("spec.helper.mosquitto")
+local test = require("holt.test")
+
+local function code_of(ok, err)
+  return ok or err.code
+end
+
+local function await(list, count)
+  test.wait_until(count .. " messages have come", function() return #list >= count end, 20)
+  return list
+end
+
+describe("an MQTT client", function()
+  local broker, level
+  before_each(function()
+    broker, level = mosquitto.start("allow_anonymous true\npersistence true"), require("holt.core").log_level("error")
+  end)
+  after_each(function()
+    mosquitto.stop_all()
+    require("holt.core").log_level(level)
+  end)
+
+  for _, version in ipairs { "5", "3.1.1" } do
+    it("publishes with each QoS, and retains: " .. version, function()
+      local collected = broker:collect("out" .. version .. "/#")
+      local client <close> = holt.mqtt(broker.url, { version = version })
+      assert(client:publish("kept" .. version, "last", { retain = true, qos = 0 }))
+      assert(client:publish("out" .. version .. "/1", "one"))
+      assert(client:publish("out" .. version .. "/2", "two", { qos = 2 }))
+      assert.same({ "out" .. version .. "/1 one", "out" .. version .. "/2 two" }, collected(2))
+      assert.equal("last\n", broker:run("sub", "-t", "kept" .. version, "-C", "1"))
+    end)
+
+    it("gives a message once to each subscription that covers it: " .. version, function()
+      local client <close>, got = holt.mqtt(broker.url, { version = version }), {}
+      assert(client:subscribe("in/#", function(payload, message) got[#got + 1] = "all " .. message.topic .. payload end))
+      local one = assert(client:subscribe("in/+", function(payload) got[#got + 1] = "one " .. payload end))
+      broker:run("pub", "-q", "1", "-t", "in/a", "-m", "1")
+      await(got, 2)
+      assert.is_true(one:close())
+      assert(client:publish("in/b", "\0\255"))
+      table.sort(await(got, 3))
+      assert.same({ "all in/a1", "all in/b\0\255", "one 1" }, got)
+    end)
+
+    it("gets again what a killed handler had, and what came meanwhile: " .. version, function()
+      local node = test.start { name = "a", script = ([[
+        local holt = require "holt"
+        node, got = holt.node {}, {}
+        local client = holt.mqtt(%q, { client_id = "keeper", persistent = true, version = %q })
+        assert(client:subscribe("first", function(payload)
+          got[#got + 1] = payload
+          while not holt.file.stat(%q) do holt.sleep(0.05) end
+        end))
+        holt.sleep(0.1)
+        assert(client:subscribe("second", function(payload) got[#got + 1] = payload end))
+        is_ready = true]]):format(broker.url, version, test.folder() .. "/go" .. version) }
+      node:wait_for("is_ready")
+      broker:run("pub", "-q", "1", "-t", "first", "-m", "a")
+      node:wait_for("#got == 1")
+      node:kill()
+      broker:run("pub", "-q", "1", "-t", "second", "-m", "b")
+      test.write("go" .. version, "")
+      node:restart()
+      node:wait_for("#got == 2")
+      assert.same({ "a", "b" }, node:eval("got"))
+      assert.equal(0, (node:stop()))
+    end)
+  end
+
+  it("leaves its will when it is killed, and not at a reload or a stop; a stop sends what is in the buffer", function()
+    local collected = broker:collect("will/#")
+    local node = test.start { name = "a", script = ([[
+      local holt = require "holt"
+      node = holt.node {}
+      client = holt.mqtt(%q, { client_id = "mortal", will = { topic = "will/a", payload = "dead" } })
+      assert(client:publish("will/a", "up"))
+      holt.on_stop(function(reason) client:publish("will/a", reason, { wait = false }) end)
+      is_ready = true]]):format(broker.url) }
+    node:wait_for("is_ready")
+    assert.equal(0, (node:holt("reload"):wait(20)))
+    assert.equal(0, (node:stop()))
+    node:restart()
+    node:wait_for("is_ready")
+    node:kill()
+    assert.same({ "will/a up", "will/a up", "will/a reload", "will/a stop", "will/a up", "will/a dead" }, collected(6))
+  end)
+
+  it("keeps no process alive when it is idle", function()
+    local collected = broker:collect("idle")
+    local path = test.write("idle.lua", ("assert(require('holt').mqtt(%q):publish('idle', 'x', { wait = false }))"):format(broker.url))
+    assert.equal(0, assert(holt.process.run({ os.getenv("HOLT_PROGRAM") or "build/release/holt", "run", path }, { timeout = 20 })).code)
+    assert.same({ "idle x" }, collected(1))
+  end)
+
+  it("lets a slow handler publish, while the rest waits at the broker", function()
+    local client <close>, got, sent = holt.mqtt(broker.url), {}, {}
+    assert(client:subscribe("flood", function(payload) got[#got + 1] = client:publish("answer", payload) and payload end))
+    for i = 1, 1000 do
+      sent[i] = tostring(i)
+      assert(client:publish("flood", sent[i], { wait = false }))
+    end
+    assert.same(sent, await(got, 1000))
+  end)
+
+  it("reports a handler that raises, and goes on", function()
+    local node <close> = holt.node {}
+    local client <close>, got = holt.mqtt(broker.url), {}
+    node.events:on("error", function(err) got[#got + 1] = err.message:match("planted") end)
+    assert(client:subscribe("raise", function(payload) got[#got + 1] = payload == "1" and error("planted") or payload end))
+    assert(client:publish("raise", "1") and client:publish("raise", "2"))
+    table.sort(await(got, 2))
+    assert.same({ "2", "planted" }, got)
+  end)
+
+  it("says unknown while the broker is paused, and bounds its buffer while it is away", function()
+    local collected = broker:collect("away")
+    local client <close> = holt.mqtt(broker.url, { buffer_max = 2, buffer_bytes = 100 })
+    assert(client:publish("away", "1"))
+    assert.equal("too_large", code_of(client:publish("away", ("x"):rep(100))))
+    broker:pause()
+    assert.equal("unknown", code_of(client:publish("away", "2", { timeout = 0.1 })))
+    broker:resume()
+    assert(client:flush())
+    broker:kill("TERM")
+    assert.equal("connection_refused", code_of(client:publish("away", "never", { timeout = 0.5 })))
+    assert(client:publish("away", "3", { wait = false }) and client:publish("away", "4", { wait = false }))
+    assert.equal("buffer_full", code_of(client:publish("away", "never", { wait = false })))
+    broker:restart()
+    assert(client:flush(20))
+    assert.same({ "away 1", "away 2", "away 3", "away 4" }, collected(4))
+  end)
+
+  it("under load, through a pause, a restart and a kill: no election, nothing twice, nothing acknowledged is lost", function()
+    local collected = broker:collect("load")
+    local nodes = test.up { nodes = require("holt.topology").mesh { "a", "b", "c" }, script = test.write("load.lua", ([[
+      holt = require "holt"
+      node, client = holt.node { cluster = { members = 3 } }, holt.mqtt(%q, { timeout = 0.3 })
+      outcomes, acknowledged, heard = {}, 0, 0
+      function begin()
+        assert(client:subscribe("load", function() heard = heard + 1 end))
+        for _ = 1, 4 do
+          holt.go(function()
+            while not is_over do
+              local n = #outcomes + 1
+              outcomes[n] = "unknown"
+              local ok, err = client:publish("load", tostring(n))
+              outcomes[n], acknowledged = ok and "ok" or err.code, acknowledged + (ok and 1 or 0)
+              holt.sleep(0.005)
+            end
+          end)
+        end
+      end]]):format(broker.url)) }
+    local leader = nodes[nodes.a:wait_for("node:leader()", 20)]
+    leader:eval("elections = 0 node.events:on('leader', function() elections = elections + 1 end) begin()")
+    local function goes_on()
+      leader:wait_for(("acknowledged > %d and heard > %d"):format(leader:eval("acknowledged") + 20, leader:eval("heard") + 20), 20)
+    end
+    goes_on()
+    broker:pause()
+    leader:wait_for(("#outcomes > %d"):format(leader:eval("#outcomes") + 16), 20)
+    broker:resume()
+    goes_on()
+    broker:kill("TERM")
+    broker:restart()
+    goes_on()
+    local outcomes, seen, count = leader:eval("outcomes"), {}, 0
+    for _, outcome in ipairs(outcomes) do
+      count = count + ((outcome == "ok" or outcome == "unknown") and 1 or 0)
+    end
+    leader:wait_for(("acknowledged > %d"):format(count + 10), 20)
+    for _, line in ipairs(collected(count + 10)) do
+      local n = tonumber(line:match("%d+"))
+      assert.is_nil(seen[n], "sent twice")
+      seen[n] = true
+    end
+    for n, outcome in ipairs(outcomes) do
+      assert(outcome == "unknown" or (outcome == "ok") == (seen[n] == true), n .. " was " .. outcome)
+    end
+    broker:kill()
+    broker:restart()
+    goes_on()
+    assert.equal(0, leader:eval("elections"))
+  end)
+
+  it("checks the broker's certificate and name, and tells a wrong password", function()
+    local keys, passwords = test.folder() .. "/broker.pem", test.folder() .. "/passwords"
+    assert(holt.process.run({ "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
+      "/CN=broker", "-addext", "subjectAltName=DNS:localhost", "-keyout", keys, "-out", keys }))
+    assert(holt.process.run({ "mosquitto_passwd", "-c", "-b", passwords, "ada", "s3cret" }))
+    local secure = mosquitto.start(("certfile %s\nkeyfile %s\npassword_file %s"):format(keys, keys, passwords))
+    local function try(host, password, tls)
+      local client <close> = holt.mqtt(("mqtts://ada:%s@%s:%d"):format(password, host, secure.port), { tls = tls, timeout = 1 })
+      local ok, err = client:subscribe("a", print)
+      assert.not_matches(password, tostring(client) .. tostring(err))
+      return ok and code_of(client:publish("b", ("x"):rep(100000))) or err.code
+    end
+    assert.is_true(try("localhost", "s3cret", { authority = keys }))
+    assert.is_true(try("127.0.0.1", "s3cret", { authority = keys, name = "localhost" }))
+    assert.is_true(try("127.0.0.1", "s3cret", { verify = false }))
+    assert.equal("wrong_name", try("127.0.0.1", "s3cret", { authority = keys }))
+    assert.equal("wrong_authority", try("localhost", "s3cret"))
+    assert.equal("permission", try("localhost", "guessed", { authority = keys }))
+    secure:kill()
+    assert.equal("connection_refused", try("127.0.0.1", "s3cret", { verify = false }))
+  end)
+
+  it("does what docs/use/mqtt.md and docs/use/bridges.md say", function()
+    local collected = broker:collect("plant/#")
+    local node <close> = holt.node {}
+    for _, page in ipairs { "mqtt", "bridges" } do
+      local text = assert(holt.file.read("docs/use/" .. page .. ".md")):match("```lua\n(.-)```"):gsub("1883", tostring(broker.port))
+      assert(load(text, "=" .. page, "t", setmetatable({ node = node, holt = holt, print = function() end }, { __index = _G })))()
+    end
+    assert.equal("eco\n", broker:run("sub", "-t", "gateway/mode", "-C", "1"))
+    assert.same({ 'plant/7/alarms/fire {"floor":2}' }, collected(1))
+  end)
+
+  it("refuses misuse, and says what to do", function()
+    local client <close> = holt.mqtt(broker.url)
+    assert.error_matches(function() client:publish("a/#", "") end, "mqtt:publish: only a filter")
+    assert.error_matches(function() client:publish("a", {}) end, "holt.json.encode")
+    assert.error_matches(function() client:subscribe("a/#/b", print) end, "whole last level")
+    assert.error_matches(function() client:subscribe("a", print, { qos = 2 }) end, "take qos = 1")
+    assert.error_matches(function() holt.mqtt(broker.url, { persistent = true }) end, "client_id")
+    client:close()
+    assert.equal("closed", code_of(client:publish("a", "")))
+  end)
+end)
