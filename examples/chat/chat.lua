@@ -5,7 +5,6 @@
 --
 -- It is a program for pipes too: `-- --json` reads and writes one JSON object a line, { "from": …, "text": … }.
 local holt = require("holt")
-local core = require("holt.core")
 
 local as_json = arg[1] == "--json"
 local node = holt.node { channel = "chat", overflow = "wait" }
@@ -25,12 +24,7 @@ node.events:on("peer_connected", function(peer)
   holt.log.info("%s is here", peer.name)
 end)
 
-local input = assert(core.stdio(0))
-while true do
-  local line = input:read_line()
-  if not line then
-    break
-  end
+for line in holt.stdin:lines() do
   local text = line
   if as_json then
     local message = holt.json.decode(line)
@@ -40,5 +34,4 @@ while true do
     assert(node:emit("chat.said", text))
   end
 end
-input:close()
 node:close() -- everything said has arrived

@@ -3,12 +3,12 @@ local test = require "holt.test"
 -- Everybody types a line a second.
 local function typist()
   local holt, count = require "holt", 0
-  require("holt.core").stdio = function()
-    return { read_line = function()
+  function holt.stdin.lines()
+    return function()
       holt.sleep(1)
       count = count + 1
       return "line " .. count
-    end }
+    end
   end
 end
 

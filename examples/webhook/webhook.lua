@@ -1,18 +1,20 @@
--- A webhook that becomes an event: POST /hooks/NAME with JSON is `hook.NAME` at all other nodes.
+-- A webhook that becomes an event: POST /hooks/NAME with JSON is `hook.NAME` at all other nodes. The caller signs the body.
 --
---   WEBHOOK_TOKEN=sesame holt run examples/webhook/webhook.lua --name door --listen :7701
+--   WEBHOOK_SECRET=sesame holt run examples/webhook/webhook.lua --name door --listen :7701
 --   holt run examples/webhook/listener.lua --name listener --connect :7701
---   curl -H 'Authorization: Bearer sesame' -d '{"order":7}' http://127.0.0.1:8080/hooks/paid
+--   signature=$(printf '{"order":7}' | openssl dgst -sha256 -hmac sesame -r | cut -c1-64)
+--   curl -H "X-Signature: sha256=$signature" -d '{"order":7}' http://127.0.0.1:8080/hooks/paid
 local holt = require("holt")
 
-local token = assert(os.getenv("WEBHOOK_TOKEN"), "set WEBHOOK_TOKEN to what callers must send")
+local secret = os.getenv("WEBHOOK_SECRET") or ""
+assert(secret ~= "", "set WEBHOOK_SECRET to the key that callers sign with")
 local node = holt.node {}
 local web = node:http { listen = arg[1] or "127.0.0.1:8080" }
 local hooks = holt.metric("hooks", "counter", { help = "Webhooks that became events." })
 
 web:post("/hooks/:name", function(request)
-  if request.headers.authorization ~= "Bearer " .. token then
-    return 401, { error = "the token is wrong" }
+  if not holt.crypto.equal(request.headers["x-signature"], "sha256=" .. holt.crypto.hmac("sha256", secret, request.body, "hex")) then
+    return 401, { error = "the signature is wrong" }
   elseif not request.params.name:find("^[%w_]+$") then
     return 404, { error = "the name of a hook has letters, digits and _" }
   elseif #node:peers() == 0 then

@@ -44,6 +44,7 @@ local M = {
   http = { request = lazy("holt.http.client", "request"), escape = lazy("holt.http.syntax", "escape") },
   process = lazy_all("holt.process", { "run", "spawn" }),
   file = lazy_all("holt.file", { "read", "write", "append", "open", "stat", "list", "mkdir", "remove", "rename" }),
+  stdin = lazy_all("holt.stdin", { "read", "read_line", "lines" }),
   crypto = lazy_all("holt.crypto", { "sha256", "sha384", "sha512", "hash", "hmac", "equal", "random" }),
   uuid = lazy_all("holt.uuid", { "v4", "v7" }),
   base64 = lazy_all("holt.base64", { "encode", "encode_url", "decode" }),

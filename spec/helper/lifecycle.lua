@@ -160,6 +160,11 @@ M.ROWS = {
     give = "get(n)", is_answered = true,
     cells = cells {},
   },
+  udp = { -- a stop drops what comes later; the port belongs to no node
+    open = 'assert(require("holt.net.udp").listen("0.0.0.0:9000", { insecure = true }, function(n) work(tonumber(n)) end))',
+    give = 'require("holt.net.udp").connect("a:9000"):send(tostring(n))', is_serial = true, outlives_node = true,
+    cells = cells { close = { "old", "old", "new" }, reload = IN_TURN },
+  },
   timer = {
     open = "holt.every(0.1, poll)", outlives_node = true,
     cells = cells { close = { "old", "old", "new" }, reload = IN_TURN },

@@ -25,7 +25,7 @@ local objects = {
   holt = { holt }, log = { holt.log }, json = { holt.json }, errors = { holt.errors }, schema = { holt.schema }, codec = { holt.codec },
   http = { holt.http }, process = { holt.process }, file = { holt.file }, shape = { require("holt.topology") },
   crypto = { holt.crypto }, Hash = { holt.crypto.hash("sha256") }, uuid = { holt.uuid }, base64 = { holt.base64 }, hex = { holt.hex },
-  time = { holt.time },
+  time = { holt.time }, stdin = { holt.stdin },
   Node = { node }, NodeEvents = { node.events }, Emitter = { node.events }, Service = { node:serve("s", nothing) },
   Peer = { (node:connect("nowhere")) }, Office = { node:on_leader(nothing) }, Schedule = { node:every("0 3 1 1 *", { id = "s" }, nothing) },
   Task = { holt.go(nothing) }, Timer = { holt.after(3600, nothing) }, Metric = { holt.metric("slips", "counter") },

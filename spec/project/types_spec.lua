@@ -156,6 +156,7 @@ describe("what the editor shows is what there is:", function()
     ["holt.Base64"] = function() return holt.base64 end,
     ["holt.Hex"] = function() return holt.hex end,
     ["holt.Time"] = function() return holt.time end,
+    ["holt.Stdin"] = function() return holt.stdin end,
     ["holt.Schemas"] = function() return { new = holt.schema.new, load = holt.schema.load, is_message = holt.schema.is_message } end,
     ["holt.Schema"] = function() return assert(holt.schema("message A {}")) end,
     ["holt.Codecs"] = function() return holt.codec end,

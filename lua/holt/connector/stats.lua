@@ -31,6 +31,7 @@ local METRICS = {
 
 local rows = {} ---@type table<string, holt.ConnectorStats> By labels.
 local order = {} ---@type string[]
+local updates = {} ---@type fun()[]
 
 ---@param kind string "postgres"
 ---@param name string The option `name`, or the server's address. Never a password.
@@ -47,9 +48,18 @@ function M.of(kind, name)
   return rows[labels]
 end
 
+---Let `update` run before the rows are read: for counters that are kept in C.
+---@param update fun()
+function M.before_reading(update)
+  updates[#updates + 1] = update
+end
+
 ---Add the lines of all rows.
 ---@param out string[]
 function M.put_all(out)
+  for _, update in ipairs(updates) do
+    update()
+  end
   for _, definition in ipairs(order[1] and METRICS or {}) do
     local name = "holt_connector_" .. definition[1]
     metric.put_head(out, name, name:find("_total$") and "counter" or "gauge", definition[3])

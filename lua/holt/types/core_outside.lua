@@ -46,6 +46,9 @@ function core.udp(address, is_connected) end
 ---@return holt.Error? err unknown_host, timeout, bad_address
 function core.resolve(host, timeout) end
 
+---Nothing more arrives, and the stream keeps no process alive, until a read has to wait.
+function Stream:hold() end
+
 ---Whether only this machine reaches it.
 ---@param address string
 ---@return boolean

@@ -20,6 +20,29 @@ function holt.sleep(seconds) end
 ---@return number seconds
 function holt.now() end
 
+---Standard input: a pipe, a file or a terminal. Only the calling task waits.
+---@class holt.Stdin
+local stdin = {}
+
+---Wait for some bytes; nil at the end.
+---@param most? integer
+---@param timeout? number
+---@return string|nil piece
+---@return holt.Error? err timeout, buffer_full
+function stdin:read(most, timeout) end
+
+---Wait for a line, and return it without its newline; nil at the end.
+---@param timeout? number
+---@return string|nil line
+---@return holt.Error? err timeout, buffer_full
+function stdin:read_line(timeout) end
+
+---For a loop over the lines. An error is raised.
+---@return fun(): string|nil
+function stdin:lines() end
+
+holt.stdin = stdin
+
 ---Say that this path of the script was taken. A simulation counts that; elsewhere it does nothing.
 ---@param name string
 function holt.mark(name) end

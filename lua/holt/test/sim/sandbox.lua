@@ -43,6 +43,7 @@ return function(allowed)
   for _, kind in ipairs(lines.CLIENTS) do
     holt[kind] = lines.find(kind) and holt[kind] or holt[kind] and function() error(lines.advice("holt." .. kind, kind), 2) end
   end
+  guard(holt.stdin, "holt.stdin:", nil, "read read_line lines")
   guard(os, "os.", nil, "setlocale")
   guard(io, "io.", nil, "read")
   guard(core, "holt.core.", nil, "stdio spawn control_open keys_folder file_begin")

@@ -1,0 +1,79 @@
+--- `holt.stdin`: standard input, read without a stall of the node.
+--
+-- The stream belongs to the process: what one run of the script has not read goes to the next. It is read only while a task waits for
+-- it, so it keeps no process alive otherwise.
+-- @module holt.stdin
+local arguments = require("holt.util.arguments")
+local core = require("holt.core")
+local options = require("holt.util.options")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local stream ---@type holt.Stream|nil Opened by the first read.
+
+local HOLD = setmetatable({}, {
+  __close = function()
+    assert(stream):hold()
+  end,
+})
+
+---@param self any
+---@param name string
+local function check_self(self, name)
+  if self ~= options.api.stdin then
+    arguments.refuse("holt.stdin", "%s is a method: call it with a colon, holt.stdin:%s(…)", name, name)
+  end
+end
+
+---@param method "read"|"read_line"
+---@param ... any
+---@return string|nil
+---@return holt.Error?
+local function read(method, ...)
+  scope.await_active()
+  if not stream then
+    local opened, err = core.stdio(0)
+    if not opened then
+      return nil, err
+    end
+    stream = opened
+  end
+  local holding <close> = HOLD -- luacheck: ignore 211
+  local text, err = options.pass(stream[method], stream, ...)
+  if text then
+    return text
+  end
+  return nil, err.code ~= "end_of_stream" and err or nil
+end
+
+---@param most? integer
+---@param timeout? number
+---@return string|nil
+---@return holt.Error?
+function M:read(most, timeout)
+  check_self(self, "read")
+  if type(most) == "string" then
+    arguments.refuse("holt.stdin:read", "it takes a number of bytes, not a format; for a line use holt.stdin:read_line()")
+  end
+  return read("read", most, timeout)
+end
+
+---@param timeout? number
+---@return string|nil
+---@return holt.Error?
+function M:read_line(timeout)
+  check_self(self, "read_line")
+  return read("read_line", timeout)
+end
+
+---@return fun(): string|nil
+function M:lines()
+  check_self(self, "lines")
+  return function()
+    local line, err = self:read_line()
+    return err and error(err, 0) or line
+  end
+end
+
+return M
