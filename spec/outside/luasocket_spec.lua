@@ -1,0 +1,109 @@
+local holt = require("holt")
+local test = require("holt.test")
+
+local socket = require("holt.net.socket")
+
+-- Debian's lua-socket. Client and server share one process: a client that stalls it gets no answer.
+local MAIL = [[
+  local holt, net = require "holt", require "holt.net"
+  require("holt.net.socket").install()
+  local smtp = require "socket.smtp"
+  local server = assert(net.listen(":0", function(connection)
+    local function reply(text) holt.sleep(0.01) assert(connection:write(text .. "\r\n")) end
+    reply("220 ready")
+    for line in connection:lines() do
+      print(line)
+      if line == "DATA" then
+        reply("354 go on")
+        print(connection:read_until("\r\n.\r\n"))
+      end
+      reply(line:find("stranger") and "550 unknown user" or line:find("^EHLO") and "250-hello\r\n250 HELP" or "250 ok")
+    end
+  end))
+  local function send(to)
+    return smtp.send { server = "127.0.0.1", port = server.address:match("%d+$"), domain = "shop", from = "<shop@example.org>", rcpt = to,
+      source = smtp.message { headers = { subject = "Order 7" }, body = "Paid.\r\n.dot" } }
+  end
+  print("result", send("<ada@example.org>"))
+  print("result", send("<stranger@example.org>"))
+  server:close()
+]]
+
+describe("holt.net.socket", function()
+  it("carries LuaSocket's own socket.smtp", function()
+    if not package.searchpath("socket.smtp", package.path) then
+      return pending("lua-socket is not installed")
+    end
+    local program = os.getenv("HOLT_PROGRAM") or "build/release/holt"
+    local result = assert(holt.process.run({ program, "run", test.write("mail.lua", MAIL) }, { timeout = 20 }))
+    assert.equal(0, result.code, result.stderr)
+    assert.matches("^EHLO shop\nMAIL FROM:<shop@example.org>\nRCPT TO:<ada@example.org>\nDATA\n", result.stdout)
+    assert.matches("Subject: Order 7\r\n.*\r\nPaid%.\r\n%.%.dot\nQUIT\nresult\t1\n.*result\tnil\t550 unknown user\n$", result.stdout)
+  end)
+
+  -- The same dialogue on both modules: LuaSocket gives the expected values.
+  local function dialogue(module)
+    local seen = {}
+    local function note(...)
+      local values = table.pack(...)
+      while values.n > 0 and values[values.n] == nil do
+        values.n = values.n - 1
+      end
+      seen[#seen + 1] = values
+    end
+    local server = assert(module.bind("127.0.0.1", 0))
+    local host, port = server:getsockname()
+    server:settimeout(0)
+    note(server:accept())
+    local client = assert(module.connect(host, port))
+    note(module.select({ client, server }, nil, 20)[1] == server)
+    local other = assert(server:accept())
+    note(tonumber((select(2, client:getsockname()))) == tonumber((select(2, other:getpeername()))))
+    note(client:send("--one\r\ntwo\nabcdefgh\rpart--", 3, -3))
+    note(other:receive())
+    note(other:receive("*l", "pre"))
+    note(other:receive(5, "12"))
+    other:settimeout(0.02)
+    note(other:receive())
+    note(other:receive(3, "x"))
+    note(select(3, module.select({ other }, nil, 0.01)))
+    note(module.select(nil, { other }, 20)[1], select(2, module.select(nil, { other }, 20))[other])
+    other:settimeout(20)
+    note(client:send("tail"), client:shutdown("send"))
+    note(other:receive("*a"))
+    note(other:receive("*a"))
+    note(other:send("ab"), other:close())
+    note(client:receive(5))
+    note((client:getstats()), client:close(), server:close())
+    note(module.connect(host, port))
+    note(module.protect(function() module.newtry(function() note("finalized") end)(nil, "why") end)())
+    note(module.skip(1, pcall(module.protect(error), "raised", 0)))
+    note((module.dns.toip("127.0.0.1")))
+    return seen
+  end
+
+  it("gives the results of LuaSocket, partial ones too", function()
+    local is_there, real = pcall(require, "socket")
+    if not is_there then
+      return pending("lua-socket is not installed")
+    end
+    assert.same(dialogue(real), dialogue(socket))
+  end)
+
+  it("tells how far a send came, so that the rest can follow", function()
+    local server <close> = assert(socket.bind("127.0.0.1", 0))
+    local client <close> = assert(socket.connect("127.0.0.1", (select(2, server:getsockname()))))
+    local other <close> = assert(server:accept())
+    local text = ("0123456"):rep(5 << 20)
+    client:settimeout(0.05)
+    local _, problem, last = client:send(text)
+    assert.equal("timeout", problem)
+    client:settimeout(nil)
+    holt.go(client.send, client, text, last + 1)
+    assert(other:receive(#text) == text)
+  end)
+
+  it("opens no port to other machines unasked", function()
+    assert.matches("insecure = true", select(2, socket.bind("*", 0)))
+  end)
+end)
