@@ -10,7 +10,7 @@ test.sim("the live page gets readings again after the network has healed", {
   s:ready()
   s:cut()
   s:go("page", function()
-    local browser = assert(require("holt.core").connect("127.0.0.1:8080"))
+    local browser = assert(require("holt.net").connect("127.0.0.1:8080"))
     browser:write("GET /readings HTTP/1.1\r\nHost: 127.0.0.1:8080\r\n\r\n")
     for text in function() return browser:read() end do
       print(text)

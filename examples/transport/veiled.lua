@@ -2,8 +2,8 @@
 --
 -- A transport is a table with `listen` and `connect`; their streams are tables with `read`, `write` and `close`.
 -- Everything but `listen` may wait. (A veil is not encryption: it keeps nobody out.)
-local core = require("holt.core")
 local holt = require("holt")
+local net = require("holt.net")
 
 local KEY = 0x5a
 local veil_of = {}
@@ -38,7 +38,7 @@ local function veiled(socket)
 end
 
 function M.listen(address, on_stream)
-  local listener, err = core.listen(address)
+  local listener, err = net.listen(address)
   if not listener then
     return nil, err
   end
@@ -50,7 +50,7 @@ function M.listen(address, on_stream)
     end
   end)
   return {
-    address = listener:address(), -- with the real port
+    address = listener.address, -- with the real port
     close = function()
       listener:close()
     end,
@@ -58,7 +58,7 @@ function M.listen(address, on_stream)
 end
 
 function M.connect(address)
-  local socket, err = core.connect(address)
+  local socket, err = net.connect(address)
   return socket and veiled(socket), err
 end
 

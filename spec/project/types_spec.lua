@@ -201,6 +201,14 @@ describe("what the editor shows is what there is:", function()
     end,
     ["holt.Workers"] = function() return node:queue("w"):work(print) end,
     ["holt.Http"] = function() return holt.http end,
+    ["holt.Server"] = function()
+      local server <close> = require("holt.net").listen(":0")
+      return server
+    end,
+    ["holt.Connection"] = function()
+      local server <close> = require("holt.net").listen(":0")
+      return assert(require("holt.net").connect(server.address))
+    end,
     ["holt.Web"] = function() return node:http({ listen = ":0" }) end,
     ["holt.HttpResponse"] = function() return assert(holt.http.request(node:http({ listen = ":0" }).url, { proxy = "" })) end,
     ["holt.Processes"] = function() return holt.process end,
@@ -282,6 +290,8 @@ describe("what the editor shows is what there is:", function()
     ["holt.EmitOptions"] = function() node:journal("j"):emit("a", "b", { ["?"] = 1 }) end,
     ["holt.JournalReadOptions"] = function() node:journal("j"):read({ ["?"] = 1 }) end,
     ["holt.HandlerOptions"] = function() node:journal("j"):on("a", print, { ["?"] = 1 }) end,
+    ["holt.ConnectOptions"] = function() require("holt.net").connect(":1", { ["?"] = 1 }) end,
+    ["holt.ListenOptions"] = function() require("holt.net").listen(":0", { ["?"] = 1 }) end,
     ["holt.WebOptions"] = function() node:http({ ["?"] = 1 }) end,
     ["holt.HttpRequestOptions"] = function() holt.http.request("", { ["?"] = 1 }) end,
     ["holt.RunOptions"] = function() holt.process.run({ "true" }, { ["?"] = 1 }) end,

@@ -337,8 +337,68 @@ function Stream:close(abort) end
 ---@return string
 function Stream:peer() end
 
+---Wait for `least` bytes, and take up to `most`.
+---@param least integer
+---@param most integer
+---@param timeout? number
+---@return string|nil bytes
+---@return holt.Error? err
+function Stream:read_between(least, most, timeout) end
+
+---@param delimiter string
+---@param most integer
+---@param timeout? number
+---@return string|nil bytes
+---@return holt.Error? err
+function Stream:read_until(delimiter, most, timeout) end
+
+---From now on a read that would wait fails with `closed`.
+function Stream:hurry() end
+
+---From this call on the stream keeps the process alive only while a read waits.
+---@return integer unread
+---@return integer received
+---@return boolean is_waiting A read waits.
+---@return boolean has_ended
+---@return boolean is_choked A write would wait.
+function Stream:state() end
+
+---Wait until the system has taken what was written, or the TLS handshake is finished.
+---@param timeout? number
+---@return true|nil ok
+---@return holt.Error? err
+function Stream:flush(timeout) end
+
+---@return true|nil ok
+---@return holt.Error? err
+function Stream:shutdown() end
+
+---@return string host
+---@return integer port
+function Stream:near() end
+
+---@param context userdata
+---@param name? string The server's; nil: this side is the server.
+---@return true|nil ok
+---@return holt.Error? err
+function Stream:start_tls(context, name) end
+
+---@return string|nil version
+---@return string[]? names
+function Stream:tls() end
+
+---@param keys? string PEM.
+---@param authority? string PEM.
+---@param bundle? string A file of authorities.
+---@return userdata|nil context
+---@return holt.Error? err
+function core.tls_context(keys, authority, bundle) end
+
 ---@class holt.Listener
 local Listener = {}
+
+---Its streams are paced from their first byte on.
+function Listener:pace() end
 
 ---@param timeout? number
 ---@return holt.Stream|nil

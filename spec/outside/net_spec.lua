@@ -1,0 +1,276 @@
+local holt = require("holt")
+local net = require("holt.net")
+local test = require("holt.test")
+
+local PROGRAM = os.getenv("HOLT_PROGRAM") or "build/release/holt"
+
+local function code_of(result, err)
+  assert.is_nil(result)
+  return err.code
+end
+
+local function echo(connection)
+  for bytes in function() return connection:read() end do
+    assert(connection:write(bytes))
+  end
+end
+
+-- Both ends of a new connection.
+local function pair(options, address)
+  local server <close> = net.listen(address or ":0")
+  return assert(net.connect(server.address, options)), assert(server:accept(20))
+end
+
+describe("a connection", function()
+  for _, kind in ipairs({ "TCP", "a Unix socket" }) do
+    it("is read by line, count and delimiter, and answers after a half-close, over " .. kind, function()
+      local a, b = pair(nil, kind ~= "TCP" and "unix:" .. test.folder() .. "/s" or nil)
+      assert(a:write("one\r\n\nfourab--cd-") and a:write("-rest") and a:shutdown())
+      assert.same({ "one", "", "four", "", "ab", "cd" },
+        { b:read_line(), b:read_line(), b:read_exactly(4), b:read_exactly(0), b:read_until("--"), b:read_until("--") })
+      assert.equal("end_of_stream", code_of(b:read_line()))
+      assert.equal("rest", b:read_all())
+      assert.equal("closed", code_of(a:write("more")))
+      assert(b:write("answer"))
+      b:close()
+      assert.equal("answer", a:read_all())
+      assert.equal("closed", code_of(b:read()))
+      a:close()
+    end)
+  end
+
+  it("loses nothing at a time-out, and refuses a message beyond max_bytes", function()
+    local a, b = pair({ max_bytes = 8, read_timeout = 0.01 })
+    assert(b:write("1234"))
+    assert.equal("timeout", code_of(a:read_line()))
+    assert(b:write("5678\n123456789\n"))
+    assert.equal("12345678", a:read_line(20))
+    assert.same({ "too_large", "too_large", "too_large" },
+      { code_of(a:read_line(20)), code_of(a:read_all(20)), code_of(a:read_exactly(9)) })
+    assert.equal("123", a:read(3))
+    a:close()
+    b:close()
+  end)
+
+  it("finds delimiters wherever the pieces end", function()
+    math.randomseed(18)
+    local a, b = pair()
+    for _ = 1, 100 do
+      local delimiter, text = ("ab"):rep(math.random(0, 2)) .. "c", ("."):rep(math.random(0, 20)):gsub(".", function()
+        return math.random(2) == 1 and "a" or "b"
+      end)
+      local reader, bytes = holt.go(b.read_until, b, delimiter, 20), text .. delimiter
+      repeat
+        local count = math.random(5)
+        assert(a:write(bytes:sub(1, count)))
+        bytes = bytes:sub(count + 1)
+        holt.sleep(0)
+      until bytes == ""
+      assert.same({ true, text }, { reader:join() })
+    end
+    a:close()
+    b:close()
+  end)
+
+  it("makes a writer wait for its reader, and is reset when the write times out", function()
+    local a, b = pair()
+    local piece, sent = ("x"):rep(1 << 20), 0
+    local ok, err
+    repeat
+      ok, err = a:write(piece, 0.2)
+      sent = sent + 1
+    until not ok or sent == 64
+    assert.equal("timeout", code_of(ok, err))
+    assert.equal("closed", code_of(a:write("x")))
+    repeat
+      ok, err = b:read()
+    until not ok
+    assert.equal("connection_reset", err.code)
+  end)
+
+  it("keeps large writes of several tasks apart", function()
+    local a, b = pair()
+    local size = 6 << 20
+    for _, letter in ipairs({ "a", "b" }) do
+      holt.go(a.write, a, letter:rep(size))
+    end
+    for i = 1, 12 do
+      assert(b:read_exactly(1 << 20, 20) == (i <= 6 and "a" or "b"):rep(1 << 20))
+    end
+    a:close()
+    b:close()
+  end)
+
+  it("keeps no process alive while it is idle", function()
+    local server <close> = net.listen(":0", echo)
+    local script = test.write("idle.lua", 'c = require("holt.net").connect(...) c:write("hi\\n") print(c:read_line())')
+    local result = assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = 20 }))
+    assert.equal("hi\n", result.stdout)
+  end)
+end)
+
+describe("a server", function()
+  it("refuses to be open to other machines, and a taken address", function()
+    assert.equal("insecure", code_of(net.listen("0.0.0.0:0", echo)))
+    local server <close> = net.listen(":0", echo)
+    assert.equal("address_in_use", code_of(net.listen(server.address, echo)))
+    assert.error_matches(function() net.listen(":0", { max_conections = 1 }, echo) end, "did you mean 'max_connections'")
+    server:close()
+    assert.equal("connection_refused", code_of(net.connect(server.address)))
+  end)
+
+  it("resets connections beyond max_connections", function()
+    local server <close> = net.listen(":0", { max_connections = 1 }, echo)
+    local first <close> = assert(net.connect(server.address))
+    assert(first:write("a") and first:read())
+    local second, err = net.connect(server.address)
+    assert.equal("connection_reset", second and code_of(second:read(1, 20)) or err.code)
+    assert.equal(1, server:connections())
+  end)
+end)
+
+describe("TLS", function()
+  local folder
+  local function file(name)
+    return folder .. "/" .. name .. ".pem"
+  end
+
+  setup(function()
+    folder = assert(holt.process.run({ "mktemp", "-d" })).stdout:match("%S+")
+    local result = assert(holt.process.run({ "sh", "-ec", [[
+      cd "$1"
+      new() { n=$1; shift; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$n \
+        -keyout $n.key -out $n.pem "$@"; }
+      new ca; new other
+      for n in localhost client; do
+        new $n -CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:$n
+        cat $n.key >> $n.pem
+      done]], "sh", folder }))
+    assert.equal(0, result.code, result.stderr)
+  end)
+  teardown(function()
+    holt.process.run({ "rm", "-r", folder })
+  end)
+
+  for option, version in pairs({ ["-tls1_2"] = "TLSv1.2", ["-tls1_3"] = "TLSv1.3" }) do
+    it(version .. " reaches openssl s_server with SNI and a certificate", function()
+      local address = "unix:" .. test.folder() .. "/s" -- without the name in SNI it shows the certificate of `client`
+      local child <close> = assert(holt.process.spawn({ "openssl", "s_server", "-unix", address:sub(6), option, "-rev",
+        "-cert", file("client"), "-servername", "localhost", "-cert2", file("localhost"), "-Verify", "1", "-CAfile", file("ca") },
+        { stderr = "pipe" }))
+      repeat until assert(child.stdout:read_line(20)):find("ACCEPT")
+      local connection <close> = assert(net.connect(address, { tls = { authority = file("ca"), keys = file("client") } }))
+      assert(connection:write("hello\n"))
+      assert.same({ "olleh", version }, { connection:read_line(20), connection:tls().version })
+    end)
+
+    it(version .. " serves openssl s_client, and names its certificate", function()
+      local server <close> = net.listen(":0", { tls = { keys = file("localhost"), authority = file("ca") } }, function(connection)
+        connection:write(("%s %s\n"):format(connection:tls().version, connection:tls().names[1]))
+      end)
+      local result = assert(holt.process.run({ "openssl", "s_client", "-connect", server.address, option, "-quiet",
+        "-cert", file("client"), "-CAfile", file("ca"), "-verify_hostname", "localhost", "-verify_return_error" }, { timeout = 20 }))
+      assert.same({ 0, version .. " client\n" }, { result.code, result.stdout })
+    end)
+  end
+
+  it("refuses a wrong name, an unknown authority, a missing certificate and plain text", function()
+    local server <close> = net.listen(":0", { tls = file("localhost") }, echo)
+    local function try(tls, address)
+      local connection <close>, err = net.connect(address or server.address, { tls = tls })
+      return err and err.code or connection:write("a") and connection:read(1, 20) or code_of(connection:read(1, 20))
+    end
+    assert.equal("a", try({ authority = file("ca"), name = "localhost" }))
+    assert.equal("a", try({ verify = false }))
+    assert.equal("wrong_name", try({ authority = file("ca") }))
+    assert.equal("wrong_name", try({ authority = file("ca"), name = "client" }))
+    assert.equal("wrong_authority", try({ authority = file("other"), name = "localhost" }))
+    assert.equal("wrong_authority", try({ name = "localhost" }))
+    assert.equal("not_found", try({ authority = file("none") }))
+    local strict <close> = net.listen(":0", { tls = { keys = file("localhost"), authority = file("other") } }, echo)
+    assert.not_equal("a", try({ verify = false }, strict.address))
+    assert.not_equal("a", try({ verify = false, keys = file("client") }, strict.address))
+    local plain <close> = net.listen(":0", function(connection) return connection:write("220 hello\r\n") and connection:read_all() end)
+    assert.equal("no_tls", try({ verify = false }, plain.address))
+  end)
+
+  it("trusts the authorities of the system", function()
+    local server <close> = net.listen(":0", { tls = file("localhost") }, echo)
+    local script = test.write("trust.lua",
+      'print(assert(require("holt.net").connect(..., { tls = { name = "localhost" } })):tls().version)')
+    local result = assert(holt.process.run({ "env", "SSL_CERT_FILE=" .. file("ca"), PROGRAM, "run", script, "--", server.address },
+      { timeout = 20 }))
+    assert.equal("TLSv1.3\n", result.stdout)
+  end)
+
+  it("begins on an open connection, carries much data and half-closes", function()
+    local a, b = pair({ max_bytes = 16 << 20 })
+    local text = ("0123456789"):rep(1 << 20)
+    holt.go(function()
+      local _ <close> = b
+      assert(b:read_line() and b:start_tls({ keys = file("localhost") }))
+      assert(b:write(b:read_all() .. text))
+    end)
+    assert(a:write("STARTTLS\n") and a:start_tls({ authority = file("ca"), name = "localhost" }))
+    assert(a:write("secret") and a:shutdown())
+    assert(a:read_all(20) == "secret" .. text)
+    a:close()
+  end)
+
+  it("takes no plain text from before the handshake for encrypted text", function()
+    local a, b = pair()
+    assert(a:write("STARTTLS\nDELETE\n") and b:read_line())
+    assert.equal("no_tls", code_of(b:start_tls({ keys = file("localhost") })))
+    assert.is_nil((b:read()))
+    a:close()
+  end)
+end)
+
+describe("in simulation", function()
+  local function nodes()
+    local script = test.write("server.lua", [[
+      holt, net = require "holt", require "holt.net"
+      holt.stash.run = (holt.stash.run or 0) + 1
+      local run = holt.stash.run
+      net.listen("0.0.0.0:7", { tls = "/no/such.pem" }, function(c)
+        for line in c:lines() do
+          holt.sleep(tonumber(line) or 0)
+          assert(c:write(run .. " " .. line .. "\n"))
+        end
+        c:write("bye\n")
+      end)
+      holt.stash.upper = holt.stash.upper or net.listen("unix:/run/s", function(c) c:write(c:read_all():upper()) end)
+      function ask(c, line) return c:write(line .. "\n") and c:read_line() end
+      function dial() return assert(net.connect("a:7", { tls = true })) end
+      node = holt.node {}]])
+    return { nodes = { { name = "a", script = script }, { name = "b", script = script } }, seeds = 2 }
+  end
+
+  it("a reload keeps port and connections, and a stop lets the answer through", function()
+    test.sim("life", nodes(), function(s)
+      assert.equal("1 x", s:eval("b", "old = dial() return ask(old, 'x')"))
+      assert(s:reload("a"))
+      assert.same({ "1 x", "2 x" }, s:eval("b", "busy = dial() return { ask(old, 'x'), ask(busy, 'x') }"))
+      s:eval("b", "busy:write('2\\n') holt.sleep(0.5)")
+      s:stop("a")
+      assert.same({ "bye\n", "2 2\nbye\n" }, s:eval("b", "return { old:read_all(), busy:read_all() }"))
+      assert.not_matches("drain_timeout", s:output("a"))
+    end)
+  end)
+
+  it("half-close, Unix sockets, back-pressure and cuts work", function()
+    test.sim("faults", nodes(), function(s)
+      assert(s:reload("b")) -- which a server in the stash outlives
+      s:run(1)
+      assert.equal("HI", s:eval("b", "local c = net.connect('unix:/run/s') c:write('hi') c:shutdown() return c:read_all()"))
+      assert.equal("timeout", s:eval("b", "return select(2, dial():write('20\\n' .. ('x'):rep(8 << 20), 2)).code"))
+      s:run(30)
+      assert.not_matches("raised", s:output("a"))
+      s:eval("b", "c = dial()")
+      s:cut("a")
+      assert.equal("timeout", s:eval("b", "c:write('x\\n') return select(2, c:read_line(3)).code"))
+      s:heal()
+      assert.equal("1 x", s:eval("b", "c:read_line()"))
+    end)
+  end)
+end)
