@@ -215,4 +215,15 @@ M.CHILD = {
   { event = "sigterm", idle = false, busy = false },
 }
 
+---A client of Redis is real too: whether the open transaction of a background task (idle) outlasts the event. That of a handler in the
+---middle of its work always commits, and that of a refused run never does.
+M.REDIS = {
+  { event = "refused", idle = true },
+  { event = "stall", idle = true },
+  { event = "leader", idle = true },
+  { event = "reload", idle = false },
+  { event = "close", idle = true },
+  { event = "sigterm", idle = false },
+}
+
 return M

@@ -300,3 +300,52 @@ for _, cell in ipairs(matrix.CHILD) do
     wait_for_end(pids.busy)
   end)
 end
+
+-- A background task of the first run leaves a transaction open; a handler ends its own when the spec sets a key.
+local REDIS_USER = [[
+  local holt = require "holt"
+  node = holt.node { cluster = { members = 3 }, drain_timeout = 30 }
+  local redis, other = holt.redis((...)), holt.redis((...))
+  local function begin(key)
+    assert(redis:call("MULTI"))
+    assert(redis:call("INCR", key))
+  end
+  if node.name == "a" then
+    if holt.stash.is_bad then
+      begin("refused")
+      print("refused 0")
+      error("planted")
+    elseif not holt.stash.has_run then
+      holt.stash.has_run = holt.go(function() begin("idle") holt.sleep(600) end)
+    end
+    node:on("piece", function()
+      begin("busy")
+      repeat holt.sleep(0.01) until other:call("GET", "go")
+      print("ends " .. assert(redis:call("EXEC"))[1])
+    end)
+  end
+]]
+
+for _, cell in ipairs(matrix.REDIS) do
+  it("Redis client, idle and busy: " .. cell.event, function()
+    local redis = require("spec.helper.redis")
+    finally(redis.stop_all)
+    local server = redis.start()
+    local function wait_for_transactions(count)
+      test.wait_until(("%d transactions are open"):format(count), function()
+        return select(2, server.client:call("CLIENT", "LIST"):gsub(" multi=1 ", "")) == count
+      end, PATIENCE)
+    end
+    local plans = require("holt.topology").mesh { "a", "b", "c" }
+    local nodes = test.up { script = test.write("user.lua", REDIS_USER), nodes = plans, args = { "redis://127.0.0.1:" .. server.port } }
+    nodes.b:eval("node:flush()")
+    nodes.b:emit("piece")
+    wait_for_transactions(2)
+    real_events[cell.event](nodes)
+    assert(server.client:call("SET", "go", 1))
+    nodes.a:wait_output("ends 1", PATIENCE)
+    wait_for_transactions(cell.idle and 1 or 0)
+    assert.equal(0, (cell.event == "sigterm" and nodes.a:wait(PATIENCE) or nodes.a:stop()))
+    assert.same({ 1, 0 }, { server.client:call("EXISTS", "busy"), server.client:call("EXISTS", "idle", "refused") })
+  end)
+end

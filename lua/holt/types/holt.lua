@@ -203,7 +203,7 @@ holt.log = log
 ---@field cause? any The error or value behind this one.
 ---@field traceback? string Where a task or handler raised it.
 ---@field handler? string In an `error` event: the handler or task that raised it.
----@field may_have_run? boolean Of `node:call` and `emitter:publish`: the handler has run, or can still run.
+---@field may_have_run? boolean Of `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
 ---@field remote? { code: string, message: string } Of `remote_error`: the error that the other handler raised, if it has a code.
 ---@field done? integer Of a bulk write in several steps: so many entries were done before one failed, and stay.
 ---@field undelivered? integer Of `node:close`: events that were not acknowledged, counted for each peer.
