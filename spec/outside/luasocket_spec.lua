@@ -79,6 +79,18 @@ describe("holt.net.socket", function()
     note(module.protect(function() module.newtry(function() note("finalized") end)(nil, "why") end)())
     note(module.skip(1, pcall(module.protect(error), "raised", 0)))
     note((module.dns.toip("127.0.0.1")))
+
+    local receiver, sender = module.udp(), module.udp()
+    assert(receiver:setsockname("127.0.0.1", 0))
+    receiver:settimeout(0)
+    note(receiver:receive())
+    note(sender:sendto("ping", receiver:getsockname()))
+    note(module.select({ receiver }, nil, 20)[1] == receiver)
+    local data, from, from_port = receiver:receivefrom()
+    note(data, from, receiver:sendto("pong", from, from_port))
+    sender:settimeout(20)
+    note(sender:receive(3))
+    note(sender:close(), receiver:close())
     return seen
   end
 

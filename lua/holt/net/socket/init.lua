@@ -37,6 +37,9 @@ for suffix, family in pairs({ [""] = "inet4", ["4"] = "inet4", ["6"] = "inet6" }
   M["tcp" .. suffix] = function()
     return tcp.new(family)
   end
+  M["udp" .. suffix] = function()
+    return require("holt.net.socket.udp").new(family)
+  end
   M["connect" .. suffix] = function(host, port, own_host)
     if own_host then
       return nil, "holt cannot connect from a bound address"
