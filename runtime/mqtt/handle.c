@@ -390,6 +390,7 @@ enum {
   WILL_RETAIN,
   TLS_NAME,
   AUTHORITY,
+  BUNDLE,
   KEYS,
   VERIFY
 };
@@ -419,8 +420,9 @@ static int configure(lua_State *L, struct handle *h) {
     mosquitto_property_free_all(&properties);
   }
   if (rc != 0 || !lua_isstring(L, TLS_NAME)) return rc;
-  SSL_CTX *context = holt__mqtt_tls_new(&h->tls, lua_tostring(L, TLS_NAME), lua_tostring(L, AUTHORITY),
-                                        lua_tostring(L, KEYS), lua_toboolean(L, VERIFY));
+  SSL_CTX *context =
+      holt__mqtt_tls_new(&h->tls, lua_tostring(L, TLS_NAME), lua_tostring(L, AUTHORITY),
+                         lua_tostring(L, BUNDLE), lua_tostring(L, KEYS), lua_toboolean(L, VERIFY));
   if (context == NULL) {
     fail_tls(h, HOLT_EINVAL);
     return MOSQ_ERR_TLS;
@@ -435,11 +437,12 @@ static int configure(lua_State *L, struct handle *h) {
 static int l_open(lua_State *L) {
   static const char *const names[] = {"host",     "port",        "id",       "version",    "keepalive",
                                       "expiry",   "user",        "password", "will_topic", "will_payload",
-                                      "will_qos", "will_retain", "tls_name", "authority",  "keys",
-                                      "verify",   NULL};
+                                      "will_qos", "will_retain", "tls_name", "authority",  "bundle",
+                                      "keys",     "verify",      NULL};
   struct handle *h = check_handle(L);
   luaL_checktype(L, 2, LUA_TTABLE);
   lua_settop(L, 2);
+  luaL_checkstack(L, VERIFY, NULL);
   for (int i = 0; names[i] != NULL; i++) lua_getfield(L, 2, names[i]);
   luaL_argcheck(L, lua_isstring(L, HOST) && lua_tointeger(L, PORT) > 0, 2, "it needs a host and a port");
   cut(h);

@@ -27,11 +27,12 @@ static int on_verify(int is_good, X509_STORE_CTX *store) {
 }
 
 /* They are read once: that takes tens of milliseconds. */
-static bool use_system_authorities(SSL_CTX *context) {
+static bool use_system_authorities(SSL_CTX *context, const char *bundle) {
   static X509_STORE *store;
   if (store == NULL) {
     store = X509_STORE_new();
     if (store == NULL || X509_STORE_set_default_paths(store) != 1) return false;
+    if (bundle != NULL && X509_STORE_load_file(store, bundle) != 1) ERR_clear_error();
   }
   SSL_CTX_set1_cert_store(context, store);
   return true;
@@ -45,7 +46,7 @@ static bool use_keys(SSL_CTX *context, const char *keys) {
 }
 
 SSL_CTX *holt__mqtt_tls_new(struct holt__mqtt_tls *tls, const char *name, const char *authority,
-                            const char *keys, bool is_verified) {
+                            const char *bundle, const char *keys, bool is_verified) {
   SSL_CTX *context = SSL_CTX_new(TLS_client_method());
   if (context == NULL) return NULL;
   X509_VERIFY_PARAM *checks = SSL_CTX_get0_param(context);
@@ -61,7 +62,7 @@ SSL_CTX *holt__mqtt_tls_new(struct holt__mqtt_tls *tls, const char *name, const 
   if (ok && is_verified) {
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER, on_verify);
     ok = authority != NULL ? SSL_CTX_load_verify_locations(context, authority, NULL) == 1
-                           : use_system_authorities(context);
+                           : use_system_authorities(context, bundle);
   }
   if (ok) return context;
   SSL_CTX_free(context);

@@ -11,8 +11,9 @@ struct holt__mqtt_tls {
 };
 
 /* A context for one connection; the caller frees it. NULL: OpenSSL's error queue says why.
- * `tls` is borrowed while the context lives. `authority` and `keys` are paths, or NULL. */
+ * `tls` is borrowed while the context lives. `authority`, `bundle` (the system's authorities) and `keys` are
+ * paths, or NULL. */
 SSL_CTX *holt__mqtt_tls_new(struct holt__mqtt_tls *tls, const char *name, const char *authority,
-                            const char *keys, bool is_verified);
+                            const char *bundle, const char *keys, bool is_verified);
 
 #endif /* HOLT_MQTT_TLS_H */

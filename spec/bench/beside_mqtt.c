@@ -51,6 +51,7 @@ int main(int argc, char **argv) {
   mosquitto_subscribe_callback_set(mosq, on_subscribe);
   mosquitto_message_callback_set(mosq, on_message);
   rc = mosquitto_connect(mosq, "127.0.0.1", (int)strtol(argv[2], NULL, 10), 60);
+  if (rc == 0) rc = mosquitto_loop(mosq, 5000, 1); /* the CONNACK: a socket that is closed unread is reset */
   if (rc == 0 && !is_publisher) rc = mosquitto_subscribe(mosq, NULL, argv[3], qos);
   while (rc == 0 && done < count) {
     for (; rc == 0 && is_publisher && sent < count && sent - done < WINDOW; sent++)

@@ -1,6 +1,7 @@
 --- One connection to an MQTT broker: name look-up, login, back-off, and what the log and the counters say of them.
 -- One task drives it.
 -- @module holt.mqtt.connection
+local authorities = require("holt.connector.authorities")
 local backoff = require("holt.connector.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -121,7 +122,7 @@ function Connection:log_in(host, password, deadline, is_wanted)
   self.handle:open(setmetatable({
     host = host, port = given.port, id = self.id, version = given.version == "3.1.1" and 4 or 5, keepalive = given.keepalive,
     user = given.user, password = password, tls_name = given.tls and (tls.name or given.host), authority = tls.authority,
-    keys = tls.keys, verify = tls.verify ~= false,
+    keys = tls.keys, verify = tls.verify ~= false, bundle = given.tls and authorities.of_system(),
   }, { __index = self.own }))
   while is_wanted() and core.now() < deadline do
     self.handle:write()
