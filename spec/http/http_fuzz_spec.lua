@@ -81,7 +81,6 @@ describe("changed input", function()
     fuzz('--b\r\nContent-Disposition: form-data; name="a"; filename=c\r\nContent-Type: x\r\n\r\none\r\n--b--\r\n', function(input)
       assert(syntax.decode_query(input))
       assert(syntax.decode_query(syntax.encode_query({ [input] = input }))[input] == input)
-      assert(#(wire.from_base64(input:sub(20, 27)) or "") <= 6)
       local form, all = syntax.decode_multipart(input, "b")
       assert(type(all) == (form and "table" or "string"))
       return form

@@ -2,6 +2,7 @@
 local asking = require("holt.cli.lib.ask")
 local json = require("holt.json")
 local term = require("holt.cli.lib.term")
+local time = require("holt.time")
 
 local WORDS = {
   emitted = "emitted %s",
@@ -36,16 +37,12 @@ local function duration(seconds)
   return seconds < 1 and ("%.3f ms"):format(seconds * 1000) or ("%.2f s"):format(seconds)
 end
 
-local function moment(at)
-  return os.date("!%Y-%m-%dT%H:%M:%S", math.floor(at)) .. (".%03dZ"):format(math.floor(at % 1 * 1000))
-end
-
 local function print_life(steps)
   local width = 0
   for _, step in ipairs(steps) do
     width = math.max(width, #step.node)
   end
-  term.print(("%s, from %s"):format(steps[1].id, moment(steps[1].at)))
+  term.print(("%s, from %s"):format(steps[1].id, time.format(steps[1].at)))
   for _, step in ipairs(steps) do
     local words = (WORDS[step.step] or "%s"):format(step.detail, duration(step.took or 0))
     term.print(("%12s  %s  %s"):format("+" .. duration(step.at - steps[1].at), step.node .. (" "):rep(width - #step.node), words))
@@ -68,7 +65,7 @@ function verb.run(values, arguments)
     print_life(answer.steps)
   else
     for _, step in ipairs(answer.steps) do
-      term.print(("%s  %s  %s %s"):format(step.id, moment(step.at), step.step, step.detail))
+      term.print(("%s  %s  %s %s"):format(step.id, time.format(step.at), step.step, step.detail))
     end
   end
   for _, missing in ipairs(answer.missing) do

@@ -291,7 +291,7 @@ local ROUTES = scope.kind({
 ---What a server needs from the layers above it.
 ---@class holt.WebHooks
 ---@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node): boolean A handler raised; false: log it.
----@field monitor_routes fun(node: holt.Node, settings: holt.WebOptions, wire: table): table<string, function>
+---@field monitor_routes fun(node: holt.Node, settings: holt.WebOptions): table<string, function>
 
 ---Raises like holt.node: wrong options at the caller's line, an address or keys that cannot be used as an error table.
 ---@param node holt.Node
@@ -311,7 +311,7 @@ function M.new(node, given, hooks)
   local self = setmetatable({ node = node, server = server, settings = settings, key_files = key_files, address = server.address,
     routes = router(), built_in = router(), reserved = {}, filters = {},
     url = (key_files[1] and "https://" or "http://") .. server.address }, Web)
-  for path, handler in pairs(settings.monitor and hooks.monitor_routes(node, settings, server.wire) or {}) do
+  for path, handler in pairs(settings.monitor and hooks.monitor_routes(node, settings) or {}) do
     self.built_in:add("GET", path, handler)
     self.reserved[path] = path ~= "/"
   end

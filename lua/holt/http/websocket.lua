@@ -146,7 +146,7 @@ local function serve(connection, request, handler, protocol)
     inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = core.gate(), protocol = protocol }, Socket)
   server:count(101)
   connection:write(("%sUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n%s\r\n"):format(responses.begin(101),
-    server.wire.digest("SHA1", request.headers["sec-websocket-key"] .. GUID),
+    core.to_base64(core.digest("sha1", request.headers["sec-websocket-key"] .. GUID)),
     protocol and ("Sec-WebSocket-Protocol: %s\r\n"):format(protocol) or ""))
   local reader = core.go(function()
     local framer <close> = self.framer -- luacheck: ignore 211

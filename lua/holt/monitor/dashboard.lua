@@ -154,9 +154,8 @@ end
 
 ---The handlers, by path.
 ---@param node holt.Node
----@param wire table
 ---@return table<string, function>
-return function(node, wire)
+return function(node)
   local kept = { next = 0, seen = {} }
   inspect.start(node)
   return {
@@ -164,7 +163,7 @@ return function(node, wire)
       return 302, nil, { Location = "dashboard" }
     end,
     ["/dashboard"] = function()
-      return require("holt.monitor.page")(wire)
+      return require("holt.monitor.page")()
     end,
     ["/dashboard/state"] = function()
       return 200, state(node, kept), NO_STORE

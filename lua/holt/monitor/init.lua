@@ -1,6 +1,8 @@
 --- The routes that show a node: /metrics, /health, /ready, /status and the dashboard. All of them only read.
 -- @module holt.monitor
+local base64 = require("holt.base64")
 local core = require("holt.core")
+local crypto = require("holt.crypto")
 local drain = require("holt.script.drain")
 local journals = require("holt.monitor.journals")
 local jsonable = require("holt.util.jsonable")
@@ -40,12 +42,12 @@ local function unhealthy(node)
 end
 
 -- The token as a bearer, or as the password that a browser asks for. Digests are compared, so that the time tells nothing.
-local function has_token(request, token, wire)
+local function has_token(request, token)
   local scheme, given = (request.headers.authorization or ""):match("^(%a+) +(.*)$")
   if scheme and scheme:lower() == "basic" then
-    given = (wire.from_base64(given) or ""):match(":(.*)$")
+    given = (base64.decode(given) or ""):match(":(.*)$")
   end
-  return given ~= nil and wire.digest("SHA256", secret.bare_token(given)) == wire.digest("SHA256", secret.bare_token(token))
+  return given ~= nil and crypto.equal(crypto.sha256(secret.bare_token(given)), crypto.sha256(secret.bare_token(token)))
 end
 
 -- A page of another site can give its own name the address 127.0.0.1, and a proxy makes everything look local.
@@ -57,18 +59,17 @@ end
 ---The handlers, by path.
 ---@param node holt.Node
 ---@param settings holt.WebOptions
----@param wire table
 ---@return table<string, function>
-function M.routes(node, settings, wire)
+function M.routes(node, settings)
   core.probe_start(node, false)
   local function refusal(request)
-    if settings.token and not has_token(request, settings.token, wire) then
+    if settings.token and not has_token(request, settings.token) then
       return 401, "this needs the token of the node, as a bearer or as the password of any user", CHALLENGE
     elseif not settings.token and not settings.insecure and not is_from_here(request.headers) then
       return 403, "without a token (HOLT_HTTP_TOKEN) this answers only under the name localhost or 127.0.0.1, and not through a proxy"
     end
   end
-  local routes = settings.dashboard and require("holt.monitor.dashboard")(node, wire) or {}
+  local routes = settings.dashboard and require("holt.monitor.dashboard")(node) or {}
   routes["/metrics"] = function()
     return 200, require("holt.monitor.prometheus")(node), METRICS
   end

@@ -1,5 +1,6 @@
 --- The dashboard's page. It loads nothing from outside, and its policy lets only this style and this script run.
 -- @module holt.monitor.page
+local crypto = require("holt.crypto")
 local SCRIPT = require("holt.monitor.script")
 
 local STYLE = [[
@@ -72,11 +73,10 @@ local PAGE = [[
 local POLICY = "default-src 'none'; connect-src 'self'; img-src data:; frame-ancestors 'none'; "
   .. "style-src 'sha256-%s'; script-src 'sha256-%s'"
 
----@param wire table
 ---@return integer status, string page, table headers
-return function(wire)
+return function()
   return 200, PAGE, {
     ["Content-Type"] = "text/html; charset=utf-8",
-    ["Content-Security-Policy"] = POLICY:format(wire.digest("SHA256", STYLE), wire.digest("SHA256", SCRIPT)),
+    ["Content-Security-Policy"] = POLICY:format(crypto.sha256(STYLE, "base64"), crypto.sha256(SCRIPT, "base64")),
   }
 end

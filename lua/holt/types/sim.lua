@@ -190,7 +190,7 @@ function Scenario:throttle_uplink(rate, nodes) end
 ---@return integer
 function Scenario:bytes(from, to) end
 
----Reset the connections; bytes under way are lost.
+---Reset the connections; bytes under way are lost. For five seconds datagrams are lost, repeated and reordered.
 ---@param a? string|string[] Default all.
 ---@param b? string|string[] Default all others.
 function Scenario:drop(a, b) end

@@ -34,17 +34,11 @@ local function fail(text)
   error(errors.new("codec", text), 0)
 end
 
-local function to_hex(bytes)
-  return (bytes:gsub(".", function(c)
-    return ("%02x"):format(c:byte())
-  end))
-end
-
 local function text_of(text)
   if not text:find('[%c"\\\127-\255]') then
     return '"' .. text .. '"'
   elseif not utf8.len(text) then
-    return '{"$hex":"' .. to_hex(text) .. '"}'
+    return '{"$hex":"' .. core.to_hex(text) .. '"}'
   end
   return (json.encode(text):gsub("\\.", { ["\\/"] = "/" }))
 end
@@ -164,12 +158,7 @@ end
 --- Reading -------------------------------------------------------------------------------------------------------------
 
 local function from_hex(digits)
-  if type(digits) ~= "string" or #digits % 2 == 1 or digits:find("%X") then
-    fail('{"$hex": "..."} takes pairs of hexadecimal digits')
-  end
-  return (digits:gsub("..", function(pair)
-    return string.char(tonumber(pair, 16))
-  end))
+  return type(digits) == "string" and core.from_hex(digits) or fail('{"$hex": "..."} takes pairs of hexadecimal digits')
 end
 
 local WIDE = 2.0 ^ 63 -- decoding may have rounded numbers of this size, which do not fit into an integer

@@ -2,6 +2,7 @@
 -- @module holt.cli.keys.index
 local errors = require("holt.errors")
 local json = require("holt.json")
+local time = require("holt.time")
 
 local M = {}
 
@@ -23,24 +24,13 @@ local ORDER = { "name", "serial", "from", "expires", "rules", "revoked" }
 ---@param seconds integer
 ---@return string
 function M.date(seconds)
-  return (os.date("!%Y-%m-%dT%H:%M:%SZ", seconds))
-end
-
--- Days from 1970-01-01 to a date: Hinnant, "chrono-Compatible Low-Level Date Algorithms".
-local function days_of(year, month, day)
-  year = month <= 2 and year - 1 or year
-  local of_era = year % 400
-  local of_year = (153 * (month + (month > 2 and -3 or 9)) + 2) // 5 + day - 1
-  return year // 400 * 146097 + of_era * 365 + of_era // 4 - of_era // 100 + of_year - 719468
+  return time.format(seconds, { digits = 0 })
 end
 
 -- The opposite of M.date; nil: the text is no date.
 local function seconds_of(text)
-  local parts = type(text) == "string" and { text:match("^(%d%d%d%d)%-(%d%d)%-(%d%d)T(%d%d):(%d%d):(%d%d)Z$") } or {}
-  for i, part in ipairs(parts) do
-    parts[i] = math.tointeger(tonumber(part))
-  end
-  return parts[1] and days_of(parts[1], parts[2], parts[3]) * DAY + parts[4] * 3600 + parts[5] * 60 + parts[6]
+  local seconds = type(text) == "string" and time.parse(text)
+  return seconds and math.floor(seconds) or nil
 end
 
 local function entry_of(line)
