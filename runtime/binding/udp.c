@@ -131,9 +131,10 @@ static int l_limit(lua_State *L) {
 /* socket:counts() -> queued, received, dropped */
 static int l_counts(lua_State *L) {
   struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
+  uint64_t dropped = s->dropped + (s->udp == NULL ? 0 : holt_udp_dropped(s->udp));
   lua_pushinteger(L, (lua_Integer)s->count);
   lua_pushinteger(L, (lua_Integer)s->received);
-  lua_pushinteger(L, (lua_Integer)(s->dropped + (s->udp == NULL ? 0 : holt_udp_dropped(s->udp))));
+  lua_pushinteger(L, (lua_Integer)dropped);
   return 3;
 }
 
