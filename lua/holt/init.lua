@@ -40,6 +40,7 @@ local M = {
   log = require("holt.log"),
   schema = require("holt.schema"),
   mqtt = lazy("holt.mqtt", "new"),
+  nats = lazy("holt.nats", "new"),
   redis = lazy("holt.redis", "new"),
   http = { request = lazy("holt.http.client", "request"), escape = lazy("holt.http.syntax", "escape") },
   process = lazy_all("holt.process", { "run", "spawn" }),

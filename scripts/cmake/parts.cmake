@@ -104,6 +104,12 @@ if(HOLT_MQTT)
 endif()
 holt_module(mqtt mqtt/handle OPTION HOLT_MQTT TARGETS PkgConfig::MOSQUITTO NEEDS libmosquitto DEBIAN libmosquitto-dev USES holt_base)
 
+if(HOLT_NATS)
+  pkg_check_modules(NATS IMPORTED_TARGET libnats>=3.4)
+endif()
+holt_module(nats nats/line OPTION HOLT_NATS TARGETS PkgConfig::NATS NEEDS libnats DEBIAN libnats-dev
+            USES holt_base PkgConfig::CRYPTO -Wl,-z,nodelete) # its threads may outlive the Lua state
+
 if(HOLT_HTTP)
   pkg_check_modules(CURL IMPORTED_TARGET libcurl>=7.87)
   holt_find(WSLAY wslay/wslay.h wslay)

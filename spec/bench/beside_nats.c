@@ -7,6 +7,8 @@
  *   many     a hundred subscribing connections, of which one listens, then all
  *   members  URL lists the servers of a cluster: a publisher at the first; one other listens, then all
  *   tls      as core, with TLS on both sides; FOLDER has the keys of `holt keys issue beside`
+ *   source   publish SECONDS messages, here a count
+ *   sink     print "ready", and receive that many; FOLDER is the name of the workload
  *   stream   JetStream, three replicas in memory: key-value puts, one and 64 outstanding
  *   queue    the same servers: a work queue and its pull consumer, 64 messages at a time */
 #include <nats/nats.h>
@@ -114,6 +116,23 @@ static void flow(natsConnection *source, const char *workload, long events, long
   for (long i = 0; i < events; i++) must(natsConnection_Publish(source, "events", value, SIZE), "publish");
   must(natsConnection_FlushTimeout(source, 60000), "flush");
   while (received < events * listeners && now() - began < 60) nats_Sleep(1);
+  tell(workload, "received", (double)received / (now() - began), "events/s");
+}
+
+static void source(const char *url) {
+  natsConnection *connection = connect_to(url, false);
+  for (long i = 0; i < scaled(1); i++)
+    must(natsConnection_Publish(connection, "events", value, SIZE), "publish");
+  must(natsConnection_FlushTimeout(connection, 60000), "flush");
+}
+
+static void sink(const char *url, const char *workload) {
+  listen_to(connect_to(url, false), "events");
+  printf("ready\n");
+  fflush(stdout);
+  for (double since = now(); received == 0 && now() - since < 60;) nats_Sleep(1);
+  double began = now();
+  while (received < scaled(1) && now() - began < 60) nats_Sleep(1);
   tell(workload, "received", (double)received / (now() - began), "events/s");
 }
 
@@ -272,8 +291,12 @@ int main(int argc, char **argv) {
   if (argc != 4 && argc != 5) return 2;
   const char *mode = argv[2], *url = argv[3];
   seconds = atof(argv[1]);
-  keys = argv[4]; /* NULL behind the last one */
-  if (strcmp(mode, "many") == 0)
+  keys = strcmp(mode, "tls") == 0 ? argv[4] : NULL;
+  if (strcmp(mode, "source") == 0)
+    source(url);
+  else if (strcmp(mode, "sink") == 0 && argc == 5)
+    sink(url, argv[4]);
+  else if (strcmp(mode, "many") == 0)
     many(url);
   else if (strcmp(mode, "members") == 0)
     members(argv[3]);

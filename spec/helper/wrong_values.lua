@@ -25,6 +25,7 @@ local MODULES = {
   [""] = core,
   ["wire."] = native("holt.http.wire", "spec", 1),
   ["replies."] = native("holt.redis.replies", "spec", 1),
+  ["nats."] = { line = native("holt.nats.line", "spec", 1) },
   ["curl."] = { multi = native("holt.http.curl", "spec", 1) },
   ["coroutine."] = { resume = coroutine.resume, wrap = coroutine.wrap, close = coroutine.close },
 }
@@ -58,6 +59,7 @@ local function new_objects()
     listener = listener, stream = assert(core.connect(listener:address(), 20)), transport = core.transport_new(nothing),
     process = assert(core.spawn({ "true" })), descriptor = select(5, core.fs("open", arg[0])), folder = core.keys_folder("keys"),
     room = core.sim_room(1, 100, 100), multi = multi, transfer = multi:start(1, {}), talk = MODULES["replies."].new(nothing),
+    nats_line = MODULES["nats."].line(),
     parser = MODULES["wire."].parser(100, 100), framer = MODULES["wire."].framer(100),
   }
   return objects, function()

@@ -103,6 +103,18 @@ WORDS["docs/use/handlers.md"] = {
   end,
 }
 
+-- The page's server is one of the spec's own.
+WORDS["docs/use/nats.md"] = {
+  begin = function(reader)
+    reader.nats = require("spec.helper.nats").start("jetstream { store_dir: FOLDER }")
+    reader:save { file = "node.lua", text = 'node = require("holt").node {}\n' }
+    reader:type("holt run node.lua --name n1 --data data")
+  end,
+  before = function(reader, block)
+    block.text = block.text:gsub("nats://127%.0%.0%.1:4222", reader.nats.url)
+  end,
+}
+
 WORDS["docs/run/performance.md"] = { not_run = 2 }
 WORDS["docs/internals/raft.md"] = { not_run = 2 }
 

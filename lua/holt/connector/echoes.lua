@@ -29,6 +29,9 @@ function M.by_origin(node)
       for _, peer in ipairs(core.node_peers(node)) do
         note(peer.boot or node.boot)
       end
+      for _, peer in ipairs(core.node_peers(node)) do -- events cross a new link before the graph has it
+        known[peer.boot or node.boot] = true
+      end
       looked = core.now()
     end
     return known[origin] == true

@@ -94,6 +94,9 @@ end
 local function conclude(node, subject, count, request, deadline, ...)
   local result, err = ...
   local has_no_way = result == nil and type(err) == "table" and err.code == "no_responder" and err.may_have_run == false
+  if result == nil and type(err) == "table" and type(err.remote) == "table" and err.remote.code == "no_responder_outside" then
+    err.code, err.message, err.may_have_run, err.remote = "no_responder", err.remote.message, false, nil -- a bridge has found none
+  end
   if not has_no_way or core.now() >= deadline or not may_find_way(node) then
     return ...
   end

@@ -1,0 +1,225 @@
+--- The options of a NATS client: checked once, and turned into the settings of each session. And the words of libnats as our errors.
+-- @module holt.nats.config
+local options = require("holt.util.options")
+local settings = require("holt.connector.settings")
+local url = require("holt.connector.url")
+
+local M = {}
+
+local WHAT = "holt.nats"
+local PORTS = { nats = 4222, tls = 4222 }
+local RULES = settings.rules({
+  url = { "string|list", is_hidden = true },
+  token = { "table", is_hidden = true, example = "{ file = '/run/secrets/token' } or { env = 'NATS_TOKEN' }" },
+  credentials = { "string" },
+  buffer_bytes = { "integer", min = 1, max = 1 << 30 },
+  keepalive = { "seconds", min = 0.01, max = 86400 },
+  inbox = { "string" },
+  echo = { "boolean" },
+})
+
+---@class holt.NatsServer
+---@field address string "host:port"
+---@field host string
+---@field is_tls boolean
+---@field user? string
+---@field password? string
+
+---@class holt.NatsConfig
+---@field servers holt.NatsServer[]
+---@field name string
+---@field user? string
+---@field password? holt.PasswordSource
+---@field token? holt.PasswordSource
+---@field credentials? string
+---@field tls holt.ClientTls|false|nil
+---@field timeout number
+---@field keepalive number
+---@field buffer_bytes integer
+---@field inbox string
+---@field echo boolean
+
+---@param format string
+---@param ... any
+local function refuse(format, ...)
+  error(WHAT .. ": " .. format:format(...), options.script_level())
+end
+
+---What is wrong with a subject, or nil.
+---@param subject any
+---@param is_pattern? boolean
+---@return string|nil
+function M.subject_problem(subject, is_pattern)
+  if type(subject) ~= "string" then
+    return ("the subject must be a string, got %s"):format(type(subject))
+  elseif #subject > 1024 then
+    return ("a subject has at most 1024 bytes, not %d"):format(#subject)
+  end
+  local dotted = "." .. subject .. "."
+  if subject:find("[\0- \127]") or dotted:find("..", 1, true) then
+    return ("a subject is words with dots between them, without spaces; this one is %q"):format(subject)
+  elseif not is_pattern and dotted:find("%.[*>]%.") then
+    return ("the wildcards * and > are for subscriptions; this subject is %q"):format(subject)
+  elseif dotted:find("%.>%..") then
+    return ("the wildcard > is the last word of a subject; this one is %q"):format(subject)
+  end
+end
+
+---@param text string
+---@param given table
+---@return holt.NatsServer
+local function read_server(text, given)
+  local parts, problem = url.parse(text, PORTS)
+  if not parts then
+    return refuse("%s", problem)
+  elseif parts.path ~= "" or next(parts.query) then
+    refuse("a URL of NATS has no path and no query: %s", url.hide(text))
+  elseif parts.scheme == "tls" and given.tls == false then
+    refuse("%s asks for TLS, and option 'tls' is false", url.hide(text))
+  end
+  return { address = url.address(parts.host, parts.port), host = parts.host, is_tls = parts.scheme == "tls" or given.tls ~= nil
+    and given.tls ~= false, user = parts.user, password = parts.password }
+end
+
+-- A string may list several URLs, with commas between them.
+---@param given table
+---@return holt.NatsServer[]
+local function read_servers(given)
+  local servers, texts = {}, given.url or "nats://127.0.0.1"
+  if type(texts) == "string" then
+    local joined = texts:gsub(",%s*(%a+://)", "\0%1")
+    texts = {}
+    for text in joined:gmatch("[^\0]*") do
+      texts[#texts + 1] = text
+    end
+  end
+  for i, text in ipairs(texts) do
+    servers[i] = read_server(text, given)
+  end
+  return servers[1] and servers or refuse("option 'url' names no server")
+end
+
+---Check the arguments of `holt.nats`. Raises at the script's line.
+---@param first? string|table
+---@param second? table
+---@return holt.NatsConfig
+function M.read(first, second)
+  local given = settings.check(WHAT, RULES, first, second)
+  settings.check_source(WHAT, "token", given.token)
+  given.servers, given.url = read_servers(given), nil
+  for _, server in ipairs(given.servers) do
+    local user = given.user or server.user
+    if given.password and not user then
+      refuse("option 'password' needs a user; for a token, use option 'token'")
+    elseif given.user and not (given.password or server.password) then
+      refuse("option 'user' needs a password")
+    elseif (user and 1 or 0) + (given.token and 1 or 0) + (given.credentials and 1 or 0) > 1 then
+      refuse("give one of these: a user with a password, a token, or credentials")
+    end
+  end
+  if given.credentials then
+    local file <close>, why = io.open(given.credentials, "rb")
+    if not file then
+      refuse("cannot read the credentials file %s", why)
+    end
+  end
+  given.inbox, given.name = given.inbox or "_INBOX", given.name or given.servers[1].address
+  local problem = M.subject_problem(given.inbox) or #given.inbox > 255 and "it has at most 255 bytes"
+  if problem then
+    refuse("in option 'inbox': %s", problem)
+  end
+  given.timeout, given.keepalive, given.echo = math.min(given.timeout or 5, 86400), given.keepalive or 10, given.echo ~= false
+  given.buffer_bytes = math.tointeger(given.buffer_bytes or 8 * 1024 * 1024)
+  return given
+end
+
+---Whether two clients would make the same connection.
+---@param a any
+---@param b any
+---@return boolean
+function M.is_same(a, b)
+  if type(a) ~= "table" or type(b) ~= "table" then
+    return a == b
+  end
+  for name, value in pairs(a) do
+    if not M.is_same(value, b[name]) then
+      return false
+    end
+  end
+  for name in pairs(b) do
+    if a[name] == nil then
+      return false
+    end
+  end
+  return true
+end
+
+-- libnats puts these texts into JSON as they are.
+---@param text? string
+---@return string|nil
+local function escape(text)
+  return text and (text:gsub('[\0-\31"\\]', function(byte)
+    return ("\\u%04x"):format(byte:byte())
+  end))
+end
+
+---The settings of one session; it reads the secrets anew. As in other clients of NATS, a URL's user without a password is a token.
+---@param config holt.NatsConfig
+---@param server holt.NatsServer
+---@param inbox string
+---@return table|nil settings
+---@return holt.Error? err
+function M.session(config, server, inbox)
+  local secret, err = settings.password(config.token or config.password or server.password)
+  if err then
+    return nil, err
+  end
+  local user, tls = config.user or server.user, config.tls or {}
+  return {
+    url = "nats://" .. server.address, inbox = inbox, name = escape(config.name), credentials = config.credentials,
+    user = secret and escape(user), password = user and escape(secret), token = not (user and secret) and escape(user or secret),
+    server_name = server.is_tls and (tls.name or server.host), authority = tls.authority, keys = tls.keys,
+    is_unverified = tls.verify == false, has_echo = config.echo, timeout_ms = math.ceil(config.timeout * 1000),
+  }
+end
+
+-- By words of libnats, OpenSSL or the server, in lower case: our code, and advice.
+local CAUSES = {
+  { "getaddrinfo", "unknown_host" },
+  { "authoriz", "permission" },
+  { "authentication", "permission" },
+  { "mismatch", "wrong_name", "; tls.name says which name the certificate has" },
+  { "certificate has expired", "expired" },
+  { "not yet valid", "expired" },
+  { "self.signed", "wrong_authority", "; name its authority with tls.authority" },
+  { "issuer certificate", "wrong_authority", "; name its authority with tls.authority" },
+  { "bad certificate", "no_certificate", "; the server asks for tls.keys from an authority that it trusts" },
+  { "certificate required", "no_certificate", "; the server asks for tls.keys" },
+}
+
+---Why a session has ended.
+---@param code string
+---@param text string
+---@param was_up boolean
+---@return string code
+---@return string text
+function M.explain(code, text, was_up)
+  local words = text:gsub("^%(%S+%): ", "") -- the place in the source of libnats
+  for _, cause in ipairs(CAUSES) do
+    if words:lower():find(cause[1]) then
+      return cause[2], words .. (cause[3] or "")
+    end
+  end
+  if code == "connection_refused" then
+    return code, "no server accepts the connection"
+  elseif code == "no_tls" then
+    return code, "the server does not speak TLS"
+  elseif was_up and code ~= "protocol" then
+    return "connection_reset", "the connection broke"
+  elseif code == "connection_reset" or words:find("got ''$") then
+    return "connection_reset", "the server closed the connection before the login; with TLS it may ask for tls.keys that it trusts"
+  end
+  return code, words
+end
+
+return M

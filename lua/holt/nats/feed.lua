@@ -1,0 +1,326 @@
+--- A journal feeds a JetStream stream: each entry in the order of this holder, once, with many on the way.
+--
+-- - An entry is a request whose `Nats-Msg-Id` is its hash. The cursor moves when the stream has acknowledged it.
+-- - An entry that leaves before its predecessor is acknowledged expects that one as the stream's last message. So it cannot pass an entry
+--   that failed. If other writers come between the two, the feed sends it again, with fewer on the way.
+-- - After a start or a failure the feed goes on behind the stream's last message if that is its own, else at the cursor. The stream
+--   then knows a repeated entry by its id, within its `duplicate_window`.
+-- - An entry is never skipped: the feed tells the error and tries again. It can be canceled anywhere.
+-- @module holt.nats.feed
+local backoff = require("holt.connector.backoff")
+local base64 = require("holt.base64")
+local config = require("holt.nats.config")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local json = require("holt.json")
+local options = require("holt.util.options")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local WHAT = "nats:feed"
+local RULES = {
+  stream = { "string" },
+  subject = { "string|function" },
+  cursor = { "string" },
+  from = { "string|table|integer" },
+  filter = { "string|list" },
+  window = { "integer", min = 1, max = 65536 },
+}
+local WINDOW = 256
+local HEADER_BYTES = 512 -- besides the names that the user chooses
+local WRONG_LAST_ID, NO_MESSAGE = 10070, 10037 -- error codes of JetStream
+
+---An entry on its way.
+---@class holt.NatsFlight: holt.NatsPending
+---@field position integer
+---@field hash string
+---@field gate holt.Gate
+---@field key? string
+---@field reply? holt.NatsMessage
+---@field err? holt.Error
+
+local Feed = { __name = "holt.nats.feed" }
+Feed.__index = Feed
+
+---@param text string
+---@return string
+local function escape(text)
+  return (text:gsub("[^!-$&-~]", function(byte)
+    return ("%%%02X"):format(byte:byte())
+  end))
+end
+
+--- Sending -------------------------------------------------------------------------------------------------------------
+
+-- An answer of JetStream; raises its error.
+---@param self table
+---@param text string
+---@param allowed integer An error code that is returned as nil.
+---@return table|nil
+local function read_answer(self, text, allowed)
+  local ok, answer = pcall(json.decode, text)
+  local line = self.client.connection
+  if not ok or type(answer) ~= "table" then
+    error(line:error("protocol", "a subscriber that is no stream has answered"), 0)
+  elseif type(answer.error) ~= "table" then
+    return answer
+  elseif answer.error.err_code ~= allowed then
+    error(line:error(answer.error.code == 404 and "not_found" or "remote_error", "%s", tostring(answer.error.description)), 0)
+  end
+end
+
+---@param flight holt.NatsFlight
+---@param reply? holt.NatsMessage
+---@param err? holt.Error
+local function note_answer(flight, reply, err)
+  flight.reply, flight.err = reply, err
+  flight.gate:open()
+end
+
+---@param self table
+---@param entry holt.Entry
+local function send(self, entry)
+  local line, before = self.client.connection, self.flights[self.last]
+  local subject = type(self.subject) == "function" and self.subject(entry) or ("%s.%s"):format(self.subject, entry.name)
+  local problem = config.subject_problem(subject)
+  if problem then
+    error(errors.new("invalid", problem), 0)
+  end
+  local fields = { "Nats-Msg-Id", entry.hash, "Nats-Expected-Stream", self.stream, "Holt-Feed", self.id, "Holt-Name", escape(entry.name) }
+  if entry.key then
+    fields[#fields + 1], fields[#fields + 2] = "Holt-Key", escape(entry.key)
+  end
+  if before then
+    fields[#fields + 1], fields[#fields + 2] = "Nats-Expected-Last-Msg-Id", before.hash
+  end
+  assert(line:admit(#entry.payload + HEADER_BYTES + #self.id + #self.stream))
+  local flight = { subject = subject, position = entry.position, hash = entry.hash, gate = core.gate(), answer = note_answer }
+  flight.key = line:ask(flight, entry.payload, table.unpack(fields))
+  self.last = self.last + 1
+  self.flights[self.last] = flight
+end
+
+---@param self table
+---@param position integer
+local function move_cursor(self, position)
+  self.position = position
+  assert(core.journal_set_cursor(self.log[1], self.cursor, position))
+end
+
+-- Wait for the oldest entry on the way. False: it came behind a message of another writer.
+---@param self table
+---@return boolean
+local function land(self)
+  local line, flight = self.client.connection, self.flights[self.first]
+  flight.gate:wait(line.config.timeout)
+  if flight.err and flight.err.code == "no_responder" then
+    error(line:error("no_responder", "no stream takes the subject '%s'", flight.subject), 0)
+  elseif not flight.reply then
+    error(flight.err or line:error("timeout", "no acknowledgement within %g s", line.config.timeout), 0)
+  end
+  local answer = read_answer(self, flight.reply.payload, WRONG_LAST_ID)
+  if not answer then
+    return false
+  elseif answer.stream ~= self.stream then
+    error(line:error("protocol", "a subscriber that is no stream has answered"), 0)
+  end
+  self.flights[self.first] = nil
+  self.first, self.room, self.problem = self.first + 1, math.min(self.room + 1, self.window), nil
+  self.backoff:reset()
+  move_cursor(self, flight.position + 1)
+  return true
+end
+
+---@param self table
+local function forget_flights(self)
+  for _, flight in pairs(self.flights) do
+    self.client.connection:forget(flight.key)
+  end
+  self.flights, self.first, self.last, self.room = {}, 1, 0, 1
+end
+
+-- Send the entries that the journal has now. False as for `land`.
+---@param self table
+---@return boolean
+local function send_present(self)
+  local entries <close> = self.log:read({ from = self.position, filter = self.filter, raw = true })
+  for entry in entries.next, entries do
+    if self.filter or entry.name ~= "EventPeer" then -- that one tells holders where a node listens
+      send(self, entry)
+    end
+    while self.last - self.first + 1 >= self.room do
+      if not land(self) then
+        return false
+      end
+    end
+  end
+  while self.first <= self.last do
+    if not land(self) then
+      return false
+    end
+  end
+  move_cursor(self, math.max(self.position, entries.position))
+  return true
+end
+
+--- Finding its place ---------------------------------------------------------------------------------------------------
+
+-- The position behind the stream's last message, if this feed has sent it.
+---@param self table
+---@return integer|nil
+local function place_in_stream(self)
+  local text, err = self.client:request("$JS.API.STREAM.MSG.GET." .. self.stream, '{"last_by_subj":">"}')
+  if not text and err.code == "no_responder" then
+    error(self.client.connection:error("no_responder", "the server has no JetStream, or it is not ready"), 0)
+  elseif not text and (err.code ~= "permission" or self.client.connection.state ~= "up") then
+    error(err, 0)
+  end
+  local answer = text and read_answer(self, text, NO_MESSAGE)
+  local encoded = answer and type(answer.message) == "table" and answer.message.hdrs
+  local headers = type(encoded) == "string" and base64.decode(encoded) or ""
+  local hash = headers:match("\nHolt%-Feed: ?([^\r]*)") == self.id and headers:match("\nNats%-Msg%-Id: ?(%x+)\r")
+  local position = hash and #hash == 64 and core.journal_find(self.log[1], hash)
+  return position and position + 1 or nil
+end
+
+---@param self table
+local function follow(self)
+  local behind_last = place_in_stream(self)
+  move_cursor(self, math.max(behind_last or 0, core.journal_cursor(self.log[1], self.cursor) or self.position))
+  while true do
+    local first = assert(core.journal_bounds(self.log[1]))
+    if first > self.position then
+      self:tell(errors.new("compacted", ("option keep has dropped %d entries before they were sent"):format(first - self.position)))
+      move_cursor(self, first)
+    end
+    if send_present(self) then
+      assert(core.journal_wait(self.log[1], self.position))
+    else
+      forget_flights(self)
+    end
+  end
+end
+
+---@param err holt.Error
+function Feed:tell(err)
+  local text = ("journal '%s' to stream %s, at position %d: %s"):format(self.log.name, self.stream, self.position, err.message)
+  self.client.connection:tell("error", errors.new(err.code, text, { cause = err }))
+end
+
+---@param self table
+local function run(self)
+  while self.log.cursors_used[self.cursor] ~= self.owner do -- the former run's feed gives it up
+    self.log.cursors_used[self.cursor] = self.log.cursors_used[self.cursor] or self.owner
+    core.sleep(0.01)
+  end
+  while not self.is_closed and not self.log.closed do
+    local _, raised = pcall(follow, self)
+    local err = errors.is(raised) and raised or errors.new("script_error", errors.text(raised))
+    forget_flights(self)
+    if self.is_closed or self.log.closed then
+      break
+    elseif not self.problem or self.problem.code ~= err.code then
+      self:tell(err)
+    end
+    self.problem = err
+    core.sleep(self.backoff:next_delay())
+  end
+  self:close()
+end
+
+--- The resource --------------------------------------------------------------------------------------------------------
+
+function Feed:close()
+  if self.is_closed then
+    return false
+  end
+  self.is_closed, self.client.parts[self] = true, nil
+  scope.remove(self)
+  forget_flights(self)
+  if self.log.cursors_used[self.cursor] == self.owner then
+    self.log.cursors_used[self.cursor] = nil
+  end
+  if self.task then
+    self.task:cancel()
+  end
+  return true
+end
+
+Feed.__close = Feed.close
+
+function Feed:status()
+  local _, next_position = core.journal_bounds(self.log[1])
+  local behind = math.type(next_position) and math.max(0, next_position - self.position) or nil
+  return { position = self.position, behind = behind, problem = self.problem, closed = self.is_closed }
+end
+
+function Feed:__tostring()
+  return ("holt.nats.feed (journal '%s' to stream %s)"):format(self.log.name, self.stream)
+end
+
+options.check_self(Feed, "feed", "close status")
+
+local FEED = scope.kind({
+  name = "journal handler",
+  start = function(self)
+    self.task = core.go(run, self)
+  end,
+  drain = Feed.close,
+})
+
+---@param format string
+---@param ... any
+local function refuse(format, ...)
+  error(WHAT .. ": " .. format:format(...), options.script_level())
+end
+
+---Begin to feed.
+---@return holt.NatsFeed|nil
+---@return holt.Error? err
+function Feed:open()
+  local owner = self.log.cursors_used[self.cursor]
+  if owner and (scope.current() or {}).state ~= "preparing" or owner and owner.run == scope.current() then
+    refuse("the cursor '%s' is moved by %s already; give each its own with option 'cursor'", self.cursor, owner.who)
+  end
+  local position, err = self.log:cursor(self.cursor)
+  if not position then
+    position, err = options.pass(self.log.cursor, self.log, self.cursor, self.from)
+  end
+  if not position then
+    return nil, err
+  end
+  self.position = position
+  self.log.cursors_used[self.cursor], self.client.parts[self] = owner or self.owner, true
+  scope.add(FEED, self, self.log.node)
+  return self
+end
+
+---Check the arguments of `nats:feed`. Raises at the script's line.
+---@param client table
+---@param log holt.Log
+---@param opts holt.NatsFeedOptions
+---@return table feed It has not begun.
+function M.check(client, log, opts)
+  if type(log) ~= "table" or not rawget(log, "cursors_used") then
+    refuse("expected a journal, as node:journal returns it, got %s", type(log))
+  end
+  local given = options.check(WHAT, opts, RULES)
+  if not given.stream or not given.subject then
+    refuse("it needs the options 'stream' and 'subject', such as { stream = 'ORDERS', subject = 'orders' }")
+  elseif #given.stream > 200 or config.subject_problem(given.stream) or given.stream:find("[.*>]") then
+    refuse("the name of a stream is one word of at most 200 bytes; this one is %q", given.stream)
+  end
+  local problem, cursor = type(given.subject) == "string" and config.subject_problem(given.subject), given.cursor or "nats." .. given.stream
+  if problem then
+    refuse("%s", problem)
+  elseif cursor == "" or #cursor > 255 then
+    refuse("the name of a cursor has 1 to 255 bytes")
+  end
+  return setmetatable({ client = client, log = log, stream = given.stream, subject = given.subject, cursor = cursor, filter = given.filter,
+    from = given.from or "start", window = given.window or WINDOW, id = escape(("%s/%s/%s"):format(log.id, log.name, cursor)),
+    owner = { who = WHAT, run = scope.current(), is_handler = true }, backoff = backoff.new(), flights = {}, first = 1, last = 0, room = 1,
+    is_closed = false }, Feed)
+end
+
+return M

@@ -1,0 +1,60 @@
+--- Messages of NATS: their headers on the way out, and what a handler gets.
+-- @module holt.nats.message
+local options = require("holt.util.options")
+
+local M = {}
+
+local FIELDS_MAX = 1000
+
+---Headers as the connection takes them. Raises at the script's line.
+---@param what string
+---@param headers table<string, string|string[]>
+---@return string[] fields A name, its value, the next name.
+---@return integer bytes On the wire.
+function M.fields(what, headers)
+  local fields, bytes = {}, #"NATS/1.0\r\n\r\n"
+  for name, values in pairs(headers) do
+    if type(name) ~= "string" or not name:find("^[!-9;-~]+$") then
+      error(("%s: the name of a header is ASCII without spaces and colons; this one is %q"):format(what, tostring(name)),
+        options.script_level())
+    end
+    for _, value in ipairs(type(values) == "table" and values or { values }) do
+      if type(value) ~= "string" or value:find("[\0\r\n]") then
+        error(("%s: header '%s' must be a string without line ends and zero bytes, or a list of them"):format(what, name),
+          options.script_level())
+      elseif #fields == 2 * FIELDS_MAX then
+        error(("%s: a message has at most %d headers"):format(what, FIELDS_MAX), options.script_level())
+      end
+      fields[#fields + 1], fields[#fields + 2] = name, value
+      bytes = bytes + #name + #value + 4
+    end
+  end
+  return fields, fields[1] and bytes or 0
+end
+
+---The first value of a header.
+---@param headers table<string, string|string[]>|nil
+---@param name string
+---@return string|nil
+function M.header(headers, name)
+  local value = headers and headers[name]
+  return type(value) == "table" and value[1] or value --[[@as string?]]
+end
+
+---The metatable of the messages that a client receives.
+---@param client holt.Nats
+---@return table
+function M.class(client)
+  local Message = { __name = "holt.nats.message" }
+  Message.__index = Message
+  function Message:respond(payload, opts)
+    if not self.reply then
+      error("message:respond: this message is no request; look at message.reply first", options.script_level())
+    end
+    return client:publish(self.reply, payload, opts)
+  end
+  options.check_self(Message, "message", "respond")
+  return Message
+end
+
+return M

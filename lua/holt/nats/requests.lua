@@ -1,0 +1,177 @@
+--- Requests across a bridge to NATS.
+--
+-- - Import: a request of NATS becomes a `node:call`. An error goes back in the headers that services of NATS use.
+-- - Export: this node serves the subject, and asks NATS. The header `Holt-Timeout` carries the milliseconds that the caller has left.
+-- - No loops: a request that a node of this graph has exported is not imported, nor is one for a subject that this node exports.
+-- @module holt.nats.requests
+local bridges = require("holt.connector.bridge")
+local config = require("holt.nats.config")
+local core = require("holt.core")
+local echoes = require("holt.connector.echoes")
+local errors = require("holt.errors")
+local handlers = require("holt.script.handlers")
+local mapping = require("holt.connector.mapping")
+local message = require("holt.nats.message")
+local options = require("holt.util.options")
+local subscription = require("holt.nats.subscription")
+
+local M = {}
+
+local GROUP = "holt" -- a request runs once, however many nodes import it
+local CONCURRENCY = 256
+local TEXT_MAX, TIMEOUT_MAX = 500, 3600
+local STATUS = { codec = "400", invalid = "400", no_responder = "503", timeout = "504" }
+
+---The bridges that export a subject, by node and subject. A bridge that has closed does not count.
+---@type table<holt.Node, table<string, table<holt.OpenBridge, true>>>
+local exported = setmetatable({}, { __mode = "k" })
+
+---@param node holt.Node
+---@param subject? string
+---@return boolean
+local function is_exported(node, subject)
+  for bridge in pairs((exported[node] or {})[subject] or {}) do
+    if not bridge.is_closed then
+      return true
+    end
+  end
+  return false
+end
+
+--- Import --------------------------------------------------------------------------------------------------------------
+
+---@param request holt.NatsMessage
+---@param err holt.Error
+---@return true|nil ok
+---@return holt.Error? err
+local function respond_error(request, err)
+  local code = err.code == "no_responder" and err.may_have_run and "unreachable" or err.code
+  local text = (err.remote and err.remote.message or err.message):sub(1, TEXT_MAX):gsub("%c", " ")
+  return request:respond("", { headers = {
+    ["Nats-Service-Error"] = text:find("%S") and text or code, ["Nats-Service-Error-Code"] = STATUS[code] or "500",
+    Status = code == "no_responder" and "503" or nil, -- clients of NATS report this as "no responders"
+  } })
+end
+
+---@param bridge holt.OpenBridge
+---@param subject string
+---@param request holt.NatsMessage
+---@return string|nil payload
+---@return holt.Error? err
+local function call(bridge, subject, request)
+  local value, why = bridge.codec.decode(request.payload)
+  if value == nil and why then
+    return errors.fail("codec", errors.is(why) and why.message or tostring(why))
+  end
+  local left = tonumber(message.header(request.headers, "Holt-Timeout") or "")
+  local limit = left and left >= 0 and { timeout = math.min(left / 1000, TIMEOUT_MAX) } or nil
+  local ok, result, err = pcall(bridge.node.call, bridge.node, subject, value, limit)
+  if not ok then
+    return nil, errors.is(result) and result or errors.new("codec", errors.text(result))
+  elseif result == nil and errors.is(err) then
+    return nil, err
+  end
+  local payload, problem = bridge.codec.encode(result)
+  if type(payload) ~= "string" then
+    return errors.fail("internal", "the reply cannot be encoded: " .. tostring(problem))
+  end
+  return payload
+end
+
+---@param bridge holt.OpenBridge
+---@param import holt.Mapping
+---@return fun(payload: string, request: holt.NatsMessage)
+local function importer(bridge, import)
+  local is_ours = echoes.by_origin(bridge.node)
+  return function(_, request)
+    local subject, problem = import:translate(request.subject)
+    local origin = message.header(request.headers, "Holt-Origin")
+    if not request.reply or config.subject_problem(request.reply) then
+      return
+    elseif (origin and is_ours(origin)) or is_exported(bridge.node, subject) then
+      bridge.counts.echoes = bridge.counts.echoes + 1
+      return
+    end
+    local payload, err, ok = nil, errors.new("invalid", problem or ""), nil
+    if subject then
+      bridge.counts.imported = bridge.counts.imported + 1
+      payload, err = call(bridge, subject, request)
+    end
+    if payload then
+      ok, err = request:respond(payload)
+    end
+    if not ok then
+      ok, err = respond_error(request, assert(err))
+    end
+    if not ok then
+      bridge:drop(assert(err).code, "the reply to", request.subject, err)
+    end
+  end
+end
+
+--- Export --------------------------------------------------------------------------------------------------------------
+
+---@param client holt.Nats
+---@param bridge holt.OpenBridge
+---@param subject string Of NATS.
+---@return fun(request: any): any
+local function exporter(client, bridge, subject)
+  return function(request)
+    local payload, why = bridge.codec.encode(request)
+    if type(payload) ~= "string" then
+      error(errors.new("codec", "the request cannot be encoded: " .. tostring(why)), 0)
+    end
+    local left = math.min(core.event().left, TIMEOUT_MAX)
+    bridge.counts.exported = bridge.counts.exported + 1
+    local text, err = client:request(subject, payload,
+      { timeout = left, headers = { ["Holt-Origin"] = bridge.node.boot, ["Holt-Timeout"] = tostring(math.ceil(left * 1000)) } })
+    if not text then -- node:call tells the first kind as no_responder
+      error(err.code == "no_responder" and errors.new("no_responder_outside", err.message) or err, 0)
+    end
+    local value, problem = bridge.codec.decode(text)
+    if value == nil and problem then
+      error(errors.new("codec", "the reply cannot be decoded: " .. tostring(problem)), 0)
+    end
+    return value
+  end
+end
+
+---Set up the options `import_requests` and `export_requests` of a bridge. Misuse raises at the script's line.
+---@param client holt.Nats
+---@param bridge holt.OpenBridge
+---@param given table
+---@return true|nil ok
+---@return holt.Error? err
+function M.attach(client, bridge, given)
+  local node, syntax, concurrency = bridge.node, bridge.broker.syntax, given.concurrency or CONCURRENCY
+  local closing <close> = setmetatable({ bridge }, { __close = function(self)
+    return self[1] and self[1]:close()
+  end })
+  local imports = bridges.mappings("import_requests", given.import_requests, syntax, mapping.SUBJECTS)
+  for _, export in ipairs(bridges.mappings("export_requests", given.export_requests, mapping.SUBJECTS, syntax)) do
+    if core.subject_problem(export.from, false) then
+      error(("node:bridge: option 'export_requests' names whole subjects, as node:serve does; %q has a wildcard"):format(export.from),
+        options.script_level())
+    end
+    local served, err = handlers.serve(node, export.from, exporter(client, bridge, assert(export:translate(export.from))), concurrency)
+    if not served then
+      return nil, err
+    end
+    exported[node] = exported[node] or {}
+    exported[node][export.from] = exported[node][export.from] or setmetatable({}, { __mode = "k" })
+    exported[node][export.from][bridge] = true
+    table.insert(bridge.parts, { close = function() handlers.unserve(node, served) end })
+  end
+  for _, import in ipairs(imports) do
+    local made, err = subscription.open("node:bridge", client, import.from, importer(bridge, import),
+      { queue = given.group or GROUP, concurrency = concurrency }, node)
+    if not made then
+      return nil, err
+    end
+    table.insert(bridge.parts, made)
+  end
+  closing[1] = nil
+  return true
+end
+
+return M

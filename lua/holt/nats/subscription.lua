@@ -1,0 +1,289 @@
+--- Subscriptions of a NATS client, as resources of a scope.
+--
+-- The server knows an inlet, which also holds the messages that wait. A subscription is the script's handler on it.
+-- - A reload: the next run's subscription of the same subject takes the inlet over, so no message is missed or handled twice.
+-- - A stop, or a reload without such a successor: the server sends no more, and what it has sent is handled.
+-- - The handler is too slow: beyond `buffer_bytes` messages are dropped, counted and told.
+-- @module holt.nats.subscription
+local config = require("holt.nats.config")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local message = require("holt.nats.message")
+local options = require("holt.util.options")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local OVERHEAD = 128 -- bytes that a waiting message counts besides its texts
+local BUFFER_BYTES = 16 * 1024 * 1024
+local SUBSCRIPTIONS_MAX = 10000
+local SHIFT_AFTER = 10000 -- messages
+local DRAIN_WAIT = 1 -- seconds that the server has to confirm that it sends no more
+
+---@class holt.NatsInlet
+---@field connection holt.NatsConnection
+---@field subscription table Its present handler.
+---@field number integer
+---@field subject string
+---@field queue? string
+---@field slots any[] For each message from `first` to `last` five: its weight, subject, payload, reply and headers; false for none.
+---@field first integer
+---@field last integer
+---@field bytes integer
+---@field workers integer
+---@field is_slow boolean It has dropped messages since it was last empty.
+---@field is_draining? boolean
+local Inlet = {}
+Inlet.__index = Inlet
+
+--- Inlets --------------------------------------------------------------------------------------------------------------
+
+---@param raised any
+---@return holt.Error
+local function as_error(raised)
+  local err = errors.is(raised) and raised or errors.new("script_error", errors.text(raised))
+  err.traceback = err.traceback or debug.traceback(nil, 2)
+  return err
+end
+
+-- Move the messages that wait to the front.
+---@param inlet holt.NatsInlet
+local function shift(inlet)
+  local slots, count = inlet.slots, inlet.last - inlet.first + 1
+  table.move(slots, 5 * inlet.first - 4, 5 * inlet.last, 1)
+  for at = #slots, 5 * count + 1, -1 do
+    slots[at] = nil
+  end
+  inlet.first, inlet.last = 1, count
+end
+
+---@param inlet holt.NatsInlet
+local function handle_all(inlet)
+  local task = assert(core.current())
+  while inlet.first <= inlet.last do
+    local subscription, slots, at = inlet.subscription, inlet.slots, 5 * inlet.first
+    local subject, payload, reply, headers = slots[at - 3], slots[at - 2], slots[at - 1] or nil, slots[at] or nil
+    inlet.first, inlet.bytes, slots[at - 2], slots[at] = inlet.first + 1, inlet.bytes - slots[at - 4], false, false
+    if inlet.first > inlet.last then
+      inlet.first, inlet.last, inlet.is_slow = 1, 0, false
+    elseif inlet.first > SHIFT_AFTER and 2 * inlet.first > inlet.last then
+      shift(inlet)
+    end
+    subscription.busy[task] = true
+    local ok, err
+    if subscription.bare_header then
+      ok, err = xpcall(subscription.f, as_error, subject, payload, headers and message.header(headers, subscription.bare_header))
+    else
+      ok, err = xpcall(subscription.f, as_error, payload,
+        setmetatable({ subject = subject, payload = payload, reply = reply, headers = headers }, subscription.class))
+    end
+    subscription.busy[task] = nil
+    if not ok and not subscription.is_canceled and not subscription.client.events:fire("error", err) then
+      core.log("error", ("the NATS handler of '%s' raised an error: %s\n%s"):format(inlet.subject, tostring(err), err.traceback))
+    end
+  end
+end
+
+local cancelers = {} ---@type table<lightuserdata, fun(): boolean> Of the tasks that run handlers.
+
+---@param inlet holt.NatsInlet
+local function work(inlet)
+  local task = assert(core.current())
+  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+    inlet.workers, cancelers[task], inlet.subscription.busy[task] = inlet.workers - 1, nil, nil
+  end })
+  cancelers[task] = core.canceler()
+  scope.as_work(handle_all, inlet)
+end
+
+---@param inlet holt.NatsInlet
+---@param count integer
+local function count_dropped(inlet, count)
+  local subscription, stats = inlet.subscription, inlet.connection.stats
+  subscription.dropped, stats.dropped = subscription.dropped + count, stats.dropped + count
+end
+
+---@return boolean
+function Inlet:is_crowded()
+  return self.bytes > self.subscription.buffer_bytes // 8
+end
+
+---A message has arrived. Does not wait.
+---@param subject string
+---@param reply? string
+---@param payload string
+---@param headers? table
+function Inlet:push(subject, reply, payload, headers)
+  local subscription, size = self.subscription, OVERHEAD + #subject + #payload
+  if headers then
+    for name, values in pairs(headers) do
+      size = size + OVERHEAD + #name + #(type(values) == "table" and table.concat(values, " ") or values)
+    end
+  end
+  if self.bytes >= subscription.buffer_bytes then
+    count_dropped(self, 1)
+    if not self.is_slow then
+      self.is_slow = true
+      self.connection:tell("error", self.connection:error("buffer_full", "the handler of '%s' is too slow: %d messages wait, and " ..
+        "further ones are dropped; raise its concurrency or buffer_bytes", self.subject, self.last - self.first + 1))
+    end
+    return
+  end
+  local slots, at = self.slots, 5 * self.last
+  slots[at + 1] = size
+  slots[at + 2] = subject
+  slots[at + 3] = payload
+  slots[at + 4] = reply or false
+  slots[at + 5] = headers or false
+  self.last, self.bytes = self.last + 1, self.bytes + size
+  if self.workers < subscription.concurrency then
+    self.workers = self.workers + 1
+    core.name_task(core.go(work, self), "task", subscription.f)
+  end
+end
+
+---@param subscription table
+---@return holt.NatsInlet
+local function open_inlet(subscription)
+  local connection = subscription.client.connection
+  connection.serial, connection.inlet_count = connection.serial + 1, connection.inlet_count + 1
+  local inlet = setmetatable({ connection = connection, subscription = subscription, number = connection.serial % 0xffffffff + 1,
+    subject = subscription.subject, queue = subscription.queue, slots = {}, first = 1, last = 0, bytes = 0, workers = 0,
+    is_slow = false }, Inlet)
+  connection.inlets[inlet.number] = inlet
+  connection:change("subscribe", inlet)
+  return inlet
+end
+
+-- No further message arrives; those that wait stay.
+---@param inlet holt.NatsInlet
+local function shut(inlet)
+  local connection = inlet.connection
+  if connection.inlets[inlet.number] then
+    connection.inlets[inlet.number], connection.inlet_count = nil, connection.inlet_count - 1
+    connection:change("unsubscribe", inlet)
+  end
+end
+
+---@param inlet holt.NatsInlet
+---@return integer count Of the messages that waited.
+local function discard(inlet)
+  local count = inlet.last - inlet.first + 1
+  shut(inlet)
+  inlet.slots, inlet.first, inlet.last, inlet.bytes = {}, 1, 0, 0
+  return count
+end
+
+---@param inlet holt.NatsInlet
+local function drain(inlet)
+  local connection = inlet.connection
+  if connection.state ~= "up" then
+    return shut(inlet)
+  end
+  inlet.is_draining = true
+  connection:change("drain", inlet)
+  core.go(function()
+    connection:await_pong(1, 0, core.now() + DRAIN_WAIT)
+    shut(inlet)
+  end)
+end
+
+--- Subscriptions -------------------------------------------------------------------------------------------------------
+
+local Subscription = { __name = "holt.nats.subscription" }
+Subscription.__index = Subscription
+
+---Run the handler for no further message. False if it is closed already.
+---@return boolean
+function Subscription:close()
+  if self.is_closed then
+    return false
+  end
+  self.is_closed, self.client.parts[self] = true, nil
+  if self.inlet then
+    discard(self.inlet)
+  end
+  if not next(self.busy) then -- else a stop waits for that handler
+    scope.remove(self)
+  end
+  return true
+end
+
+Subscription.__close = Subscription.close
+
+function Subscription:__tostring()
+  return ("holt.nats.subscription (%s)"):format(self.subject)
+end
+
+options.check_self(Subscription, "subscription", "close")
+
+local SUBSCRIPTION = scope.kind({
+  name = "nats",
+  start = function(self)
+    for _, entry in ipairs(scope.formers(self)) do
+      local former = entry.resource
+      local inlet = former.inlet
+      if inlet and inlet.connection == self.client.connection and inlet.connection.inlets[inlet.number] and not inlet.is_draining then
+        self.inlet, inlet.subscription, former.inlet = inlet, self, nil
+        return
+      end
+    end
+    self.inlet = open_inlet(self)
+  end,
+  drain = function(self)
+    if self.inlet and not self.is_closed then
+      drain(self.inlet)
+    end
+  end,
+  work = function(self, visit)
+    for task in pairs(self.busy) do
+      if visit(task, "the NATS handler of '%s'", self.subject) then
+        return true
+      end
+    end
+    local inlet = self.inlet
+    return inlet and (inlet.first <= inlet.last or inlet.connection.inlets[inlet.number] == inlet)
+      and visit(nil, "%d NATS messages of '%s'", inlet.last - inlet.first + 1, self.subject)
+  end,
+  cancel = function(self, spared, reason)
+    if reason == "reload" then
+      return
+    elseif self.inlet then
+      count_dropped(self.inlet, discard(self.inlet))
+    end
+    self.is_canceled = true
+    for task in pairs(self.busy) do
+      if cancelers[task] and not spared[task] then
+        cancelers[task]()
+      end
+    end
+  end,
+  close = Subscription.close,
+})
+
+---Subscribe. The subject and the types of the options are checked already.
+---@param what string For messages.
+---@param client table
+---@param subject string
+---@param f function
+---@param given table Options of `nats:subscribe`. With `bare_header`, `f` gets the subject, the payload and that header.
+---@param node? holt.Node It also ends when this node closes.
+---@return holt.NatsSubscription|nil
+---@return holt.Error? err closed, limit
+function M.open(what, client, subject, f, given, node)
+  if given.queue and config.subject_problem(given.queue) then
+    error(("%s: the name of a queue group has the form of a subject; this one is %q"):format(what, given.queue), options.script_level())
+  elseif client.is_closed then
+    return nil, client.connection:error("closed", "the client is closed")
+  elseif client.connection.inlet_count >= SUBSCRIPTIONS_MAX then
+    return nil, client.connection:error("limit", "a client has at most %d subscriptions; use wildcards", SUBSCRIPTIONS_MAX)
+  end
+  local self = setmetatable({ client = client, class = client.message_class, subject = subject, f = f, queue = given.queue,
+    concurrency = given.concurrency or 1, buffer_bytes = given.buffer_bytes or BUFFER_BYTES, dropped = 0, busy = {},
+    bare_header = given.bare_header }, Subscription)
+  client.parts[self] = true
+  scope.add(SUBSCRIPTION, self, node, ("nats %s %s"):format(subject, given.queue or ""))
+  return self
+end
+
+return M

@@ -1,0 +1,222 @@
+/* library.c - see library.h. */
+#include "nats/library.h"
+
+#include <stdlib.h>
+
+#include "base/err.h"
+
+enum {
+  READ_BYTES = 64 * 1024
+}; /* more than a record of TLS, so OpenSSL keeps nothing back that poll misses */
+
+struct subscription {
+  struct holt_list node;
+  uint32_t number;
+  natsSubscription *handle;
+};
+
+/* --- Settings --------------------------------------------------------------------------------------------
+ */
+
+static natsStatus configure_tls(natsOptions *options, const struct holt_nats_settings *settings) {
+  const char *authority = settings->texts[HOLT_NATS_AUTHORITY], *keys = settings->texts[HOLT_NATS_KEYS];
+  natsStatus status = natsOptions_SetSecure(options, true);
+  if (status == NATS_OK)
+    status = natsOptions_SetExpectedHostname(options, settings->texts[HOLT_NATS_SERVER_NAME]);
+  if (status == NATS_OK) status = natsOptions_SkipServerVerification(options, settings->is_unverified);
+  if (status == NATS_OK && authority != NULL)
+    status = natsOptions_LoadCATrustedCertificates(options, authority);
+  if (status == NATS_OK && keys != NULL) status = natsOptions_LoadCertificatesChain(options, keys, keys);
+  return status;
+}
+
+/* Without reconnects and pings of its own, libnats touches the socket only from the session's thread. */
+natsStatus holt__nats_configure(natsOptions *options, const struct holt_nats_settings *settings) {
+  const char *const *texts = settings->texts;
+  natsStatus status = natsOptions_SetURL(options, texts[HOLT_NATS_URL]);
+  if (status == NATS_OK) status = natsOptions_SetAllowReconnect(options, false);
+  if (status == NATS_OK) status = natsOptions_SetPingInterval(options, 0);
+  if (status == NATS_OK) status = natsOptions_SetSendAsap(options, true);
+  if (status == NATS_OK) status = natsOptions_SetIOBufSize(options, READ_BYTES);
+  if (status == NATS_OK) status = natsOptions_SetTimeout(options, settings->timeout_ms);
+  if (status == NATS_OK) status = natsOptions_SetNoEcho(options, !settings->has_echo);
+  if (status == NATS_OK) status = natsOptions_SetName(options, texts[HOLT_NATS_NAME]);
+  if (status == NATS_OK)
+    status = natsOptions_SetUserInfo(options, texts[HOLT_NATS_USER], texts[HOLT_NATS_PASSWORD]);
+  if (status == NATS_OK) status = natsOptions_SetToken(options, texts[HOLT_NATS_TOKEN]);
+  if (status == NATS_OK && texts[HOLT_NATS_CREDENTIALS] != NULL)
+    status = natsOptions_SetUserCredentialsFromFiles(options, texts[HOLT_NATS_CREDENTIALS], NULL);
+  if (status == NATS_OK && texts[HOLT_NATS_SERVER_NAME] != NULL) status = configure_tls(options, settings);
+  return status;
+}
+
+/* --- From the loop ---------------------------------------------------------------------------------------
+ */
+
+static const char *read_optional(const uint8_t **at) {
+  const char *text = holt__nats_read_text(at, NULL);
+  return text[0] != '\0' ? text : NULL;
+}
+
+static natsStatus publish(natsConnection *connection, const uint8_t *at, const uint8_t *end) {
+  size_t len;
+  const char *subject = holt__nats_read_text(&at, NULL);
+  const char *reply = read_optional(&at);
+  const char *body = holt__nats_read_text(&at, &len);
+  if (at == end && reply == NULL) return natsConnection_Publish(connection, subject, body, (int)len);
+  natsMsg *message = NULL;
+  natsStatus status = natsMsg_Create(&message, subject, reply, body, (int)len);
+  while (status == NATS_OK && at < end) {
+    const char *name = holt__nats_read_text(&at, NULL);
+    status = natsMsgHeader_Add(message, name, holt__nats_read_text(&at, NULL));
+  }
+  if (status == NATS_OK) status = natsConnection_PublishMsg(connection, message);
+  natsMsg_Destroy(message);
+  return status;
+}
+
+static natsStatus subscribe(natsConnection *connection, struct holt_list *list, const uint8_t *at) {
+  struct subscription *s = calloc(1, sizeof *s);
+  if (s == NULL) return NATS_NO_MEMORY;
+  s->number = holt__nats_read_number(&at);
+  const char *subject = holt__nats_read_text(&at, NULL);
+  const char *queue = read_optional(&at);
+  natsStatus status = queue != NULL
+                          ? natsConnection_QueueSubscribeSync(&s->handle, connection, subject, queue)
+                          : natsConnection_SubscribeSync(&s->handle, connection, subject);
+  if (status != NATS_OK) {
+    free(s);
+    return status;
+  }
+  holt_list_push(list, &s->node);
+  return natsSubscription_SetPendingLimits(s->handle, -1, -1); /* it holds the messages of one read */
+}
+
+static void unsubscribe(struct subscription *s) {
+  holt_list_remove(&s->node);
+  natsSubscription_Destroy(s->handle);
+  free(s);
+}
+
+static struct subscription *find(struct holt_list *list, uint32_t number) {
+  HOLT_LIST_EACH(list, node, next) {
+    struct subscription *s = HOLT_CONTAINER(node, struct subscription, node);
+    if (s->number == number) return s;
+  }
+  return NULL;
+}
+
+natsStatus holt__nats_perform(natsConnection *connection, struct holt__nats_subscriptions *subscriptions,
+                              const uint8_t *at, const uint8_t *end) {
+  enum holt__nats_record type = *at++;
+  if (type == HOLT__NATS_PUBLISH) return publish(connection, at, end);
+  if (type == HOLT__NATS_SUBSCRIBE) return subscribe(connection, &subscriptions->list, at);
+  struct subscription *s = find(&subscriptions->list, holt__nats_read_number(&at));
+  if (s == NULL) return NATS_OK;
+  if (type == HOLT__NATS_DRAIN) return natsSubscription_Drain(s->handle);
+  unsubscribe(s);
+  return NATS_OK;
+}
+
+void holt__nats_subscriptions_close(struct holt__nats_subscriptions *subscriptions) {
+  for (struct holt_list *node; (node = holt_list_shift(&subscriptions->list)) != NULL;)
+    unsubscribe(HOLT_CONTAINER(node, struct subscription, node));
+  natsStatistics_Destroy(subscriptions->statistics);
+}
+
+/* --- To the loop -----------------------------------------------------------------------------------------
+ */
+
+static void write_string(struct holt_writer *out, const char *text) {
+  holt__nats_write_text(out, holt_buf_text(text != NULL ? text : ""));
+}
+
+/* Headers that libnats cannot read are left out. */
+static void write_headers(struct holt_writer *out, natsMsg *message) {
+  const char **names = NULL;
+  int name_count = 0;
+  if (natsMsgHeader_Keys(message, &names, &name_count) != NATS_OK) return;
+  for (int i = 0; i < name_count; i++) {
+    const char **values = NULL;
+    int count = 0;
+    if (natsMsgHeader_Values(message, names[i], &values, &count) != NATS_OK) continue;
+    for (int j = 0; j < count; j++) {
+      write_string(out, names[i]);
+      write_string(out, values[j]);
+    }
+    free((void *)values);
+  }
+  free((void *)names);
+}
+
+void holt__nats_write_message(struct holt_writer *out, uint32_t number, natsMsg *message) {
+  size_t place = holt__nats_begin(out, HOLT__NATS_MESSAGE);
+  holt_write_u32(out, number);
+  write_string(out, natsMsg_GetSubject(message));
+  write_string(out, natsMsg_GetReply(message));
+  holt__nats_write_text(out, holt_buf(natsMsg_GetData(message), (size_t)natsMsg_GetDataLength(message)));
+  write_headers(out, message);
+  holt__nats_end(out, place);
+  natsMsg_Destroy(message);
+}
+
+/* The search ends once it has found as many messages as the connection has received. */
+void holt__nats_collect(natsConnection *connection, struct holt__nats_subscriptions *subscriptions,
+                        struct holt_writer *out) {
+  struct holt_list *list = &subscriptions->list;
+  uint64_t found = subscriptions->received;
+  if (natsConnection_GetStats(connection, subscriptions->statistics) != NATS_OK) return;
+  (void)natsStatistics_GetCounts(subscriptions->statistics, &subscriptions->received, NULL, NULL, NULL, NULL);
+  for (struct holt_list *node = list->next, *next; node != list && found < subscriptions->received;
+       node = next) {
+    struct subscription *s = HOLT_CONTAINER(node, struct subscription, node);
+    uint64_t count = 0;
+    next = node->next;
+    if (natsSubscription_QueuedMsgs(s->handle, &count) != NATS_OK || count == 0) continue;
+    found += count;
+    for (natsMsg *message; count > 0; count--)
+      if (natsSubscription_NextMsg(&message, s->handle, 0) == NATS_OK)
+        holt__nats_write_message(out, s->number, message);
+    holt_list_remove(node);
+    holt_list_push(list->next, node); /* in front of the first */
+  }
+}
+
+static int code_of(natsStatus status) {
+  switch (status) {
+  case NATS_NO_SERVER:
+    return HOLT_EREFUSED;
+  case NATS_SYS_ERROR:
+    return HOLT_EUNREACHABLE;
+  case NATS_TIMEOUT:
+    return HOLT_ETIMEOUT;
+  case NATS_CONNECTION_AUTH_FAILED:
+  case NATS_NOT_PERMITTED:
+    return HOLT_EPERMISSION;
+  case NATS_SECURE_CONNECTION_WANTED:
+    return HOLT_ENOTLS;
+  case NATS_SSL_ERROR:
+    return HOLT_EINSECURE;
+  case NATS_MAX_PAYLOAD:
+    return HOLT_ETOOLARGE;
+  case NATS_NO_MEMORY:
+    return HOLT_ENOMEM;
+  case NATS_SLOW_CONSUMER:
+    return HOLT_EFULL;
+  case NATS_OK:
+  case NATS_IO_ERROR:
+  case NATS_CONNECTION_CLOSED:
+  case NATS_STALE_CONNECTION:
+    return HOLT_ERESET;
+  default:
+    return HOLT_EPROTOCOL;
+  }
+}
+
+void holt__nats_write_error(struct holt_writer *out, enum holt__nats_record type, natsStatus status,
+                            const char *text) {
+  size_t place = holt__nats_begin(out, type);
+  write_string(out, holt_err_word(code_of(status)));
+  write_string(out, text != NULL && text[0] != '\0' ? text : natsStatus_GetText(status));
+  holt__nats_end(out, place);
+}

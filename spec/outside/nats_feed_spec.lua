@@ -1,0 +1,126 @@
+-- A journal feeds a JetStream stream of a real nats-server. A witness with the text protocol reads the stream.
+local nats = require("spec.helper.nats")
+local test = require("holt.test")
+
+local PATIENCE = 30
+local JETSTREAM = "jetstream { store_dir: FOLDER }"
+
+local SCRIPT = [[
+  holt = require "holt"
+  node, told = holt.node { data = %q }, {}
+  log = assert(node:journal("orders", { codec = "json" }))
+  nats = holt.nats(%q, { timeout = 2 })
+  nats.events:on("error", function(err) told[#told + 1] = err.code end)
+  feed = assert(nats:feed(log, { stream = "ORDERS", subject = "orders.%s" }))
+  function write(first, last)
+    local writes = {}
+    for n = first, last do writes[#writes + 1] = function() assert(log:emit("Order", n)) end end
+    assert(holt.all(writes))
+  end]]
+
+local function start(server, name)
+  local node = test.start { name = name, script = SCRIPT:format(test.folder() .. "/" .. name, server.url, name) }
+  node:wait_for("write ~= nil", PATIENCE)
+  return node
+end
+
+local function configure(server, verb, more)
+  local settings = more or {}
+  settings.name, settings.subjects = "ORDERS", { "orders.>" }
+  assert.is_nil(server:witness():api("STREAM." .. verb .. ".ORDERS", settings).error)
+end
+
+local function await_fed(node)
+  node:wait_for("feed:status().behind == 0", PATIENCE)
+end
+
+-- The messages of the stream under this subject.
+local function read_stream(server, subject)
+  local witness = server:witness():subscribe("reader")
+  local made = server:witness():api("CONSUMER.CREATE.ORDERS",
+    { stream_name = "ORDERS", config = { deliver_subject = "reader", ack_policy = "none", filter_subject = subject } })
+  return witness:await(made.num_pending + made.delivered.consumer_seq)
+end
+
+local function assert_holds(server, subject, count)
+  local expected, found = {}, {}
+  for n = 1, count do
+    expected[n] = tostring(n)
+  end
+  for i, message in ipairs(read_stream(server, subject)) do
+    found[i] = message.payload
+  end
+  assert.same(expected, found)
+end
+
+after_each(nats.stop_all)
+
+describe("a journal that feeds a stream", function()
+  it("waits for the stream, and sends each entry with its hash, name and key", function()
+    local server = nats.start(JETSTREAM)
+    local node = start(server, "a")
+    local hash = node:eval("log:emit('Paid', { sum = 3 }, { key = 'order 7\\n' })")
+    assert.equal("not_found", node:wait_for("told[1]"))
+    configure(server, "CREATE")
+    await_fed(node)
+    local messages = read_stream(server, "orders.>")
+    assert.same({ 1, "orders.a.Paid", '{"sum":3}' }, { #messages, messages[1].subject, messages[1].payload })
+    assert.same({ hash, "order%207%0A" }, { messages[1].headers:match("Nats%-Msg%-Id: (%x+)"), messages[1].headers:match("Key: (%S+)") })
+    assert.matches("cursor 'nats.ORDERS' is moved by nats:feed",
+      node:eval("select(2, pcall(nats.feed, nats, log, { stream = 'ORDERS', subject = 'x' }))"))
+  end)
+
+  it("holds each entry once and in order through crashes of both sides and a reload, without the stream's memory of ids", function()
+    local server = nats.start(JETSTREAM)
+    configure(server, "CREATE", { duplicate_window = 100000000 })
+    local node, witness = start(server, "a"), server:witness():subscribe("orders.>")
+    node:eval("feed:close() write(1, 1500) feed = nats:feed(log, { stream = 'ORDERS', subject = 'orders.a' })", PATIENCE)
+    witness:await(300)
+    server:kill()
+    server:restart()
+    witness = server:witness():subscribe("orders.>")
+    node:eval("holt.go(write, 1501, 2000):join()", PATIENCE)
+    witness:await(1)
+    node:kill()
+    node:restart()
+    await_fed(node)
+    node:eval("feed:close() log:cursor('nats.ORDERS', 'start')") -- as after a crash that lost the moves of the cursor
+    require("holt").sleep(0.3) -- the stream forgets the ids
+    assert.equal(0, (node:holt("reload"):wait(PATIENCE)))
+    node:eval("write(2001, 2100)")
+    assert.equal(0, (node:holt("reload"):wait(PATIENCE)))
+    node:eval("write(2101, 2200)")
+    await_fed(node)
+    assert_holds(server, "orders.>", 2200)
+  end)
+
+  it("lets no entry pass one that the stream refuses", function()
+    local server = nats.start(JETSTREAM)
+    configure(server, "CREATE", { max_msg_size = 1000 })
+    local node = start(server, "a")
+    node:eval([[feed:close() write(1, 50) log:emit('Large', ('x'):rep(1000)) write(51, 100)
+      feed = nats:feed(log, { stream = 'ORDERS', subject = function(entry) return 'orders.' .. entry.name end })]])
+    assert.matches("exceeds maximum", node:wait_for("feed:status().problem").message)
+    assert_holds(server, "orders.>", 50)
+    configure(server, "UPDATE")
+    await_fed(node)
+    assert_holds(server, "orders.Order", 100)
+    assert.equal("orders.Large", read_stream(server, "orders.>")[51].subject)
+  end)
+
+  it("shares the stream with another writer", function()
+    local server = nats.start(JETSTREAM)
+    local a, b = start(server, "a"), start(server, "b")
+    configure(server, "CREATE")
+    await_fed(a)
+    await_fed(b)
+    server:pause()
+    a:eval("write(1, 300)")
+    b:eval("write(1, 300)")
+    server:resume()
+    await_fed(a)
+    await_fed(b)
+    assert_holds(server, "orders.a.>", 300)
+    assert_holds(server, "orders.b.>", 300)
+  end)
+end)

@@ -1,0 +1,394 @@
+-- holt.nats against a real nats-server. A witness with the text protocol checks what crosses the server.
+local core = require("holt.core")
+local holt = require("holt")
+local keys = require("spec.helper.keys")
+local nats = require("spec.helper.nats")
+local test = require("holt.test")
+
+local PATIENCE = 30
+local opened = {}
+
+-- A client, with the errors that it tells.
+local function connect(url, options)
+  local client, told = holt.nats(url, options), {}
+  client.events:on("error", function(err) told[#told + 1] = err end)
+  client.events:on("disconnected", function() end)
+  opened[#opened + 1] = client
+  return client, told
+end
+
+local function code_of(ok, err)
+  assert.is_nil(ok)
+  return err.code, err.message
+end
+
+local function wait(what, check)
+  return test.wait_until(what, check, PATIENCE)
+end
+
+local function numbers(first, last)
+  local list = {}
+  for n = first, last do
+    list[#list + 1] = tostring(n)
+  end
+  return list
+end
+
+after_each(function()
+  for i = #opened, 1, -1 do
+    table.remove(opened, i):close()
+  end
+  nats.stop_all()
+end)
+
+describe("a NATS client", function()
+  it("publishes bytes and headers in order, and receives them", function()
+    local server = nats.start()
+    local witness, client, got = server:witness():subscribe("out.>"), connect(server.url), {}
+    local subscription = client:subscribe("in.*", function(payload, message) got[#got + 1] = { payload, message } end)
+    for n = 1, 20000 do
+      assert(client:publish("out.n", tostring(n)))
+    end
+    assert(client:flush(PATIENCE))
+    assert.same(numbers(1, 20000), witness:payloads())
+    assert(client:publish("out.h", "a\0\r\nb", { headers = { Tag = { "x", "y" } }, reply = "back", confirm = true }))
+    assert.same({ subject = "out.h", reply = "back", headers = "NATS/1.0\r\nTag: x\r\nTag: y\r\n\r\n", payload = "a\0\r\nb" },
+      witness:sync()[20001])
+    witness:publish("in.a", "")
+    witness:publish("in.b", "c\0d", "out.answer", "One: 1\r\nTwo: a\r\nTwo: b\r\nTwo: c\r\n")
+    wait("two messages", function() return got[2] end)
+    assert.same({ "", { subject = "in.a", payload = "" } }, got[1])
+    assert.same({ subject = "in.b", payload = "c\0d", reply = "out.answer", headers = { One = "1", Two = { "a", "b", "c" } } }, got[2][2])
+    assert(got[2][2]:respond("thanks"))
+    assert.equal("thanks", witness:await(20002)[20002].payload)
+    assert.same({ true, false }, { subscription:close(), subscription:close() })
+    assert(client:flush())
+    assert.matches("503", witness:request("in.a", "").headers)
+  end)
+
+  it("keeps the order of a long backlog", function()
+    local server, gate, got = nats.start(), core.gate(), {}
+    local client = connect(server.url)
+    client:subscribe("n", function(payload) got[#got + 1] = gate:wait() and payload end)
+    for n = 1, 30000 do
+      assert(client:publish("n", tostring(n)))
+    end
+    assert(client:flush(PATIENCE))
+    gate:open()
+    wait("all messages", function() return got[30000] end)
+    assert.same(numbers(1, 30000), got)
+  end)
+
+  it("shares a queue group, and runs as many handlers at once as it is asked to", function()
+    local server, got, running, most = nats.start(), {}, 0, 0
+    for _ = 1, 2 do
+      local client = connect(server.url)
+      client:subscribe("jobs", function(payload)
+        running = running + 1
+        most = math.max(most, running)
+        wait("six at once", function() return most >= 6 end)
+        running, got[#got + 1] = running - 1, tonumber(payload)
+      end, { queue = "workers", concurrency = 3 })
+      assert(client:flush())
+    end
+    local witness = server:witness()
+    for n = 1, 100 do
+      witness:publish("jobs", tostring(n))
+    end
+    wait("all jobs", function() return got[100] end)
+    table.sort(got)
+    assert.same({ table.concat(numbers(1, 100), " "), 6 }, { table.concat(got, " "), most })
+  end)
+
+  it("asks and answers: a reply, an error, no responder, no reply", function()
+    local server = nats.start()
+    local client, told = connect(server.url)
+    local witness = server:witness():subscribe("ask")
+    local asking = holt.go(client.request, client, "ask", "question")
+    witness:publish(witness:await(1)[1].reply, "answer", nil, "Tag: t\r\n")
+    local _, payload, reply = asking:join()
+    assert.same({ "question", "answer", { Tag = "t" } }, { witness.got[1].payload, payload, reply.headers })
+    asking = holt.go(client.request, client, "ask")
+    witness:publish(witness:await(2)[2].reply, "", nil, "Nats-Service-Error: no stock\r\nNats-Service-Error-Code: 409\r\n")
+    local err = select(3, asking:join())
+    assert.same({ "remote_error", 409, "no stock" }, { err.code, err.status, err.message:match("no stock") })
+    assert.equal("no_responder", (code_of(client:request("nobody", ""))))
+    assert.equal("unknown", (code_of(client:request("ask", "", { timeout = 0.05 }))))
+    client:subscribe("twice", function(text, message) message:respond(assert(tonumber(text), "planted") * 2 .. "") end)
+    assert(client:publish("twice", "x"))
+    assert.equal("42", (client:request("twice", "21")))
+    assert.matches("planted", told[1].message)
+  end)
+
+  it("refuses what would break the protocol, and what the server would not take", function()
+    local server = nats.start("max_payload: 1000")
+    local client, told = connect(server.url)
+    for _, subject in ipairs({ "", "a b", "a\r\nPUB b 0", "a..b", ".a", "a.", "a.*", ">", "a\0", ("a"):rep(1025) }) do
+      assert.error_matches(function() client:publish(subject, "") end, "nats:publish: .*subject")
+    end
+    assert.error_matches(function() client:subscribe("a.>.b", print) end, "last word")
+    assert.error_matches(function() client:subscribe("a", print, { queue = "q 1" }) end, "queue")
+    assert.error_matches(function() client:publish("a", {}) end, "holt.json.encode")
+    assert.error_matches(function() client:publish("a", "", { headers = { A = "1\r\nB: 2" } }) end, "line ends")
+    assert.error_matches(function() client:publish("a", "", { headers = { ["A:"] = "1" } }) end, "colons")
+    assert.error_matches(function() holt.nats("http://u:hush@host") end, "nats:// or tls://, but this one is \"http://host\"")
+    assert.error_matches(function() holt.nats({ user = "u" }) end, "needs a password")
+    assert(client:publish("a", ("x"):rep(1001))) -- before the login the limit is not known
+    assert.equal("too_large", (code_of(client:flush())))
+    assert.equal("too_large", told[1].code)
+    assert.equal("too_large", (code_of(client:publish("a", ("x"):rep(990), { headers = { A = "1" } }))))
+    assert(client:publish("a", ("x"):rep(1000), { confirm = true }))
+    assert.same({ true, false }, { client:close(), client:close() })
+    assert.equal("closed", (code_of(client:publish("a", ""))))
+  end)
+
+  it("takes random subjects exactly if the server delivers them unchanged, and survives random headers", function()
+    local server, got = nats.start(), 0
+    local client, witness, taken = connect(server.url), server:witness():subscribe("f.>"), {}
+    local function random_text(alphabet, most)
+      return (("x"):rep(math.random(0, most)):gsub(".", function() return alphabet[math.random(#alphabet)] end))
+    end
+    math.randomseed(7)
+    client:subscribe("h", function() got = got + 1 end)
+    for _ = 1, 2000 do
+      local subject = "f." .. random_text({ "a", "b", ".", "*", ">", " ", "\n", "\xff", "$" }, 5)
+      taken[#taken + 1] = pcall(client.publish, client, subject, subject) and subject or nil
+    end
+    assert(client:flush())
+    assert.same(taken, witness:payloads())
+    assert.is_true(#taken > 200 and #taken < 1800)
+    for _ = 1, 500 do
+      witness:publish("h", "body", nil, random_text({ "A", ":", " ", "\r\n", "\r", "\n", "\t", "\0", "b: c\r\n" }, 12))
+    end
+    wait("all messages", function() return got == 500 end)
+  end)
+
+  it("tells and counts what a slow handler misses, and holds up no other", function()
+    local server, gate, slow, quick = nats.start(), core.gate(), {}, 0
+    local client, told = connect(server.url)
+    local subscription = client:subscribe("n", function(payload)
+      gate:wait()
+      slow[#slow + 1] = payload
+    end, { buffer_bytes = 10000 })
+    client:subscribe("n", function() quick = quick + 1 end)
+    assert(client:flush())
+    local witness = server:witness()
+    for n = 1, 1000 do
+      witness:publish("n", tostring(n))
+    end
+    wait("the quick handler", function() return quick == 1000 end)
+    gate:open()
+    wait("the slow handler", function() return #slow + subscription.dropped == 1000 end)
+    assert.is_true(#slow < 100)
+    assert.same({ 1, "buffer_full", subscription.dropped }, { #told, told[1].code, client:status().dropped })
+  end)
+end)
+
+describe("a NATS client's login", function()
+  it("reads the password anew for each connection, and tells a wrong one without showing it", function()
+    local server = nats.start([[authorization { users = [ { user: ada, password: 'a"b\c',
+      permissions: { publish: { deny: "secret" } } } ] }]])
+    local client, told = connect(server.url, { user = "ada", password = { file = test.write("password", "hush") } })
+    local code, text = code_of(client:request("a", "", { timeout = PATIENCE }))
+    assert.same({ "permission", "Authorization Violation" }, { code, text:match("Authorization Violation") })
+    assert.is_nil((text .. tostring(client)):find("hush"))
+    test.write("password", 'a"b\\c\n')
+    wait("the login", function() return client:flush() end)
+    code, text = code_of(client:request("secret", "", { timeout = PATIENCE }))
+    assert.same({ "permission", '"secret"' }, { code, text:match('"secret"') })
+    assert.equal("permission", told[1].code)
+    assert(connect(("nats://ada:a%%22b%%5Cc@127.0.0.1:%d"):format(server.port)):flush())
+  end)
+
+  it("sends a token", function()
+    local server = nats.start("authorization { token: sesame }")
+    assert(connect(server.url, { token = { file = test.write("token", "sesame") } }):flush())
+    assert(connect("nats://sesame@127.0.0.1:" .. server.port):flush())
+    assert.equal("permission", (code_of(connect(server.url):flush())))
+  end)
+
+  it("signs the server's challenge with a credentials file", function()
+    -- The server takes the login from the file's JWT; a mock shows what arrives, since a real one needs an operator's keys.
+    local function base32(bytes)
+      local bits = bytes:gsub(".", function(byte)
+        return (("x"):rep(8):gsub("()x", function(at) return byte:byte() >> (8 - at) & 1 end))
+      end)
+      return ((bits .. "00"):gsub("..?.?.?.?", function(five)
+        local n = tonumber(five, 2) + 1
+        return ("ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"):sub(n, n)
+      end))
+    end
+    local seed, crc = "\x95\0" .. ("k"):rep(32), 0
+    for byte in seed:gmatch(".") do
+      crc = crc ~ byte:byte() << 8
+      for _ = 1, 8 do
+        crc = (crc << 1 ~ (crc & 0x8000 ~= 0 and 0x1021 or 0)) & 0xffff
+      end
+    end
+    local file = test.write("user.creds", ("-----BEGIN NATS USER JWT-----\nthe.jwt\n------END NATS USER JWT------\n\n" ..
+      "-----BEGIN USER NKEY SEED-----\n%s\n------END USER NKEY SEED------\n"):format(base32(seed .. ("<I2"):pack(crc))))
+    local listener = assert(core.listen("127.0.0.1:0"))
+    local client = connect("nats://" .. listener:address(), { credentials = file })
+    local flushing = holt.go(client.flush, client)
+    local stream = assert(listener:accept(PATIENCE))
+    stream:write('INFO {"nonce":"challenge","proto":1,"auth_required":true,"max_payload":100}\r\n')
+    local login = holt.json.decode(assert(stream:read_line(PATIENCE)):match("{.*}"))
+    stream:write("-ERR 'Authorization Violation'\r\n")
+    assert.equal("permission", select(3, flushing:join()).code)
+    stream:close()
+    listener:close()
+    local key = test.write("key.der", "\x30\x2e\2\1\0\x30\5\6\3\x2b\x65\x70\4\x22\4\x20" .. seed:sub(3))
+    local signed = holt.process.run({ "openssl", "pkeyutl", "-sign", "-rawin", "-keyform", "DER", "-inkey", key, "-in",
+      test.write("nonce", "challenge") })
+    assert.same({ "the.jwt", signed.stdout }, { login.jwt, (holt.base64.decode(login.sig)) })
+  end)
+
+  it("checks the server's certificate and name, shows its own, and reconnects over TLS", function()
+    local authority = keys.authority()
+    local function issue(name) -- the certificate first, as TLS sends it
+      authority:issue(name)
+      local path = authority.folder .. "/" .. name
+      return test.write(name .. ".keys", holt.file.read(path .. ".crt") .. holt.file.read(path .. ".key"))
+    end
+    local trusted, own, served = authority.folder .. "/ca.pem", issue("client"), issue("localhost")
+    local server = nats.start(("tls { cert_file: %q, key_file: %q, ca_file: %q, verify: true, timeout: 20 }")
+      :format(served, served, trusted))
+    local function try(host, tls)
+      return connect(("tls://%s:%d"):format(host, server.port), { tls = tls, timeout = PATIENCE }):flush()
+    end
+    assert.equal("wrong_authority", (code_of(try("localhost", { keys = own }))))
+    assert.equal("wrong_name", (code_of(try("127.0.0.1", { authority = trusted, keys = own }))))
+    local nameless, told = connect("tls://localhost:" .. server.port, { tls = { authority = trusted }, timeout = PATIENCE })
+    nameless:subscribe("a", print)
+    assert.matches("tls.keys", wait("an error", function() return told[1] end).message)
+    nameless:close()
+    assert(try("127.0.0.1", { authority = trusted, keys = own, name = "localhost" }))
+    assert(try("127.0.0.1", { keys = own, verify = false }))
+    assert.equal("no_tls", (code_of(connect(nats.start().url, { tls = true }):flush())))
+
+    local client = connect("tls://localhost:" .. server.port, { tls = { authority = trusted, keys = own }, timeout = PATIENCE })
+    client:subscribe("echo", function(payload, message) message:respond(payload) end)
+    local large = ("0123456789"):rep(90000)
+    assert.equal(large, (client:request("echo", large)))
+    server:pause()
+    repeat until not client:publish("flood", large, { timeout = 0.05 }) -- the thread waits inside OpenSSL, and this loop goes on
+    server:kill()
+    server:restart()
+    assert.equal("again", wait("a reply", function() return client:request("echo", "again") end))
+  end)
+end)
+
+describe("a NATS client whose server fails", function()
+  it("keeps a bounded buffer while no server is there, and sends it in order to the one that comes", function()
+    local server = nats.start()
+    server:kill()
+    local client, told = connect(server.url, { buffer_bytes = 2000 })
+    assert.equal("connection_refused", (code_of(client:request("a", "never", { timeout = 0.3 }))))
+    local count, got = 0, {}
+    while client:publish("a", tostring(count + 1)) do
+      count = count + 1
+    end
+    assert.equal("buffer_full", (code_of(client:publish("a", ""))))
+    assert.same({ count, false, 1 }, { client:status().waiting, client:status().connected, #told })
+    client:subscribe("a", function(payload) got[#got + 1] = payload end)
+    server:restart()
+    assert(client:flush(PATIENCE))
+    wait("all messages", function() return got[count] end)
+    assert.same(numbers(1, count), got)
+  end)
+
+  it("leaves a silent server for the next, with its subscriptions; what is in doubt is told and not sent again", function()
+    local first, second, got = nats.start(), nats.start(), nil
+    local client, told = connect(first.url .. ", " .. second.url, { keepalive = 0.3, timeout = PATIENCE })
+    local witness = second:witness():subscribe("out")
+    client:subscribe("in", function(payload) got = payload end)
+    assert(client:flush())
+    first:pause()
+    assert(client:publish("out", "in doubt"))
+    assert.equal("unknown", (code_of(client:request("out", "in doubt, too"))))
+    assert.same({ "unknown", 2 }, { code_of(client:flush()), told[1].count })
+    assert(client:publish("out", "new"))
+    assert(client:flush())
+    assert.same({ "new" }, witness:payloads())
+    witness:publish("in", "heard")
+    assert.equal("heard", wait("a message", function() return got end))
+    assert.equal("127.0.0.1:" .. second.port, client:status().server)
+  end)
+
+  it("causes no election under load, and each confirmed message has reached a server once", function()
+    local server = nats.start("jetstream { store_dir: FOLDER }")
+    assert.is_nil(server:witness():api("STREAM.CREATE.S", { name = "S", subjects = { "n" } }).error)
+    local plans = require("holt.topology").mesh { "a", "b", "c" }
+    local nodes = test.up { nodes = plans, args = { server.url }, script = test.write("load.lua", [[
+      local holt = require "holt"
+      node, nats, acknowledged = holt.node { cluster = { members = 3 } }, holt.nats(..., { timeout = 0.3 }), {}
+      function begin()
+        for task = 1, 4 do
+          holt.go(function()
+            for n = task, math.huge, 4 do
+              if is_over then return end
+              acknowledged[#acknowledged + 1] = nats:request("n", tostring(n)) and n or nil
+              nats:publish("flood", ("x"):rep(is_paused and 900000 or 1))
+              holt.sleep(0.02)
+            end
+          end)
+        end
+      end]]) }
+    local leader = nodes[nodes.a:eval("node:leader()")]
+    local function progress()
+      leader:wait_for("#acknowledged > " .. leader:eval("#acknowledged") + 8, PATIENCE)
+    end
+    local term = leader:eval("begin() return node:status().cluster.term")
+    progress()
+    server:pause()
+    leader:eval("is_paused = true")
+    leader:wait_for("not nats:publish('flood', ('x'):rep(900000))", PATIENCE)
+    leader:eval("is_paused = false")
+    server:resume()
+    progress()
+    server:kill()
+    server:restart()
+    progress()
+    local acknowledged = leader:eval("is_over = true return acknowledged")
+    assert.same({ term, true }, { leader:eval("node:status().cluster.term, node:is_leader()") })
+    local witness, stored = server:witness(), {}
+    for sequence = 1, witness:api("STREAM.INFO.S").state.last_seq do
+      local n = tonumber((holt.base64.decode(witness:api("STREAM.MSG.GET.S", { seq = sequence }).message.data)))
+      assert.is_nil(stored[n])
+      stored[n] = true
+    end
+    for _, n in ipairs(acknowledged) do
+      assert.is_true(stored[n])
+    end
+  end)
+end)
+
+describe("a script with a NATS client", function()
+  it("ends by itself once its messages are out, and takes signals on its own thread", function()
+    local server = nats.start()
+    local witness = server:witness():subscribe("last")
+    local script = test.holt("run", test.write("once.lua", [[
+      local holt = require "holt"
+      local nats = holt.nats((...))
+      assert(nats:flush())
+      for _, thread in ipairs(holt.file.list("/proc/self/task")) do
+        local status = io.open(("/proc/self/task/%s/status"):format(thread.name or thread)):read("a")
+        print(status:match("Name:%s*(%S+)"), tonumber(status:match("SigBlk:%s*(%x+)"):sub(-4), 16) & 1 << 14 == 0 and "takes" or "blocks")
+      end
+      nats:publish("last", "words")]]), "--", server.url)
+    assert.equal(0, (script:wait(PATIENCE)))
+    assert.same({ "words" }, witness:payloads())
+    assert.same({ "blocks" }, { script:output():match("holt%-nats%s+(blocks)"), script:output():match("holt%-nats%s+(takes)") })
+  end)
+
+  it("names the messages that a stop could not deliver", function()
+    local server = nats.start()
+    local node = test.start { name = "a", script = ("local holt = require 'holt' node = holt.node { drain_timeout = 0.1 } " ..
+      "nats = holt.nats(%q) assert(nats:flush())"):format(server.url) }
+    node:wait_for("nats:status().connected")
+    server:pause()
+    node:eval("nats:publish('a', '1') nats:publish('a', '2')")
+    assert.equal(0, (node:stop()))
+    assert.matches("closed with 2 messages that the server has not confirmed", node:output())
+  end)
+end)
