@@ -4,7 +4,7 @@
 local core = require("holt.core")
 local holt = require("holt")
 
-local FILES = { "cluster", "crypto", "held", "holt", "http", "journal", "node", "redis", "schedule", "system", "topology" }
+local FILES = { "cluster", "crypto", "held", "holt", "http", "journal", "nats", "node", "redis", "schedule", "system", "topology" }
 local LEFT_OUT = { ["holt.exit"] = true, ["holt.run"] = true, ["Node:leave"] = true } -- they end this script
 local ENDS = { close = true, destroy = true } -- tried last
 
@@ -36,6 +36,10 @@ local objects = {
   Web = { web }, Redis = { redis }, Child = { child }, Pipe = { child.stdout }, File = { (holt.file.open("file", "w")) },
   Schema = { (holt.schema('syntax = "proto3"; message A { int32 a = 1; }')) },
 }
+local nats = holt.nats { url = "nats://" .. silent:address(), timeout = 0.01 }
+objects.Nats, objects.NatsSubscription = { nats }, { nats:subscribe("a", nothing) }
+objects.NatsFeed = { nats:feed(log, { stream = "S", subject = "a" }) }
+objects.NatsMessage = { setmetatable({ reply = "a" }, nats.message_class) }
 objects.RemoteMap = { objects.Map[2] }
 objects.Container = { map, objects.Map[2], queue, objects.Record[1] }
 objects.Shared = { emitter, objects.Counter[1], table.unpack(objects.Container) }

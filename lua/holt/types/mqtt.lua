@@ -95,6 +95,9 @@ function Subscription:close() end
 ---@field name? string In messages and metrics. Default: the client's.
 ---@field qos? 0|1|2 MQTT only; imports take at most 1. Default 1.
 ---@field retain? boolean MQTT only: the broker retains what is exported. Default false.
+---@field import_requests? string|table NATS only: its requests that become calls; patterns as for `import`.
+---@field export_requests? string|table NATS only: subjects, without wildcards, whose calls become its requests.
+---@field concurrency? integer NATS only: requests under way for each of these. Default 256.
 
 ---Carry messages between a broker's topics and subjects.
 ---@param client table Of `holt.mqtt` or `holt.nats`.
