@@ -43,6 +43,11 @@ local M = {
   nats = lazy("holt.nats", "new"),
   redis = lazy("holt.redis", "new"),
   http = { request = lazy("holt.http.client", "request"), escape = lazy("holt.http.syntax", "escape") },
+  net = {
+    connect = lazy("holt.net", "connect"),
+    listen = lazy("holt.net", "listen"),
+    udp = lazy_all("holt.net.udp", { "listen", "connect" }),
+  },
   process = lazy_all("holt.process", { "run", "spawn" }),
   file = lazy_all("holt.file", { "read", "write", "append", "open", "stat", "list", "mkdir", "remove", "rename" }),
   stdin = lazy_all("holt.stdin", { "read", "read_line", "lines" }),
@@ -57,6 +62,11 @@ local M = {
   stash = require("holt.script.stash"),
 }
 require("holt.util.options").api = M
+setmetatable(M.net, {
+  __index = function(_, name)
+    return name == "socket" and require("holt.net.socket") or nil
+  end,
+})
 
 ---End the process with this code, after the present turn; what was called last is not gone on with.
 ---@param code? integer

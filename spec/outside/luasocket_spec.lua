@@ -5,10 +5,10 @@ local socket = require("holt.net.socket")
 
 -- Debian's lua-socket. Client and server share one process: a client that stalls it gets no answer.
 local MAIL = [[
-  local holt, net = require "holt", require "holt.net"
-  require("holt.net.socket").install()
+  local holt = require "holt"
+  holt.net.socket.install()
   local smtp = require "socket.smtp"
-  local server = assert(net.listen(":0", function(connection)
+  local server = assert(holt.net.listen(":0", function(connection)
     local function reply(text) holt.sleep(0.01) assert(connection:write(text .. "\r\n")) end
     reply("220 ready")
     for line in connection:lines() do

@@ -28,6 +28,7 @@ local MAX_BYTES, WRITE_TIMEOUT, TIMEOUT = 1024 * 1024, 30, 10
 ---@field failure? holt.Error The last error that a call returned.
 ---@field server? holt.ServerState Whose handler has it.
 ---@field holder? table What the script holds in its place.
+---@field group? holt.ResourceGroup Of the run that owns it.
 ---@field secured? holt.TlsInfo
 local Connection = {}
 Connection.__index = Connection

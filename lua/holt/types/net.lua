@@ -2,8 +2,12 @@
 -- luacheck: ignore 241
 -- TCP, TLS and Unix sockets. See docs/use/sockets.md.
 
+---@class holt
+local holt = {}
+
 ---Sockets. A call that waits parks only its task.
 ---@class holt.Net
+---@field socket table The interface of LuaSocket. `holt.net.socket.install()` makes `require "socket"` return it.
 local net = {}
 
 ---@class holt.ConnectOptions
@@ -43,6 +47,8 @@ function net.connect(address, options) end
 ---@return holt.Server|nil server
 ---@return holt.Error? err bad_address, address_in_use, insecure, permission, not_found, invalid, corrupt
 function net.listen(address, options, handler) end
+
+holt.net = net
 
 ---A listening socket.
 ---@class holt.Server

@@ -6,6 +6,7 @@ local core = require("holt.core")
 local options = require("holt.util.options")
 local tcp = require("holt.net.socket.tcp")
 
+---@type table<string, any>
 local M = { _VERSION = "LuaSocket 3.0.0", _SETSIZE = 1024, _SOCKETINVALID = -1, _DATAGRAMSIZE = 8192, BLOCKSIZE = 2048, dns = {} }
 
 ---Make `require "socket"` return this module. Call it before a library that uses LuaSocket is loaded.

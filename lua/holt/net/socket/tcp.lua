@@ -162,6 +162,7 @@ function Tcp:bind(host, port)
   if not server then
     return nil, common.word(err)
   end
+  ---@cast server holt.ServerState
   self.bound, server.holder = server, self
   return 1
 end

@@ -58,7 +58,9 @@ end
 
 -- Without `setsockname` it opens no port to all: it connects to the latest receiver, and so hears only that one.
 function Udp:sendto(data, host, port)
-  local address, ok, err = common.address(host, port), true, nil
+  local address = common.address(host, port)
+  ---@type any, any
+  local ok, err = true, nil
   if self.is_closed then
     return nil, "closed"
   elseif self.is_bound then
