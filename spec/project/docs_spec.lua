@@ -36,7 +36,7 @@ WORDS["docs/run/backup.md"] = {
   end,
 }
 
-WORDS["docs/use/sockets.md"] = { not_run = 2 } -- they need certificates, or a mail server
+WORDS["docs/use/sockets.md"] = { not_run = 2, begin = start_node } -- they need certificates, or a mail server
 
 WORDS["docs/run/security.md"] = {
   not_run = 1, -- a copy to another machine

@@ -1,11 +1,11 @@
---- `holt.net`: TCP, TLS and Unix sockets, as client and as server.
+--- `holt.net`: TCP, TLS, Unix sockets and UDP, as client and as server.
 -- @module holt.net
 local Connection = require("holt.net.connection")
 local core = require("holt.core")
 local options = require("holt.util.options")
 local tls = require("holt.net.tls")
 
-local M = {}
+local M = { udp = require("holt.net.udp") }
 
 local TIMEOUT = 10 -- seconds
 local RULES = Connection.rules({ tls = { "boolean|table" } })
