@@ -236,14 +236,16 @@ static int l_read(lua_State *L) {
   struct handle *h = check_handle(L);
   size_t most = (size_t)luaL_checkinteger(L, 2);
   bool was_accepted = h->is_accepted;
+  bool is_dry = false;
   for (int i = 0; is_open(h) && shake_hands(h); i++) {
     const SSL *ssl = mosquitto_ssl_get(h->mosq);
-    bool is_enough = i >= READ_PACKETS || h->news_count >= most || h->news.len >= READ_BYTES ||
+    size_t before = h->news_count;
+    bool is_enough = is_dry || i >= READ_PACKETS || before >= most || h->news.len >= READ_BYTES ||
                      h->is_accepted != was_accepted;
     if (is_enough && (ssl == NULL || SSL_pending(ssl) == 0)) break;
     errno = 0;
     int rc = mosquitto_loop_read(h->mosq, 1);
-    if (rc == MOSQ_ERR_SUCCESS && errno == EAGAIN) break;
+    is_dry = errno == EAGAIN && h->news_count == before; /* queueing an acknowledgement sets EAGAIN too */
     check(h, rc);
   }
   return 0;

@@ -11,6 +11,7 @@
 
 enum { WINDOW = 256 };
 
+static bool is_connected;
 static long done;
 static double began;
 
@@ -18,6 +19,11 @@ static double now(void) {
   struct timespec time;
   clock_gettime(CLOCK_MONOTONIC, &time);
   return (double)time.tv_sec + (double)time.tv_nsec / 1e9;
+}
+
+static void on_connect(struct mosquitto *mosq, void *arg, int reason) {
+  (void)mosq, (void)arg, (void)reason;
+  is_connected = true;
 }
 
 static void on_publish(struct mosquitto *mosq, void *arg, int mid) {
@@ -47,11 +53,12 @@ int main(int argc, char **argv) {
   mosquitto_int_option(mosq, MOSQ_OPT_PROTOCOL_VERSION, MQTT_PROTOCOL_V5);
   mosquitto_int_option(mosq, MOSQ_OPT_TCP_NODELAY, 1);
   mosquitto_int_option(mosq, MOSQ_OPT_RECEIVE_MAXIMUM, WINDOW);
+  mosquitto_connect_callback_set(mosq, on_connect);
   mosquitto_publish_callback_set(mosq, on_publish);
   mosquitto_subscribe_callback_set(mosq, on_subscribe);
   mosquitto_message_callback_set(mosq, on_message);
   rc = mosquitto_connect(mosq, "127.0.0.1", (int)strtol(argv[2], NULL, 10), 60);
-  if (rc == 0) rc = mosquitto_loop(mosq, 5000, 1); /* the CONNACK: a socket that is closed unread is reset */
+  while (rc == 0 && !is_connected) rc = mosquitto_loop(mosq, 100, 1);
   if (rc == 0 && !is_publisher) rc = mosquitto_subscribe(mosq, NULL, argv[3], qos);
   while (rc == 0 && done < count) {
     for (; rc == 0 && is_publisher && sent < count && sent - done < WINDOW; sent++)

@@ -162,10 +162,10 @@ end
 ---@param bytes integer
 ---@return boolean
 local function await_handlers(node, bytes)
-  local pause = 0
+  local looks = 0
   while core.node_backlog(node) > bytes and not drain.is_draining(node) do
-    core.sleep(pause)
-    pause = LOOK
+    looks = looks + 1
+    core.sleep(looks > 3 and LOOK or 0)
   end
   return core.node_backlog(node) <= bytes
 end
@@ -277,9 +277,10 @@ local exporting = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, h
 ---@return holt.Error? err
 local function emit_and_export(node, subject, ...)
   local ok, err = options.pass(core.node_emit, node, subject, ...)
+  subject = type(subject) == "string" and subject or tostring(subject)
   for _, bridge in ipairs((ok or err.code == "stalled") and exporting[node] or {}) do
     for _, routes in ipairs(bridge.export_routes) do
-      export(bridge, routes[tostring(subject)], tostring(subject), ...)
+      export(bridge, routes[subject], subject, ...)
     end
   end
   if ok then
