@@ -26,6 +26,7 @@ local STABLE = 1 -- seconds that a connection must last to reset the back-off: t
 ---@field handle any
 ---@field poller any
 ---@field since? number The time of the login, while it is connected.
+---@field due? number The time of the next attempt.
 ---@field window integer
 ---@field has_session boolean
 ---@field err? holt.Error Why it is not connected.
@@ -109,6 +110,7 @@ function Connection:lose(err)
     core.log("warn", ("%s (client id %s)"):format(tostring(err), self.id))
   end
   self.err, self.stats.failures = err, self.stats.failures + 1
+  self.due = core.now() + self.backoff:next_delay()
 end
 
 ---@private
@@ -171,7 +173,7 @@ end
 ---@param is_wanted fun(): boolean False ends the attempt; call `wake` then.
 ---@return boolean is_connected
 function Connection:connect(is_wanted)
-  local due = core.now() + (self.err and self.backoff:next_delay() or 0)
+  local due = self.due or 0
   while is_wanted() and core.now() < due do
     self:wait(math.max(0, due - core.now()))
   end

@@ -126,7 +126,7 @@ options.check_self(Subscription, "subscription", "close")
 Subscription.__close = Subscription.close
 
 ---@param self holt.OpenMqtt
----@param intake table With `pattern`, `deliver` and `f`.
+---@param intake table With `pattern` and `deliver`.
 ---@param opts table
 ---@param node? holt.Node
 ---@return holt.OpenMqttSubscription|nil subscription
@@ -159,7 +159,7 @@ function Client:subscribe(filter, f, given)
   local function deliver(topic, payload, _, flags)
     f(payload, { topic = topic, qos = flags & 3, retained = flags > 3 })
   end
-  return subscribe(self, { pattern = filter, deliver = deliver, f = f }, opts)
+  return subscribe(self, { pattern = filter, deliver = deliver }, opts)
 end
 
 ---For node:bridge.
@@ -172,7 +172,7 @@ function Client:broker()
     has_origin = self.settings.version == "5",
     rules = { qos = QOS, retain = { "boolean" } },
     subscribe = function(filter, deliver, intake)
-      return subscribe(self, { pattern = filter, deliver = deliver, f = deliver, settle = intake.settle }, intake.options, intake.node)
+      return subscribe(self, { pattern = filter, deliver = deliver, settle = intake.settle }, intake.options, intake.node)
     end,
     publish = function(topic, payload, origin, opts)
       local message = { topic = topic, payload = payload, qos = opts.qos or 1, retain = opts.retain, origin = origin }

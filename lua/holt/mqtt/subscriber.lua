@@ -23,7 +23,6 @@ local NEWS_SIZE = connection.NEWS_SIZE
 ---@field pattern string The filter without its group.
 ---@field qos integer
 ---@field deliver fun(topic: string, payload: string, origin: string|nil, flags: integer)
----@field f function The script's, for messages.
 ---@field settle? fun(): boolean
 ---@field identifier integer The same for a filter in each run, because a session keeps it.
 ---@field answered holt.Gate
@@ -220,7 +219,7 @@ function Subscriber:handle(news, length)
   self.batch = batch
   repeat -- a task that is joined would not report what it raises
     batch.ended:shut()
-    self.worker = core.name_task(core.go(scope.as_work, self.work, self, batch), "MQTT handler", (self.intakes[1] or {}).f or self.work)
+    self.worker = core.name_task(core.go(scope.as_work, self.work, self, batch), "MQTT handler", self.work)
     batch.ended:wait()
   until batch.is_refused or batch.at > length
   self.batch, self.worker, self.current, self.running = nil, nil, nil, nil
