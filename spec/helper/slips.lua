@@ -4,7 +4,7 @@
 local core = require("holt.core")
 local holt = require("holt")
 
-local FILES = { "cluster", "crypto", "held", "holt", "http", "journal", "nats", "node", "redis", "schedule", "system", "topology" }
+local FILES = { "cluster", "crypto", "held", "holt", "http", "journal", "mqtt", "nats", "node", "redis", "schedule", "system", "topology" }
 local LEFT_OUT = { ["holt.exit"] = true, ["holt.run"] = true, ["Node:leave"] = true } -- they end this script
 local ENDS = { close = true, destroy = true } -- tried last
 
@@ -18,6 +18,7 @@ assert(queue:put(1) and log:emit("a", 1))
 local child = assert(holt.process.spawn({ "true" }))
 local silent = assert(core.listen("127.0.0.1:0")) -- stands for Redis, and never answers
 local redis = holt.redis { host = "127.0.0.1", port = tonumber(silent:address():match("%d+$")), timeout = 0.05 }
+local mqtt = holt.mqtt("mqtt://" .. silent:address(), { timeout = 0.001 })
 local web = assert(node:http { listen = "127.0.0.1:0" })
 
 -- The objects of each class of the descriptions.
@@ -34,6 +35,7 @@ local objects = {
   Job = { (queue:reserve()) }, Workers = { node:queue("w"):work({}, nothing) }, Lock = { (node:lock("l")) }, Watch = { (map:watch()) },
   Log = { log }, JournalEvents = { log.events }, Reader = { (log:read()) }, Entry = { (log:read({ from = "start" }):next()) },
   Web = { web }, Redis = { redis }, Child = { child }, Pipe = { child.stdout }, File = { (holt.file.open("file", "w")) },
+  Mqtt = { mqtt }, MqttSubscription = { (mqtt:subscribe("a", nothing)) }, Bridge = { (node:bridge(mqtt, { export = "bridged" })) },
   Schema = { (holt.schema('syntax = "proto3"; message A { int32 a = 1; }')) },
 }
 local nats = holt.nats { url = "nats://" .. silent:address(), timeout = 0.01 }
