@@ -88,6 +88,34 @@ describe("an MQTT client", function()
     assert.same({ "will/a up", "will/a up", "will/a reload", "will/a stop", "will/a up", "will/a dead" }, collected(6))
   end)
 
+  it("shares messages within a group", function()
+    local first <close> = holt.mqtt(broker.url)
+    local second <close>, got = holt.mqtt(broker.url), {}
+    assert(first:subscribe("work/+", function() got[#got + 1] = "first" end, { group = "g" }))
+    assert(second:subscribe("work/+", function() got[#got + 1] = "second" end, { group = "g" }))
+    for _ = 1, 4 do
+      assert(first:publish("work/a", ""))
+    end
+    table.sort(await(got, 4))
+    assert.same({ "first", "first", "second", "second" }, got)
+  end)
+
+  it("names at a stop what it could not send, and leaves a canceled handler's message with the broker", function()
+    local node = test.start { name = "a", script = ([[
+      local holt = require "holt"
+      node = holt.node { drain_timeout = 0.1 }
+      local client = holt.mqtt(%q, { client_id = "cut", persistent = true })
+      is_ready = client:subscribe("slow", function(payload) got = payload holt.sleep(60) end) ~= nil
+      holt.mqtt("mqtt://127.0.0.1:%d"):publish("a", "", { wait = false })]]):format(broker.url, test.free_port()) }
+    node:wait_for("is_ready")
+    broker:run("pub", "-q", "1", "-t", "slow", "-m", "kept")
+    node:wait_for("got")
+    assert.equal(0, (node:stop()))
+    assert.matches("the handler of the MQTT topic 'slow'", node:output())
+    assert.matches("1 messages were not sent", node:output())
+    assert.equal("kept\n", broker:run("sub", "-V", "5", "-c", "-i", "cut", "-q", "1", "-t", "slow", "-C", "1", "-W", "10"))
+  end)
+
   it("keeps no process alive when it is idle", function()
     local collected = broker:collect("idle")
     local path = test.write("idle.lua", ("assert(require('holt').mqtt(%q):publish('idle', 'x', { wait = false }))"):format(broker.url))

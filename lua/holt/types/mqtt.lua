@@ -81,11 +81,11 @@ function Mqtt:close() end
 
 ---What `mqtt:subscribe` returns.
 ---@class holt.MqttSubscription
-local Subscription = {}
+local MqttSubscription = {}
 
 ---Unsubscribe, also from a persistent session. False if it was already closed.
 ---@return boolean
-function Subscription:close() end
+function MqttSubscription:close() end
 
 ---@class holt.BridgeOptions
 ---@field import? string|table Filters of topics, and pairs `[filter] = pattern of subjects`.
