@@ -4,13 +4,14 @@ local TOPOLOGY = "examples/gateway/topology.lua"
 
 local function wait_for_total(s, sensor, count)
   return s:wait_until(("the centre has %d readings of the %s"):format(count, sensor), function()
-    local total = s:eval("c1", function() return node:map("totals"):get(sensor) end)
+    local total = s:eval("c1", ("node:map('totals'):get(%q)"):format(sensor))
     return total and total.count >= count and total
   end)
 end
 
 test.sim("the centre counts each reading of the broker once, whatever fails",
-  { topology = TOPOLOGY, seeds = 5, faults = { "all", every = 2 }, env = { GATEWAY_INTERVAL = "1" }, marks = { "copy", "repeated" } }, function(s)
+  { topology = TOPOLOGY, seeds = 5, faults = { "all", every = 2 }, env = { GATEWAY_INTERVAL = "1" },
+    marks = { "copy", "repeated" } }, function(s)
   local broker = s:stand_in("mqtt")
   s:wait_until("the gateway has a session at the broker", function()
     return broker:publish("sensors/probe", { time = 0, value = 0 })
@@ -35,7 +36,7 @@ test.sim("a gateway keeps the sums of an hour without an uplink, also through a 
   s:cut("plant", { "c1", "c2", "c3" })
   for minute = 1, 60 do
     s:eval("plant", function()
-      local socket <close> = assert(holt.net.udp.connect("127.0.0.1:7650"))
+      local socket <close> = assert(require("holt").net.udp.connect("127.0.0.1:7650"))
       assert(socket:send(("door %d 1"):format(minute)))
     end)
     s:run(60)
