@@ -10,6 +10,7 @@ set(HOLT_SCHEMAS AUTO CACHE STRING "Schemas from .proto files: AUTO, ON or OFF")
 set(HOLT_HTTP AUTO CACHE STRING "The HTTP server and client: AUTO, ON or OFF")
 set(HOLT_MQTT AUTO CACHE STRING "The MQTT client: AUTO, ON or OFF")
 set(HOLT_REDIS AUTO CACHE STRING "The Redis client: AUTO, ON or OFF")
+set(HOLT_POSTGRES AUTO CACHE STRING "The PostgreSQL client: AUTO, ON or OFF")
 set(HOLT_NATS AUTO CACHE STRING "The NATS client: AUTO, ON or OFF")
 set(HOLT_OLD_JOURNALS AUTO CACHE STRING "The reader of journals in LMDB: AUTO, ON or OFF")
 

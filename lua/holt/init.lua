@@ -42,6 +42,7 @@ local M = {
   mqtt = lazy("holt.mqtt", "new"),
   nats = lazy("holt.nats", "new"),
   redis = lazy("holt.redis", "new"),
+  postgres = lazy("holt.postgres", "new"),
   http = { request = lazy("holt.http.client", "request"), escape = lazy("holt.http.syntax", "escape") },
   net = {
     connect = lazy("holt.net", "connect"),

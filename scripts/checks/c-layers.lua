@@ -7,6 +7,7 @@ local LIBRARIES = { -- header: the word that stands for it in the table
   ["openssl/"] = "OpenSSL",
   ["google/"] = "libprotobuf",
   ["sodium.h"] = "libsodium",
+  ["libpq-fe.h"] = "libpq",
   ["lmdb.h"] = "LMDB", ["sqlite3.h"] = "SQLite",
   ["curl/"] = "libcurl", ["llhttp.h"] = "llhttp", ["wslay/"] = "wslay", ["hiredis/"] = "hiredis",
   ["histedit.h"] = "libedit", ["nats/nats.h"] = "libnats",

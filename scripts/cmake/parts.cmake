@@ -94,6 +94,12 @@ if(is_built)
   install(TARGETS holt_legacy RUNTIME DESTINATION ${HOLT_LIBDIR})
 endif()
 
+if(HOLT_POSTGRES)
+  pkg_check_modules(LIBPQ IMPORTED_TARGET libpq>=14)
+endif()
+holt_module(postgres postgres/libpq OPTION HOLT_POSTGRES TARGETS PkgConfig::LIBPQ NEEDS libpq DEBIAN libpq-dev
+            USES holt_base PkgConfig::TLS Threads::Threads -Wl,-z,nodelete) # its threads that cancel may outlive the Lua state
+
 if(HOLT_REDIS)
   pkg_check_modules(HIREDIS IMPORTED_TARGET hiredis>=0.14)
 endif()

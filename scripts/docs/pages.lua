@@ -26,6 +26,7 @@ local PAGES = {
   { "system", "Programs, files and metrics", { "system" },
     "How to use them: [Programs and files](../use/processes-and-files.md), [Operations](../run/operations.md)." },
   { "crypto", "Hashes, ids and times", { "crypto" }, "How to use them: [Hashes, ids and times](../use/hashes-and-times.md)." },
+  { "postgres", "PostgreSQL", { "postgres" }, "How to use it: [PostgreSQL](../use/postgres.md)." },
   { "topology", "Topology files", { "topology" }, "How to use them: [Topology files](../run/topology.md).", keeps_order = true },
   { "test", "Tests of nodes", { "test" }, "What `require \"holt.test\"` returns. How to use it: [Tests](../use/testing.md)." },
   { "simulation", "Simulation", { "sim" }, "Options and methods of a scenario. How to use them: [Simulation](../use/simulation.md)." },

@@ -204,6 +204,16 @@ M.ROWS = {
   },
 }
 
+---PostgreSQL is real, too: spec/outside/postgres_spec.lua plays these. Each event meets a listener's handler within its transaction,
+---while another notification waits. The numbers are the runs of the script that commit the two; the second run is refused.
+M.POSTGRES = {
+  { event = "refused", busy = 1, waiting = 1 },
+  { event = "stall", busy = 1, waiting = 1 },
+  { event = "leader", busy = 1, waiting = 1 },
+  { event = "reload", busy = 1, waiting = 3 },
+  { event = "sigterm", busy = 3 },
+}
+
 ---Child programs are real, so their row is another: whether the program of the top level (idle), and that of a handler in the middle of its
 ---work (busy), run after the event. Until the handler has ended both run.
 M.CHILD = {

@@ -4,8 +4,12 @@
 local core = require("holt.core")
 local holt = require("holt")
 
-local FILES = { "cluster", "crypto", "held", "holt", "http", "journal", "mqtt", "nats", "node", "redis", "schedule", "system", "topology" }
+local FILES = { "cluster", "crypto", "held", "holt", "http", "journal", "mqtt", "nats", "node", "redis", "postgres", "schedule",
+  "system", "topology" }
 local LEFT_OUT = { ["holt.exit"] = true, ["holt.run"] = true, ["Node:leave"] = true } -- they end this script
+for name in ("PostgresTransaction:query PostgresTransaction:execute PostgresTransaction:rows PostgresListener:close"):gmatch("%S+") do
+  LEFT_OUT[name] = true -- their objects need a server
+end
 local ENDS = { close = true, destroy = true } -- tried last
 
 local function nothing() end
@@ -42,6 +46,7 @@ local nats = holt.nats { url = "nats://" .. silent:address(), timeout = 0.01 }
 objects.Nats, objects.NatsSubscription = { nats }, { nats:subscribe("a", nothing) }
 objects.NatsFeed = { nats:feed(log, { stream = "S", subject = "a" }) }
 objects.NatsMessage = { setmetatable({ reply = "a" }, nats.message_class) }
+objects.Postgres = { holt.postgres("host=127.0.0.1 port=" .. silent:address():match("%d+$"), { timeout = 0.05 }) }
 objects.RemoteMap = { objects.Map[2] }
 objects.Container = { map, objects.Map[2], queue, objects.Record[1] }
 objects.Shared = { emitter, objects.Counter[1], table.unpack(objects.Container) }

@@ -16,6 +16,8 @@ for name in ([[spawn holt.process.__index.upvalue.kill holt.process.__index.upva
   LEFT_OUT[name] = true
 end
 
+LEFT_OUT["libpq.connect"] = true -- it would reach the default server of this machine
+
 local only = arg[2]
 math.randomseed(tonumber(arg[1]))
 io.stdout:setvbuf("no")
@@ -25,6 +27,7 @@ local MODULES = {
   [""] = core,
   ["wire."] = native("holt.http.wire", "spec", 1),
   ["replies."] = native("holt.redis.replies", "spec", 1),
+  ["libpq."] = native("holt.postgres.libpq", "spec", 1),
   ["nats."] = { line = native("holt.nats.line", "spec", 1) },
   ["curl."] = { multi = native("holt.http.curl", "spec", 1) },
   ["coroutine."] = { resume = coroutine.resume, wrap = coroutine.wrap, close = coroutine.close },
@@ -60,6 +63,7 @@ local function new_objects()
     process = assert(core.spawn({ "true" })), descriptor = select(5, core.fs("open", arg[0])), folder = core.keys_folder("keys"),
     room = core.sim_room(1, 100, 100), multi = multi, transfer = multi:start(1, {}), talk = MODULES["replies."].new(nothing),
     nats_line = MODULES["nats."].line(),
+    sockets = MODULES["libpq."].sockets(), postgres = MODULES["libpq."].connect({ "sslmode" }, { "none" }), -- fails before it connects
     parser = MODULES["wire."].parser(100, 100), framer = MODULES["wire."].framer(100),
   }
   return objects, function()

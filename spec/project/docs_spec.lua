@@ -133,6 +133,7 @@ local ELSEWHERE = {
   ["docs/start/install.md"] = "below",
   ["docs/use/redis.md"] = "spec/collections/redis_spec.lua",
   ["docs/use/remote-map.md"] = "spec/collections/remote_map_spec.lua",
+  ["docs/use/postgres.md"] = "spec/outside/postgres_spec.lua",
   ["docs/use/mqtt.md"] = "spec/outside/mqtt_spec.lua",
   ["docs/use/bridges.md"] = "spec/outside/mqtt_spec.lua",
   ["docs/run/shell.md"] = "below",

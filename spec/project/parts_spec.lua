@@ -13,7 +13,7 @@ describe("a build without the optional libraries", function()
     return folder, shell([[
       mkdir -p "$1/pc"
       for place in $(pkg-config --variable pc_path pkg-config | tr : ' '); do cp "$place"/*.pc "$1/pc" 2>/dev/null || true; done
-      rm -f "$1"/pc/{protobuf,hiredis,libcurl}.pc
+      rm -f "$1"/pc/{protobuf,hiredis,libpq,libcurl}.pc
       PKG_CONFIG_PATH= PKG_CONFIG_LIBDIR=$1/pc cmake -G Ninja -S . -B "$1" -DHOLT_DEVELOP=OFF -DCMAKE_DISABLE_FIND_PACKAGE_protobuf=ON \
         -DLMDB_LIBRARY= -DWSLAY_LIBRARY= "${@:2}"]], folder, ...)
   end
@@ -34,6 +34,7 @@ describe("a build without the optional libraries", function()
       ["holt.node {}:http { listen = '127.0.0.1:0' }"] = "libwslay-dev",
       [("assert(holt.http.request('http://127.0.0.1:%d/'))"):format(nodes.free_port())] = "libcurl4-openssl-dev",
       [("holt.redis { port = %d }"):format(nodes.free_port())] = "libhiredis-dev",
+      ["holt.postgres()"] = "libpq-dev",
       [("assert(assert(holt.node { name = 'keeper', data = %q }):journal('orders'))"):format(folder .. "/old")] = "liblmdb-dev",
     }) do
       result = shell('timeout 20 "$1/holt" run "$2"', folder, nodes.write("use.lua", "local holt = require 'holt' " .. use))

@@ -193,6 +193,7 @@ describe("what the editor shows is what there is:", function()
       return node:remote_map("remote", { store = store })
     end,
     ["holt.Redis"] = function() return holt.redis() end, -- connects on first use
+    ["holt.Postgres"] = function() return holt.postgres() end,
     ["holt.Lock"] = function() return assert(node:lock("l")) end,
     ["holt.Watch"] = function() return (node:map("m"):watch()) end,
     ["holt.Job"] = function()
@@ -298,6 +299,9 @@ describe("what the editor shows is what there is:", function()
     ["holt.SpawnOptions"] = function() holt.process.spawn({ "true" }, { ["?"] = 1 }) end,
     ["holt.MetricOptions"] = function() holt.metric("o", "gauge", { ["?"] = 1 }) end,
     ["holt.RedisOptions"] = function() holt.redis({ ["?"] = 1 }) end,
+    ["holt.PostgresOptions"] = function() holt.postgres({ ["?"] = 1 }) end,
+    ["holt.PostgresTransactionOptions"] = function() holt.postgres():transaction(print, { ["?"] = 1 }) end,
+    ["holt.PostgresListenOptions"] = function() holt.postgres():listen("a", print, { ["?"] = 1 }) end,
   }) do
     it("the options of " .. class, function()
       local there, described = options_by_message(try), {}

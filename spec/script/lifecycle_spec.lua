@@ -5,7 +5,7 @@ local test = require("holt.test")
 local EVENTS = { "sigterm", "close", "reload", "refused", "leader", "stall" }
 
 it("every kind of resource has a row", function()
-  local kinds, rows = {}, { child = true }
+  local kinds, rows = {}, { child = true, postgres = true }
   for _, kind in ipairs(require("holt.script.scope").KINDS) do
     kinds[kind] = true
   end

@@ -230,10 +230,12 @@ RemoteMap.__close = RemoteMap.close
 
 object.finish(RemoteMap, "remote_map", "kind")
 
--- The object that runs operations: an adapter for a Redis client or for the user's functions.
+-- The object that runs operations: an adapter for a client of Redis or PostgreSQL, or for the user's functions.
 local function store_of(self, given, level)
   if redis.is_client(given) then
     return require("holt.collections.remote.redis").new(given)
+  elseif package.loaded["holt.postgres"] and require("holt.postgres").is_client(given) then
+    return require("holt.collections.remote.postgres").new(given)
   elseif given == nil or getmetatable(given) ~= nil and type(given.run) == "function" then
     return given
   end

@@ -15,7 +15,7 @@ local M = {}
 
 ---The kinds of resources.
 M.KINDS = { "node", "handler", "service", "listener", "subscriber", "worker", "job", "schedule", "on_leader", "lock", "watch",
-  "journal handler", "codec", "remote map", "route", "udp", "timer", "task", "child", "hook", "bridge", "mqtt", "nats" }
+  "journal handler", "codec", "remote map", "route", "udp", "timer", "task", "child", "hook", "bridge", "mqtt", "nats", "postgres" }
 
 local MOVES = { preparing = { active = true, closed = true }, active = { draining = true }, draining = { closed = true }, closed = {} }
 local LOOK = 0.01 -- seconds between two checks whether the work of a former run has ended

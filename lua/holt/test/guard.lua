@@ -36,6 +36,9 @@ local function leave()
   if package.loaded["holt.http.client"] then
     require("holt.http.client").release()
   end
+  if package.loaded["holt.postgres.library"] then
+    require("holt.postgres.library").release()
+  end
   program.stop_after(scope.programs)
   if not scope.has_folder then
     folder.remove()

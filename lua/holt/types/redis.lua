@@ -70,7 +70,7 @@ function Redis:close() end
 ---@field atomic? fun(change: fun(kept: string|nil): string) Keep a text with the entries, and change both at one moment.
 
 ---@class holt.RemoteMapOptions
----@field store? holt.Redis|holt.StoreFunctions Where the entries live. Every member that can lead needs it.
+---@field store? holt.Redis|holt.Postgres|holt.StoreFunctions Where the entries live. Every member that can lead needs it.
 ---@field codec? string|table As of a map.
 ---@field key_codec? string|table As of a map.
 ---@field value_codec? string|table As of a map.

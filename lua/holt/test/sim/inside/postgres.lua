@@ -98,7 +98,7 @@ local function connect(keywords, values)
   return self
 end
 
--- A stand-in has no types, so it gets each parameter as the script gave it, in a list of one.
+-- A stand-in has no types, so it gets each parameter as the script gave it, in a list of one. It prepares no statements.
 local function keep_parameters()
   local values = require("holt.postgres.values")
   function values.needs_type()
@@ -107,6 +107,7 @@ local function keep_parameters()
   function values.encode(value)
     return { value }
   end
+  require("holt.postgres.prepared").name_of = function() end
 end
 
 ---@param load_real fun(): table Loads the module in C.

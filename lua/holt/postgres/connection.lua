@@ -1,0 +1,224 @@
+--- One connection: it sends a statement and gathers the answer. One task uses it at a time.
+--
+-- - The deadline comes, the result grows too large, or the client closes: the server is asked to cancel the statement. Its answer says
+--   whether the statement has run. Without an answer within GRACE the connection counts as lost.
+-- - After a request to cancel the connection is spent, because a late request would hit the next statement.
+-- - The task is canceled: the connection stays busy, and `abandon` ends the statement.
+-- @module holt.postgres.connection
+local core = require("holt.core")
+local library = require("holt.postgres.library")
+local values = require("holt.postgres.values")
+
+local M = {}
+
+---Seconds that the server has to confirm a cancellation.
+M.GRACE = 1
+local CANCELS = 2 -- within GRACE: the server ignores a request that overtakes its statement
+
+local SESSION_TAGS = { SET = true, LISTEN = true, PREPARE = true, ["DECLARE CURSOR"] = true }
+
+---@class holt.PostgresAnswer
+---@field deadline number
+---@field room? number Bytes that further rows may take; nil: rows are dropped.
+---@field rows table[] Of the last statement.
+---@field tag? string Of the last statement that has run: "INSERT 0 1".
+---@field types? integer[] Of the parameters.
+---@field decoders? table<string, function> By column.
+---@field failure? table The fields of the server's error.
+---@field problem? string Why a value could not be decoded.
+---@field stop? "timeout"|"too_large"|"closed"|"copy"|"canceled" Why the client gave the statement up.
+---@field cancels integer Requests to cancel that may still be sent.
+---@field lost? string Why the answer is incomplete.
+---@field warning? string The server's last one.
+
+---@class holt.PostgresConnection: holt.PostgresSocket
+---@field label string
+---@field stats? holt.ConnectorStats From the login on.
+---@field answer? holt.PostgresAnswer While it is busy.
+---@field is_writing boolean
+---@field is_spent boolean It takes no further statement.
+---@field is_in_transaction boolean
+---@field is_changed boolean A statement has changed the session.
+---@field used_at number
+---@field prepared? holt.PostgresPrepared
+local Connection = {}
+Connection.__index = Connection
+
+local count = 0
+
+---Whether a command changes its connection beyond its transaction.
+---@param tag? string
+---@return boolean
+function M.changes_session(tag)
+  return SESSION_TAGS[tag] == true
+end
+
+---@param conn any Of libpq; taken.
+---@param label string
+---@return holt.PostgresConnection
+function M.new(conn, label)
+  count = count + 1
+  return setmetatable({ conn = conn, number = count, gate = core.gate(), label = label, used_at = core.now(), is_writing = false,
+    is_spent = false, is_in_transaction = false, is_changed = false }, Connection)
+end
+
+---The login has succeeded.
+---@param stats holt.ConnectorStats
+function Connection:count_in(stats)
+  self.stats, stats.connections, stats.connects = stats, stats.connections + 1, stats.connects + 1
+end
+
+---The server rolls an open transaction back.
+function Connection:close()
+  if self.stats then
+    self.stats.connections = self.stats.connections - 1
+  end
+  self.is_spent, self.stats = true, nil
+  self.conn:close()
+end
+
+Connection.__gc = Connection.close
+
+---Give the running statement up, if there is one. Does not wait.
+---@param reason "too_large"|"closed"|"canceled"
+function Connection:interrupt(reason)
+  local answer = self.answer
+  if answer and not answer.stop then
+    answer.stop, answer.deadline = reason, 0
+    self.gate:open()
+  end
+end
+
+---@param self holt.PostgresConnection
+---@param answer holt.PostgresAnswer
+---@param row table
+---@param bytes integer
+---@param types? table<string, integer>
+local function add_row(self, answer, row, bytes, types)
+  if types then
+    answer.rows, answer.decoders = {}, values.decoders(types)
+  end
+  answer.room = answer.room - bytes
+  if answer.room < 0 then
+    self:interrupt("too_large")
+    answer.rows, answer.room, answer.stop = {}, nil, "too_large" -- also behind a time-out, which a complete answer would overrule
+    return
+  end
+  for name, decode in pairs(answer.decoders) do
+    if row[name] then
+      local value, problem = decode(row[name])
+      row[name], answer.problem = value, answer.problem or problem and ("column '%s': %s"):format(name, problem)
+    end
+  end
+  answer.rows[#answer.rows + 1] = row
+end
+
+-- Wait for more of the answer. False: the server has had its time.
+---@param self holt.PostgresConnection
+---@param answer holt.PostgresAnswer
+---@return boolean
+local function receive(self, answer)
+  if answer.deadline <= core.now() then
+    answer.stop, self.is_spent = answer.stop or "timeout", true
+    if answer.cancels == 0 or not self.conn:cancel() then
+      return false
+    end
+    answer.cancels, answer.deadline = answer.cancels - 1, core.now() + M.GRACE / CANCELS
+  end
+  library.wait(self, self.is_writing and "rw" or "r", answer.deadline)
+  self.is_writing = self.conn:transfer()
+  return true
+end
+
+---@param self holt.PostgresConnection
+---@param answer holt.PostgresAnswer
+---@return string|nil lost
+local function gather(self, answer)
+  local conn = self.conn
+  while true do
+    local kind, first, second, third = conn:next()
+    if kind == "wait" then
+      if not receive(self, answer) then
+        return "the server does not answer"
+      end
+    elseif kind == "row" and answer.room then
+      add_row(self, answer, first, second, third)
+    elseif kind == "done" then
+      answer.tag, self.is_changed = first, self.is_changed or M.changes_session(first)
+      answer.rows = (second or not answer.rows[1]) and answer.rows or {}
+    elseif kind == "end" then
+      self.is_in_transaction, answer.warning = first, second
+      return nil
+    elseif kind == "types" then
+      answer.types = first
+    elseif kind == "error" and first.severity == "ERROR" then
+      answer.failure = answer.failure or first
+    elseif kind == "error" then -- the server ends the session, perhaps behind a commit
+      return first.message
+    elseif kind == "copy" then
+      answer.stop = "copy"
+      return "COPY has begun"
+    elseif kind == "lost" then
+      return conn:problem():match("[^\n]+") or "the connection has ended"
+    end
+  end
+end
+
+---@param self holt.PostgresConnection
+---@param answer holt.PostgresAnswer
+---@return holt.PostgresAnswer
+local function finish(self, answer)
+  self.answer = answer
+  answer.lost = gather(self, answer)
+  self.answer, self.used_at = nil, core.now()
+  if answer.lost and self.stats then
+    self.is_spent, self.stats.failures = true, self.stats.failures + 1
+  end
+  return answer
+end
+
+---Run a statement.
+---@param sql string
+---@param deadline number
+---@param room? number Bytes that its rows may take; nil: they are dropped.
+---@param texts? (string|false)[] Its parameters. Without them the text may have several statements.
+---@param is_binary? table<integer, true>
+---@param name? string Under which it is prepared.
+---@return holt.PostgresAnswer
+function Connection:run(sql, deadline, room, texts, is_binary, name)
+  self.is_writing = self.conn:send(sql, texts, is_binary, name)
+  return finish(self, { deadline = deadline, room = room, rows = {}, cancels = CANCELS })
+end
+
+---Ask for the types of a statement's parameters. Nothing runs.
+---@param sql string
+---@param deadline number
+---@param name? string The server keeps it as a prepared statement.
+---@return holt.PostgresAnswer
+function Connection:describe(sql, deadline, name)
+  self.is_writing = self.conn:describe(sql, name)
+  return finish(self, { deadline = deadline, rows = {}, cancels = CANCELS })
+end
+
+---Run a statement that needs no cancellation, such as the empty one.
+---@param sql string
+---@param deadline number
+---@return boolean has_run
+function Connection:try(sql, deadline)
+  self.is_writing = self.conn:send(sql)
+  local answer = finish(self, { deadline = deadline, rows = {}, cancels = 0 })
+  return not (answer.lost or answer.failure or self.is_spent)
+end
+
+---Cancel the statement of a task that has left, and close. Waits for GRACE at most.
+function Connection:abandon()
+  local answer = self.answer
+  if answer then
+    answer.room = nil
+    self:interrupt("canceled")
+    finish(self, answer)
+  end
+  self:close()
+end
+
+return M

@@ -1,0 +1,159 @@
+--- A client of PostgreSQL: `holt.postgres(url)`, `db:query("select …", …)`. It is also the store of a remote map.
+-- lua/holt/types/postgres.lua describes its methods.
+-- @module holt.postgres
+local connections = require("holt.postgres.connection")
+local core = require("holt.core")
+local listeners = require("holt.postgres.listener")
+local options = require("holt.util.options")
+local pools = require("holt.postgres.pool")
+local scope = require("holt.script.scope")
+local settings = require("holt.connector.settings")
+local statement = require("holt.postgres.statement")
+local stats = require("holt.connector.stats")
+local targets = require("holt.postgres.target")
+local transaction = require("holt.postgres.transaction")
+
+local M = {}
+
+local WHAT = "holt.postgres"
+local RULES = settings.rules({
+  pool = { "integer", min = 1, max = 1000 },
+  max_waiting = { "integer", min = 1 },
+  max_bytes = { "integer", min = 1 },
+  prepare = { "boolean" },
+})
+local POOL, MAX_WAITING, TIMEOUT, MAX_BYTES = 10, 10000, 10, 64 * 1024 * 1024
+local LOOK = 0.01 -- seconds between two checks for statements under way, at a stop
+
+---@class holt.Postgres
+---@field package pool holt.PostgresPool
+---@field package listeners table<holt.PostgresListener, true>
+local Postgres = {}
+Postgres.__index = Postgres
+
+---@param self holt.Postgres
+---@param first any
+---@param ... any
+---@return any ...
+local function counted(self, first, ...)
+  if first == nil then
+    self.pool.stats.errors = self.pool.stats.errors + 1
+  end
+  return first, ...
+end
+
+---@param pool holt.PostgresPool
+---@param call holt.PostgresCall
+---@return holt.PostgresAnswer|nil
+---@return holt.Error? err
+local function run(pool, call)
+  transaction.check_outside(pool)
+  local lease <close> = pool:lease()
+  while true do
+    local connection, refusal = lease:acquire(call.deadline, call.timeout)
+    if not connection then
+      return nil, refusal
+    end
+    local answer, err = statement.run(pool, connection, call, true)
+    if answer and connection.is_in_transaction then
+      return pool:fail("invalid", "the statement left a transaction open, which is rolled back; use db:transaction")
+    elseif answer and connections.changes_session(answer.tag) then
+      return pool:fail("invalid", ("%s would hold for one connection of the pool only, and is undone; use db:transaction, db:listen, or "
+        .. "options=-c… in the URL"):format(answer.tag))
+    elseif call.is_sent or not (err and err.code == "connection_reset") then
+      return answer, err
+    end
+  end
+end
+
+statement.add_methods(Postgres, "db", function(self, call)
+  return counted(self, run(self.pool, call))
+end)
+
+function Postgres:transaction(f, opts)
+  return counted(self, transaction.run(self.pool, f, opts))
+end
+
+function Postgres:listen(channels, f, opts)
+  return counted(self, listeners.new(self.pool, self.listeners, channels, f, opts))
+end
+
+function Postgres:status()
+  local pool, count = self.pool, 0
+  for _ in pairs(self.listeners) do
+    count = count + 1
+  end
+  return { connections = pool.count, idle = #pool.idle, waiting = pool.waiting, listeners = count, closed = pool.is_closed or false,
+    error = pool.problem }
+end
+
+function Postgres:close()
+  if self.pool.is_closed then
+    return false
+  end
+  self.pool:close()
+  for listener in pairs(self.listeners) do
+    listener:close()
+  end
+  scope.remove(self)
+  return true
+end
+
+Postgres.__close = Postgres.close
+
+function Postgres:__tostring()
+  return self.pool.target.label
+end
+
+options.check_self(Postgres, "db", "query execute transaction listen status close")
+
+---@param pool holt.PostgresPool
+local function await_statements(pool)
+  local deadline = core.now() + connections.GRACE
+  while pool.count > #pool.idle and core.now() < deadline do
+    core.sleep(LOOK)
+  end
+end
+
+local CLIENT ---@type holt.ResourceKind
+CLIENT = scope.kind({
+  name = "postgres",
+  close = function(self, reason)
+    if reason == "stop" then -- the work has ended; a background task gets a moment, and then its statement is canceled
+      await_statements(self.pool)
+      self:close()
+      await_statements(self.pool)
+    else -- holt.stash or a module may keep the client, and it connects again
+      scope.add_to(scope.process, CLIENT, self)
+      await_statements(self.pool)
+      self.pool:trim()
+    end
+  end,
+})
+
+---Whether a value is a client.
+---@param value any
+---@return boolean
+function M.is_client(value)
+  return getmetatable(value) == Postgres
+end
+
+---Create a client; it connects on first use.
+---@param url? string|holt.PostgresOptions
+---@param opts? holt.PostgresOptions
+---@return holt.Postgres
+function M.new(url, opts)
+  local given = settings.check(WHAT, RULES, url, opts)
+  local target, problem = targets.new(given)
+  if not target then
+    error(("%s: %s"):format(WHAT, problem), options.script_level())
+  end
+  local pool = pools.new(target, stats.of("postgres", given.name or target.label:match(" (.*)")), { size = given.pool or POOL,
+    max_waiting = given.max_waiting or MAX_WAITING, timeout = given.timeout or TIMEOUT, max_bytes = given.max_bytes or MAX_BYTES,
+    prepare = given.prepare ~= false })
+  local self = setmetatable({ pool = pool, listeners = {} }, Postgres)
+  scope.add(CLIENT, self)
+  return self
+end
+
+return M

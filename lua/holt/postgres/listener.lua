@@ -1,0 +1,232 @@
+--- `db:listen(channels, f)`: a connection of its own, and a task that hands each notification to `f`, one at a time.
+--
+-- - While `f` runs the connection is not read, so notifications wait in the server's queue, and the client drops none.
+-- - The connection is lost, or silent to a ping: the task connects again with back-off, listens again, and calls `on_gap`.
+-- - A reload: the listener of the new run takes over the line of its predecessor, so that no notification is lost or handled twice.
+-- @module holt.postgres.listener
+local backoff = require("holt.connector.backoff")
+local core = require("holt.core")
+local dial = require("holt.postgres.dial")
+local errors = require("holt.errors")
+local library = require("holt.postgres.library")
+local options = require("holt.util.options")
+local scope = require("holt.script.scope")
+local spawn = require("holt.script.spawn")
+local values = require("holt.postgres.values")
+
+local M = {}
+
+local RULES = { on_gap = { "function" } }
+local CHANNEL_BYTES_MAX = 63 -- the server cuts longer names
+
+---A connection that listens, and its task. It may outlive the listener that opened it.
+---@class holt.PostgresLine
+---@field owner holt.PostgresListener
+---@field task holt.Task
+---@field decided holt.Gate Opens when it listens for the first time, is refused, or ends.
+---@field has_listened? boolean
+---@field problem? holt.Error
+---@field connection? holt.PostgresConnection
+
+---@class holt.PostgresListener
+---@field package pool holt.PostgresPool
+---@field package siblings table<holt.PostgresListener, true> The open listeners of its client.
+---@field package sql string
+---@field package f function
+---@field package on_gap? function
+---@field package spawner holt.Spawner
+---@field package active holt.Gate Opens when its scope is active.
+---@field package line? holt.PostgresLine
+---@field package is_heir? boolean It gets its line from its predecessor, when its scope becomes active.
+local Listener = {}
+Listener.__index = Listener
+
+-- Run a handler as work of the listener's scope, and wait for its end. What it raises becomes an `error` event.
+---@param spawner holt.Spawner
+---@param f function
+---@param ... any
+local function handle(spawner, f, ...)
+  local gate = core.gate()
+  core.name_task(core.go(function(...)
+    local ending <close> = setmetatable({}, { __close = function() gate:open() end }) -- luacheck: ignore 211
+    spawn.run(spawner, f, ...)
+  end, ...), "task", f)
+  gate:wait()
+end
+
+-- Returns when the connection is lost.
+---@param line holt.PostgresLine
+---@param connection holt.PostgresConnection
+local function hear(line, connection)
+  while true do
+    local channel, payload = connection.conn:notification()
+    local owner = line.owner
+    local timeout, stats = owner.pool.timeout, owner.pool.stats
+    if channel then
+      stats.received = stats.received + 1
+      handle(owner.spawner, owner.f, payload, channel)
+    elseif channel == nil or connection.is_spent then
+      return
+    elseif library.wait(connection, "r", core.now() + timeout) then
+      connection.conn:transfer()
+    elseif not connection:try("", core.now() + timeout) then
+      connection.is_spent = true
+    end
+  end
+end
+
+---@param line holt.PostgresLine
+---@return holt.PostgresConnection|nil
+---@return boolean? is_final
+local function connect(line)
+  local pool = line.owner.pool
+  local connection, err, is_final = dial.connect(pool.target, pool.stats)
+  line.connection, line.problem = connection, err
+  if not connection then
+    return nil, is_final
+  end
+  local answer = connection:run(line.owner.sql, core.now() + pool.timeout)
+  if not (answer.failure or connection.is_spent) then
+    return connection
+  end
+  connection:close()
+  line.problem = answer.failure and errors.new("remote_error", answer.failure.message)
+    or errors.new("connection_reset", answer.lost or "the server does not answer")
+  return nil, answer.failure ~= nil
+end
+
+---@param line holt.PostgresLine
+---@param has_gap boolean
+local function follow(line, has_gap)
+  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+    if line.connection then
+      line.connection:close()
+    end
+  end })
+  local pauses, label, told = backoff.new(), line.owner.pool.target.label, nil
+  while true do
+    local connection, is_final = connect(line)
+    if connection then
+      line.has_listened, told = true, nil
+      line.decided:open()
+      pauses:reset()
+      core.sleep(0) -- `listen` returns first
+      line.owner.active:wait()
+      if has_gap and line.owner.on_gap then
+        handle(line.owner.spawner, line.owner.on_gap)
+      end
+      hear(line, connection)
+      connection:close()
+      has_gap = true
+      core.log("warn", ("%s: a listener has lost its connection, and misses notifications until it has a new one"):format(label))
+    elseif is_final and not has_gap then
+      return line.decided:open()
+    elseif has_gap and line.problem and line.problem.code ~= told then
+      told = line.problem.code
+      core.log("warn", ("%s: a listener cannot connect, and tries on: %s"):format(label, line.problem.message))
+    end
+    core.sleep(pauses:next_delay())
+  end
+end
+
+---@param self holt.PostgresListener
+---@param has_gap boolean
+---@return holt.PostgresLine
+local function open_line(self, has_gap)
+  local line = { owner = self, decided = core.gate() }
+  self.line, line.task = line, core.go(follow, line, has_gap)
+  return line
+end
+
+---@param self holt.PostgresListener
+---@return holt.PostgresListener|nil predecessor One that listens.
+local function former_of(self)
+  for _, entry in ipairs(scope.formers(self)) do
+    if entry.resource.line and entry.resource.line.has_listened then
+      return entry.resource
+    end
+  end
+end
+
+---@return boolean
+function Listener:close()
+  local was_open = self.siblings[self] ~= nil
+  if self.line then
+    self.line.task:cancel()
+    self.line.decided:open()
+  end
+  self.line, self.siblings[self] = nil, nil
+  scope.remove(self)
+  return was_open
+end
+
+Listener.__close = Listener.close
+options.check_self(Listener, "listener", "close")
+
+local LISTENER = scope.kind({
+  name = "postgres",
+  start = function(self)
+    local former = not self.line and former_of(self)
+    if former and former.line then
+      self.line, former.line.owner, former.line = former.line, self, nil
+    elseif not self.line and self.is_heir then -- the predecessor has closed meanwhile
+      open_line(self, true)
+    end
+    self.active:open()
+  end,
+  drain = Listener.close,
+})
+
+---@param channels string|string[]
+---@return string sql
+local function sql_of(channels)
+  local parts = {}
+  for i, name in ipairs(type(channels) == "table" and channels or { channels }) do
+    if type(name) ~= "string" or name == "" or #name > CHANNEL_BYTES_MAX or values.text_problem(name) then
+      error(("db:listen: the name of a channel is a text of 1 to %d bytes"):format(CHANNEL_BYTES_MAX), options.script_level())
+    end
+    parts[i] = ('LISTEN "%s"'):format(name:gsub('"', '""'))
+  end
+  if not parts[1] then
+    error("db:listen: expected the name of a channel, or a list of names", options.script_level())
+  end
+  return table.concat(parts, ";")
+end
+
+---@param pool holt.PostgresPool
+---@param siblings table<holt.PostgresListener, true>
+---@param channels string|string[]
+---@param f function
+---@param given? holt.PostgresListenOptions
+---@return holt.PostgresListener|nil
+---@return holt.Error? err
+function M.new(pool, siblings, channels, f, given)
+  local sql = sql_of(channels)
+  if type(f) ~= "function" then
+    error(("db:listen: the handler must be a function, got %s"):format(type(f)), options.script_level())
+  end
+  local self = setmetatable({ pool = pool, siblings = siblings, sql = sql, f = f, active = core.gate(),
+    on_gap = options.check("db:listen", given, RULES).on_gap, spawner = { what = "listener", owner = scope.current() or scope.process },
+  }, Listener)
+  local attempt <close> = setmetatable({ self }, { __close = function(left) return left[1] and self:close() end })
+  if not pool.is_closed then
+    siblings[self] = true
+    local key = ("%s\0%s\0%s"):format(pool.target.label, pool.target.keywords.user, sql)
+    self.is_heir = scope.add(LISTENER, self, nil, key).state == "preparing" and former_of(self) ~= nil
+  end
+  local line = siblings[self] and not self.is_heir and (self.line or open_line(self, false))
+  if line then
+    line.decided:wait(pool.timeout)
+  end
+  if not siblings[self] then
+    core.sleep(0)
+    return pool:fail("closed", pool.is_closed and "this client is closed" or "this script is ending, and takes nothing new")
+  elseif line and not line.has_listened then
+    local problem = line.problem or { code = "timeout", message = ("no connection within %g s"):format(pool.timeout) }
+    return pool:fail(problem.code, "cannot listen: " .. problem.message)
+  end
+  attempt[1] = nil
+  return self
+end
+
+return M

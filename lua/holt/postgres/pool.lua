@@ -1,0 +1,253 @@
+--- The connections of one client. A task holds one by a lease; tasks wait for one in the order in which they came.
+--
+-- - While tasks wait and the pool has room, one task opens connections, one after the other, with back-off.
+-- - A connection is checked before each use, so that a statement is not sent into one that the server has closed.
+-- - A connection that comes back busy, spent or within a transaction is closed.
+-- @module holt.postgres.pool
+local backoff = require("holt.connector.backoff")
+local core = require("holt.core")
+local dial = require("holt.postgres.dial")
+local errors = require("holt.errors")
+
+local M = {}
+
+local TRUSTED = 1 -- seconds after its last answer in which a connection is used without a round trip
+local PING_TIMEOUT = 2
+
+---@class holt.PostgresLimits
+---@field size integer
+---@field max_waiting integer
+---@field timeout number
+---@field max_bytes integer
+---@field prepare boolean
+
+---@class holt.PostgresPool: holt.PostgresLimits
+---@field target holt.PostgresTarget
+---@field stats holt.ConnectorStats
+---@field connections table<holt.PostgresConnection, true> All that are open.
+---@field count integer Of these.
+---@field idle holt.PostgresConnection[] The one that was used last is last.
+---@field queue table<integer, holt.PostgresLease> From `first` to `last`; some have stopped waiting.
+---@field first integer
+---@field last integer
+---@field waiting integer
+---@field backoff holt.Backoff
+---@field dialer? holt.Task
+---@field problem? holt.Error Why the last attempt to connect failed.
+---@field is_closed? boolean
+---@field types table<string, holt.PostgresType[]> Of parameters, by statement.
+---@field types_count integer
+---@field types_at number
+local Pool = {}
+Pool.__index = Pool
+
+---@class holt.PostgresLease
+---@field pool holt.PostgresPool
+---@field connection? holt.PostgresConnection
+---@field gate? holt.Gate While it waits.
+---@field refusal? holt.Error
+local Lease = {}
+Lease.__index = Lease
+
+---@param target holt.PostgresTarget
+---@param stats holt.ConnectorStats
+---@param limits holt.PostgresLimits
+---@return holt.PostgresPool
+function M.new(target, stats, limits)
+  return setmetatable({ target = target, stats = stats, size = limits.size, max_waiting = limits.max_waiting, timeout = limits.timeout,
+    max_bytes = limits.max_bytes, prepare = limits.prepare, connections = {}, count = 0, idle = {}, queue = {}, first = 1, last = 0,
+    waiting = 0, backoff = backoff.new(), types = {}, types_count = 0, types_at = core.now() }, Pool)
+end
+
+---@param code string
+---@param text string
+---@param fields? table
+---@return nil
+---@return holt.Error
+function Pool:fail(code, text, fields)
+  return errors.fail(code, ("%s: %s"):format(self.target.label, text), fields)
+end
+
+---@param self holt.PostgresPool
+---@param lease holt.PostgresLease
+local function end_wait(self, lease)
+  if lease.gate then
+    lease.gate:open()
+    lease.gate, self.waiting = nil, self.waiting - 1
+  end
+  while self.first <= self.last and not self.queue[self.first].gate do
+    self.queue[self.first], self.first = nil, self.first + 1
+  end
+end
+
+---@param self holt.PostgresPool
+---@param refusal holt.Error
+local function refuse_all(self, refusal)
+  while self.waiting > 0 do
+    self.queue[self.first].refusal = refusal
+    end_wait(self, self.queue[self.first])
+  end
+end
+
+---@param self holt.PostgresPool
+---@param connection holt.PostgresConnection
+local function offer(self, connection)
+  local lease = self.queue[self.first]
+  if lease then
+    lease.connection = connection
+    end_wait(self, lease)
+  else
+    self.idle[#self.idle + 1] = connection
+  end
+end
+
+---@param self holt.PostgresPool
+local function grow(self)
+  local ending <close> = setmetatable({}, { __close = function() self.dialer = nil end }) -- luacheck: ignore 211
+  while self.waiting > 0 and self.count < self.size do
+    local connection, err, is_final = dial.connect(self.target, self.stats)
+    self.problem = err
+    if connection then
+      self.backoff:reset()
+      self.connections[connection], self.count = true, self.count + 1
+      offer(self, connection)
+    elseif err and is_final and self.count == 0 then
+      refuse_all(self, err)
+    else
+      core.sleep(self.backoff:next_delay())
+    end
+  end
+end
+
+---@param self holt.PostgresPool
+local function grow_if_needed(self)
+  if self.waiting > 0 and self.count < self.size and not self.dialer then
+    self.dialer = core.go(grow, self)
+  end
+end
+
+---@param self holt.PostgresPool
+---@param connection holt.PostgresConnection
+local function discard(self, connection)
+  connection:abandon()
+  self.connections[connection], self.count = nil, self.count - 1
+  grow_if_needed(self)
+end
+
+---Close the connections that no task uses.
+function Pool:trim()
+  while self.idle[1] do
+    discard(self, table.remove(self.idle))
+  end
+end
+
+---Refuse the tasks that wait, and cancel the statements under way. Does not wait.
+function Pool:close()
+  self.is_closed = true
+  refuse_all(self, errors.new("closed", "this client is closed"))
+  if self.dialer then
+    self.dialer:cancel()
+  end
+  self:trim()
+  for connection in pairs(self.connections) do
+    if connection.answer then
+      connection:interrupt("closed")
+    else
+      connection:close()
+    end
+  end
+end
+
+---A lease without a connection yet. Keep it in a `<close>` variable.
+---@return holt.PostgresLease
+function Pool:lease()
+  self.stats.waiting = self.stats.waiting + 1
+  return setmetatable({ pool = self }, Lease)
+end
+
+-- Does not wait.
+---@param self holt.PostgresLease
+local function release(self)
+  local pool, connection = self.pool, self.connection
+  self.connection = nil
+  if not connection then
+    end_wait(pool, self)
+  elseif connection.answer then
+    core.go(discard, pool, connection)
+  elseif connection.is_spent or connection.is_in_transaction or pool.is_closed then
+    discard(pool, connection)
+  else
+    offer(pool, connection)
+  end
+end
+
+function Lease:__close()
+  self.pool.stats.waiting = self.pool.stats.waiting - 1
+  release(self)
+end
+
+---@param self holt.PostgresLease
+---@param deadline number
+local function wait(self, deadline)
+  local pool, gate = self.pool, core.gate()
+  self.gate, pool.waiting, pool.last = gate, pool.waiting + 1, pool.last + 1
+  pool.queue[pool.last] = self
+  grow_if_needed(pool)
+  gate:wait(math.max(0, deadline - core.now()))
+  end_wait(pool, self)
+end
+
+-- A server that restarts closes its connections. A machine that restarts does not: only a round trip shows that.
+---@param pool holt.PostgresPool
+---@param connection holt.PostgresConnection
+---@param deadline number
+---@return boolean
+local function check(pool, connection, deadline)
+  if connection.is_spent or not connection.conn:is_quiet() then
+    connection.is_spent = true
+  elseif connection.is_changed or core.now() - connection.used_at > TRUSTED then
+    if not connection:try(connection.is_changed and "DISCARD ALL" or "", math.min(deadline, core.now() + PING_TIMEOUT)) then
+      connection.is_spent = true
+      pool:trim() -- the other idle ones are older
+    end
+    connection.prepared = not connection.is_changed and connection.prepared or nil
+    connection.is_changed = false
+  end
+  return not connection.is_spent
+end
+
+---Get a connection, in place of the one that it holds.
+---@param deadline number
+---@param timeout number For the message.
+---@return holt.PostgresConnection|nil
+---@return holt.Error? err
+function Lease:acquire(deadline, timeout)
+  local pool = self.pool
+  while true do
+    release(self)
+    local problem = self.refusal or pool.problem
+    if pool.is_closed then
+      core.sleep(0) -- a loop around the call must not hold the process
+      return pool:fail("closed", "this client is closed")
+    elseif self.refusal then
+      return pool:fail(self.refusal.code, self.refusal.message, { sqlstate = self.refusal.sqlstate })
+    elseif core.now() >= deadline and problem then
+      return pool:fail(problem.code, ("no connection within %g s, and nothing was sent: %s"):format(timeout, problem.message))
+    elseif core.now() >= deadline then
+      local why = pool.count < pool.size and "the server does not answer" or ("all %d are in use (option 'pool')"):format(pool.size)
+      return pool:fail("timeout", ("no connection within %g s, and nothing was sent: %s"):format(timeout, why))
+    elseif pool.idle[1] then
+      self.connection = table.remove(pool.idle)
+    elseif pool.waiting >= pool.max_waiting then
+      core.sleep(0)
+      return pool:fail("busy", ("%d calls wait for a connection (option 'max_waiting'); nothing was sent"):format(pool.max_waiting))
+    else
+      wait(self, deadline)
+    end
+    if self.connection and core.now() < deadline and check(pool, self.connection, deadline) then
+      return self.connection
+    end
+  end
+end
+
+return M

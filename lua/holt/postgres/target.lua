@@ -1,0 +1,124 @@
+--- Where a client connects to: its URL and options as the keywords of libpq, and its hosts one by one.
+-- @module holt.postgres.target
+local authorities = require("holt.connector.authorities")
+local library = require("holt.postgres.library")
+local url = require("holt.connector.url")
+
+local M = {}
+
+local ESCAPES = "in a URL, write the characters / @ % of a user or a password as %2F %40 %25"
+local ATTEMPT_ONLY_HOST, ATTEMPT_EACH_HOST = 10, 3 -- seconds
+
+---@class holt.PostgresHost
+---@field name string A name, an address, or the folder of a Unix socket; "" is libpq's default folder.
+---@field address? string From `hostaddr`.
+---@field port string
+
+---@class holt.PostgresTarget
+---@field label string "postgres HOST:PORT/DATABASE", for messages.
+---@field keywords table<string, string> For every host.
+---@field hosts holt.PostgresHost[]
+---@field passes string[] The values of `target_session_attrs` with which all hosts are tried.
+---@field attempt number Seconds for one address.
+---@field password? holt.PasswordSource
+---@field tls_name? string
+
+---@param text? string
+---@return string[]
+local function split(text)
+  local list = {}
+  for item in ((text or "") .. ","):gmatch("([^,]*),") do
+    list[#list + 1] = item
+  end
+  return list
+end
+
+---@param text string
+---@return table<string, string>|nil keywords
+---@return string? problem
+local function parse(text)
+  if text:find("\0", 1, true) then
+    return nil, "the URL has a zero byte"
+  elseif text:find("://[^/@]*/[^?]*@") or text:find("://[^/@]*@[^/?]*@") then -- libpq would take a part of the password for a host
+    return nil, ESCAPES
+  end
+  local keywords, problem = library.libpq().parse(text:match("^%s*(.*%S)") or "")
+  if keywords then
+    return keywords
+  end
+  local parameter = problem:match('^invalid URI query parameter: "([%w_]+)"')
+  return nil, parameter and ("libpq knows no parameter '%s'"):format(parameter)
+    or ("this is no URL like postgres://user@host:5432/database (%s); %s"):format(problem:gsub('".*"', "…"):match("[^\n]*"), ESCAPES)
+end
+
+---@param keywords table<string, string>
+---@param defaults table<string, string>
+---@return holt.PostgresHost[]|nil
+---@return string? problem
+local function hosts_of(keywords, defaults)
+  local names, ports = split(keywords.host or defaults.host), split(keywords.port or defaults.port)
+  local addresses, hosts = split(keywords.hostaddr or defaults.hostaddr), {}
+  for i = 1, math.max(#names, #addresses) do
+    local port = (ports[#ports > 1 and i or 1] or ""):match(".+") or "5432"
+    if not port:find("^%d+$") or tonumber(port) < 1 or tonumber(port) > 65535 then
+      return nil, "a port is a number from 1 to 65535"
+    end
+    local address = (addresses[i] or ""):match(".+")
+    hosts[i] = { name = (names[i] or ""):match(".+") or address or "", address = address, port = port }
+  end
+  return hosts
+end
+
+---@param keywords table<string, string>
+---@param tls? holt.ClientTls|false
+local function add_tls(keywords, tls)
+  if tls == false then
+    keywords.sslmode = "disable"
+  elseif tls and tls.verify == false then
+    keywords.sslmode, keywords.sslrootcert = "require", "/nonexistent" -- libpq verifies whenever it finds authorities
+  elseif tls then
+    keywords.sslmode, keywords.sslrootcert = "verify-full", tls.authority or keywords.sslrootcert or authorities.of_system()
+  end
+  if tls and tls.keys then
+    keywords.sslcert, keywords.sslkey = tls.keys, tls.keys
+  end
+end
+
+---@param settings table The checked options.
+---@return holt.PostgresTarget|nil
+---@return string? problem It quotes no password.
+function M.new(settings)
+  local keywords, problem = parse(settings.url or "")
+  if not keywords then
+    return nil, problem
+  elseif keywords.service or os.getenv("PGSERVICE") then
+    return nil, "a connection service (service=, PGSERVICE) is not supported: name the host in the URL"
+  end
+  local defaults = library.libpq().parse() or {}
+  local hosts, wrong = hosts_of(keywords, defaults)
+  if not hosts then
+    return nil, wrong
+  end
+  add_tls(keywords, settings.tls)
+  keywords.user = settings.user or keywords.user
+  keywords.client_encoding, keywords.fallback_application_name = "UTF8", "holt"
+  keywords.gssencmode = keywords.gssencmode or os.getenv("PGGSSENCMODE") or "disable" -- Kerberos blocks
+  keywords.sslpassword = keywords.sslpassword or "-" -- without one OpenSSL asks at the terminal
+  local places = {}
+  for i, host in ipairs(hosts) do
+    places[i] = url.address(host.name, tonumber(host.port) --[[@as integer]])
+  end
+  local wanted = keywords.target_session_attrs or defaults.target_session_attrs or "any"
+  local attempt = tonumber(keywords.connect_timeout or defaults.connect_timeout or "") or 0
+  return {
+    label = ("postgres %s/%s"):format(table.concat(places, ","), keywords.dbname or defaults.dbname or ""),
+    keywords = keywords,
+    hosts = hosts,
+    passes = wanted == "prefer-standby" and { "standby", "any" } or { wanted },
+    attempt = attempt > 0 and attempt or hosts[2] and ATTEMPT_EACH_HOST or ATTEMPT_ONLY_HOST,
+    password = settings.password,
+    tls_name = settings.tls and settings.tls.name or nil,
+  }
+end
+
+return M

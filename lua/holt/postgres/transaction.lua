@@ -1,0 +1,197 @@
+--- `db:transaction(f)`: one task holds one connection from BEGIN to COMMIT.
+--
+-- - BEGIN meets a lost connection: nothing has happened, so it takes another.
+-- - A statement fails: the transaction can only roll back, also if `f` ignores the error.
+-- - The connection is lost: the server rolls back. During COMMIT the outcome is `unknown`.
+-- - The task is canceled: its lease closes the connection, and the server rolls back.
+-- @module holt.postgres.transaction
+local core = require("holt.core")
+local options = require("holt.util.options")
+local statement = require("holt.postgres.statement")
+
+local M = {}
+
+local RULES = {
+  isolation = { "string", values = { "read committed", "repeatable read", "serializable" } },
+  read_only = { "boolean" },
+}
+local BATCH = 1000 -- rows of one FETCH
+local ENDS = { commit = true, ["end"] = true, abort = true }
+
+---@class holt.PostgresTransaction
+---@field package pool holt.PostgresPool
+---@field package connection? holt.PostgresConnection Until it has ended.
+---@field package task? lightuserdata
+---@field package failure? holt.Error Why it cannot commit.
+---@field package cursors integer
+local Transaction = {}
+Transaction.__index = Transaction
+
+local open = {} ---@type table<any, table<holt.PostgresPool, true>> The pools in which a task has a transaction, by task.
+
+---Raises if the running task has a transaction in this pool: its statement would run outside, and might wait for it forever.
+---@param pool holt.PostgresPool
+function M.check_outside(pool)
+  local pools = open[core.current() or M]
+  if pools and pools[pool] then
+    error("within db:transaction use its argument, as in tx:query(…); db would run outside the transaction", options.script_level())
+  end
+end
+
+---@param self holt.PostgresTransaction
+---@param call holt.PostgresCall
+---@param is_commit? boolean
+---@return holt.PostgresAnswer|nil
+---@return holt.Error? err
+local function send(self, call, is_commit)
+  local pool, connection = self.pool, self.connection
+  if not connection then
+    error("this transaction has ended: use tx only within the function of db:transaction", options.script_level())
+  elseif core.current() ~= self.task then
+    error("a transaction belongs to the task that began it", options.script_level())
+  elseif pool.is_closed then
+    return pool:fail("closed", "this client is closed; the transaction is rolled back")
+  elseif connection.is_spent or connection.answer or not connection.is_in_transaction then
+    if self.failure then
+      return nil, self.failure
+    end
+    return pool:fail(connection.answer and "canceled" or "timeout", "a statement was given up; the transaction is rolled back")
+  end
+  -- COMMIT into a connection that is known to be closed would be `unknown` without need.
+  if is_commit and not connection.conn:is_quiet() and not connection:try("", call.deadline) then
+    return pool:fail("connection_reset", "the connection is lost; the transaction is rolled back")
+  end
+  return statement.run(pool, connection, call, is_commit or false)
+end
+
+---@param self holt.PostgresTransaction
+---@param call holt.PostgresCall
+---@return holt.PostgresAnswer|nil
+---@return holt.Error? err
+local function run(self, call)
+  local advice = "a transaction ends when its function returns: it commits, or rolls back after `return nil, err`"
+  if ENDS[call.sql:match("^%s*(%a*)"):lower()] then
+    error(advice, options.script_level())
+  end
+  local answer, err = send(self, call)
+  if answer and self.connection and not self.connection.is_in_transaction then
+    answer, err = self.pool:fail("invalid", "this statement has ended the transaction; " .. advice)
+  end
+  if answer and answer.tag == "ROLLBACK" then -- to a savepoint
+    self.failure = nil
+  else
+    self.failure = self.failure or err
+  end
+  return answer, err
+end
+
+statement.add_methods(Transaction, "tx", run)
+
+---@param sql string|holt.PostgresStatement
+---@param ... any
+---@return fun(): table|nil
+function Transaction:rows(sql, ...)
+  local call = statement.new("tx:rows", self.pool, sql, ...)
+  local batch, rows, at = call.batch or BATCH, {}, 0
+  self.cursors = self.cursors + 1
+  local cursor = "holt_" .. self.cursors
+  local function ask(text, parameters)
+    local answer, err = run(self, { sql = text, parameters = parameters or { n = 0 }, timeout = call.timeout,
+      deadline = core.now() + call.timeout, max_bytes = call.max_bytes })
+    return answer and answer.rows or error(err, 0)
+  end
+  ask(("DECLARE %s NO SCROLL CURSOR FOR %s"):format(cursor, call.sql), call.parameters)
+  local is_open = true
+  return function()
+    if at == #rows and is_open then
+      rows, at = ask(("FETCH %d FROM %s"):format(batch, cursor)), 0
+      is_open = #rows == batch
+      if not is_open then
+        ask("CLOSE " .. cursor)
+      end
+    end
+    at = at + 1
+    return rows[at]
+  end
+end
+
+options.check_self(Transaction, "tx", "query execute rows")
+
+function Transaction:__close()
+  local task = self.task or M
+  self.connection, open[task][self.pool] = nil, nil
+  open[task] = next(open[task]) and open[task] or nil
+end
+
+---@param lease holt.PostgresLease
+---@param opts holt.PostgresTransactionOptions
+---@return holt.PostgresConnection|nil
+---@return holt.Error? err
+local function begin(lease, opts)
+  local sql = ("BEGIN%s%s"):format(opts.isolation and " ISOLATION LEVEL " .. opts.isolation or "", opts.read_only and " READ ONLY" or "")
+  local call = statement.new("db:transaction", lease.pool, sql)
+  while true do
+    local connection, refusal = lease:acquire(call.deadline, call.timeout)
+    if not connection then
+      return nil, refusal
+    end
+    local answer, err = statement.run(lease.pool, connection, call, false)
+    if not connection.is_spent then
+      return answer and connection, err
+    end
+  end
+end
+
+-- End it as the outcome of `f` demands.
+---@param self holt.PostgresTransaction
+---@param connection holt.PostgresConnection
+---@param has_returned boolean
+---@param ... any The results of `f`, or what it raised.
+---@return any ...
+local function finish(self, connection, has_returned, ...)
+  local first, second = ...
+  local is_refused = first == false or first == nil and second ~= nil
+  if has_returned and not is_refused and not self.failure then
+    local answer, err = send(self, statement.new("db:transaction", self.pool, "COMMIT"), true)
+    if not answer then
+      return nil, err
+    elseif first == nil then
+      return true
+    end
+    return ...
+  end
+  local is_canceled = not has_returned and type(first) == "table" and first.code == "canceled"
+  if not (is_canceled or connection.is_spent or connection.answer) then -- otherwise the lease closes the connection
+    connection:try("ROLLBACK", core.now() + self.pool.timeout)
+  end
+  if has_returned and is_refused then
+    return ...
+  elseif has_returned or self.failure and first == self.failure then
+    return nil, self.failure
+  end
+  error(first, 0)
+end
+
+---@param pool holt.PostgresPool
+---@param f fun(tx: holt.PostgresTransaction): any
+---@param given? holt.PostgresTransactionOptions
+---@return any ...
+function M.run(pool, f, given)
+  if type(f) ~= "function" then
+    error(("db:transaction: expected a function, got %s"):format(type(f)), options.script_level())
+  end
+  local opts = options.check("db:transaction", given, RULES)
+  M.check_outside(pool)
+  local lease <close> = pool:lease()
+  local connection, err = begin(lease, opts)
+  if not connection then
+    return nil, err
+  end
+  local task = core.current()
+  open[task or M] = open[task or M] or {}
+  open[task or M][pool] = true
+  local self <close> = setmetatable({ pool = pool, connection = connection, task = task, cursors = 0 }, Transaction)
+  return finish(self, connection, pcall(f, self))
+end
+
+return M

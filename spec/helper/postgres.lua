@@ -1,0 +1,108 @@
+--- A PostgreSQL server of a spec's own, on loopback, in a temporary folder. It outlives a test: share one within a file, and call
+-- `stop_all` in `teardown`. User `holt` needs no password; user `guarded` has PASSWORD.
+local assert = require("luassert")
+local core = require("holt.core")
+local holt = require("holt")
+local test = require("holt.test")
+
+local M = { PASSWORD = "open sesame" }
+
+local PATIENCE = 60
+local running = {}
+
+local function shell(code, ...)
+  local result = assert(holt.process.run({ "bash", "-ec", "unset LD_PRELOAD\n" .. code, "bash", ... }, { timeout = PATIENCE }))
+  assert(result.ok, result.stderr)
+  return (result.stdout:gsub("\n$", ""))
+end
+
+-- Debian keeps the programs out of PATH; scripts/setup unpacks them into build/tools.
+local BIN = shell([[ls -d /usr/lib/postgresql/*/bin/initdb "$PWD"/build/tools/postgresql/usr/lib/postgresql/*/bin/initdb 2>/dev/null |
+  sort -V | tail -n 1]]):match("^(.*)/initdb$")
+local IS_ROOT = shell("id -u") == "0"
+
+-- The server refuses to run as root. It gets a copy of unpacked programs, because its user may not reach the checkout.
+local AS_USER = IS_ROOT and "setpriv --reuid nobody --regid nogroup --clear-groups --pdeathsig QUIT" or "setpriv --pdeathsig QUIT"
+local PREPARE = [[
+  folder=$(mktemp -d /tmp/holt-postgres.XXXXXX) bin=$1 && cd "$folder"
+  if [ "${bin#/usr/lib/}" = "$bin" ]; then cp -a "${bin%/usr/lib/*}/usr" . && bin=$folder/usr/lib/${bin##*/usr/lib/}; fi
+  ln -s "$bin" bin
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -days 2 -keyout key.pem -out cert.pem
+  [ "$(id -u)" != 0 ] || chown -R nobody .
+  $2 bin/initdb -D data -U holt -A trust -E UTF8 --locale C --no-sync --wal-segsize 1 >/dev/null
+  printf 'host all guarded all scram-sha-256\nhost all holt all trust\nlocal all holt trust\n' >data/pg_hba.conf
+  printf "%s\n" "listen_addresses = '127.0.0.1'" "unix_socket_directories = '$folder'" "ssl = on" "ssl_cert_file = '$folder/cert.pem'" \
+    "ssl_key_file = '$folder/key.pem'" "fsync = $3" "shared_buffers = 32MB" "jit = off" "dynamic_shared_memory_type = mmap" \
+    >>data/postgresql.conf
+  echo "$folder"]]
+
+---@class spec.Postgres
+---@field port integer
+---@field url string Without TLS.
+---@field folder string It has the Unix socket.
+---@field authority string PEM file; the certificate is for "localhost".
+---@field bin string The folder of psql and pgbench.
+local Postgres = {}
+Postgres.__index = Postgres
+
+---@param opts? { fsync?: boolean }
+---@return spec.Postgres
+function M.start(opts)
+  assert(BIN, "PostgreSQL's server is not installed: run scripts/setup")
+  local self = setmetatable({ port = test.free_port() }, Postgres)
+  self.folder = shell(PREPARE, BIN, AS_USER, opts and opts.fsync and "on" or "off")
+  self.authority, self.bin = self.folder .. "/cert.pem", self.folder .. "/bin"
+  self.url = ("postgres://holt@127.0.0.1:%d/postgres?sslmode=disable"):format(self.port)
+  running[self] = true
+  self:restart()
+  self:psql(("create user guarded password '%s'"):format(M.PASSWORD))
+  return self
+end
+
+---What psql prints: a line for each row, with | between the values.
+---@param sql string
+---@return string
+function Postgres:psql(sql)
+  return shell('PGCLIENTENCODING=UTF8 exec "$1/psql" -XAtq -v ON_ERROR_STOP=1 "$2" -c "$3"', self.bin, self.url, sql)
+end
+
+---Start it again on the same port, after kill().
+function Postgres:restart()
+  local command = ('cd "$0" && unset LD_PRELOAD && exec %s bin/postgres -D data -p %d >>log 2>&1'):format(AS_USER, self.port)
+  self.process = assert(core.spawn({ "bash", "-c", command, self.folder }))
+  shell([[for _ in {1..1000}; do "$1/bin/pg_isready" -q -d "$2" && exit; sleep 0.03; done; cat "$1/log" >&2; false]], self.folder, self.url)
+end
+
+-- Each process of the server is a session of its own. The first signal keeps it from starting more.
+local function signal(self, name)
+  shell('kill -STOP "$1"; kill -"$2" $(ps -o pid= --ppid "$1") "$1" || true', tostring(self.process:pid()), name)
+end
+
+---SIGKILL to all its processes, and wait.
+function Postgres:kill()
+  signal(self, "KILL")
+  assert(self.process:wait(PATIENCE))
+  self.process = nil
+  shell([[id=$(awk 'NR == 7 { print $2 }' "$1/data/postmaster.pid"); ipcrm -m "$id" || true; rm -f "$1"/data/*.pid "$1"/.s.*]], self.folder)
+end
+
+function Postgres:pause()
+  signal(self, "STOP")
+end
+
+function Postgres:resume()
+  signal(self, "CONT")
+end
+
+---End all that were started, and remove their folders.
+function M.stop_all()
+  for server in pairs(running) do
+    if server.process then
+      server:kill()
+    end
+    shell('rm -rf "$1"', server.folder)
+  end
+  running = {}
+end
+
+return M

@@ -1,0 +1,402 @@
+-- holt.postgres against one real server. psql says what the server has.
+local holt = require("holt")
+local postgres = require("spec.helper.postgres")
+local test = require("holt.test")
+
+local PATIENCE = 30
+
+describe("holt.postgres", function()
+  local server, db, clients
+
+  local function client(url, opts)
+    opts = opts or {}
+    opts.timeout = opts.timeout or PATIENCE
+    clients[#clients + 1] = holt.postgres(url or server.url, opts)
+    return clients[#clients]
+  end
+
+  local function code_of(result, err)
+    assert.is_nil(result)
+    return err.code
+  end
+
+  local function wait_for_sleepers(count)
+    test.wait_until(count .. " statements sleep", function()
+      return server:psql("select count(*) from pg_stat_activity where wait_event = 'PgSleep'") == tostring(count)
+    end, PATIENCE)
+  end
+
+  local function end_sessions()
+    server:psql([[select pg_terminate_backend(pid, 20000) from pg_stat_activity where application_name = 'holt']])
+  end
+
+  local function numbers()
+    return server:psql("select string_agg(n::text, ',' order by n) from t")
+  end
+
+  setup(function() server = postgres.start() end)
+  teardown(postgres.stop_all)
+  before_each(function()
+    clients = {}
+    db = client()
+    assert(db:execute("drop table if exists t, v; create table t (n int8 primary key)"))
+  end)
+  after_each(function()
+    for _, each in ipairs(clients) do
+      each:close()
+    end
+  end)
+
+  it("keeps values, both ways", function()
+    server:psql("create domain blob as bytea; create table v (i int8, n numeric, b bytea, j jsonb, f float8, t text, o bool, d blob)")
+    local sent = { i = math.mininteger, n = "12345678901234567890.000000000000000001", b = "\0\255\\x41", f = 0.1 + 0.2, t = "é'); --\\",
+      j = { big = math.maxinteger, list = holt.array(), none = holt.null }, o = false, d = "\\x41" }
+    local insert = "insert into v values ($1, $2, $3, $4, $5, $6, $7, $8)"
+    assert.equal(1, db:execute(insert, sent.i, sent.n, sent.b, sent.j, sent.f, sent.t, sent.o, sent.d))
+    assert.equal([[-9223372036854775808|12345678901234567890.000000000000000001|\x00ff5c783431|]]
+      .. [[{"big": 9223372036854775807, "list": [], "none": null}|0.30000000000000004|é'); --\|f|\x5c783431]], server:psql("table v"))
+    assert.equal(1, db:execute(insert, nil, holt.null, nil, nil, nil, nil, nil, nil))
+    assert.same({ sent, {} }, db:query("table v order by i"))
+    local row = db:query("select $1::float8 a, $2::float8 b, $3::float8 c, $4::float4 d, $5::numeric e, $6::json f", 0 / 0, -math.huge,
+      -0.0, 2, 0.1, holt.null)[1]
+    assert.same({ true, -math.huge, -math.huge, "float", "0.1", holt.null },
+      { row.a ~= row.a, row.b, 1 / row.c, math.type(row.d), row.e, row.f })
+    assert.same({ { a = { { 1, holt.null }, { 3, math.maxinteger } }, b = {}, c = { 7 }, d = { { 1 }, { a = true } } } },
+      db:query("select $1::int8[] a, $2::text[] b, '[0:0]={7}'::int[] c, $3::jsonb[] d", { { 1, holt.null }, { 3, math.maxinteger } }, {},
+        { { 1 }, { a = true } }))
+  end)
+
+  it("writes and reads arrays of seeded random texts as the server does, and survives broken ones", function()
+    local values, pieces = require("holt.postgres.values"), { '"', "\\", "{", "}", ",", " ", "NULL", "é", "[", "=" }
+    math.randomseed(18)
+    local list = {}
+    for i = 1, 2000 do
+      list[i] = ("x"):rep(math.random(0, 6)):gsub(".", function() return pieces[math.random(#pieces)] end)
+      local decoded, problem = values.decode_array("{" .. list[i])
+      assert(decoded or problem)
+    end
+    for _, kind in ipairs { "text", "bytea" } do
+      assert.same(list, db:query(("select $1::%s[] list"):format(kind), list)[1].list)
+      for i, row in ipairs(assert(db:query(("select unnest($1::%s[]) item"):format(kind), list))) do
+        assert.equal(list[i], row.item)
+      end
+    end
+  end)
+
+  it("refuses what it cannot send or keep, and goes on", function()
+    assert.matches("$1 has a zero byte (byte 2)", select(2, db:query("select $1::text", "a\0b")).message, 1, true)
+    assert.matches("$1 is not UTF-8 (byte 1)", select(2, db:query("select $1::text[]", { "\255" })).message, 1, true)
+    assert.equal("codec", code_of(db:query("select 1\0; select 2")))
+    assert.equal("codec", code_of(db:query("select $1::text", { 1 })))
+    assert.equal("codec", code_of(db:query("select $1::int[]", { 1, nil, 3 })))
+    assert.equal("unsupported", code_of(db:query("copy t from stdin")))
+    assert.equal("invalid", code_of(db:execute("begin; insert into t values (1)")))
+    assert.equal("invalid", code_of(client(nil, { pool = 1 }):execute("set search_path = nowhere")))
+    assert.equal(1, clients[2]:execute("insert into t values (2)"))
+    local _, err = db:execute("insert into t values ($1)", 2)
+    assert.same({ "exists", "23505", "t_pkey" }, { err.code, err.sqlstate, err.constraint })
+    assert.equal("2", numbers())
+  end)
+
+  it("prepares a frequent statement, and goes on when its table changes or the server forgets it", function()
+    local count = 0
+    local function insert(times)
+      local rows
+      for _ = 1, times do
+        count = count + 1
+        rows = assert(db:query("insert into t values ($1) returning *", count))
+      end
+      return rows
+    end
+    test.wait_until("it is prepared", function() return insert(7) and db:query("table pg_prepared_statements")[1] end, PATIENCE)
+    server:psql("alter table t add more int default 5")
+    assert.equal(5, insert(7)[1].more)
+    assert(db:execute("deallocate all"))
+    insert(7)
+    assert.equal(tostring(count), server:psql("select count(*) from t"))
+  end)
+
+  it("bounds a result, and reads a large one through a cursor", function()
+    local small, sql = client(nil, { max_bytes = 200000 }), "select generate_series(1, $1) n"
+    assert.equal("too_large", code_of(small:query(sql, 1000000000)))
+    assert.equal(20000 * 20001 // 2, small:transaction(function(tx)
+      local sum = 0
+      for row in tx:rows(sql, 20000) do
+        sum = sum + row.n
+      end
+      return sum
+    end))
+  end)
+
+  it("cancels a statement at its time-out, when its task is canceled, and when the client closes", function()
+    local sql = "insert into t select 1 from pg_sleep(100)"
+    assert.equal("timeout", code_of(db:execute { sql, timeout = 0.2 }))
+    local canceled, closed = holt.go(db.execute, db, sql), holt.go(db.execute, client(), sql)
+    wait_for_sleepers(2)
+    canceled:cancel()
+    clients[2]:close()
+    assert.equal("closed", code_of(select(2, closed:join())))
+    wait_for_sleepers(0)
+    assert.equal("", numbers())
+  end)
+
+  it("bounds the pool, and the wait for it", function()
+    local one = client(nil, { pool = 1, max_waiting = 1 })
+    local sleeper = holt.go(one.execute, one, "select pg_sleep(100)")
+    wait_for_sleepers(1)
+    assert.matches("all 1 are in use", select(2, one:execute { "insert into t values (1)", timeout = 0.05 }).message)
+    local waiter = holt.go(one.execute, one, "insert into t values (2)")
+    holt.sleep(0)
+    assert.equal("busy", code_of(one:execute("insert into t values (3)")))
+    sleeper:cancel()
+    assert.same({ true, 1 }, { waiter:join() })
+    assert.equal("2", numbers())
+  end)
+
+  it("commits a transaction whole, or not at all", function()
+    local one = client(nil, { pool = 1 })
+    local function with(n, f)
+      return one:transaction(function(tx)
+        assert(tx:execute("insert into t values ($1)", n))
+        return f(tx)
+      end)
+    end
+    assert.same({ "a", "b" }, { with(1, function(tx) return tx:execute("set search_path = nowhere") and "a", "b" end) })
+    assert.same({ nil, "no" }, { with(2, function() return nil, "no" end) })
+    assert.error_matches(function() with(3, function() error("planted") end) end, "planted")
+    assert.equal("exists", code_of(with(4, function(tx) tx:execute("insert into t values (1)") end)))
+    assert.equal("codec", code_of(with(5, function(tx) tx:execute("select $1::text", "\0") end)))
+    assert.error_matches(function() with(6, function() one:query("select 1") end) end, "use its argument")
+    assert.matches("belongs to the task", select(2, with(7, function(tx) return holt.go(tx.query, tx, "select 1"):join() end)).message)
+    assert.equal("connection_reset", code_of(with(8, end_sessions)))
+    local is_in = false
+    local task = holt.go(with, 9, function() is_in = true holt.sleep(100) end)
+    test.wait_until("it has begun", function() return is_in end, PATIENCE)
+    task:cancel()
+    assert.is_true(with(10, function(tx)
+      tx:execute("savepoint s; insert into t values (1)")
+      tx:execute("rollback to s")
+    end))
+    assert.equal("1,10", numbers())
+  end)
+
+  it("says `unknown` when the answer to a write or to COMMIT is lost", function()
+    server:psql([[create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(100); return null; end';
+      create constraint trigger slow after insert on t initially deferred for each row execute function slow()]])
+    local write = holt.go(db.execute, db, "insert into t values (1)")
+    local commit = holt.go(db.transaction, db, function(tx) return tx:execute("insert into t values (2)") end)
+    wait_for_sleepers(2)
+    end_sessions()
+    assert.same({ "unknown", "unknown" }, { code_of(select(2, write:join())), code_of(select(2, commit:join())) })
+  end)
+
+  it("listens again after a loss, and tells of the gap", function()
+    local heard = {}
+    local function hear(count)
+      test.wait_until("it has heard " .. count, function() return heard[count] end, PATIENCE)
+    end
+    assert(db:listen({ 'A "b"', "c" }, function(payload, channel) heard[#heard + 1] = channel .. payload end,
+      { on_gap = function() heard[#heard + 1] = "gap" end }))
+    server:psql([[select pg_notify('A "b"', '1'), pg_notify('c', '2')]])
+    hear(2)
+    end_sessions()
+    hear(3)
+    assert(db:execute("notify c, '3'")) -- its pooled connection was ended, too
+    hear(4)
+    assert.same({ 'A "b"1', "c2", "gap", "c3" }, heard)
+  end)
+
+  it("logs in with a password, over TLS, at the second host, and by a Unix socket", function()
+    local url, file = ("postgres://guarded@localhost:%d/postgres"):format(server.port), test.write("password", "wrong one")
+    local function try(tls)
+      return client(url, { password = { file = file }, tls = tls }):query("select ssl from pg_stat_ssl where pid = pg_backend_pid()")
+    end
+    local _, err = try(false)
+    assert.same({ "permission", "28P01" }, { err.code, err.sqlstate })
+    assert.not_matches("wrong one", err.message)
+    test.write("password", postgres.PASSWORD .. "\n")
+    assert.same({ { ssl = false } }, clients[2]:query("select ssl from pg_stat_ssl where pid = pg_backend_pid()"))
+    assert.same({ { ssl = true } }, try { authority = server.authority })
+    assert.same({ { ssl = true } }, try { verify = false })
+    assert.equal("wrong_authority", code_of(try(true)))
+    assert.equal("wrong_name", code_of(try { authority = server.authority, name = "other" }))
+    local two = ("postgres://guarded:open%%20sesame@127.0.0.1:%d,localhost:%d/postgres"):format(test.free_port(), server.port)
+    local large = ("\0\1"):rep(1000000)
+    assert.is_true(client(two .. "?sslmode=require"):query("select $1::bytea b", large)[1].b == large)
+    assert.not_matches("sesame", tostring(clients[#clients]))
+    assert(client(("host=%s port=%d user=holt dbname=postgres"):format(server.folder, server.port)):query("select 1"))
+    assert.equal("not_found", code_of(client((server.url:gsub("/postgres%?", "/other?"))):query("select 1")))
+    assert.equal("connection_refused", code_of(client("postgres://127.0.0.1:" .. test.free_port(), { timeout = 0.3 }):query("select 1")))
+    for _, bad in ipairs { "postgres://u:sesame/x@localhost/d", "postgres://u:x@sesame@localhost", "postgres://u:sesame%@localhost" } do
+      assert.not_matches("sesame", select(2, assert.is_false(pcall(holt.postgres, bad))))
+    end
+  end)
+
+  it("is the store of a remote map, which runs each step once and notices a loss", function()
+    local words, store = require("holt.collections.remote.words"), require("holt.collections.remote.postgres").new(db)
+    local map, insert = { name = "steps", id = -1, sure = 0 }, { verb = "insert", texts = { "k", "v" }, step = 1, begins = true }
+    store:run(map, { insert }) -- makes the tables
+    for _ = 1, 2 do
+      assert.same({ { words.entry(true) } }, { store:run(map, { insert }) })
+    end
+    assert.equal([[steps|\x6b|\x76]], server:psql("select map, key, value from holt_entries"))
+    server:psql("truncate holt_entries, holt_steps")
+    map.sure = 1
+    assert.same({ {}, "lost" }, { store:run(map, { { verb = "get", texts = { "k" }, step = 1 } }) })
+  end)
+
+  it("does what docs/use/postgres.md says", function()
+    local node <close> = holt.node { transport = "memory", cluster = { members = 1 } }
+    local file <close> = assert(io.open("docs/use/postgres.md"))
+    local code, printed = "", {}
+    for block in file:read("a"):gmatch("```lua\n(.-)```") do
+      code = code .. block:gsub("holt.postgres%b()", "client()")
+    end
+    local function print(...) printed[#printed + 1] = ("%s "):rep(select("#", ...)):format(...) end
+    assert(load(code, "=page", "t", setmetatable({ node = node, client = client, print = print }, { __index = _G })))()
+    test.wait_until("it is notified", function() return printed[4] end, PATIENCE)
+    assert.same({ "1 19.90 3 nil ", "19.90 nil ", "12502500 ", "orders 1 " }, printed)
+    local users, expected, found = node:remote_map("users", { store = db }), { ada = 37 }, {}
+    for i = 1, 70 do
+      expected[("k"):rep(100 * i)] = i
+    end
+    assert.same({ true, { age = 36 } }, { users:set("ada", 36) })
+    assert(users:set_all(expected))
+    assert.same({ false, 37 }, { users:insert("ada", 1) })
+    assert.same({ false, 37 }, { users:update_if("ada", 38, 36) })
+    for key, value in users:pairs() do
+      found[key] = value
+    end
+    assert.same(expected, found)
+    assert(users:remove("ada"))
+    assert.same({ 70 }, { users:size(), users:get("ada") })
+    server:psql("update holt_steps set step = step - 1")
+    assert.equal("store_lost", code_of(users:size()))
+    assert(users:resume())
+    assert.equal(70, users:size())
+    assert(users:clear())
+    assert.equal("0", server:psql("select count(*) from holt_entries"))
+  end)
+
+  describe("while the server is paused, killed and restarted", function()
+    teardown(function() return server.process or server:restart() end) -- a test may leave no process that it has started
+
+    it("loses no acknowledged write, and sends none twice", function()
+      server:psql("alter table t drop constraint t_pkey")
+      local loaded = client(server.url:gsub("disable", "require"), { timeout = 0.3, pool = 4 })
+      local outcomes, counts, tasks, is_over = {}, { done = 0, unknown = 0, timeout = 0 }, {}, false
+      for i = 1, 6 do
+        tasks[i] = holt.go(function()
+          while not is_over do
+            local n = #outcomes + 1
+            outcomes[n] = "running"
+            local function insert(on) return on:execute("insert into t select $1 from pg_sleep(0.01)", n) end
+            local ok, err = (i % 2 == 0 and insert or loaded.transaction)(loaded, insert)
+            outcomes[n] = ok and "done" or err.code
+            counts[outcomes[n]] = (counts[outcomes[n]] or 0) + 1
+          end
+        end)
+      end
+      local function await(outcome, more)
+        local goal = counts[outcome] + more
+        test.wait_until(outcome, function() return counts[outcome] >= goal end, PATIENCE)
+      end
+      await("done", 20)
+      server:pause()
+      await("timeout", 14) -- longer than the wait for a cancellation
+      server:resume()
+      await("done", 20)
+      server:kill()
+      server:restart()
+      assert.equal(1, db:execute("insert into t values (0)")) -- its pooled connection is stale
+      await("done", 20)
+      is_over = true
+      for _, task in ipairs(tasks) do
+        assert(task:join())
+      end
+      local stored = {}
+      for n in numbers():gmatch("%d+") do
+        assert.is_nil(stored[tonumber(n)], n .. " is there twice")
+        stored[tonumber(n)] = true
+      end
+      server:kill()
+      for n, outcome in ipairs(outcomes) do
+        assert(outcome == "unknown" or (outcome == "done") == (stored[n] == true), ("%d: %s, stored: %s"):format(n, outcome, stored[n]))
+      end
+    end)
+  end)
+
+  it("lets a script end whose client is idle", function()
+    local script = test.write("idle.lua", "db = require('holt').postgres(...) print(db:query('select 7 n')[1].n)")
+    assert.equal("7\n", assert(holt.process.run({ test.executable, "run", script, "--", server.url }, { timeout = PATIENCE })).stdout)
+  end)
+
+  -- The rows of the lifecycle matrix. A handler of a notification is in a transaction while each event comes.
+  it("keeps its work and its listener through the events of a node's life, and costs no election", function()
+    local script = test.write("shop.lua", [[
+      local holt = require "holt"
+      node = holt.node { cluster = { members = 3 }, drain_timeout = 30 }
+      if node.name ~= "a" then return end
+      holt.stash.run = (holt.stash.run or 0) + 1
+      local run, own = holt.stash.run, holt.postgres(..., { timeout = 30 })
+      db, holt.stash.first = own, holt.stash.first or own
+      assert(own:listen("piece", function(n)
+        assert(own:transaction(function(tx)
+          assert(tx:execute("insert into t values ($1)", 10 * n + run))
+          print("begins " .. n)
+          assert(tx:execute("select pg_advisory_xact_lock(1)"))
+        end))
+        print("ends " .. n)
+      end))
+      assert(not holt.stash.is_bad, "planted")]])
+    local nodes = test.up { script = script, nodes = require("holt.topology").mesh { "a", "b", "c" }, args = { server.url } }
+    local a = nodes.a
+    a:wait_for("node:is_leader() or node:transfer('a')", PATIENCE)
+    a:wait_for("node:is_leader()", PATIENCE)
+    local term = assert(a:eval("node:status().cluster.term"))
+    a:eval("holt = require 'holt' holt.go(function() slept = db:execute('select pg_sleep(3)') end)")
+    a:wait_for("slept", PATIENCE)
+    assert.equal(term, a:eval("node:status().cluster.term"))
+
+    local events = {
+      refused = function()
+        a:eval("holt.stash.is_bad = true")
+        assert.equal(1, (a:holt("reload"):wait(PATIENCE)))
+        a:eval("holt.stash.is_bad = false")
+      end,
+      stall = function()
+        a:pause()
+        nodes.b:wait_for("(node:leader() or 'a') ~= 'a'", PATIENCE)
+        a:resume()
+      end,
+      leader = function()
+        for _, name in ipairs { "a", "b" } do
+          a:wait_for(("node:leader() == %q or node:transfer(%q)"):format(name, name), PATIENCE)
+        end
+      end,
+      reload = function() assert.equal(0, (a:holt("reload"):wait(PATIENCE))) end,
+      sigterm = function()
+        assert.equal(1, a:eval("holt.stash.first:execute('select 1')"))
+        a:eval("holt.go(db.execute, db, 'select pg_sleep(100)')")
+        wait_for_sleepers(1)
+        a.process:kill("TERM")
+        a:wait_for("require('holt.script.drain').is_draining(node)")
+      end,
+    }
+    local expected = {}
+    for i, cell in ipairs(require("spec.helper.lifecycle").POSTGRES) do
+      assert(db:transaction(function(tx)
+        assert(tx:execute("select pg_advisory_xact_lock(1)"))
+        server:psql(("select pg_notify('piece', '%d'), pg_notify('piece', '%d')"):format(2 * i - 1, 2 * i))
+        a:wait_output("begins " .. 2 * i - 1, PATIENCE)
+        events[cell.event]()
+      end))
+      a:wait_output("ends " .. (cell.waiting and 2 * i or 2 * i - 1), PATIENCE)
+      expected[#expected + 1] = 10 * (2 * i - 1) + cell.busy
+      expected[#expected + 1] = cell.waiting and 10 * 2 * i + cell.waiting
+    end
+    assert.equal(0, (a:wait(PATIENCE)))
+    wait_for_sleepers(0)
+    assert.equal(table.concat(expected, ","), numbers())
+  end)
+end)
