@@ -6,6 +6,7 @@
  * - BUFFER_BYTES of a response wait: the transfer is paused until Lua takes them.
  * - a kept connection ends without a response: libcurl sends the request again, which on_request allows only
  *   for idempotent methods.
+ * - the server had closed a kept connection, so no byte left, and libcurl gives up: the transfer begins anew.
  * - a transfer is closed midway: its connection is cut; a name that is being looked up is not waited for. */
 #include <curl/curl.h>
 #include <fcntl.h>
@@ -51,6 +52,8 @@ struct transfer {
   bool has_final_head; /* of a response that no other can follow */
   bool has_acted;      /* a request that is not idempotent has gone out */
   bool is_unanswered;  /* and no byte of its response has come */
+  bool is_cut;         /* on_request has shut its connection before a byte left */
+  bool is_committed;   /* it cannot begin anew: it has done so once, or has asked for its streamed body */
   int result;          /* a CURLcode; -1 while it runs */
   char why[CURL_ERROR_SIZE];
 };
@@ -124,8 +127,8 @@ static int on_request(void *arg, char *ip, char *local_ip, int port, int local_p
   if (curl_easy_getinfo(t->handle, CURLINFO_EFFECTIVE_METHOD, &method) == CURLE_OK && is_idempotent(method))
     return CURL_PREREQFUNC_OK;
   int closed = find_hangup(t->multi, ip, port, local_ip, local_port);
-  if (closed >= 0 && shutdown(closed, SHUT_WR) == 0)
-    return CURL_PREREQFUNC_OK; /* no byte can leave, so libcurl may try again */
+  t->is_cut = closed >= 0 && shutdown(closed, SHUT_WR) == 0;
+  if (t->is_cut) return CURL_PREREQFUNC_OK; /* no byte can leave, so libcurl may try again */
   t->has_acted = t->is_unanswered = true;
   return CURL_PREREQFUNC_OK;
 }
@@ -163,6 +166,7 @@ static size_t on_wanted(char *into, size_t one, size_t len, void *arg) {
   struct transfer *t = arg;
   size_t left = t->out.len - t->out_at;
   (void)one;
+  t->is_committed = true;
   if (left == 0 && t->is_out_whole) return 0;
   if (left == 0) {
     t->paused |= CURLPAUSE_SEND;
@@ -362,6 +366,15 @@ static int l_start(lua_State *L) {
   return code == CURLM_OK ? 1 : luaL_error(L, "libcurl: %s", curl_multi_strerror(code));
 }
 
+/* With HTTP/2, libcurl 7.88 does not always try again when a request could not be sent. */
+static bool begin_anew(struct transfer *t) {
+  if (!t->is_cut || t->is_committed || t->has_acted || t->head.len > 0) return false;
+  t->is_committed = true;
+  return curl_multi_remove_handle(t->pool, t->handle) == CURLM_OK &&
+         curl_easy_setopt(t->handle, CURLOPT_FRESH_CONNECT, 1L) == CURLE_OK &&
+         curl_multi_add_handle(t->pool, t->handle) == CURLM_OK;
+}
+
 /* A pool ignores the sockets of the other. A failure of the pool itself ends each transfer by its time-out.
  */
 static void act(CURLM *pool, const struct epoll_event *events, int count) {
@@ -372,7 +385,9 @@ static void act(CURLM *pool, const struct epoll_event *events, int count) {
     char *owner = NULL;
     if (curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &owner) != CURLE_OK) continue;
     struct transfer *t = (struct transfer *)owner;
-    if (t->result < 0) t->result = (int)message->data.result;
+    CURLcode result = message->data.result;
+    if (t->result < 0 && result != CURLE_OK && begin_anew(t)) continue;
+    if (t->result < 0) t->result = (int)result;
     has_news(t);
   }
 }

@@ -44,6 +44,19 @@ end
 describe("holt.http.request", function()
   after_each(webs.close_all)
 
+  it("takes the result of table.pack as a list, and warns of the names in a header's table", function()
+    local web, log = mirror(), stub(core, "log")
+    finally(function() log:revert() end)
+    local seen = request(web.url, { query = { id = table.pack(1, 2) }, headers = { X = table.pack("a") } }):json()
+    assert.same({ "/?id=1&id=2", "a" }, { seen.target, seen.x })
+    assert.stub(log).was_not_called()
+    for _ = 1, 2 do
+      assert.equal("a", request(web.url, { headers = { X = { "a", path = "/" } } }):json().x)
+    end
+    assert.stub(log).was_called(1)
+    assert.matches("the header 'X' is a table with names", log.calls[1].vals[2])
+  end)
+
   for _, method in ipairs({ "POST", "PATCH", "LOCK" }) do
     it(("sends a %s once, and says unknown if no response comes"):format(method), function()
       for _, is_kept in ipairs({ true, false }) do
@@ -96,7 +109,7 @@ describe("holt.http.request", function()
     form.details.form = form
     for pattern, options in pairs({ ["option 'form': the field 'details' .* contains itself"] = { form = form },
       ["option 'query': the field 'a%[b%]' is a function"] = { query = { a = { b = print } } },
-      ["the header 'X' must be a string"] = { headers = { X = { a = "b" } } } }) do
+      ["the header 'X' must be a string"] = { headers = { X = { { "b" } } } } }) do
       assert.matches("http_client_spec.lua:%d+: .*" .. pattern, select(2, pcall(function() holt.http.request(url, options) end)))
     end
   end)

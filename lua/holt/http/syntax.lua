@@ -1,8 +1,9 @@
---- The small grammars of HTTP: percent-encoding, queries, forms, header lines. Pure.
+--- The small grammars of HTTP: percent-encoding, queries, forms, header lines.
 -- @module holt.http.syntax
-local null = require("holt.core").null
+local core = require("holt.core")
 
 local M = {}
+local null = core.null
 
 M.TOKEN = "^[A-Za-z0-9!#$%%&'*+.^_`|~-]+$"
 
@@ -34,11 +35,12 @@ function M.unescape(text)
   return (text:gsub("%%(%x%x)", byte_of))
 end
 
+-- Also one from table.pack.
 local function is_list(t)
   local count = 0
-  for _ in pairs(t) do
-    count = count + 1
-    if t[count] == nil then
+  for key, value in pairs(t) do
+    count = count + (key == "n" and value == #t and value > 0 and 0 or 1)
+    if count > 0 and t[count] == nil then
       return false
     end
   end
@@ -160,6 +162,18 @@ function M.decode_headers(text)
   return first
 end
 
+local has_warned = false
+
+local function values_of(name, given)
+  if type(given) ~= "table" then
+    return { given }
+  elseif not has_warned and not is_list(given) then
+    has_warned = true
+    core.log("warn", ("the header '%s' is a table with names, which are not sent; give a string or a list of strings"):format(name))
+  end
+  return given
+end
+
 ---@param headers table<string, string|number|string[]>
 ---@return string[]|nil lines "Name: value" each.
 ---@return table<string, string>|string by_name By names in lower case; or what is wrong.
@@ -169,7 +183,7 @@ function M.encode_headers(headers)
     if type(name) ~= "string" or not name:find(M.TOKEN) then
       return nil, ('%q is no name of a header; write { ["Content-Type"] = "text/html" }'):format(tostring(name))
     end
-    for _, value in ipairs(type(values) == "table" and is_list(values) and values or { values }) do
+    for _, value in ipairs(values_of(name, values)) do
       if type(value) ~= "string" and type(value) ~= "number" or string.find(value, "[\0-\8\10-\31\127]") then
         return nil, ("the header '%s' must be a string without line breaks and control characters"):format(name)
       end
