@@ -214,11 +214,24 @@ local function follow(child, input, most)
   return result
 end
 
--- A `run` without a result kills descendants too. Those whose parent has ended are known only by the output that they hold.
-local Unfinished = {
+-- A `run` without a result kills descendants too. Those whose parent has ended are known only by the output that they hold. The search
+-- for them reads every process of the machine, so it begins only if the output outlasts the `grace` of those that were killed.
+local function sweep(child, follower, grace)
+  if grace > 0 then
+    follower:join(grace)
+  end
+  if follower:status() ~= "done" then
+    child.process:adopt_writers()
+  end
+  child:close()
+end
+
+local Run = {
   __close = function(self)
-    if self.follower:status() ~= "done" and not self.process:is_running() then
-      self.process:adopt_writers()
+    if self.child.process:kill_family("KILL") and self.follower:status() ~= "done" then
+      core.go_quiet(sweep, self.child, self.follower, KILL_GRACE) -- a canceled task cannot wait
+    else
+      sweep(self.child, self.follower, 0)
     end
   end,
 }
@@ -229,13 +242,13 @@ local Unfinished = {
 function M.run(command, opts)
   local words = words_of("holt.process.run", command)
   opts = options.check("holt.process.run", opts, RUN_RULES)
-  local child <close>, err = start(words, opts, "pipe")
+  local child, err = start(words, opts, "pipe")
   if not child then
     return nil, err
   end
   local most = opts.max_bytes or OUTPUT_MAX
   local follower = core.go_quiet(follow, child, opts.input or "", most)
-  local unfinished <close> = setmetatable({ follower = follower, process = child.process }, Unfinished) -- luacheck: ignore 211
+  local run <close> = setmetatable({ child = child, follower = follower }, Run) -- luacheck: ignore 211
   local ok, result = follower:join(opts.timeout)
   if not ok and result.code == "timeout" then
     local text = child:wait(0) and "%s has ended, but after %g s a program that it started still holds its output; redirect that"

@@ -1,12 +1,12 @@
 /* family.c - finds the descendants of a child in /proc/PID/task/TID/children.
  *
  * - A member is a process id with its start time, so a later process with that id gets no signal.
+ * - A descendant that has begun a session (setsid) is a daemon, and no member.
  * - Before SIGKILL each member is stopped, then its children are read: it cannot start another one between.
  * - /proc is missing, or that of another PID namespace: the family stays empty. */
 #include "env/family.h"
 
 #include <dirent.h>
-#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -84,7 +84,8 @@ static void add_children_of_thread(struct holt_family *family, int pid, int thre
   snprintf(path, sizeof path, "/proc/%d/task/%d/children", pid, thread);
   FILE *file = fopen(path, "re");
   if (file == NULL) return;
-  while (fscanf(file, "%15s", word) == 1) add(family, pid_of(word));
+  while (fscanf(file, "%15s", word) == 1)
+    if (getsid(pid_of(word)) != pid_of(word)) add(family, pid_of(word));
   fclose(file);
 }
 
@@ -102,12 +103,13 @@ void holt_family_add(struct holt_family *family, int pid) {
   if (is_our_proc()) add(family, pid);
 }
 
-static bool writes_to(int pid, uint64_t inode) {
-  char path[PATH_BYTES], target[PATH_BYTES];
-  snprintf(target, sizeof target, "pipe:[%" PRIu64 "]", inode);
-  for (int fd = STDOUT_FILENO; inode != 0 && fd <= STDERR_FILENO; fd++) {
+static bool writes_to(int pid, const uint64_t outputs[2]) {
+  for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++) {
+    char path[PATH_BYTES], target[PATH_BYTES] = "";
     snprintf(path, sizeof path, "/proc/%d/fd/%d", pid, fd);
-    if (is_link_to(path, target)) return true;
+    if (readlink(path, target, sizeof target - 1) < 0 || strncmp(target, "pipe:[", 6) != 0) continue;
+    uint64_t inode = strtoull(target + 6, NULL, 10);
+    if (inode == outputs[0] || inode == outputs[1]) return true;
   }
   return false;
 }
@@ -117,8 +119,7 @@ void holt_family_add_writers(struct holt_family *family) {
   if (all == NULL) return;
   for (const struct dirent *entry; (entry = readdir(all)) != NULL;) {
     int pid = pid_of(entry->d_name);
-    if (pid > 0 && (writes_to(pid, family->outputs[0]) || writes_to(pid, family->outputs[1])))
-      add(family, pid);
+    if (pid > 0 && writes_to(pid, family->outputs)) add(family, pid);
   }
   closedir(all);
 }

@@ -74,6 +74,23 @@ describe("holt.process", function()
     wait_for_ends(pids, 2)
   end)
 
+  it("kills a descendant whose parent has ended when the task of a running program is canceled", function()
+    local path = nodes.folder() .. "/pids"
+    local task = holt.go(process.run, { "sh", "-c", ORPHAN .. FAMILY, path })
+    local pids = noted(path)
+    task:cancel()
+    wait_for_ends(pids, 3)
+  end)
+
+  it("leaves a daemon alone that has a session of its own", function()
+    local path = nodes.folder() .. "/pids"
+    local child = assert(process.spawn({ "sh", "-c", [[setsid sh -c 'echo $$ ready >"$0"; exec sleep 60' "$0" >/dev/null & wait]], path }))
+    local pid = noted(path)[1]
+    child:close()
+    child:wait()
+    assert.is_true(process.run({ "sh", "-c", 'sleep 0.1; grep -q ") [RSD]" /proc/$0/stat && kill $0', pid }).ok)
+  end)
+
   it("leaves a daemon alone that a finished program has started", function()
     local pid = process.run({ "sh", "-c", "sleep 60 >/dev/null 2>&1 & echo $!" }, { timeout = 20 }).stdout:match("%d+")
     assert.is_true(process.run({ "sh", "-c", 'sleep 0.1; grep -q ") [^Z]" /proc/$0/stat && kill $0', pid }).ok)
@@ -156,6 +173,22 @@ describe("holt.file", function()
     end
     assert(file.write(path, "new"))
     assert.equal("1234:4321\n", process.run({ "stat", "-c%u:%g", path }).stdout)
+  end)
+
+  it("keeps the extended attributes and the access list of a file that it replaces", function()
+    local path = nodes.write("labeled", "old")
+    local ACL = "0200000001000600ffffffff02000400d204000004000400ffffffff10000400ffffffff20000000ffffffff" -- user 1234 may read
+    local function python(code)
+      return process.run({ "python3", "-c", "import os, sys; _, path, acl = sys.argv; " .. code, path, ACL },
+        { env = { LD_PRELOAD = false } })
+    end
+    local set = python("os.setxattr(path, 'user.origin', b'shop'); os.setxattr(path, 'system.posix_acl_access', bytes.fromhex(acl))")
+    if not (set and set.ok) then
+      return pending("it needs Python, and a file system with extended attributes")
+    end
+    assert(file.write(path, "new"))
+    local got = python("print(os.getxattr(path, 'user.origin').decode(), os.getxattr(path, 'system.posix_acl_access').hex())")
+    assert.same({ "new", "shop " .. ACL .. "\n" }, { file.read(path), got.stdout })
   end)
 
   it("says that a mounted file cannot be replaced, and leaves it whole", function()
