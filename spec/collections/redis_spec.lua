@@ -331,6 +331,75 @@ describe("a client of Redis", function()
     it("refuses a subscription, whose messages would be taken for replies", function()
       assert.equal("unsupported", select(2, client:call("subscribe", "news")).code)
     end)
+
+    it("tells commands with one reply from those with several or none", function()
+      assert.equal("OK", client:call("client", "reply", "on"))
+      assert.same({ "unsubscribe", "a", 0 }, client:call("UNSUBSCRIBE", "a"))
+      assert.equal("unsupported", select(2, client:call("UNSUBSCRIBE", "a", "b")).code)
+      assert.equal("unsupported", select(2, client:call("CLIENT", "REPLY", "SKIP")).code)
+    end)
+
+    it("keeps its connection when a script repeats its login before each command", function()
+      assert(server.client:call("ACL", "SETUSER", "shop", "on", ">sesame", "+@all"))
+      local ids = {}
+      for i = 1, 3 do
+        assert.same({ "OK", "OK" }, { client:call("AUTH", "shop", "sesame"), client:call("CLIENT", "SETNAME", "till") })
+        ids[i] = assert(client:call("CLIENT", "ID"))
+      end
+      assert.same({ ids[1], ids[1], ids[1] }, ids)
+    end)
+
+    it("sends WAIT on the connection of the transaction, the only one whose writes it counts", function()
+      assert(client:call("MULTI"))
+      assert(client:call("CLIENT", "ID"))
+      assert(in_task(client.call, client, "PING"))
+      local id = assert(client:call("EXEC"))[1]
+      assert.equal(0, client:call("WAIT", 0, 0))
+      assert.matches(" cmd=wait ", server.client:call("CLIENT", "LIST", "ID", id))
+    end)
+
+    it("keeps the transaction of a failed request, job or journal handler out of the next one", function()
+      nodes.holt("run", nodes.write("left.lua", ([[
+        local holt = require("holt")
+        local node, redis, runs = holt.node { data = %q, cluster = { name = "c", members = 1 } }, holt.redis { port = %d }, {}
+        local function add(key)
+          runs[key] = (runs[key] or 0) + 1
+          redis:call("MULTI")
+          redis:call("INCR", key)
+          assert(runs[key] > 1, "the first run fails")
+          redis:call("EXEC")
+          redis:call("INCR", "done")
+        end
+        local web = node:http { listen = "127.0.0.1:0" }:get("/", function() add("request") end)
+        local queue, log = node:queue("q", { backoff = 0.01 }), assert(node:journal("j", { codec = "json" }))
+        queue:work(function() add("job") end)
+        log:on("add", function(key) add(key) end, { retries = 1 })
+        holt.go(function()
+          holt.http.request(web.url)
+          holt.http.request(web.url)
+          assert(queue:put("job"))
+          assert(log:emit("add", "entry"))
+        end)
+      ]]):format(nodes.folder() .. "/data", server.port)))
+      nodes.wait_until(function() return client:call("GET", "done") == "3" end)
+      assert.same({ "1", "1", "1" }, client:call("MGET", "request", "job", "entry"))
+    end)
+
+    it("warns once of each way to spread a transaction over tasks", function()
+      local program = nodes.holt("run", nodes.write("spread.lua", ([[
+        local holt = require("holt")
+        local redis = holt.redis { port = %d }
+        for _ = 1, 2 do
+          redis:call("MULTI")
+          holt.go(redis.call, redis, "INCR", "n"):join()
+          redis:call("EXEC")
+          holt.go(redis.call, redis, "WATCH", "n"):join()
+        end
+      ]]):format(server.port)))
+      assert.equal(0, program:wait(10))
+      assert.equal(1, select(2, program:output():gsub("EXEC of an empty transaction", "")))
+      assert.equal(1, select(2, program:output():gsub("has left its WATCH", "")))
+    end)
   end)
 
   it("does what docs/use/redis.md says", function()

@@ -14,6 +14,7 @@ local errors = require("holt.errors")
 local hints = require("holt.script.hints")
 local jobs = require("holt.collections.job")
 local object = require("holt.collections.object")
+local pieces = require("holt.script.pieces")
 local quota = require("holt.cluster.quota")
 local scope = require("holt.script.scope")
 
@@ -175,6 +176,7 @@ local function call(self, worker, job)
   jobs.by_task[worker.current] = job
   local has_returned, result, why = xpcall(self.f, worker.note_raised, job.body, job)
   worker.is_inside, jobs.by_task[worker.current] = false, nil
+  pieces.finish()
   if worker.is_canceled then
     pcall(core.sleep, 0) -- takes a cancellation that came too late for the function
   end

@@ -10,6 +10,7 @@
 -- @module holt.http.connection
 local core = require("holt.core")
 local errors = require("holt.errors")
+local pieces = require("holt.script.pieces")
 local requests = require("holt.http.request")
 local responses = require("holt.http.response")
 
@@ -261,6 +262,7 @@ local function answer(self, request, keeps_alive)
   end
   self:enter("handling")
   local ok, status, head, body, length = xpcall(handle, traced, self, request, path)
+  pieces.finish()
   if not ok then
     status, head, body = encode(after_failure(self, status))
   end

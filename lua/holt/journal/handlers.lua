@@ -4,6 +4,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
+local pieces = require("holt.script.pieces")
 local reader = require("holt.journal.reader")
 local scope = require("holt.script.scope")
 
@@ -43,9 +44,13 @@ local function as_error(raised, traceback)
 end
 
 local function call(handler, entry)
-  return xpcall(handler.f, function(raised)
+  local ok, err = xpcall(handler.f, function(raised)
     return as_error(raised, debug.traceback(nil, 2))
   end, entry.payload, entry)
+  if not ok then
+    pieces.finish()
+  end
+  return ok, err
 end
 
 -- Run the handler for one entry until it returns, or its retries are used up. Whether it did return.

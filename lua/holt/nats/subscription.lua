@@ -10,6 +10,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local message = require("holt.nats.message")
 local options = require("holt.util.options")
+local pieces = require("holt.script.pieces")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -78,6 +79,9 @@ local function handle_all(inlet)
         setmetatable({ subject = subject, payload = payload, reply = reply, headers = headers }, subscription.class))
     end
     subscription.busy[task] = nil
+    if not ok then
+      pieces.finish()
+    end
     if not ok and not subscription.is_canceled and not subscription.client.events:fire("error", err) then
       core.log("error", ("the NATS handler of '%s' raised an error: %s\n%s"):format(inlet.subject, tostring(err), err.traceback))
     end

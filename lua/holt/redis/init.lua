@@ -30,14 +30,12 @@ local TIMEOUT = 5
 local Redis = {}
 Redis.__index = Redis
 
----@param value any
+---@param value any No string.
 ---@param place integer
 ---@return string
 local function word(value, place)
   local kind = math.type(value)
-  if type(value) == "string" then
-    return value
-  elseif kind then
+  if kind then
     return kind == "integer" and tostring(value) or ("%.17g"):format(value)
   end
   error(("redis:call: word %d must be a string or a number, got %s"):format(place, type(value)), 3)
@@ -71,7 +69,9 @@ function Redis:call(...)
   end
   local words = { ... }
   for i = 1, math.max(1, select("#", ...)) do
-    words[i] = word(words[i], i)
+    if type(words[i]) ~= "string" then
+      words[i] = word(words[i], i)
+    end
   end
   local reply, err = self.sessions:call(words)
   if err then

@@ -69,10 +69,15 @@ function Line:close(code, why)
     request.err = at <= self.written and self:doubt(code) or errors.new(code, ("%s: %s; the command was not sent"):format(pool.label, why))
     request.gate:open()
   end
-  pool:count_waiting(self.first - self.last - 1)
+  pool.stats.waiting = pool.stats.waiting - self:count_waiting()
   self.asked, self.out, self.first = {}, {}, self.last + 1
   self.room:open()
   pool:forget(self, code ~= "closed" and errors.new(code, why) or nil)
+end
+
+---@return integer commands Those without a reply yet.
+function Line:count_waiting()
+  return self.last - self.first + 1
 end
 
 ---@return boolean
@@ -94,8 +99,9 @@ end
 ---@private
 ---@return string|nil problem
 function Line:deliver()
+  local talk, stats = self.talk, self.pool.stats
   while self.state ~= "over" do
-    local is_there, reply = self.talk:next()
+    local is_there, reply = talk:next()
     if not is_there then
       return reply
     end
@@ -104,7 +110,7 @@ function Line:deliver()
       return "a reply that was not asked for"
     end
     self.asked[self.first], self.first = nil, self.first + 1
-    self.pool:count_waiting(-1)
+    stats.waiting = stats.waiting - 1
     request[errors.is(reply) and "err" or "value"] = reply
     request.gate:open()
   end
@@ -177,11 +183,10 @@ end
 ---@param deadline number
 ---@return holt.RedisRequest
 function Line:ask(words, deadline)
-  local request, bytes, pool = { deadline = deadline, gate = core.gate() }, self.talk:command(words), self.pool
+  local request, bytes, stats = { deadline = deadline, gate = core.gate(), value = nil }, self.talk:command(words), self.pool.stats
   self.last = self.last + 1
   self.asked[self.last], self.out[#self.out + 1], self.out_bytes = request, bytes, self.out_bytes + #bytes
-  pool.stats.sent = pool.stats.sent + 1
-  pool:count_waiting(1)
+  stats.sent, stats.waiting = stats.sent + 1, stats.waiting + 1
   self.writer = self.writer or core.go_quiet(self.write, self)
   return request
 end

@@ -37,7 +37,6 @@ local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT
 
 ---@class holt.RedisPool: holt.RedisServer
 ---@field is_closed boolean
----@field waiting integer Commands that wait for their reply.
 ---@field problem? holt.Error The last failure, until a login succeeds.
 ---@field private lines table<holt.RedisLine, true> All that are not over.
 ---@field private shared table<integer, holt.RedisLine> By database.
@@ -351,11 +350,6 @@ function Pool:forget(line, failure)
   self:give_back(line)
 end
 
----@param change integer
-function Pool:count_waiting(change)
-  self.waiting, self.stats.waiting = self.waiting + change, self.stats.waiting + change
-end
-
 ---@private
 function Pool:retire_all()
   self.spare = {}
@@ -370,11 +364,19 @@ function Pool:leave_server()
   self:retire_all()
 end
 
+---Whether each open connection has had this command.
+---@param name string
+---@param words? string[] nil: whether none has had one of this name.
+---@return boolean
+function Pool:remembers(name, words)
+  return table.concat(self.settings[name] or {}, "\0") == table.concat(words or {}, "\0")
+end
+
 ---Each later command runs on a connection that has had this one.
 ---@param name string One of SETTINGS.
 ---@param words? string[] nil: it is taken back.
 function Pool:remember(name, words)
-  if table.concat(self.settings[name] or {}, "\0") ~= table.concat(words or {}, "\0") then
+  if not self:remembers(name, words) then
     self.settings[name] = words
     self:retire_all()
   end
@@ -404,11 +406,11 @@ end
 
 ---@return holt.RedisStatus
 function Pool:status()
-  local connections = 0
+  local connections, waiting = 0, 0
   for line in pairs(self.lines) do
-    connections = connections + (line.is_logged_in and 1 or 0)
+    connections, waiting = connections + (line.is_logged_in and 1 or 0), waiting + line:count_waiting()
   end
-  return { connected = connections > 0, closed = self.is_closed, server = self.address, connections = connections, waiting = self.waiting,
+  return { connected = connections > 0, closed = self.is_closed, server = self.address, connections = connections, waiting = waiting,
     problem = self.problem }
 end
 
@@ -426,7 +428,7 @@ end
 ---@param server holt.RedisServer Taken.
 ---@return holt.RedisPool
 function M.new(server)
-  local self = { is_closed = false, waiting = 0, lines = {}, shared = {}, spare = {}, dials = {}, settings = {}, held = 0, queue = {},
+  local self = { is_closed = false, lines = {}, shared = {}, spare = {}, dials = {}, settings = {}, held = 0, queue = {},
     first = 1, last = 0, not_before = 0 }
   for name, value in pairs(server) do
     self[name] = value

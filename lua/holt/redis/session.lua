@@ -7,11 +7,12 @@
 --
 -- - The connection of a WATCH ends: the task goes on, but its next EXEC runs nothing and fails.
 -- - `broken`: commands fail, so that none runs outside of its transaction, until that ends or a new one begins.
--- - The task ends: its connection is closed.
+-- - The task ends, or its HTTP request or job does: its connection is closed.
 -- @module holt.redis.session
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lines = require("holt.redis.line")
+local pieces = require("holt.script.pieces")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -29,16 +30,26 @@ local SWEEP_MIN = 64 -- sessions
 ---@field queued_database? integer Of a SELECT that waits for EXEC.
 ---@field watch? "held"|"lost"
 ---@field why? string Why its connection has ended.
+---@field executed_on? holt.RedisLine If its last command was EXEC or WAIT: the connection that has made the writes.
 
----@class holt.RedisSessions
+---@class holt.RedisSessions: holt.PieceWatcher
 ---@field database integer Of tasks without a SELECT of their own.
 ---@field private first_database integer
 ---@field private pool holt.RedisPool
 ---@field private by_task table<any, holt.RedisSession>
 ---@field private until_sweep integer New sessions until those of ended tasks are removed.
----@field private has_warned? boolean
+---@field private told table<string, true> Warnings.
 local Sessions = {}
 Sessions.__index = Sessions
+
+---@private
+---@param text string
+function Sessions:warn_once(text)
+  if not self.told[text] then
+    self.told[text] = true
+    core.log("warn", ("%s: %s"):format(self.pool.label, text))
+  end
+end
 
 --- The state of a task -------------------------------------------------------------------------------------------------
 
@@ -86,9 +97,8 @@ function Sessions:choose(database)
     return
   end
   self:open().database = database
-  if not self.has_warned and database ~= self.database then
-    self.has_warned = true
-    core.log("warn", self.pool.label .. ": SELECT holds only for the task that sends it; the option 'database' holds for all")
+  if database ~= self.database then
+    self:warn_once("SELECT holds only for the task that sends it; the option 'database' holds for all")
   end
 end
 
@@ -104,6 +114,25 @@ function Sessions:finish(session, is_clean)
     self.pool:give_back(line)
   elseif line then
     line:close("closed", "its transaction has ended")
+  end
+end
+
+---@private
+---@param session holt.RedisSession
+function Sessions:warn_of_leaving(session)
+  if session.state == "queuing" then
+    core.log("warn", self.pool.label .. ": a task has left its MULTI without EXEC; a transaction belongs to the task that begins it")
+  elseif session.state == "watching" then
+    self:warn_once("a task has left its WATCH without EXEC or UNWATCH; it does not guard the transaction of another task")
+  end
+end
+
+---The running task goes on to another request or job: discard its transaction.
+function Sessions:end_piece()
+  local session = self:find()
+  if session then
+    self:warn_of_leaving(session)
+    self:finish(session, false)
   end
 end
 
@@ -139,8 +168,8 @@ local Unanswered = {
 function Sessions:begin(session, deadline)
   local line, err = self.pool:hold(session.database or self.database, deadline, function(used_at)
     local is_live = session.is_live and session.is_live() or not session.is_live and core.now() < used_at + MAIN_HOLD_MAX
-    if not is_live and session.state == "queuing" then
-      core.log("warn", self.pool.label .. ": a task has left its MULTI without EXEC; a transaction belongs to the task that begins it")
+    if not is_live then
+      self:warn_of_leaving(session)
     end
     return is_live
   end)
@@ -161,6 +190,10 @@ function Sessions:follow(session, name, words, reply, err)
     if name == "EXEC" and reply and session.queued_database then
       self:choose(session.queued_database)
     end
+    if name == "EXEC" and reply and #reply == 0 then
+      self:warn_once("EXEC of an empty transaction; the commands of other tasks are no part of it, and run at once")
+    end
+    session.executed_on = name == "EXEC" and session.line or nil
     self:finish(session, not err)
   elseif err then
     if state == "plain" then -- its WATCH or MULTI was refused
@@ -224,6 +257,7 @@ end
 ---@return any reply
 ---@return holt.Error? err
 function Sessions:enter(session, name, words, deadline)
+  pieces.watch(self)
   if session.state == "broken" then -- neither is allowed within MULTI, so this is a new transaction
     session.state, session.watch = "plain", name == "MULTI" and session.watch or nil
   end
@@ -260,9 +294,33 @@ end
 M.SETTINGS = { AUTH = true, HELLO = true, READONLY = true, READWRITE = true, ["CLIENT SETNAME"] = true, ["CLIENT NO-EVICT"] = true,
   ["CLIENT NO-TOUCH"] = true }
 
--- After these a connection does not give one reply for each command.
-local UNSUPPORTED = { SUBSCRIBE = true, PSUBSCRIBE = true, SSUBSCRIBE = true, MONITOR = true, SYNC = true, PSYNC = true,
-  ["CLIENT REPLY"] = true }
+local function always()
+  return true
+end
+
+local function has_many_channels(words)
+  return #words > 2
+end
+
+-- With which words a connection does not give one reply for each command.
+---@type table<string, fun(words: string[]): boolean>
+local UNSUPPORTED = {
+  SUBSCRIBE = always,
+  PSUBSCRIBE = always,
+  SSUBSCRIBE = always,
+  MONITOR = always,
+  SYNC = always,
+  PSYNC = always,
+  UNSUBSCRIBE = has_many_channels,
+  PUNSUBSCRIBE = has_many_channels,
+  SUNSUBSCRIBE = has_many_channels,
+  ["CLIENT REPLY"] = function(words)
+    return words[3] ~= nil and words[3]:upper() ~= "ON"
+  end,
+}
+
+-- These count the replicas that have the writes of their own connection.
+local WAITS = { WAIT = true, WAITAOF = true }
 
 ---@private
 ---@param name string
@@ -302,7 +360,7 @@ function Sessions:share(database, name, words, deadline)
     return nil, problem
   end
   local request = line:ask(words, deadline)
-  if name == "QUIT" or M.SETTINGS[name] then -- the commands of other tasks do not follow it
+  if name == "QUIT" or M.SETTINGS[name] and not self.pool:remembers(name, words) then -- the commands of other tasks do not follow it
     line:retire()
   end
   local reply, err = lines.reply_of(request)
@@ -316,17 +374,24 @@ function Sessions:share(database, name, words, deadline)
   return reply
 end
 
----Run a command for the running task.
+---Run a command that concerns a connection, or one of a task that has a session.
+---@private
+---@param session? holt.RedisSession
+---@param name string
 ---@param words string[]
+---@param deadline number
 ---@return any reply
 ---@return holt.Error? err
-function Sessions:call(words)
-  local name, session, deadline = words[1]:upper(), self:find(), core.now() + self.pool.timeout
+function Sessions:route(session, name, words, deadline)
   name = name == "CLIENT" and words[2] and "CLIENT " .. words[2]:upper() or name
   if session and session.line and session.line.state == "over" then
     lose(session, session.line.why)
   end
-  if UNSUPPORTED[name] then
+  if session and not WAITS[name] then
+    session.executed_on = nil
+  end
+  local executed_on = session and session.executed_on
+  if UNSUPPORTED[name] and UNSUPPORTED[name](words) then
     return errors.fail("unsupported", ("%s: redis:call takes commands that have one reply, and %s has not"):format(self.pool.label, name))
   elseif name == "RESET" and not self.pool.is_closed then
     return self:reset(session)
@@ -336,7 +401,9 @@ function Sessions:call(words)
     return self:transact(session, name, words, deadline)
   elseif session and session.state == "broken" then
     return self:refuse(session, name)
-  elseif name == "AUTH" then
+  elseif executed_on and executed_on.state ~= "over" and not executed_on.holder then
+    return executed_on:call(words, deadline)
+  elseif name == "AUTH" and not self.pool:remembers(name, words) then
     return self.pool:authenticate(words, deadline)
   elseif session and name == "UNWATCH" then
     session.watch = nil
@@ -344,11 +411,37 @@ function Sessions:call(words)
   return self:share(session and session.database or self.database, name, words, deadline)
 end
 
+-- The first words of the commands that concern a connection.
+local ROUTED = { WATCH = true, MULTI = true, SELECT = true, RESET = true, QUIT = true }
+for _, names in ipairs({ M.SETTINGS, UNSUPPORTED }) do
+  for name in pairs(names) do
+    ROUTED[name:match("^%S+")] = true
+  end
+end
+
+---Run a command for the running task.
+---@param words string[]
+---@return any reply
+---@return holt.Error? err
+function Sessions:call(words)
+  local pool, name, session = self.pool, words[1]:upper(), next(self.by_task) and self:find()
+  local deadline = core.now() + pool.timeout
+  if session or ROUTED[name] then
+    return self:route(session, name, words, deadline)
+  end
+  local line, err = pool:share(self.database, deadline)
+  if not line then
+    return nil, err
+  end
+  return lines.reply_of(line:ask(words, deadline))
+end
+
 ---@param pool holt.RedisPool
 ---@param database integer
 ---@return holt.RedisSessions
 function M.new(pool, database)
-  return setmetatable({ pool = pool, database = database, first_database = database, by_task = {}, until_sweep = SWEEP_MIN }, Sessions)
+  local self = { pool = pool, database = database, first_database = database, by_task = {}, until_sweep = SWEEP_MIN, told = {} }
+  return setmetatable(self, Sessions)
 end
 
 return M
