@@ -72,7 +72,7 @@ for _, kind in ipairs { "sim", "real" } do
     end
   end)
 
-  scenario("a stand-in answers for Redis", "redis = holt.redis { host = 'cache' }", function(s)
+  scenario("a stand-in answers for Redis", "redis = holt.redis 'rediss://cache/2'", function(s)
     local count = 0
     local redis = s:stand_in("redis://cache", function(command, key)
       if command ~= "INCR" then
@@ -86,6 +86,85 @@ for _, kind in ipairs { "sim", "real" } do
     redis:lose("answer")
     assert.is_nil(s:eval(1, "redis:call('INCR', 'k')"))
     assert.same({ "k", 3 }, s:eval(1, "redis:call('INCR', 'k')"))
+  end)
+
+  scenario("a stand-in for PostgreSQL commits, rolls back, refuses and notifies", [[
+    db = holt.postgres "postgres://shop@db/shop"
+    function add(id, is_regretted)
+      return db:transaction(function(tx)
+        assert(tx:execute("insert into orders values ($1, $2)", id, { items = { "tea" } }))
+        if is_regretted then return nil, "regretted" end
+        return true
+      end)
+    end
+    function ids()
+      return db:transaction(function(tx)
+        local text = ""
+        for row in tx:rows { "select * from orders", batch = 2 } do text = text .. row.id end
+        return text
+      end)
+    end
+    assert(db:listen("news", function(payload) print("heard " .. payload) end))]], function(s)
+    local orders = {}
+    local db = s:stand_in("postgres://db", function(sql, values, on_commit)
+      if sql:find("^select") then
+        return orders
+      elseif values[1] == 0 then
+        return nil, { sqlstate = "23505", message = "duplicate key" }
+      end
+      on_commit(function() table.insert(orders, { id = values[1], body = values[2], raw = "\0\255" }) end)
+      return 1
+    end)
+    assert.is_true(s:eval(1, "add(1)"))
+    assert.is_nil(s:eval(1, "add(2, true)"))
+    db:lose("request", "^COMMIT")
+    assert.equal("unknown", code_of(s:eval(1, "add(3)")))
+    db:lose("answer", "^COMMIT")
+    assert.equal("unknown", code_of(s:eval(1, "add(4)")))
+    assert.equal("exists", code_of(s:eval(1, "db:execute('insert into orders values ($1)', 0)")))
+    assert.equal(1, s:eval(1, "db:execute('insert into orders values ($1, $2)', 5, nil)"))
+    assert.same({ id = 1, body = { items = { "tea" } }, raw = "\0\255" }, s:eval(1, "db:query('select * from orders')[1]"))
+    assert.equal(require("holt").null, orders[3].body)
+    assert.equal("145", s:eval(1, "select(-1, ids())"))
+    db:notify("news", "hello")
+    s:wait_output(1, "heard hello", 10)
+  end)
+
+  scenario("a stand-in for NATS carries messages and requests both ways", [[
+    nats = holt.nats "nats://broker"
+    nats:subscribe("ask.*", function(payload, message) message:respond(payload .. "!") end)
+    nats:flush()
+    print("subscribed")]], function(s)
+    local broker = s:stand_in("nats://broker", function(message) return message.topic == "time" and "noon" or nil end)
+    s:wait_output(1, "subscribed", 10)
+    assert.equal("hi!", broker:request("ask.me", "hi").payload)
+    assert.equal("no_responder", code_of(broker:request("ask.me.too", "hi")))
+    assert.equal("noon", s:eval(1, "nats:request('time', '')"))
+    assert.equal("no_responder", code_of(s:eval(1, "nats:request('date', '')")))
+    broker:lose("answer")
+    assert.equal("unknown", code_of(s:eval(1, "nats:publish('log', 'one') return nats:flush()")))
+    assert.same({ node = "n1", topic = "log", payload = "one" }, broker.messages[#broker.messages])
+  end)
+
+  scenario("a stand-in for MQTT is bridged, and keeps a session across a crash", [[
+    local mqtt = holt.mqtt("mqtt://broker", { client_id = "gate", persistent = true, will = { topic = "gone", payload = "gate" } })
+    node:on("sensors.*", function(value) print("got " .. value.n) node:emit("sums.all", value.n) end)
+    assert(node:bridge(mqtt, { import = "sensors/+", export = "sums.*" }))
+    print("bridged")]], function(s)
+    local last = {}
+    local broker = s:stand_in("mqtt://broker", function(message) last[message.topic] = message.payload end)
+    broker:publish("sensors/a", { n = 1 }, { retain = true })
+    s:wait_until("the retained message is summed", function() return last["sums/all"] == "1" end, 10)
+    assert.is_false(broker:publish("sensors/a/b", { n = 0 }))
+    s:crash("n1")
+    assert.is_true(broker:publish("sensors/b", { n = 2 }))
+    s:wait_until("the will is published", function() return last.gone == "gate" end, 10)
+    s:restart("n1")
+    s:wait_output("n1", "got 2", 10)
+    s:run(0.2)
+    broker:lose("request", "^PUBACK")
+    broker:publish("sensors/b", { n = 3 })
+    s:wait_output("n1", "got 3.*got 3", 10)
   end)
 end
 
@@ -130,6 +209,42 @@ describe("the outside of a simulation", function()
     fails("to 1:.*loses the answer to a request of n1: POST /\n.*paid twice", script, { nodes = 1, faults = "outside", seeds = 10 }, pay())
     local drawn = passes(script, { nodes = 1, faults = "outside", seeds = 5, strict = true }, pay(true)).faults
     assert(drawn.slow and drawn.unreachable and drawn.lost_request and drawn.lost_answer)
+  end)
+
+  it("takes readings from MQTT to PostgreSQL and NATS under all faults, alike in two runs of a seed", function()
+    passes(PLAIN .. [[
+      local db, nats = holt.postgres "postgres://db/plant", holt.nats()
+      local mqtt = holt.mqtt { client_id = node.name, persistent = true }
+      local function store(reading)
+        return db:transaction(function(tx) return tx:execute("insert into readings values ($1)", reading) end)
+      end
+      local function take(reading)
+        while not (store(reading) and nats:request("stored", reading)) do holt.sleep(1) end
+      end
+      holt.go(function() while not mqtt:subscribe("readings/#", take) do holt.sleep(1) end end)]],
+      { nodes = 1, seeds = 8, strict = true, faults = "all" }, function(s)
+        local is_stored, is_told, count = {}, {}, 0
+        local broker = s:stand_in("mqtt")
+        s:stand_in("postgres", function(_, values, on_commit) on_commit(function() is_stored[tonumber(values[1])] = true end) end)
+        s:stand_in("nats", function(message)
+          is_told[tonumber(message.payload)] = assert(is_stored[tonumber(message.payload)])
+          return "thanks"
+        end)
+        for _ = 1, 40 do
+          count = count + (broker:publish("readings/a", count + 1) and 1 or 0)
+          s:run(1)
+        end
+        s:eventually("all have arrived", function() return count > 0 and #is_told == count end, 300)
+      end)
+  end)
+
+  it("fails the run when a handler of a subscription raises", function()
+    fails("cannot read this", PLAIN .. "holt.nats():subscribe('a', function() error('cannot read this') end)", {}, function(s)
+      local broker = s:stand_in("nats")
+      s:run(1)
+      broker:publish("a", "")
+      s:run(1)
+    end)
   end)
 
   it("shows the bug of docs/use/stand-ins.md, and passes with the fix of that page", function()
