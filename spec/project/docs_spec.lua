@@ -138,6 +138,7 @@ local ELSEWHERE = {
   ["docs/use/bridges.md"] = "spec/outside/mqtt_spec.lua",
   ["docs/run/shell.md"] = "below",
   ["docs/use/simulation.md"] = "spec/kit/sim_spec.lua",
+  ["docs/use/stand-ins.md"] = "spec/kit/sim_outside_spec.lua",
   ["docs/use/testing.md"] = "spec/kit/kit_spec.lua",
   ["docs/run/topology.md"] = "below",
 }
