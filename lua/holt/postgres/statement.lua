@@ -9,7 +9,7 @@ local values = require("holt.postgres.values")
 
 local M = {}
 
-local RULES = { { "string" }, timeout = { "seconds", min = 0.001 }, max_bytes = { "integer", min = 1 }, batch = { "integer", min = 1 } }
+local RULES = { timeout = { "seconds", min = 0.001 }, max_bytes = { "integer", min = 1 }, batch = { "integer", min = 1 } }
 local PARAMETERS_MAX, SENT_BYTES_MAX = 65535, 1000 * 1000 * 1000 -- the server's
 local TYPES_MAX, TYPES_AGE_MAX = 1000, 5 -- statements whose types a client remembers, and for how many seconds
 local IS_VALUE = { ["nil"] = true, boolean = true, number = true, string = true, table = true }
@@ -43,8 +43,15 @@ select start, oid, is_array from chain order by depth]]
 ---@param ... any
 ---@return holt.PostgresCall
 function M.new(what, pool, given, ...)
-  local opts = type(given) == "table" and options.check(what, given, RULES) or nil
-  local sql, parameters = opts and opts[1] or given, table.pack(...)
+  local sql, parameters, opts = given, table.pack(...), nil ---@type any, table, table?
+  if type(given) == "table" then
+    sql, opts = given[1], {}
+    for name, value in pairs(given) do
+      opts[name] = value
+    end
+    opts[1] = nil
+    options.check(what, opts, RULES)
+  end
   if type(sql) ~= "string" then
     error(("%s: expected SQL as a string, or as { sql, timeout = … }, got %s"):format(what, type(sql)), options.script_level())
   elseif parameters.n > PARAMETERS_MAX then

@@ -89,12 +89,12 @@ end
 ---@return string? problem It quotes no password.
 function M.new(settings)
   local keywords, problem = parse(settings.url or "")
+  local defaults = library.libpq().parse() or { service = "unknown" } -- only PGSERVICE makes this fail
   if not keywords then
     return nil, problem
-  elseif keywords.service or os.getenv("PGSERVICE") then
+  elseif keywords.service or defaults.service then
     return nil, "a connection service (service=, PGSERVICE) is not supported: name the host in the URL"
   end
-  local defaults = library.libpq().parse() or {}
   local hosts, wrong = hosts_of(keywords, defaults)
   if not hosts then
     return nil, wrong
@@ -102,7 +102,7 @@ function M.new(settings)
   add_tls(keywords, settings.tls)
   keywords.user = settings.user or keywords.user
   keywords.client_encoding, keywords.fallback_application_name = "UTF8", "holt"
-  keywords.gssencmode = keywords.gssencmode or os.getenv("PGGSSENCMODE") or "disable" -- Kerberos blocks
+  keywords.gssencmode = keywords.gssencmode or defaults.gssencmode == "require" and "require" or "disable" -- Kerberos blocks
   keywords.sslpassword = keywords.sslpassword or "-" -- without one OpenSSL asks at the terminal
   local places = {}
   for i, host in ipairs(hosts) do
