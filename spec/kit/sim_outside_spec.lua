@@ -187,6 +187,14 @@ describe("the outside of a simulation", function()
       end)
   end)
 
+  it("runs other clients on the machine of the spec", function()
+    passes(PLAIN .. "assert(holt.net.udp.listen('0.0.0.0:7650', { insecure = true }, print))", { nodes = 1 }, function(s)
+      s:run(1)
+      s:eval("outside", "local socket = holt.net.udp.connect('n1:7650') for _ = 1, 9 do socket:send('door open') end")
+      s:wait_output("n1", "door open", 1)
+    end)
+  end)
+
   it("finds with the faults of a seed that a script pays twice, and passes with a key", function()
     local script = PLAIN .. [[
       for order = 1, 40 do
