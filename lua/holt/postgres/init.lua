@@ -25,13 +25,13 @@ local RULES = settings.rules({
 local POOL, MAX_WAITING, TIMEOUT, MAX_BYTES = 10, 10000, 10, 64 * 1024 * 1024
 local LOOK = 0.01 -- seconds between two checks for statements under way, at a stop
 
----@class holt.Postgres
+---@class holt.PostgresClient: holt.Postgres
 ---@field package pool holt.PostgresPool
----@field package listeners table<holt.PostgresListener, true>
+---@field package listeners table<holt.PostgresSubscription, true>
 local Postgres = {}
 Postgres.__index = Postgres
 
----@param self holt.Postgres
+---@param self holt.PostgresClient
 ---@param first any
 ---@param ... any
 ---@return any ...

@@ -21,16 +21,16 @@ local CHANNEL_BYTES_MAX = 63 -- the server cuts longer names
 
 ---A connection that listens, and its task. It may outlive the listener that opened it.
 ---@class holt.PostgresLine
----@field owner holt.PostgresListener
+---@field owner holt.PostgresSubscription
 ---@field task holt.Task
 ---@field decided holt.Gate Opens when it listens for the first time, is refused, or ends.
 ---@field has_listened? boolean
 ---@field problem? holt.Error
 ---@field connection? holt.PostgresConnection
 
----@class holt.PostgresListener
+---@class holt.PostgresSubscription: holt.PostgresListener
 ---@field package pool holt.PostgresPool
----@field package siblings table<holt.PostgresListener, true> The open listeners of its client.
+---@field package siblings table<holt.PostgresSubscription, true> The open listeners of its client.
 ---@field package sql string
 ---@field package f function
 ---@field package on_gap? function
@@ -129,7 +129,7 @@ local function follow(line, has_gap)
   end
 end
 
----@param self holt.PostgresListener
+---@param self holt.PostgresSubscription
 ---@param has_gap boolean
 ---@return holt.PostgresLine
 local function open_line(self, has_gap)
@@ -138,8 +138,8 @@ local function open_line(self, has_gap)
   return line
 end
 
----@param self holt.PostgresListener
----@return holt.PostgresListener|nil predecessor One that listens.
+---@param self holt.PostgresSubscription
+---@return holt.PostgresSubscription|nil predecessor One that listens.
 local function former_of(self)
   for _, entry in ipairs(scope.formers(self)) do
     if entry.resource.line and entry.resource.line.has_listened then
@@ -194,11 +194,11 @@ local function sql_of(channels)
 end
 
 ---@param pool holt.PostgresPool
----@param siblings table<holt.PostgresListener, true>
+---@param siblings table<holt.PostgresSubscription, true>
 ---@param channels string|string[]
 ---@param f function
 ---@param given? holt.PostgresListenOptions
----@return holt.PostgresListener|nil
+---@return holt.PostgresSubscription|nil
 ---@return holt.Error? err
 function M.new(pool, siblings, channels, f, given)
   local sql = sql_of(channels)

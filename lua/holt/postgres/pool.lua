@@ -45,7 +45,7 @@ Pool.__index = Pool
 ---@field pool holt.PostgresPool
 ---@field connection? holt.PostgresConnection
 ---@field gate? holt.Gate While it waits.
----@field refusal? holt.Error
+---@field refusal? holt.Error|{ sqlstate?: string }
 local Lease = {}
 Lease.__index = Lease
 

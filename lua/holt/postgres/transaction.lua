@@ -18,7 +18,7 @@ local RULES = {
 local BATCH = 1000 -- rows of one FETCH
 local ENDS = { commit = true, ["end"] = true, abort = true }
 
----@class holt.PostgresTransaction
+---@class holt.PostgresTx: holt.PostgresTransaction
 ---@field package pool holt.PostgresPool
 ---@field package connection? holt.PostgresConnection Until it has ended.
 ---@field package task? lightuserdata
@@ -38,7 +38,7 @@ function M.check_outside(pool)
   end
 end
 
----@param self holt.PostgresTransaction
+---@param self holt.PostgresTx
 ---@param call holt.PostgresCall
 ---@param is_commit? boolean
 ---@return holt.PostgresAnswer|nil
@@ -64,7 +64,7 @@ local function send(self, call, is_commit)
   return statement.run(pool, connection, call, is_commit or false)
 end
 
----@param self holt.PostgresTransaction
+---@param self holt.PostgresTx
 ---@param call holt.PostgresCall
 ---@return holt.PostgresAnswer|nil
 ---@return holt.Error? err
@@ -143,7 +143,7 @@ local function begin(lease, opts)
 end
 
 -- End it as the outcome of `f` demands.
----@param self holt.PostgresTransaction
+---@param self holt.PostgresTx
 ---@param connection holt.PostgresConnection
 ---@param has_returned boolean
 ---@param ... any The results of `f`, or what it raised.
