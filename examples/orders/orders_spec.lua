@@ -1,0 +1,135 @@
+local holt = require "holt"
+local postgres = require "spec.helper.postgres"
+local test = require "holt.test"
+
+local SECRET, ADMIN = "the shop's secret", { headers = { Authorization = "Bearer admin" } }
+
+describe("the orders example", function()
+  local server, api, members, urls
+
+  after_each(postgres.stop_all)
+
+  before_each(function()
+    server = postgres.start()
+    server:psql(assert(holt.file.read("examples/orders/schema.sql")) .. "grant all on orders, order_items to guarded")
+    api = test.run("examples/orders/mock_payments.lua", { name = "payments", args = { "127.0.0.1:0" }, env = { PAYMENTS_KEY = "key" } })
+    local topology = dofile("examples/orders/topology.lua")
+    topology.script, urls = "examples/orders/orders.lua", {}
+    for i, member in ipairs(topology.nodes) do
+      member.env.ORDERS_LISTEN, member.options.data = "127.0.0.1:" .. test.free_port(), test.folder() .. "/" .. member.name
+      urls[i] = "http://" .. member.env.ORDERS_LISTEN
+    end
+    members = test.up(topology, { env = {
+      DATABASE_URL = server.url:gsub("holt@", "guarded@"),
+      DATABASE_PASSWORD_FILE = test.write("password", postgres.PASSWORD .. "\n"),
+      WEBHOOK_SECRET_FILE = test.write("secret", SECRET .. "\n"),
+      PAYMENTS_URL = api:wait_output("takes charges at (%S+)"),
+      PAYMENTS_KEY = "key",
+      ADMIN_TOKEN = "admin",
+    } })
+    members:wait_output("takes orders")
+  end)
+
+  local function order(id, price)
+    return ('{"id":"%s","customer":"ada","items":[{"sku":"pear","quantity":2,"price":%s},{"sku":"bag","quantity":1,"price":5}]}')
+      :format(id, price)
+  end
+
+  local function signed(body, stamp, secret)
+    stamp = tostring(stamp or os.time())
+    local signature = holt.crypto.hmac("sha256", secret or SECRET, stamp .. "." .. body, "hex")
+    return { body = body, headers = { ["Webhook-Timestamp"] = stamp, ["Webhook-Signature"] = signature } }
+  end
+
+  local function post(member, options)
+    local response = holt.http.request(urls[member] .. "/webhooks/orders", options)
+    return response and response.status
+  end
+
+  local function wait_state(id, state)
+    return test.wait_until(("%s is %s"):format(id, state), function()
+      local found = assert(holt.http.request(urls[2] .. "/orders/" .. id, ADMIN)):json()
+      return found.state == state and found
+    end)
+  end
+
+  local function charges()
+    local lines = {}
+    for line in api:output():gmatch("charged (%S+)") do
+      lines[#lines + 1] = line
+    end
+    table.sort(lines)
+    return lines
+  end
+
+  it("takes only signed, recent and valid orders, takes each once, and tells what became of them", function()
+    local changed, renewed = signed(order("bad", 1)), signed(order("bad", 1), os.time() - 400)
+    changed.body, renewed.headers["Webhook-Timestamp"] = order("bad", 2), tostring(os.time())
+    for _, options in ipairs { changed, renewed, { body = order("bad", 1) }, signed(order("bad", 1), nil, "guess"),
+      signed(order("bad", 1), os.time() - 400), signed(order("bad", 1), os.time() + 400), signed(order("bad", 1), "soon") } do
+      assert.equal(401, post(1, options))
+    end
+    for _, body in ipairs { "{", "null", "[]", order("a\\u0000", 1), order("bad", -1), order("bad", 1.5), order("bad", math.maxinteger),
+      '{"id":"bad","customer":"ada","items":[]}', '{"id":"bad","customer":"ada","items":[null]}' } do
+      assert.equal(400, post(1, signed(body)), body)
+    end
+
+    local shop = test.program { "examples/orders/send.sh", urls[1] .. "/webhooks/orders", order("A-1", 120),
+      env = { WEBHOOK_SECRET = SECRET } }
+    shop:wait_output('{"id":"A%-1"}%s+202')
+    assert.same({ 200, 202 }, { post(3, signed(order("A-1", 999))), post(1, signed(order("A-2", 60000))) })
+    local paid = wait_state("A-1", "paid")
+    wait_state("A-2", "declined")
+    assert.same({ "A-1|245|" .. paid.charge }, charges())
+    assert.equal("A-1|245|paid\nA-2|120005|declined", server:psql("select id, total, state from orders order by id"))
+
+    -- An order whose id the queue has forgotten, with other items.
+    members.o1:eval [[node:queue("orders"):put { id = "A-1", customer = "bob", total = 7, items = { {}, {}, {} } }]]
+    members.o1:wait_for [[not node:queue("orders"):jobs { linearizable = true }()]]
+    assert.equal("1|pear|2|120\n2|bag|1|5",
+      server:psql("select position, sku, quantity, price from order_items where order_id = 'A-1' order by position"))
+    assert.not_matches("repeated", api:output())
+
+    local function get(path, options) return assert(holt.http.request(urls[1] .. path, options)) end
+    assert.same({ 401, 401, 404 }, { get("/orders/A-1").status, get("/metrics").status, get("/orders/bad", ADMIN).status })
+    local metrics = get("/metrics", ADMIN).body
+    for outcome, count in pairs { unsigned = 7, invalid = 9, accepted = 2 } do
+      assert.matches(('orders_webhooks_total{[^}]*outcome="%s"[^}]*} %d\n'):format(outcome, count), metrics)
+    end
+  end)
+
+  it("stores and charges each order once while the leader and the database are killed under load", function()
+    local COUNT, WORKERS = 120, 12
+    local shop = holt.go(function()
+      for i = 1, COUNT do
+        local member = i
+        repeat -- as a shop does, until a member has accepted it
+          member = member % 3 + 1
+          holt.sleep(0.02)
+        until (post(member, signed(order(("o%03d"):format(i), i))) or 500) < 300
+      end
+    end)
+
+    -- The worst moment: each worker has charged an order, and has not recorded that.
+    test.wait_until("the first orders are charged", function() return #charges() >= 20 end)
+    api:eval("is_holding = true")
+    members.o1:wait_for(("node:queue('orders'):counts().leased == %d"):format(WORKERS))
+    local leader = members[members.o1:wait_for("node:leader()")]
+    leader:kill()
+    server:kill()
+    api:eval("is_holding = false")
+    server:restart()
+    leader:restart()
+
+    assert(shop:join(60))
+    leader:wait_for([[node:ready(1) and node:barrier(1) and not node:queue("orders"):jobs()()]], 60)
+    assert.matches("repeated", api:output())
+    local expected = {}
+    for i = 1, COUNT do
+      expected[i] = ("o%03d|%d|paid|2|%d"):format(i, 2 * i + 5, 2 * i + 5)
+    end
+    assert.equal(table.concat(expected, "\n"), server:psql [[
+      select id, total, state, count(*), sum(quantity * price) from orders join order_items on order_id = id group by id order by id]])
+    assert.equal(table.concat(charges(), "\n"), server:psql("select id, total, charge from orders order by id"))
+  end)
+end)

@@ -1,0 +1,18 @@
+-- Amounts are cents.
+create table orders (
+  id        text primary key,
+  customer  text not null,
+  total     bigint not null,
+  state     text not null default 'open' check (state in ('open', 'paid', 'declined')),
+  charge    text,
+  stored_at timestamptz not null default now()
+);
+
+create table order_items (
+  order_id text not null references orders,
+  position integer not null,
+  sku      text not null,
+  quantity integer not null,
+  price    bigint not null,
+  primary key (order_id, position)
+);
