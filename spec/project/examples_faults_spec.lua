@@ -6,12 +6,13 @@ local test = require("holt.test")
 local SEEDS = tonumber(os.getenv("HOLT_SPEC_SEEDS")) or 3
 local SECONDS = 15
 
--- The options with which the example's own spec simulates it: its scripts, and what stands in for the world outside.
-local function options_of(name)
-  local found
-  local kit = { sim = function(_, given) found = given end }
-  assert(loadfile(("examples/%s/%s_sim_spec.lua"):format(name, name), "t", { require = function() return kit end }))()
-  return found
+-- The options and the scenario of the last simulation in the example's own spec: its scripts, and what stands in for the world outside.
+local function simulation_of(name)
+  local found, scenario
+  local kit = { sim = function(_, given, f) found, scenario = given, f end }
+  local globals = setmetatable({ require = function() return kit end, it = function() end, assert = assert }, { __index = _G })
+  assert(loadfile(("examples/%s/%s_sim_spec.lua"):format(name, name), "t", globals))()
+  return found, scenario
 end
 
 -- Twice a second one node runs this code.
@@ -46,7 +47,7 @@ end
 local HOOK = "POST /hooks/paid HTTP/1.1\nHost: 127.0.0.1:8080\nAuthorization: Bearer sesame\nContent-Type: application/json\n"
   .. "Content-Length: 2\n\n{}"
 
--- How an example is used, if it does nothing on its own.
+-- How an example is used, if it does nothing on its own. `is_own`: as in its own spec, which has its stand-ins.
 local EXAMPLES = {
   audit = BRIEF,
   cache = { use = calls("if forget then page('page ' .. ... % 3) forget('page ' .. ... % 4) end") },
@@ -60,6 +61,7 @@ local EXAMPLES = {
       s:restart("boat")
     end
   end },
+  orders = { is_own = true },
   readmodel = BRIEF,
   shop = { use = calls("if order then order('customer ' .. ..., 'pear') end") },
   transport = BRIEF,
@@ -106,11 +108,11 @@ end
 for name in lfs.dir("examples") do
   if name:find("^%a") and name ~= "bugs" then
     it(("examples/%s passes %d seeds of all faults"):format(name, SEEDS), function()
-      local example, given = EXAMPLES[name] or {}, options_of(name)
+      local example, given, own = EXAMPLES[name] or {}, simulation_of(name)
       given.faults, given.seeds, given.errors = { "all", every = example.every or 1 }, SEEDS, "fail"
       given.setup = show_quiet_errors(given.setup)
       test.sim(name, given, function(s)
-        (example.use or function() s:run(SECONDS) end)(s)
+        (example.is_own and own or example.use or function() s:run(SECONDS) end)(s)
         assert_no_error_of_holt(s)
       end)
     end)
