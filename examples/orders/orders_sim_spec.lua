@@ -107,7 +107,7 @@ test.sim("an order that fails twelve times is a dead letter, and is paid after a
   assert.same({ "paid", 100 }, { status(s, "late").state, charged.late })
 end)
 
-test.sim("each accepted order is stored once and charged once", options { faults = { "all", every = 1 }, seeds = 5 }, each_order_once)
+test.sim("each accepted order is stored once and charged once", options { faults = "all", seeds = 5 }, each_order_once)
 
 it("without the idempotency key, the simulation finds an order that is charged twice", function()
   local function forget_the_key()

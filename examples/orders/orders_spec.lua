@@ -99,14 +99,16 @@ describe("the orders example", function()
   end)
 
   it("stores and charges each order once while the leader and the database are killed under load", function()
-    local COUNT, WORKERS = 120, 12
+    local WORKERS, sent, last = 12, 0, math.huge
     local shop = holt.go(function()
-      for i = 1, COUNT do
+      while sent < last do
+        local i = sent + 1
         local member = i
         repeat -- as a shop does, until a member has accepted it
           member = member % 3 + 1
           holt.sleep(0.02)
-        until (post(member, signed(order(("o%03d"):format(i), i))) or 500) < 300
+        until (post(member, signed(order(("o%05d"):format(i), i))) or 500) < 300
+        sent = i
       end
     end)
 
@@ -120,13 +122,14 @@ describe("the orders example", function()
     api:eval("is_holding = false")
     server:restart()
     leader:restart()
+    last = sent + 30
 
     assert(shop:join(60))
     leader:wait_for([[node:ready(1) and node:barrier(1) and not node:queue("orders"):jobs()()]], 60)
     assert.matches("repeated", api:output())
     local expected = {}
-    for i = 1, COUNT do
-      expected[i] = ("o%03d|%d|paid|2|%d"):format(i, 2 * i + 5, 2 * i + 5)
+    for i = 1, last do
+      expected[i] = ("o%05d|%d|paid|2|%d"):format(i, 2 * i + 5, 2 * i + 5)
     end
     assert.equal(table.concat(expected, "\n"), server:psql [[
       select id, total, state, count(*), sum(quantity * price) from orders join order_items on order_id = id group by id order by id]])
