@@ -52,6 +52,10 @@ local EXAMPLES = {
   audit = BRIEF,
   cache = { use = calls("if forget then page('page ' .. ... % 3) forget('page ' .. ... % 4) end") },
   codec = BRIEF,
+  gateway = { use = function(s)
+    s:stand_in("mqtt")
+    s:run(SECONDS)
+  end },
   limiter = { use = calls("if node then node:call('hello', 'ada') end") },
   live = { use = calls(visitor("GET /readings HTTP/1.1\nHost: 127.0.0.1:8080\n\n")) },
   offline = { use = function(s)
