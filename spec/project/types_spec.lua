@@ -194,6 +194,7 @@ describe("what the editor shows is what there is:", function()
     end,
     ["holt.Redis"] = function() return holt.redis() end, -- connects on first use
     ["holt.Postgres"] = function() return holt.postgres() end,
+    ["holt.Nats"] = function() return holt.nats() end,
     ["holt.Lock"] = function() return assert(node:lock("l")) end,
     ["holt.Watch"] = function() return (node:map("m"):watch()) end,
     ["holt.Job"] = function()
@@ -298,6 +299,10 @@ describe("what the editor shows is what there is:", function()
     ["holt.RunOptions"] = function() holt.process.run({ "true" }, { ["?"] = 1 }) end,
     ["holt.SpawnOptions"] = function() holt.process.spawn({ "true" }, { ["?"] = 1 }) end,
     ["holt.MetricOptions"] = function() holt.metric("o", "gauge", { ["?"] = 1 }) end,
+    ["holt.NatsOptions"] = function() holt.nats({ ["?"] = 1 }) end,
+    ["holt.NatsPublishOptions"] = function() holt.nats():publish("a", "", { ["?"] = 1 }) end,
+    ["holt.NatsSubscribeOptions"] = function() holt.nats():subscribe("a", print, { ["?"] = 1 }) end,
+    ["holt.NatsFeedOptions"] = function() holt.nats():feed(node:journal("j"), { ["?"] = 1 }) end,
     ["holt.RedisOptions"] = function() holt.redis({ ["?"] = 1 }) end,
     ["holt.PostgresOptions"] = function() holt.postgres({ ["?"] = 1 }) end,
     ["holt.PostgresTransactionOptions"] = function() holt.postgres():transaction(print, { ["?"] = 1 }) end,
