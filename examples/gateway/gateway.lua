@@ -28,7 +28,7 @@ end
 
 local function take(sensor, time, value)
   if not (sensor and sensor:find("^[%w_-]+$") and #sensor <= 64 and is_finite(time) and is_finite(value)) then
-    return readings:add { result = "malformed" }
+    return readings:add(1, { result = "malformed" })
   end
   while true do -- the time of the reading makes it safe to try again
     local ok, result = node:txn(function(t)
@@ -41,7 +41,7 @@ local function take(sensor, time, value)
     end)
     if ok then
       holt.mark(result)
-      return readings:add { result = result }
+      return readings:add(1, { result = result })
     end
     holt.log.warn("a reading of %s waits: %s", sensor, result)
     holt.sleep(1)

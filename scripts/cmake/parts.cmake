@@ -129,7 +129,7 @@ if(HOLT_HTTP)
     add_library(found::LLHTTP ALIAS llhttp)
   endif()
 endif()
-holt_module(http http/wire OPTION HOLT_HTTP TARGETS found::LLHTTP found::WSLAY USES holt_base PkgConfig::CRYPTO
+holt_module(http http/wire OPTION HOLT_HTTP TARGETS found::LLHTTP found::WSLAY USES holt_base
             NEEDS "llhttp and wslay" DEBIAN "libwslay-dev libllhttp-dev (Debian 12: node-llhttp)")
 holt_module(curl http/curl OPTION HOLT_HTTP TARGETS PkgConfig::CURL NEEDS libcurl DEBIAN libcurl4-openssl-dev
             USES holt_base -Wl,-z,nodelete) # its threads that look up names may outlive the Lua state

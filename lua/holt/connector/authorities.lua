@@ -1,11 +1,8 @@
 --- Finds the system's CA certificates. libcurl knows only the place of the distribution that built it, and the archive runs on others.
 -- @module holt.connector.authorities
 local core = require("holt.core")
-local tls = require("holt.link.tls")
 
 local M = {}
-
-local SYSTEM_CACHED = 600 -- seconds; parsing the system's bundle holds the loop for tens of milliseconds
 
 local BUNDLES = {
   "/etc/ssl/certs/ca-certificates.crt", -- Debian, Ubuntu, Arch, Gentoo, NixOS
@@ -25,13 +22,6 @@ function M.of_system()
     found = found or core.real_path(path) and path
   end
   return (os.getenv("SSL_CERT_FILE") or ""):match(".+") or found
-end
-
----For how long new connections may use the authorities that libcurl has read.
----@param path? string The option `authority`.
----@return integer seconds
-function M.seconds_cached(path)
-  return path and math.floor(tls.interval) or SYSTEM_CACHED
 end
 
 ---What to add to libcurl's message about a failed request; "" if the failure is not about authorities.

@@ -12,11 +12,13 @@ local json = require("holt.json")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local syntax = require("holt.http.syntax")
+local tls = require("holt.link.tls")
 
 local M = {}
 
 local WHAT = "holt.http.request"
 local TIMEOUT, REDIRECTS, BODY_MAX = 30, 10, 64 * 1024 * 1024
+local SYSTEM_CACHED = 600 -- seconds; parsing the system's authorities holds the loop for tens of milliseconds
 local RULES = {
   method = { "string" },
   headers = { "table" },
@@ -282,7 +284,7 @@ local function settings_of(url, method, body, body_type, opts)
     PROXY = opts.proxy,
     CAINFO = opts.authority or authorities.of_system(),
     PROXY_CAINFO = authorities.of_system(),
-    CA_CACHE_TIMEOUT = authorities.seconds_cached(opts.authority),
+    CA_CACHE_TIMEOUT = opts.authority and math.floor(tls.interval) or SYSTEM_CACHED,
     CAPATH = false, -- with a folder, libcurl reads all authorities again for each connection
     SSLCERT = opts.keys,
   }

@@ -24,6 +24,7 @@ local STATUSES = {
   invalid = 400, schema = 400, denied = 403, not_found = 404, exists = 409, contended = 409, fenced = 409, locked = 409, too_large = 413,
   remote_error = 502, connection_refused = 502, connection_reset = 502, unknown_host = 502, unreachable = 502,
   no_quorum = 503, no_responder = 503, busy = 503, limit = 503, buffer_full = 503, stalled = 503, closed = 503, disk_full = 503,
+  full = 503, again = 503, wrong_version = 503,
   timeout = 504, unknown = 504,
 }
 

@@ -45,7 +45,7 @@ local Mqtt = {}
 ---@param payload string
 ---@param options? holt.MqttPublishOptions
 ---@return true|nil ok
----@return holt.Error? err unknown (the broker may have it), timeout, connection_refused, permission, buffer_full, too_large, closed
+---@return holt.Error? err unknown, timeout, connection_refused, permission, buffer_full, too_large, closed
 function Mqtt:publish(topic, payload, options) end
 
 ---Wait until the buffer is empty.
@@ -103,7 +103,7 @@ function MqttSubscription:close() end
 ---@param client table Of `holt.mqtt` or `holt.nats`.
 ---@param options holt.BridgeOptions
 ---@return holt.Bridge|nil bridge
----@return holt.Error? err As of the client's `subscribe`.
+---@return holt.Error? err permission, wrong_authority, wrong_name, remote_error, closed
 function Node:bridge(client, options) end
 
 ---What `node:bridge` returns.

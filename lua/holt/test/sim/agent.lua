@@ -106,7 +106,7 @@ local function compile(code)
 end
 
 local function set_up(plan, prepare)
-  lines.start(plan, tell)
+  require("holt.test.sim.switch").start(plan, tell)
   if prepare then
     prepare(plan)
   end

@@ -2,7 +2,8 @@
 --
 --   in the spec:  search (many seeds), shrink, scenario (`s`), run, faults, history, settings; the machines are virtual or real
 --                 history has the checkers ledger (transactions) and jobs; outside/ has the stand-ins for outside services
---   in a node:    agent, recorder; in a simulated one also guest, seeded, sandbox; inside/ replaces the libraries that reach those services
+--   in a node:    agent, recorder, switch; in a simulated one also guest, seeded, sandbox;
+--                 inside/ replaces the libraries that reach those services
 -- @module holt.test.sim
 local search = require("holt.test.sim.search")
 local settings = require("holt.test.sim.settings")

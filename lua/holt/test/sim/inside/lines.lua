@@ -1,16 +1,11 @@
---- Within a node: lines to the stand-ins of the spec, and the switch that makes the clients of outside services use them.
+--- Within a node: lines to the stand-ins of the spec.
 --
--- The Lua of each client runs as it is. Only its library in C is replaced, by a module of this folder with the same functions.
 -- A line is a connection whose messages travel as parcels; holt.test.sim.outside.service gives it delays and faults.
 -- @module holt.test.sim.inside.lines
 local core = require("holt.core")
 local errors = require("holt.errors")
 
 local M = {}
-
--- The modules in C that reach outside services, and their kinds.
-local LIBRARIES = { ["holt.http.curl"] = "http", ["holt.postgres.libpq"] = "postgres", ["holt.nats.line"] = "nats",
-  ["holt.mqtt.handle"] = "mqtt" }
 
 ---The clients that need a stand-in in a simulation: `holt.NAME`.
 M.CLIENTS = { "postgres", "redis", "mqtt", "nats" }
@@ -214,79 +209,11 @@ function M.connect(kind, host, port, timeout)
   return is_open and self or nil, not is_open and err or nil
 end
 
--- --- The switch ---------------------------------------------------------------------------------------------------
-
--- Change a module of holt once it is loaded.
-local function patch(name, change)
-  package.preload[name] = function(...)
-    package.preload[name] = nil
-    for _, searcher in ipairs(package.searchers) do
-      local loader = searcher(name)
-      if type(loader) == "function" then
-        local module = loader(...)
-        change(module)
-        return module
-      end
-    end
-  end
-end
-
--- The spec learns where the servers are. Simulated ones speak no TLS, since OpenSSL draws its own random numbers.
-local function watch_servers(Server)
-  local new = Server.new
-  function Server.new(node, settings, key_files, wire)
-    local server, err = new(node, settings, plan.is_real and key_files or {}, wire)
-    if server then
-      local address = server.address:gsub("^0%.0%.0%.0:", "127.0.0.1:"):gsub("^%[::%]:", "127.0.0.1:")
-      tell("http", (key_files[1] and "https://" or "http://") .. address, next(M.http_ports) == nil)
-      M.http_ports[tonumber(address:match("%d+$"))] = true
-    end
-    return server, err
-  end
-end
-
--- The clients look the name of their server up, and that of Redis has a stream of the env.
-local function divert_sockets()
-  local connect, resolve = core.connect, core.resolve
-  local function kind_of_caller()
-    local kind = debug.getinfo(3, "S").source:match("lua/holt/(%a+)")
-    return kind and M.find(kind) and kind
-  end
-  function core.connect(address, timeout)
-    if kind_of_caller() ~= "redis" then
-      return connect(address, timeout)
-    end
-    local host, port = address:match("^%[?(.-)%]?:(%d+)$")
-    return M.connect("redis", host, tonumber(port) --[[@as integer]], timeout)
-  end
-  function core.resolve(host, timeout)
-    if kind_of_caller() then
-      return { host }
-    end
-    return resolve(host, timeout)
-  end
-end
-
 ---Before the script runs.
 ---@param given table The plan of the node.
 ---@param to_spec fun(kind: string, ...: any)
 function M.start(given, to_spec)
   plan, tell, M.hosts = given, to_spec, given.hosts
-  local native, poller = require("holt.util.native"), core.poller
-  package.loaded["holt.util.native"] = function(name, what, level)
-    local kind = LIBRARIES[name]
-    if not kind or plan.is_real and not M.find(kind) then
-      return native(name, what, level)
-    end
-    return require("holt.test.sim.inside." .. kind)(function() return native(name, what, level) end, plan.is_real)
-  end
-  function core.poller(descriptor)
-    return type(descriptor) == "number" and assert(poller(descriptor)) or descriptor
-  end
-  patch("holt.http.server", watch_servers)
-  if plan.stand_ins[1] then
-    divert_sockets()
-  end
 end
 
 return M

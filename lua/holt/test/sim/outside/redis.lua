@@ -43,17 +43,29 @@ local function answer(line, command, ...)
   return encode(line.service.f(command, ...))
 end
 
+---@param bytes string
+---@param at integer
+---@return string[] words
+---@return integer|nil after Where the next command begins; nil: this one is malformed.
+function M.read_command(bytes, at)
+  local words, count, after = {}, bytes:match("^%*([1-9]%d?%d?%d?%d?%d?%d?)\r\n()", at)
+  for i = 1, tonumber(count) or 0 do
+    local length, from = bytes:match("^%$(%d%d?%d?%d?%d?%d?%d?%d?%d?)\r\n()", after)
+    if not length or from + length + 1 > #bytes then
+      return words, nil
+    end
+    words[i], after = bytes:sub(from, from + length - 1), from + length + 2
+  end
+  return words, after
+end
+
 ---@param line holt.test.sim.ServedLine
 ---@param bytes string Whole commands.
 function M.hear(line, bytes)
   local at = 1
   while at <= #bytes and not line.is_over do
-    local words, count, first = {}, bytes:match("^%*(%d+)\r\n()", at)
-    at = first
-    for i = 1, tonumber(count) do
-      local length, from = bytes:match("^%$(%d+)\r\n()", at)
-      words[i], at = bytes:sub(from, from + length - 1), from + length + 2
-    end
+    local words, after = M.read_command(bytes, at)
+    at = assert(after, "the stand-in for Redis got bytes that are no command")
     words[1] = words[1]:upper()
     local is_answered, reply = line:serve(words[1] == "AUTH" and "AUTH" or table.concat(words, " "), function()
       return answer(line, table.unpack(words))
