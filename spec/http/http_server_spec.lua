@@ -146,6 +146,10 @@ describe("an HTTP server", function()
     web:get("/splits", function() return 200, "", { A = "b\r\nSet-Cookie: c" } end)
     web:get("/waits", function() holt.sleep(60) end)
     web:get("/fails", function() return node:call("absent") end)
+    web:get("/fails/:code", function(asked) return holt.errors.fail(asked.params.code, "try later") end)
+    for _, code in ipairs({ "full", "again", "wrong_version" }) do
+      assert.equal(503, request(web.url .. "/fails/" .. code).status)
+    end
     assert.not_matches("secret", request(web.url .. "/raises").body)
     for _, case in ipairs({ { "/splits", 500 }, { "/waits", 504 }, { "/fails", 503 } }) do
       assert.equal(case[2], request(web.url .. case[1]).status)

@@ -209,6 +209,13 @@ describe("a failure of a spec", function()
     assert.matches("1 success / 0 failures / 1 error", text)
   end)
 
+  it("shows it also when before_each fails", function()
+    local _, text = run([[
+      before_each(function() error("not prepared") end)
+      it("never runs", function() end)]])
+    assert.matches("not prepared.*bob printed:\n  ada: hello", text)
+  end)
+
   it("names what was left behind", function()
     local file = test.write("left.txt", "")
     local code, text = run(([[

@@ -171,7 +171,10 @@ function M.watch(is_loaded)
     busted.after_each(M.finish)
   end
   guard()
-  listen(busted, { "describe", "start" }, is_loaded, enter)
+  listen(busted, { "describe", "start" }, is_loaded, function(element)
+    enter()
+    show_outputs(busted, element) -- `setup` and `before_each` run before the first test starts
+  end)
   listen(busted, { "describe", "end" }, is_loaded, leave)
   listen(busted, { "file", "start" }, is_loaded, function(file)
     enter()
