@@ -196,7 +196,10 @@ local function importer(self, index)
   return function(topic, payload, origin)
     local route = routes[topic]
     if not route.to then
-      return route.problem and self:drop("invalid", "the message of topic", topic, route.problem)
+      if route.problem then
+        self:drop("invalid", "the message of topic", topic, route.problem)
+      end
+      return
     elseif (origin and is_ours(origin)) or (memory and memory:take(topic, payload)) then
       counts.echoes = counts.echoes + 1
       return
@@ -229,7 +232,10 @@ end
 local function export(self, route, subject, ...)
   local _, source = ...
   if not route.to then
-    return route.problem and self:drop("invalid", "the event", subject, route.problem)
+    if route.problem then
+      self:drop("invalid", "the event", subject, route.problem)
+    end
+    return
   elseif type(source) == "table" and type(source.bridge) == "string" and type(source.topic) == "string" and select("#", ...) == 2 then
     return
   end
@@ -248,7 +254,7 @@ local function export(self, route, subject, ...)
   for _, memory in ipairs(route.memories) do
     memory:take(route.to, payload)
   end
-  self:drop(errors.is(err) and err.code or "io", "the event", subject, err)
+  self:drop(type(err) == "table" and err.code or "io", "the event", subject, err)
 end
 
 ---@param self holt.OpenBridge
@@ -258,7 +264,7 @@ end
 local function listen(self, index)
   local node, pattern, routes = self.node, self.exports[index].from, self.export_routes[index]
   local function handler(...)
-    local event = core.event()
+    local event = assert(core.event())
     if event.hops > 0 and not event.subject:find("^_holt%.") then -- without a hop it is an import of this node
       export(self, routes[event.subject], event.subject, ...)
     end
@@ -278,7 +284,7 @@ local exporting = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, h
 local function emit_and_export(node, subject, ...)
   local ok, err = options.pass(core.node_emit, node, subject, ...)
   subject = type(subject) == "string" and subject or tostring(subject)
-  for _, bridge in ipairs((ok or err.code == "stalled") and exporting[node] or {}) do
+  for _, bridge in ipairs((ok or (err and err.code == "stalled")) and exporting[node] or {}) do
     for _, routes in ipairs(bridge.export_routes) do
       export(bridge, routes[subject], subject, ...)
     end
@@ -337,7 +343,7 @@ end
 
 ---@return table status
 function Bridge:status()
-  local status = { is_open = not self.is_closed, last_error = self.last_error }
+  local status = { is_open = not self.is_closed, last_error = self.last_error } ---@type table<string, any>
   for name, count in pairs(self.counts) do
     status[name] = count
   end

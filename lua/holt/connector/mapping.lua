@@ -104,7 +104,7 @@ function M.new(from, to, source, target)
   elseif wildcards(from_words, source) ~= wildcards(to_words, target) then
     return nil, ("%q must have the same wildcards, in the same order"):format(to)
   end
-  return setmetatable({ from = from, source = source, target = target, from_words = from_words, to_words = to_words }, Mapping)
+  return (setmetatable({ from = from, source = source, target = target, from_words = from_words, to_words = to_words }, Mapping))
 end
 
 ---The words that the wildcards of a pattern cover in a name; nil if the pattern does not cover it.

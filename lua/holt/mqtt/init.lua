@@ -136,14 +136,14 @@ local function subscribe(self, intake, opts, node)
   intake.filter = opts.group and ("$share/%s/%s"):format(opts.group, intake.pattern) or intake.pattern
   intake.pattern, intake.qos = intake.filter:gsub("^%$share/[^/]+/", ""), math.min(opts.qos or 1, 1)
   if self.is_closed then
-    return counted(self, nil)
+    return nil, select(2, counted(self, nil))
   end
   self.intakes[intake] = true
   local ok, err = counted(self, self.link.subscriber:add(intake, node))
   if not ok then
     return nil, err
   end
-  return setmetatable({ intake = intake }, Subscription)
+  return (setmetatable({ intake = intake }, Subscription))
 end
 
 ---@param filter string

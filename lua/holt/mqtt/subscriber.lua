@@ -375,11 +375,11 @@ end
 ---@param intakes table<holt.MqttIntake, true>
 function Subscriber:leave(intakes)
   for intake in pairs(intakes) do
-    INTAKE.drain(intake)
+    INTAKE.drain(intake, "close")
   end
   for intake in pairs(intakes) do
     scope.remove(intake)
-    INTAKE.close(intake)
+    INTAKE.close(intake, "close")
     intake.state = intake.state == "noted" and "closed" or intake.state
   end
 end
