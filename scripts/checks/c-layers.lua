@@ -10,6 +10,7 @@ local LIBRARIES = { -- header: the word that stands for it in the table
   ["libpq-fe.h"] = "libpq",
   ["lmdb.h"] = "LMDB", ["sqlite3.h"] = "SQLite",
   ["curl/"] = "libcurl", ["llhttp.h"] = "llhttp", ["wslay/"] = "wslay", ["hiredis/"] = "hiredis",
+  ["mosquitto.h"] = "libmosquitto", ["mqtt_protocol.h"] = "libmosquitto",
   ["histedit.h"] = "libedit", ["nats/nats.h"] = "libnats",
 }
 local PREFIXES = { lua_ = "Lua", luaL_ = "Lua", uv_ = "libuv" } -- of libraries that headers of ours include

@@ -193,6 +193,12 @@ describe("what the editor shows is what there is:", function()
       return node:remote_map("remote", { store = store })
     end,
     ["holt.Redis"] = function() return holt.redis() end, -- connects on first use
+    ["holt.Mqtt"] = function() return holt.mqtt() end,
+    ["holt.MqttSubscription"] = function()
+      local client <close> = holt.mqtt("mqtt://" .. node:http({ listen = "127.0.0.1:0" }).url:match("//(.*)"), { timeout = 0.01 })
+      return assert(client:subscribe("a", print))
+    end,
+    ["holt.Bridge"] = function() return assert(node:bridge(holt.mqtt(), { export = "a" })) end,
     ["holt.Postgres"] = function() return holt.postgres() end,
     ["holt.Nats"] = function() return holt.nats() end,
     ["holt.Lock"] = function() return assert(node:lock("l")) end,
@@ -304,6 +310,10 @@ describe("what the editor shows is what there is:", function()
     ["holt.NatsSubscribeOptions"] = function() holt.nats():subscribe("a", print, { ["?"] = 1 }) end,
     ["holt.NatsFeedOptions"] = function() holt.nats():feed(node:journal("j"), { ["?"] = 1 }) end,
     ["holt.RedisOptions"] = function() holt.redis({ ["?"] = 1 }) end,
+    ["holt.MqttOptions"] = function() holt.mqtt({ ["?"] = 1 }) end,
+    ["holt.MqttPublishOptions"] = function() holt.mqtt():publish("a", "", { ["?"] = 1 }) end,
+    ["holt.MqttSubscribeOptions"] = function() holt.mqtt():subscribe("a", print, { ["?"] = 1 }) end,
+    ["holt.BridgeOptions"] = function() node:bridge(holt.mqtt(), { ["?"] = 1 }) end,
     ["holt.PostgresOptions"] = function() holt.postgres({ ["?"] = 1 }) end,
     ["holt.PostgresTransactionOptions"] = function() holt.postgres():transaction(print, { ["?"] = 1 }) end,
     ["holt.PostgresListenOptions"] = function() holt.postgres():listen("a", print, { ["?"] = 1 }) end,
