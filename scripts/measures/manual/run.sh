@@ -15,6 +15,7 @@ check_installed() {
   has_zeromq || missing=1
   has wrk && has nginx && has node && [ -f /usr/lib/nginx/modules/ngx_http_lua_module.so ] ||
     left_out "A part of the HTTP comparison" "wrk nginx libnginx-mod-http-lua lua-cjson nodejs" || missing=1
+  has mosquitto && has pgbench || left_out "A part of the comparison of connectors" "mosquitto postgresql" || missing=1
   [ $missing = 0 ] || refuse "The manual shows holt beside all of these; nothing was measured."
 }
 
@@ -58,6 +59,7 @@ measure_manual() {
     step tls bus_raw_64B bus_call_64B
     step cluster cluster_{mem,durable}_{seq,c64} cluster_local_read
     step queue
+    for name in echo postgres mqtt nats-bridge; do step "$name"; done
     step journal journal_durable_{seq,c64} journal_replicated journal_catchup_single
   done
   cat "$BENCH_WORK/conditions" >>"$raw" # last: a run that broke off has none, and cannot be written
