@@ -29,6 +29,10 @@ typedef int (*holt__go_on)(lua_State *L, void *owner, int status, uint64_t deadl
 uint64_t holt__deadline(lua_State *L, int index);
 /* The last act of a function called by Lua: wait in `list` until woken or until the deadline. */
 int holt__pend(lua_State *L, struct holt_list *list, uint64_t deadline_ms, holt__go_on go_on, void *owner);
+/* The same; should the task be canceled, `on_cancel` is called once it has left `list`. Not so if the owner
+ * has taken it out of `list` before. */
+int holt__pend_or_cancel(lua_State *L, struct holt_list *list, uint64_t deadline_ms, holt__go_on go_on,
+                         void (*on_cancel)(void *owner), void *owner);
 /* Everybody in the list looks again. From anywhere. */
 void holt__pending_wake(struct holt_list *list);
 

@@ -2,7 +2,7 @@
  *
  * - The record lies in its owner's list while the coroutine is parked.
  * - Woken by the owner, or by its timer: the coroutine goes on and looks again.
- * - Canceled: the record leaves the list, nothing else happens. */
+ * - Canceled: the record leaves the list, and the owner is told if it has asked for that. */
 #include <limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -23,6 +23,7 @@ struct pending {
   uint64_t deadline_ms;
   int status;
   holt__go_on go_on;
+  void (*on_cancel)(void *owner); /* or NULL */
   void *owner;
 };
 
@@ -43,7 +44,11 @@ static int finish(lua_State *L, struct holt_wait *wait) {
 }
 
 static void cancel(struct holt_wait *wait) {
-  release(HOLT_CONTAINER(wait, struct pending, wait));
+  struct pending *pending = HOLT_CONTAINER(wait, struct pending, wait);
+  bool has_owner = !holt_list_is_empty(&pending->node);
+  holt_list_remove(&pending->node);
+  if (has_owner && pending->on_cancel != NULL) pending->on_cancel(pending->owner);
+  release(pending);
 }
 
 static void on_deadline(void *arg) {
@@ -58,6 +63,11 @@ uint64_t holt__deadline(lua_State *L, int index) {
 }
 
 int holt__pend(lua_State *L, struct holt_list *list, uint64_t deadline_ms, holt__go_on go_on, void *owner) {
+  return holt__pend_or_cancel(L, list, deadline_ms, go_on, NULL, owner);
+}
+
+int holt__pend_or_cancel(lua_State *L, struct holt_list *list, uint64_t deadline_ms, holt__go_on go_on,
+                         void (*on_cancel)(void *owner), void *owner) {
   holt_wait_check(L);
   struct holt_env *env = holt_script_env(holt_script_of(L));
   struct pending *pending = holt_alloc(sizeof *pending);
@@ -65,6 +75,7 @@ int holt__pend(lua_State *L, struct holt_list *list, uint64_t deadline_ms, holt_
   holt_timer_init(&pending->timer, env, on_deadline, pending);
   pending->deadline_ms = deadline_ms;
   pending->go_on = go_on;
+  pending->on_cancel = on_cancel;
   pending->owner = owner;
   holt_list_init(&pending->node);
   holt_list_push(list, &pending->node);

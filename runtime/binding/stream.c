@@ -15,7 +15,7 @@
 #include "transport/tls.h"
 
 #define HOLD_MAX    (64u << 10)
-#define BACKLOG_MAX 1024 /* connections nobody has accepted yet */
+#define BACKLOG_MAX 1024 /* connections nobody has accepted yet, unless listener:pace allows more */
 #define STREAM      "holt.stream"
 #define LISTENER    "holt.listener"
 
@@ -52,7 +52,12 @@ static void on_data(void *arg, const uint8_t *data, size_t len) {
 static void on_end(void *arg, int status) {
   struct holt__lua_stream *s = arg;
   s->end = status;
-  if (s->tls != NULL && status != HOLT_EEOF) s->why = holt_strdup(s->stream->why);
+  if (status == HOLT_ETIMEOUT && s->is_paced) { /* `timeout` would tell the script to read again */
+    s->end = HOLT_ERESET;
+    s->why = holt_strdup("the other side has stopped answering");
+  } else if (s->tls != NULL && status != HOLT_EEOF) {
+    s->why = holt_strdup(s->stream->why);
+  }
   if (status != HOLT_EEOF) let_go(s, true, status);
   holt__pending_wake(&s->readers);
 }
@@ -260,13 +265,17 @@ static void on_dialed(void *arg, struct holt_stream *stream, const struct holt_e
   holt__pending_wake(&d->waiters);
 }
 
-/* The dial lies in a userdata on the stack: should the coroutine be canceled, the collector ends it. */
-static int l_dial_gc(lua_State *L) {
-  struct dial *d = lua_touserdata(L, 1);
+static void end_dial(void *arg) {
+  struct dial *d = arg;
   if (d->dial != NULL) holt_dial_cancel(d->dial);
   if (d->stream != NULL) holt__stream_drop(d->stream);
   d->dial = NULL;
   d->stream = NULL;
+}
+
+/* The dial lies in a userdata on the stack, so an error cannot lose it. */
+static int l_dial_gc(lua_State *L) {
+  end_dial(lua_touserdata(L, 1));
   return 0;
 }
 
@@ -286,7 +295,7 @@ static int go_connect(lua_State *L, void *owner, int status, uint64_t deadline_m
     holt_err_set(&err, status, "no answer from %s in time", lua_tostring(L, 2));
     return holt_lua_fail(L, &err);
   }
-  return holt__pend(L, &d->waiters, deadline_ms, go_connect, d);
+  return holt__pend_or_cancel(L, &d->waiters, deadline_ms, go_connect, end_dial, d);
 }
 
 /* connect(address, timeout?) */
@@ -310,7 +319,7 @@ struct lua_listener {
   struct holt_listener *listener; /* NULL once closed */
   struct holt_transport *tls;     /* NULL: plain. Its streams keep the listener from the collector */
   struct holt_list accepted;      /* of struct holt__lua_stream */
-  unsigned count;
+  lua_Integer count, count_max;
   bool is_paced; /* its streams are, also before Lua takes them */
   struct holt_list waiters;
   char address[128];
@@ -318,7 +327,7 @@ struct lua_listener {
 
 static void on_accept(void *arg, struct holt_stream *stream) {
   struct lua_listener *l = arg;
-  if (l->count >= BACKLOG_MAX) {
+  if (l->count >= BACKLOG_MAX && l->count >= l->count_max) {
     holt_stream_close(stream, true);
     return;
   }
@@ -390,8 +399,11 @@ static int l_listener_accept(lua_State *L) {
   return go_accept(L, check_listener(L), 0, holt__deadline(L, 2));
 }
 
+/* listener:pace(backlog?) */
 static int l_listener_pace(lua_State *L) {
-  check_listener(L)->is_paced = true;
+  struct lua_listener *l = check_listener(L);
+  l->count_max = luaL_optinteger(L, 2, 0);
+  l->is_paced = true;
   return 0;
 }
 

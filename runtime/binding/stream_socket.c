@@ -14,7 +14,8 @@ static size_t check_size(lua_State *L, int index) {
   return (size_t)size;
 }
 
-static void settle_ref(struct holt__lua_stream *s) {
+static void settle_ref(void *arg) {
+  struct holt__lua_stream *s = arg;
   if (s->stream != NULL) holt_stream_ref(s->stream, !holt_list_is_empty(&s->readers));
 }
 
@@ -35,9 +36,10 @@ static int wait_for_more(lua_State *L, struct holt__lua_stream *s, int status, u
     settle_ref(s);
     return holt__stream_fail(L, s, s->end != 0 ? 0 : status != 0 ? status : HOLT_ECLOSED);
   }
+  holt_wait_check(L);
   holt_stream_hold(s->stream, false);
   holt_stream_ref(s->stream, true);
-  return holt__pend(L, &s->readers, deadline_ms, go_on, s);
+  return holt__pend_or_cancel(L, &s->readers, deadline_ms, go_on, settle_ref, s);
 }
 
 static int go_read_between(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
@@ -128,6 +130,15 @@ static int l_shutdown(lua_State *L) {
   return 1;
 }
 
+/* stream:tune(keepalive): see holt_stream_tune; before start_tls */
+static int l_tune(lua_State *L) {
+  struct holt__lua_stream *s = holt__stream_check(L);
+  lua_Integer seconds = luaL_checkinteger(L, 2);
+  luaL_argcheck(L, seconds >= 0 && seconds <= INT16_MAX, 2, "0 to 32767 seconds were expected");
+  if (s->stream != NULL) holt_stream_tune(s->stream, (int)seconds);
+  return 0;
+}
+
 /* stream:near() -> its own IP address and port; "" and 0 when it has none */
 static int l_near(lua_State *L) {
   const struct holt_stream *stream = holt__stream_check(L)->stream;
@@ -146,6 +157,7 @@ void holt__binding_stream_socket(lua_State *L) {
                                      {"flush", l_flush},
                                      {"shutdown", l_shutdown},
                                      {"near", l_near},
+                                     {"tune", l_tune},
                                      {NULL, NULL}};
   holt__stream_add_methods(L, methods);
 }

@@ -180,6 +180,10 @@ void holt_stream_ref(struct holt_stream *stream, bool is_referenced) {
   if (stream->ops->ref != NULL) stream->ops->ref(stream, is_referenced);
 }
 
+void holt_stream_tune(struct holt_stream *stream, int keepalive_s) {
+  if (stream->ops->tune != NULL) stream->ops->tune(stream, keepalive_s);
+}
+
 void holt_stream_close(struct holt_stream *stream, bool abort) {
   stream->on_data = NULL;
   stream->on_end = NULL;

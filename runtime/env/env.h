@@ -140,9 +140,10 @@ struct holt_stream_ops {
   void (*near_host)(const struct holt_stream *stream, char host[64]);
   /* Its local port, 0 when it has none. NULL: never has one. */
   uint16_t (*near_port)(const struct holt_stream *stream);
-  /* See holt_stream_shutdown and holt_stream_ref; NULL: it cannot. */
+  /* See holt_stream_shutdown, holt_stream_ref and holt_stream_tune; NULL: it cannot. */
   int (*shutdown)(struct holt_stream *stream);
   void (*ref)(struct holt_stream *stream, bool is_referenced);
+  void (*tune)(struct holt_stream *stream, int keepalive_s);
 };
 
 struct holt_stream {
@@ -181,6 +182,11 @@ void holt_stream_hold(struct holt_stream *stream, bool is_held);
 int holt_stream_shutdown(struct holt_stream *stream);
 /* Whether waiting for data keeps the loop alive; at first it does. Data that waits to be sent always does. */
 void holt_stream_ref(struct holt_stream *stream, bool is_referenced);
+/* For a socket whose protocol may have neither pings nor a farewell.
+ * - After `keepalive_s` of silence (0: never) TCP probes the other side, and gives up after as long again.
+ * - A polite close discards what arrives until the other side has all that was written, or for five seconds.
+ * - When a write fails, what the system has received is delivered before the end, also while it is held. */
+void holt_stream_tune(struct holt_stream *stream, int keepalive_s);
 
 #define HOLT_HOST_BYTES    254 /* a host name (253 at most, RFC 1035) and its zero */
 #define HOLT_ADDRESS_BYTES 272 /* "host:port" with the longest of them */

@@ -69,6 +69,7 @@ struct holt_uv_stream {
   uint8_t *pending; /* bytes that the system did not take at once */
   uv_shutdown_t shutdown;
   uv_timer_t linger; /* bounds a close that still sends */
+  unsigned looks;    /* how often `linger` has asked whether all has arrived */
   unsigned handles_open;
   char *dialled;      /* the address that led here, when its name has others; else NULL */
   uint64_t full_turn; /* the turn that filled the read buffer last */
@@ -76,8 +77,9 @@ struct holt_uv_stream {
   bool is_shutting;   /* `shutdown` is in use */
   bool is_handle_closing;
   bool is_reading;
-  bool is_held; /* reading is paused by holt_stream_hold */
-  bool is_file; /* never blocks, and cannot be polled */
+  bool is_tuned; /* see holt_stream_tune */
+  bool is_held;  /* reading is paused by holt_stream_hold */
+  bool is_file;  /* never blocks, and cannot be polled */
 };
 
 /* A callback has run: this turn must not sleep any more. First thing in callbacks that may come before the

@@ -6,15 +6,22 @@
  * - end of stream or error: on_end once; the owner closes. A write that fails after the other side's end is
  * told by the next write.
  * - close: abort closes at once (TCP resets); otherwise what is pending is sent, then a shutdown, bounded by
- * a timer of five seconds. Memory is freed when libuv has let go of every handle. */
+ * a timer of five seconds. Memory is freed when libuv has let go of every handle.
+ * - close of a tuned stream: it goes on reading until the other side has acknowledged all. The system answers
+ *   data for a closed socket with a reset, and forgets what it has not sent. */
 #include <errno.h>
+#include <linux/sockios.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
 #include "env/uv_impl.h"
 
 #define LINGER_MS 5000
+#define LOOK_MS   20
+#define PROBES    4 /* of keep-alive, without an answer */
 
 static void release(uv_handle_t *handle) {
   struct holt_uv_stream *s = handle->data;
@@ -43,12 +50,23 @@ static void reset_handles(struct holt_uv_stream *s) {
   uv_close((uv_handle_t *)&s->linger, release);
 }
 
+/* A write has failed: what the system has received until then is still the owner's. */
+static void deliver_rest(struct holt_uv_stream *s) {
+  uv_os_fd_t fd;
+  while (s->stream.on_data != NULL && uv_fileno(&s->h.handle, &fd) == 0) {
+    ssize_t count = recv(fd, s->uv->read_buffer, sizeof s->uv->read_buffer, MSG_DONTWAIT);
+    if (count <= 0) return;
+    s->stream.on_data(s->stream.arg, (const uint8_t *)s->uv->read_buffer, (size_t)count);
+  }
+}
+
 static void on_write(uv_write_t *request, int status) {
   struct holt_uv_stream *s = HOLT_CONTAINER(request, struct holt_uv_stream, write);
   holt__uv_refresh_now(s->uv);
   holt__uv_end_turn(s->uv);
   free(s->pending);
   s->pending = NULL;
+  if (status != 0 && s->is_tuned) deliver_rest(s);
   if (s->is_closing) return; /* the shutdown behind us closes */
   if (status != 0 && s->stream.on_end != NULL)
     holt__stream_end(&s->stream, holt__uv_code(status));
@@ -86,7 +104,7 @@ static void on_shutdown(uv_shutdown_t *request, int status) {
   (void)status;
   struct holt_uv_stream *s = HOLT_CONTAINER(request, struct holt_uv_stream, shutdown);
   s->is_shutting = false;
-  if (s->is_closing) close_handles(s);
+  if (s->is_closing && s->looks == 0) close_handles(s);
 }
 
 static int stream_shutdown(struct holt_stream *stream) {
@@ -97,10 +115,34 @@ static int stream_shutdown(struct holt_stream *stream) {
   return rc == 0 ? 0 : holt__uv_code(rc);
 }
 
+/* A connection that was reset has no peer. */
+static bool is_delivering(const struct holt_uv_stream *s) {
+  union holt_uv_address peer;
+  uv_os_fd_t fd;
+  int bytes = 0, len = sizeof peer;
+  if (s->h.handle.type != UV_TCP || uv_fileno(&s->h.handle, &fd) != 0 || ioctl(fd, SIOCOUTQ, &bytes) != 0)
+    return false;
+  return (bytes > 0 || s->pending != NULL) && uv_tcp_getpeername(&s->h.tcp, &peer.any, &len) == 0;
+}
+
+static void on_look(uv_timer_t *timer) {
+  struct holt_uv_stream *s = timer->data;
+  if (++s->looks > LINGER_MS / LOOK_MS || !is_delivering(s)) close_handles(s);
+}
+
+static void stream_hold(struct holt_stream *stream, bool is_held);
+
 static void stream_close(struct holt_stream *stream, bool abort) {
   struct holt_uv_stream *s = (struct holt_uv_stream *)stream;
   if (s->is_closing) return;
   s->is_closing = true;
+  if (s->is_tuned && !abort && !s->uv->is_closing && is_delivering(s)) {
+    s->looks = 1;
+    stream_hold(stream, false);
+    (void)stream_shutdown(stream); /* fails if that half is closed already */
+    uv_timer_start(&s->linger, on_look, 1, LOOK_MS);
+    return;
+  }
   if (s->is_reading) uv_read_stop(&s->h.stream);
   s->is_reading = false;
   if (abort || s->is_file)
@@ -191,6 +233,19 @@ static void stream_hold(struct holt_stream *stream, bool is_held) {
   }
 }
 
+/* Not uv_tcp_keepalive: the time between its probes depends on the version of libuv. */
+static void stream_tune(struct holt_stream *stream, int keepalive_s) {
+  struct holt_uv_stream *s = (struct holt_uv_stream *)stream;
+  uv_os_fd_t fd;
+  s->is_tuned = true;
+  if (s->h.handle.type != UV_TCP || keepalive_s == 0 || uv_fileno(&s->h.handle, &fd) != 0) return;
+  int is_on = 1, probes = PROBES, interval_s = (keepalive_s + PROBES - 1) / PROBES;
+  (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &keepalive_s, sizeof keepalive_s);
+  (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
+  (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
+  (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &is_on, sizeof is_on);
+}
+
 static const struct holt_stream_ops stream_ops = {.write = stream_write,
                                                   .close = stream_close,
                                                   .shun = holt__uv_shun,
@@ -198,7 +253,8 @@ static const struct holt_stream_ops stream_ops = {.write = stream_write,
                                                   .near_host = stream_near_host,
                                                   .near_port = stream_near_port,
                                                   .shutdown = stream_shutdown,
-                                                  .ref = stream_ref};
+                                                  .ref = stream_ref,
+                                                  .tune = stream_tune};
 
 struct holt_uv_stream *holt__uv_stream_new(struct holt_uv *uv) {
   struct holt_uv_stream *s = holt_alloc(sizeof *s);

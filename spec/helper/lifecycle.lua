@@ -59,6 +59,29 @@ M.ROWS = {
     cells = cells { sigterm = { "other", "other", "other" }, reload = { "other", "other", "other" },
       refused = { "other", "other", "other" }, leader = { "other", "other", "other" }, stall = { "other", "other", "other" } },
   },
+  server = {
+    open = [[
+      holt.net.listen("0.0.0.0:8080", { insecure = true }, function(connection)
+        work(tonumber((assert(connection:read_line()))))
+        connection:write("done\n")
+      end)]],
+    others = [[
+      function ask(n)
+        local connection <close> = holt.net.connect("a:8080")
+        return connection and connection:write(n .. "\n") and connection:read_line() == "done"
+      end]],
+    give = "ask(n)", is_answered = true, outlives_node = true,
+    cells = cells { close = { "old", "old", "new" } },
+  },
+  connection = { -- one of the top level stays open for work under way, and for the hooks
+    open = [[
+      local connection
+      repeat holt.sleep(0.1) connection = holt.net.connect("b:8080") until connection
+      holt.every(0.1, function() poll() assert(connection:write("\n")) end)]],
+    others = 'server = holt.net.listen("0.0.0.0:8080", { insecure = true }, function(connection) connection:read_all() end)',
+    held = { probe = "server:connections() > 0", sigterm = { true, false } }, outlives_node = true,
+    cells = cells { close = { "old", "old", "new" }, reload = IN_TURN },
+  },
   handler = {
     open = 'node:on("piece", work)',
     give = 'node:emit("piece", n)', is_serial = true,

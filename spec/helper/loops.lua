@@ -39,6 +39,12 @@ local ITERATORS = {
   ["log:read with a cursor"] = function() return log:read({ cursor = "c" }) end,
   ["file:lines"] = function() return assert(holt.file.open(path)):lines() end,
   ["pipe:lines"] = function() return assert(holt.process.spawn({ "seq", "2" })).stdout:lines() end,
+  ["connection:lines"] = function()
+    local server <close> = assert(holt.net.listen(":0"))
+    local connection, other <close> = assert(holt.net.connect(server.address)), assert(server:accept(20))
+    assert(other:write("a\nb\n"))
+    return connection:lines()
+  end,
 }
 
 local function closable()

@@ -107,6 +107,49 @@ describe("a connection", function()
     local result = assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = 20 }))
     assert.equal("hi\n", result.stdout)
   end)
+
+  it("keeps no process alive after a canceled read", function()
+    local server <close> = net.listen(":0", echo)
+    local script = test.write("canceled.lua", [[
+      local holt = require "holt"
+      c = holt.net.connect(...)
+      local task = holt.go(c.read, c)
+      holt.go(task.cancel, task)]])
+    assert.equal(0, assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = 20 })).code)
+  end)
+
+  it("delivers what was written before close, also if the other side goes on talking", function()
+    local a, b = pair()
+    local size, count = 8 << 20, 0
+    holt.go(function()
+      local _ <close> = a
+      assert(a:write(("x"):rep(size)))
+    end)
+    for bytes in function() return b:read(nil, 20) end do
+      count = count + #bytes
+      b:write("ok\n")
+      holt.sleep(0.001)
+    end
+    b:close()
+    assert.equal(size, count)
+  end)
+
+  it("has the system probe a silent peer, unless keepalive is 0", function()
+    local function probe_in(connection) -- seconds, from the system's table; timer 2 is that of keep-alive
+      local entry = (" 0100007F:%04X 01 %%x+:%%x+ 02:(%%x+)"):format(connection:peer():match("%d+$"))
+      local file <close> = assert(io.open("/proc/net/tcp"))
+      local ticks = file:read("a"):match(entry)
+      return ticks and tonumber(ticks, 16) / 100
+    end
+    local a, b = pair({ keepalive = 600 })
+    assert.near(600, probe_in(a), 30)
+    assert.near(60, probe_in(b), 30)
+    local c, d = pair({ keepalive = 0 })
+    assert.is_nil(probe_in(c))
+    for _, connection in ipairs({ a, b, c, d }) do
+      connection:close()
+    end
+  end)
 end)
 
 describe("a server", function()
@@ -194,6 +237,21 @@ describe("TLS", function()
     assert.equal("no_tls", try({ verify = false }, plain.address))
   end)
 
+  it("accept is not held up by a client that begins no handshake", function()
+    local server <close> = net.listen(":0", { tls = file("localhost"), timeout = 60 })
+    local silent <close> = assert(net.connect(server.address))
+    assert.equal("timeout", code_of(server:accept(0.05)))
+    local accepting = holt.go(server.accept, server)
+    local client <close> = assert(net.connect(server.address, { tls = { verify = false } }))
+    local accepted <close> = select(2, accepting:join())
+    assert.equal("a", client:write("a") and accepted:read())
+    accepting = holt.go(server.accept, server)
+    holt.sleep(0)
+    server:close()
+    assert.equal("closed", code_of(select(2, accepting:join())))
+    assert.not_equal("timeout", code_of(silent:read(1, 20)))
+  end)
+
   it("trusts the authorities of the system", function()
     local server <close> = net.listen(":0", { tls = file("localhost") }, echo)
     local script = test.write("trust.lua",
@@ -255,6 +313,32 @@ describe("in simulation", function()
       s:stop("a")
       assert.same({ "bye\n", "2 2\nbye\n" }, s:eval("b", "return { old:read_all(), busy:read_all() }"))
       assert.not_matches("drain_timeout", s:output("a"))
+    end)
+  end)
+
+  it("a canceled connect leaves no connection open", function()
+    test.sim("cancel", nodes(), function(s)
+      s:eval("a", "server = net.listen('0.0.0.0:8', { insecure = true }, function(c) c:read_all() end)")
+      assert.is_false(s:eval("b", [[
+        collectgarbage("stop")
+        local task = holt.go(net.connect, "a:8")
+        holt.sleep(0)
+        task:cancel()
+        return task:join() == true]]))
+      s:run(1)
+      assert.equal(0, s:eval("a", "server:connections()"))
+    end)
+  end)
+
+  it("a burst of connections waits for accept, up to max_connections", function()
+    local script = test.write("burst.lua", 'holt = require "holt" node = holt.node {}')
+    test.sim("burst", { nodes = { { name = "a", script = script } }, seeds = 1 }, function(s)
+      assert.equal(1100, s:eval("a", [[
+        local server, clients, count = holt.net.listen(":7", { max_connections = 1100 }), {}, 0
+        for i = 1, 1110 do clients[i] = holt.go(holt.net.connect, server.address) end
+        holt.sleep(1)
+        while server:accept(0) do count = count + 1 end
+        return count]]))
     end)
   end)
 

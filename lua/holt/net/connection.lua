@@ -14,7 +14,7 @@ local tls = require("holt.net.tls")
 local M = {}
 
 local PIECE = 256 * 1024 -- bytes that one step of a write hands over
-local MAX_BYTES, WRITE_TIMEOUT, TIMEOUT = 1024 * 1024, 30, 10
+local MAX_BYTES, WRITE_TIMEOUT, TIMEOUT, KEEPALIVE = 1024 * 1024, 30, 10, 60
 
 ---@class holt.ConnectionState: holt.Connection
 ---@field stream holt.Stream
@@ -278,11 +278,12 @@ function Connection:__tostring()
 end
 
 local CONNECTION = scope.kind({
-  name = "route",
+  name = "connection",
   is_weak = true,
   close = function(group, reason)
+    local stashed = reason ~= "stop" and scope.stashed() or {}
     for connection in pairs(group.members) do
-      if reason == "stop" or not scope.is_stashed(connection.holder or connection) then
+      if not stashed[connection.holder or connection] then
         connection:close()
       end
     end
@@ -308,6 +309,7 @@ function M.rules(own)
   own.timeout = { "seconds", min = 0.001 }
   own.read_timeout = { "seconds", min = 0.001 }
   own.write_timeout = { "seconds", min = 0.001 }
+  own.keepalive = { "integer", min = 0, max = 32767 }
   own.max_bytes = { "integer", min = 1, max = 128 * 1024 * 1024 }
   return own
 end
@@ -328,6 +330,7 @@ end
 ---@return holt.ConnectionState
 function M.new(stream, settings, host)
   stream:pace()
+  stream:tune(settings.keepalive or KEEPALIVE)
   stream:state() -- an idle connection keeps no process alive
   return setmetatable({ stream = stream, host = host, timeout = settings.timeout or TIMEOUT, read_timeout = settings.read_timeout,
     write_timeout = settings.write_timeout or WRITE_TIMEOUT, max_bytes = settings.max_bytes or MAX_BYTES, has_answered = false,

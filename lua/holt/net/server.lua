@@ -30,6 +30,10 @@ local RULES = Connection.rules({ tls = { "string|table" }, insecure = { "boolean
 ---@field count integer Of the sessions.
 ---@field told table<string, number> When each warning was last logged.
 ---@field is_closed? boolean
+---@field waiting table<holt.ConnectionState, true> Of a TLS server without a handler: in their handshake, or in `shaken`.
+---@field waiting_count integer
+---@field shaken holt.ConnectionState[] Ready for `accept`, the oldest first.
+---@field changed holt.Gate Is opened and replaced when `shaken` grows or a server drains.
 
 ---A connection and the task of its handler.
 ---@class holt.Session
@@ -140,6 +144,55 @@ local function accept_all(self)
   end
 end
 
+--- TLS without a handler -----------------------------------------------------------------------------------------------
+
+---@param port holt.Port
+local function wake(port)
+  local gate = port.changed
+  port.changed = core.gate()
+  gate:open()
+end
+
+---@param port holt.Port
+---@param connection holt.ConnectionState
+local function stop_waiting(port, connection)
+  if port.waiting[connection] then
+    port.waiting[connection], port.waiting_count = nil, port.waiting_count - 1
+  end
+end
+
+---@param port holt.Port
+local function close_waiting(port)
+  for connection in pairs(port.waiting) do
+    connection:close()
+  end
+  port.waiting, port.waiting_count, port.shaken = {}, 0, {}
+end
+
+-- Each handshake has a task, so that a silent client holds up no other.
+---@param self holt.ServerState
+local function shake_all(self)
+  local port = self.port
+  local function prepare(connection)
+    if shake_hands(self, connection) and port.waiting[connection] then
+      port.shaken[#port.shaken + 1] = connection
+      wake(port)
+    else
+      stop_waiting(port, connection)
+    end
+  end
+  for stream in function() return port.listener:accept() end do
+    if port.waiting_count < (self.settings.max_connections or MAX_CONNECTIONS) then
+      local connection = Connection.new(stream, self.settings)
+      port.waiting[connection], port.waiting_count = true, port.waiting_count + 1
+      core.go(prepare, connection)
+    else
+      stream:close(true)
+      warn(port, "has %d connections that wait for accept, and resets new ones (max_connections)", port.waiting_count)
+    end
+  end
+end
+
 --- Draining ------------------------------------------------------------------------------------------------------------
 
 -- A handler that has answered all it has read waits for a new request. For the others silence decides.
@@ -168,11 +221,16 @@ end
 local function drain(self)
   local port = self.port
   self.is_draining = true
+  if self.accepting and not self.handler then
+    self.accepting:cancel()
+    wake(port)
+  end
   if (port.server or self) ~= self or port.is_closed then -- the next run has taken the port, or the former one keeps it
     return
   end
   port.is_closed = true
   port.listener:close()
+  close_waiting(port)
   for i = #ports, 1, -1 do
     if ports[i] == port then
       table.remove(ports, i)
@@ -194,17 +252,21 @@ end
 
 local SERVER ---@type holt.ResourceKind
 SERVER = scope.kind({
-  name = "route",
+  name = "server",
   is_kept = true,
   start = function(self)
-    local former = self.port.server
-    if former and former.accepting then
+    local port, former = self.port, self.port.server
+    if former and former.accepting and (former ~= self or self.handler) then
       former.accepting:cancel()
     end
     if former and former ~= self then
       former.is_draining = true
+      wake(port)
     end
-    self.port.server, self.accepting = self, self.handler and core.go(accept_all, self)
+    if self.handler or not self.plan then
+      close_waiting(port)
+    end
+    port.server, self.accepting = self, self.handler and core.go(accept_all, self) or self.accepting
   end,
   drain = function(self, reason)
     if reason == "reload" and self.port.server == self and not self.is_draining and scope.is_stashed(self.holder or self) then
@@ -241,15 +303,22 @@ function Server:accept(timeout)
     error("server:accept: this server has a handler, which gets its connections", options.script_level())
   end
   scope.await_active()
+  local port = self.port
+  if not self.plan and not self.is_draining then
+    local stream, err = port.listener:accept(timeout)
+    return stream and Connection.own(Connection.new(stream, self.settings)), err
+  end
   local deadline = core.now() + (timeout or math.huge)
   while not self.is_draining do
-    local stream, err = self.port.listener:accept(timeout and math.max(0, deadline - core.now()))
-    if not stream then
-      return nil, err
-    end
-    local connection = Connection.new(stream, self.settings)
-    if shake_hands(self, connection) then
+    self.accepting = self.accepting or core.go(shake_all, self)
+    local connection = table.remove(port.shaken, 1)
+    if connection then
+      stop_waiting(port, connection)
       return Connection.own(connection)
+    end
+    local ok, err = port.changed:wait(timeout and math.max(0, deadline - core.now()))
+    if not ok then
+      return nil, err
     end
   end
   core.sleep(LOOK) -- a loop around this call must not spin
@@ -293,8 +362,8 @@ local function port_at(address)
   if not listener then
     return nil, err
   end
-  listener:pace()
-  ports[#ports + 1] = { wanted = address, listener = listener, run = run, sessions = {}, count = 0, told = {} }
+  ports[#ports + 1] = { wanted = address, listener = listener, run = run, sessions = {}, count = 0, told = {},
+    waiting = {}, waiting_count = 0, shaken = {}, changed = core.gate() }
   return ports[#ports]
 end
 
@@ -331,6 +400,7 @@ function M.new(address, given, handler)
   if not port then
     return nil, err
   end
+  port.listener:pace(settings.max_connections)
   local self = setmetatable({ port = port, address = port.listener:address(), settings = settings, handler = handler, plan = plan,
     context = context, is_draining = false }, Server)
   scope.add(SERVER, self)

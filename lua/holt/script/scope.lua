@@ -14,7 +14,8 @@ local errors = require("holt.errors")
 local M = {}
 
 ---The kinds of resources.
-M.KINDS = { "node", "handler", "service", "listener", "subscriber", "worker", "job", "schedule", "on_leader", "lock", "watch",
+M.KINDS = { "server", "connection",
+  "node", "handler", "service", "listener", "subscriber", "worker", "job", "schedule", "on_leader", "lock", "watch",
   "journal handler", "codec", "remote map", "route", "udp", "timer", "task", "child", "hook", "bridge", "mqtt", "nats", "postgres" }
 
 local MOVES = { preparing = { active = true, closed = true }, active = { draining = true }, draining = { closed = true }, closed = {} }
@@ -340,21 +341,27 @@ end
 
 --- From one run to the next --------------------------------------------------------------------------------------------
 
----Whether the script has put this value into `holt.stash`, at any depth, so that it outlives a reload.
----@param value any
----@return boolean
-function M.is_stashed(value)
+---The tables that the script has put into `holt.stash`, at any depth, so that they outlive a reload.
+---@param wanted? any The search ends at this one.
+---@return table<any, true>
+function M.stashed(wanted)
   local tables, seen = { require("holt.script.stash") }, {}
   while tables[1] do
     for _, found in next, table.remove(tables) do
-      if rawequal(found, value) then
-        return true
-      elseif type(found) == "table" and not seen[found] and not getmetatable(found) then
-        tables[#tables + 1], seen[found] = found, true
+      if rawequal(found, wanted) then
+        return { [found] = true }
+      elseif type(found) == "table" and not seen[found] then
+        tables[#tables + 1], seen[found] = not getmetatable(found) and found or nil, true
       end
     end
   end
-  return false
+  return seen
+end
+
+---@param value any
+---@return boolean
+function M.is_stashed(value)
+  return M.stashed(value)[value] == true
 end
 
 ---The predecessors of a resource: those with its key in earlier runs that have not closed.

@@ -377,6 +377,10 @@ function Stream:shutdown() end
 ---@return integer port
 function Stream:near() end
 
+---Switch on keep-alive probes, and a close that waits for the other side to have all.
+---@param keepalive integer Seconds; 0: no probes.
+function Stream:tune(keepalive) end
+
 ---@param context userdata
 ---@param name? string The server's; nil: this side is the server.
 ---@return true|nil ok
@@ -398,7 +402,8 @@ function core.tls_context(keys, authority, bundle) end
 local Listener = {}
 
 ---Its streams are paced from their first byte on.
-function Listener:pace() end
+---@param backlog? integer So many may wait for `accept`; 1,024 always may.
+function Listener:pace(backlog) end
 
 ---@param timeout? number
 ---@return holt.Stream|nil

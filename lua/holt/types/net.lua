@@ -15,6 +15,7 @@ local net = {}
 ---@field timeout? number Seconds for connecting and for the TLS handshake. Default 10.
 ---@field read_timeout? number Seconds that a read waits. Default: no limit.
 ---@field write_timeout? number Seconds that a write waits for the other side to take more. Default 30.
+---@field keepalive? integer Seconds of silence until TCP probes the other side; 0: never. Default 60.
 ---@field max_bytes? integer The most that one read returns. Default 1 MiB.
 
 ---Open a connection.
@@ -34,10 +35,11 @@ function net.connect(address, options) end
 ---@class holt.ListenOptions
 ---@field tls? string|holt.ServerTls A string is the file `keys`.
 ---@field insecure? boolean May listen outside this machine without TLS.
----@field max_connections? integer Handlers at a time; further connections are reset. Default 1024.
+---@field max_connections? integer Handlers at a time, or connections that wait for `accept`; further ones are reset. Default 1024.
 ---@field timeout? number Seconds for the TLS handshake. Default 10.
 ---@field read_timeout? number Seconds that a read waits. Default: no limit.
 ---@field write_timeout? number Seconds that a write waits for the other side to take more. Default 30.
+---@field keepalive? integer Seconds of silence until TCP probes the other side; 0: never. Default 60.
 ---@field max_bytes? integer The most that one read returns. Default 1 MiB.
 
 ---Listen. The handler runs in a task for each connection, which closes when it returns. Without a handler call `accept`.

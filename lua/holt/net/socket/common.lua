@@ -81,9 +81,9 @@ function M.class()
     return self.block_timeout or -1, self.total_timeout or -1
   end
 
-  -- These two are always on.
+  -- These are always on.
   function class:getoption(name)
-    return name == "reuseaddr" or name == "tcp-nodelay"
+    return name == "reuseaddr" or name == "tcp-nodelay" or name == "keepalive"
   end
 
   function class:setoption(name, value)
