@@ -30,6 +30,7 @@ local MODULES = {
   ["libpq."] = native("holt.postgres.libpq", "spec", 1),
   ["nats."] = { line = native("holt.nats.line", "spec", 1) },
   ["curl."] = { multi = native("holt.http.curl", "spec", 1) },
+  ["mqtt."] = { handle = native("holt.mqtt.handle", "spec", 1) },
   ["coroutine."] = { resume = coroutine.resume, wrap = coroutine.wrap, close = coroutine.close },
 }
 
@@ -65,6 +66,7 @@ local function new_objects()
     room = core.sim_room(1, 100, 100), multi = multi, transfer = multi:start(1, {}), talk = MODULES["replies."].new(nothing),
     nats_line = MODULES["nats."].line(),
     sockets = MODULES["libpq."].sockets(), postgres = MODULES["libpq."].connect({ "sslmode" }, { "none" }), -- fails before it connects
+    mqtt = MODULES["mqtt."].handle(),
     parser = MODULES["wire."].parser(100, 100), framer = MODULES["wire."].framer(100),
   }
   return objects, function()
