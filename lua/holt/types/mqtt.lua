@@ -114,6 +114,14 @@ local Bridge = {}
 ---@return { is_open: boolean, imported: integer, exported: integer, echoes: integer, dropped: integer, last_error?: holt.Error }
 function Bridge:status() end
 
+---Count a message as dropped; for the runtime.
+---@package
+---@param code string
+---@param what string
+---@param name string
+---@param why any
+function Bridge:drop(code, what, name, why) end
+
 ---Import and export no more; the client stays open. False if it was already closed.
 ---@return boolean
 function Bridge:close() end
