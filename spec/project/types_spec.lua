@@ -313,7 +313,13 @@ describe("what the editor shows is what there is:", function()
     ["holt.MqttOptions"] = function() holt.mqtt({ ["?"] = 1 }) end,
     ["holt.MqttPublishOptions"] = function() holt.mqtt():publish("a", "", { ["?"] = 1 }) end,
     ["holt.MqttSubscribeOptions"] = function() holt.mqtt():subscribe("a", print, { ["?"] = 1 }) end,
-    ["holt.BridgeOptions"] = function() node:bridge(holt.mqtt(), { ["?"] = 1 }) end,
+    ["holt.BridgeOptions"] = function() -- those of both kinds of clients
+      local broker = holt.mqtt():broker()
+      for name, rule in pairs(holt.nats():broker().rules) do
+        broker.rules[name] = rule
+      end
+      node:bridge({ broker = function() return broker end }, { ["?"] = 1 })
+    end,
     ["holt.PostgresOptions"] = function() holt.postgres({ ["?"] = 1 }) end,
     ["holt.PostgresTransactionOptions"] = function() holt.postgres():transaction(print, { ["?"] = 1 }) end,
     ["holt.PostgresListenOptions"] = function() holt.postgres():listen("a", print, { ["?"] = 1 }) end,
