@@ -233,6 +233,12 @@ describe("an MQTT client", function()
     assert.equal("permission", try("localhost", "guessed", { authority = keys }))
     secure:kill()
     assert.equal("connection_refused", try("127.0.0.1", "s3cret", { verify = false }))
+
+    secure = mosquitto.start(("certfile %s\nkeyfile %s\ncafile %s\nrequire_certificate true\npassword_file %s"):format(
+      keys, keys, keys, passwords))
+    assert.is_true(try("localhost", "s3cret", { authority = keys, keys = keys }))
+    local shy <close> = holt.mqtt("mqtts://ada:s3cret@localhost:" .. secure.port, { tls = { authority = keys }, timeout = 0.5 })
+    assert.is_nil(shy:publish("a", "without a certificate"))
   end)
 
   it("does what docs/use/mqtt.md and docs/use/bridges.md say", function()
