@@ -23,8 +23,12 @@ struct line {
   size_t buffer_at, arrived_at;
 };
 
+/* The methods have the metatable as their upvalue, which spares each message a search of the registry. */
 static struct line *check_line(lua_State *L) {
-  struct line *line = luaL_checkudata(L, 1, LINE);
+  struct line *line = lua_touserdata(L, 1);
+  luaL_argexpected(L, line != NULL && lua_getmetatable(L, 1) && lua_rawequal(L, -1, lua_upvalueindex(1)), 1,
+                   LINE);
+  lua_pop(L, 1);
   luaL_argcheck(L, line->news >= 0, 1, "it was collected");
   return line;
 }
@@ -267,7 +271,8 @@ int luaopen_holt_nats_line(lua_State *L) {
                                      {"change", l_change}, {"give", l_give}, {"take", l_take},
                                      {"next", l_next},     {"__gc", l_gc},   {NULL, NULL}};
   luaL_newmetatable(L, LINE);
-  luaL_setfuncs(L, methods, 0);
+  lua_pushvalue(L, -1);
+  luaL_setfuncs(L, methods, 1);
   lua_setfield(L, -1, "__index");
   lua_pushcfunction(L, l_line);
   return 1;

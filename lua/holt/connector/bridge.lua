@@ -62,6 +62,7 @@ local RULES = {
 }
 local ROUTES_MAX = 10000 -- that a mapping remembers
 local BACKLOG_BYTES = 256 * 1024 -- of imported events that wait for this node's handlers
+local CHECK_BYTES, EVENT_BYTES = 16 * 1024, 128 -- it is checked after so many; an event counts so many besides its payload
 local LOOK = 0.002 -- seconds between two checks of that backlog
 local SILENCE = 10 -- seconds between two warnings of one kind
 
@@ -170,18 +171,18 @@ local function await_handlers(node, bytes)
   return core.node_backlog(node) <= bytes
 end
 
--- As core.node_import; a codec's refusal that it raises is returned.
----@param ok boolean
----@param ... any
----@return true|nil ok
----@return holt.Error? err
-local function emitted(ok, ...)
-  if ok then
-    return ...
-  elseif type(...) ~= "string" then
-    error((...), 0)
+-- The error among the results of `pcall(core.node_import, …)`. A codec raises its refusal.
+---@param has_returned boolean
+---@param result any
+---@param err? holt.Error
+---@return holt.Error|nil
+local function import_error(has_returned, result, err)
+  if has_returned then
+    return err
+  elseif type(result) ~= "string" then
+    error(result, 0)
   end
-  return errors.fail("codec", (...))
+  return errors.new("codec", result)
 end
 
 ---@param self holt.OpenBridge
@@ -189,7 +190,7 @@ end
 ---@return holt.BrokerDelivery
 local function importer(self, index)
   local node, counts, row, decode, memory = self.node, self.counts, self.stats, self.codec.decode, self.memories[index]
-  local is_ours, import, backlog = echoes.by_origin(node), core.node_import, core.node_backlog
+  local is_ours, import, is_raw, unchecked = echoes.by_origin(node), core.node_import, self.codec == CODECS.raw, 0
   local routes = routes_of(self.imports, index, function(route, topic)
     route.source = { bridge = self.broker.kind, topic = topic }
   end)
@@ -204,20 +205,24 @@ local function importer(self, index)
       counts.echoes = counts.echoes + 1
       return
     end
-    local value, why = decode(payload)
-    if value == nil and why then
-      return self:drop("codec", "the message of topic", topic, why)
+    local value, source, err = payload, route.source, nil ---@type any, table|nil, any
+    if not is_raw then
+      value, err = decode(payload)
+      if value == nil and err then
+        return self:drop("codec", "the message of topic", topic, err)
+      end
     end
-    local err = route.source and select(2, emitted(pcall(import, node, route.to, value, route.source))) or nil
-    if not route.source or (err and err.code == "codec") then
-      err = select(2, emitted(pcall(import, node, route.to, value)))
-      route.source = err and route.source or nil
+    err = source and import_error(pcall(import, node, route.to, value, source))
+    if not source or (err and err.code == "codec") then
+      err = import_error(pcall(import, node, route.to, value))
+      route.source = err and source or nil
     end
     if err and err.code ~= "stalled" then -- a stalled peer is told by a gap
       return self:drop(err.code, "the message of topic", topic, err)
     end
-    counts.imported, row.received = counts.imported + 1, row.received + 1
-    if backlog(node) > BACKLOG_BYTES then
+    counts.imported, row.received, unchecked = counts.imported + 1, row.received + 1, unchecked + EVENT_BYTES + #payload
+    if unchecked >= CHECK_BYTES then
+      unchecked = 0
       await_handlers(node, BACKLOG_BYTES)
     end
   end
@@ -236,22 +241,23 @@ local function export(self, route, subject, ...)
       self:drop("invalid", "the event", subject, route.problem)
     end
     return
-  elseif type(source) == "table" and type(source.bridge) == "string" and type(source.topic) == "string" and select("#", ...) == 2 then
+  elseif source and type(source) == "table" and type(source.bridge) == "string" and type(source.topic) == "string" and select("#", ...) == 2 then
     return
   end
   local payload, why = self.codec.encode(...)
   if type(payload) ~= "string" then
     return self:drop("codec", "the event", subject, why or "the codec has returned no string")
   end
-  for _, memory in ipairs(route.memories) do
-    memory:add(route.to, payload)
+  local memories = route.memories ---@cast memories -nil
+  for i = 1, #memories do
+    memories[i]:add(route.to, payload)
   end
   local ok, err = self.broker.publish(route.to, payload, self.node.boot, self.options)
   if ok then
     self.counts.exported, self.stats.sent = self.counts.exported + 1, self.stats.sent + 1
     return
   end
-  for _, memory in ipairs(route.memories) do
+  for _, memory in ipairs(memories) do
     memory:take(route.to, payload)
   end
   self:drop(type(err) == "table" and err.code or "io", "the event", subject, err)
@@ -283,10 +289,12 @@ local exporting = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, h
 ---@return holt.Error? err
 local function emit_and_export(node, subject, ...)
   local ok, err = options.pass(core.node_emit, node, subject, ...)
+  local bridges = exporting[node]
   subject = type(subject) == "string" and subject or tostring(subject)
-  for _, bridge in ipairs((ok or (err and err.code == "stalled")) and exporting[node] or {}) do
-    for _, routes in ipairs(bridge.export_routes) do
-      export(bridge, routes[subject], subject, ...)
+  for i = 1, bridges and (ok or (err and err.code == "stalled")) and #bridges or 0 do
+    local routes = bridges[i].export_routes
+    for j = 1, #routes do
+      export(bridges[i], routes[j][subject], subject, ...)
     end
   end
   if ok then

@@ -26,11 +26,8 @@ function M.by_origin(node)
           note(("%016x"):format(neighbour))
         end
       end
-      for _, peer in ipairs(core.node_peers(node)) do
-        note(peer.boot or node.boot)
-      end
       for _, peer in ipairs(core.node_peers(node)) do -- events cross a new link before the graph has it
-        known[peer.boot or node.boot] = true
+        note(peer.boot or node.boot)
       end
       looked = core.now()
     end

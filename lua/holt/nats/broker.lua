@@ -35,8 +35,14 @@ function M.of(client)
       if client.is_closed then
         return nil, line:error("closed", "the client is closed")
       end
-      local ok, err = line:admit(#payload + HEADER_BYTES)
-      return ok and line:put(subject, payload, nil, ORIGIN, origin) and true, err
+      local size = #payload + HEADER_BYTES
+      if line.bytes >= line.config.buffer_bytes or size > line.max_bytes then
+        local ok, err = line:admit(size)
+        if not ok then
+          return nil, err
+        end
+      end
+      return line:put(subject, payload, nil, ORIGIN, origin) and true
     end,
     attach = function(bridge, given)
       return requests.attach(client, bridge, given)

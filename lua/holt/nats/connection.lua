@@ -293,7 +293,10 @@ function Connection:receive()
     local kind, subject, reply, body, headers = next_record(line)
     local inlet = inlets[kind]
     if inlet then
-      count, latest = count + 1, latest and latest.bytes > inlet.bytes and latest or inlet
+      count = count + 1
+      if inlet ~= latest and not (latest and latest.bytes > inlet.bytes) then
+        latest = inlet
+      end
       inlet:push(subject, reply, body, headers)
     elseif kind == 0 then
       take_reply(self, subject, body, headers)
@@ -499,14 +502,14 @@ function Connection:put(subject, body, reply, ...)
   if not bytes then
     return nil
   end
-  local is_piece = bytes // PIECE_BYTES > self.bytes // PIECE_BYTES
-  self.bytes, self.queued, self.stats.waiting = bytes, self.queued + 1, self.stats.waiting + 1
+  local is_piece, number, row = bytes // PIECE_BYTES > self.bytes // PIECE_BYTES, self.queued + 1, self.stats
+  self.bytes, self.queued, row.waiting = bytes, number, row.waiting + 1
   if not self.is_awake then
     self:kick()
   elseif is_piece and self.state == "up" then
     self:give()
   end
-  return self.queued
+  return number
 end
 
 ---The same for a request. `pending.answer` runs once, unless the request is forgotten before.

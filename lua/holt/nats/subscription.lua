@@ -62,23 +62,24 @@ end
 local function handle_all(inlet)
   local task = assert(core.current())
   while inlet.first <= inlet.last do
-    local subscription, slots, at = inlet.subscription, inlet.slots, 5 * inlet.first
+    local subscription, slots, following = inlet.subscription, inlet.slots, inlet.first + 1
+    local at, bare_header, busy = 5 * following - 5, subscription.bare_header, subscription.busy
     local subject, payload, reply, headers = slots[at - 3], slots[at - 2], slots[at - 1] or nil, slots[at] or nil
-    inlet.first, inlet.bytes, slots[at - 2], slots[at] = inlet.first + 1, inlet.bytes - slots[at - 4], false, false
-    if inlet.first > inlet.last then
+    inlet.first, inlet.bytes, slots[at - 2], slots[at] = following, inlet.bytes - slots[at - 4], false, false
+    if following > inlet.last then
       inlet.first, inlet.last, inlet.is_slow = 1, 0, false
-    elseif inlet.first > SHIFT_AFTER and 2 * inlet.first > inlet.last then
+    elseif following > SHIFT_AFTER and 2 * following > inlet.last then
       shift(inlet)
     end
-    subscription.busy[task] = true
+    busy[task] = true
     local ok, err
-    if subscription.bare_header then
-      ok, err = xpcall(subscription.f, as_error, subject, payload, headers and message.header(headers, subscription.bare_header))
+    if bare_header then
+      ok, err = xpcall(subscription.f, as_error, subject, payload, headers and message.header(headers, bare_header))
     else
       ok, err = xpcall(subscription.f, as_error, payload,
         setmetatable({ subject = subject, payload = payload, reply = reply, headers = headers }, subscription.class))
     end
-    subscription.busy[task] = nil
+    busy[task] = nil
     if not ok then
       pieces.finish()
     end
