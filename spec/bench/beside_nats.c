@@ -7,7 +7,7 @@
  *   many     a hundred subscribing connections, of which one listens, then all
  *   members  URL lists the servers of a cluster: a publisher at the first; one other listens, then all
  *   tls      as core, with TLS on both sides; FOLDER has the keys of `holt keys issue beside`
- *   source   publish SECONDS messages, here a count
+ *   source   publish SECONDS messages, here a count; with FOLDER, each has that as its header Holt-Origin
  *   sink     print "ready", and receive that many; FOLDER is the name of the workload
  *   stream   JetStream, three replicas in memory: key-value puts, one and 64 outstanding
  *   queue    the same servers: a work queue and its pull consumer, 64 messages at a time */
@@ -119,10 +119,22 @@ static void flow(natsConnection *source, const char *workload, long events, long
   tell(workload, "received", (double)received / (now() - began), "events/s");
 }
 
-static void source(const char *url) {
+static void publish_from(natsConnection *connection, const char *origin) {
+  natsMsg *message;
+  must(natsMsg_Create(&message, "events", NULL, value, SIZE), "message");
+  must(natsMsgHeader_Set(message, "Holt-Origin", origin), "header");
+  must(natsConnection_PublishMsg(connection, message), "publish");
+  natsMsg_Destroy(message);
+}
+
+static void source(const char *url, const char *origin) {
   natsConnection *connection = connect_to(url, false);
-  for (long i = 0; i < scaled(1); i++)
-    must(natsConnection_Publish(connection, "events", value, SIZE), "publish");
+  for (long i = 0; i < scaled(1); i++) {
+    if (origin != NULL)
+      publish_from(connection, origin);
+    else
+      must(natsConnection_Publish(connection, "events", value, SIZE), "publish");
+  }
   must(natsConnection_FlushTimeout(connection, 60000), "flush");
 }
 
@@ -293,7 +305,7 @@ int main(int argc, char **argv) {
   seconds = atof(argv[1]);
   keys = strcmp(mode, "tls") == 0 ? argv[4] : NULL;
   if (strcmp(mode, "source") == 0)
-    source(url);
+    source(url, argv[4]);
   else if (strcmp(mode, "sink") == 0 && argc == 5)
     sink(url, argv[4]);
   else if (strcmp(mode, "many") == 0)
