@@ -108,6 +108,26 @@ describe("a journal that feeds a stream", function()
     assert.equal("orders.Large", read_stream(server, "orders.>")[51].subject)
   end)
 
+  it("tells what option keep drops while it sends", function()
+    local server = nats.start(JETSTREAM)
+    configure(server, "CREATE")
+    local node = start(server, "a")
+    node:eval([[feed:close() log = node:journal("short", { codec = "json", keep = { entries = 1000 } }) write(1, 900)
+      nats.events:on("error", function(err) text = err.message end)
+      feed = nats:feed(log, { stream = 'ORDERS', subject = function()
+        is_sending = true
+        while not may_go_on do holt.sleep(0.01) end
+        return 'orders.short'
+      end })]])
+    node:wait_for("is_sending", PATIENCE)
+    node:eval("write(901, 1600)")
+    node:wait_for("log:read({ from = 'start' }):next().position > 500", PATIENCE)
+    node:eval("may_go_on = true")
+    await_fed(node)
+    assert.same({ "compacted" }, node:eval("told"))
+    assert.equal(1600, #read_stream(server, "orders.>") + tonumber(node:eval("text"):match("dropped (%d+) entries")))
+  end)
+
   it("shares the stream with another writer", function()
     local server = nats.start(JETSTREAM)
     local a, b = start(server, "a"), start(server, "b")

@@ -140,12 +140,37 @@ local function forget_flights(self)
   self.flights, self.first, self.last, self.room = {}, 1, 0, 1
 end
 
+-- Tell of the entries from this position on that option `keep` has dropped.
+---@param self table
+---@param position integer
+---@return integer position Of the first that is left.
+local function pass_dropped(self, position)
+  local first = assert(core.journal_bounds(self.log[1]))
+  if first > position then
+    self:tell(errors.new("compacted", ("option keep has dropped %d entries before they were sent"):format(first - position)))
+  end
+  return math.max(first, position)
+end
+
+-- A reader passes over dropped entries in silence, when it fetches a batch.
+---@param self table
+---@param entries holt.Reader
+---@return holt.Entry|nil
+local function next_entry(self, entries)
+  local position = entries.position
+  local entry = entries:next()
+  if entries.position ~= position then
+    pass_dropped(self, position)
+  end
+  return entry
+end
+
 -- Send the entries that the journal has now. False as for `land`.
 ---@param self table
 ---@return boolean
 local function send_present(self)
   local entries <close> = self.log:read({ from = self.position, filter = self.filter, raw = true })
-  for entry in entries.next, entries do
+  for entry in function() return next_entry(self, entries) end do
     if self.filter or entry.name ~= "EventPeer" then -- that one tells holders where a node listens
       send(self, entry)
     end
@@ -189,11 +214,7 @@ local function follow(self)
   local behind_last = place_in_stream(self)
   move_cursor(self, math.max(behind_last or 0, core.journal_cursor(self.log[1], self.cursor) or self.position))
   while true do
-    local first = assert(core.journal_bounds(self.log[1]))
-    if first > self.position then
-      self:tell(errors.new("compacted", ("option keep has dropped %d entries before they were sent"):format(first - self.position)))
-      move_cursor(self, first)
-    end
+    move_cursor(self, pass_dropped(self, self.position))
     if send_present(self) then
       assert(core.journal_wait(self.log[1], self.position))
     else
