@@ -29,6 +29,7 @@ local PAGES = {
   { "crypto", "Hashes, ids and times", { "crypto" }, "How to use them: [Hashes, ids and times](../use/hashes-and-times.md)." },
   { "mqtt", "MQTT and bridges", { "mqtt" }, "How to use them: [MQTT](../use/mqtt.md), [Bridges](../use/bridges.md)." },
   { "postgres", "PostgreSQL", { "postgres" }, "How to use it: [PostgreSQL](../use/postgres.md)." },
+  { "nats", "NATS", { "nats" }, "How to use it: [NATS](../use/nats.md)." },
   { "topology", "Topology files", { "topology" }, "How to use them: [Topology files](../run/topology.md).", keeps_order = true },
   { "test", "Tests of nodes", { "test" }, "What `require \"holt.test\"` returns. How to use it: [Tests](../use/testing.md)." },
   { "simulation", "Simulation", { "sim" }, "Options and methods of a scenario. How to use them: [Simulation](../use/simulation.md)." },
