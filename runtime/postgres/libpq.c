@@ -361,10 +361,12 @@ static int push_word(lua_State *L, const char *word) {
 
 static int push_end(lua_State *L, const struct connection *c) {
   PGTransactionStatusType status = PQtransactionStatus(c->conn);
+  const char *encoding = PQparameterStatus(c->conn, "client_encoding");
   lua_pushliteral(L, "end");
   lua_pushboolean(L, status != PQTRANS_IDLE);
   lua_pushstring(L, c->warning[0] != '\0' ? c->warning : NULL);
-  return 3;
+  lua_pushboolean(L, encoding != NULL && strcmp(encoding, "UTF8") != 0);
+  return 4;
 }
 
 static int push_result(lua_State *L, struct connection *c) {
@@ -388,7 +390,9 @@ static int push_result(lua_State *L, struct connection *c) {
   case PGRES_COPY_IN:
   case PGRES_COPY_OUT:
   case PGRES_COPY_BOTH:
-    return push_word(L, "copy");
+    lua_pushliteral(L, "copy");
+    lua_pushboolean(L, status != PGRES_COPY_IN);
+    return 2;
   default: /* an error without SQLSTATE is libpq's own */
     return PQresultErrorField(c->result, PG_DIAG_SQLSTATE) ? push_error(L, c->result) : push_word(L, "lost");
   }
@@ -399,8 +403,9 @@ static int push_result(lua_State *L, struct connection *c) {
  *   "done", tag, had_rows               a statement has run; an error may still undo it
  *   "types", { type, ... }              of the parameters; the last such list counts
  *   "error", fields
- *   "end", is_in_transaction, warning?  the server is ready for the next statement
- *   "wait": transfer first | "more": call again | "copy": COPY has begun | "lost": see conn:problem() */
+ *   "end", is_in_transaction, warning?, has_other_encoding   the server is ready for the next statement
+ *   "copy", is_to_client                COPY has begun
+ *   "wait": transfer first | "more": call again | "lost": see conn:problem() */
 static int l_next(lua_State *L) {
   struct connection *c = check_connection(L);
   clear_result(c);

@@ -235,6 +235,7 @@ M.POSTGRES = {
   { event = "leader", busy = 1, waiting = 1 },
   { event = "reload", busy = 1, waiting = 3 },
   { event = "sigterm", busy = 3 },
+  { event = "close", busy = 1, waiting = 1 }, -- in a new process
 }
 
 ---Child programs are real, so their row is another: whether the program of the top level (idle), and that of a handler in the middle of its

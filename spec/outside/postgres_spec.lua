@@ -66,6 +66,18 @@ describe("holt.postgres", function()
         { { 1 }, { a = true } }))
   end)
 
+  it("keeps values at the edges", function()
+    local digits, json = ("1234567890"):rep(4), { 0.1 + 0.2, math.mininteger, holt.array(), {}, holt.null, false }
+    for _, output in ipairs { "hex", "escape" } do
+      assert.same({ { i = math.maxinteger, n = digits, b = "", l = { "", "\0\\" }, f = { 5e-324, 1e23 }, j = json, o = false, t = "" } },
+        client(server.url .. "&options=-cbytea_output%3D" .. output):query(
+          "select $1::int8 i, $2::numeric n, $3::bytea b, $4::bytea[] l, $5::float8[] f, $6::jsonb j, $7::json o, $8::text t",
+          math.maxinteger, digits, "", { "", "\0\\" }, { 5e-324, 1e23 }, json, false, ""))
+    end
+    local read = db:query([=[select '[[], {}, null]'::jsonb j, '{}'::int[] a]=])[1]
+    assert.equal("[[], {}, null, []]", db:query("select $1::jsonb::text t", { read.j[1], read.j[2], read.j[3], read.a })[1].t)
+  end)
+
   it("writes and reads arrays of seeded random texts as the server does, and survives broken ones", function()
     local values, pieces = require("holt.postgres.values"), { '"', "\\", "{", "}", ",", " ", "NULL", "é", "[", "=" }
     math.randomseed(18)
@@ -190,6 +202,61 @@ describe("holt.postgres", function()
     assert.same({ "unknown", "unknown" }, { code_of(select(2, write:join())), code_of(select(2, commit:join())) })
   end)
 
+  it("tells when a text that fails has committed a part", function()
+    local _, err = db:execute("begin; insert into t values (1); commit; insert into t values (1)")
+    assert.same({ "exists", true }, { err.code, err.has_run })
+    _, err = db:execute("begin; insert into t values (2); commit; begin; insert into t values (3)")
+    assert.same({ "invalid", true }, { err.code, err.has_run })
+    assert.is_nil(select(2, db:execute("insert into t values (4); insert into t values (1)")).has_run)
+    assert.equal("1,2", numbers())
+  end)
+
+  it("tells of the success of a write that has a SET behind it, and undoes the SET", function()
+    local one = client(nil, { pool = 1 })
+    assert(one:execute("insert into t values (1); set search_path = nowhere"))
+    assert.same({ { n = 1 } }, one:query("table t"))
+  end)
+
+  it("says `unknown` for a procedure that it cancels, and for a COPY that may write", function()
+    server:psql("create or replace procedure p() language plpgsql as 'begin insert into t values (1); commit; perform pg_sleep(100); end'")
+    local call = holt.go(db.execute, client(), "/* nightly */ -- run\n CALL p()")
+    wait_for_sleepers(1)
+    clients[2]:close()
+    assert.same({ "unknown", "1" }, { code_of(select(2, call:join())), numbers() })
+    assert.equal("unknown", code_of(db:execute("copy (delete from t returning n) to stdout")))
+    test.wait_until("it has run", function() return numbers() == "" end, PATIENCE)
+  end)
+
+  it("sends a procedure once, also if it fails as a forgotten prepared statement does", function()
+    server:psql([[alter table t drop constraint t_pkey; create procedure q(n int) language plpgsql as
+      'begin insert into t values (n); commit; if n = 8 then execute ''execute missing''; end if; end']])
+    for n = 1, 8 do
+      db:execute("call q($1)", n)
+    end
+    assert.equal("1,2,3,4,5,6,7,8", numbers())
+  end)
+
+  it("mends a failure by a savepoint in front of it, and by no other", function()
+    local function with(n, before, behind)
+      return db:transaction(function(tx)
+        assert(tx:execute(before .. "insert into t values (" .. n .. ")"))
+        tx:execute("select $1::text", "\0") -- the server does not see this failure
+        for _, sql in ipairs(behind) do
+          tx:execute(sql)
+        end
+      end)
+    end
+    assert.equal("codec", code_of(with(1, "", { "savepoint s", "rollback to s" })))
+    assert.is_true(with(2, "savepoint s;", { "rollback to s; insert into t values (3)" }))
+    assert.equal("3", numbers())
+  end)
+
+  it("takes no connection again whose encoding a function has changed", function()
+    local one = client(nil, { pool = 1 })
+    assert(one:query("select set_config('client_encoding', 'LATIN1', false)"))
+    assert.same({ { length = 1, chr = "é" } }, one:query("select length($1::text), chr(233)", "é"))
+  end)
+
   it("listens again after a loss, and tells of the gap", function()
     local heard = {}
     local function hear(count)
@@ -227,7 +294,8 @@ describe("holt.postgres", function()
     assert(client(("host=%s port=%d user=holt dbname=postgres"):format(server.folder, server.port)):query("select 1"))
     assert.equal("not_found", code_of(client((server.url:gsub("/postgres%?", "/other?"))):query("select 1")))
     assert.equal("connection_refused", code_of(client("postgres://127.0.0.1:" .. test.free_port(), { timeout = 0.3 }):query("select 1")))
-    for _, bad in ipairs { "postgres://u:sesame/x@localhost/d", "postgres://u:x@sesame@localhost", "postgres://u:sesame%@localhost" } do
+    for _, bad in ipairs { "postgres://u:sesame/x@localhost/d", "postgres://u:x@sesame@localhost", "postgres://u:sesame%@localhost",
+      "postgres://u:x@y/sesame@localhost/d" } do
       assert.not_matches("sesame", select(2, assert.is_false(pcall(holt.postgres, bad))))
     end
   end)
@@ -280,6 +348,15 @@ describe("holt.postgres", function()
 
   describe("while the server is paused, killed and restarted", function()
     teardown(function() return server.process or server:restart() end) -- a test may leave no process that it has started
+
+    it("does not block on a write that the socket cannot take", function()
+      local one = client(nil, { pool = 1 })
+      assert(one:execute("select 1"))
+      server:pause()
+      finally(function() server:resume() end)
+      assert.is_nil((one:execute({ "select $1::text", timeout = 0.05 }, ("x"):rep(16000000))))
+      assert.equal(0, one:status().connections)
+    end)
 
     it("loses no acknowledged write, and sends none twice", function()
       server:psql("alter table t drop constraint t_pkey")
@@ -348,7 +425,7 @@ describe("holt.postgres", function()
         end))
         print("ends " .. n)
       end))
-      assert(not holt.stash.is_bad, "planted")]])
+      is_listening = assert(not holt.stash.is_bad, "planted")]])
     local nodes = test.up { script = script, nodes = require("holt.topology").mesh { "a", "b", "c" }, args = { server.url } }
     local a = nodes.a
     a:wait_for("node:is_leader() or node:transfer('a')", PATIENCE)
@@ -375,6 +452,10 @@ describe("holt.postgres", function()
         end
       end,
       reload = function() assert.equal(0, (a:holt("reload"):wait(PATIENCE))) end,
+      close = function()
+        a:eval("require('holt').go(function() node:close() print('the node is closed') end)")
+        a:wait_output("the node is closed", PATIENCE)
+      end,
       sigterm = function()
         assert.equal(1, a:eval("holt.stash.first:execute('select 1')"))
         a:eval("holt.go(db.execute, db, 'select pg_sleep(100)')")
@@ -394,9 +475,14 @@ describe("holt.postgres", function()
       a:wait_output("ends " .. (cell.waiting and 2 * i or 2 * i - 1), PATIENCE)
       expected[#expected + 1] = 10 * (2 * i - 1) + cell.busy
       expected[#expected + 1] = cell.waiting and 10 * 2 * i + cell.waiting
+      if cell.event == "sigterm" then
+        assert.equal(0, (a:wait(PATIENCE)))
+        wait_for_sleepers(0)
+        a:restart()
+        a:wait_for("is_listening", PATIENCE)
+      end
     end
-    assert.equal(0, (a:wait(PATIENCE)))
-    wait_for_sleepers(0)
+    assert.equal(0, (a:stop()))
     assert.equal(table.concat(expected, ","), numbers())
   end)
 end)

@@ -15,6 +15,7 @@ local M = {}
 M.GRACE = 1
 local CANCELS = 2 -- within GRACE: the server ignores a request that overtakes its statement
 
+-- The commands that change their connection beyond their transaction.
 local SESSION_TAGS = { SET = true, LISTEN = true, PREPARE = true, ["DECLARE CURSOR"] = true }
 
 ---@class holt.PostgresAnswer
@@ -22,6 +23,9 @@ local SESSION_TAGS = { SET = true, LISTEN = true, PREPARE = true, ["DECLARE CURS
 ---@field room? number Bytes that further rows may take; nil: rows are dropped.
 ---@field rows table[] Of the last statement.
 ---@field tag? string Of the last statement that has run: "INSERT 0 1".
+---@field has_committed? boolean A COMMIT has run.
+---@field has_worked? boolean A statement has run that does more than change the session.
+---@field is_copying_out? boolean
 ---@field types? integer[] Of the parameters.
 ---@field decoders? table<string, function> By column.
 ---@field failure? table The fields of the server's error.
@@ -45,13 +49,6 @@ local Connection = {}
 Connection.__index = Connection
 
 local count = 0
-
----Whether a command changes its connection beyond its transaction.
----@param tag? string
----@return boolean
-function M.changes_session(tag)
-  return SESSION_TAGS[tag] == true
-end
 
 ---@param conn any Of libpq; taken.
 ---@param label string
@@ -144,10 +141,11 @@ local function gather(self, answer)
     elseif kind == "row" and answer.room then
       add_row(self, answer, first, second, third)
     elseif kind == "done" then
-      answer.tag, self.is_changed = first, self.is_changed or M.changes_session(first)
+      answer.tag, self.is_changed = first, self.is_changed or SESSION_TAGS[first] == true
+      answer.has_committed, answer.has_worked = answer.has_committed or first == "COMMIT", answer.has_worked or not SESSION_TAGS[first]
       answer.rows = (second or not answer.rows[1]) and answer.rows or {}
     elseif kind == "end" then
-      self.is_in_transaction, answer.warning = first, second
+      self.is_in_transaction, answer.warning, self.is_changed = first, second, self.is_changed or third == true
       return nil
     elseif kind == "types" then
       answer.types = first
@@ -156,7 +154,7 @@ local function gather(self, answer)
     elseif kind == "error" then -- the server ends the session, perhaps behind a commit
       return first.message
     elseif kind == "copy" then
-      answer.stop = "copy"
+      answer.stop, answer.is_copying_out = "copy", first
       return "COPY has begun"
     elseif kind == "lost" then
       return conn:problem():match("[^\n]+") or "the connection has ended"
@@ -207,7 +205,7 @@ end
 function Connection:try(sql, deadline)
   self.is_writing = self.conn:send(sql)
   local answer = finish(self, { deadline = deadline, rows = {}, cancels = 0 })
-  return not (answer.lost or answer.failure or self.is_spent)
+  return not (answer.lost or answer.failure or answer.stop or self.is_spent)
 end
 
 ---Cancel the statement of a task that has left, and close. Waits for GRACE at most.

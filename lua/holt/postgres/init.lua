@@ -56,8 +56,9 @@ local function run(pool, call)
     end
     local answer, err = statement.run(pool, connection, call, true)
     if answer and connection.is_in_transaction then
-      return pool:fail("invalid", "the statement left a transaction open, which is rolled back; use db:transaction")
-    elseif answer and connections.changes_session(answer.tag) then
+      local text = "the statement left a transaction open, which is rolled back; use db:transaction"
+      return nil, statement.error(connection, answer, "invalid", text)
+    elseif answer and answer.tag and not answer.has_worked then
       return pool:fail("invalid", ("%s would hold for one connection of the pool only, and is undone; use db:transaction, db:listen, or "
         .. "options=-c… in the URL"):format(answer.tag))
     elseif call.is_sent or not (err and err.code == "connection_reset") then

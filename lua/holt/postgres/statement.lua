@@ -14,6 +14,7 @@ local PARAMETERS_MAX, SENT_BYTES_MAX = 65535, 1000 * 1000 * 1000 -- the server's
 local TYPES_MAX, TYPES_AGE_MAX = 1000, 5 -- statements whose types a client remembers, and for how many seconds
 local IS_VALUE = { ["nil"] = true, boolean = true, number = true, string = true, table = true }
 local QUERY_CANCELED = "57014"
+local IS_PROCEDURE = { call = true, ["do"] = true } -- outside a transaction these may commit on their way
 
 local CODES = { ["23505"] = "exists", ["40001"] = "contended", ["40P01"] = "contended", ["55P03"] = "locked", ["42501"] = "permission",
   ["53100"] = "disk_full", ["53200"] = "no_memory", [QUERY_CANCELED] = "timeout" }
@@ -67,6 +68,35 @@ function M.new(what, pool, given, ...)
     max_bytes = opts and opts.max_bytes or pool.max_bytes, batch = opts and opts.batch }
 end
 
+---The first word of a text, behind its comments, in lower case.
+---@param sql string
+---@return string
+function M.verb(sql)
+  local at = 1
+  while true do
+    local behind = sql:match("^[%s;]+()", at) or sql:match("^%-%-[^\r\n]*()", at) or sql:match("^/%*.-%*/()", at)
+    if not behind then
+      return sql:match("^%a*", at):lower()
+    end
+    at = behind
+  end
+end
+
+---The error of a text; it says so if a part of the text is committed.
+---@param connection holt.PostgresConnection
+---@param answer holt.PostgresAnswer
+---@param code string
+---@param text string
+---@param fields? table
+---@return holt.Error
+function M.error(connection, answer, code, text, fields)
+  if answer.has_committed then
+    text, fields = text .. "; the part up to its COMMIT has run", fields or {}
+    fields.has_run = true
+  end
+  return errors.new(code, ("%s: %s"):format(connection.label, text), fields)
+end
+
 ---@param call holt.PostgresCall
 ---@param stop string
 ---@return string
@@ -88,11 +118,16 @@ local function error_of(connection, call, answer, may_commit)
     return nil
   end
   local function new(code, text, fields)
-    return errors.new(code, ("%s: %s"):format(connection.label, text), fields)
+    return M.error(connection, answer, code, text, fields)
   end
   local lost = answer.lost or stop and answer.warning -- a canceled wait for a standby ends with a warning, not with an error
   if stop == "copy" then
-    return new("unsupported", "COPY from or to the client is not supported; pass arrays to unnest(), or read with tx:rows")
+    local may_have_run = may_commit and answer.is_copying_out -- the server does not wait for the reader
+    return new(may_have_run and "unknown" or "unsupported", "COPY from or to the client is not supported; pass arrays to unnest(), or "
+      .. "read with tx:rows" .. (may_have_run and "; the statement may have run" or ""))
+  elseif failure and failure.sqlstate == QUERY_CANCELED and may_commit and IS_PROCEDURE[M.verb(call.sql)] then
+    local reason = stop and reason_of(call, stop) or failure.message
+    return new("unknown", reason .. "; the procedure was canceled, and may have committed a part", { sqlstate = QUERY_CANCELED })
   elseif failure and stop and failure.sqlstate == QUERY_CANCELED then
     return new(stop, reason_of(call, stop) .. "; the statement was canceled", { sqlstate = QUERY_CANCELED })
   elseif failure then
@@ -199,7 +234,8 @@ function M.run(pool, connection, call, may_commit)
     return nil, is_binary --[[@as holt.Error]]
   end
   local name, failed ---@type string?, holt.PostgresAnswer?
-  if pool.prepare and texts[1] ~= nil and not connection.is_in_transaction then -- within one, an outdated statement would end it
+  -- An outdated statement would end a transaction. A procedure can fail like one, behind a commit.
+  if pool.prepare and texts[1] ~= nil and not connection.is_in_transaction and not IS_PROCEDURE[M.verb(call.sql)] then
     name, failed = prepared.name_of(connection, call.sql, call.deadline)
   end
   if failed then

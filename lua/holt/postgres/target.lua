@@ -39,7 +39,7 @@ end
 local function parse(text)
   if text:find("\0", 1, true) then
     return nil, "the URL has a zero byte"
-  elseif text:find("://[^/@]*/[^?]*@") or text:find("://[^/@]*@[^/?]*@") then -- libpq would take a part of the password for a host
+  elseif text:find("://[^/@]*[/@][^?]*@") then -- libpq would take a part of the password for a host
     return nil, ESCAPES
   end
   local keywords, problem = library.libpq().parse(text:match("^%s*(.*%S)") or "")

@@ -51,6 +51,8 @@ local function send(self, call, is_commit)
     error("a transaction belongs to the task that began it", options.script_level())
   elseif pool.is_closed then
     return pool:fail("closed", "this client is closed; the transaction is rolled back")
+  elseif self.failure and statement.verb(call.sql) ~= "rollback" then -- as the server does, which has not seen every failure
+    return nil, self.failure
   elseif connection.is_spent or connection.answer or not connection.is_in_transaction then
     if self.failure then
       return nil, self.failure
@@ -70,18 +72,14 @@ end
 ---@return holt.Error? err
 local function run(self, call)
   local advice = "a transaction ends when its function returns: it commits, or rolls back after `return nil, err`"
-  if ENDS[call.sql:match("^%s*(%a*)"):lower()] then
+  if ENDS[statement.verb(call.sql)] then
     error(advice, options.script_level())
   end
   local answer, err = send(self, call)
   if answer and self.connection and not self.connection.is_in_transaction then
-    answer, err = self.pool:fail("invalid", "this statement has ended the transaction; " .. advice)
+    answer, err = nil, statement.error(self.connection, answer, "invalid", "this statement has ended the transaction; " .. advice)
   end
-  if answer and answer.tag == "ROLLBACK" then -- to a savepoint
-    self.failure = nil
-  else
-    self.failure = self.failure or err
-  end
+  self.failure = err and (self.failure or err) -- behind a failure only a rollback to a savepoint succeeds
   return answer, err
 end
 
