@@ -1,5 +1,6 @@
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
+local postgres = require("spec.helper.postgres")
 local redis = require("spec.helper.redis")
 local three = require("spec.helper.three")
 
@@ -56,15 +57,16 @@ local WRITERS = [[
 
 describe("a remote map on three members", function()
   after_each(redis.stop_all)
+  after_each(postgres.stop_all)
 
-  it("does nothing twice and loses nothing it acknowledged when its leaders are killed or stand still", function()
-    local server = redis.start()
+  -- Kills and pauses the leader in turn. `store` is Lua.
+  local function depose_leaders(store, rounds)
     local n1, n2, n3 = three.start({ "", "", "can_lead = false" }, "holt = holt or require('holt')\n")
     for _, node in ipairs({ n1, n2, n3 }) do
-      node:eval(("users = node:remote_map('users', { store = %s })"):format(server:store()))
+      node:eval(("users = node:remote_map('users', { store = %s })"):format(store))
     end
     n3:eval("holt = require('holt') " .. WRITERS .. " begin()")
-    for round = 1, 4 do
+    for round = 1, rounds do
       local before = n3:eval("tally.counted")
       n3:wait_for(("tally.counted > %d + 50"):format(before))
       local leader = n3:eval("node:leader()") == "n1" and n1 or n2
@@ -79,12 +81,23 @@ describe("a remote map on three members", function()
       else
         leader:restart()
       end
-      leader:eval(("assert(node:ready(20)) users = users or node:remote_map('users', { store = %s })"):format(server:store()))
+      leader:eval(("assert(node:ready(20)) users = users or node:remote_map('users', { store = %s })"):format(store))
     end
     local tally = n3:eval("finish()")
     assert.same({}, tally.strange)
     assert.equal(tally.counted, tally.n)
     assert.equal(tally.inserted + 1, tally.size)
+    return tally
+  end
+
+  it("does nothing twice and loses nothing it acknowledged when its leaders are killed or stand still", function()
+    depose_leaders(redis.start():store(), 4)
+  end)
+
+  it("does the same on PostgreSQL", function()
+    local server = postgres.start()
+    local tally = depose_leaders(("require('holt').postgres(%q)"):format(server.url), 2)
+    assert.equal(tostring(tally.inserted + 1), server:psql("select count(*) from holt_entries"))
   end)
 end)
 
