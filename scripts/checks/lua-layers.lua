@@ -81,7 +81,7 @@ local function find_requires(module, modules, complain)
           add(other)
         end
       end
-    elseif modules[value] and (is_loaded or value ~= "holt") then -- "holt" is the name of the program, too
+    elseif modules[value] and (is_loaded or module.name:sub(1, #value + 1) ~= value .. ".") then -- a file names its part in messages
       add(modules[value])
     elseif is_loaded then
       must_exist(value)
