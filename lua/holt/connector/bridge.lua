@@ -205,14 +205,15 @@ local function importer(self, index)
       counts.echoes = counts.echoes + 1
       return
     end
-    local value, source, err = payload, route.source, nil ---@type any, table|nil, any
+    local value, source = payload, route.source ---@type any, table|nil
     if not is_raw then
-      value, err = decode(payload)
-      if value == nil and err then
-        return self:drop("codec", "the message of topic", topic, err)
+      local why
+      value, why = decode(payload)
+      if value == nil and why then
+        return self:drop("codec", "the message of topic", topic, why)
       end
     end
-    err = source and import_error(pcall(import, node, route.to, value, source))
+    local err = source and import_error(pcall(import, node, route.to, value, source))
     if not source or (err and err.code == "codec") then
       err = import_error(pcall(import, node, route.to, value))
       route.source = err and source or nil
@@ -241,7 +242,8 @@ local function export(self, route, subject, ...)
       self:drop("invalid", "the event", subject, route.problem)
     end
     return
-  elseif source and type(source) == "table" and type(source.bridge) == "string" and type(source.topic) == "string" and select("#", ...) == 2 then
+  elseif source and type(source) == "table" and type(source.bridge) == "string" and type(source.topic) == "string"
+    and select("#", ...) == 2 then
     return
   end
   local payload, why = self.codec.encode(...)

@@ -62,12 +62,12 @@ function holt.nats(url, options) end
 ---@field events holt.Emitter `connected`, `disconnected` (err, messages in doubt) and `error` (err).
 local Nats = {}
 
----Put a message into the client's buffer. It waits only for room there, or with `confirm`.
+---Put a message into the client's buffer. It waits only for room there, or with `confirm`; that may also return why it cannot connect.
 ---@param subject string
 ---@param payload string
 ---@param options? holt.NatsPublishOptions
 ---@return true|nil ok
----@return holt.Error? err buffer_full, too_large, closed; with `confirm` also unknown, and why it cannot connect
+---@return holt.Error? err buffer_full, too_large, closed, unknown
 function Nats:publish(subject, payload, options) end
 
 ---Send a request, and wait for the first reply.
@@ -86,10 +86,11 @@ function Nats:request(subject, payload, options) end
 ---@return holt.Error? err closed, limit
 function Nats:subscribe(pattern, f, options) end
 
----Wait until the server has received all messages and subscriptions of this client.
+---Wait until the server has received all messages and subscriptions of this client. The error may also be why it cannot connect.
+---`unknown` means that a connection broke with messages since the last flush.
 ---@param timeout? number Seconds. Default: that of the client.
 ---@return true|nil ok
----@return holt.Error? err unknown: a connection broke with messages since the last flush; timeout, closed, or why it cannot connect
+---@return holt.Error? err unknown, timeout, closed
 function Nats:flush(timeout) end
 
 ---Send the entries of a journal to a JetStream stream: in order, each once, from now on and after restarts.
@@ -109,8 +110,9 @@ function Nats:broker() end
 function Nats:status() end
 
 ---End its subscriptions and feeds, send what waits within `timeout`, and close. False if it was already closed.
+---`unknown` means that the server has not confirmed all messages.
 ---@return boolean|nil ok
----@return holt.Error? err unknown: the server has not confirmed all messages
+---@return holt.Error? err unknown
 function Nats:close() end
 
 ---A message of NATS.
@@ -125,7 +127,7 @@ local NatsMessage = {}
 ---@param payload string
 ---@param options? holt.NatsPublishOptions
 ---@return true|nil ok
----@return holt.Error? err As for `publish`.
+---@return holt.Error? err buffer_full, too_large, closed, unknown
 function NatsMessage:respond(payload, options) end
 
 ---What `nats:subscribe` returns.
