@@ -260,4 +260,14 @@ M.REDIS = {
   { event = "sigterm", idle = false },
 }
 
+---A subscription of a real NATS client: the runs that answer the piece under way, the one that waits behind it, and one after the event.
+M.NATS = {
+  { event = "refused", "old", "old", "old" },
+  { event = "stall", "old", "old", "old" },
+  { event = "leader", "old", "old", "old" },
+  { event = "reload", "old", "new", "new" },
+  { event = "close", "old", "old", "old" },
+  { event = "sigterm", "old", "old" },
+}
+
 return M

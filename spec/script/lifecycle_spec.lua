@@ -5,7 +5,7 @@ local test = require("holt.test")
 local EVENTS = { "sigterm", "close", "reload", "refused", "leader", "stall" }
 
 it("every kind of resource has a row", function()
-  local kinds, rows = {}, { child = true, postgres = true }
+  local kinds, rows = {}, { child = true, nats = true, postgres = true }
   for _, kind in ipairs(require("holt.script.scope").KINDS) do
     kinds[kind] = true
   end
@@ -347,5 +347,49 @@ for _, cell in ipairs(matrix.REDIS) do
     wait_for_transactions(cell.idle and 1 or 0)
     assert.equal(0, (cell.event == "sigterm" and nodes.a:wait(PATIENCE) or nodes.a:stop()))
     assert.same({ 1, 0 }, { server.client:call("EXISTS", "busy"), server.client:call("EXISTS", "idle", "refused") })
+  end)
+end
+
+local NATS_USER = [[
+  local holt = require "holt"
+  node = holt.node { cluster = { members = 3 }, drain_timeout = 30 }
+  local url, folder = ...
+  if node.name == "a" then
+    local run, is_bad = holt.stash.has_run and "new" or "old", holt.stash.is_bad
+    nats = holt.nats(url)
+    nats:subscribe("piece", function(n)
+      repeat holt.sleep(0.01) until holt.file.stat(folder .. "/go")
+      nats:publish("done", n .. " " .. run)
+    end)
+    assert(nats:flush())
+    holt.stash.has_run = true
+    if is_bad then
+      print("refused 0")
+      error("planted")
+    end
+  end
+]]
+
+for _, cell in ipairs(matrix.NATS) do
+  it("NATS subscription, idle and busy: " .. cell.event, function()
+    local nats = require("spec.helper.nats")
+    finally(nats.stop_all)
+    local server = nats.start()
+    local plans, witness = require("holt.topology").mesh { "a", "b", "c" }, server:witness():subscribe("done")
+    local nodes = test.up { script = test.write("user.lua", NATS_USER), nodes = plans, args = { server.url, test.folder() } }
+    nodes.a:wait_for("holt.stash.has_run")
+    witness:publish("piece", "1")
+    witness:publish("piece", "2")
+    witness:sync()
+    nodes.a:eval("assert(nats:flush())")
+    real_events[cell.event](nodes)
+    test.write("go", "")
+    witness:await(2)
+    if cell[3] then
+      witness:publish("piece", "3")
+      witness:await(3)
+    end
+    assert.equal(0, (cell.event == "sigterm" and nodes.a:wait(PATIENCE) or nodes.a:stop()))
+    assert.same({ "1 " .. cell[1], "2 " .. cell[2], cell[3] and "3 " .. cell[3] }, witness:payloads())
   end)
 end
