@@ -53,7 +53,7 @@ function M.hmac(algorithm, key, text, encoding)
   return encode(what, core.hmac(algorithm, arguments.string(what, "key", key), arguments.string(what, "text", text)), encoding)
 end
 
----@class holt.Hash
+---@class holt.HashState: holt.Hash
 ---@field package state holt.CoreHash
 local Hash = {}
 Hash.__index = Hash

@@ -298,6 +298,7 @@ SERVER = scope.kind({
 
 --- Servers -------------------------------------------------------------------------------------------------------------
 
+---@param timeout? number
 function Server:accept(timeout)
   if self.handler then
     error("server:accept: this server has a handler, which gets its connections", options.script_level())

@@ -35,10 +35,10 @@ end
 ---@field handle holt.CoreUdp
 ---@field address string Its own.
 ---@field asked? string The address that `listen` has asked for, with the port 0 if it had that.
----@field sockets table<holt.UdpSocket, holt.Scope> With the scope of each.
----@field server? holt.UdpSocket The socket whose handler gets the next datagram.
+---@field sockets table<holt.UdpSocketState, holt.Scope> With the scope of each.
+---@field server? holt.UdpSocketState The socket whose handler gets the next datagram.
 ---@field pump? holt.Task
----@field working? holt.UdpSocket The socket whose handler runs now, in the task `current`.
+---@field working? holt.UdpSocketState The socket whose handler runs now, in the task `current`.
 ---@field current? lightuserdata
 ---@field is_sealed? boolean It takes nothing new.
 ---@field sent integer
@@ -47,7 +47,7 @@ end
 
 local ports = setmetatable({}, { __mode = "k" }) ---@type table<holt.UdpPort, true>
 
----@class holt.UdpSocket
+---@class holt.UdpSocketState: holt.UdpSocket
 ---@field package port holt.UdpPort
 ---@field package settings holt.UdpListenOptions
 ---@field package handler? holt.UdpHandler
@@ -88,7 +88,7 @@ local function receive(handle, timeout)
   return waiting:receive(timeout)
 end
 
-local serve ---@type fun(port: holt.UdpPort, server: holt.UdpSocket|nil)
+local serve ---@type fun(port: holt.UdpPort, server: holt.UdpSocketState|nil)
 
 -- A handler that raises is reported as any task is; a new task goes on with the next datagram.
 ---@param port holt.UdpPort
@@ -123,7 +123,7 @@ function serve(port, server)
   end
 end
 
----@param self holt.UdpSocket
+---@param self holt.UdpSocketState
 local function release(self)
   local port = self.port
   port.sockets[self] = nil
@@ -141,20 +141,20 @@ end
 
 local UDP ---@type holt.ResourceKind
 
----@param self holt.UdpSocket
+---@param self holt.UdpSocketState
 ---@param owner holt.Scope
 local function register(self, owner)
   self.port.sockets[self] = owner
   scope.add_to(owner, UDP, self)
 end
 
----@param self holt.UdpSocket
+---@param self holt.UdpSocketState
 local function set_limits(self)
   self.port.is_sealed = false
   self.port.handle:limit(self.settings.max_queue or QUEUE, self.settings.max_queue_bytes or QUEUE_BYTES)
 end
 
----@param self holt.UdpSocket
+---@param self holt.UdpSocketState
 ---@return boolean
 local function has_successor(self)
   for other, owner in pairs(self.port.sockets) do
@@ -166,7 +166,7 @@ local function has_successor(self)
 end
 
 -- The handler of a refused run must never run.
----@param self holt.UdpSocket
+---@param self holt.UdpSocketState
 ---@param reason holt.EndReason
 ---@return boolean
 local function outlives(self, reason)
@@ -242,7 +242,7 @@ end
 
 --- Sockets ------------------------------------------------------------------------------------------------------------
 
----@param self holt.UdpSocket
+---@param self holt.UdpSocketState
 ---@param data string
 ---@param to? string
 ---@return true|nil
@@ -257,7 +257,7 @@ local function send(self, data, to)
     if not self.port.sockets[self] then
       return errors.fail("closed", "the UDP socket is closed")
     end
-    local ok, why = self.port.handle:send(data, target)
+    local ok, why = self.port.handle:send(data, target) ---@type boolean?, any
     if ok then
       return true
     elseif why.code == "bad_address" and target and core.address_is_local(self.address) and not core.address_is_local(target) then
@@ -353,7 +353,7 @@ end
 
 ---@param port holt.UdpPort
 ---@param fields table
----@return holt.UdpSocket
+---@return holt.UdpSocketState
 local function new(port, fields)
   local self = setmetatable(fields, Socket)
   self.port, self.address = port, port.address
@@ -382,7 +382,7 @@ end
 ---@param address string
 ---@param given? holt.UdpListenOptions|holt.UdpHandler
 ---@param handler? holt.UdpHandler
----@return holt.UdpSocket|nil
+---@return holt.UdpSocketState|nil
 ---@return holt.Error?
 function M.listen(address, given, handler)
   local what = "holt.net.udp.listen"
@@ -409,7 +409,7 @@ end
 
 ---@param address string
 ---@param given? holt.UdpOptions
----@return holt.UdpSocket|nil
+---@return holt.UdpSocketState|nil
 ---@return holt.Error?
 function M.connect(address, given)
   arguments.string("holt.net.udp.connect", "address", address)

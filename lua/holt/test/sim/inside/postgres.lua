@@ -100,14 +100,10 @@ end
 
 -- A stand-in has no types, so it gets each parameter as the script gave it, in a list of one. It prepares no statements.
 local function keep_parameters()
-  local values = require("holt.postgres.values")
-  function values.needs_type()
-    return false
-  end
-  function values.encode(value)
-    return { value }
-  end
-  require("holt.postgres.prepared").name_of = function() end
+  local values, prepared = require("holt.postgres.values"), require("holt.postgres.prepared")
+  rawset(values, "needs_type", function() return false end)
+  rawset(values, "encode", function(value) return { value } end)
+  rawset(prepared, "name_of", function() end)
 end
 
 ---@param load_real fun(): table Loads the module in C.
