@@ -313,6 +313,37 @@ describe("holt.postgres", function()
     assert.same({ {}, "lost" }, { store:run(map, { { verb = "get", texts = { "k" }, step = 1 } }) })
   end)
 
+  it("frees a remote map of a leader that stalls while the server sends it a large answer", function()
+    local store = require("holt.collections.remote.postgres").new(db)
+    local map = { name = "stall", id = 1, sure = 0 }
+    local set = { verb = "set", texts = { "k", "v" }, step = 1, begins = true }
+    test.wait_until("it is set", function() return store:run(map, { set })[1] end, PATIENCE)
+    server:psql("update holt_entries set value = repeat('x', 16000000)::bytea where map = 'stall'")
+    local script = test.write("leader.lua", [[
+      local db = require("holt").postgres(..., { timeout = 100 })
+      assert(db:execute("select 1"))
+      local class = getmetatable(db.pool.idle[1])
+      local run = class.run
+      function class:run(sql, ...)
+        if sql:find("^select key, value") then
+          require("holt.postgres.library").wait = function() os.execute("kill -STOP $PPID") end
+        end
+        return run(self, sql, ...)
+      end
+      require("holt.collections.remote.postgres").new(db):run({ name = "stall", id = 1, sure = 1 },
+        { { verb = "get", texts = { "k" }, step = 1 } })]])
+    local leader = assert(require("holt.core").spawn({ test.executable, "run", script, "--", server.url }))
+    finally(function()
+      leader:kill("KILL")
+      leader:wait(PATIENCE)
+      server:psql("truncate holt_entries, holt_steps")
+    end)
+    test.wait_until("the server cannot send", function()
+      return db:query("select from pg_stat_activity where wait_event = 'ClientWrite'")[1]
+    end, PATIENCE)
+    assert.equal(1, #store:run(map, { { verb = "sync", texts = {}, step = 1 } }))
+  end)
+
   it("does what docs/use/postgres.md says", function()
     local node <close> = holt.node { transport = "memory", cluster = { members = 1 } }
     local file <close> = assert(io.open("docs/use/postgres.md"))
