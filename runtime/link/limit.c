@@ -159,8 +159,9 @@ void holt__link_overflowed(struct holt_link *link) {
   limited->untold++;
   if (limited->told_ms != 0 && now < limited->told_ms + TELL_EVERY_MS) return;
   holt_log(HOLT_LOG_WARN,
-           "%s: peer '%s' is away and its buffer is full: the oldest events are dropped, %llu since the last "
-           "word (buffer_max, buffer_bytes; event 'dropped')",
+           "%s: peer '%s' is away and its buffer is full: the oldest events are dropped, %llu so far since "
+           "the last such "
+           "line; more may follow, and the event 'dropped' counts all (buffer_max, buffer_bytes)",
            link->links->config.name, holt_link_label(link), (unsigned long long)limited->untold);
   limited->untold = 0;
   limited->told_ms = now | 1;

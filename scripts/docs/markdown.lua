@@ -154,7 +154,8 @@ local function parameter_lines(lines, index, item, page)
   end
   for _, param in ipairs(item.params) do
     local alias = index.aliases[param.type]
-    local words = ("`%s`: %s"):format(param.name, alias and "one of the events below" or M.type(index, param.type, page))
+    local type = alias and not alias.type and "one of the events below" or M.type(index, alias and alias.type or param.type, page)
+    local words = ("`%s`: %s"):format(param.name, type)
     if param.description then
       flush()
       lines[#lines + 1] = ("- %s. %s"):format(words, M.text(param.description))

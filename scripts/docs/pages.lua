@@ -23,7 +23,7 @@ local PAGES = {
   { "journal", "Journals", { "journal" },
     "Durable, signed events that every holder ends up with. How to use them: [Journals](../use/journal.md)." },
   { "http", "HTTP", { "http" }, "Client, server, WebSockets and server-sent events. How to use them: [HTTP](../use/http.md)." },
-  { "net", "Sockets", { "net" }, "How to use them: [Sockets](../use/sockets.md)." },
+  { "net", "Sockets", { "net", "udp" }, "How to use them: [Sockets](../use/sockets.md)." },
   { "system", "Programs, files and metrics", { "system" },
     "How to use them: [Programs and files](../use/processes-and-files.md), [Operations](../run/operations.md)." },
   { "crypto", "Hashes, ids and times", { "crypto" }, "How to use them: [Hashes, ids and times](../use/hashes-and-times.md)." },

@@ -143,6 +143,23 @@ describe("an MQTT client", function()
     assert.same({ "2", "planted" }, got)
   end)
 
+  it("runs a handler again whose failure will pass, and names the topic of any other", function()
+    local node <close> = holt.node {}
+    local client <close>, got = holt.mqtt(broker.url), {}
+    local failures = { "no_quorum", "unknown", false, "invalid" }
+    node.events:on("error", function(err) got[#got + 1] = err.handler:match('"again"') end)
+    assert(client:subscribe("again", function(payload)
+      got[#got + 1] = payload
+      local code = table.remove(failures, 1)
+      if code == "unknown" then
+        return holt.errors.fail(code, "returned")
+      end
+      return code and error(holt.errors.new(code, "raised"))
+    end))
+    assert(client:publish("again", "1") and client:publish("again", "2"))
+    assert.same({ "1", "1", "1", "2", '"again"' }, await(got, 5))
+  end)
+
   it("says unknown while the broker is paused, and bounds its buffer while it is away", function()
     local collected = broker:collect("away")
     local client <close> = holt.mqtt(broker.url, { buffer_max = 2, buffer_bytes = 100 })

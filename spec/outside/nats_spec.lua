@@ -135,7 +135,7 @@ describe("a NATS client", function()
     assert.error_matches(function() holt.nats({ user = "u" }) end, "needs a password")
     assert(client:publish("a", ("x"):rep(1001))) -- before the login the limit is not known
     assert.equal("too_large", (code_of(client:flush())))
-    assert.equal("too_large", told[1].code)
+    assert.equal("too_large", wait("the error is told", function() return told[1] end).code)
     assert.equal("too_large", (code_of(client:publish("a", ("x"):rep(990), { headers = { A = "1" } }))))
     assert(client:publish("a", ("x"):rep(1000), { confirm = true }))
     assert.same({ true, false }, { client:close(), client:close() })

@@ -9,6 +9,7 @@ local errors = require("holt.errors")
 local mapping = require("holt.connector.mapping")
 local options = require("holt.util.options")
 local publisher = require("holt.mqtt.publisher")
+local run_handler = require("holt.mqtt.handler")
 local scope = require("holt.script.scope")
 local settings = require("holt.connector.settings")
 local stats = require("holt.connector.stats")
@@ -156,10 +157,11 @@ function Client:subscribe(filter, f, given)
   refuse_if("mqtt:subscribe", type(f) ~= "function" and "the handler must be a function, got " .. type(f))
   local opts = options.check("mqtt:subscribe", given, SUBSCRIBE_RULES)
   refuse_if("mqtt:subscribe", opts.qos == 2 and "take qos = 1: with 2 the broker lets go of a message before its handler has run")
-  local function deliver(topic, payload, _, flags)
-    f(payload, { topic = topic, qos = flags & 3, retained = flags > 3 })
+  local intake = { pattern = filter }
+  function intake.deliver(topic, payload, _, flags)
+    return run_handler(intake, f, topic, payload, flags)
   end
-  return subscribe(self, { pattern = filter, deliver = deliver }, opts)
+  return subscribe(self, intake, opts)
 end
 
 ---For node:bridge.

@@ -70,9 +70,8 @@ end
 ---@return holt.NatsServer
 local function read_server(text, given)
   local parts, problem = url.parse(text, PORTS)
-  if not parts then
-    return refuse("%s", problem)
-  elseif parts.path ~= "" or next(parts.query) then
+  parts = parts or refuse("%s", problem) --[[@as holt.ServiceUrl]]
+  if parts.path ~= "" or next(parts.query) then
     refuse("a URL of NATS has no path and no query: %s", url.hide(text))
   elseif parts.scheme == "tls" and given.tls == false then
     refuse("%s asks for TLS, and option 'tls' is false", url.hide(text))
@@ -85,10 +84,9 @@ end
 ---@param given table
 ---@return holt.NatsServer[]
 local function read_servers(given)
-  local servers, texts = {}, given.url or "nats://127.0.0.1"
-  if type(texts) == "string" then
-    local joined = texts:gsub(",%s*(%a+://)", "\0%1")
-    texts = {}
+  local servers, texts = {}, type(given.url) == "table" and given.url or {}
+  if type(given.url) ~= "table" then
+    local joined = (given.url or "nats://127.0.0.1"):gsub(",%s*(%a+://)", "\0%1")
     for text in joined:gmatch("[^\0]*") do
       texts[#texts + 1] = text
     end

@@ -108,7 +108,8 @@ end
 function Connection:tell(name, err, ...)
   local is_heard = false
   for client in pairs(self.clients) do
-    is_heard = client.events:fire(name, err, ...) or is_heard
+    local events = client.events ---@type table
+    is_heard = events:fire(name, err, ...) or is_heard
   end
   if err and not is_heard then
     core.log("warn", err.message)
@@ -158,8 +159,8 @@ local function end_session(self, why)
   local confirmed, given = self.confirmed, self.given
   local err = self:error("unknown", "%s; the server may have got the message", why)
   if given > confirmed then
-    self.doubt = self:error("unknown", "%s; the server may have missed the last %d messages", why, given - confirmed)
-    self.doubt.count = given - confirmed
+    local doubt = self:error("unknown", "%s; the server may have missed the last %d messages", why, given - confirmed) ---@type table
+    self.doubt, doubt.count = doubt, given - confirmed
   end
   for waiter in pairs(given > confirmed and self.for_pong or {}) do
     if waiter.first <= given and waiter.last > confirmed then
@@ -223,9 +224,9 @@ local function dial(self)
 end
 
 -- What a session tells, besides messages.
----@type table<string, fun(self: holt.NatsConnection, ...: any)>
 local on = {}
 
+---@param self holt.NatsConnection
 function on.up(self, max_bytes)
   self.state, self.max_bytes, self.tried, self.has_changes = "up", max_bytes, 0, true
   self.problem, self.refusal, self.told_code = nil, nil, nil
@@ -240,11 +241,13 @@ function on.up(self, max_bytes)
   self:tell("connected")
 end
 
+---@param self holt.NatsConnection
 function on.down(self, code, text)
   local known, words = config.explain(code, text, self.state == "up")
   go_down(self, self:error(known, "%s", words))
 end
 
+---@param self holt.NatsConnection
 function on.pong(self)
   confirm(self, self.ping_covers)
   self.ping_covers = nil
@@ -255,6 +258,7 @@ function on.pong(self)
   end
 end
 
+---@param self holt.NatsConnection
 function on.refused(self, code, text)
   local err, subject = self:error(code, "%s", text), text:match('for Publish to "(.*)"')
   if subject or code == "too_large" then

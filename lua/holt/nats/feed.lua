@@ -332,7 +332,8 @@ function M.check(client, log, opts)
   elseif #given.stream > 200 or config.subject_problem(given.stream) or given.stream:find("[.*>]") then
     refuse("the name of a stream is one word of at most 200 bytes; this one is %q", given.stream)
   end
-  local problem, cursor = type(given.subject) == "string" and config.subject_problem(given.subject), given.cursor or "nats." .. given.stream
+  local problem = type(given.subject) == "string" and config.subject_problem(given.subject)
+  local cursor = given.cursor or ("nats." .. given.stream)
   if problem then
     refuse("%s", problem)
   elseif cursor == "" or #cursor > 255 then

@@ -47,10 +47,11 @@ end
 local function respond_error(request, err)
   local code = err.code == "no_responder" and err.may_have_run and "unreachable" or err.code
   local text = (err.remote and err.remote.message or err.message):sub(1, TEXT_MAX):gsub("%c", " ")
-  return request:respond("", { headers = {
-    ["Nats-Service-Error"] = text:find("%S") and text or code, ["Nats-Service-Error-Code"] = STATUS[code] or "500",
-    Status = code == "no_responder" and "503" or nil, -- clients of NATS report this as "no responders"
-  } })
+  local headers = { ["Nats-Service-Error"] = text:find("%S") and text or code, ["Nats-Service-Error-Code"] = STATUS[code] or "500" }
+  if code == "no_responder" then
+    headers.Status = "503" -- clients of NATS report this as "no responders"
+  end
+  return request:respond("", { headers = headers })
 end
 
 ---@param bridge holt.OpenBridge
@@ -92,7 +93,7 @@ local function importer(bridge, import)
       bridge.counts.echoes = bridge.counts.echoes + 1
       return
     end
-    local payload, err, ok = nil, errors.new("invalid", problem or ""), nil
+    local payload, err, ok = nil, errors.new("invalid", problem or ""), nil ---@type string?, holt.Error?, boolean?
     if subject then
       bridge.counts.imported = bridge.counts.imported + 1
       payload, err = call(bridge, subject, request)

@@ -31,6 +31,8 @@ for name, rule in pairs(CONNECT_RULES) do
   LISTEN_RULES[name] = rule
 end
 
+---@alias holt.UdpHandler fun(data: string, from: string, socket: holt.UdpSocket)
+
 ---@class holt.UdpPort
 ---@field handle holt.CoreUdp
 ---@field address string Its own.

@@ -23,7 +23,9 @@ local CHANNEL_BYTES_MAX = 63 -- the server cuts longer names
 ---@class holt.PostgresLine
 ---@field owner holt.PostgresSubscription
 ---@field task holt.Task
----@field decided holt.Gate Opens when it listens for the first time, is refused, or ends.
+---@field decided holt.Gate Opens when its first attempt has ended.
+---@field is_refused? boolean That attempt has failed, and another would not mend it.
+---@field is_late? boolean `db:listen` has returned before it listened.
 ---@field has_listened? boolean
 ---@field problem? holt.Error
 ---@field connection? holt.PostgresConnection
@@ -112,7 +114,7 @@ local function follow(line, has_gap)
       pauses:reset()
       core.sleep(0) -- `listen` returns first
       line.owner.active:wait()
-      if has_gap and line.owner.on_gap then
+      if (has_gap or line.is_late) and line.owner.on_gap then
         handle(line.owner.spawner, line.owner.on_gap)
       end
       hear(line, connection)
@@ -120,9 +122,11 @@ local function follow(line, has_gap)
       has_gap = true
       core.log("warn", ("%s: a listener has lost its connection, and misses notifications until it has a new one"):format(label))
     elseif is_final and not has_gap then
+      line.is_refused = true
       return line.decided:open()
-    elseif has_gap and line.problem and line.problem.code ~= told then
-      told = line.problem.code
+    elseif line.problem and line.problem.code ~= told then
+      told, has_gap = line.problem.code, true
+      line.decided:open()
       core.log("warn", ("%s: a listener cannot connect, and tries on: %s"):format(label, line.problem.message))
     end
     core.sleep(pauses:next_delay())
@@ -221,9 +225,10 @@ function M.new(pool, siblings, channels, f, given)
   if not siblings[self] then
     core.sleep(0)
     return pool:fail("closed", pool.is_closed and "this client is closed" or "this script is ending, and takes nothing new")
+  elseif line and line.is_refused and line.problem then
+    return pool:fail(line.problem.code, "cannot listen: " .. line.problem.message)
   elseif line and not line.has_listened then
-    local problem = line.problem or { code = "timeout", message = ("no connection within %g s"):format(pool.timeout) }
-    return pool:fail(problem.code, "cannot listen: " .. problem.message)
+    line.is_late = true
   end
   attempt[1] = nil
   return self

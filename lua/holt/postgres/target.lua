@@ -39,6 +39,8 @@ end
 local function parse(text)
   if text:find("\0", 1, true) then
     return nil, "the URL has a zero byte"
+  elseif text:find("^%s*%a+://") and not (text:find("^%s*postgres://") or text:find("^%s*postgresql://")) then
+    return nil, ("a URL begins with postgres:// or postgresql://, not with %s"):format(text:match("%a+://"))
   elseif text:find("://[^/@]*[/@][^?]*@") then -- libpq would take a part of the password for a host
     return nil, ESCAPES
   end

@@ -52,7 +52,7 @@ local Postgres = {}
 ---@param sql string|holt.PostgresStatement
 ---@param ... any The values of `$1`, `$2` and so on.
 ---@return table<string, any>[]|nil rows Each by the names of its columns; NULL is nil.
----@return holt.Error? err unknown, timeout, exists, contended, remote_error, permission, codec, too_large, busy, closed
+---@return holt.Error? err unknown, timeout, exists, contended, remote_error, permission, codec, invalid, too_large, busy, closed
 function Postgres:query(sql, ...) end
 
 ---Run a statement, and return the number of rows that it has changed.
@@ -70,12 +70,12 @@ function Postgres:execute(sql, ...) end
 ---@return any err
 function Postgres:transaction(f, options) end
 
----Call `f` for each notification of these channels, one at a time. Returns once the server has confirmed.
+---Call `f` for each notification of these channels, one at a time. Waits for the server; if that is away, it listens later.
 ---@param channels string|string[]
 ---@param f fun(payload: string, channel: string)
 ---@param options? holt.PostgresListenOptions
 ---@return holt.PostgresListener|nil
----@return holt.Error? err permission, connection_refused, timeout, closed
+---@return holt.Error? err permission, not_found, wrong_authority, wrong_name, closed
 function Postgres:listen(channels, f, options) end
 
 ---The state of the pool.

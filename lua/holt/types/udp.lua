@@ -18,12 +18,10 @@ local udp = {}
 ---@class holt.UdpListenOptions: holt.UdpOptions
 ---@field insecure? boolean Allow an address that other machines reach.
 
----@alias holt.UdpHandler fun(data: string, from: string, socket: holt.UdpSocket)
-
 ---Take the datagrams that come to an address. A handler gets them one at a time, in order; without one call `receive`.
 ---@param address string "host:port"; ":port" is 127.0.0.1, and the port 0 is a free one.
----@param options? holt.UdpListenOptions|holt.UdpHandler May be left out.
----@param handler? holt.UdpHandler
+---@param options? holt.UdpListenOptions|function May be left out.
+---@param handler? fun(data: string, from: string, socket: holt.UdpSocket)
 ---@return holt.UdpSocket|nil socket
 ---@return holt.Error? err bad_address, unknown_host, timeout, insecure, address_in_use, permission
 function udp.listen(address, options, handler) end

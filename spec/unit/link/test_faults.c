@@ -190,7 +190,9 @@ static void what_a_window_had_taken_is_kept_when_the_link_falls(void **state) {
 
 static void pings_of_a_peer_that_reads_nothing_pile_up_to_a_bound(void **state) {
   (void)state;
-  start_named(&n0, "n0");
+  struct holt_node_config config = settings("n0");
+  config.link.flood_rate = UINT32_MAX; /* it reads every ping at once */
+  start(&n0, "n0", &config);
   struct holt_env *env = holt_sim_host(room, "x");
   open_x(env, 0);
   say_hello_x(0, 7, 0);

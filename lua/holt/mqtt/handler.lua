@@ -1,0 +1,44 @@
+--- Runs the script's handler of a subscription. The broker lets go of a message once it is acknowledged, so a failure that will pass,
+-- such as a cluster without a quorum, makes the handler run again. Any other failure is reported, with the topic.
+-- @module holt.mqtt.handler
+local backoff = require("holt.connector.backoff")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local pieces = require("holt.script.pieces")
+
+local WILL_PASS = {}
+for code in ([[no_quorum unknown timeout busy again contended locked full disk_full buffer_full wrong_version no_responder
+  connection_refused connection_reset unreachable unknown_host]]):gmatch("%S+") do
+  WILL_PASS[code] = true
+end
+
+---@param err any
+---@return any
+local function with_traceback(err)
+  return type(err) == "string" and debug.traceback(err, 2) or err
+end
+
+---@param intake holt.MqttIntake
+---@param f fun(payload: string, message: table): any, any
+---@param topic string
+---@param payload string
+---@param flags integer The QoS, and 4 if it is retained.
+return function(intake, f, topic, payload, flags)
+  local message, pauses = { topic = topic, qos = flags & 3, retained = flags > 3 }, nil
+  while true do
+    local ok, result, returned = xpcall(f, with_traceback, payload, message)
+    pieces.finish()
+    if ok and not (result == nil and errors.is(returned)) then
+      return
+    end
+    local err = ok and returned or result
+    if message.qos == 0 or intake.state == "closed" or not (errors.is(err) and WILL_PASS[err.code]) then
+      core.name_task(intake.subscriber.worker --[[@as holt.Task]], ("MQTT handler of %q"):format(topic), f)
+      error(err, 0)
+    elseif not pauses then
+      pauses = backoff.new()
+      core.log("warn", ("the MQTT handler of %q has failed, and runs again until it succeeds: %s"):format(topic, tostring(err)))
+    end
+    core.sleep(pauses:next_delay())
+  end
+end
