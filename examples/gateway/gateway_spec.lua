@@ -7,7 +7,11 @@ describe("the example of a sensor gateway", function()
 
   before_each(function()
     broker = mosquitto.start()
-    nodes = test.up("examples/gateway/topology.lua", {
+    local topology = dofile("examples/gateway/topology.lua")
+    for _, node in ipairs(topology.nodes) do
+      node.script, node.options.data = "examples/gateway/" .. node.script, test.folder() .. "/" .. node.name
+    end
+    nodes = test.up(topology, {
       env = { GATEWAY_BROKER = broker.url, GATEWAY_UDP = "127.0.0.1:0", GATEWAY_INTERVAL = "0.1" },
     })
     nodes.plant:wait_output("takes readings")

@@ -1,8 +1,6 @@
 -- A centre of three members, and a gateway that dials each of them: holt up examples/gateway/topology.lua
-local data = os.getenv("GATEWAY_DATA") or "data"
-
 local function node(name, script, connect)
-  return { name = name, script = script, connect = connect, options = { data = data .. "/" .. name } }
+  return { name = name, script = script, connect = connect, options = { data = "data/gateway/" .. name } }
 end
 
 return {
