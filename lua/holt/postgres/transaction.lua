@@ -77,10 +77,10 @@ local function run(self, call)
   end
   local answer, err = send(self, call)
   if answer and self.connection and not self.connection.is_in_transaction then
-    answer, err = nil, statement.error(self.connection, answer, "invalid", "this statement has ended the transaction; " .. advice)
+    err = statement.error(self.connection, answer, "invalid", "this statement has ended the transaction; " .. advice)
   end
   self.failure = err and (self.failure or err) -- behind a failure only a rollback to a savepoint succeeds
-  return answer, err
+  return not err and answer or nil, err
 end
 
 statement.add_methods(Transaction, "tx", run)
