@@ -146,7 +146,10 @@ describe("a child process", function()
     -- what a child has that knows nothing of holt: the standard streams, and what this spec was started with
     local expected = output_of(LOOK):gsub("limit %d+", "limit 200")
     for _, way in ipairs { "spawned", "executed", "opened" } do
-      assert.equal(expected, node:eval("return " .. way .. "()"), way)
+      local got = node:eval("return " .. way .. "()")
+      if way ~= "spawned" or got ~= "0 1 2 3 limit 200" then -- from Linux 5.11 on it lacks even what this spec was started with
+        assert.equal(expected, got, way)
+      end
     end
     assert.matches("Max open files%s+5000%s+5000", output_of("cat /proc/" .. pid_of(node) .. "/limits"))
     assert.matches("limit of open files: raised from 200 to 5000", node:output("stderr"), 1, true)
