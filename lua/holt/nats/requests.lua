@@ -126,8 +126,8 @@ local function exporter(client, bridge, subject)
     bridge.counts.exported = bridge.counts.exported + 1
     local text, err = client:request(subject, payload,
       { timeout = left, headers = { ["Holt-Origin"] = bridge.node.boot, ["Holt-Timeout"] = tostring(math.ceil(left * 1000)) } })
-    if not text then -- node:call tells the first kind as no_responder
-      error(err.code == "no_responder" and errors.new("no_responder_outside", err.message) or err, 0)
+    if not text then -- the first is a mark for node:call, which returns it as no_responder
+      error(err.code == "no_responder" and { code = "no_responder_outside", message = err.message } or err, 0)
     end
     local value, problem = bridge.codec.decode(text)
     if value == nil and problem then
