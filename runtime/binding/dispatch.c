@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/node_impl.h"
+#include "bus/groups.h"
 
 /* Handlers run in batches. Quick ones get further batches before the next turn of the loop: if a turn read
  * more events than it handles, a whole window of them would wait, and leave the processor's cache. */
@@ -64,17 +65,28 @@ static void on_event(void *arg, struct holt_event *event) {
   holt_source_ready(sub->node->script, &sub->node->source);
 }
 
-/* on(node, pattern, handler, concurrency, run): `run` is the number of the script's run that it ends with */
+/* on(node, pattern, handler, concurrency, run, group): `run` is the number of the script's run that it ends
+ * with */
 static int subscribe(lua_State *L, bool is_once) {
   struct lua_node *node = holt__check_node(L, 1);
   size_t len;
   const char *pattern = luaL_checklstring(L, 2, &len);
   luaL_checktype(L, 3, LUA_TFUNCTION);
   lua_Integer concurrency = luaL_optinteger(L, 4, 1), run = luaL_optinteger(L, 5, 0);
+  const char *group = luaL_optstring(L, 6, "");
+  bool is_member = group[0] != '\0';
   struct holt_err err;
   if (holt_subject_check(pattern, len, true, &err) != 0) return luaL_argerror(L, 2, err.message);
+  luaL_argcheck(L, !is_member || len <= HOLT_GROUP_PATTERN_MAX, 2, "the pattern is too long for a group");
+  luaL_argcheck(L, strlen(group) <= HOLT_NAME_MAX, 6, "the name of the group is too long");
   if (node->node == NULL || holt_node_is_closing(node->node)) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (!holt__subscription_room(node, &err)) return holt_lua_fail(L, &err);
+  if (is_member && holt_bus_memberships(holt_node_bus(node->node)) == HOLT_MEMBERSHIPS_MAX) {
+    holt_err_set(&err, HOLT_ELIMIT,
+                 "this node has %d handlers with a group; cover more subjects with one pattern",
+                 HOLT_MEMBERSHIPS_MAX);
+    return holt_lua_fail(L, &err);
+  }
   lua_pushvalue(L, 3);
   int ref = luaL_ref(L, LUA_REGISTRYINDEX);
   struct lua_sub *sub = holt_alloc(sizeof *sub);
@@ -86,10 +98,12 @@ static int subscribe(lua_State *L, bool is_once) {
   sub->run = run;
   sub->pattern_len = len;
   memcpy(sub->pattern, pattern, len);
+  snprintf(sub->group, sizeof sub->group, "%s", group);
   holt_list_init(&sub->lanes);
   holt_list_push(&node->subs, &sub->node_list);
   node->subscriptions.used++;
   sub->sub = holt_bus_subscribe(holt_node_bus(node->node), pattern, len, on_event, sub);
+  if (is_member) holt_bus_enrol(holt_node_bus(node->node), sub->sub, group);
   holt_bus_announce(holt_node_bus(node->node));
   lua_pushboolean(L, 1);
   return 1;
@@ -127,19 +141,19 @@ int holt__l_off(lua_State *L) {
   return 1;
 }
 
-/* off_run(node, run): take away all subscriptions of that run of the script */
+/* off_run(node, run, spares_groups): take away the subscriptions of that run of the script */
 int holt__l_off_run(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_Integer run = luaL_checkinteger(L, 2);
   HOLT_LIST_EACH(&node->subs, at, next) {
     struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
-    if (sub->run == run) sub_off(sub);
+    if (sub->run == run && (sub->group[0] == '\0' || !lua_toboolean(L, 3))) sub_off(sub);
   }
   return 0;
 }
 
-/* subscriptions(node, run) -> { { pattern =, f =, is_once = } … }, those of this run of the script, the
- * oldest first */
+/* subscriptions(node, run) -> { { pattern =, f =, is_once =, group = } … }, those of this run of the script,
+ * the oldest first */
 int holt__l_subscriptions(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_Integer run = luaL_checkinteger(L, 2), count = 0;
@@ -147,38 +161,44 @@ int holt__l_subscriptions(lua_State *L) {
   HOLT_LIST_EACH(&node->subs, at, next) {
     const struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
     if (sub->run != run) continue;
-    lua_createtable(L, 0, 3);
+    lua_createtable(L, 0, 4);
     lua_pushlstring(L, sub->pattern, sub->pattern_len);
     lua_setfield(L, -2, "pattern");
     lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
     lua_setfield(L, -2, "f");
     lua_pushboolean(L, sub->is_once);
     lua_setfield(L, -2, "is_once");
+    if (sub->group[0] != '\0') {
+      lua_pushstring(L, sub->group);
+      lua_setfield(L, -2, "group");
+    }
     lua_rawseti(L, -2, ++count);
   }
   return 1;
 }
 
-/* resubscribe(node, pattern, handler, new handler, concurrency, run) -> whether there was one. Events that
- * wait go to the new handler, in their order; a handler that runs goes on. */
+/* resubscribe(node, pattern, handler, new handler, concurrency, run, group) -> whether there was one. Events
+ * that wait go to the new handler, in their order; a handler that runs goes on. */
 int holt__l_resubscribe(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   size_t len;
   const char *pattern = luaL_checklstring(L, 2, &len);
   luaL_checktype(L, 4, LUA_TFUNCTION);
   lua_Integer concurrency = luaL_optinteger(L, 5, 1), run = luaL_checkinteger(L, 6);
+  const char *group = luaL_optstring(L, 7, "");
   bool found = false;
   HOLT_LIST_EACH(&node->subs, at, next) {
     struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
     if (sub->run == run || sub->pattern_len != len || memcmp(sub->pattern, pattern, len) != 0) continue;
     lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
-    found = lua_rawequal(L, -1, 3);
+    found = lua_rawequal(L, -1, 3) && strcmp(sub->group, group) == 0;
     lua_pop(L, 1);
     if (!found) continue;
     lua_pushvalue(L, 4);
     lua_rawseti(L, LUA_REGISTRYINDEX, sub->ref);
     sub->concurrency = (unsigned)concurrency;
     sub->run = run;
+    if (group[0] != '\0') holt_bus_set_leaving(holt_node_bus(node->node), sub->sub, false);
     free(sub->place);
     sub->place = NULL;
     break;

@@ -664,6 +664,8 @@ void holt_binding_nodes(lua_State *L) {
                                        {"node_work", holt__l_work},
                                        {"node_cancel_work", holt__l_cancel_work},
                                        {"node_hold", holt__l_hold},
+                                       {"node_leave_groups", holt__l_leave_groups},
+                                       {"node_group_lag", holt__l_group_lag},
                                        {"node_withdraw", holt__l_withdraw},
                                        {"is_handler", holt__l_is_handler},
                                        {"node_subscriptions", holt__l_subscriptions},

@@ -130,6 +130,7 @@ struct lua_sub {
   char *place; /* of the handler, owned; NULL until a trace needs it */
   size_t pattern_len;
   char pattern[HOLT_SUBJECT_MAX + 1];
+  char group[HOLT_NAME_MAX + 1]; /* "": none */
 };
 
 struct lua_node *holt__find_node(lua_State *L, int index); /* NULL: the value is no node */
@@ -207,6 +208,8 @@ void holt__subs_close(struct lua_node *node);
 int holt__l_work(lua_State *L);
 int holt__l_cancel_work(lua_State *L);
 int holt__l_hold(lua_State *L);
+int holt__l_leave_groups(lua_State *L);
+int holt__l_group_lag(lua_State *L);
 int holt__l_withdraw(lua_State *L);
 int holt__l_is_handler(lua_State *L);
 

@@ -2,6 +2,7 @@
  *
  * A handler of an event is listed once it has parked; a request from its arrival until its handler ends. */
 #include "binding/node_impl.h"
+#include "bus/groups.h"
 
 static bool is_meant(const struct lua_work *work, lua_Integer run, bool are_requests) {
   return work->run == run && work->is_request == are_requests;
@@ -54,6 +55,53 @@ int holt__l_hold(lua_State *L) {
   node->is_held = lua_toboolean(L, 2);
   if (!node->is_held && node->node != NULL) holt_source_ready(node->script, &node->source);
   return 0;
+}
+
+static bool is_member(const struct lua_sub *sub, lua_Integer run) {
+  return sub->group[0] != '\0' && (run < 0 || sub->run == run);
+}
+
+/* leave_groups(node, run | nil) -> whether there are any: origins prefer other members to the handlers of
+ * that run of the script, or of all runs */
+int holt__l_leave_groups(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  lua_Integer run = luaL_optinteger(L, 2, -1);
+  bool has_any = false;
+  HOLT_LIST_EACH(&node->subs, at, next) {
+    const struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
+    if (node->node == NULL || !is_member(sub, run)) continue;
+    holt_bus_set_leaving(holt_node_bus(node->node), sub->sub, true);
+    has_any = true;
+  }
+  lua_pushboolean(L, has_any);
+  return 1;
+}
+
+/* The age of the oldest event in the queue for such a handler, if that is more than `lag_ms`. */
+static uint64_t lag_of(const struct delivery_queue *queue, lua_Integer run, uint64_t lag_ms) {
+  for (size_t i = 0; i < queue->count; i++) {
+    const struct delivery *delivery = &queue->items[(queue->first + i) & (queue->cap - 1)];
+    uint64_t age_ms = is_member(delivery->sub, run) ? holt_event_age_ms(delivery->event) : 0;
+    if (age_ms > lag_ms) lag_ms = age_ms;
+  }
+  return lag_ms;
+}
+
+/* group_lag(node, run | nil) -> seconds: the age of the oldest event that waits for such a handler, or that a
+ * group has heard since the last call */
+int holt__l_group_lag(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  lua_Integer run = luaL_optinteger(L, 2, -1);
+  uint64_t lag_ms = node->node == NULL ? 0 : holt_bus_take_oldest_ms(holt_node_bus(node->node));
+  lag_ms = lag_of(&node->queue, run, lag_ms);
+  HOLT_LIST_EACH(&node->subs, at, next) {
+    struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
+    HOLT_LIST_EACH(&sub->lanes, lane, after) {
+      lag_ms = lag_of(&HOLT_CONTAINER(lane, struct lane, of_sub)->waiting, run, lag_ms);
+    }
+  }
+  lua_pushnumber(L, (lua_Number)lag_ms / 1000.0);
+  return 1;
 }
 
 /* withdraw(node): from now on it serves only its own calls */

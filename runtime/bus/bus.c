@@ -250,7 +250,7 @@ void holt__bus_hand_out(struct holt_bus *bus, struct holt_bus_event *e, const st
   bool is_delivered = false;
   for (size_t i = 0; i < match->count; i++) {
     struct holt_sub *sub = match->subs[i];
-    if (sub->is_dead) continue;
+    if (sub->is_dead || (sub->membership != NULL && !holt__groups_is_for(bus, e, match, sub))) continue;
     is_delivered = true;
     e->owed++;
     sub->cb(sub->arg, &e->event);
@@ -485,6 +485,10 @@ int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len,
         "it can be fetched",
         (int)subject_len, subject, size, bus->frame_max);
   }
+  if (bus->groups.count > 0) {
+    holt__groups_choose(bus, &wire);
+    size = holt_wire_event_size(&wire);
+  }
   const struct holt_targets *targets = holt__branches_match(bus, wire.subject);
   bool has_turn = !holt__gates_are_busy(&bus->gates) || holt__gates_take_turn(bus, wire.subject);
   if (bus->branches.needs_tree) {
@@ -667,6 +671,7 @@ struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, ui
   holt__grafts_init(bus);
   holt__held_init(bus);
   holt__routes_init(bus);
+  holt__groups_init(bus);
   holt__calls_init(bus);
   holt_timer_init(&bus->timer, env, on_tick, bus);
   return bus;
@@ -711,6 +716,7 @@ void holt_bus_free(struct holt_bus *bus) {
   holt__missed_free(bus);
   holt__calls_free(bus);
   holt__routes_free(bus);
+  holt__groups_free(bus);
   holt__branches_reset(bus);
   holt__adverts_free(bus);
   holt__interest_free(bus);
@@ -732,6 +738,7 @@ struct holt_sub *holt_bus_subscribe(struct holt_bus *bus, const char *pattern, s
 }
 
 void holt_bus_unsubscribe(struct holt_bus *bus, struct holt_sub *sub) {
+  if (sub->membership != NULL) holt__groups_remove(bus, sub);
   holt__interest_remove(bus, sub);
   holt__subs_remove(&bus->subs, sub);
 }

@@ -6,6 +6,7 @@
  *   bus.c      emitting, receiving, passing on
  *   routes.c   who serves what, and the shortest way there
  *   call.c     requests and replies
+ *   groups.c   which member of a group handles an event
  *   line.c     requests of our own that wait in line for a way with room
  *   held.c     replies and forwarded requests that wait for a route, or for room on it
  *   missed.c   events that forgotten neighbours have missed
@@ -21,6 +22,7 @@
 #include "base/map.h"
 #include "bus/bus.h"
 #include "bus/gate.h"
+#include "bus/groups.h"
 #include "bus/interest.h"
 #include "bus/trace.h"
 #include "bus/tree.h"
@@ -46,6 +48,7 @@ struct holt_sub {
   struct holt_trie_item item;
   uint64_t number;
   bool is_dead;
+  struct holt_membership *membership; /* NULL: it is in no group */
   holt_event_cb cb;
   void *arg;
 };
@@ -218,13 +221,14 @@ struct holt_route {
   size_t neighbour_count;
   char **subjects;
   size_t subject_count;
-  struct holt_offer *offers;   /* one a subject; NULL: they are not in the index */
-  uint32_t distance;           /* links to it, 0: none leads there */
-  struct holt_bus_link *first; /* the link that the way begins with; NULL: none */
-  uint64_t lost_ms;            /* since when it cannot be reached */
-  size_t bytes;                /* of its word */
-  bool is_stray;               /* it cannot be reached, and is linked with no other such node */
-  bool is_withheld;            /* some node may lack its word */
+  struct holt_offer *offers;    /* one a subject; NULL: they are not in the index */
+  struct holt_list memberships; /* valid with `offers` */
+  uint32_t distance;            /* links to it, 0: none leads there */
+  struct holt_bus_link *first;  /* the link that the way begins with; NULL: none */
+  uint64_t lost_ms;             /* since when it cannot be reached */
+  size_t bytes;                 /* of its word */
+  bool is_stray;                /* it cannot be reached, and is linked with no other such node */
+  bool is_withheld;             /* some node may lack its word */
 };
 
 struct holt_offer {
@@ -441,6 +445,7 @@ struct holt_bus {
   uint64_t gap_count;         /* … and how many */
   bool is_flooding;           /* see holt_bus_flood */
   struct holt_routes routes;
+  struct holt_groups groups;
   struct holt_calls calls;
   struct holt_held held;
   struct holt_list missed;

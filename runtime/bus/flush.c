@@ -24,6 +24,7 @@ static void send_wave(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_
   uint8_t body[10] = {(uint8_t)kind, [9] = is_whole};
   holt_put_u64(body + 1, id);
   holt__interest_hurry(bus);
+  if (bus->groups.count > 0) holt__routes_hurry(bus); /* words tell of members, and of the ways to them */
   holt__gossip_send(bus, bl, holt_buf(body, sizeof body));
 }
 

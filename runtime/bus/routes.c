@@ -2,6 +2,7 @@
  *
  * - Each node floods its own word: its boot, whom it is linked with, what it serves, under a growing version.
  * A newer version replaces an older one and is passed on; any other is ignored, so that the flood ends.
+ * - Among its subjects a word also has the node's memberships in groups (groups.h).
  * - Two neighbours that come up tell each other of whom they know what version, and then only what the other
  * lacks.
  * - A new word is told soon, two at once and then ten a second at most; a lost link half a second later,
@@ -42,11 +43,13 @@ static void index_route(struct holt_bus *bus, struct holt_route *route) {
     holt_trie_add(&bus->routes.offers, route->subjects[i], strlen(route->subjects[i]),
                   &route->offers[i].item);
   }
+  holt__groups_index(bus, route);
 }
 
 static void clear_route(struct holt_bus *bus, struct holt_route *route) {
   for (size_t i = 0; route->offers != NULL && i < route->subject_count; i++)
     holt_trie_remove(&bus->routes.offers, &route->offers[i].item);
+  if (route->offers != NULL) holt__groups_forget(bus, route);
   free(route->offers);
   route->offers = NULL;
   for (size_t i = 0; i < route->subject_count; i++) free(route->subjects[i]);
@@ -93,6 +96,8 @@ static void write_own(struct holt_bus *bus, struct holt_writer *out) {
     holt_write_text8(&subjects, HOLT_CONTAINER(node, struct holt_serve, node)->subject);
     wire.subject_count++;
   }
+  size_t room = HOLT_WIRE_SUBJECTS_MAX - (size_t)wire.subject_count;
+  wire.subject_count = (uint16_t)(wire.subject_count + holt__groups_announce(bus, &subjects, room));
   holt_wire_route_write(out, &wire);
   holt_write_bytes(out, neighbours.data, neighbours.len);
   holt_write_bytes(out, subjects.data, subjects.len);
@@ -122,6 +127,7 @@ static void tell(void *arg) {
   struct holt_bus *bus = arg;
   struct holt_routes *routes = &bus->routes;
   struct holt_writer out = {0};
+  if (bus->groups.own_count > 0) holt__interest_hurry(bus); /* a member is chosen only once events reach it */
   holt_timer_stop(&routes->tell);
   write_own(bus, &out);
   if (routes->own.len == out.len && memcmp(routes->own.data, out.data, out.len) == 0) {
@@ -149,7 +155,8 @@ static void ways_changed(struct holt_bus *bus) {
   routes->is_stale = true;
   routes->changes++;
   holt__held_ways_changed(bus);
-  if (routes->has_withheld && !bus->is_closed && !holt_timer_is_active(&routes->review))
+  bool needs_review = routes->has_withheld || bus->groups.count > 0; /* members rank by `lost_ms` */
+  if (needs_review && !bus->is_closed && !holt_timer_is_active(&routes->review))
     holt_timer_start(&routes->review, REVIEW_MS);
 }
 
@@ -309,16 +316,19 @@ static bool fill_route(struct holt_route *route, struct holt_reader *in, const s
   return !in->failed && holt_reader_left(in) == 0;
 }
 
-/* The neighbour itself says that it serves them, and may not. Returns whether there were any. */
+/* The neighbour itself says that it serves them, or hears them in a group, and may not. Returns whether there
+ * were any. */
 static bool cut_denied(struct holt_route *route, struct holt_link *link) {
   size_t kept = 0, count = route->subject_count;
   for (size_t i = 0; i < count; i++) {
     char *subject = route->subjects[i];
-    if (holt_link_may(link, HOLT_MAY_SERVE, subject, strlen(subject))) {
+    const char *pattern = holt__groups_pattern(subject), *name = pattern != NULL ? pattern : subject;
+    enum holt_right right = pattern != NULL ? HOLT_MAY_HEAR : HOLT_MAY_SERVE;
+    if (holt_link_may(link, right, name, strlen(name))) {
       route->subjects[kept++] = subject;
       continue;
     }
-    holt_link_deny(link, HOLT_MAY_SERVE, subject, strlen(subject));
+    holt_link_deny(link, right, name, strlen(name));
     free(subject);
   }
   route->subject_count = kept;
@@ -497,7 +507,8 @@ void holt_bus_served(const struct holt_bus *bus, void (*cb)(void *arg, const cha
   const struct holt_list *all = &bus->routes.all;
   for (struct holt_list *at = all->next; at != all; at = at->next) {
     const struct holt_route *route = HOLT_CONTAINER(at, struct holt_route, node);
-    for (size_t i = 0; i < route->subject_count; i++) cb(arg, route->subjects[i]);
+    for (size_t i = 0; i < route->subject_count; i++)
+      if (holt__groups_pattern(route->subjects[i]) == NULL) cb(arg, route->subjects[i]);
   }
 }
 

@@ -37,7 +37,8 @@ void holt__put_frame(struct holt_writer *out, enum holt_wire_type type, enum hol
 }
 
 void holt__conn_control(struct holt_conn *conn, enum holt_wire_type type, const struct holt_writer *body) {
-  holt__put_frame(&conn->control, type, HOLT_LANE_CONTROL, 0, body == NULL ? NULL : body->data,
+  uint32_t features = type == HOLT_WIRE_HELLO ? HOLT_WIRE_TAKES_CHOICES : 0;
+  holt__put_frame(&conn->control, type, HOLT_LANE_CONTROL, features, body == NULL ? NULL : body->data,
                   body == NULL ? 0 : body->len);
   holt__conn_weigh(conn);
   holt__conn_dirty(conn);

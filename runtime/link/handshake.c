@@ -327,6 +327,7 @@ void holt__conn_on_control(struct holt_conn *conn, const struct holt_frame *fram
   }
   switch (frame->type) {
   case HOLT_WIRE_HELLO:
+    conn->takes_choices = (frame->age_ms & HOLT_WIRE_TAKES_CHOICES) != 0;
     on_hello(conn, body);
     break;
   case HOLT_WIRE_RESUME:

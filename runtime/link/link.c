@@ -581,9 +581,29 @@ static bool number_next(struct holt_link *link, enum holt_lane lane) {
   }
 }
 
+/* The next message to write. For an older node, a copy without choices takes the place of an event. */
+static struct holt_msg *write_next(struct holt_link *link, struct holt_lane_out *out) {
+  const struct holt_msg *msg = holt__ring_at(&out->unacked, out->written);
+  struct holt_wire_event event;
+  if (!link->conn->takes_choices && msg->type == HOLT_WIRE_EVENT &&
+      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) == 0 && event.choices.len > 0) {
+    event.choices.len = 0;
+    size_t len = holt_wire_event_size(&event);
+    struct holt_msg *copy = holt_realloc(NULL, sizeof *copy + len);
+    *copy = (struct holt_msg){.refs = 1,
+                              .type = HOLT_WIRE_EVENT,
+                              .born_ms = msg->born_ms,
+                              .tag = {msg->tag[0], msg->tag[1]},
+                              .len = (uint32_t)len};
+    holt_wire_event_write(copy->data, &event);
+    holt_msg_release(holt__ring_swap(&out->unacked, out->written, copy));
+  }
+  return holt__lane_out_write(out);
+}
+
 struct holt_msg *holt__link_next_msg(struct holt_link *link, enum holt_lane lane) {
   struct holt_lane_out *out = &link->out[lane];
-  if (out->written == out->unacked.count) return number_next(link, lane) ? holt__lane_out_write(out) : NULL;
+  if (out->written == out->unacked.count) return number_next(link, lane) ? write_next(link, out) : NULL;
   struct holt_msg *again = holt__ring_at(&out->unacked, out->written);
   if (again->len > link->conn->hello.frame_max) { /* of another boot, which takes less than the last one */
     struct holt_msg *old = holt__lane_out_blank(out, out->written);
@@ -592,7 +612,7 @@ struct holt_msg *holt__link_next_msg(struct holt_link *link, enum holt_lane lane
     again->tag[0] = 0; /* this one was not sent to the remote as it is now */
     drop(link, lane, old, HOLT_ETOOLARGE, true);
   }
-  return holt__lane_out_may_write(out, again->len, link->window) ? holt__lane_out_write(out) : NULL;
+  return holt__lane_out_may_write(out, again->len, link->window) ? write_next(link, out) : NULL;
 }
 
 /* --- Acknowledging -------------------------------------------------------------------------------- */

@@ -73,6 +73,7 @@ struct holt_conn {
   struct holt_resume resume;
   struct holt_proving *proving; /* while the secret is not proven; NULL: there is none */
   bool has_hello, has_resume, has_sent_hello;
+  bool takes_choices;         /* as its hello has said */
   bool is_blocked;            /* a write waits for on_writable */
   struct holt_writer in;      /* a frame that has come in part */
   struct holt_writer control; /* control frames to be written first */

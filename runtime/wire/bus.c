@@ -4,12 +4,15 @@
 #include "base/assert.h"
 #include "wire/wire.h"
 
-/* boot 8, sequence 8, hops 1, codec 1, length of origin 1, length of subject 1; then origin, subject, payload
- */
+/* boot 8, sequence 8, hops 1, codec 1, length of origin 1, length of subject 1; then origin, subject,
+ * payload. With HAS_CHOICES in the length of the origin, their number (1) and the choices precede the
+ * payload. */
 #define EVENT_FIXED 20
+#define HAS_CHOICES 0x80
 
 size_t holt_wire_event_size(const struct holt_wire_event *event) {
-  return EVENT_FIXED + event->origin.len + event->subject.len + event->payload.len;
+  size_t choices = event->choices.len > 0 ? 1 + event->choices.len : 0;
+  return EVENT_FIXED + event->origin.len + event->subject.len + choices + event->payload.len;
 }
 
 static uint8_t *append(uint8_t *at, struct holt_buf bytes) {
@@ -28,25 +31,44 @@ void holt_wire_event_write(uint8_t *out, const struct holt_wire_event *event) {
   out[19] = (uint8_t)event->subject.len;
   uint8_t *at = append(out + EVENT_FIXED, event->origin);
   at = append(at, event->subject);
+  if (event->choices.len > 0) {
+    HOLT_ASSERT(event->choices.len / HOLT_WIRE_CHOICE_BYTES <= HOLT_WIRE_CHOICES_MAX);
+    out[18] |= HAS_CHOICES;
+    *at++ = (uint8_t)(event->choices.len / HOLT_WIRE_CHOICE_BYTES);
+    at = append(at, event->choices);
+  }
   append(at, event->payload);
 }
 
+/* They are at the front of the payload as it was read so far. */
+static int read_choices(struct holt_wire_event *event, struct holt_err *err) {
+  struct holt_reader in = holt_reader(event->payload);
+  size_t count = holt_read_u8(&in);
+  event->choices = holt_read_bytes(&in, count * HOLT_WIRE_CHOICE_BYTES);
+  if (in.failed || count == 0 || count > HOLT_WIRE_CHOICES_MAX)
+    return holt_err_set(err, HOLT_EPROTOCOL, "an event message came with malformed choices");
+  event->payload = holt_buf(event->choices.data + event->choices.len, holt_reader_left(&in));
+  return 0;
+}
+
 int holt_wire_event_read(struct holt_buf body, struct holt_wire_event *out, struct holt_err *err) {
-  if (body.len < EVENT_FIXED || body.len < (size_t)EVENT_FIXED + body.data[18] + body.data[19])
+  size_t origin_len = body.len < EVENT_FIXED ? 0 : body.data[18] & (HAS_CHOICES - 1u);
+  if (body.len < EVENT_FIXED || body.len < EVENT_FIXED + origin_len + body.data[19])
     return holt_err_set(err, HOLT_EPROTOCOL, "an event message came that is shorter than it says");
   const uint8_t *in = body.data;
   out->boot = holt_get_u64(in);
   out->sequence = holt_get_u64(in + 8);
   out->hops = in[HOLT_WIRE_EVENT_HOPS];
   out->codec = in[17];
-  out->origin = holt_buf(in + EVENT_FIXED, in[18]);
-  out->subject = holt_buf(out->origin.data + in[18], in[19]);
-  out->payload = holt_buf(out->subject.data + in[19], body.len - EVENT_FIXED - in[18] - in[19]);
-  bool is_named = in[18] > 0 && in[18] <= HOLT_NAME_MAX && in[19] > 0;
+  out->origin = holt_buf(in + EVENT_FIXED, origin_len);
+  out->subject = holt_buf(out->origin.data + origin_len, in[19]);
+  out->payload = holt_buf(out->subject.data + in[19], body.len - EVENT_FIXED - origin_len - in[19]);
+  out->choices = holt_buf(NULL, 0);
+  bool is_named = origin_len > 0 && origin_len <= HOLT_NAME_MAX && in[19] > 0;
   if (!is_named || out->boot == 0 || out->sequence == 0 || out->sequence > HOLT_WIRE_NUMBER_MAX ||
       memchr(out->origin.data, 0, out->origin.len) != NULL)
     return holt_err_set(err, HOLT_EPROTOCOL, "an event message came without origin, number or subject");
-  return 0;
+  return (in[18] & HAS_CHOICES) != 0 ? read_choices(out, err) : 0;
 }
 
 void holt_wire_range_write(struct holt_writer *out, const struct holt_wire_range *range) {

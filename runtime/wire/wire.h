@@ -89,6 +89,9 @@ void holt_frame_write(uint8_t out[HOLT_WIRE_HEADER], const struct holt_frame *fr
 int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, struct holt_frame *out,
                     struct holt_err *err);
 
+/* What its sender understands beyond version 1, as bits in the place of the age of a HELLO's frame. */
+#define HOLT_WIRE_TAKES_CHOICES 1u
+
 /* First message of each side. */
 struct holt_hello {
   uint16_t version;
@@ -165,7 +168,10 @@ struct holt_wire_event {
   uint64_t boot, sequence;
   uint8_t hops, codec;
   struct holt_buf origin, subject, payload;
+  struct holt_buf choices; /* for each group its id (8) and that of the member which handles the event (8) */
 };
+#define HOLT_WIRE_CHOICE_BYTES 16
+#define HOLT_WIRE_CHOICES_MAX  64
 #define HOLT_WIRE_EVENT_HOPS                                                                                 \
   16 /* where the hop count lies in the body: a node on the way adds one in place */
 size_t holt_wire_event_size(const struct holt_wire_event *event);

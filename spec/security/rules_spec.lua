@@ -52,6 +52,18 @@ describe("a node whose certificate has rules", function()
     assert.equal(0, sensor:eval("return #heard"))
   end)
 
+  it("is a member of a group only for what it may hear", function()
+    local hub = start("hub", {})
+    local clerk = start("clerk", { connect = { hub }, rules = { "--allow", "hear order.>" } })
+    local guest = start("guest", { connect = { hub }, rules = { "--allow", "hear news" } })
+    local members = nodes.group { clerk, guest }
+    members:eval([[billed = 0 node:on("order.*", function() billed = billed + 1 end, { group = "billing" }) assert(node:flush())]])
+    hub:wait_output("node 'guest' may not hear 'order.%*'")
+    hub:eval([[for _ = 1, 40 do node:emit("order.new") end]])
+    clerk:wait_for("billed == 40")
+    assert.equal(0, guest:eval("billed"))
+  end)
+
   it("calls and serves only what it may", function()
     local hub = start("hub", {})
     hub:eval([[node:serve("price", function() return 3 end) node:serve("stock", function() return 4 end)]])

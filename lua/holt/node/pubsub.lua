@@ -6,7 +6,8 @@ local options = require("holt.util.options")
 
 local M = {}
 
-local ON_RULES = { concurrency = { "integer", min = 1 } }
+local ON_RULES = { concurrency = { "integer", min = 1 }, group = { "string" } }
+local GROUP_MAX, GROUP_PATTERN_MAX = 64, 237 -- bytes: HOLT_NAME_MAX, HOLT_GROUP_PATTERN_MAX
 
 local Node = {}
 M.methods = Node
@@ -37,14 +38,26 @@ local function check_subscription(method, pattern, f, is_optional)
   end
 end
 
+local function check_group(group, pattern)
+  if group == "" or #group > GROUP_MAX or group:find("\0", 1, true) then
+    error(("node:on: option 'group' must be a name of 1 to %d bytes, without a zero byte"):format(GROUP_MAX), 3)
+  elseif #pattern > GROUP_PATTERN_MAX then
+    error(("node:on: the pattern has %d bytes, at most %d are allowed with a group"):format(#pattern, GROUP_PATTERN_MAX), 3)
+  end
+end
+
 ---Run `f(...)` for each event whose subject the pattern covers: `*` is one word, `>` one or more at the end.
 function Node:on(pattern, f, opts)
   check_subscription("on", pattern, f)
-  local concurrency
+  local concurrency, group
   if opts ~= nil then
-    concurrency = options.check("node:on", opts, ON_RULES).concurrency
+    opts = options.check("node:on", opts, ON_RULES)
+    concurrency, group = opts.concurrency, opts.group
   end
-  local ok, err = handlers.on(self, pattern, f, false, concurrency)
+  if group then
+    check_group(group, pattern)
+  end
+  local ok, err = handlers.on(self, pattern, f, false, concurrency, group)
   if not ok then
     return nil, err
   end

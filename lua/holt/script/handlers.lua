@@ -5,12 +5,17 @@
 -- - It drains for the next run: the handlers that were not replaced are taken away.
 -- - Their node drains: events wait unacknowledged, so their senders keep them for its next start; other nodes' requests are refused, so
 --   their callers try another responder.
+-- - Handlers with a `group` leave it before either: they take the events that origins have chosen them for.
 -- @module holt.script.handlers
 local core = require("holt.core")
+local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local scope = require("holt.script.scope")
 
 local M = {}
+
+local FLUSH_TIMEOUT = 1 -- seconds for which a node that leaves its groups waits for a silent one
+local QUIET = 0.05 -- seconds, besides a round trip, in which it must hear no event from before it left
 
 ---A subscription that is noted down.
 ---@class holt.NotedHandler
@@ -18,6 +23,7 @@ local M = {}
 ---@field f function
 ---@field is_once boolean
 ---@field concurrency? integer
+---@field group? string
 
 ---What a script holds of a service.
 ---@class holt.Served
@@ -60,17 +66,25 @@ end
 ---@return true|nil ok
 ---@return holt.Error? err
 local function subscribe(node, handler, run)
-  return core[handler.is_once and "node_once" or "node_on"](node, handler.pattern, handler.f, handler.concurrency, run.number)
+  local on = core[handler.is_once and "node_once" or "node_on"]
+  return on(node, handler.pattern, handler.f, handler.concurrency, run.number, handler.group)
 end
 
--- The subscriptions of the runs before this one, by pattern.
+-- A handler takes the place of a former one with the same key.
+---@param handler holt.NotedHandler
+---@return string
+local function key_of(handler)
+  return ("%s %s %s"):format(handler.is_once, handler.pattern, handler.group or "")
+end
+
+-- The subscriptions of the runs before this one, by key.
 ---@param group holt.ResourceGroup
 ---@return table<string, holt.NotedHandler[]>
 local function former_subscriptions(group)
   local by_pattern = {}
   for _, run in ipairs(scope.runs()) do
     for _, handler in ipairs(run ~= group.scope and core.node_subscriptions(group.node, run.number) or {}) do
-      local key = tostring(handler.is_once) .. handler.pattern
+      local key = key_of(handler)
       by_pattern[key] = by_pattern[key] or {}
       table.insert(by_pattern[key], handler)
     end
@@ -83,8 +97,10 @@ local function start_handlers(group)
   local node, run, noted = assert(group.node), group.scope, group.members
   local formers, more = noted[1] and former_subscriptions(group) or {}, {}
   for _, handler in ipairs(noted) do
-    local former = table.remove(formers[tostring(handler.is_once) .. handler.pattern] or {}, 1)
-    if not (former and core.node_resubscribe(node, handler.pattern, former.f, handler.f, handler.concurrency, run.number)) then
+    local former = table.remove(formers[key_of(handler)] or {}, 1)
+    local is_replaced = former
+      and core.node_resubscribe(node, handler.pattern, former.f, handler.f, handler.concurrency, run.number, handler.group)
+    if not is_replaced then
       more[#more + 1] = handler
     end
   end
@@ -97,20 +113,72 @@ local function start_handlers(group)
   group.members = {}
 end
 
+local leaving = setmetatable({}, { __mode = "k" }) ---@type table<holt.ResourceGroup, holt.Task>
+
+-- Wait until all origins know that these handlers leave their groups, and the events from before that have begun.
+---@param node holt.Node
+---@param run? integer Without it, the handlers of all runs.
+---@param deadline number
+local function await_chosen(node, run, deadline)
+  local function round_trip()
+    core.node_flush(node, math.max(0, math.min(FLUSH_TIMEOUT, deadline - core.now())))
+  end
+  round_trip()
+  local known = core.now()
+  repeat
+    core.sleep(QUIET)
+    round_trip()
+  until core.now() - core.node_group_lag(node, run) > known + QUIET / 10 or core.now() >= deadline
+end
+
+-- The next run is active: take away the handlers that it has not replaced.
+---@param group holt.ResourceGroup
+local function retire_handlers(group)
+  local node, run = assert(group.node), group.scope.number
+  core.node_off_run(node, run, true)
+  if core.node_leave_groups(node, run) then
+    leaving[group] = core.go_quiet(function()
+      await_chosen(node, run, math.huge)
+      core.node_off_run(node, run)
+      leaving[group] = nil
+    end)
+  end
+end
+
+-- The node drains. Half of its time is left for the handlers that have begun.
+---@param group holt.ResourceGroup
+local function hold_events(group)
+  local node = assert(group.node)
+  if not core.node_leave_groups(node) then
+    return core.node_hold(node, true)
+  end
+  local deadline = core.now() + drain.timeout_of(node) / 2
+  leaving[group] = core.go_quiet(function()
+    await_chosen(node, nil, deadline)
+    core.node_hold(node, true)
+    leaving[group] = nil
+  end)
+end
+
 local HANDLER = scope.kind({
   name = "handler",
   start = start_handlers,
   drain = function(group, reason)
-    if reason == "stop" or reason == "close" then
-      core.node_hold(group.node, true)
-    else
-      core.node_off_run(group.node, group.scope.number)
+    if reason ~= "stop" and reason ~= "close" then
+      retire_handlers(group)
+    elseif group.scope == scope.process then -- every node has this one
+      hold_events(group)
     end
   end,
   work = function(group, visit)
-    return visit_running(group, visit, false, "the handler of '%s'")
+    return visit_running(group, visit, false, "the handler of '%s'") or leaving[group] and visit(nil, "leaving the groups of handlers")
   end,
   cancel = function(group, spared, reason)
+    if leaving[group] and (reason == "stop" or reason == "close") then
+      leaving[group]:cancel()
+      leaving[group] = nil
+      core.node_hold(group.node, true)
+    end
     if reason == "stop" then -- a program that closes one of its nodes goes on, and so do the handlers
       core.node_cancel_work(group.node, group.scope.number, false, spared)
     end
@@ -123,10 +191,11 @@ local HANDLER = scope.kind({
 ---@param f function
 ---@param is_once boolean
 ---@param concurrency? integer
+---@param group_name? string
 ---@return true|nil ok
 ---@return holt.Error? err
-function M.on(node, pattern, f, is_once, concurrency)
-  local run, handler = owner(), { pattern = pattern, f = f, is_once = is_once, concurrency = concurrency }
+function M.on(node, pattern, f, is_once, concurrency, group_name)
+  local run, handler = owner(), { pattern = pattern, f = f, is_once = is_once, concurrency = concurrency, group = group_name }
   local group = scope.group(run, HANDLER, node)
   if run.state ~= "preparing" then
     return subscribe(node, handler, run)

@@ -52,9 +52,11 @@ function core.node_backlog(node) end
 ---@param pattern string
 ---@param f function
 ---@param concurrency? integer 0: no limit.
+---@param run? integer The run of the script that it ends with.
+---@param group? string
 ---@return true|nil ok
 ---@return holt.Error? err
-function core.node_on(node, pattern, f, concurrency) end
+function core.node_on(node, pattern, f, concurrency, run, group) end
 
 ---@param node table
 ---@param pattern string
@@ -72,7 +74,7 @@ function core.node_off(node, pattern, f) end
 ---The subscriptions that end with a run of the script, the oldest first.
 ---@param node table
 ---@param run integer
----@return { pattern: string, f: function, is_once: boolean }[]
+---@return { pattern: string, f: function, is_once: boolean, group?: string }[]
 function core.node_subscriptions(node, run) end
 
 ---Give a subscription another handler: events that wait go to that one.
@@ -82,8 +84,20 @@ function core.node_subscriptions(node, run) end
 ---@param new function
 ---@param concurrency? integer
 ---@param run integer The run of the script that it ends with from now on.
+---@param group? string The one that it is in.
 ---@return boolean found
-function core.node_resubscribe(node, pattern, f, new, concurrency, run) end
+function core.node_resubscribe(node, pattern, f, new, concurrency, run, group) end
+
+---Have origins prefer other members to the handlers with a group.
+---@param node table
+---@param run? integer Only those of this run of the script.
+---@return boolean has_any
+function core.node_leave_groups(node, run) end
+
+---@param node table
+---@param run? integer Only those of this run of the script.
+---@return number seconds The age of the oldest event that waits for a handler with a group, or that a group has heard since the last call.
+function core.node_group_lag(node, run) end
 
 ---@param node table
 ---@param subject string
@@ -123,7 +137,8 @@ function core.node_reserve(node, number, f, concurrency, run) end
 ---Take away all subscriptions of one run of the script.
 ---@param node table
 ---@param run integer
-function core.node_off_run(node, run) end
+---@param spares_groups? boolean Handlers with a group stay.
+function core.node_off_run(node, run, spares_groups) end
 
 ---The handlers of one run of the script that are under way: for each its task (false: a request that waits) and its subject.
 ---@param node table

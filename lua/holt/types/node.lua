@@ -100,9 +100,10 @@ function Node:emit(subject, ...) end
 
 ---Run `f(...)` for each event of another node whose subject the pattern covers. It handles one event of each origin at a time, in order;
 ---while it waits, the next event of that origin waits too. `holt.event()` tells where the event came from.
+---Of the nodes whose handlers have the same `group`, one handles each event.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
 ---@param f function
----@param options? { concurrency?: integer } Handle so many events of one origin at once. Default 1.
+---@param options? { concurrency?: integer, group?: string } Handle so many events of one origin at once (default 1); the group.
 ---@return holt.Node|nil self
 ---@return holt.Error? err limit, closed
 function Node:on(pattern, f, options) end

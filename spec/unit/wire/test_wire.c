@@ -106,6 +106,27 @@ static void an_event_without_number_or_subject_is_refused(void **state) {
                    HOLT_EPROTOCOL);
 }
 
+static void choices_lie_between_subject_and_payload(void **state) {
+  (void)state;
+  struct holt_wire_event back, event = {.boot = 1,
+                                        .sequence = 2,
+                                        .origin = holt_buf_text("n"),
+                                        .subject = holt_buf_text("s"),
+                                        .payload = holt_buf_text("p"),
+                                        .choices = holt_buf_text("groupidsmemberid")};
+  uint8_t bytes[40];
+  assert_int_equal(holt_wire_event_size(&event), sizeof bytes);
+  holt_wire_event_write(bytes, &event);
+  assert_memory_equal(bytes + 18, "\201\001ns\001groupidsmemberidp", 22);
+  assert_int_equal(holt_wire_event_read(holt_buf(bytes, sizeof bytes), &back, NULL), 0);
+  assert_true(back.origin.len == 1 && back.choices.len == 16 && back.payload.len == 1);
+  assert_int_equal(back.payload.data[0], 'p');
+  for (size_t len = 0; len < sizeof bytes - 1; len++)
+    assert_int_equal(holt_wire_event_read(holt_buf(bytes, len), &back, NULL), HOLT_EPROTOCOL);
+  bytes[22] = 0;
+  assert_int_equal(holt_wire_event_read(holt_buf(bytes, sizeof bytes), &back, NULL), HOLT_EPROTOCOL);
+}
+
 static void ranges_come_back_one_by_one(void **state) {
   (void)state;
   struct holt_writer w = {0};
@@ -178,6 +199,7 @@ int main(void) {
       cmocka_unit_test(a_header_with_an_impossible_field_is_refused),
       cmocka_unit_test(an_event_comes_back_as_it_was),
       cmocka_unit_test(an_event_without_number_or_subject_is_refused),
+      cmocka_unit_test(choices_lie_between_subject_and_payload),
       cmocka_unit_test(ranges_come_back_one_by_one),
       cmocka_unit_test(a_range_that_runs_backwards_is_refused),
       cmocka_unit_test(resume_acknowledge_and_reason_come_back),

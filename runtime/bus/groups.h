@@ -1,0 +1,72 @@
+/* groups.h - each event goes to one member of a group of subscriptions, as in a queue group of NATS.
+ *
+ * - A member announces its group and pattern among the subjects of its word (routes.c), and subscribes as any
+ *   listener does. So it hears every event of the pattern.
+ * - The origin chooses one member of each group that it knows, and writes its choices into the event. A
+ *   choice names the node, not its boot: the next start gets what was kept for it.
+ * - An event has no choice for a group if its origin knew no member, or if it has passed an older node. Each
+ *   member then chooses by the same rule; they agree while they know the same members.
+ * - The rule is rendezvous hashing (Thaler and Ravishankar, 1998) among the members of the best rank: those
+ *   that stay, else those that leave, else those that were in reach last. */
+#ifndef HOLT_BUS_GROUPS_H
+#define HOLT_BUS_GROUPS_H
+
+#include "bus/bus.h"
+#include "bus/trie.h"
+#include "wire/wire.h"
+
+#define HOLT_GROUP_PREFIX      18 /* of an announcement: a space, '+' or '-', the group's id in hex */
+#define HOLT_GROUP_PATTERN_MAX (HOLT_SUBJECT_MAX - HOLT_GROUP_PREFIX)
+#define HOLT_MEMBERSHIPS_MAX   256 /* of one node */
+
+/* Make a new subscription a member of `group` (borrowed); it stays one until it ends. Its pattern has at most
+ * HOLT_GROUP_PATTERN_MAX bytes, and the bus has fewer than HOLT_MEMBERSHIPS_MAX memberships. */
+void holt_bus_enrol(struct holt_bus *bus, struct holt_sub *sub, const char *group);
+size_t holt_bus_memberships(const struct holt_bus *bus);
+/* A member that leaves is chosen only where none stays. It still gets the events that it is chosen for. */
+void holt_bus_set_leaving(struct holt_bus *bus, struct holt_sub *sub, bool is_leaving);
+/* The present age of the oldest event that members have heard since the last call; 0: there was none. */
+uint64_t holt_bus_take_oldest_ms(struct holt_bus *bus);
+
+/* --- Within bus/ ---------------------------------------------------------------------------------- */
+
+struct holt_bus_event;
+struct holt_match;
+struct holt_route;
+
+/* One pattern of one node in one group. */
+struct holt_membership {
+  struct holt_trie_item item;     /* in groups->index */
+  struct holt_list node;          /* in groups->own, or route->memberships */
+  const struct holt_route *route; /* NULL: of this node */
+  uint64_t group, member;         /* hashes of their names */
+  bool is_leaving;
+};
+
+struct holt_groups {
+  struct holt_trie index; /* all memberships, by pattern */
+  struct holt_list own;
+  size_t count, own_count;
+  uint64_t oldest_ms; /* see holt_bus_take_oldest_ms: its birth; UINT64_MAX: none */
+  uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
+  size_t choices_len; /* those of the event that was emitted last */
+};
+
+void holt__groups_init(struct holt_bus *bus);
+void holt__groups_free(struct holt_bus *bus); /* when the routes are gone */
+/* The subscription of a member ends. */
+void holt__groups_remove(struct holt_bus *bus, struct holt_sub *sub);
+/* Write at most `room` announcements as texts. Returns how many. */
+size_t holt__groups_announce(const struct holt_bus *bus, struct holt_writer *out, size_t room);
+/* The pattern, if this subject of a word is an announcement; else NULL. */
+const char *holt__groups_pattern(const char *subject);
+/* Enter and remove the memberships that a word announces. */
+void holt__groups_index(struct holt_bus *bus, struct holt_route *route);
+void holt__groups_forget(struct holt_bus *bus, struct holt_route *route);
+/* Give an own event its choices, if they fit into a frame. They are valid until the next call. */
+void holt__groups_choose(struct holt_bus *bus, struct holt_wire_event *wire);
+/* Whether the event is for this member among its subscriptions. One of a group and node gets it at most. */
+bool holt__groups_is_for(struct holt_bus *bus, const struct holt_bus_event *e, const struct holt_match *match,
+                         const struct holt_sub *sub);
+
+#endif /* HOLT_BUS_GROUPS_H */
