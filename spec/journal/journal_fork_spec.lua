@@ -35,6 +35,27 @@ describe("a journal", function()
     return nodes.start(given)
   end
 
+  it("gives a group the entries of both histories", function()
+    local a = nodes.start({ name = "a", script = (SCRIPT:gsub("holt.node {}", "holt.node { cluster = { members = 1 } }")) })
+    local b = start("b", {})
+    fork_between(a, b)
+    a:wait_for("count() > 0")
+    a:eval([[
+      seen, names = {}, {}
+      for entry in log:read() do names[entry.name] = true end
+      for name in pairs(names) do log:on(name, function(_, entry) seen[entry.hash] = true end, { group = "g" }) end
+      function has_all()
+        for entry in log:read() do
+          if entry.node == "liar" and not seen[entry.hash] then return false end
+        end
+        return true
+      end
+    ]])
+    a:wait_for("has_all()")
+    b:eval(("node:connect(%q)"):format(a:address()))
+    a:wait_for("#forked > 0 and has_all()")
+  end)
+
   it("keeps both histories of who wrote two, and every holder tells it with the proof", function()
     local a, b = start("a", {}), start("b", {})
     local c = start("c", { connect = { b }, listen = "127.0.0.1:0" })

@@ -22,6 +22,7 @@ local CANCEL_AGAIN = 1 -- seconds
 ---@field task? holt.Task While the node leads.
 ---@field current? lightuserdata While `f` runs.
 ---@field ending? holt.Gate While a canceled task has not ended.
+---@field term_ends? function[] They run when the present term ends.
 ---@field formers? holt.ScopeEntry[] Its predecessors, until they have ended.
 local Office = {}
 Office.__index = Office
@@ -72,8 +73,11 @@ end
 
 ---@param self holt.Office
 local function finish(self)
-  local task = self.task
-  self.task = nil
+  local task, term_ends = self.task, self.term_ends
+  self.task, self.term_ends = nil, nil
+  for _, f in ipairs(term_ends or {}) do
+    f()
+  end
   if task and task:cancel() then
     insist(self, task)
   end
@@ -138,6 +142,21 @@ function M.on_leader(node, f)
   local self = M.new(node, f)
   scope.add(ON_LEADER, self, node, "")
   return self
+end
+
+---If the running task is the function of an office of this node: call `f` when the node stops leading, or the office closes.
+---@param node holt.Node
+---@param f function It must not wait.
+function M.at_term_end(node, f)
+  for self in pairs(node.offices) do
+    if self.current and self.current == core.current() then
+      if not self.task then
+        return f()
+      end
+      self.term_ends = self.term_ends or {}
+      table.insert(self.term_ends, f)
+    end
+  end
 end
 
 ---The node leads now, or does not.

@@ -1,8 +1,10 @@
 --- Handlers of a journal's entries: each is a task with a reader of its own, so that a slow one holds up nobody else and
--- nothing waits in memory. With a cursor an entry counts as handled when the handler has returned.
+-- nothing waits in memory. With a cursor or a group an entry counts as handled when the handler has returned.
 -- @module holt.journal.handlers
 local core = require("holt.core")
 local errors = require("holt.errors")
+local group = require("holt.journal.group")
+local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
 local reader = require("holt.journal.reader")
@@ -13,6 +15,7 @@ local M = {}
 local RULES = {
   cursor = { "string" },
   from = { "string|table|integer" },
+  group = { "string" },
   key = { "string" },
   retries = { "integer", min = 0 },
 }
@@ -58,18 +61,21 @@ local function handle(log, handler, entry)
   local wait = RETRY_MIN
   for attempt = 1, math.huge do
     local ok, err = call(handler, entry)
-    if ok or handler.is_off then
+    if ok or handler.is_off or group.is_lost(handler) then
       return ok
     end
     err.handler, err.attempt, err.entry = ("handler of '%s'"):format(handler.name), attempt, entry
     M.report(log, err)
     if attempt > handler.retries then
-      if handler.reader.cursor then
+      if handler.cursor or handler.group then
         log.events:fire("skipped", entry, err)
       end
       return false
     end
     pause(handler, wait)
+    if group.is_lost(handler) then
+      return false
+    end
     wait = math.min(wait * 2, RETRY_MAX)
   end
 end
@@ -94,7 +100,9 @@ end
 
 local function remove(log, handler)
   handler.is_off = true
-  scope.remove(handler)
+  if not handler.lock then -- a stop waits until the group's place is saved
+    scope.remove(handler)
+  end
   if handler.reader then
     handler.reader:close()
   end
@@ -131,11 +139,15 @@ end
 
 local function run(log, handler)
   local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
-    handler.entry = nil
+    handler.entry, handler.lock = nil, nil
     remove(log, handler)
   end })
   handler.current = core.current()
-  scope.as_work(handle_all, log, handler)
+  if handler.group then
+    scope.as_work(group.serve, handler, handle, M.report)
+  else
+    scope.as_work(handle_all, log, handler)
+  end
 end
 
 -- A handler that runs now runs to its end; one that waits is not run again.
@@ -182,7 +194,9 @@ end
 local HANDLER = scope.kind({
   name = "journal handler",
   start = function(handler)
-    if not handler.reader then
+    if handler.group then
+      handler.task = core.name_task(core.go(run, handler.log, handler), "journal", handler.f)
+    elseif not handler.reader then
       handler.is_waiting, handler.now = true, reader.resolve(handler.log, "now", handler.what, 1)
       handler.task = core.go(scope.within, scope.context(), succeed, handler, scope.formers(handler))
     end
@@ -194,7 +208,8 @@ local HANDLER = scope.kind({
     end
   end,
   work = function(handler, visit)
-    return handler.entry and visit(handler.current, "the handler of '%s' in journal '%s'", handler.name, handler.log.name)
+    return (handler.entry or handler.lock)
+      and visit(handler.current, "the handler of '%s' in journal '%s'", handler.name, handler.log.name)
   end,
   cancel = function(handler, spared)
     if handler.entry and not spared[handler.current] then
@@ -218,6 +233,10 @@ function M.add(log, method, name, f, given)
   end
   given = options.check(what, given, RULES)
   reader.check_key(given.key, what, 3)
+  if given.group then
+    group.check(log, given, what, 3)
+  end
+  local is_kept = given.cursor or given.group
   local known, full = log.codecs:find(name)
   if not known then
     return nil, full
@@ -230,17 +249,30 @@ function M.add(log, method, name, f, given)
     f = f,
     is_once = method == "once",
     cursor = given.cursor,
+    group = given.group,
     key = given.key,
-    from = given.from or (given.cursor and "start" or "now"),
-    retries = given.retries or (given.cursor and math.huge or 0),
+    from = given.from or (is_kept and "start" or "now"),
+    retries = given.retries or (is_kept and math.huge or 0),
   }
-  if (scope.current() or {}).state ~= "preparing" then
+  if handler.group then
+    if log.closed then
+      return errors.fail("closed", ("%s: the journal '%s' is closed"):format(what, log.name))
+    end
+    handler.from = reader.resolve(log, handler.from, what, 3) or handler.from -- an entry that is not here may come
+  elseif (scope.current() or {}).state ~= "preparing" then
     local ok, err = begin(handler, handler.from)
     if not ok then
       return nil, errors.is(err) and err or error(err, 3)
     end
   end
   log.handlers[#log.handlers + 1] = handler
+  if handler.group then -- its lock orders it after its predecessor
+    scope.add(HANDLER, handler, log.node)
+    offices.at_term_end(log.node, function()
+      take_off(log, handler)
+    end)
+    return log
+  end
   scope.add(HANDLER, handler, log.node, table.concat({ log.name, full, given.cursor or "", not given.cursor and given.key or "" }, "\0"))
   return log
 end

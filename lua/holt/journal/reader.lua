@@ -142,7 +142,8 @@ end
 ---@field private owner holt.CursorOwner|nil What stands for this reader in log.cursors_used.
 ---@field private log holt.Log
 ---@field private key string|nil
----@field private limit integer|nil
+---@field package limit integer|nil
+---@field package place holt.Place|nil Of a group: entries that it has dealt with are passed over.
 ---@field private batch holt.Entry[]
 ---@field private index integer
 ---@field private at integer|nil The position of the entry that was handed out last.
@@ -219,10 +220,10 @@ local function may_be_mended(log)
 end
 
 -- Wait until the entry that is damaged has been mended, or something else was: the caller looks again. False when it is to be
--- given up: nobody is there to bring it, or did in time. Only with a cursor, which would never come back to it.
+-- given up: nobody is there to bring it, or did in time. Only with a cursor or a place, which would never come back to it.
 local function wait_mended(self, position)
   local log = self.log
-  if not self.cursor or not may_be_mended(log) then
+  if not (self.cursor or self.place) or not may_be_mended(log) then
     return false
   end
   if self.mend_position ~= position then
@@ -240,7 +241,7 @@ end
 
 -- Told once: nobody will handle this entry.
 local function give_up(self, err)
-  if self.cursor then
+  if self.cursor or self.place then
     self.log.events:fire("skipped", {
       position = err.position,
       author = err.author,
@@ -288,6 +289,9 @@ end
 
 -- What was read goes through: the payload decoded, the filter asked. nil when the filter does not want it.
 local function finish_entry(self, entry)
+  if self.place and not self.place:is_new(entry) then
+    return nil
+  end
   setmetatable(entry, self.entries)
   if not self.raw then
     local ok, value = self.log.codecs:decode(entry.name, entry.payload)
@@ -435,6 +439,18 @@ function M.new(log, given, what, level)
     local _, next_one = core.journal_bounds(log[1])
     self.limit = next_one
   end
+  return self
+end
+
+---A reader of the entries that are new to a group, among the next `count` positions.
+---@param log holt.Log
+---@param given { from: integer, filter: string, key?: string }
+---@param place holt.Place
+---@param count integer
+---@return holt.Reader
+function M.for_place(log, given, place, count)
+  local self = M.new(log, given, "log:on", 1)
+  self.place, self.limit = place, math.min(self.limit or 0, given.from + count)
   return self
 end
 

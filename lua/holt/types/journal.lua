@@ -31,9 +31,10 @@
 
 ---@class holt.HandlerOptions
 ---@field cursor? string Continue where the cursor of this name is. It moves when the handler has returned.
----@field from? "start"|"now"|string|integer|table Where a new cursor begins. Default "start"; without a cursor "now".
+---@field group? string Run on one member of the cluster at a time, and keep the place in the cluster. Not with `cursor`.
+---@field from? "start"|"now"|string|integer|table Where a new cursor or group begins. Default "start"; without either "now".
 ---@field key? string Only entries with this key.
----@field retries? integer If the handler raises an error, run it again so many times. Default: with a cursor no limit, else 0.
+---@field retries? integer If the handler raises an error, run it again so many times. Default: with a cursor or group no limit, else 0.
 
 ---The newest entry of an author.
 ---@class holt.Head
@@ -85,7 +86,7 @@ local Log = {}
 ---@alias holt.JournalEvent
 ---| "ready" # () The journal is open.
 ---| "error" # (err) A handler raised an error, or an entry could not be read.
----| "skipped" # (entry, err) A handler or reader with a cursor gave up this entry and goes on.
+---| "skipped" # (entry, err) A handler or reader with a cursor or group gave up this entry and goes on.
 ---| "refused" # (node, err) Entries from this neighbour were forged, altered or malformed.
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
 ---| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the holders.
@@ -113,7 +114,7 @@ function JournalEvents:on(name, f) end
 ---@return holt.Error? err schema, codec, too_large, disk_full, locked, io, timeout, closed
 function Log:emit(name, message, options) end
 
----Run `f(message, entry)` for each entry with this message, one after the other; with the option `cursor` from where it stopped.
+---Run `f(message, entry)` for each entry with this message, one after the other; with `cursor` or `group` from where it stopped.
 ---@param name string
 ---@param f fun(message: any, entry: holt.Entry)
 ---@param options? holt.HandlerOptions
@@ -220,6 +221,7 @@ function Reader:close() end
 ---@field node string Name of the author's node.
 ---@field time number Seconds since 1970, by the author's clock.
 ---@field position integer Place in this holder's journal; other holders have another order.
+---@field fence? integer In a handler with `group`: the fence of the group's lock.
 local Entry = {}
 
 ---Report that all entries up to this one are dealt with: the cursor moves behind it.

@@ -1,0 +1,256 @@
+--- Journal handlers with a group. Each member takes turns:
+--
+-- - It waits for the lock of the group, loads the place, and finds the first new entry in its own journal.
+-- - It handles entries, and saves the place under the lock's fence. It handles nothing while a save is due.
+-- - The handler is taken away: it finishes its entry, saves, and releases the lock.
+--
+-- Failures:
+--
+-- - The lock is lost: the entry under way is canceled, and the member waits for its next turn.
+-- - A save fails: it is repeated while the lock is held.
+-- - The member dies: its lease ends, and the successor repeats the entries since the last save.
+-- @module holt.journal.group
+local core = require("holt.core")
+local errors = require("holt.errors")
+local places = require("holt.journal.place")
+local reader = require("holt.journal.reader")
+
+local M = {}
+
+local LOCK = { ttl = 5, wait = 60, cancel = true }
+local SAVE_ENTRIES, SAVE_AFTER = 100, 0.1 -- a save is due after so many entries, or so many seconds after the first of them
+local PASS_AFTER = 5 -- seconds until the place also covers the entries that the handler does not want
+local WINDOW = 4096 -- positions that are read before other tasks run
+local AGAIN = 0.25 -- seconds after a failure
+local GROUP_MAX, ID_MAX = 255, 200 -- bytes
+-- Failures that an election, a lost lock or a stop explains.
+local PASSING = { timeout = true, no_quorum = true, unknown = true, canceled = true, closed = true, fenced = true }
+
+---What this module uses of a handler.
+---@class holt.GroupHandler
+---@field log holt.Log
+---@field what string
+---@field group string
+---@field filter string
+---@field key? string
+---@field from any Where a new group begins.
+---@field is_once boolean
+---@field is_off? boolean
+---@field is_waiting? boolean Taking it away cancels its task.
+---@field lock? holt.Lock During a turn.
+---@field entry? holt.Entry Under way.
+
+---One member's part in a group.
+---@class holt.GroupMember
+---@field handler holt.GroupHandler
+---@field id string Names the lock and the place.
+---@field place holt.Place
+---@field handle fun(log: holt.Log, handler: holt.GroupHandler, entry: holt.Entry): boolean
+---@field report fun(log: holt.Log, err: holt.Error)
+---@field position integer All entries before it are dealt with.
+---@field passed integer The place covers all entries before this position.
+---@field unsaved integer Entries since the last save.
+---@field save_at number
+---@field pass_at number
+---@field problem? string The code of the failure that was reported last.
+
+---Raises misuse of the option `group`.
+---@param log holt.Log
+---@param given { group: string, cursor?: string }
+---@param what string
+---@param level integer
+function M.check(log, given, what, level)
+  if not log.node.cluster_settings.is_member then
+    error(what .. ": option 'group' needs a cluster: holt.node { cluster = { … } }; on a single node use option 'cursor'", level + 1)
+  elseif given.cursor then
+    error(what .. ": give option 'group' or option 'cursor', not both: a group keeps its place in the cluster", level + 1)
+  elseif given.group == "" or #given.group > GROUP_MAX then
+    error(("%s: the name of a group has 1 to %d bytes"):format(what, GROUP_MAX), level + 1)
+  end
+end
+
+---Whether another member may have begun its turn.
+---@param handler holt.GroupHandler
+---@return boolean
+function M.is_lost(handler)
+  return handler.lock ~= nil and not handler.lock:is_held()
+end
+
+-- "JOURNAL/GROUP/MESSAGE", and "/KEY" if it has one; the digest of that if it is too long for a lock.
+---@param handler holt.GroupHandler
+---@return string
+local function id_of(handler)
+  local parts = { handler.log.name, handler.group, handler.filter, handler.key }
+  for i, part in ipairs(parts) do
+    parts[i] = part:gsub("[%%/#%c]", function(char)
+      return ("%%%02X"):format(char:byte())
+    end)
+  end
+  local id = table.concat(parts, "/")
+  return #id <= ID_MAX and id or core.to_hex(core.digest("sha256", id))
+end
+
+-- Report a failure that will not pass by itself, once in a row.
+---@param self holt.GroupMember
+---@param raised any
+local function complain(self, raised)
+  local err = errors.is(raised) and raised or errors.new("script_error", tostring(raised))
+  if not PASSING[err.code] and err.code ~= self.problem then
+    self.problem = err.code
+    self.report(self.handler.log, errors.new(err.code, ("group '%s' waits: %s"):format(self.handler.group, err.message), { cause = err }))
+  end
+end
+
+---@param self holt.GroupMember
+---@param lock holt.Lock
+local function save(self, lock)
+  while lock:is_held() do
+    local ok, err = self.place:save({ fence = lock.fence, timeout = math.max(lock.ends - core.now(), AGAIN) })
+    if ok then
+      self.unsaved, self.save_at, self.problem = 0, math.huge, nil
+      return
+    elseif err and (err.code == "fenced" or err.code == "closed") then
+      error(err, 0)
+    end
+    complain(self, err)
+    if self.handler.is_off and err and not PASSING[err.code] then
+      return
+    end
+    core.sleep(AGAIN)
+  end
+end
+
+-- Save what is due. True: `position` has moved back.
+---@param self holt.GroupMember
+---@param lock holt.Lock
+---@return boolean
+local function save_due(self, lock)
+  local now, has_new_fork = core.now(), false
+  if now >= self.pass_at and self.position > self.passed then
+    has_new_fork = self.place:pass(self.position)
+    self.position = has_new_fork and self.place:find_start() or self.position
+    self.passed, self.pass_at, self.save_at = self.position, now + PASS_AFTER, now
+  end
+  if self.unsaved >= SAVE_ENTRIES or now >= self.save_at then
+    save(self, lock)
+  end
+  return has_new_fork
+end
+
+---@param handler holt.GroupHandler
+---@return boolean
+local function is_active(handler)
+  return not handler.is_off and not M.is_lost(handler)
+end
+
+-- Handle the new entries of the next positions.
+---@param self holt.GroupMember
+---@param lock holt.Lock
+local function handle_window(self, lock)
+  local handler, log = self.handler, self.handler.log
+  local entries <close> = reader.for_place(log, { from = self.position, filter = handler.filter, key = handler.key }, self.place, WINDOW)
+  while is_active(handler) do
+    handler.is_waiting = true
+    local ok, entry = pcall(entries.next, entries)
+    handler.is_waiting = false
+    if not ok then
+      local err = entry --[[@as any]]
+      if not (errors.is(err) and (err.code == "corrupt" or err.entry)) then
+        error(err, 0)
+      end
+      self.report(log, err) -- damaged, or not decoded: the reader goes on behind it
+    elseif not entry then
+      self.position = math.max(self.position, entries.position)
+      return
+    elseif is_active(handler) then
+      handler.entry, entry.fence = entry, lock.fence
+      local author, sequence, position = entry.author, entry.sequence, entry.position -- the handler may change its table
+      local is_handled = self.handle(log, handler, entry)
+      handler.entry = nil
+      if not is_handled and not is_active(handler) then
+        return
+      end
+      self.place:advance(author, sequence)
+      self.position, self.unsaved, self.save_at = position + 1, self.unsaved + 1, math.min(self.save_at, core.now() + SAVE_AFTER)
+      handler.is_off = handler.is_off or handler.is_once
+      if not handler.is_off and save_due(self, lock) then
+        return
+      end
+    end
+  end
+end
+
+---@param self holt.GroupMember
+---@param lock holt.Lock
+local function follow(self, lock)
+  local handler = self.handler
+  while is_active(handler) do
+    handle_window(self, lock)
+    if is_active(handler) then
+      save_due(self, lock)
+    end
+    if is_active(handler) then
+      local due = math.min(self.save_at, self.position > self.passed and self.pass_at or math.huge)
+      handler.is_waiting = true
+      core.sleep(0)
+      core.journal_wait(handler.log[1], self.position, due < math.huge and math.max(due - core.now(), 0.001) or nil)
+      handler.is_waiting = false
+    end
+  end
+end
+
+---@param self holt.GroupMember
+local function take_turn(self)
+  local handler, log, place = self.handler, self.handler.log, self.place
+  handler.is_waiting = true
+  local lock <close>, err = log.node:lock("holt.group." .. self.id, LOCK)
+  if not lock then
+    error(err, 0)
+  end
+  handler.lock = lock
+  local ending <close> = setmetatable({}, { __close = function() handler.is_waiting = false end }) -- luacheck: ignore 211
+  local has_begun = place:load()
+  handler.is_waiting = false
+  if not has_begun then
+    local from, problem = reader.resolve(log, handler.from, handler.what, 1)
+    place:pass(from or error(problem, 0))
+  end
+  save(self, lock)
+  self.position = place:find_start()
+  self.passed, self.pass_at = self.position, core.now() + PASS_AFTER
+  local ok, raised = pcall(follow, self, lock)
+  handler.entry, handler.is_waiting = nil, false
+  pcall(core.sleep, 0) -- a cancel that met the end of a wait is raised here, and not in the last save
+  if lock:is_held() then
+    place:pass(self.position)
+    save(self, lock)
+  elseif not handler.is_off then
+    core.log("warn", ("%s: journal '%s': group '%s' has lost its lock; the last entries may be handled twice"):format(
+      log.node.name, log.name, handler.group))
+  end
+  if not ok then
+    error(raised, 0)
+  end
+end
+
+---Take turns with the other members of the group, until the handler is taken away.
+---@param handler holt.GroupHandler
+---@param handle fun(log: holt.Log, handler: holt.GroupHandler, entry: holt.Entry): boolean Runs the handler with its retries.
+---@param report fun(log: holt.Log, err: holt.Error)
+function M.serve(handler, handle, report)
+  local id = id_of(handler)
+  ---@type holt.GroupMember
+  local self = { handler = handler, id = id, place = places.new(handler.log, id), handle = handle, report = report, position = 0,
+    passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge }
+  while not handler.is_off do
+    local ok, raised = pcall(take_turn, self)
+    handler.lock = nil
+    if not ok and not handler.is_off then
+      complain(self, raised)
+      handler.is_waiting = true
+      pcall(core.sleep, AGAIN)
+    end
+  end
+end
+
+return M
