@@ -134,8 +134,27 @@ static const uint8_t (*read_authors(lua_State *L, size_t *count))[32] {
   return (const uint8_t(*)[32])keys;
 }
 
-/* journal_open(node, { name, authors, entry_bytes_max, keep_ms, keep_entries, keep_bytes }) -> box | nil, err
- */
+/* The names of the list `confirmers`, in a userdata on the stack. */
+static void read_confirmers(lua_State *L, struct holt_journal_config *config) {
+  if (lua_getfield(L, 2, "confirmers") == LUA_TNIL) return;
+  luaL_checktype(L, -1, LUA_TTABLE);
+  size_t n = lua_rawlen(L, -1);
+  char(*names)[HOLT_NAME_MAX + 1] = lua_newuserdatauv(L, n * sizeof *names, 0);
+  for (size_t i = 0; i < n; i++) {
+    lua_rawgeti(L, -2, (lua_Integer)i + 1);
+    size_t len;
+    const char *name = luaL_checklstring(L, -1, &len);
+    luaL_argcheck(L, len <= HOLT_NAME_MAX, 2, "a confirmer is the name of a node");
+    memcpy(names[i], name, len + 1);
+    lua_pop(L, 1);
+  }
+  config->confirmers = (const char(*)[HOLT_NAME_MAX + 1]) names;
+  config->confirmer_count = n;
+}
+
+/* journal_open(node, { name, authors, one_way, entry_bytes_max, keep_ms, keep_entries, keep_bytes, confirmers
+ * })
+ * -> box | nil, err */
 static int l_journal_open(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
   luaL_checktype(L, 2, LUA_TTABLE);
@@ -148,6 +167,9 @@ static int l_journal_open(lua_State *L) {
   config.keep_ms = field_integer(L, "keep_ms");
   config.keep_entries = field_integer(L, "keep_entries");
   config.keep_bytes = field_integer(L, "keep_bytes");
+  read_confirmers(L, &config);
+  lua_getfield(L, 2, "one_way");
+  config.is_one_way = lua_toboolean(L, -1);
   config.can_retry = holt_wait_is_possible(L);
   struct lua_journal **box = lua_newuserdatauv(L, sizeof *box, 0);
   *box = NULL;

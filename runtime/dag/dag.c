@@ -142,6 +142,13 @@ bool holt__dag_is_buried(const struct holt_dag *dag, uint32_t chain) {
   return c->tip < dag->authors[c->author].horizon;
 }
 
+bool holt__dag_is_spent(const struct holt_dag *dag, uint32_t author) {
+  const struct holt__dag_author *a = &dag->authors[author];
+  for (uint32_t id = a->chain; id != HOLT__DAG_NONE; id = dag->chains[id].next)
+    if (dag->chains[id].tip > a->horizon) return false;
+  return true;
+}
+
 static void head_link(struct holt_dag *dag, uint32_t id) {
   struct holt__dag_chain *c = &dag->chains[id];
   c->is_head = true;

@@ -42,6 +42,7 @@ struct holt_dag_options {
    * and as a parent he is not demanded. */
   const uint8_t (*authors)[HOLT_DAG_KEY];
   size_t author_count;
+  bool is_one_way; /* this holder only sends: its links expect nothing and ask for nothing */
   /* Fills the hash of the entry `number` of `chain`, which was admitted: also one of which the store's commit
    * is still under way. Never asked for tips. 0 or a code. */
   int (*hash_at)(void *arg, uint32_t chain, uint64_t number, uint8_t out[HOLT_DAG_HASH]);

@@ -87,6 +87,8 @@ uint32_t holt__dag_author_add(struct holt_dag *dag, const uint8_t *key);
 void holt__dag_chain_at(struct holt_dag *dag, uint32_t id, uint32_t author, uint64_t first, uint32_t base);
 void holt__dag_changed(struct holt_dag *dag, uint32_t author);
 void holt__dag_head_update(struct holt_dag *dag, uint32_t chain);
+/* Nothing of the author is left here, except perhaps its opening. */
+bool holt__dag_is_spent(const struct holt_dag *dag, uint32_t author);
 /* The hash of an entry above the horizon that was admitted. */
 int holt__dag_hash_of(const struct holt_dag *dag, uint32_t chain, uint64_t number, uint8_t *out);
 int holt__dag_find_in(const struct holt_dag *dag, uint32_t author, uint64_t number, const uint8_t *hash,

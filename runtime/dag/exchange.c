@@ -97,17 +97,23 @@ static size_t begin_have(struct holt_writer *w, uint8_t flags) {
 }
 
 bool holt_dag_have_all(const struct holt_dag *dag, uint32_t *chain, struct holt_writer *w) {
+  return holt_dag_have_shown(dag, NULL, true, chain, w);
+}
+
+bool holt_dag_have_shown(const struct holt_dag *dag, const struct holt_dag_link *link, bool is_final,
+                         uint32_t *chain, struct holt_writer *w) {
   if (*chain == HOLT__DAG_NONE) return false;
   size_t start = begin_have(w, *chain == 0 ? HOLT_DAG_HAVE_BEGIN : 0);
   uint16_t count = 0;
   for (; *chain < dag->chain_count && count < HOLT_DAG_HAVE_MAX; (*chain)++) {
     if (holt__dag_is_buried(dag, *chain)) continue;
+    if (link != NULL && !holt_dag_link_shows(link, dag->chains[*chain].author)) continue;
     write_tip(dag, *chain, dag->authors[dag->chains[*chain].author].live > 1, w);
     count++;
   }
   holt_put_u16(w->data + start + 2, count);
   if (*chain < dag->chain_count) return true;
-  w->data[start + 1] |= HOLT_DAG_HAVE_END;
+  if (is_final) w->data[start + 1] |= HOLT_DAG_HAVE_END;
   *chain = HOLT__DAG_NONE;
   return true;
 }

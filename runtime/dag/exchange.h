@@ -76,6 +76,28 @@ struct holt_dag_link; /* opaque */
 struct holt_dag_link *holt_dag_link_new(struct holt_dag *dag, uint64_t source);
 void holt_dag_link_free(struct holt_dag_link *link);
 
+/* Which authors the other is told of unasked. The others are *withheld* until it names them in a HAVE. */
+enum holt_dag_interest {
+  HOLT_DAG_ALL,  /* a holder of 0.1.0, and a new link */
+  HOLT_DAG_KEPT, /* authors of which entries are kept here */
+  HOLT_DAG_NAMED /* none: it only sends, and lacks nothing */
+};
+void holt_dag_link_set_interest(struct holt_dag_link *link, enum holt_dag_interest interest);
+/* Whether the author's tips and horizon are told; whether some author's are not. */
+bool holt_dag_link_shows(const struct holt_dag_link *link, uint32_t author);
+bool holt_dag_link_withholds(const struct holt_dag_link *link);
+/* True once after the other has named a withheld author: send it a full HAVE. */
+bool holt_dag_link_next_reveal(struct holt_dag_link *link);
+/* As holt_dag_have_all, without the authors that `link` withholds (NULL: none). Only a final one has an end,
+ * and lets the other begin to send. */
+bool holt_dag_have_shown(const struct holt_dag *dag, const struct holt_dag_link *link, bool is_final,
+                         uint32_t *chain, struct holt_writer *w);
+/* Whether the other is told that this tip has become durable. */
+bool holt_dag_link_wants_news(const struct holt_dag_link *link, const struct holt_dag_ref *tip);
+/* The author's horizon, if the other has not been given it; it counts as given then, until they are reset. */
+bool holt_dag_link_next_horizon(struct holt_dag_link *link, uint32_t author, struct holt_dag_ref *out);
+void holt_dag_link_reset_horizons(struct holt_dag_link *link);
+
 /* The other takes entries of these directories only. Of other authors it lacks the opening, by which it sees
  * that it need not ask for them when somebody names them. */
 void holt_dag_link_takes(struct holt_dag_link *link, const struct holt_dag_message *message);

@@ -20,12 +20,22 @@ struct told {
   bool is_forked, is_wanted;
 };
 
+/* What has been said about one author on this link. */
+struct mention {
+  uint64_t horizon; /* that the other was given; 0: none */
+  bool is_named;    /* the other knows the author */
+};
+
 struct holt_dag_link {
   struct holt_dag *dag;
   uint64_t source;
   bool is_receiving, is_ready;
   uint64_t *known, *holds, *limit; /* of each chain; limit: scratch, zeros between calls */
   uint32_t chain_cap;
+  enum holt_dag_interest interest;
+  struct mention *mentions; /* of each author */
+  uint32_t mention_cap;
+  bool owes_reveal;
   struct holt_map told; /* hash of the author's key: struct told */
   uint32_t told_count;
   struct holt_map full; /* numbers + 1 of authors of whom it takes no further branch */
@@ -64,6 +74,7 @@ void holt_dag_link_free(struct holt_dag_link *link) {
   free(link->known);
   free(link->holds);
   free(link->limit);
+  free(link->mentions);
   free(link->wants);
   free(link->takes);
   free(link);
@@ -83,15 +94,74 @@ void holt_dag_link_takes(struct holt_dag_link *link, const struct holt_dag_messa
   qsort(link->takes, link->take_count, HOLT_DAG_KEY, by_key);
 }
 
+static bool is_taken(const struct holt_dag_link *link, uint32_t author) {
+  const uint8_t *directory = link->dag->authors[author].directory;
+  return link->takes == NULL ||
+         bsearch(directory, link->takes, link->take_count, HOLT_DAG_KEY, by_key) != NULL;
+}
+
 /* It would refuse this: an author that may not write there, but for the opening; one branch too many. */
 static bool is_unwanted(const struct holt_dag_link *link, uint32_t chain, uint64_t number) {
   uint32_t author = link->dag->chains[chain].author;
-  const uint8_t *directory = link->dag->authors[author].directory;
-  if (link->takes != NULL && number > 1 &&
-      bsearch(directory, link->takes, link->take_count, HOLT_DAG_KEY, by_key) == NULL)
-    return true;
+  if (link->interest == HOLT_DAG_NAMED || !holt_dag_link_shows(link, author)) return true;
+  if (number > 1 && !is_taken(link, author)) return true;
   return link->full.count > 0 && (chain >= link->chain_cap || link->known[chain] == 0) &&
          holt_map_get(&link->full, (uint64_t)author + 1) != NULL;
+}
+
+/* --- What it is told ---------------------------------------------------------------------------------- */
+
+static struct mention *mention_of(struct holt_dag_link *link, uint32_t author) {
+  uint32_t old = link->mention_cap;
+  if (author >= old) {
+    link->mention_cap = link->dag->author_cap;
+    link->mentions = holt_realloc(link->mentions, link->mention_cap * sizeof *link->mentions);
+    memset(link->mentions + old, 0, (link->mention_cap - old) * sizeof *link->mentions);
+  }
+  return &link->mentions[author];
+}
+
+void holt_dag_link_set_interest(struct holt_dag_link *link, enum holt_dag_interest interest) {
+  link->interest = interest;
+}
+
+bool holt_dag_link_shows(const struct holt_dag_link *link, uint32_t author) {
+  if (link->interest == HOLT_DAG_ALL) return true;
+  if (author < link->mention_cap && link->mentions[author].is_named) return true;
+  return link->interest == HOLT_DAG_KEPT && !holt__dag_is_spent(link->dag, author);
+}
+
+bool holt_dag_link_withholds(const struct holt_dag_link *link) {
+  for (uint32_t author = 0; author < link->dag->author_count; author++)
+    if (!holt_dag_link_shows(link, author)) return true;
+  return false;
+}
+
+bool holt_dag_link_next_reveal(struct holt_dag_link *link) {
+  bool owes = link->owes_reveal;
+  link->owes_reveal = false;
+  return owes;
+}
+
+/* A holder that only sends gets the acknowledgements of its own entries, and of those that it passed on. */
+bool holt_dag_link_wants_news(const struct holt_dag_link *link, const struct holt_dag_ref *tip) {
+  if (link->interest != HOLT_DAG_NAMED) return true;
+  uint32_t author = holt__dag_author_of(link->dag, tip->author);
+  if (author == HOLT__DAG_NONE) return false;
+  return (link->takes != NULL && is_taken(link, author)) ||
+         holt_dag_link_holds(link, link->dag->authors[author].last_chain, tip->number);
+}
+
+bool holt_dag_link_next_horizon(struct holt_dag_link *link, uint32_t author, struct holt_dag_ref *out) {
+  if (link->interest == HOLT_DAG_NAMED || !holt_dag_horizon_ref(link->dag, author, out)) return false;
+  struct mention *mention = mention_of(link, author);
+  if (mention->horizon == out->number) return false;
+  mention->horizon = out->number;
+  return true;
+}
+
+void holt_dag_link_reset_horizons(struct holt_dag_link *link) {
+  for (uint32_t author = 0; author < link->mention_cap; author++) link->mentions[author].horizon = 0;
 }
 
 /* --- Of each chain ------------------------------------------------------------------------------------ */
@@ -119,6 +189,7 @@ static uint64_t known_of(const struct holt_dag_link *link, uint32_t chain) {
 /* The other has this entry: and so all that comes before it, on the chains that this one leaves, too. */
 static void has(struct holt_dag_link *link, uint32_t chain, uint64_t number) {
   grow(link);
+  mention_of(link, link->dag->chains[chain].author)->is_named = true;
   while (chain != HOLT__DAG_NONE) {
     const struct holt__dag_chain *c = &link->dag->chains[chain];
     if (link->known[chain] < number) link->known[chain] = number;
@@ -198,9 +269,11 @@ static int hear_tip(struct holt_dag_link *link, const struct holt_dag_ref *ref, 
   bool is_forked = word != HOLT_DAG_TIP_ONLY;
   uint32_t author = holt__dag_author_of(dag, ref->author), chain;
   if (author == HOLT__DAG_NONE || !dag->authors[author].has_opening) {
-    note(link, ref, is_forked);
+    if (!dag->options.is_one_way) note(link, ref, is_forked);
     return 0;
   }
+  link->owes_reveal |= !holt_dag_link_shows(link, author);
+  mention_of(link, author)->is_named = true;
   if (word == HOLT_DAG_TIP_FULL) holt_map_set(&link->full, (uint64_t)author + 1, link);
   int rc = holt__dag_find_in(dag, author, ref->number, ref->hash, &chain);
   if (rc == 0) has(link, chain, ref->number);
@@ -208,6 +281,12 @@ static int hear_tip(struct holt_dag_link *link, const struct holt_dag_ref *ref, 
   if (ref->number <=
       dag->authors[author].horizon) { /* it is behind what is here: it has the opening at least */
     has(link, dag->authors[author].chain, 1);
+    return 0;
+  }
+  if (dag->options.is_one_way) { /* nothing more will come; a longer chain without forks includes ours */
+    uint32_t last = dag->authors[author].last_chain;
+    if (!is_forked && !dag->authors[author].is_forked && ref->number > dag->chains[last].tip)
+      has(link, last, dag->chains[last].tip);
     return 0;
   }
   /* On a branch too many; or it is ahead, then what is missing comes by itself. */
@@ -342,6 +421,7 @@ bool holt_dag_link_is_caught_up(const struct holt_dag_link *link) {
 
 void holt_dag_link_sent(struct holt_dag_link *link, uint32_t chain, uint64_t number) {
   grow(link);
+  mention_of(link, link->dag->chains[chain].author)->is_named = true;
   if (link->known[chain] < number) link->known[chain] = number;
 }
 

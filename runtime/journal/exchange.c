@@ -2,6 +2,8 @@
  *
  * - A connection begins with what each side has. Then one cursor a neighbour walks the arrival log and sends
  * what that one lacks, as far as there is credit: catching up and being live are the same.
+ * - A greeting comes before that, so that each side knows which authors the other is interested in. A side
+ * that withholds authors ends its full "have" only when it has heard which of them the other knows.
  * - What is told is durable: a full "have" waits until no commit is under way, later news are made from the
  * entries of the commit.
  * - A neighbour whose certificate does not let it share the journal is told and sent nothing.
@@ -13,7 +15,13 @@
 #include "journal/journal_impl.h"
 #include "link/rights.h"
 
-enum { ASKS = 1 /* answer with all that you have */ };
+/* Holders of 0.1.0 ignore all flags but the first. */
+enum {
+  ASKS = 1,    /* answer with all that you have */
+  SELECTS = 2, /* the sender understands greetings and withheld authors */
+  ONE_WAY = 4, /* the sender takes no entries */
+  WAITS = 8    /* the last message of a full "have" that has no end yet */
+};
 
 /* --- Sending ----------------------------------------------------------------------------------------------
  */
@@ -21,7 +29,7 @@ enum { ASKS = 1 /* answer with all that you have */ };
 static void begin_message(struct holt_journal *j, uint8_t flags) {
   j->out.len = 0;
   holt_write_text8(&j->out, j->name);
-  holt_write_u8(&j->out, flags);
+  holt_write_u8(&j->out, flags | SELECTS | (j->options.is_one_way ? ONE_WAY : 0));
 }
 
 static void post(struct holt_journal *j, const struct holt__exchange *x) {
@@ -34,23 +42,62 @@ static void post(struct holt_journal *j, const struct holt__exchange *x) {
   holt_msg_release(msg);
 }
 
-static void tell_horizons(struct holt_journal *j, struct holt__exchange *x) {
-  uint32_t author = 0;
-  begin_message(j, 0);
-  while (holt__keep_horizon(j, &author, &j->out)) {
-    post(j, x);
+/* Appends the author's horizon to `refs`, unless the neighbour has it. */
+static void note_horizon(struct holt__exchange *x, uint32_t author, struct holt_writer *refs) {
+  struct holt_dag_ref ref;
+  if (holt_dag_link_next_horizon(x->link, author, &ref))
+    holt_dag_ref_write(holt_writer_grow(refs, HOLT_DAG_REF), &ref);
+}
+
+/* Frees `refs`. */
+static void post_horizons(struct holt_journal *j, struct holt__exchange *x, struct holt_writer *refs) {
+  size_t count = refs->len / HOLT_DAG_REF;
+  for (size_t done = 0; done < count; done += HOLT_DAG_HORIZON_REFS) {
+    size_t here = count - done < HOLT_DAG_HORIZON_REFS ? count - done : HOLT_DAG_HORIZON_REFS;
     begin_message(j, 0);
+    if (holt__keep_horizon(j, refs->data + done * HOLT_DAG_REF, (uint32_t)here, &j->out)) post(j, x);
   }
+  holt_writer_free(refs);
+}
+
+static void tell_horizons(struct holt_journal *j, struct holt__exchange *x) {
+  struct holt_writer refs = {0};
+  for (uint32_t author = 0; author < holt_dag_author_count(j->dag); author++)
+    if (holt_dag_link_shows(x->link, author)) note_horizon(x, author, &refs);
+  post_horizons(j, x, &refs);
   x->owes_horizons = false;
+}
+
+/* News of these tips, as far as the neighbour wants them; with none at all, the greeting. */
+static void tell_tips(struct holt_journal *j, const struct holt__exchange *x, const struct holt_dag_ref *refs,
+                      size_t count) {
+  uint16_t told = 0;
+  begin_message(j, 0);
+  holt_write_u8(&j->out, HOLT_DAG_HAVE);
+  holt_write_u8(&j->out, 0);
+  size_t count_at = j->out.len;
+  holt_write_u16(&j->out, 0);
+  for (size_t i = 0; i < count; i++) {
+    if (!holt_dag_link_wants_news(x->link, &refs[i])) continue;
+    holt_dag_ref_write(holt_writer_grow(&j->out, HOLT_DAG_REF), &refs[i]);
+    holt_write_u8(&j->out, HOLT_DAG_TIP_ONLY);
+    told++;
+  }
+  holt_put_u16(j->out.data + count_at, told);
+  if (told > 0 || count == 0) post(j, x);
 }
 
 static void tell_all(struct holt_journal *j, struct holt__exchange *x) {
   uint32_t chain = 0;
-  tell_horizons(j, x);
+  x->owes_end = x->heard != HOLT__HEARD_TIPS && holt_dag_link_withholds(x->link);
+  holt_dag_link_reset_horizons(x->link);
+  if (!x->owes_end) tell_horizons(j, x);
   begin_message(j, 0);
   if (holt_dag_takes_encode(j->dag, &j->out)) post(j, x);
   begin_message(j, x->asks ? ASKS : 0);
-  while (holt_dag_have_all(j->dag, &chain, &j->out)) {
+  size_t flags_at = j->out.len - 1;
+  while (holt_dag_have_shown(j->dag, x->link, !x->owes_end, &chain, &j->out)) {
+    if (x->owes_end && chain == HOLT_DAG_NO_CHAIN) j->out.data[flags_at] |= WAITS;
     post(j, x);
     begin_message(j, x->asks ? ASKS : 0);
   }
@@ -101,8 +148,11 @@ void holt__exchange_open(struct holt_journal *j, struct holt__station *station, 
     x->station = station;
     x->link = holt_dag_link_new(j->dag, station->source);
     x->range_chain = HOLT_DAG_NO_CHAIN;
+    x->owes_greeting = true;
     holt_list_push(&j->exchanges, &x->node);
   }
+  /* A holder of 0.1.0 that has spoken before we listened answers a full "have" only. */
+  if (asks && x->heard == HOLT__HEARD_NOTHING) x->heard = HOLT__HEARD_GREETING;
   x->owes_have = true;
   x->asks = x->asks || asks;
   holt__journal_stir(j);
@@ -119,6 +169,7 @@ void holt__exchange_restart(struct holt_journal *j) {
   HOLT_LIST_EACH(&j->exchanges, at, next) {
     struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     x->owes_have = x->asks = true;
+    if (x->heard == HOLT__HEARD_TIPS) x->heard = HOLT__HEARD_GREETING;
   }
 }
 
@@ -155,16 +206,7 @@ void holt__exchange_news(struct holt_journal *j, const struct holt_dag_ref *refs
   HOLT_LIST_EACH(&j->exchanges, at, next) {
     struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     if (has_fork) x->owes_have = true;
-    if (x->owes_have || x->station->link == NULL) continue;
-    begin_message(j, 0);
-    holt_write_u8(&j->out, HOLT_DAG_HAVE);
-    holt_write_u8(&j->out, 0);
-    holt_write_u16(&j->out, (uint16_t)count);
-    for (size_t i = 0; i < count; i++) {
-      holt_dag_ref_write(holt_writer_grow(&j->out, HOLT_DAG_REF), &refs[i]);
-      holt_write_u8(&j->out, 0);
-    }
-    post(j, x);
+    if (!x->owes_have && x->station->link != NULL) tell_tips(j, x, refs, count);
   }
 }
 
@@ -221,15 +263,46 @@ static void put_cursor(struct holt_journal *j, struct holt__exchange *x) {
   }
 }
 
+/* The horizons that an entry's parents may lie below. */
+static void note_parents(struct holt_journal *j, struct holt__exchange *x, struct holt_buf entry,
+                         struct holt_writer *refs) {
+  const uint8_t *parents = entry.data + HOLT_DAG_HEAD;
+  for (size_t i = 0; i < parents[0]; i++) {
+    uint32_t author;
+    if (holt_dag_author_find(j->dag, parents + 1 + i * HOLT_DAG_REF, &author) == 0)
+      note_horizon(x, author, refs);
+  }
+}
+
+/* Sends what the run in j->out rests on and was withheld: `horizons`, which are freed, and its author's
+ * horizon and opening. */
+static void introduce(struct holt_journal *j, struct holt__exchange *x, uint32_t chain_number,
+                      struct holt_writer *horizons) {
+  struct holt_dag_chain chain;
+  struct holt_dag_author author;
+  struct holt_writer run = j->out;
+  j->out = (struct holt_writer){0};
+  holt_dag_chain(j->dag, chain_number, &chain);
+  holt_dag_author(j->dag, chain.author, &author);
+  note_horizon(x, chain.author, horizons);
+  post_horizons(j, x, horizons);
+  if (author.horizon > 0 && holt_dag_link_lacks(x->link, author.chain, 1)) send_opening(j, x, author.chain);
+  holt_writer_free(&j->out);
+  j->out = run;
+}
+
 /* No signature lies beside the entries in the pack: the last of them was mended, by a run that went on behind
  * it. So does this one, wherever what follows lies. */
-static void pack_on(struct holt_journal *j, struct holt_dag_pack *pack, uint32_t chain, uint64_t number) {
+static void pack_on(struct holt_journal *j, struct holt__exchange *x, struct holt_dag_pack *pack,
+                    uint32_t chain, uint64_t number, struct holt_writer *horizons) {
   struct holt_kv_txn *txn;
   struct holt_book_entry entry;
   if (holt_kv_begin(j->all->kv, &txn) != 0) return;
   while (pack->cut_count == 0 && holt_book_get_number(j->book, txn, chain, number, &entry) == 0 &&
-         holt_dag_pack_add(pack, entry.bytes, entry.signature, &j->options.limits) == 0)
+         holt_dag_pack_add(pack, entry.bytes, entry.signature, &j->options.limits) == 0) {
+    note_parents(j, x, entry.bytes, horizons);
     number++;
+  }
   holt_kv_end(txn);
 }
 
@@ -239,6 +312,7 @@ static void pack_on(struct holt_journal *j, struct holt_dag_pack *pack, uint32_t
 static uint32_t send_run(struct holt_journal *j, struct holt__exchange *x, uint64_t *position, uint64_t to,
                          unsigned *looks) {
   struct holt_dag_pack pack = {0};
+  struct holt_writer horizons = {0};
   struct holt_book_scan scan;
   struct holt_book_entry entry;
   uint64_t at = *position, began = at, first = 0;
@@ -269,13 +343,15 @@ static uint32_t send_run(struct holt_journal *j, struct holt__exchange *x, uint6
       first = entry.number;
     }
     if (holt_dag_pack_add(&pack, entry.bytes, entry.signature, &j->options.limits) != 0) break;
+    note_parents(j, x, entry.bytes, &horizons);
     *position = at + 1;
     if (pack.count > 0 && *looks == 0 && pack.cut_count < pack.count) ++*looks; /* up to its signature */
   }
   holt_book_scan_close(&scan);
   uint32_t beside = pack.count;
-  if (pack.count > 0 && pack.cut_count == 0) pack_on(j, &pack, chain, first + pack.count);
+  if (pack.count > 0 && pack.cut_count == 0) pack_on(j, x, &pack, chain, first + pack.count, &horizons);
   uint32_t count = holt_dag_pack_end(&pack);
+  if (chain != HOLT_DAG_NO_CHAIN) introduce(j, x, chain, &horizons);
   if (count == 0) return 0;
   *position = began + (count < beside ? count : beside);
   holt_dag_link_sent(x->link, chain, first + count - 1);
@@ -310,7 +386,7 @@ static bool pump(struct holt_journal *j, struct holt__exchange *x) {
   while (link != NULL && holt_link_is_up(link) && holt_dag_link_is_ready(x->link)) {
     if (holt_link_room(link, HOLT_LANE_JOURNAL, HOLT__SEND_BYTES) != 0) return false; /* on_room follows */
     if (send_range(j, x)) continue;
-    if (x->cursor >= holt_book_next(j->book)) return false;
+    if (x->interest == HOLT_DAG_NAMED || x->cursor >= holt_book_next(j->book)) return false;
     if (looks == 0) return true;
     send_run(j, x, &x->cursor, 0, &looks);
   }
@@ -332,22 +408,37 @@ static void take_run(struct holt_journal *j, struct holt__station *station, stru
   holt_list_push(&j->inbox, &inbound->node);
 }
 
+static int take_have(struct holt_journal *j, struct holt__exchange *x, uint8_t flags,
+                     const struct holt_dag_message *message) {
+  bool is_begun = false;
+  enum holt_dag_interest interest = flags & SELECTS ? HOLT_DAG_KEPT : HOLT_DAG_ALL;
+  x->interest = flags & ONE_WAY ? HOLT_DAG_NAMED : interest;
+  holt_dag_link_set_interest(x->link, x->interest);
+  int rc = holt_dag_link_have(x->link, message, &is_begun);
+  if (x->heard == HOLT__HEARD_NOTHING) x->heard = HOLT__HEARD_GREETING;
+  if (is_begun || (flags & WAITS)) {
+    x->heard = HOLT__HEARD_TIPS;
+    if (x->owes_end || (flags & ASKS)) x->owes_have = true;
+  }
+  if (holt_dag_link_next_reveal(x->link) && !x->owes_end) x->owes_have = true;
+  if (is_begun) put_cursor(j, x);
+  if (is_begun) holt__damages_ask(j, x);
+  if (j->confirmer_count > 0) holt__keep_soon(j);
+  holt__emits_look(j);
+  return rc;
+}
+
 void holt__exchange_message(struct holt_journal *j, struct holt__station *station, uint8_t flags,
                             struct holt_buf body, uint64_t number) {
   struct holt__exchange *x = holt__exchange_of(j, station);
   struct holt_dag_message message;
-  bool is_begun = false;
   if (x == NULL && !may_share(j, station)) {
     holt_link_deny(station->link, HOLT_MAY_SHARE, j->name, strlen(j->name));
     return;
   }
   int rc = x == NULL ? HOLT_EPROTOCOL : holt_dag_message_decode(body, &message);
   if (rc == 0 && message.type == HOLT_DAG_HAVE) {
-    rc = holt_dag_link_have(x->link, &message, &is_begun);
-    if (is_begun) put_cursor(j, x);
-    if (is_begun) holt__damages_ask(j, x);
-    if (is_begun && (flags & ASKS)) x->owes_have = true;
-    holt__emits_look(j);
+    rc = take_have(j, x, flags, &message);
   } else if (rc == 0 && message.type == HOLT_DAG_WANT) {
     rc = holt_dag_link_asked(x->link, &message);
     if (rc == HOLT_ENOTFOUND || rc == HOLT_EFULL) rc = 0; /* it asks again, or another */
@@ -355,7 +446,7 @@ void holt__exchange_message(struct holt_journal *j, struct holt__station *statio
     holt_dag_link_takes(x->link, &message);
   } else if (rc == 0 && message.type == HOLT_DAG_RUN) {
     take_run(j, station, body, number);
-  } else if (rc == 0) {
+  } else if (rc == 0 && !j->options.is_one_way) {
     rc = holt__journal_horizon_told(j, station, &message);
   }
   if (rc != 0 && x != NULL) {
@@ -374,7 +465,7 @@ void holt__exchange_message(struct holt_journal *j, struct holt__station *statio
 bool holt__exchange_wants_quiet(const struct holt_journal *j) {
   HOLT_LIST_EACH(&j->exchanges, at, next) {
     const struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
-    if (x->owes_have) return true;
+    if (x->owes_have && x->heard != HOLT__HEARD_NOTHING) return true;
   }
   return false;
 }
@@ -401,6 +492,11 @@ void holt__exchange_turn(struct holt_journal *j) {
     struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     struct holt_dag_ref ref;
     if (x->station->link == NULL || !holt_link_is_up(x->station->link)) continue;
+    if (x->heard == HOLT__HEARD_NOTHING) {
+      if (x->owes_greeting) tell_tips(j, x, NULL, 0);
+      x->owes_greeting = false;
+      continue;
+    }
     if (x->owes_horizons) tell_horizons(j, x); /* before what rests on them */
     if (x->owes_have && is_quiet) {
       tell_all(j, x);

@@ -173,6 +173,7 @@ int holt__journal_reload(struct holt_journal *j, struct holt_err *err) {
   HOLT_LIST_EACH(&j->exchanges, at, next) {
     struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     x->link = holt_dag_link_new(j->dag, x->station->source);
+    holt_dag_link_set_interest(x->link, x->interest);
     x->range_chain = HOLT_DAG_NO_CHAIN;
   }
   holt__exchange_restart(j);
@@ -218,14 +219,20 @@ static void take_config(struct holt_journal *j, const struct holt_journal_config
   j->keep_ms = config->keep_ms;
   j->keep_entries = config->keep_entries;
   j->keep_bytes = config->keep_bytes;
-  if (config->author_count == 0) return;
+  j->options.is_one_way = config->is_one_way;
+  j->confirmer_count = config->confirmer_count;
+  if (j->confirmer_count > 0) {
+    j->confirmers = holt_alloc(j->confirmer_count * sizeof *j->confirmers);
+    memcpy(j->confirmers, config->confirmers, j->confirmer_count * sizeof *j->confirmers);
+  }
+  if (config->author_count == 0 && !config->is_one_way) return;
   /* A copy, since the index is made anew now and then; this node's own entries always count. */
-  size_t bytes = config->author_count * sizeof *config->authors;
+  size_t count = config->is_one_way ? 0 : config->author_count, bytes = count * sizeof *config->authors;
   j->authors = holt_alloc(bytes + HOLT_DAG_KEY);
-  memcpy(j->authors, config->authors, bytes);
+  if (count > 0) memcpy(j->authors, config->authors, bytes);
   memcpy(j->authors + bytes, holt_signer_public(j->all->directory_key), HOLT_DAG_KEY);
   j->options.authors = (const uint8_t(*)[HOLT_DAG_KEY])j->authors;
-  j->options.author_count = config->author_count + 1;
+  j->options.author_count = count + 1;
 }
 
 static struct holt_journal *journal_new(struct holt_journals *all, const struct holt_journal_config *config) {
@@ -270,6 +277,7 @@ void holt__journal_free(struct holt_journal *j) {
   holt_writer_free(&j->out);
   free(j->node_names);
   free(j->authors);
+  free(j->confirmers);
   free(j);
 }
 

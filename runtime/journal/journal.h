@@ -85,7 +85,12 @@ struct holt_journal_config {
       entry_bytes_max; /* encoded; 0: 1 MiB; at most HOLT_JOURNAL_ENTRY_MAX, and the same for all holders */
   /* Keep at most so much; what is older goes. 0: no limit. */
   uint64_t keep_ms, keep_entries, keep_bytes;
-  bool can_retry; /* the caller would rather try again later than have the loop wait for the store */
+  /* Names of nodes: an entry goes only when all of them have it, and without a limit as soon as they do.
+   * Copied. */
+  const char (*confirmers)[HOLT_NAME_MAX + 1];
+  size_t confirmer_count;
+  bool is_one_way; /* send entries and take none; `authors` is ignored */
+  bool can_retry;  /* the caller would rather try again later than have the loop wait for the store */
 };
 
 /* Open, or make, the journal; the same name gives the same one, counted: each open needs its close. Blocks

@@ -90,6 +90,13 @@ struct holt__note {
   char key[];
 };
 
+/* How far a neighbour has introduced itself. */
+enum holt__heard {
+  HOLT__HEARD_NOTHING,  /* our full HAVE waits */
+  HOLT__HEARD_GREETING, /* or we speak first: our full HAVE has no end while it withholds authors */
+  HOLT__HEARD_TIPS
+};
+
 /* What one journal knows of one neighbour. */
 struct holt__exchange {
   struct holt_list node;
@@ -99,8 +106,11 @@ struct holt__exchange {
   uint64_t range_next, range_to; /* what was asked for: numbers of range_chain */
   uint32_t range_chain;          /* HOLT_DAG_NO_CHAIN: none */
   bool owes_have, asks;          /* a full one; and asks for theirs */
-  bool owes_horizons;
-  bool was_caught_up; /* told once a connection */
+  bool owes_horizons, owes_greeting;
+  enum holt__heard heard;
+  enum holt_dag_interest interest; /* by the flags of its last HAVE */
+  bool owes_end;                   /* our last full HAVE had none */
+  bool was_caught_up;              /* told once a connection */
 };
 
 /* Own entries that are sealed together: hashed, linked, the last of each run signed. */
@@ -170,6 +180,8 @@ struct holt_journal {
   struct holt_dag_options options;
   uint8_t *authors;                                        /* of options */
   uint64_t keep_ms, keep_entries, keep_bytes, keep_due_ms; /* due: the next look, wall clock */
+  char (*confirmers)[HOLT_NAME_MAX + 1];
+  size_t confirmer_count;
   struct holt_dag *dag;
   unsigned reloads; /* how often the index was made anew */
   struct holt_book *book;
@@ -315,8 +327,8 @@ bool holt__keep_look(struct holt_journal *journal);
 /* How fine the book's marks must be; and look in a while, also if nothing is written until then. */
 void holt__keep_marks(const struct holt_journal *journal, struct holt_book_options *options);
 void holt__keep_soon(struct holt_journal *journal);
-/* A message with horizons of authors from *author on; false: there are none (left). */
-bool holt__keep_horizon(struct holt_journal *journal, uint32_t *author, struct holt_writer *out);
+/* A message with these horizons, at most HOLT_DAG_HORIZON_REFS; sorts them. False: nothing was written. */
+bool holt__keep_horizon(struct holt_journal *journal, uint8_t *refs, uint32_t count, struct holt_writer *out);
 int holt__journal_horizon_told(struct holt_journal *journal, const struct holt__station *station,
                                const struct holt_dag_message *message);
 

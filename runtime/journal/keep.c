@@ -2,7 +2,10 @@
  *
  * The oldest entries go in the order in which they came, so what is left is closed: nothing kept needs what
  * went, but below the horizons. Each cut is an entry of our own chain, signed by the directory's key, for
- * everybody to see. */
+ * everybody to see.
+ *
+ * With confirmers, a cut ends at the first entry that one of them lacks, by what it has said on its present
+ * connection. Confirmations are not saved: after a restart of either side they come again. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -118,8 +121,12 @@ static bool has_limit(const struct holt_journal *j) {
   return j->keep_ms > 0 || j->keep_entries > 0 || j->keep_bytes > 0;
 }
 
+static bool may_drop(const struct holt_journal *j) {
+  return has_limit(j) || j->confirmer_count > 0;
+}
+
 void holt__keep_soon(struct holt_journal *j) {
-  if (has_limit(j) && !holt_timer_is_active(&j->keep)) holt_timer_start(&j->keep, LOOK_MS);
+  if (may_drop(j) && !holt_timer_is_active(&j->keep)) holt_timer_start(&j->keep, LOOK_MS);
 }
 
 /* Entries age while nothing is written. */
@@ -157,10 +164,47 @@ static uint64_t behind_label(struct holt_journal *j, uint64_t up_to) {
   return is_label && up_to < holt_book_next(j->book) ? up_to + 1 : up_to;
 }
 
+static bool is_held_by(const struct holt_journal *j, const char *node, const struct holt_book_entry *entry) {
+  HOLT_LIST_EACH(&j->exchanges, at, next) {
+    const struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
+    if (strcmp(x->station->name, node) == 0) return holt_dag_link_holds(x->link, entry->chain, entry->number);
+  }
+  return false;
+}
+
+static bool is_confirmed(const struct holt_journal *j, const struct holt_book_entry *entry) {
+  struct holt_dag_chain chain;
+  struct holt_dag_author author;
+  holt_dag_chain(j->dag, entry->chain, &chain);
+  holt_dag_author(j->dag, chain.author, &author);
+  if (entry->number <= author.horizon) return true; /* it is never sent, so it would wait for ever */
+  for (size_t i = 0; i < j->confirmer_count; i++)
+    if (!is_held_by(j, j->confirmers[i], entry)) return false;
+  return true;
+}
+
+/* The position behind the confirmed entries at the front, `up_to` at most. A damaged entry goes only with a
+ * confirmed one behind it. */
+static uint64_t behind_confirmed(struct holt_journal *j, uint64_t up_to) {
+  struct holt_book_scan scan;
+  struct holt_book_entry entry;
+  uint64_t behind = holt_book_first(j->book);
+  holt_book_scan(&scan, j->book, behind);
+  for (;;) {
+    int rc = holt_book_scan_next(&scan, &entry);
+    if ((rc != 0 && rc != HOLT_ECORRUPT) || entry.arrival >= up_to) break;
+    if (rc != 0) continue;
+    if (entry.chain >= holt_dag_chain_count(j->dag) || !is_confirmed(j, &entry)) break;
+    behind = entry.arrival + 1;
+  }
+  holt_book_scan_close(&scan);
+  return behind;
+}
+
 bool holt__keep_look(struct holt_journal *j) {
   struct holt_kv_txn *txn;
   uint64_t up_to = 0, first = holt_book_first(j->book), now = holt__journal_wall_ms(j);
-  if (!has_limit(j)) return false;
+  if (!may_drop(j)) return false;
   look_again(j);
   if (now < j->keep_due_ms && j->keep_due_ms - now <= LOOK_MS) { /* else the clock was set back */
     holt__keep_soon(j);
@@ -171,26 +215,20 @@ bool holt__keep_look(struct holt_journal *j) {
   int rc = holt_book_cut(j->book, txn, j->keep_ms, keep_entries, j->keep_bytes, now, &up_to);
   holt_kv_end(txn);
   j->keep_due_ms = now + LOOK_MS;
+  if (!has_limit(j)) up_to = holt_book_next(j->book);
   if (rc != 0 || !is_worth(j, up_to - first)) return false;
-  if (!cut(j, behind_label(j, up_to - first > CUT_ENTRIES ? first + CUT_ENTRIES : up_to))) return false;
+  up_to = behind_label(j, up_to - first > CUT_ENTRIES ? first + CUT_ENTRIES : up_to);
+  if (j->confirmer_count > 0) up_to = behind_confirmed(j, up_to);
+  if (!is_worth(j, up_to - first) || !cut(j, up_to)) return false;
   j->keep_due_ms = 0; /* there may be more */
   return true;
 }
 
-bool holt__keep_horizon(struct holt_journal *j, uint32_t *author_number, struct holt_writer *out) {
-  uint32_t authors = holt_dag_author_count(j->dag), count = 0;
+bool holt__keep_horizon(struct holt_journal *j, uint8_t *refs, uint32_t count, struct holt_writer *out) {
   struct holt_writer payload = {0};
-  uint8_t *refs = NULL;
-  for (; *author_number < authors && count < HOLT_DAG_HORIZON_REFS; ++*author_number) {
-    struct holt_dag_ref ref;
-    if (!holt_dag_horizon_ref(j->dag, *author_number, &ref)) continue;
-    refs = holt_realloc(refs, (size_t)(count + 1) * HOLT_DAG_REF);
-    holt_dag_ref_write(refs + (size_t)count++ * HOLT_DAG_REF, &ref);
-  }
   bool is_made = make_horizon(j, refs, count, &payload);
   if (is_made) holt_dag_horizon_encode(holt_buf(payload.data, payload.len), out);
   holt_writer_free(&payload);
-  free(refs);
   return is_made;
 }
 

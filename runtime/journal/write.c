@@ -373,9 +373,19 @@ static void offer(struct holt_journal *j, struct holt__inbound *inbound) {
   struct holt_dag_result result = {.outcome = HOLT_DAG_REFUSED, .reason = inbound->reason};
   struct holt__station *station = inbound->station;
   uint64_t source = station->source;
+  if (j->options.is_one_way && inbound->reason == HOLT_DAG_NONE) { /* a repair, or an opening from 0.1.0 */
+    holt__damages_look(j, &inbound->run);
+    holt__inbound_done(inbound);
+    return;
+  }
   if (inbound->reason == HOLT_DAG_NONE) holt_dag_offer(j->dag, &inbound->run, source, &result);
   struct holt__exchange *exchange = holt__exchange_of(j, station);
-  if (result.outcome == HOLT_DAG_REFUSED && result.reason == HOLT_DAG_STORE) {
+  /* The sender may not have heard yet of an author that was withheld from it. */
+  bool is_late =
+      result.reason == HOLT_DAG_BELOW_HORIZON && exchange != NULL && exchange->interest != HOLT_DAG_ALL;
+  if (result.outcome == HOLT_DAG_REFUSED && is_late) {
+    j->counts.duplicates++;
+  } else if (result.outcome == HOLT_DAG_REFUSED && result.reason == HOLT_DAG_STORE) {
     holt__damages_look(j, &inbound->run); /* not its fault: what is damaged here stood in the way */
     holt__journals_look_damage(j);
   } else if (result.outcome == HOLT_DAG_REFUSED && !result.is_again) {

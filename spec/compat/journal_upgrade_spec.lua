@@ -40,4 +40,23 @@ describe("a journal's holder of the older release", function()
     local back = assert(require("holt").process.run({ OLD, "journal", "stats", "--db", nodes.folder() .. "/old", "--name", "orders" }))
     assert.matches("written by a newer holt", back.stderr)
   end)
+
+  it("is the centre of a gateway that only sends, and confirms what the gateway drops", function()
+    if not OLD then
+      return pending("HOLT_OLD names no program")
+    end
+    local WATCH = "refused = 0 log.events:on('refused', function() refused = refused + 1 end)"
+    local centre = start(OLD, "centre")
+    centre:eval(WATCH)
+    centre:eval("assert(log:emit('Changed', 0))")
+    local gateway = nodes.start({ name = "gateway", connect = { centre }, script = [[
+      node = require("holt").node {}
+      log = assert(node:journal("orders", { codec = "json", fetch = false, keep = { confirmed_by = "centre" } }))
+    ]] .. WATCH })
+    gateway:eval("for n = 1, 100 do assert(log:emit('Changed', n, { holders = 1 })) end")
+    gateway:wait_for("log:stats().entries < 64")
+    centre:wait_for("handled == 101")
+    assert.same({ 1, 0 }, gateway:eval("return { #log:heads(), refused }"))
+    assert.equal(0, centre:eval("return refused"))
+  end)
 end)

@@ -18,12 +18,18 @@ local RULES = {
   schema = { "string|table" },
   codec = { "string|table" },
   authors = { "list" },
+  fetch = { "boolean" },
   keep = { "table" },
   max_entry_bytes = { "integer", min = 8192, max = 4 * 1024 * 1024 },
   announce = { "boolean" },
   redial = { "boolean" },
 }
-local KEEP_RULES = { time = { "seconds" }, entries = { "integer", min = 1 }, bytes = { "integer", min = 1 } }
+local KEEP_RULES = {
+  time = { "seconds" },
+  entries = { "integer", min = 1 },
+  bytes = { "integer", min = 1 },
+  confirmed_by = { "string|list" },
+}
 local EMIT_RULES = { holders = { "integer", min = 0, max = 1000 }, timeout = { "seconds" }, key = { "string" } }
 local VERIFY_RULES = { progress = { "function" } }
 local EVENTS = {
@@ -281,15 +287,40 @@ local function find_difference(log, given)
   end
 end
 
-local function check(name, given, level)
+-- The names of `keep.confirmed_by` as a list, or nil.
+local function confirmers_of(keep)
+  local names = keep and keep.confirmed_by
+  return type(names) == "string" and { names } or names
+end
+
+local function check_confirmers(names, node)
+  if #names == 0 then
+    return "'confirmed_by' needs the name of at least one node"
+  end
+  for _, name in ipairs(names) do
+    if name == "" or #name > 64 or name:find("%c") then
+      return ("'confirmed_by' takes names of nodes (1 to 64 bytes), not %q"):format(name)
+    elseif name == node.name then
+      return ("'confirmed_by' takes names of other nodes, and '%s' is this one"):format(name)
+    end
+  end
+end
+
+local function check(node, name, given, level)
   if type(name) ~= "string" or name == "" or #name > 255 or name:find("[%c/]") then
     error(("node:journal: a name is a string of 1 to 255 bytes without slashes and control characters, got %s"):format(
       type(name) == "string" and ("%q"):format(name) or type(name)), level + 1)
   end
   given = options.check("node:journal", given, RULES)
   local problem = given.keep and options.problems(given.keep, KEEP_RULES)
+  local confirmers = not problem and confirmers_of(given.keep)
+  if confirmers then
+    problem = check_confirmers(confirmers, node)
+  end
   if problem then
     error("node:journal: option 'keep': " .. problem, level + 1)
+  elseif given.fetch == false and given.authors then
+    error("node:journal: with fetch = false a journal takes no entries of others; leave out the option 'authors'", level + 1)
   end
   for _, author in ipairs(given.authors or {}) do
     if #author ~= 64 or author:find("%X") then
@@ -314,6 +345,8 @@ local function open_box(node, name, given)
       keep_ms = milliseconds(keep.time),
       keep_entries = keep.entries,
       keep_bytes = keep.bytes,
+      confirmers = confirmers_of(keep),
+      one_way = given.fetch == false,
     })
     if box or (err.code ~= "busy" and err.code ~= "again") then
       return box, err
@@ -335,7 +368,7 @@ end
 ---@return holt.Log|nil
 ---@return holt.Error?
 function M.open(node, name, given, addresses, level)
-  given = check(name, given, level + 1)
+  given = check(node, name, given, level + 1)
   local box, err = open_box(node, name, given)
   local log = node.journals_open[name]
   if log then

@@ -8,7 +8,9 @@
 ---Without a schema: how messages become bytes, if they have no codec of their own.
 ---@field codec? "json"|"msgpack"|"raw"|holt.CustomCodec Default "raw".
 ---@field authors? string[] Take only entries of these holders (`log.id`) and of this node. Default: of all.
----@field keep? { time?: number, entries?: integer, bytes?: integer } Drop the oldest entries beyond so many seconds, entries or bytes.
+---@field fetch? boolean `false`: send entries to other holders, and receive none. Default true.
+---Drop the oldest entries beyond so many seconds, entries or bytes. With `confirmed_by`, only those that these nodes have.
+---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[] }
 ---Bytes of the largest entry, with up to 5 KiB that it says of itself. At most 4 MiB. Give all holders the same value.
 ---@field max_entry_bytes? integer Default 1 MiB.
 ---@field announce? boolean Write an entry `EventPeer` that says where this node listens. Default true.
