@@ -313,7 +313,7 @@ static void run_a_second(void) {
 }
 
 static void settle(void) {
-  for (int wait = 0; wait < 60; wait++) {
+  for (int wait = 0; wait < 300; wait++) { /* a liar keeps throttled links full for minutes */
     run_a_second();
     if (wait >= 5 && are_alike()) break;
   }
