@@ -42,6 +42,7 @@ static const struct holt_node_ops node_ops = {.on_journal = on_journal};
 
 static uint64_t keep_entries, keep_ms;
 static uint32_t entry_bytes_max;
+static bool is_gateway; /* it only sends, and h0 confirms */
 static const uint8_t (*authors)[32];
 
 static void start(struct holder *holder, bool is_durable) {
@@ -63,6 +64,10 @@ static void start(struct holder *holder, bool is_durable) {
                                         .authors = authors,
                                         .author_count = authors != NULL,
                                         .entry_bytes_max = entry_bytes_max};
+  static const char centre[1][HOLT_NAME_MAX + 1] = {"h0"};
+  journal.is_one_way = is_gateway;
+  journal.confirmers = centre;
+  journal.confirmer_count = is_gateway;
   assert_int_equal(holt_journal_open(holt_node_journals(holder->node), &journal, &holder->journal, &err), 0);
 }
 
@@ -134,6 +139,7 @@ static int set_up(void **state) {
       .seed = 7, .delay_min_us = 100, .delay_max_us = 2000, .disk_min_us = 50, .disk_max_us = 800};
   room = holt_sim_new(&config);
   keep_entries = keep_ms = entry_bytes_max = 0;
+  is_gateway = false;
   return 0;
 }
 
@@ -398,6 +404,43 @@ static void neighbours_that_are_damaged_are_fetched_again(void **state) {
   assert_int_equal(wrong_of(&h[1]), 0);
   read_all(&h[1]);
   assert_int_equal(h[1].read, 100);
+}
+
+static void start_gateway(int entries) {
+  start(&h[0], true);
+  is_gateway = true;
+  start(&h[1], true);
+  meet(&h[1], &h[0]);
+  emit_now(&h[0], "of the centre");
+  for (int i = 0; i < entries; i++) emit_now(&h[1], "reading");
+  holt_sim_run(room, 3000);
+}
+
+static void a_gateway_gets_its_damaged_entries_back(void **state) {
+  (void)state;
+  start_gateway(30);
+  for (uint64_t record = 10; record < 13; record++)
+    assert_int_equal(rot_record(room, holt_sim_disk_of(room, "h1", "journal"), "shop/log", record, 333), 0);
+  assert_int_equal(wrong_of(&h[1]), 3);
+  holt_sim_run(room, 5000);
+  assert_int_equal(wrong_of(&h[1]), 0);
+  read_all(&h[1]);
+  assert_int_equal(h[1].read, 30);
+}
+
+static void a_gateway_keeps_what_a_full_centre_could_not_write(void **state) {
+  (void)state;
+  start_gateway(1);
+  struct holt_sim_disk *disk = holt_sim_disk_of(room, "h0", "journal");
+  holt_sim_disk_limit(disk, 1);
+  for (int i = 0; i < 80; i++) emit_now(&h[1], "reading");
+  holt_sim_run(room, 5000);
+  assert_int_equal(holt_journal_first(h[1].journal), 1);
+  holt_sim_disk_limit(disk, 0);
+  holt_sim_run(room, 5000);
+  assert_true(holt_journal_first(h[1].journal) > 64);
+  read_all(&h[0]);
+  assert_int_equal(h[0].read, 1 + 1 + 80);
 }
 
 /* More than are taken up at once; each for itself and side by side, each once. */
@@ -842,6 +885,8 @@ int main(void) {
       cmocka_unit_test_setup_teardown(neighbours_that_are_damaged_are_fetched_again, set_up, tear_down),
       cmocka_unit_test_setup_teardown(more_damage_than_is_taken_up_at_once_is_mended_in_turns, set_up,
                                       tear_down),
+      cmocka_unit_test_setup_teardown(a_gateway_gets_its_damaged_entries_back, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(a_gateway_keeps_what_a_full_centre_could_not_write, set_up, tear_down),
       cmocka_unit_test_setup_teardown(what_was_mended_can_be_sent_on, set_up, tear_down),
       cmocka_unit_test_setup_teardown(who_cannot_give_a_damaged_entry_yet_is_asked_again, set_up, tear_down),
       cmocka_unit_test_setup_teardown(damage_found_before_is_mended_by_the_next_start, set_up, tear_down),
