@@ -408,14 +408,18 @@ static void take_run(struct holt_journal *j, struct holt__station *station, stru
   holt_list_push(&j->inbox, &inbound->node);
 }
 
-static int take_have(struct holt_journal *j, struct holt__exchange *x, uint8_t flags,
-                     const struct holt_dag_message *message) {
-  bool is_begun = false;
+/* Any message serves as a greeting. */
+static void take_flags(struct holt__exchange *x, uint8_t flags) {
   enum holt_dag_interest interest = flags & SELECTS ? HOLT_DAG_KEPT : HOLT_DAG_ALL;
   x->interest = flags & ONE_WAY ? HOLT_DAG_NAMED : interest;
   holt_dag_link_set_interest(x->link, x->interest);
-  int rc = holt_dag_link_have(x->link, message, &is_begun);
   if (x->heard == HOLT__HEARD_NOTHING) x->heard = HOLT__HEARD_GREETING;
+}
+
+static int take_have(struct holt_journal *j, struct holt__exchange *x, uint8_t flags,
+                     const struct holt_dag_message *message) {
+  bool is_begun = false;
+  int rc = holt_dag_link_have(x->link, message, &is_begun);
   if (is_begun || (flags & WAITS)) {
     x->heard = HOLT__HEARD_TIPS;
     if (x->owes_end || (flags & ASKS)) x->owes_have = true;
@@ -437,6 +441,7 @@ void holt__exchange_message(struct holt_journal *j, struct holt__station *statio
     return;
   }
   int rc = x == NULL ? HOLT_EPROTOCOL : holt_dag_message_decode(body, &message);
+  if (rc == 0) take_flags(x, flags);
   if (rc == 0 && message.type == HOLT_DAG_HAVE) {
     rc = take_have(j, x, flags, &message);
   } else if (rc == 0 && message.type == HOLT_DAG_WANT) {

@@ -108,7 +108,7 @@ struct holt__exchange {
   bool owes_have, asks;          /* a full one; and asks for theirs */
   bool owes_horizons, owes_greeting;
   enum holt__heard heard;
-  enum holt_dag_interest interest; /* by the flags of its last HAVE */
+  enum holt_dag_interest interest; /* by the flags of its last message */
   bool owes_end;                   /* our last full HAVE had none */
   bool was_caught_up;              /* told once a connection */
 };
