@@ -59,6 +59,8 @@ local verb = {
     { "drain-timeout", value = "SECONDS", help = "how long a stop waits for jobs, handlers and peers (5)", kind = "seconds" },
     { "data", value = "FOLDER", help = "keep the cluster's log and snapshots here (in memory)" },
     { "http", value = "ADDRESS", help = "serve the dashboard, /metrics, /health, /ready and /status there; includes --trace" },
+    { "api", help = "serve the API for other languages at that address, too, under /v1" },
+    { "api-tokens", value = "FILE", help = "the same for the bearer tokens in this file, with their rules" },
     { "trace", help = "keep the latest steps of events, for holt why" },
     { "secret-file", value = "FILE", help = "the secret that all nodes of the cluster share (HOLT_SECRET)" },
     { "insecure", help = "may listen outside this machine without encryption" },

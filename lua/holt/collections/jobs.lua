@@ -413,6 +413,27 @@ function M.put_args(queue, method, item, opts, level, has_old_members)
   }
 end
 
+---Lease up to `count` jobs in one step, for a handle that has reserved before. After an error there are none.
+---@param queue holt.Queue
+---@param count integer
+---@param visibility number
+---@return holt.Job[]
+function M.reserve_many(queue, count, visibility)
+  local rules, asked, ops = queue.policy, core.now(), {}
+  local args = { ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(queue.node) or 0, rules.dead }
+  for i = 1, 5 * count, 5 do
+    ops[i], ops[i + 1], ops[i + 2], ops[i + 3], ops[i + 4] = 1, OP.reserve, false, false, args
+  end
+  local function shape(ok, done, bytes)
+    local list = {}
+    for i = 1, ok and count or 0 do
+      list[#list + 1] = done[i] and jobs.new(queue, bytes[i], asked, visibility) or nil
+    end
+    return list
+  end
+  return shape(core.command(queue.node, core.patience(queue.timeout), false, { queue[1] }, {}, ops))
+end
+
 ---Initialise the fields of a new handle that concern jobs.
 function M.begin(queue, given)
   queue.policy = policy(given, queue.name)

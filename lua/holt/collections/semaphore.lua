@@ -542,6 +542,33 @@ function M.acquire(node, what, name, limit, opts, level)
   end)
 end
 
+---Stop renewing a lock without releasing it: its holder is another program from now on.
+---@param lock holt.Lock
+---@return integer ticket For `change_ticket`.
+function M.hand_out(lock)
+  local lease = lock.hold.lease
+  if not lease.is_over then
+    finish(lease)
+    leave(lease.door)
+  end
+  return lease.ticket
+end
+
+---Renew a lock that any member has handed out, or without `ttl` release it. False: its lease has ended.
+---@param node holt.Node
+---@param name string
+---@param ticket integer
+---@param ttl? number
+---@return boolean|nil
+---@return holt.Error? err
+function M.change_ticket(node, name, ticket, ttl)
+  local door = enter(node, name)
+  local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
+  return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } }, function(done)
+    return done
+  end)
+end
+
 ---The names of the nodes that hold it, as this member knows them.
 ---@param node holt.Node
 ---@param name string

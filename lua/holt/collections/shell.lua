@@ -52,6 +52,8 @@ local function options_of(found)
   return given
 end
 
+M.options_of = options_of
+
 -- A handle of the script's own, else one for this request alone: it is closed behind it, and the script never gets it.
 local function handle_of(node, request, kind, options)
   local handle = registry.open_objects(node, kind, request.name)[1]

@@ -1,7 +1,7 @@
 --- The control socket: what a running node answers to this user's other programs.
 -- One JSON object a line: { "id": 1, "op": "eval", "code": "return 1+1" } gives { "id": 1, "ok": true, "value": [2] };
 -- a failure gives { "id": 1, "ok": false, "error": { "code": …, "message": … } }.
--- Operations: eval, status, emit, call, why, object, session, stop.
+-- Operations: eval, status, emit, call, why, object, session, stop; and those of holt.api.
 -- @module holt.control
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -149,7 +149,12 @@ end
 
 local function run(context, request, peer)
   local operation = operations[request.op]
-  if not operation then
+  local shared = not operation and require("holt.api").by_name[request.op]
+  if shared and not shared.feed then
+    local node = node_of(context, request, peer) or error(errors.new("not_found", "the script has made no node yet"), 0)
+    request.id, request.op, request.own = nil, nil, nil
+    return require("holt.api").run(node, shared, json.keep_lists(request))
+  elseif not operation then
     local near = type(request.op) == "string" and options.nearest(request.op, known_operations())
     error(errors.new("invalid", ("there is no op %q%s; there are: %s"):format(tostring(request.op),
       near and (", did you mean '" .. near .. "'?") or "", table.concat(known_operations(), ", "))), 0)

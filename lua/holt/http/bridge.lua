@@ -14,6 +14,7 @@ local BACKLOG_BYTES = 1024 * 1024
 local VALUES_MAX = 200 -- HOLT_CODEC_VALUES_MAX
 
 ---@class holt.Bridge
+---@field is_wanted? fun(subject: string): boolean Leaves out some of the events that its patterns cover.
 local Bridge = {}
 Bridge.__index = Bridge
 
@@ -52,7 +53,7 @@ local Client = {
 local function subscribe(self)
   for i = #self.stops + 1, #self.hear do
     self.stops[i] = observe.start(self.node, { name = self.hear[i], only = "events" }, function(event, ...)
-      if i == 1 or first_covering(self.hear, event.subject) == i then
+      if (i == 1 or first_covering(self.hear, event.subject) == i) and (not self.is_wanted or self.is_wanted(event.subject)) then
         offer(self, event, ...)
       end
     end)

@@ -36,6 +36,7 @@ local STATUSES = {
 ---@field since_request number When its latest request began to arrive.
 ---@field bytes string Read; those from `at` on are not parsed yet.
 ---@field at integer
+---@field watcher? holt.Task Of `watch_departure`.
 local Connection = {}
 Connection.__index = Connection
 
@@ -162,6 +163,23 @@ function Connection:protect(f, ...)
   return ok, result
 end
 
+---The status for an error, by its code.
+Connection.STATUSES = STATUSES
+
+---Call `f` when the client closes its end, until the returned task is canceled. What it sends meanwhile is kept for its next request.
+---@param f function
+---@return holt.Task
+function Connection:watch_departure(f)
+  self.watcher = core.go_quiet(function()
+    repeat
+      local bytes = self.stream:read()
+      self.bytes, self.at = self.bytes:sub(self.at) .. (bytes or ""), 1
+    until not bytes or #self.bytes > PIECE
+    f()
+  end)
+  return self.watcher
+end
+
 ---What a route returns, with a function, to take the connection over.
 Connection.TAKE_OVER = {}
 
@@ -264,6 +282,10 @@ local function answer(self, request, keeps_alive)
   self:enter("handling")
   local ok, status, head, body, length = xpcall(handle, traced, self, request, path)
   pieces.finish()
+  if self.watcher then -- a stream has one reader
+    self.watcher:join()
+    self.watcher = nil
+  end
   if not ok then
     status, head, body = encode(after_failure(self, status))
   end

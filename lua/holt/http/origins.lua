@@ -1,5 +1,7 @@
 --- Which sites' pages may use a WebSocket or read server-sent events. Browsers name the site in the header Origin. Pure.
 -- @module holt.http.origins
+local core = require("holt.core")
+
 local M = {}
 
 local DEFAULT_PORTS = { http = ":80", https = ":443" }
@@ -45,6 +47,14 @@ function M.cors_lines(headers, list)
   return (list and "Vary: Origin\r\n" or "")
     .. (allowed and ("Access-Control-Allow-Origin: %s\r\n"):format(allowed) or "")
     .. (allowed and allowed ~= "*" and "Access-Control-Allow-Credentials: true\r\n" or "")
+end
+
+---Whether a request names this machine, and has passed no proxy. A page of another site can give its own name the address 127.0.0.1.
+---@param headers table<string, string>
+---@return boolean
+function M.is_from_here(headers)
+  local host = (headers.host or "localhost"):lower():gsub(":%d+$", "")
+  return core.address_is_local(host .. ":1") and not headers["x-forwarded-for"] and not headers.forwarded
 end
 
 return M

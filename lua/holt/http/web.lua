@@ -25,6 +25,8 @@ local RULES = {
   insecure = { "boolean" },
   monitor = { "boolean" },
   dashboard = { "boolean" },
+  api = { "boolean" },
+  api_tokens = { "string" },
   token = { "string", is_hidden = true },
   origins = { "list" },
   max_connections = { "integer", min = 1, default = 1024 },
@@ -167,8 +169,9 @@ end
 -- The script's routes come first, but one with parameters does not hide /metrics and its like.
 local function answer(self, request, path, connection)
   local route, params = self.routes:find(request.method, path)
-  if not route or route.names[1] and self.reserved[path] then
-    route = self.built_in:find(request.method, path) or route
+  if not route or route.names[1] and (self.reserved[path] or self.settings.api and path:find("^/v1/")) then
+    local own, its_params = self.built_in:find(request.method, path)
+    route, params = own or route, own and its_params or params
   end
   if self.server.is_closed and connection.since_request > self.server.drained_at and not (route and self.reserved[path]) then
     return responses.refusal(503, "the server is closing", { ["Retry-After"] = "1" })
@@ -185,6 +188,9 @@ local function answer(self, request, path, connection)
   end
   if not route then
     return no_route(self, request, path)
+  end
+  if self.is_api[route.handler] then
+    return route.handler(request, connection)
   end
   return route.handler(request)
 end
@@ -214,7 +220,9 @@ local function settings_of(given)
   local token = secret.read("token", settings.token and { option = "token", text = settings.token } or { env = "HOLT_HTTP_TOKEN" })
   settings.token, settings.is_local = token ~= "" and token or nil, core.address_is_local(settings.listen)
   settings.monitor = settings.dashboard or settings.monitor or settings.monitor == nil and settings.is_local
+  settings.api = settings.api or settings.api == nil and settings.api_tokens ~= nil
   local lack = not settings.tls and "without TLS; give it keys (option 'tls', --keys)"
+    or settings.api and not settings.api_tokens and "and let all use the API; give it tokens (api_tokens, --api-tokens)"
     or settings.monitor and not settings.token and "and show the node's state to all; set a token (HOLT_HTTP_TOKEN)"
   if lack and not settings.is_local and not settings.insecure then
     local text = "HTTP at %s would be open to other machines %s, or allow that (insecure = true, --insecure)"
@@ -292,6 +300,7 @@ local ROUTES = scope.kind({
 ---@class holt.WebHooks
 ---@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node): boolean A handler raised; false: log it.
 ---@field monitor_routes fun(node: holt.Node, settings: holt.WebOptions): table<string, function>
+---@field api_routes fun(node: holt.Node, settings: holt.WebOptions): { method: string, path: string, handler: function }[]
 
 ---Raises like holt.node: wrong options at the caller's line, an address or keys that cannot be used as an error table.
 ---@param node holt.Node
@@ -305,15 +314,20 @@ function M.new(node, given, hooks)
   end
   servers[node] = servers[node] or {}
   local key_files, run = key_files_of(node, settings.tls), scope.current()
+  local api_routes = settings.api and hooks.api_routes(node, settings) or {}
   local server = inherit(node, settings, key_files, run)
     or assert(Server.new(node, settings, key_files, native("holt.http.wire", "node:http", 2)))
   servers[node][server], server.run, server.on_error = true, run, hooks.on_error
   local self = setmetatable({ node = node, server = server, settings = settings, key_files = key_files, address = server.address,
-    routes = router(), built_in = router(), reserved = {}, filters = {},
+    routes = router(), built_in = router(), reserved = {}, is_api = {}, filters = {},
     url = (key_files[1] and "https://" or "http://") .. server.address }, Web)
   for path, handler in pairs(settings.monitor and hooks.monitor_routes(node, settings) or {}) do
     self.built_in:add("GET", path, handler)
     self.reserved[path] = path ~= "/"
+  end
+  for _, route in ipairs(api_routes) do
+    self.built_in:add(route.method, route.path, route.handler)
+    self.is_api[route.handler] = true
   end
   scope.add(ROUTES, self, node)
   return self

@@ -6,6 +6,7 @@ local crypto = require("holt.crypto")
 local drain = require("holt.script.drain")
 local journals = require("holt.monitor.journals")
 local jsonable = require("holt.util.jsonable")
+local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
 local secret = require("holt.util.secret")
 
@@ -50,12 +51,6 @@ local function has_token(request, token)
   return given ~= nil and crypto.equal(crypto.sha256(secret.bare_token(given)), crypto.sha256(secret.bare_token(token)))
 end
 
--- A page of another site can give its own name the address 127.0.0.1, and a proxy makes everything look local.
-local function is_from_here(headers)
-  local host = (headers.host or "localhost"):lower():gsub(":%d+$", "")
-  return core.address_is_local(host .. ":1") and not headers["x-forwarded-for"] and not headers.forwarded
-end
-
 ---The handlers, by path.
 ---@param node holt.Node
 ---@param settings holt.WebOptions
@@ -65,7 +60,7 @@ function M.routes(node, settings)
   local function refusal(request)
     if settings.token and not has_token(request, settings.token) then
       return 401, "this needs the token of the node, as a bearer or as the password of any user", CHALLENGE
-    elseif not settings.token and not settings.insecure and not is_from_here(request.headers) then
+    elseif not settings.token and not settings.insecure and not origins.is_from_here(request.headers) then
       return 403, "without a token (HOLT_HTTP_TOKEN) this answers only under the name localhost or 127.0.0.1, and not through a proxy"
     end
   end

@@ -52,6 +52,8 @@ M.rules = {
   cluster = { "table" },
   secret = { "string", is_hidden = true },
   data = { "string" },
+  api = { "boolean" },
+  api_tokens = { "string" },
   http = { "string", example = 'http = ":8080"' },
   trace = { "boolean" },
   app_data = { "table" },

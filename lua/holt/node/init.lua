@@ -67,6 +67,9 @@ local WEB_HOOKS = {
   on_error = function(...)
     return M.report(...)
   end,
+  api_routes = function(...)
+    return require("holt.api.routes")(...)
+  end,
   monitor_routes = function(...)
     return require("holt.monitor").routes(...)
   end,
@@ -151,10 +154,12 @@ local function start_monitor(node, settings)
   if settings.trace then
     require("holt.monitor.inspect").start(node)
   end
-  if settings.http then
+  if not settings.http and (settings.api or settings.api_tokens) then
+    error(errors.new("invalid", "the API needs an address: add --http :8080, or the option http"), 0)
+  elseif settings.http then
     local is_outside = not core.address_is_local(settings.http) -- on this machine, `insecure` is about the links alone
     local has_tls = is_outside and settings.keys ~= nil
-    local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls,
+    local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls, api = settings.api, api_tokens = settings.api_tokens,
       insecure = is_outside and not has_tls and settings.insecure })
     core.log("info", ("%s: dashboard at %s/dashboard"):format(node.name, web.url))
   end

@@ -69,6 +69,8 @@ function Response:close() end
 ---@field insecure? boolean May listen outside this machine without TLS, and show the node's state without a token.
 ---@field monitor? boolean Serve /metrics, /health, /ready and /status. Default: true on this machine, false outside.
 ---@field dashboard? boolean Serve those, and /dashboard, which shows the contents of shared objects.
+---@field api? boolean Serve the API for other languages under /v1.
+---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field token? string What /metrics, /status and /dashboard ask for. Default: `HOLT_HTTP_TOKEN`.
 ---@field origins? string[] Other sites whose pages may use WebSockets and server-sent events, such as "https://example.org"; "*": all.
 ---@field max_connections? integer Open connections. Default 1024.

@@ -69,6 +69,8 @@
 ---@field secret? string
 ---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/collections.md.
 ---@field http? string Serve the dashboard, /metrics, /health, /ready and /status at this address. Includes `trace`.
+---@field api? boolean Serve the API for other languages at the address `http`, under /v1.
+---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field trace? boolean Keep the latest 32,768 steps of events (4 MB), for `holt why`.
 ---@field data? string Folder for what has to survive the process: the cluster's state, journals. Default: all is in memory.
 ---@field app_data? table Yours: `node.app_data`.

@@ -1,0 +1,59 @@
+--- The table of operations that a node offers to other programs. The HTTP API, its OpenAPI document and the control socket read it.
+-- @module holt.api
+local calls = require("holt.api.call")
+local once = require("holt.api.once")
+local schema = require("holt.api.schema")
+
+local M = {}
+
+---@class holt.api.Operation
+---@field name string The `op` at the control socket, and the operationId.
+---@field route string Method and path.
+---@field summary string
+---@field right string What a token needs for the request's `name` or `subject`.
+---@field prefix? string Stands in front of that name in rules.
+---@field request holt.api.Schema All its fields, wherever HTTP has them.
+---@field answer holt.api.Schema Of a stream: each event.
+---@field is_atomic? boolean It writes the record of a repeatable request itself, by `once.commit`.
+---@field has_etag? boolean
+---@field run fun(call: holt.api.Call, request: table): table Raises error tables. Of a stream: the checks before it begins.
+---@field feed? fun(call: holt.api.Call, request: table, stream: holt.EventStream)
+
+---@type holt.api.Operation[]
+M.list = {}
+
+---@type table<string, holt.api.Operation>
+M.by_name = {}
+
+for _, group in ipairs({ (require("holt.api.operations.bus")), (require("holt.api.operations.maps")),
+  (require("holt.api.operations.jobs")), (require("holt.api.operations.locks")), (require("holt.api.operations.journals")) }) do
+  for _, operation in ipairs(group) do
+    M.list[#M.list + 1], M.by_name[operation.name] = operation, operation
+  end
+end
+
+---Check a request and the caller's right, and run the operation. Raises error tables.
+---@param node holt.Node
+---@param operation holt.api.Operation
+---@param request table
+---@param caller? holt.api.Caller
+---@return table answer
+function M.run(node, operation, request, caller)
+  local problem = schema.problem(request, operation.request)
+  if problem then
+    calls.fail("invalid", "%s", problem)
+  end
+  local name = request.subject or (operation.prefix or "") .. request.name
+  if request.subject and name:find("^_holt%.") or request.name and (name:find("^holt%.") or request.name:find("^lock:")) then
+    calls.fail("denied", "'%s' is one of holt's own names", name)
+  elseif caller and caller.may and not caller.may(operation.right, name) then
+    calls.fail("denied", "this token lacks the right '%s %s'", operation.right, name)
+  end
+  local call <close> = calls.new(node, caller)
+  if call.caller.key then
+    return once.run(call, operation, request)
+  end
+  return operation.run(call, request)
+end
+
+return M

@@ -1,0 +1,94 @@
+--- The operations on events and calls.
+-- @module holt.api.operations.bus
+local bridge = require("holt.http.bridge")
+local calls = require("holt.api.call")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local json = require("holt.json")
+local jsonable = require("holt.util.jsonable")
+local schema = require("holt.api.schema")
+
+local fail = calls.fail
+local VALUES_MAX = 200 -- HOLT_CODEC_VALUES_MAX
+local SUBJECT = schema.text("Words with dots between them, such as order.new.", 255)
+
+---@param subject string
+---@param is_pattern boolean
+local function check_subject(subject, is_pattern)
+  local problem = core.subject_problem(subject, is_pattern)
+  if problem then
+    fail("invalid", "%s", problem)
+  end
+end
+
+---What the codec of a subject raises is the caller's mistake.
+---@param ok boolean
+---@param ... any
+---@return any ...
+local function encoded(ok, ...)
+  if ok then
+    return ...
+  elseif type(...) == "string" then
+    fail("codec", "%s", ((...):gsub("^[^\n]-%.lua:%d+: ", "")))
+  end
+  error((...), 0)
+end
+
+---@type holt.api.Operation[]
+return {
+  {
+    name = "event_emit", route = "POST /v1/events/{subject}", right = "emit",
+    summary = "Emit an event. The handlers of the node that takes the request hear it too.",
+    request = schema.object({ subject = SUBJECT, values = schema.list("The arguments of the event.", {}, 0, VALUES_MAX) }, "subject"),
+    answer = schema.object({}),
+    run = function(call, request)
+      check_subject(request.subject, false)
+      local values = request.values or {}
+      local count = #values
+      for i = 1, count do
+        if values[i] == json.null then
+          values[i] = nil
+        end
+      end
+      local ok, err = encoded(pcall(core.node_import, call.node, request.subject, table.unpack(values, 1, count)))
+      if not ok and err.code ~= "stalled" then -- a stalled peer is told by a gap
+        error(err, 0)
+      end
+      return {}
+    end,
+  },
+  {
+    name = "event_subscribe", route = "GET /v1/events/{subject}", right = "hear",
+    summary = "Follow events from now on, as server-sent events. A slow client gets a `gap` with the number that it missed.",
+    request = schema.object({ subject = schema.text("A pattern: * is one word, > one or more at the end.", 255) }, "subject"),
+    answer = schema.object({ subject = SUBJECT, origin = schema.text("The node that emitted it."),
+      values = schema.list("Its arguments.", {}), gap = schema.integer("In place of the other fields: so many events were left out.") }),
+    run = function(_, request)
+      check_subject(request.subject, true)
+      return {}
+    end,
+    feed = function(call, request, stream)
+      local may, events = call.caller.may, assert(bridge(call.node, { hear = request.subject }))
+      function events.is_wanted(subject)
+        return not subject:find("^_holt%.") and (not may or may("hear", subject))
+      end
+      events:feed(stream, function() stream:send({}, { event = "ready" }) end)
+    end,
+  },
+  {
+    name = "call_send", route = "POST /v1/calls/{subject}", right = "call",
+    summary = "Call the nearest node that serves a subject.",
+    request = schema.object({ subject = SUBJECT, value = { description = "What its handler gets." },
+      timeout = schema.seconds("Seconds. Default: the node's request_timeout.", 0.001, 20) }, "subject"),
+    answer = schema.object({ values = schema.list("What the handler returns.", {}) }, "values"),
+    run = function(call, request)
+      check_subject(request.subject, false)
+      local node = call.node
+      local results = table.pack(encoded(pcall(node.call, node, request.subject, request.value, { timeout = request.timeout })))
+      if results[1] == nil and errors.is(results[2]) then
+        error(results[2], 0)
+      end
+      return { values = jsonable.list(results.n, table.unpack(results, 1, results.n)) }
+    end,
+  },
+}

@@ -1,0 +1,68 @@
+--- The operations on the journals that the script has opened.
+-- @module holt.api.operations.journals
+local calls = require("holt.api.call")
+local errors = require("holt.errors")
+local json = require("holt.json")
+local jsonable = require("holt.util.jsonable")
+local schema = require("holt.api.schema")
+
+local fail, must = calls.fail, calls.must
+local PAGE_BYTES = 1 << 20 -- the entry that passes it is the last of an answer
+
+local NAME, KEY = schema.text("The name of the journal.", 255), schema.text("What the entry is about.", 255)
+local TYPE = schema.text("The name of the event; with a schema, of its message.", 255)
+local HASH = schema.text("Names the entry at every holder.")
+local PAYLOAD = { description = "A value that fits the journal's schema or codec." }
+
+---@param call holt.api.Call
+---@param name string
+---@return any log
+local function open(call, name)
+  local node = call.node --[[@as table]]
+  return node.journals_open[name] or fail("not_found", "the script of node '%s' has not opened a journal '%s'", node.name, name)
+end
+
+---@type holt.api.Operation[]
+return {
+  {
+    name = "journal_append", route = "POST /v1/journals/{name}/entries", right = "share",
+    summary = "Append an entry. The answer comes once it is on the disk.",
+    request = schema.object({ name = NAME, type = TYPE, payload = PAYLOAD, key = KEY,
+      holders = schema.integer("Also wait until so many other holders have it.", 0, 1000) }, "name", "type", "payload"),
+    answer = schema.object({ hash = HASH }, "hash"),
+    run = function(call, request)
+      local log = open(call, request.name)
+      local ok, hash, err = pcall(log.emit, log, request.type, request.payload, { key = request.key, holders = request.holders })
+      if not ok then
+        error(type(hash) == "string" and errors.new("invalid", (hash:gsub("^[^\n]-%.lua:%d+: ", ""))) or hash, 0)
+      end
+      return { hash = must(hash, err) }
+    end,
+  },
+  {
+    name = "journal_read", route = "GET /v1/journals/{name}/entries", right = "share",
+    summary = "Read entries in the order of this holder. Other holders have other positions.",
+    request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin behind this position. Default: at the start.", 1),
+      limit = schema.integer("At most so many. Default 100.", 1, 1000) }, "name"),
+    answer = schema.object({
+      entries = schema.list("", schema.object({ position = schema.integer(""), hash = HASH, type = TYPE, payload = PAYLOAD, key = KEY,
+        node = schema.text("Its writer."), time = { type = "number", description = "Seconds since 1970, by the writer's clock." },
+      }, "position", "hash", "type", "node", "time")),
+      has_more = { type = "boolean", description = "Ask again, with the last position as `after`." },
+    }, "entries", "has_more"),
+    run = function(call, request)
+      local answer, bytes = { entries = json.array({}), has_more = false }, 0
+      for entry in must(open(call, request.name):read({ from = request.after or "start", key = request.key })) do
+        answer.has_more = #answer.entries == (request.limit or 100) or bytes > PAGE_BYTES
+        if answer.has_more then
+          break
+        elseif entry.position ~= request.after then
+          local told = jsonable.value({ position = entry.position, hash = entry.hash, type = entry.name, payload = entry.payload,
+            key = entry.key, node = entry.node, time = entry.time })
+          answer.entries[#answer.entries + 1], bytes = told, bytes + #must(json.encode(told))
+        end
+      end
+      return answer
+    end,
+  },
+}

@@ -1,0 +1,222 @@
+--- The operations as routes under /v1: who may ask, how a request becomes fields, and how an error becomes a status.
+--
+-- - Without tokens only programs of this machine may ask: no page of a browser, and nothing behind a proxy.
+-- - A client leaves during a long poll, or the script drains: the wait ends, and takes nothing.
+-- @module holt.api.routes
+local Connection = require("holt.http.connection")
+local api = require("holt.api")
+local calls = require("holt.api.call")
+local crypto = require("holt.crypto")
+local errors = require("holt.errors")
+local events = require("holt.http.events")
+local origins = require("holt.http.origins")
+local places = require("holt.api.places")
+local schema = require("holt.api.schema")
+local scope = require("holt.script.scope")
+local show = require("holt.util.show")
+local tokens = require("holt.api.tokens")
+local wide = require("holt.util.wide")
+
+local KEY_MAX = 255
+local STATUSES = setmetatable({ codec = 400, unsupported = 501, wrong_kind = 409, option_conflict = 409, compacted = 410 },
+  { __index = Connection.STATUSES })
+
+---@class holt.api.Door What the routes of one server share.
+---@field node holt.Node
+---@field settings table
+---@field find_token? fun(secret: string): holt.api.Token|nil
+---@field waits table<function, true> Each ends a long poll.
+---@field is_draining? boolean
+
+local DOOR = scope.kind({
+  name = "route",
+  drain = function(door)
+    door.is_draining = true
+    for leave in pairs(door.waits) do
+      leave()
+    end
+  end,
+})
+
+---@param status integer
+---@param code string
+---@param text string
+local function refuse(status, code, text)
+  error(errors.new(code, text, { http_status = status }), 0)
+end
+
+---@param door holt.api.Door
+---@param headers table<string, string>
+---@return holt.api.Token|nil
+---@return string? secret
+local function admit(door, headers)
+  if door.find_token then
+    local secret = (headers.authorization or ""):match("^[Bb][Ee][Aa][Rr][Ee][Rr] +(%S+)$")
+    local text = secret and "this token is not in the node's file of tokens" or "send the header Authorization: Bearer TOKEN"
+    return secret and door.find_token(secret) or refuse(401, "permission", text), secret
+  elseif headers.origin or headers["sec-fetch-site"] == "cross-site" or not (door.settings.insecure or origins.is_from_here(headers)) then
+    refuse(403, "denied", "without tokens (api_tokens) the API answers only programs of this machine: no web page, and no proxy")
+  end
+end
+
+---@param request any
+---@return table
+local function read_body(request)
+  if request.body == "" then
+    return {}
+  end
+  local lossy = wide.problem(request.body)
+  local body = lossy and error(lossy, 0) or request:json()
+  if type(body) ~= "table" or not request.body:find("^[%s\xEF\xBB\xBF]*{") then
+    refuse(400, "invalid", "the body is a JSON object, in UTF-8")
+  end
+  return body
+end
+
+---@param operation holt.api.Operation
+---@param fields table<string, string> Their places.
+---@param request any
+---@return table
+local function read_fields(operation, fields, request)
+  local found, properties = read_body(request), operation.request.properties or {}
+  for name in pairs(found) do
+    if fields[name] and fields[name] ~= "body" then
+      refuse(400, "invalid", ("'%s' belongs in the %s, not in the body"):format(name, fields[name]))
+    end
+  end
+  for name, text in pairs(request.query) do
+    if fields[name] and fields[name] ~= "query" then
+      refuse(400, "invalid", ("'%s' belongs in the %s, not in the query"):format(name, fields[name]))
+    end
+    found[name] = schema.from_text(text, properties[name])
+  end
+  for name, header in pairs(places.HEADERS) do
+    local text = fields[name] and request.headers[header:lower()]
+    found[name] = text and schema.from_text(text, properties[name]) or found[name]
+  end
+  for name, text in pairs(request.params) do
+    found[name] = text
+  end
+  return found
+end
+
+---@param door holt.api.Door
+---@param request any
+---@param connection holt.HttpConnection
+---@return holt.api.Caller
+local function caller_of(door, request, connection)
+  local token, secret = admit(door, request.headers)
+  local caller = { wait_max = door.settings.handler_timeout * 2 / 3 }
+  if token then
+    function caller.may(right, name) -- asked anew for each event of a stream, so that a revoked token hears no more
+      local present = door.find_token and door.find_token(secret or "")
+      return present ~= nil and tokens.allows(present, right, name)
+    end
+  end
+  function caller.watch(leave)
+    local watcher = connection:watch_departure(leave)
+    door.waits[leave] = true
+    if door.is_draining then
+      leave()
+    end
+    return setmetatable({}, { __close = function()
+      door.waits[leave] = nil
+      watcher:cancel()
+    end })
+  end
+  local key = request.method ~= "GET" and request.method ~= "HEAD" and request.headers["idempotency-key"]
+  if key and (key == "" or #key > KEY_MAX) then
+    refuse(400, "invalid", ("an Idempotency-Key has 1 to %d characters"):format(KEY_MAX))
+  elseif key then
+    local headers = request.headers
+    caller.key = crypto.sha256((token and token.name or "") .. "\0" .. key):sub(1, 16)
+    caller.fingerprint = crypto.sha256(table.concat({ request.method, request.target, headers["if-match"] or "",
+      headers["if-none-match"] or "", request.body }, "\n")):sub(1, 8)
+  end
+  return caller
+end
+
+---@param err holt.Error|table
+---@return table
+local function error_body(err)
+  return { error = show.utf8(err.message), code = err.code }
+end
+
+---The route's answer for a stream that has passed its checks. An error after that is its last event.
+---@param door holt.api.Door
+---@param operation holt.api.Operation
+---@param fields table
+---@param caller holt.api.Caller
+---@return function
+local function stream_of(door, operation, fields, caller)
+  return events(function(stream)
+    local call <close> = calls.new(door.node, caller)
+    local guarded = { send = function(_, ...)
+      if caller.may and not caller.may(operation.right, fields.subject or fields.name) then
+        calls.fail("denied", "this token has lost its right")
+      end
+      return stream:send(...)
+    end }
+    local ok, err = pcall(operation.feed, call, fields, guarded) ---@type boolean, any
+    if not ok and errors.is(err) and err.code ~= "canceled" then
+      stream:send(error_body(err), { event = "error" })
+    elseif not ok then
+      error(err, 0)
+    end
+  end, door.settings.origins)
+end
+
+---@param door holt.api.Door
+---@param operation holt.api.Operation
+---@param fields table<string, string> Their places.
+---@param request any
+---@param connection holt.HttpConnection
+---@return any ...
+local function answer(door, operation, fields, request, connection)
+  local caller = caller_of(door, request, connection)
+  local given = read_fields(operation, fields, request)
+  local result = api.run(door.node, operation, given, caller)
+  if operation.feed then
+    return stream_of(door, operation, given, caller)(request)
+  end
+  return 200, result, operation.has_etag and result.revision and { ETag = ('"%d"'):format(result.revision) } or nil
+end
+
+---@param ok boolean
+---@param ... any
+---@return any ...
+local function conclude(ok, ...)
+  if ok then
+    return ...
+  end
+  local err = ...
+  local status = errors.is(err) and (err.http_status or STATUSES[err.code]) or error(err, 0)
+  return status, error_body(err), status == 401 and { ["WWW-Authenticate"] = 'Bearer realm="holt"' } or nil
+end
+
+local document
+
+---Raises an error table if the tokens cannot be read.
+---@param node holt.Node
+---@param settings table Those of the server.
+---@return { method: string, path: string, handler: function }[]
+return function(node, settings)
+  local door = { node = node, settings = settings, waits = {} }
+  if settings.api_tokens then
+    local find, problem = tokens.open(settings.api_tokens)
+    door.find_token = find or calls.fail("invalid", "%s", problem)
+  end
+  local routes = { { method = "GET", path = "/v1/openapi.json", handler = function()
+    document = document or require("holt.api.openapi")()
+    return 200, document, { ["Content-Type"] = "application/json" }
+  end } }
+  for _, operation in ipairs(api.list) do
+    local method, path, fields = places.of(operation)
+    path = path:gsub("{key}$", "*key"):gsub("{(%a+)}", ":%1")
+    routes[#routes + 1] = { method = method, path = path, handler = function(request, connection)
+      return conclude(pcall(answer, door, operation, fields, request, connection))
+    end }
+  end
+  scope.add(DOOR, door, node)
+  return routes
+end
