@@ -56,6 +56,7 @@ WORDS["docs/run/security.md"] = {
 }
 
 -- These pages start their own nodes. Where a page is not in WORDS, its blocks run at the node n1.
+WORDS["docs/use/api.md"] = {}
 WORDS["docs/use/journal.md"] = {}
 
 -- Ctrl-C in the terminal of the nth program.
