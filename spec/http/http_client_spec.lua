@@ -89,10 +89,12 @@ describe("holt.http.request", function()
 
   for name, make in pairs({ ["HTTP/1.1"] = "require('https').createServer", ["HTTP/2"] = "require('http2').createSecureServer" }) do
     it(("sends a POST over a new connection when the server has closed the kept one: %s with TLS"):format(name), function()
-      local url, pem, server = node_server(make .. [[(keys, (request, response) => response.end("taken", () => setTimeout(() => {
-        request.stream ? session.close() : socket.end();
-        setTimeout(() => console.log("closed"), 50);
-      }, 50))).on("secureConnection", s => globalThis.socket = s).on("session", s => globalThis.session = s)]])
+      -- It reads the body first. Node resets a stream that it has answered earlier, which libcurl 7.88 takes for an error.
+      local url, pem, server = node_server(make .. [[(keys, (request, response) => request.resume().on("end", () =>
+        response.end("taken", () => setTimeout(() => {
+          request.stream ? session.close() : socket.end();
+          setTimeout(() => console.log("closed"), 50);
+        }, 50)))).on("secureConnection", s => globalThis.socket = s).on("session", s => globalThis.session = s)]])
       for _, body in ipairs({ "a", "b", ("c"):gmatch(".") }) do
         assert.equal("taken", assert(request(url, { body = body, authority = pem })).body)
         assert.equal("closed", server.stdout:read_line())
