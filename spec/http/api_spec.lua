@@ -161,6 +161,17 @@ describe("the HTTP API", function()
       assert.matches('"attempts":1.*the script\'s page$', (stays:read_all(20)))
     end)
 
+    it("gives back the job of a client that leaves while it is being reserved", function()
+      ok("a", "POST", "/queues/hasty/jobs", { jobs = { { body = 1 } } })
+      for _, member in ipairs { "a", "b", "c" } do
+        nodes[member]:delay(0.05)
+        send(member, "POST /v1/queues/hasty/reserve", nil, '{"wait":20,"visibility":600}'):close()
+        holt.sleep(0.02) -- whether or not its reserve is under way by then
+        nodes[member]:delay(0)
+      end
+      assert.equal(1, assert(ok("a", "POST", "/queues/hasty/reserve", { wait = 10 }).jobs[1], "the job is still leased").attempts)
+    end)
+
     it("does a repeated request once, at any member", function()
       local function twice(path, body, method)
         local key = holt.uuid.v4()
@@ -203,7 +214,7 @@ describe("the HTTP API", function()
       for i = 1, 3 do
         hashes[i] = ok("a", "POST", "/journals/audit/entries", { type = "Paid", payload = { n = i }, key = "o1", holders = 2 }).hash
       end
-      local page = ok("b", "GET", "/journals/audit/entries?key=o1&limit=2")
+      local page = ok("b", "GET", "/journals/audit/entries?after=0&limit=2")
       local rest = ok("b", "GET", "/journals/audit/entries?key=o1&after=" .. page.entries[2].position)
       assert.same({ true, false, { n = 3 } }, { page.has_more, rest.has_more, rest.entries[1].payload })
       assert.same(hashes, { page.entries[1].hash, page.entries[2].hash, rest.entries[1].hash })
@@ -220,6 +231,7 @@ describe("the HTTP API", function()
       assert.same({ subject = "readings.hall", origin = "b", values = { "hall" } }, (next_event(events)))
       nodes:wait_for("heard[2] == 'hall'")
       refused(403, "lacks the right 'write conf'", "a", "PUT", "/maps/conf/entries/x", { value = 1 }, { Authorization = bearer })
+      refused(403, "lacks the right 'lock conf'", "a", "POST", "/locks/conf/acquire", nil, { Authorization = bearer })
       refused(404, "has no key", "a", "GET", "/maps/conf/entries/x", nil, { Authorization = bearer })
       refused(401, "not in the node's file", "a", "GET", "/maps/conf/entries/x", nil, { Authorization = "Bearer guess" })
       refused(403, "holt's own", "a", "PUT", "/maps/holt.requests/entries/x", { value = 1 })
@@ -243,6 +255,8 @@ describe("the HTTP API", function()
       end
       refused(400, "'limit' must be at most 1000", "a", "GET", "/maps/fresh/entries?limit=5000")
       refused(400, "raw", "a", "PUT", "/maps/bytes/entries/k", { value = { 1 } })
+      refused(400, "not UTF-8", "a", "PUT", "/maps/fresh/entries/%FF", { value = 1 })
+      refused(409, "is a map, not a queue", "a", "POST", "/queues/bytes/jobs", { jobs = { { body = 1 } } }) -- opened, and still empty
       refused(409, "is a queue, not a map", "a", "PUT", "/maps/mail/entries/k", { value = 1 })
       assert.equal(before, nodes.a:eval("assert(node:barrier()) return #node:objects()"))
     end)

@@ -81,6 +81,11 @@ function Call:open(kind, name)
   if own then
     return own
   end
+  for other in pairs(object.KINDS) do -- an object exists only from its first write on
+    if registry.open_objects(node, other, name)[1] then
+      fail("wrong_kind", "'%s' is %s, not %s", name, object.a(other), object.a(kind))
+    end
+  end
   local handles = shared[node] or {}
   shared[node] = handles
   local about = not handles[id] and (look_up(node, name) or must(node:barrier()) and look_up(node, name))
@@ -123,7 +128,8 @@ function Call:wait(seconds, f)
   return result
 end
 
-function Call:__close()
+---@param self holt.api.Call
+local function release(self)
   for _, one in ipairs(self.used) do
     one.users = one.users - 1
     if one.users == 0 then
@@ -131,6 +137,16 @@ function Call:__close()
       one.handle:close()
     end
   end
+end
+
+function Call:__close()
+  if not (self.has_left and self.used[1]) then
+    return release(self)
+  end
+  core.go_quiet(function() -- a canceled reserve needs its handle to give the job back
+    core.sleep(2 * self.used[1].handle.timeout)
+    release(self)
+  end)
 end
 
 ---@param node holt.Node

@@ -11,7 +11,6 @@ local M = {}
 ---@field route string Method and path.
 ---@field summary string
 ---@field right string What a token needs for the request's `name` or `subject`.
----@field prefix? string Stands in front of that name in rules.
 ---@field request holt.api.Schema All its fields, wherever HTTP has them.
 ---@field answer holt.api.Schema Of a stream: each event.
 ---@field is_atomic? boolean It writes the record of a repeatable request itself, by `once.commit`.
@@ -43,8 +42,8 @@ function M.run(node, operation, request, caller)
   if problem then
     calls.fail("invalid", "%s", problem)
   end
-  local name = request.subject or (operation.prefix or "") .. request.name
-  if request.subject and name:find("^_holt%.") or request.name and (name:find("^holt%.") or request.name:find("^lock:")) then
+  local name = request.subject or request.name
+  if request.subject and name:find("^_holt%.") or request.name and (name:find("^holt%.") or name:find("^lock:")) then
     calls.fail("denied", "'%s' is one of holt's own names", name)
   elseif caller and caller.may and not caller.may(operation.right, name) then
     calls.fail("denied", "this token lacks the right '%s %s'", operation.right, name)

@@ -47,7 +47,8 @@ local function recall(call)
   if not must(revision, bytes) then
     fail("again", "an earlier request with this Idempotency-Key has just failed; send this one again")
   elseif bytes:sub(1, #fingerprint) ~= fingerprint then
-    error(errors.new("invalid", "this Idempotency-Key belongs to another request; take a new key for each", { http_status = 422 }), 0)
+    local text = "this Idempotency-Key belongs to another request; a repeat must have the same URL and the same bytes in its body"
+    error(errors.new("invalid", text, { http_status = 422 }), 0)
   end
   local outcome = json.keep_lists(must(json.decode(bytes:sub(#fingerprint + 1))))
   if outcome.error then

@@ -129,7 +129,7 @@ function M.problem(value, schema, place)
   elseif kind == "string" then
     problem = range_problem(#value, schema.minLength, schema.maxLength)
     return problem and ("'%s' must have %s bytes"):format(place, problem)
-      or value:find("\0", 1, true) and ("'%s' has a zero byte"):format(place) or nil
+      or (value:find("\0", 1, true) or not utf8.len(value)) and ("'%s' has a zero byte, or is not UTF-8"):format(place) or nil
   elseif kind == "integer" or kind == "number" then
     problem = range_problem(value, schema.minimum, schema.maximum)
     return problem and ("'%s' must be %s"):format(place, problem)

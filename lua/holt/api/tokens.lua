@@ -11,7 +11,7 @@ local M = {}
 
 local INTERVAL = 1 -- seconds
 local TOKEN_MIN = 16 -- characters
-local RIGHTS = { emit = true, hear = true, call = true, read = true, write = true, share = true }
+local RIGHTS = { emit = true, hear = true, call = true, read = true, write = true, lock = true, share = true }
 
 ---@class holt.api.Token
 ---@field name string
@@ -25,9 +25,9 @@ local function read_rules(token, text)
   for rule in text:gmatch("[^;%s][^;]*") do
     local word, right, pattern = rule:match("^(%S+)%s+(%S+)%s+(%S+)%s*$")
     if word ~= "allow" and word ~= "deny" or not RIGHTS[right] then
-      return "a rule is allow or deny, then emit, hear, call, read, write or share, then a pattern; ; stands between two rules"
+      return "a rule is allow or deny, then emit, hear, call, read, write, lock or share, then a pattern; ; stands between two rules"
     elseif core.subject_problem(pattern, true) then
-      return "a pattern has words with dots between them; * is one word, and > the rest"
+      return "a pattern has words with dots between them; * and > are words of their own, for one word and for the rest"
     end
     table.insert(token.rules, { is_allowed = word == "allow", right = right, pattern = pattern })
     token.has_allow = token.has_allow or word == "allow"

@@ -16,7 +16,8 @@ local Request = {}
 function Request:json()
   local value, err = json.decode(self.body)
   if err then
-    refuse(400, self.body == "" and "the body is empty; send JSON" or "the body is not JSON: " .. err.message:gsub("^json: ", ""))
+    local why = err.message:gsub("^json: ", ""):gsub("^lua/holt/%S+ ", "")
+    refuse(400, self.body == "" and "the body is empty; send JSON" or "the body is not JSON: " .. why)
   elseif not utf8.len(self.body) and not self.body:find("^[\xFE\xFF]") then
     refuse(400, "the body is not in UTF-8, which JSON must be")
   end

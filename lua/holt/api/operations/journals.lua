@@ -42,7 +42,7 @@ return {
   {
     name = "journal_read", route = "GET /v1/journals/{name}/entries", right = "share",
     summary = "Read entries in the order of this holder. Other holders have other positions.",
-    request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin behind this position. Default: at the start.", 1),
+    request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin behind this position. Default 0.", 0),
       limit = schema.integer("At most so many. Default 100.", 1, 1000) }, "name"),
     answer = schema.object({
       entries = schema.list("", schema.object({ position = schema.integer(""), hash = HASH, type = TYPE, payload = PAYLOAD, key = KEY,
@@ -52,11 +52,12 @@ return {
     }, "entries", "has_more"),
     run = function(call, request)
       local answer, bytes = { entries = json.array({}), has_more = false }, 0
-      for entry in must(open(call, request.name):read({ from = request.after or "start", key = request.key })) do
-        answer.has_more = #answer.entries == (request.limit or 100) or bytes > PAGE_BYTES
+      for entry in must(open(call, request.name):read({ from = (request.after or 0) > 0 and request.after or "start", key = request.key })) do
+        local is_wanted = entry.position ~= request.after and entry.name ~= "EventPeer" -- that is holt's own
+        answer.has_more = is_wanted and (#answer.entries == (request.limit or 100) or bytes > PAGE_BYTES)
         if answer.has_more then
           break
-        elseif entry.position ~= request.after then
+        elseif is_wanted then
           local told = jsonable.value({ position = entry.position, hash = entry.hash, type = entry.name, payload = entry.payload,
             key = entry.key, node = entry.node, time = entry.time })
           answer.entries[#answer.entries + 1], bytes = told, bytes + #must(json.encode(told))

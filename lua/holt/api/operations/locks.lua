@@ -29,7 +29,7 @@ end
 ---@type holt.api.Operation[]
 return {
   {
-    name = "lock_acquire", route = "POST /v1/locks/{name}/acquire", right = "write", prefix = "lock:",
+    name = "lock_acquire", route = "POST /v1/locks/{name}/acquire", right = "lock",
     summary = "Take a lock. If it stays held, the status is 409.",
     request = schema.object({ name = NAME, ttl = SECONDS, wait = schema.seconds("Seconds to wait in line. Default 0.", 0, 20) }, "name"),
     answer = schema.object({ lease = LEASE, fence = schema.integer("Rises with each holder: give it to every write.") }, "lease", "fence"),
@@ -50,7 +50,7 @@ return {
     end,
   },
   {
-    name = "lock_extend", route = "POST /v1/locks/{name}/extend", right = "write", prefix = "lock:",
+    name = "lock_extend", route = "POST /v1/locks/{name}/extend", right = "lock",
     summary = "Set a new end for a lock.",
     request = schema.object({ name = NAME, lease = LEASE, ttl = SECONDS }, "name", "lease"),
     answer = schema.object({}),
@@ -59,7 +59,7 @@ return {
     end,
   },
   {
-    name = "lock_release", route = "POST /v1/locks/{name}/release", right = "write", prefix = "lock:",
+    name = "lock_release", route = "POST /v1/locks/{name}/release", right = "lock",
     summary = "Release a lock.",
     request = schema.object({ name = NAME, lease = LEASE }, "name", "lease"),
     answer = schema.object({}),
