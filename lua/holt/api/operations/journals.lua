@@ -52,7 +52,8 @@ return {
     }, "entries", "has_more"),
     run = function(call, request)
       local answer, bytes = { entries = json.array({}), has_more = false }, 0
-      for entry in must(open(call, request.name):read({ from = (request.after or 0) > 0 and request.after or "start", key = request.key })) do
+      local from = (request.after or 0) > 0 and request.after or "start"
+      for entry in must(open(call, request.name):read({ from = from, key = request.key })) do
         local is_wanted = entry.position ~= request.after and entry.name ~= "EventPeer" -- that is holt's own
         answer.has_more = is_wanted and (#answer.entries == (request.limit or 100) or bytes > PAGE_BYTES)
         if answer.has_more then
