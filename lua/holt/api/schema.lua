@@ -40,7 +40,7 @@ end
 ---@param most? number Default: a year.
 ---@return holt.api.Schema
 function M.seconds(description, least, most)
-  return { type = "number", description = description, minimum = least, maximum = most or 365 * 86400 }
+  return { type = "number", description = description, minimum = least, maximum = most or (365 * 86400) }
 end
 
 ---@param description string

@@ -69,7 +69,7 @@ local function reserve(call, request)
   end) }
   local more = taken[1] and not call.has_left and count_ready(queue, (request.count or 1) - 1) or 0
   if more > 0 then
-    table.move(jobs.reserve_many(queue, more, taken[1].visibility), 1, more, 2, taken)
+    table.move(jobs.reserve_many(queue, more, request.visibility or queue.policy.visibility), 1, more, 2, taken)
   end
   local seal = leases.seal(call, "queue", queue.name)
   for i, job in ipairs(taken) do

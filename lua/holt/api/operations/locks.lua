@@ -1,6 +1,7 @@
 --- The operations on locks. They are the locks of `node:lock`, but their holder renews them.
 -- @module holt.api.operations.locks
 local calls = require("holt.api.call")
+local errors = require("holt.errors")
 local leases = require("holt.api.leases")
 local schema = require("holt.api.schema")
 local semaphore = require("holt.collections.semaphore")
@@ -44,7 +45,7 @@ return {
       end)
       if not lock or call.has_left then
         local unwanted <close> = lock -- luacheck: ignore 211
-        return fail("closed", "lock '%s': the wait was cut short by a stop or a reload; ask again", request.name)
+        error(errors.new("closed", ("lock '%s': the wait was cut short by a stop or a reload; ask again"):format(request.name)), 0)
       end
       return { lease = leases.write(leases.seal(call, "lock", request.name), semaphore.hand_out(lock), lock.fence), fence = lock.fence }
     end,
