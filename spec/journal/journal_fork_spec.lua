@@ -28,6 +28,21 @@ local function fork_between(a, b)
   return pipe:read("l")
 end
 
+-- Until all have the same entries and heads. Each of them may still lack something, so none is the measure of the others.
+local function wait_in_step(holders)
+  nodes.wait_until("all holders have the same entries and heads", function()
+    local first
+    for _, holder in ipairs(holders) do
+      local its = holder:eval("return table.concat(all(), '/')")
+      first = first or its
+      if its ~= first then
+        return false
+      end
+    end
+    return true
+  end)
+end
+
 describe("a journal", function()
   local function start(name, given)
     given.name, given.script = name, ("AUTHORS = %s\n"):format(given.authors or "nil") .. SCRIPT
@@ -69,14 +84,13 @@ describe("a journal", function()
     for _, holder in ipairs { a, b, c } do
       holder:wait_for("#forked > 0")
     end
-    local here = a:eval("return all()")
+    wait_in_step { a, b, c }
     assert.is_true(a:eval("return count()") >= 2)
     local told = a:eval("return forked")
     assert.same(1, #told)
     assert.same({ author, 2 }, { told[1][1], told[1][2] })
     for _, holder in ipairs { a, b, c } do
       assert.same(told, holder:eval("return forked"))
-      holder:wait_for(("table.concat(all(), '/') == %q"):format(table.concat(here, "/")))
       assert.is_true(holder:eval("return (log:verify())"))
       assert.same(0, holder:eval("return log:stats().refused"))
     end
@@ -121,9 +135,8 @@ describe("a journal", function()
     for _, holder in ipairs(everybody) do
       holder:wait_for("count() == 13")
     end
-    local here = a:eval("return all()")
+    wait_in_step(everybody)
     for _, holder in ipairs(everybody) do
-      holder:wait_for(("table.concat(all(), '/') == %q"):format(table.concat(here, "/")))
       assert.same({}, holder:eval("return forked"))
       assert.same(0, holder:eval("return log:stats().forks"))
       assert.is_true(holder:eval("return (log:verify())"))
