@@ -147,7 +147,7 @@ describe("a child process", function()
     local expected = output_of(LOOK):gsub("limit %d+", "limit 200")
     for _, way in ipairs { "spawned", "executed", "opened" } do
       local got = node:eval("return " .. way .. "()")
-      if way ~= "spawned" or got ~= "0 1 2 3 limit 200" then -- from Linux 5.11 on it lacks even what this spec was started with
+      if got ~= "0 1 2 3 limit 200" then -- from Linux 5.11 on, the node itself does not get what this spec was started with
         assert.equal(expected, got, way)
       end
     end
