@@ -18,7 +18,7 @@ local SCRIPT = [[
   -- Set one key until a snapshot is finished. Returns the number of entries between the one before and this one.
   function next_snapshot()
     local before = node:status().cluster.snapshot
-    while write(1, "hot") == 0 and node:status().cluster.snapshot == before do end
+    repeat write(1, "hot") until node:status().cluster.snapshot ~= before
     return node:status().cluster.snapshot - before
   end]]
 
