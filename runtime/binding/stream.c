@@ -5,7 +5,7 @@
  * - The other side ends: what is gathered can still be read, then end_of_stream.
  * - A paced stream, such as standard input, is paused while HOLD_MAX bytes wait: it is read on demand.
  *
- * Nobody reads and more than HOLT__UNREAD_MAX bytes have come: the stream is cut and reads say buffer_full.
+ * No task reads and more than HOLT__UNREAD_MAX bytes have come: the stream is cut and reads say buffer_full.
  * The box in Lua is one pointer; the struct lives until the collector takes the box or close() lets go of the
  * stream inside. */
 #include <stdlib.h>
@@ -15,7 +15,7 @@
 #include "transport/tls.h"
 
 #define HOLD_MAX    (64u << 10)
-#define BACKLOG_MAX 1024 /* connections nobody has accepted yet, unless listener:pace allows more */
+#define BACKLOG_MAX 1024 /* connections that wait for accept, unless listener:pace allows more */
 #define STREAM      "holt.stream"
 #define LISTENER    "holt.listener"
 

@@ -2,7 +2,7 @@
  *
  * The oldest entries go in the order in which they came, so what is left is closed: nothing kept needs what
  * went, but below the horizons. Each cut is an entry of our own chain, signed by the directory's key, for
- * everybody to see.
+ * all holders to see.
  *
  * With confirmers, a cut ends at the first entry that one of them lacks, by what it has said on its present
  * connection. Confirmations are not saved: after a restart of either side they come again. */

@@ -314,6 +314,20 @@ describe("the HTTP API", function()
     ok("c", "POST", "/locks/door/release", { lease = lock.lease })
   end)
 
+  it("of --api still holds long polls after a reload, and after a refused one", function()
+    local url, script = "http://127.0.0.1:" .. test.free_port(), 'node = require("holt").node { cluster = { members = 1 } } node:queue("q")'
+    local path = test.write("one.lua", script)
+    nodes, urls = { a = test.start { name = "a", file = path, flags = { "--http", url:match("//(.*)"), "--api" } } }, { a = url }
+    for i, text in ipairs { script, script .. " error('refused')" } do
+      test.write("one.lua", text)
+      assert.equal(i == 1, nodes.a:holt("reload"):wait() == 0)
+      local poll = holt.go(ok, "a", "POST", "/queues/q/reserve", { wait = 20 })
+      wait_for_polls("a", "q", 1)
+      ok("a", "POST", "/queues/q/jobs", { jobs = { { body = i } } })
+      assert.equal(i, select(2, poll:join()).jobs[1].body)
+    end
+  end)
+
   it("is off unless asked for, and without tokens answers only programs of this machine", function()
     local node <close> = holt.node {}
     local plain, open = node:http { listen = "127.0.0.1:0" }, node:http { listen = "127.0.0.1:0", api = true }

@@ -220,7 +220,7 @@ local function may_be_mended(log)
 end
 
 -- Wait until the entry that is damaged has been mended, or something else was: the caller looks again. False when it is to be
--- given up: nobody is there to bring it, or did in time. Only with a cursor or a place, which would never come back to it.
+-- given up: no holder can bring it, or none did in time. Only with a cursor or a place, which would never come back to it.
 local function wait_mended(self, position)
   local log = self.log
   if not (self.cursor or self.place) or not may_be_mended(log) then
