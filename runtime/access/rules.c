@@ -24,7 +24,7 @@ struct holt_rules {
 static const char *const words[HOLT_RIGHT_COUNT] = {
     [HOLT_MAY_EMIT] = "emit",   [HOLT_MAY_HEAR] = "hear",   [HOLT_MAY_CALL] = "call",
     [HOLT_MAY_SERVE] = "serve", [HOLT_MAY_WRITE] = "write", [HOLT_MAY_JOIN] = "join",
-    [HOLT_MAY_SHARE] = "share",
+    [HOLT_MAY_SHARE] = "share", [HOLT_MAY_USE] = "use",     [HOLT_MAY_READ] = "read",
 };
 
 const char *holt_right_word(enum holt_right right) {
@@ -71,7 +71,8 @@ static int read_rule(struct holt_buf line, struct rule *out, struct holt_err *er
     return refuse(line, err, "begins with neither 'allow' nor 'deny'");
   while (out->right < HOLT_RIGHT_COUNT && !is_word(verb, words[out->right])) out->right++;
   if (out->right == HOLT_RIGHT_COUNT)
-    return refuse(line, err, "needs one of the verbs emit, hear, call, serve, write, join and share");
+    return refuse(line, err,
+                  "needs one of the verbs emit, hear, call, serve, read, write, use, join and share");
   if (pattern.len == 0) return refuse(line, err, "has no pattern; '>' covers every name");
   if (rest.len > 0) return refuse(line, err, "has more than one pattern; each needs a rule of its own");
   if (holt_subject_check(out->pattern, out->len, true, err) == 0) return 0;
@@ -130,12 +131,22 @@ void holt_rules_free(struct holt_rules *rules) {
 
 /* --- Asking --------------------------------------------------------------------------------------- */
 
+static bool includes(enum holt_right right, enum holt_right part) {
+  return right == part || (right == HOLT_MAY_WRITE && part == HOLT_MAY_READ) ||
+         (right == HOLT_MAY_JOIN && part == HOLT_MAY_USE);
+}
+
+static bool is_about(const struct rule *rule, enum holt_right right) {
+  return rule->is_deny ? includes(right, rule->right) : includes(rule->right, right);
+}
+
 bool holt_rules_allow(const struct holt_rules *rules, enum holt_right right, const char *name, size_t len) {
   if (rules == NULL) return true;
   bool is_allowed = !rules->is_closed;
   for (size_t i = 0; i < rules->count; i++) {
     const struct rule *rule = &rules->list[i];
-    if (rule->right != right || (is_allowed && !rule->is_deny)) continue;
+    if (right == HOLT_MAY_JOIN && rule->is_deny && rule->right == HOLT_MAY_READ) return false;
+    if (!is_about(rule, right) || (is_allowed && !rule->is_deny)) continue;
     if (!holt_subject_match(rule->pattern, rule->len, name, len)) continue;
     if (rule->is_deny) return false;
     is_allowed = true;
@@ -148,7 +159,7 @@ bool holt_rules_allow_all(const struct holt_rules *rules, enum holt_right right)
   bool is_allowed = !rules->is_closed;
   for (size_t i = 0; i < rules->count; i++) {
     const struct rule *rule = &rules->list[i];
-    if (rule->right != right) continue;
+    if (!is_about(rule, right)) continue;
     if (rule->is_deny) return false;
     if (rule->len == 1 && rule->pattern[0] == '>') is_allowed = true;
   }
@@ -160,7 +171,7 @@ bool holt_rules_allow_any(const struct holt_rules *rules, enum holt_right right)
   bool is_allowed = !rules->is_closed;
   for (size_t i = 0; i < rules->count; i++) {
     const struct rule *rule = &rules->list[i];
-    if (rule->right != right) continue;
+    if (!is_about(rule, right)) continue;
     if (rule->is_deny && rule->len == 1 && rule->pattern[0] == '>') return false;
     if (!rule->is_deny) is_allowed = true;
   }

@@ -2,7 +2,9 @@
  *
  * A text of rules is a list of lines, or of parts between ';': "allow VERB PATTERN" or "deny VERB PATTERN",
  * with patterns as for events. As soon as there is one "allow", of whichever verb, all that no "allow" covers
- * is denied; a "deny" wins over every "allow". Pure: no I/O, no clock. */
+ * is denied; a "deny" wins over every "allow". Some rights include others: write includes read, and join
+ * includes use. An "allow" grants what its right includes, and a "deny" denies the rights that include its
+ * own. A member holds all objects, so every "deny read" denies join as well. Pure: no I/O, no clock. */
 #ifndef HOLT_ACCESS_RULES_H
 #define HOLT_ACCESS_RULES_H
 
@@ -19,6 +21,8 @@ enum holt_right {
   HOLT_MAY_WRITE, /* objects of the cluster, by name */
   HOLT_MAY_JOIN,  /* clusters, by name */
   HOLT_MAY_SHARE, /* journals, by name */
+  HOLT_MAY_USE,   /* clusters, by name, as a client */
+  HOLT_MAY_READ,  /* objects of the cluster, by name, as a client */
   HOLT_RIGHT_COUNT
 };
 

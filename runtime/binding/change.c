@@ -139,6 +139,12 @@ void holt__on_replaced(void *arg) {
   }
 }
 
+void holt__on_missed(void *arg, const char *name) {
+  struct lua_object *watching = holt_map_get(&((struct lua_node *)arg)->watching_by_name, name_hash(name));
+  for (; watching != NULL; watching = watching->same_name)
+    if (strcmp(watching->name, name) == 0) push_change(watching, "replaced", NULL, NULL, 0, 0);
+}
+
 /* --- Telling ------------------------------------------------------------------------------------------- */
 
 static void raise(lua_State *L, const struct holt_err *err) {

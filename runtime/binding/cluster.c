@@ -3,6 +3,7 @@
 
 #include "binding/object_impl.h"
 #include "binding/quota.h"
+#include "cluster/client.h"
 
 struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt_err *err) {
   if (node->node == NULL || holt_node_is_closing(node->node)) {
@@ -66,6 +67,8 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
   config->snapshot_entries = field_integer(L, "snapshot_threshold", config->snapshot_entries);
   config->state_bytes_max = field_integer(L, "max_state_bytes", config->state_bytes_max);
   config->entry_bytes_max = (uint32_t)field_integer(L, "max_entry_bytes", config->entry_bytes_max);
+  config->is_client = field_bool(L, "client", false);
+  config->client_timeout_ms = field_ms(L, "client_timeout", config->client_timeout_ms);
   config->name = field_text(L, "name", "default");
   node->advertise = field_text(L, "address", "");
   config->directory = field_text(L, "directory", NULL);
@@ -139,6 +142,10 @@ static void push_status(lua_State *L, const struct holt_cluster_status *status) 
   set_bool(L, "quorum", status->has_quorum);
   set_seconds(L, "no_quorum", status->no_quorum_ms);
   set_integer(L, "pending", status->pending);
+  set_text(L, "via", status->via);
+  if (status->session != 0) set_integer(L, "session", status->session);
+  set_integer(L, "clients", status->clients);
+  set_integer(L, "client_sessions", status->client_sessions);
   lua_createtable(L, (int)status->member_count, 0);
   for (uint32_t i = 0; i < status->member_count; i++) {
     push_member(L, &status->members[i], status->last);
@@ -156,7 +163,7 @@ static int l_status(lua_State *L) {
   struct holt_cluster_status *status = lua_newuserdatauv(L, sizeof *status, 0);
   holt_cluster_status(cluster, status);
   push_status(L, status);
-  holt__quota_add_status(L, cluster);
+  if (!holt_cluster_is_client(cluster)) holt__quota_add_status(L, cluster);
   return 1;
 }
 
@@ -261,4 +268,5 @@ void holt__binding_cluster(lua_State *L) {
   lua_pop(L, 1);
   holt__binding_limits(L);
   holt__binding_quota(L);
+  holt__binding_questions(L);
 }

@@ -17,12 +17,14 @@
 #include "binding/binding.h"
 #include "binding/object_impl.h"
 #include "binding/quota.h"
+#include "cluster/client.h"
 
 /* What the answer becomes in Lua. */
 enum shape {
   SHAPE_NOTHING, /* true */
   SHAPE_WRITE,   /* true, old | false, found */
   SHAPE_IF,      /* true | false, found */
+  SHAPE_REPLY,   /* bytes */
   SHAPE_BYTES,   /* done, bytes or false */
   SHAPE_LIST /* true, { done, … }, { bytes or false, … } | false, number of the condition that failed */
 };
@@ -63,7 +65,7 @@ static void on_answer(void *arg, int code, struct holt_buf answer, uint64_t numb
   call->number = number;
   if (code == 0 && call->began_ns != 0)
     holt_histogram_add(&call->node->probe->commits, holt__probe_ns(call->node) - call->began_ns);
-  if (code == 0 && answer.len > 0) holt_write_bytes(&call->answer, answer.data, answer.len);
+  if (answer.len > 0) holt_write_bytes(&call->answer, answer.data, answer.len);
   holt_list_remove(&call->node_list);
   holt_wait_wake(&call->wait);
 }
@@ -92,6 +94,7 @@ void holt__object_calls_shut(struct lua_object *object) {
 struct blame {
   const char *what;
   const struct lua_object *object; /* NULL: no object, or several */
+  struct holt_buf words;           /* of a client's member; empty: none */
 };
 
 /* Why there is no quorum: what keeps this node out, or the members that are not linked; and a full disk. */
@@ -103,11 +106,16 @@ static void say_more(struct holt_cluster *cluster, int code, char *out, size_t c
   if (strcmp(status->disk, "full") == 0) len += (size_t)snprintf(out, cap, "; the disk of this node is full");
   if (strcmp(status->state, "left") == 0)
     snprintf(out + len, cap - len, "; this node has left the cluster: node:join takes it back");
-  else if (code != HOLT_EUNKNOWN && (status->member_count == 0 || strcmp(status->state, "member") != 0))
+  else if (strcmp(status->state, "connecting") == 0)
+    snprintf(out + len, cap - len, "; no member serves this client: %s", status->problem);
+  else if (code != HOLT_EUNKNOWN && status->via[0] == '\0' &&
+           (status->member_count == 0 || strcmp(status->state, "member") != 0))
     snprintf(out + len, cap - len, "; this node is in no cluster yet (%s): %s", status->state,
              status->problem);
-  bool is_first = true;
-  for (uint32_t i = 0; code == HOLT_ENOLEADER && i < status->member_count && len < cap; i++) {
+  bool is_first = true, is_client = holt_cluster_is_client(cluster);
+  if (status->via[0] != '\0')
+    snprintf(out + len, cap - len, "; this client is served by member '%s'", status->via);
+  for (uint32_t i = 0; code == HOLT_ENOLEADER && !is_client && i < status->member_count && len < cap; i++) {
     const struct holt_cluster_member *member = &status->members[i];
     if (member->is_self || member->is_linked) continue;
     len += (size_t)snprintf(out + len, cap - len, "%s%s for %.0f s", is_first ? "; not connected: " : ", ",
@@ -136,7 +144,9 @@ static int fail(lua_State *L, struct lua_node *node, const struct blame *blame, 
            "try again";
   if (code == HOLT_ETOOLARGE)
     then = ": split it, or raise the option cluster.max_entry_bytes (at most 7 MiB) on all members";
-  if ((code == HOLT_EWRONGKIND || code == HOLT_EOPTIONS) && blame->object != NULL)
+  if (blame->words.len > 0)
+    holt_err_set(&err, code, "%s: %.*s", subject, (int)blame->words.len, (const char *)blame->words.data);
+  else if ((code == HOLT_EWRONGKIND || code == HOLT_EOPTIONS) && blame->object != NULL)
     holt__object_blame(blame->object, code, &err);
   else if (code == HOLT_EQUOTA)
     holt__quota_refusal(node, blame->object, &err);
@@ -184,6 +194,10 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
                        struct holt_buf bytes) {
   if (shape == SHAPE_NOTHING) {
     lua_pushboolean(L, 1);
+    return 1;
+  }
+  if (shape == SHAPE_REPLY) {
+    lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
     return 1;
   }
   struct holt_answer answer;
@@ -258,6 +272,7 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
   }
   if (code == 0) return push_answer(L, node, &blame, shape, answer);
   if (code == HOLT_EUNKNOWN && number != 0) return fail_unknown(L, node, &blame, shape, number);
+  blame.words = answer;
   return fail(L, node, &blame, code);
 }
 
@@ -314,6 +329,8 @@ static int refuse(lua_State *L, struct lua_node *node, const struct holt_err *er
 int holt__object_await(lua_State *L, struct lua_object *object, lua_CFunction read, int count) {
   struct blame blame = {.object = object};
   struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
+  if (cluster != NULL && holt_cluster_is_client(cluster))
+    return fail(L, object->node, &blame, HOLT_EUNSUPPORTED);
   if (cluster == NULL || object->patience_ms == 0 || !holt_wait_is_possible(L))
     return fail(L, object->node, &blame, HOLT_ENOLEADER);
   holt_wait_check(L);
@@ -442,7 +459,8 @@ static int l_object_claim(lua_State *L) {
   struct holt_err err;
   int rc = holt__object_find(object, &(struct holt_object *){NULL}, &err);
   if (rc == HOLT_ECLOSED) return refuse(L, object->node, &err);
-  return apply(L, op == HOLT_OP_POP ? SHAPE_WRITE : SHAPE_BYTES, rc == 0);
+  bool is_client = rc == HOLT_EAGAIN && holt_cluster_is_client(holt__open_cluster(object->node, NULL));
+  return apply(L, op == HOLT_OP_POP ? SHAPE_WRITE : SHAPE_BYTES, rc == 0 || is_client);
 }
 
 /* Bytes at `place` of the list at `index`; false or nil is none. They live as long as the list. */
@@ -575,10 +593,10 @@ static int l_command(lua_State *L) {
 /* --- Calls about no object ----------------------------------------------------------------------------- */
 
 /* wait(node, what, timeout, name) -> true | nil, err: ready, barrier, leave, transfer (name or nil), remove,
- * applied, state */
+ * applied, state; session, which only a client waits for */
 static int l_cluster_wait(lua_State *L) {
-  static const char *const names[] = {"ready",  "barrier", "leave", "transfer",
-                                      "remove", "applied", "state", NULL};
+  static const char *const names[] = {"ready",   "barrier", "leave",   "transfer", "remove",
+                                      "applied", "state",   "session", NULL};
   struct lua_node *node = holt__node_of(L, 1);
   int what = luaL_checkoption(L, 2, NULL, names);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
@@ -586,9 +604,18 @@ static int l_cluster_wait(lua_State *L) {
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return refuse(L, node, &err);
+  bool is_client = holt_cluster_is_client(cluster);
+  if (is_client && what >= 2 && what <= 4) {
+    holt_err_set(&err, HOLT_EUNSUPPORTED, "%s: this node is a client; call that on a member", names[what]);
+    return refuse(L, node, &err);
+  }
+  if (!is_client && what == 7) {
+    lua_pushboolean(L, 1);
+    return 1;
+  }
   holt_wait_check(L);
-  static const char *const subjects[] = {"ready",   "a linearizable read", "leave", "transfer", "remove",
-                                         "applied", "a local read"};
+  static const char *const subjects[] = {"ready",   "a linearizable read", "leave",    "transfer", "remove",
+                                         "applied", "a local read",        "a session"};
   struct cluster_call *call = call_new(node, NULL, subjects[what], SHAPE_NOTHING);
   switch (what) {
   case 0:
@@ -609,16 +636,40 @@ static int l_cluster_wait(lua_State *L) {
   case 6:
     holt_cluster_await_state(cluster, &call->request, timeout_ms);
     break;
+  case 7:
+    holt_cluster_await_session(cluster, &call->request, timeout_ms);
+    break;
   default:
     holt_cluster_remove(cluster, &call->request, name, timeout_ms);
   }
   return park(L, call);
 }
 
+/* client_ask(node, timeout, bytes) -> the bytes of the member's reply | nil, err */
+static int l_client_ask(lua_State *L) {
+  struct lua_node *node = holt__node_of(L, 1);
+  uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
+  struct holt_buf question;
+  question.data = (const uint8_t *)luaL_checklstring(L, 3, &question.len);
+  struct holt_err err;
+  struct holt_cluster *cluster = holt__open_cluster(node, &err);
+  if (cluster == NULL) return refuse(L, node, &err);
+  luaL_argcheck(L, holt_cluster_is_client(cluster), 1, "not a client");
+  if (question.len > HOLT_QUESTION_MAX) return holt_lua_fail_code(L, HOLT_ETOOLARGE);
+  holt_wait_check(L);
+  struct cluster_call *call = call_new(node, NULL, "a read", SHAPE_REPLY);
+  holt_cluster_ask(cluster, &call->request, question, timeout_ms);
+  return park(L, call);
+}
+
 void holt__binding_commands(lua_State *L) {
-  static const luaL_Reg functions[] = {{"object_write", l_object_write}, {"object_apply", l_object_apply},
-                                       {"object_claim", l_object_claim}, {"command", l_command},
-                                       {"cluster_wait", l_cluster_wait}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"object_write", l_object_write},
+                                       {"object_apply", l_object_apply},
+                                       {"object_claim", l_object_claim},
+                                       {"command", l_command},
+                                       {"cluster_wait", l_cluster_wait},
+                                       {"client_ask", l_client_ask},
+                                       {NULL, NULL}};
   lua_pushvalue(L, -2);
   lua_pushvalue(L, -2);
   luaL_setfuncs(L, functions, 1);

@@ -125,6 +125,7 @@ static bool run(struct holt_script *script, struct holt_script_source *source) {
   bool is_more = holt__dispatch(node);
   is_more = holt__requests_run(node) || is_more;
   is_more = holt__changes_run(node) || is_more;
+  is_more = holt__questions_run(node) || is_more;
   bool is_closed = node->is_closed; /* what was told before it is in the queue of notices */
   holt__notices_run(node);
   if (is_closed && node->node != NULL) {
@@ -144,6 +145,7 @@ static int l_box_gc(lua_State *L) {
   shut(node);
   holt__notices_drop(node);
   holt__changes_drop(node);
+  holt__questions_drop(node);
   holt_source_remove(&node->source);
   holt__node_release(node);
   return 0;
@@ -275,6 +277,7 @@ static int l_node_new(lua_State *L) {
   holt_list_init(&node->journals);
   holt_list_init(&node->watching);
   holt_list_init(&node->changes);
+  holt_list_init(&node->questions);
   holt_list_init(&node->work);
   holt_list_init(&node->closes);
   if (holt_node_new(holt_script_env(script), &config, &holt__node_ops, node, &node->node, &err) != 0) {
@@ -285,6 +288,7 @@ static int l_node_new(lua_State *L) {
   *box = node;
   holt_bus_join(holt_node_bus(node->node), bus_group(L));
   holt__limits_read(L, node);
+  holt__questions_attach(node);
   lua_pushvalue(L, 2);
   node->self_ref = luaL_ref(L, LUA_REGISTRYINDEX);
   node->self = lua_topointer(L, 2);

@@ -83,6 +83,7 @@ struct lua_node {
   struct holt_list watching;            /* struct lua_object with listeners */
   struct holt_map watching_by_name;     /* the hash of a name -> the first of those: change.c */
   struct holt_list changes;             /* struct change: what they are to be told */
+  struct holt_list questions;           /* of clients: question.c */
   unsigned objects_epoch;               /* how often a snapshot took the place of the state */
   bool wants_commits;                   /* somebody listens to `commit` */
   struct holt_writer answer;            /* of the operation that ended last */
@@ -221,8 +222,15 @@ void holt__emits_close(struct lua_node *node);
 void holt__on_change(void *arg, struct holt_object *object, enum holt_change_type type, struct holt_item *old,
                      struct holt_item *now, uint64_t revision);
 void holt__on_replaced(void *arg);
+void holt__on_missed(void *arg, const char *name);
 bool holt__changes_run(struct lua_node *node); /* true: more is left */
 void holt__changes_drop(struct lua_node *node);
+
+/* question.c */
+void holt__questions_attach(struct lua_node *node);
+bool holt__questions_run(struct lua_node *node); /* true: more is left */
+void holt__questions_drop(struct lua_node *node);
+void holt__binding_questions(lua_State *L); /* with the metatable of nodes on top, which stays */
 
 /* command.c */
 void holt__cluster_calls_shut(struct lua_node *node);

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "binding/binding.h"
 #include "binding/object_impl.h"
+#include "cluster/client.h"
 
 #define CHANGES_MAX 100000 /* that wait to be told to one handle, when it does not say */
 
@@ -38,7 +39,7 @@ static void drop_ref(lua_State *L, int *ref) {
 static void unwatch(lua_State *L, struct lua_object *object) {
   if (object->watch_ref == LUA_NOREF) return;
   struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
-  if (cluster != NULL) holt_collections_watch(holt_cluster_collections(cluster), object->name, false);
+  if (cluster != NULL) holt_cluster_watch(cluster, object->name, false);
   holt__changes_unfollow(object);
   drop_ref(L, &object->watch_ref);
   drop_ref(L, &object->self_ref);
@@ -140,7 +141,7 @@ static int l_object_watch(lua_State *L) {
   object->watch_ref = luaL_ref(L, LUA_REGISTRYINDEX);
   object->self_ref = luaL_ref(L, LUA_REGISTRYINDEX);
   holt__changes_follow(object);
-  holt_collections_watch(holt_cluster_collections(cluster), object->name, true);
+  holt_cluster_watch(cluster, object->name, true);
   return 0;
 }
 
@@ -172,7 +173,7 @@ static void describe_options(char *out, size_t cap, struct holt_buf options) {
 int holt__object_blame(const struct lua_object *object, int code, struct holt_err *err) {
   struct holt_cluster *cluster = holt__open_cluster(object->node, err);
   if (cluster == NULL) return HOLT_ECLOSED;
-  const struct holt_object *there = holt_collections_find(holt_cluster_collections(cluster), object->name);
+  const struct holt_object *there = holt_cluster_describe(cluster, object->name);
   const char *kind = holt_kind_name(object->kind);
   if (there != NULL && code == HOLT_EWRONGKIND)
     return holt_err_set(err, code, "%s '%s': there is a %s of this name; give the %s another one", kind,
@@ -200,7 +201,8 @@ int holt__object_find(struct lua_object *object, struct holt_object **out, struc
   *out = object->found;
   if (object->found != NULL && object->epoch == node->objects_epoch && object->ended == ended) return 0;
   object->found = *out = NULL;
-  if (!holt_cluster_has_state(cluster)) return holt_err_code(err, HOLT_EAGAIN);
+  if (!holt_cluster_has_state(cluster) || holt_cluster_is_client(cluster))
+    return holt_err_code(err, HOLT_EAGAIN);
   struct holt_object *there = holt_collections_find(holt_cluster_collections(cluster), object->name);
   if (there == NULL) return 0;
   if (there->kind != object->kind) return holt__object_blame(object, HOLT_EWRONGKIND, err);

@@ -44,8 +44,8 @@ struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt
 struct lua_object *holt__check_object(lua_State *L, int index);
 void holt__object_release(struct lua_object *object);
 /* 0 and the object, NULL while it does not exist; HOLT_ECLOSED, HOLT_EWRONGKIND, HOLT_EOPTIONS with a
- * sentence; HOLT_EAGAIN: this node does not have the state (holt_cluster_has_state), so the result is
- * unknown. */
+ * sentence; HOLT_EAGAIN: this node does not have the state (holt_cluster_has_state) or is a client, so
+ * the result is unknown. */
 int holt__object_find(struct lua_object *object, struct holt_object **out, struct holt_err *err);
 /* limits.c. 0; HOLT_ELIMIT with a sentence when the object does not exist and its cluster has all the objects
  * it may have. Calls under way are not counted, so many at once may go a little beyond. */

@@ -30,13 +30,18 @@ void holt__claims_init(struct holt_cluster *c) {
   holt_list_init(&c->claims.accepted);
 }
 
+void holt__claims_add(struct holt_cluster *c, struct holt__op *op) {
+  if (op->code != 0 || op->len > CLAIMS_BYTES) return;
+  op->is_claimed = c->remote != NULL;
+  if (c->remote) return;
+  holt_list_remove(&op->queue);
+  holt_list_push(&c->claims.unsent, &op->queue);
+}
+
 void holt_cluster_claim(struct holt_cluster *c, struct holt_cluster_request *request, struct holt_buf command,
                         uint64_t timeout_ms) {
   holt_cluster_submit(c, request, command, timeout_ms);
-  struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
-  if (!op || op->code != 0 || op->len > CLAIMS_BYTES) return;
-  holt_list_remove(&op->queue);
-  holt_list_push(&c->claims.unsent, &op->queue);
+  holt__claims_add(c, holt_map_get(&c->op_by_seq, request->number));
 }
 
 /* --- The leader ---------------------------------------------------------------------------------------- */
@@ -79,7 +84,7 @@ static bool copy_name(void *arg, struct holt_buf name) {
 static bool accept_claim(struct holt_cluster *c, const struct holt_raft_entry *entry, bool is_behind,
                          uint64_t *queue) {
   char name[256] = "";
-  int rc = holt_command_names(holt_buf(entry->data + 1, entry->len - 1), copy_name, name);
+  int rc = holt_command_names(holt__entry_command(holt_buf(entry->data, entry->len)), copy_name, name);
   const struct holt_object *object = holt_collections_find(c->machine.collections, name);
   *queue = holt_hash_bytes(1, name, strlen(name));
   uintptr_t count = count_of(c, *queue);
@@ -136,7 +141,7 @@ static size_t read_claims(struct holt_reader *in, uint64_t client, struct holt_r
   while (holt_reader_left(in) > 0 && count < CLAIMS_MAX) {
     uint64_t seq = holt_read_u64(in);
     struct holt_buf data = holt_read_bytes(in, holt_read_u16(in));
-    if (in->failed || data.len == 0 || data.data[0] != HOLT__ENTRY_OPERATION) return 0;
+    if (in->failed || holt__entry_command(data).len == 0) return 0;
     claims[count++] = (struct holt_raft_entry){.type = HOLT_RAFT_COMMAND,
                                                .client = client,
                                                .seq = seq,

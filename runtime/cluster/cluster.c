@@ -39,6 +39,7 @@ struct holt_cluster_config holt_cluster_defaults(void) {
                                       .heartbeat_ms = 50,
                                       .can_lead = true,
                                       .is_voter = true,
+                                      .client_timeout_ms = 30000,
                                       .snapshot_bytes = 64 << 20,
                                       .entry_bytes_max = 4 << 20};
 }
@@ -67,7 +68,7 @@ static const char *role_name(const struct holt_cluster *c, enum holt_raft_role r
   return role == HOLT_RAFT_FOLLOWER ? "follower" : "candidate";
 }
 
-static void set_leader(struct holt_cluster *c, uint64_t leader) {
+void holt__cluster_set_leader(struct holt_cluster *c, uint64_t leader) {
   char old[HOLT_NAME_MAX + 1];
   snprintf(old, sizeof old, "%s", c->leader_name);
   const char *name = leader ? holt_cluster_member_name(c, leader) : "";
@@ -77,7 +78,8 @@ static void set_leader(struct holt_cluster *c, uint64_t leader) {
   snprintf(c->leader_name, sizeof c->leader_name, "%s", name);
   if (strcmp(c->leader_name, old) != 0)
     holt__cluster_tell(c, HOLT_CLUSTER_LEADER, c->leader_name, old, leader);
-  if (is_other && leader) holt__requests_retry(c);
+  if (is_other && leader && !c->remote) holt__requests_retry(c); /* a client's member does that for it */
+  holt__leaves_review_soon(c);
 }
 
 static void set_role(struct holt_cluster *c, enum holt_raft_role role) {
@@ -129,7 +131,7 @@ static void io_observe(void *arg, const struct holt_raft_event *event, const str
     holt__cluster_tell(c, HOLT_CLUSTER_TERM, "", "", c->term);
   }
   set_role(c, update->role);
-  set_leader(c, update->leader);
+  holt__cluster_set_leader(c, update->leader);
 }
 
 static const struct holt_raft_driver_io driver_io = {.persist = io_persist,
@@ -302,12 +304,13 @@ void holt__cluster_discard(struct holt_cluster *c) {
     c->raft = NULL;
   }
   holt__snapshot_free(c);
+  holt__leaves_discard(c);
   holt__bury_machine(c, &c->machine);
   holt__machine_init(&c->machine);
-  holt_collections_on_change(c->machine.collections, c->ops->on_change, c->arg);
+  holt_collections_on_change(c->machine.collections, holt__feeds_on_change, c);
   if (c->ops->on_replaced) c->ops->on_replaced(c->arg);
   set_role(c, HOLT_RAFT_FOLLOWER);
-  set_leader(c, 0);
+  holt__cluster_set_leader(c, 0);
   c->cluster_id = c->term = c->commit_told = 0;
   c->client = holt_env_random(c->env) | 1; /* the sessions of the member it was go with that one */
   c->is_session_open = c->is_joined = false;
@@ -365,6 +368,20 @@ static void watch_joining(struct holt_cluster *c) {
   if (err.message[0] != '\0') holt__cluster_tell_error(c, HOLT_CLUSTER_WAITING, &err);
 }
 
+static void on_client_tick(void *arg) {
+  struct holt_cluster *c = arg;
+  holt__requests_tick(c);
+  holt__client_tick(c);
+  watch_quorum(c);
+  watch_joining(c);
+  holt_timer_start(&c->tick, TICK_MS);
+}
+
+static void on_client_turn(void *arg) {
+  holt__requests_turn(arg);
+  holt__client_turn(arg);
+}
+
 static void on_tick(void *arg) {
   struct holt_cluster *c = arg;
   if (c->damage.code) {
@@ -378,6 +395,7 @@ static void on_tick(void *arg) {
   holt__version_tick(c);
   holt__alarm_tick(c);
   holt__quota_tick(c);
+  holt__leaves_tick(c);
   watch_quorum(c);
   watch_joining(c);
   holt_timer_start(&c->tick, TICK_MS);
@@ -396,10 +414,11 @@ static void on_turn(void *arg) {
   }
   holt__requests_turn(c);
   holt__version_turn(c);
+  holt__leaves_turn(c);
   holt__cluster_after(c);
   if (c->machine.applied != c->commit_told) {
     c->commit_told = c->machine.applied;
-    set_leader(c, c->leader); /* its label may have come with an entry */
+    holt__cluster_set_leader(c, c->leader); /* its label may have come with an entry */
     holt__cluster_tell(c, HOLT_CLUSTER_COMMIT, "", "", c->commit_told);
   }
 }
@@ -408,7 +427,7 @@ static void on_turn(void *arg) {
 
 static int check(const struct holt_cluster_config *config, struct holt_err *err) {
   size_t len = strlen(config->name);
-  if (len == 0 || len > HOLT_NAME_MAX)
+  if ((len == 0 && !config->is_client) || len > HOLT_NAME_MAX)
     return holt_err_set(err, HOLT_EINVAL, "a cluster needs a name of 1 to %d bytes: cluster = { name = … }",
                         HOLT_NAME_MAX);
   if (config->members > HOLT_RAFT_MEMBERS_MAX)
@@ -421,6 +440,8 @@ static int check(const struct holt_cluster_config *config, struct holt_err *err)
   if (config->entry_bytes_max > HOLT_CLUSTER_ENTRY_MAX)
     return holt_err_set(err, HOLT_EINVAL, "max_entry_bytes must be at most %u: that is what a frame carries",
                         HOLT_CLUSTER_ENTRY_MAX);
+  if (config->client_timeout_ms < 100)
+    return holt_err_set(err, HOLT_EINVAL, "client_timeout must be 0.1 seconds at least");
   if (config->priority > 10) return holt_err_set(err, HOLT_EINVAL, "priority lies between 0 and 10");
   return 0;
 }
@@ -447,16 +468,19 @@ int holt_cluster_new(struct holt_env *env, struct holt_links *links, const struc
   c->client = holt_env_random(env) | 1;
   c->next_tag = holt_env_random(env) >> 8;
   holt__machine_init(&c->machine);
-  holt_collections_on_change(c->machine.collections, ops->on_change, arg);
+  holt_collections_on_change(c->machine.collections, holt__feeds_on_change, c);
   holt__requests_init(c);
   holt__bury_init(c);
   holt_list_init(&c->refused);
   holt__form_init(c);
   holt__failover_init(c);
   holt_timer_init(&c->timer, env, on_deadline, c);
-  holt_timer_init(&c->tick, env, on_tick, c);
-  holt_post_init(&c->turn, on_turn, c);
-  if (config->directory && *config->directory) {
+  holt_timer_init(&c->tick, env, config->is_client ? on_client_tick : on_tick, c);
+  holt_post_init(&c->turn, config->is_client ? on_client_turn : on_turn, c);
+  if (config->is_client) {
+    c->config.entry_bytes_max = HOLT_CLUSTER_ENTRY_MAX; /* its member judges */
+    holt__client_init(c);
+  } else if (config->directory && *config->directory) {
     rc = holt__disk_open(c, err);
     if (rc != 0) {
       holt_cluster_free(c);
@@ -477,8 +501,10 @@ void holt_cluster_set_address(struct holt_cluster *c, const char *address) {
 
 void holt_cluster_close(struct holt_cluster *c) {
   if (c->is_closed) return;
+  if (c->remote) holt__client_close(c);
   holt__requests_fail(c, HOLT_ECLOSED);
   c->is_closed = true;
+  holt__leaves_close(c);
   holt_timer_stop(&c->timer);
   holt_timer_stop(&c->tick);
   holt_timer_stop(&c->failover.timer);
@@ -497,6 +523,7 @@ void holt_cluster_free(struct holt_cluster *c) {
     holt_raft_free(c->raft);
   }
   holt__snapshot_free(c);
+  if (c->remote) holt__client_free(c);
   holt__form_free(c);
   holt__bury_free(c);
   holt__machine_free(&c->machine);
@@ -515,6 +542,12 @@ static bool is_overdue(const struct holt_cluster *c) {
 void holt_cluster_message(struct holt_cluster *c, struct holt_link *link,
                           const struct holt_link_message *message) {
   if (c->is_closed) return;
+  if (c->remote || holt_link_is_client(link)) {
+    if (message->type == HOLT_WIRE_CLIENT && c->remote) holt__client_message(c, message->body);
+    if (message->type == HOLT_WIRE_CLIENT && !c->remote) holt__leaves_message(c, link, message->body);
+    return;
+  }
+  if (message->type == HOLT_WIRE_CLIENT) return;
   if (message->type == HOLT_WIRE_CLUSTER) {
     holt__form_message(c, link, message->body);
     return;
@@ -530,6 +563,13 @@ struct holt_collections *holt_cluster_collections(struct holt_cluster *c) {
   return c->machine.collections;
 }
 
+void holt_cluster_watch(struct holt_cluster *c, const char *name, bool is_wanted) {
+  if (c->remote)
+    holt__follows_watch(c, name, is_wanted);
+  else
+    holt_collections_watch(c->machine.collections, name, is_wanted);
+}
+
 uint64_t holt_cluster_self(const struct holt_cluster *c) {
   return c->self;
 }
@@ -539,11 +579,13 @@ bool holt_cluster_is_leader(const struct holt_cluster *c) {
 }
 
 bool holt__cluster_is_ready(const struct holt_cluster *c) {
+  if (c->remote) return c->leader != 0;
   if (!c->raft || c->state != STATE_MEMBER || c->leader == 0 || !c->is_joined) return false;
   return c->machine.applied_term == c->term;
 }
 
 uint64_t holt_cluster_member_id(struct holt_cluster *c, const char *name) {
+  if (c->remote) return holt__client_member_id(c, name);
   const struct holt_raft_conf *conf = c->raft ? holt_raft_conf(c->raft) : &c->machine.conf;
   for (uint32_t i = conf->count; i-- > 0;) /* by whatever is known of it, its label may still be under way */
     if (strcmp(holt_cluster_member_name(c, conf->members[i].id), name) == 0) return conf->members[i].id;
@@ -552,6 +594,9 @@ uint64_t holt_cluster_member_id(struct holt_cluster *c, const char *name) {
 
 const char *holt_cluster_member_name(struct holt_cluster *c, uint64_t id) {
   if (id == c->self) return c->node_name;
+  if (c->remote) return holt__client_member_name(c, id);
+  const struct holt__enrolled *client = holt_map_get(&c->machine.roster.by_id, id);
+  if (client) return client->name;
   const struct holt__label *label = holt__machine_label(&c->machine, id);
   if (label) return label->name;
   const struct holt__neighbour *next = holt__form_by_id(c, id);
@@ -598,6 +643,9 @@ void holt_cluster_status(struct holt_cluster *c, struct holt_cluster_status *out
   out->has_quorum = c->has_quorum && c->leader != 0;
   out->no_quorum_ms = out->has_quorum ? 0 : holt__cluster_now(c) - c->leader_seen_ms;
   out->pending = c->op_count;
+  out->clients = holt__leaves_count(c);
+  out->client_sessions = c->machine.roster.by_session.count;
+  if (c->remote) holt__client_status(c, out);
   if (!c->raft) return;
   struct holt_raft_status raft;
   holt_raft_status(c->raft, &raft);

@@ -34,6 +34,9 @@ struct holt_cluster_config {
   uint32_t members;      /* begin a cluster once so many empty nodes of it have met; 0: only join one */
   uint64_t election_ms, heartbeat_ms;
   bool can_lead, is_voter;
+  bool is_client; /* no member, see client.h; its name may be "": whichever cluster it meets */
+  uint64_t
+      client_timeout_ms; /* as the leader: the session of a client that no member has seen for so long ends */
   uint8_t priority;
   /* A snapshot follows so many entries. 0: HOLT_CLUSTER_SNAPSHOT_ENTRIES, once the log is as large as the
    * state, too. */
@@ -101,8 +104,9 @@ void holt_cluster_set_address(struct holt_cluster *cluster, const char *address)
 /* What the links tell: the node passes it on. */
 void holt_cluster_link_up(struct holt_cluster *cluster, struct holt_link *link);
 void holt_cluster_link_down(struct holt_cluster *cluster, struct holt_link *link);
-/* A connection of `peer` ended, or an attempt failed, with `code`. */
-void holt_cluster_dial_failed(struct holt_cluster *cluster, const struct holt_peer *peer, int code);
+/* A connection of `peer` ended, or an attempt failed. */
+void holt_cluster_dial_failed(struct holt_cluster *cluster, const struct holt_peer *peer,
+                              const struct holt_err *err);
 void holt_cluster_message(struct holt_cluster *cluster, struct holt_link *link,
                           const struct holt_link_message *message);
 
@@ -113,7 +117,8 @@ struct holt_cluster_request;
 /* code 0: `answer` (borrowed until return; see holt_answer_read) is what applying gave. HOLT_EUNKNOWN: the
  * deadline came, and it may have been done or may yet be: the request stays open under `number`, see
  * holt_cluster_outcome. Others are definite: it was not done and will not be. HOLT_ENOLEADER: no quorum;
- * HOLT_ETIMEOUT, HOLT_ETOOLARGE, HOLT_ECLOSED, HOLT_EBUSY. */
+ * HOLT_ETIMEOUT, HOLT_ETOOLARGE, HOLT_ECLOSED, HOLT_EBUSY. At a client `answer` may then be its member's
+ * sentence. */
 typedef void (*holt_cluster_request_cb)(void *arg, int code, struct holt_buf answer, uint64_t number);
 struct holt_cluster_request {
   struct holt_list node;
@@ -187,10 +192,13 @@ uint64_t holt_cluster_clock_ms(struct holt_cluster *cluster);
 int holt_cluster_knows(struct holt_cluster *cluster, uint8_t version, struct holt_err *err);
 /* The objects as far as they are applied here. Never NULL. Borrowed until on_replaced. */
 struct holt_collections *holt_cluster_collections(struct holt_cluster *cluster);
+/* See holt_collections_watch; a client gets the changes from its member. A member calls it again after
+ * on_replaced. */
+void holt_cluster_watch(struct holt_cluster *cluster, const char *name, bool is_wanted);
 /* Whether the objects can be read: under its present id this node has applied everything that its leader knew
  * to be committed. It stays true without a leader. It is also true when a start found a state, and no leader
  * for two election time-outs. False while a node joins or rejoins, or has left: then a missing object means
- * nothing. */
+ * nothing. At a client: whether a member serves it. */
 bool holt_cluster_has_state(const struct holt_cluster *cluster);
 /* Whether this node had the state in this process, lost its membership, and does not have the state again
  * yet. The changes that it applies meanwhile are old: listeners do not get them. */
@@ -209,22 +217,26 @@ struct holt_cluster_member {
 struct holt_cluster_status {
   char name[HOLT_NAME_MAX + 1];
   uint64_t cluster_id, member_id; /* 0: none yet */
-  const char *state;              /* "empty", "forming", "joining", "member", "left", "failed" */
-  const char *role;               /* "follower", "candidate", "leader", "learner", "none" */
+  const char *state; /* "empty", "forming", "joining", "member", "left", "failed"; "connecting", "client" */
+  const char *role;  /* "follower", "candidate", "leader", "learner", "none"; "client" */
   char leader[HOLT_NAME_MAX + 1]; /* "" when none is known */
   uint64_t term, commit, applied, first, last, snapshot_index, log_bytes, state_hash;
   char problem[400]; /* why it is in no cluster, or who is connected that should not; "" */
   const char *disk;  /* "none" (in memory), "ok", "full", "failed" */
   bool has_quorum;
-  uint64_t no_quorum_ms; /* for how long there has been none */
-  size_t pending;        /* operations and reads under way here */
+  uint64_t no_quorum_ms;           /* for how long there has been none */
+  char via[HOLT_NAME_MAX + 1];     /* the member that serves this client; "" */
+  uint64_t session;                /* of this client; 0: none */
+  size_t clients, client_sessions; /* connected to this member; in the whole cluster */
+  size_t pending;                  /* operations and reads under way here */
   uint32_t member_count;
   struct holt_cluster_member members[HOLT_RAFT_MEMBERS_MAX];
 };
 void holt_cluster_status(struct holt_cluster *cluster, struct holt_cluster_status *out);
 uint64_t holt_cluster_self(const struct holt_cluster *cluster); /* the id of this member; 0: no id */
 bool holt_cluster_is_leader(const struct holt_cluster *cluster);
-/* The id of the member of that name, 0 when there is none; and back ("" when unknown). */
+/* The id of the member of that name, 0 when there is none; and back ("" when unknown), at a member also for
+ * a client with a session. */
 uint64_t holt_cluster_member_id(struct holt_cluster *cluster, const char *name);
 const char *holt_cluster_member_name(struct holt_cluster *cluster, uint64_t id);
 

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "cluster/cluster.h"
+#include "cluster/roster.h"
 #include "collections/quota.h"
 #include "env/file.h"
 #include "raft/driver.h"
@@ -26,7 +27,12 @@ enum {
   HOLT__ENTRY_CLOCK,     /* no data: its time stamp lets deadlines expire */
   HOLT__ENTRY_TIME_OF_DAY, /* u64: the wall clock of the leader, in milliseconds; from version 3 on */
   HOLT__ENTRY_QUOTA,       /* whose u8, bytes u64; from version 3 on */
+  /* From version 3 on, for clients. (client, seq) of these entries only tell the proposer which one it is. */
+  HOLT__ENTRY_CLIENT_OPEN,  /* id u64, name; the answer is the session u64 */
+  HOLT__ENTRY_CLIENT_CLOSE, /* sessions u64 */
+  HOLT__ENTRY_RELAYED,      /* session, seq, low u64, then a command */
 };
+enum { HOLT__RELAYED_HEAD = 25 };
 enum { HOLT__QUOTA_OF_VOTERS, HOLT__QUOTA_SET };
 
 struct holt__label {
@@ -41,8 +47,9 @@ struct holt__client {
 
 struct holt__machine {
   struct holt_collections *collections;
-  struct holt_sessions sessions;
-  struct holt__label *labels; /* in order of first mention */
+  struct holt_sessions sessions; /* of members */
+  struct holt__roster roster;    /* of clients */
+  struct holt__label *labels;    /* in order of first mention */
   size_t label_count, label_cap;
   struct holt__client *clients;
   size_t client_count, client_cap;
@@ -64,6 +71,8 @@ void holt__machine_init(struct holt__machine *machine);
 void holt__machine_free(struct holt__machine *machine);
 void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_entry *entry,
                          struct holt__applied *applied);
+/* The command of an entry OPERATION or RELAYED; empty for another entry. */
+struct holt_buf holt__entry_command(struct holt_buf entry);
 /* A snapshot holds the state after the entry that `meta` names. */
 void holt__machine_stand(struct holt__machine *machine, const struct holt_raft_snapshot *meta);
 /* What an entry says that labels a member, behind its first byte. False: it makes no sense. */
@@ -118,12 +127,13 @@ struct holt__op {
   uint32_t tries_doubtful; /* … when the first was denied: as many more denials may be of a whole batch */
   bool is_apart;           /* was denied: to be proposed by itself … */
   bool was_alone;          /* … as it was the last time */
-  bool is_claimed;         /* one of the open tries is a CLAIM */
+  bool is_claimed;         /* one of the open tries is a CLAIM; at a client: its first try may be */
+  bool is_relayed;         /* for a client: see holt__requests_relay */
   bool is_answered;        /* kept for holt_cluster_outcome only */
   int code;
   struct holt_buf answer; /* then: ours */
   size_t len;
-  uint8_t *command; /* ours; HOLT__ENTRY_OPERATION in front */
+  uint8_t *command; /* ours; the kind of its entry in front */
 };
 
 /* See outbox.c. */
@@ -351,6 +361,13 @@ struct holt_cluster {
   struct holt_list outcomes;
   struct holt__claims claims;
 
+  /* clients: client_impl.h */
+  struct holt__remote *remote; /* NULL: this node is no client */
+  struct holt__leaves *leaves; /* NULL: this member has had no client */
+  const struct holt_client_ops *client_ops;
+  void *client_arg;
+  uint64_t objects_max;
+
   /* neighbours and formation */
   struct holt_list neighbours;
   struct holt__pledge pledge;
@@ -438,6 +455,7 @@ void holt__cluster_tell(struct holt_cluster *c, enum holt_cluster_event event, c
                         const char *old, uint64_t number);
 void holt__cluster_tell_error(struct holt_cluster *c, enum holt_cluster_event event,
                               const struct holt_err *err);
+void holt__cluster_set_leader(struct holt_cluster *c, uint64_t leader);
 /* Something to do at the end of this turn. */
 void holt__cluster_stir(struct holt_cluster *c);
 /* Hand an event to the raft, if there is one. */
@@ -474,6 +492,9 @@ void holt__outbox_send(struct holt_cluster *c);
 void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op);
 /* The leader's answer to its proposal. Returns whether the operation is certainly denied. */
 bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const struct holt_raft_done *done);
+/* It is OP_HERE again; holt__outbox_line_up puts those back into `unsent`. */
+void holt__outbox_bring_back(struct holt_cluster *c, struct holt__op *op);
+void holt__outbox_line_up(struct holt_cluster *c);
 /* Any proposal may be lost: all go again, in their order. */
 void holt__outbox_restart(struct holt_cluster *c);
 void holt__outbox_tick(struct holt_cluster *c);
@@ -506,10 +527,61 @@ bool holt__cluster_is_ready(const struct holt_cluster *c);
 /* Answer an operation, and take it out of its queue. */
 void holt__requests_end(struct holt_cluster *c, struct holt__op *op, int code, struct holt_buf answer);
 
+void holt__requests_end_all(struct holt_list *list, int code);
+/* End one request of the list whose deadline has come. False: there is none. */
+bool holt__requests_expire(struct holt_list *list, uint64_t now, int code);
+/* Submit the entry `head` and `rest` (copied) for a client; `request` may be NULL. Its deadline ends it only
+ * while no proposal is open, and its answer is not kept. */
+struct holt__op *holt__requests_relay(struct holt_cluster *c, struct holt_cluster_request *request,
+                                      struct holt_buf head, struct holt_buf rest, uint64_t timeout_ms);
+/* holt_cluster_cancel; unless it `is_wanted`, an operation that was not proposed is dropped. */
+void holt__requests_drop(struct holt_cluster *c, struct holt_cluster_request *request, bool is_wanted);
+
+/* --- Clients: what the rest calls of client_impl.h ------------------------------------------------------ */
+
+void holt__client_init(struct holt_cluster *c);
+void holt__client_close(struct holt_cluster *c);
+void holt__client_free(struct holt_cluster *c);
+void holt__client_link_up(struct holt_cluster *c, struct holt_link *link);
+void holt__client_link_down(struct holt_cluster *c);
+void holt__client_dial_failed(struct holt_cluster *c, const struct holt_err *err);
+void holt__client_message(struct holt_cluster *c, struct holt_buf body);
+void holt__client_turn(struct holt_cluster *c);
+void holt__client_tick(struct holt_cluster *c);
+/* Send what waits, and end the session. True while the link does not have all of that. */
+bool holt__client_depart(struct holt_cluster *c);
+bool holt__client_is_served(const struct holt_cluster *c);
+void holt__client_problem(const struct holt_cluster *c, char *out, size_t cap);
+void holt__client_status(const struct holt_cluster *c, struct holt_cluster_status *out);
+const char *holt__client_member_name(const struct holt_cluster *c, uint64_t id);
+uint64_t holt__client_member_id(const struct holt_cluster *c, const char *name);
+void holt__questions_cancel(struct holt_cluster *c, struct holt_cluster_request *request);
+void holt__follows_watch(struct holt_cluster *c, const char *name, bool is_wanted);
+
+void holt__leaves_link_up(struct holt_cluster *c, struct holt_link *link);
+bool holt__leaves_link_down(struct holt_cluster *c, struct holt_link *link); /* false: it is no client's */
+void holt__leaves_message(struct holt_cluster *c, struct holt_link *link, struct holt_buf body);
+void holt__leaves_turn(struct holt_cluster *c);
+void holt__leaves_tick(struct holt_cluster *c);
+/* Tell the clients at the end of this turn what has changed about the cluster. */
+void holt__leaves_review_soon(struct holt_cluster *c);
+/* The state is about to be discarded. */
+void holt__leaves_discard(struct holt_cluster *c);
+void holt__leaves_close(struct holt_cluster *c);
+size_t holt__leaves_count(const struct holt_cluster *c);
+void holt__expiry_on_present(struct holt_cluster *c, struct holt_reader *in);
+/* The holt_change_cb of the machine, with the cluster as `arg`: tells the node, and clients. */
+void holt__feeds_on_change(void *arg, struct holt_object *object, enum holt_change_type type,
+                           struct holt_item *old, struct holt_item *now, uint64_t revision);
+/* A snapshot has taken the place of the state. */
+void holt__feeds_replaced(struct holt_cluster *c, uint64_t applied_before);
+
 /* --- claim.c ------------------------------------------------------------------------------------------- */
 
 void holt__claims_init(struct holt_cluster *c);
 void holt__claims_free(struct holt_cluster *c);
+/* An operation that was just submitted goes as a claim. */
+void holt__claims_add(struct holt_cluster *c, struct holt__op *op);
 void holt__claims_turn(struct holt_cluster *c); /* send the claims that wait, answer the declined ones */
 /* `in` stands behind the kind of the message. `from`: NULL for the claims of this node. */
 void holt__claims_on_claim(struct holt_cluster *c, struct holt__neighbour *from, struct holt_reader *in);
@@ -534,7 +606,8 @@ enum {
   HOLT__HAND_OVER,
   HOLT__ADMITTED,
   HOLT__CLAIM,
-  HOLT__DECLINED
+  HOLT__DECLINED,
+  HOLT__PRESENT
 };
 
 void holt__form_init(struct holt_cluster *c);

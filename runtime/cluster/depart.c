@@ -194,9 +194,11 @@ static bool keep_time(struct holt_cluster *c) {
 }
 
 bool holt_cluster_hand_over(struct holt_cluster *c) {
+  if (c->remote) return holt__client_depart(c);
   if (c->closing_ms == 0) {
     c->closing_ms = holt__cluster_now(c);
     holt__form_say_hello(c);
+    holt__leaves_review_soon(c);
   }
   if (c->state == STATE_EMPTY && !c->dir) return take_back(c);
   if (!c->raft || (c->state != STATE_MEMBER && c->state != STATE_JOINING)) return false;

@@ -12,6 +12,7 @@
  * - VOID: set u64, round u32
  * - VOIDED: set u64, id u64 of the node that promises
  * - CLAIM, DECLINED: see claim.c
+ * - PRESENT: sessions u64, see leaf_expiry.c
  * - JOIN: id u64, name, address, flags, priority
  * - ADMITTED: id, cluster id u64
  * - REFUSED: word, text (text8)
@@ -114,6 +115,10 @@ void holt__form_say_hello(struct holt_cluster *c) {
 
 void holt_cluster_link_up(struct holt_cluster *c, struct holt_link *link) {
   if (c->is_closed || by_link(c, link)) return;
+  if (c->remote || holt_link_is_client(link)) {
+    (c->remote ? holt__client_link_up : holt__leaves_link_up)(c, link);
+    return;
+  }
   struct holt__neighbour *next = holt_alloc(sizeof *next);
   next->link = link;
   holt_list_push(&c->neighbours, &next->node);
@@ -144,7 +149,8 @@ uint64_t holt__form_away_since(const struct holt_cluster *c, uint64_t id) {
 }
 
 void holt_cluster_link_down(struct holt_cluster *c, struct holt_link *link) {
-  struct holt__neighbour *next = by_link(c, link);
+  if (c->remote) holt__client_link_down(c);
+  struct holt__neighbour *next = holt__leaves_link_down(c, link) ? NULL : by_link(c, link);
   if (!next) return;
   if (c->raft && next->id) {
     struct holt_raft_event event = {.type = HOLT_RAFT_EV_UNREACHABLE, .id = next->id};
@@ -461,6 +467,9 @@ void holt__form_message(struct holt_cluster *c, struct holt_link *link, struct h
   case HOLT__CLAIM:
     holt__claims_on_claim(c, next, &in);
     break;
+  case HOLT__PRESENT:
+    holt__expiry_on_present(c, &in);
+    break;
   case HOLT__DECLINED:
     holt__claims_on_declined(c, &in);
     break;
@@ -492,6 +501,7 @@ static void pace_links(struct holt_cluster *c) {
   uint64_t redial_ms = c->config.election_ms;
   bool is_whole = c->is_joined && has_all_members(c);
   for (struct holt_link *link = holt_links_first(c->links); link; link = holt_links_next(c->links, link)) {
+    if (holt_link_is_client(link)) continue;
     const char *name = holt_link_name(link);
     bool is_member = name[0] != 0 && is_member_name(c, name);
     bool is_sought = !c->is_joined || (name[0] == 0 && !is_whole);

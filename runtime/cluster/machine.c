@@ -2,7 +2,7 @@
  *
  * An entry of the log either opens a client's session, carries one operation of a client, labels a member, or
  * changes the membership. When a member is gone its clients are closed, its label and its subscriptions go.
- */
+ * The clients here are the members' own; client nodes have their sessions in the roster. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +17,7 @@ void holt__machine_init(struct holt__machine *machine) {
 void holt__machine_free(struct holt__machine *machine) {
   holt_collections_free(machine->collections);
   holt_sessions_free(&machine->sessions);
+  holt__roster_free(&machine->roster);
   free(machine->labels);
   free(machine->clients);
   memset(machine, 0, sizeof *machine);
@@ -168,25 +169,71 @@ static int code_of(enum holt_session_verdict verdict) {
   }
 }
 
-static void operate(struct holt__machine *machine, const struct holt_raft_entry *entry,
-                    struct holt_buf command, struct holt__applied *applied) {
+/* An operation by its session. */
+struct named {
+  struct holt_sessions *sessions;
+  uint64_t client, seq, low;
+};
+
+static enum holt_session_verdict operate(struct holt__machine *machine, uint64_t index, struct named named,
+                                         struct holt_buf command, struct holt__applied *applied) {
   struct holt_buf kept = {0};
   applied->is_operation = true;
   enum holt_session_verdict verdict =
-      holt_sessions_begin(&machine->sessions, entry->client, entry->seq, entry->low, &kept);
+      holt_sessions_begin(named.sessions, named.client, named.seq, named.low, &kept);
   applied->code = code_of(verdict);
   if (verdict == HOLT_SESSION_NEW) {
     applied->room.len = 0;
-    holt_collections_apply(machine->collections, entry->index, command, &applied->room);
+    holt_collections_apply(machine->collections, index, command, &applied->room);
     applied->answer = holt_buf(applied->room.data, applied->room.len);
     /* An answer too long to be kept is given to whoever waits now, and not a second time. */
     struct holt_buf keep = applied->answer;
     if (keep.len > HOLT_SESSION_RESULT_MAX) keep.len = 0;
-    holt_sessions_end(&machine->sessions, entry->client, entry->seq, keep);
+    holt_sessions_end(named.sessions, named.client, named.seq, keep);
   } else if (verdict == HOLT_SESSION_DUPLICATE) {
     applied->answer = kept;
     if (kept.len == 0) applied->code = HOLT_ETOOLARGE;
   }
+  return verdict;
+}
+
+struct holt_buf holt__entry_command(struct holt_buf entry) {
+  uint8_t what = entry.len > 0 ? entry.data[0] : 0;
+  size_t head = what == HOLT__ENTRY_OPERATION ? 1
+                : what == HOLT__ENTRY_RELAYED ? HOLT__RELAYED_HEAD
+                                              : SIZE_MAX;
+  return head < entry.len ? holt_buf(entry.data + head, entry.len - head) : holt_buf(NULL, 0);
+}
+
+static void operate_relayed(struct holt__machine *machine, uint64_t index, struct holt_reader *in,
+                            struct holt__applied *applied) {
+  struct named named = {.sessions = &machine->roster.sessions, .client = holt_read_u64(in)};
+  named.seq = holt_read_u64(in);
+  named.low = holt_read_u64(in);
+  struct holt_buf command = holt_read_bytes(in, holt_reader_left(in));
+  enum holt_session_verdict verdict = operate(machine, index, named, command, applied);
+  if (verdict == HOLT_SESSION_NEW) holt__roster_note(&machine->roster, named.client, command);
+  if (verdict == HOLT_SESSION_UNKNOWN) applied->code = HOLT_EEXPIRED; /* it is not the proposer's session */
+}
+
+static void open_session(struct holt__machine *machine, uint64_t index, struct holt_reader *in,
+                         struct holt__applied *applied) {
+  char name[256];
+  uint64_t id = holt_read_u64(in), session = 0;
+  holt_read_text8(in, name);
+  applied->code = in->failed ? HOLT_EINVAL : holt__roster_open(&machine->roster, index, id, name, &session);
+  applied->room.len = 0;
+  holt_write_u64(&applied->room, session);
+  applied->answer = holt_buf(applied->room.data, applied->room.len);
+}
+
+static void apply_for_client(struct holt__machine *machine, uint64_t index, uint8_t what,
+                             struct holt_reader *in, struct holt__applied *applied) {
+  applied->is_operation = true;
+  if (what == HOLT__ENTRY_RELAYED) operate_relayed(machine, index, in, applied);
+  if (what == HOLT__ENTRY_CLIENT_OPEN) open_session(machine, index, in, applied);
+  while (what == HOLT__ENTRY_CLIENT_CLOSE && holt_reader_left(in) >= 8)
+    holt__roster_close(&machine->roster, holt_read_u64(in), machine->collections, index);
 }
 
 void holt__machine_stand(struct holt__machine *machine, const struct holt_raft_snapshot *meta) {
@@ -219,7 +266,11 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
   else if (what == HOLT__ENTRY_TIME_OF_DAY)
     applied->deadlines += holt_collections_ring(machine->collections, entry->index, holt_read_u64(&in));
   else if (what == HOLT__ENTRY_OPERATION)
-    operate(machine, entry, holt_buf(in.at, holt_reader_left(&in)), applied);
+    operate(machine, entry->index, (struct named){&machine->sessions, entry->client, entry->seq, entry->low},
+            holt_buf(in.at, holt_reader_left(&in)), applied);
+  else if (what >= HOLT__ENTRY_CLIENT_OPEN && what <= HOLT__ENTRY_RELAYED &&
+           holt_collections_version(machine->collections) >= 3)
+    apply_for_client(machine, entry->index, what, &in, applied);
 }
 
 uint64_t holt__machine_hash(const struct holt__machine *machine) {
@@ -228,6 +279,7 @@ uint64_t holt__machine_hash(const struct holt__machine *machine) {
     hash += holt_hash_bytes(machine->labels[i].id, machine->labels[i].name, strlen(machine->labels[i].name));
   for (size_t i = 0; i < machine->client_count; i++)
     hash += holt_hash_u64(machine->clients[i].id ^ holt_hash_u64(machine->clients[i].member));
+  hash += machine->roster.hash + 3 * machine->roster.sessions.hash;
   if (quota_bytes(machine) == 0) return hash;
   uint64_t found_bytes = holt_collections_quota(machine->collections).found_bytes;
   return hash + holt_hash_u64(machine->voters_bytes ^
@@ -237,7 +289,8 @@ uint64_t holt__machine_hash(const struct holt__machine *machine) {
 /* --- Snapshots ----------------------------------------------------------------------------------------- */
 
 /* Head: its length u32, labels u32, each {id, name, address}, clients u32, each {id, member, boot}, sessions;
- * with a quota, that of the voters, that of an operator and its found_bytes, each u64. */
+ * with a quota or a roster, the quota of the voters, that of an operator and its found_bytes, each u64; then
+ * the roster, unless it is empty. */
 void holt__machine_freeze(const struct holt__machine *machine, struct holt__freeze *freeze) {
   memset(freeze, 0, sizeof *freeze);
   struct holt_writer *head = &freeze->head;
@@ -255,11 +308,13 @@ void holt__machine_freeze(const struct holt__machine *machine, struct holt__free
     holt_write_u64(head, machine->clients[i].boot);
   }
   holt_sessions_encode(&machine->sessions, head);
-  if (quota_bytes(machine) != 0) {
+  bool has_roster = machine->roster.by_session.count > 0;
+  if (quota_bytes(machine) != 0 || has_roster) {
     holt_write_u64(head, machine->voters_bytes);
     holt_write_u64(head, machine->set_bytes);
     holt_write_u64(head, holt_collections_quota(machine->collections).found_bytes);
   }
+  if (has_roster) holt__roster_encode(&machine->roster, head);
   holt_put_u32(head->data, (uint32_t)(head->len - 4));
   freeze->frozen = holt_collections_freeze(machine->collections);
 }
@@ -310,6 +365,7 @@ static int read_head(struct holt__thaw *thaw, struct holt_buf bytes) {
     machine->set_bytes = holt_read_u64(&in);
     thaw->found_bytes = holt_read_u64(&in);
   }
+  if (rc == 0 && holt_reader_left(&in) > 0) rc = holt__roster_decode(&machine->roster, &in);
   return rc == 0 && !in.failed && holt_reader_left(&in) == 0 ? 0 : HOLT_EPROTOCOL;
 }
 

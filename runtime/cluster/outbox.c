@@ -25,19 +25,19 @@ enum {
   SLOW_BYTES_PER_MS = 1000, /* a socket may still hold what was sent: allow for 8 Mbit/s */
 };
 
-static void bring_back(struct holt_cluster *c, struct holt__op *op) {
+void holt__outbox_bring_back(struct holt_cluster *c, struct holt__op *op) {
   if (op->place != OP_HERE) c->outbox.bytes -= op->len;
   op->place = OP_HERE;
 }
 
 void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op) {
   if (op->place != OP_HERE) c->outbox.ended_bytes[0] += op->len;
-  bring_back(c, op);
+  holt__outbox_bring_back(c, op);
   holt_list_remove(&op->queue);
 }
 
 /* Those that were brought back take their places in `unsent`. */
-static void line_up(struct holt_cluster *c) {
+void holt__outbox_line_up(struct holt_cluster *c) {
   for (struct holt_list *at = c->ops_open.next; at != &c->ops_open; at = at->next) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
     holt_list_remove(&op->queue);
@@ -47,10 +47,10 @@ static void line_up(struct holt_cluster *c) {
 
 void holt__outbox_restart(struct holt_cluster *c) {
   for (struct holt_list *at = c->ops_open.next; at != &c->ops_open; at = at->next)
-    bring_back(c, HOLT_CONTAINER(at, struct holt__op, node));
+    holt__outbox_bring_back(c, HOLT_CONTAINER(at, struct holt__op, node));
   HOLT_ASSERT(c->outbox.bytes == 0);
   c->outbox = (struct holt__outbox){.term = c->term};
-  line_up(c);
+  holt__outbox_line_up(c);
 }
 
 /* --- Sending ------------------------------------------------------------------------------------------- */
@@ -141,7 +141,7 @@ static bool is_denied(struct holt_cluster *c, struct holt__op *op) {
   }
   op->is_apart = true;
   op->tries_doubtful = op->tries_open;
-  bring_back(c, op);
+  holt__outbox_bring_back(c, op);
   if (c->outbox.paused_ms == 0) c->outbox.paused_ms = holt__cluster_now(c); /* the next tick lines it up */
   return false;
 }
@@ -159,7 +159,7 @@ bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const st
   if (done->code != HOLT_EUNKNOWN && op->tries_open > 0) op->tries_open--; /* definitely not appended */
   if (done->code == HOLT_EDENIED) return op->place != OP_APPENDED && is_denied(c, op);
   if (op->place != OP_SENT) return false; /* the answer to an earlier proposal */
-  bring_back(c, op);
+  holt__outbox_bring_back(c, op);
   pause_sending(c);
   return false;
 }
@@ -176,7 +176,7 @@ static bool bring_back_overdue(struct holt_cluster *c, uint64_t now) {
     if (op->place != OP_SENT || now < op->sent_ms + allowed_ms) continue;
     bool is_passed = op->sent_ms < outbox->answered_ms;
     if (!is_passed && now < outbox->moved_ms + allowed_ms) continue;
-    bring_back(c, op);
+    holt__outbox_bring_back(c, op);
     has_any = true;
   }
   return has_any;
@@ -188,7 +188,7 @@ void holt__outbox_tick(struct holt_cluster *c) {
   if (outbox->term != c->term) holt__outbox_restart(c); /* its leader may have lost them in between */
   if (outbox->paused_ms != 0 && now >= outbox->paused_ms) {
     outbox->paused_ms = 0;
-    line_up(c);
+    holt__outbox_line_up(c);
   }
   if (now >= outbox->period_ms) {
     outbox->period_ms = now + 2 * c->config.election_ms;
@@ -200,5 +200,5 @@ void holt__outbox_tick(struct holt_cluster *c) {
   if (leader && holt_link_has_backlog(leader->link)) outbox->moved_ms = now;
   if (!bring_back_overdue(c, now)) return;
   if (outbox->silences < DOUBLINGS_MAX) outbox->silences++;
-  line_up(c);
+  holt__outbox_line_up(c);
 }

@@ -123,7 +123,7 @@ struct holt_cluster_quota holt_cluster_quota(const struct holt_cluster *c) {
 
 bool holt_cluster_admit(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
   struct holt_collections *collections = c->machine.collections;
-  if (holt_collections_quota(collections).max_bytes != 0) {
+  if (c->remote || holt_collections_quota(collections).max_bytes != 0) {
     if (may_use_reserve) holt_command_use_reserve(command);
     return true;
   }

@@ -10,7 +10,8 @@
  * - The caller is canceled: the operation goes on, unless it still waits here at its deadline.
  * - Barriers of one turn share one read index, and are answered once that much is applied here.
  * - A node that was removed rejoins: operations that it has not sent yet wait for that. A node that has left
- *   refuses operations and reads at once. */
+ *   refuses operations and reads at once.
+ * - A client keeps its operations and barriers here as well; client_write.c sends them. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -56,27 +57,48 @@ static void op_free(struct holt_cluster *c, struct holt__op *op) {
   free(op);
 }
 
-void holt_cluster_submit(struct holt_cluster *c, struct holt_cluster_request *request,
-                         struct holt_buf command, uint64_t timeout_ms) {
-  begin(c, request, timeout_ms);
+static struct holt__op *op_new(struct holt_cluster *c, struct holt_cluster_request *request,
+                               struct holt_buf head, struct holt_buf rest, uint64_t timeout_ms) {
   struct holt__op *op = holt_alloc(sizeof *op);
   op->request = request;
-  op->deadline_ms = request->deadline_ms;
-  op->len = command.len + 1;
+  op->deadline_ms = holt__cluster_now(c) + timeout_ms;
+  op->len = head.len + rest.len;
   op->command = holt_realloc(NULL, op->len);
-  op->command[0] = HOLT__ENTRY_OPERATION;
-  memcpy(op->command + 1, command.data, command.len);
+  memcpy(op->command, head.data, head.len);
+  if (rest.len > 0) memcpy(op->command + head.len, rest.data, rest.len);
   op->seq = c->next_seq++;
   holt_list_push(&c->unsent, &op->queue);
   holt_list_push(&c->ops_open, &op->node);
   holt_map_set(&c->op_by_seq, op->seq, op);
   c->op_count++;
-  request->number = op->seq;
-  if (op->len > c->config.entry_bytes_max) { /* told on the next turn */
-    op->code = HOLT_ETOOLARGE;
-    c->has_too_large = true;
+  if (request) {
+    begin(c, request, timeout_ms);
+    request->number = op->seq;
   }
   holt__cluster_stir(c);
+  return op;
+}
+
+void holt_cluster_submit(struct holt_cluster *c, struct holt_cluster_request *request,
+                         struct holt_buf command, uint64_t timeout_ms) {
+  static const uint8_t head = HOLT__ENTRY_OPERATION;
+  struct holt__op *op = op_new(c, request, holt_buf(&head, 1), command, timeout_ms);
+  if (op->len <= c->config.entry_bytes_max) return;
+  op->code = HOLT_ETOOLARGE; /* told on the next turn */
+  c->has_too_large = true;
+}
+
+struct holt__op *holt__requests_relay(struct holt_cluster *c, struct holt_cluster_request *request,
+                                      struct holt_buf head, struct holt_buf rest, uint64_t timeout_ms) {
+  struct holt__op *op = op_new(c, request, head, rest, timeout_ms);
+  op->is_relayed = true;
+  return op;
+}
+
+void holt__requests_drop(struct holt_cluster *c, struct holt_cluster_request *request, bool is_wanted) {
+  struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
+  holt_cluster_cancel(c, request);
+  if (op && !is_wanted && op->tries_open == 0) op_free(c, op);
 }
 
 /* Tell the caller, if there still is one; with `is_kept` the answer stays for who asks later. */
@@ -84,8 +106,7 @@ static void op_end(struct holt_cluster *c, struct holt__op *op, int code, struct
   struct holt_cluster_request *request = op->request;
   uint64_t seq = op->seq;
   op->request = NULL;
-  bool was_orphan = request == NULL;
-  if (was_orphan) {
+  if (!request && !op->is_relayed) {
     op->is_answered = true;
     op->code = code;
     uint8_t *copy = holt_alloc(answer.len + 1);
@@ -103,7 +124,7 @@ static void op_end(struct holt_cluster *c, struct holt__op *op, int code, struct
     return;
   }
   op_free(c, op);
-  holt__cluster_request_end(request, code, answer, seq);
+  if (request) holt__cluster_request_end(request, code, answer, seq);
 }
 
 static void propose_own(struct holt_cluster *c, const struct holt_writer *data) {
@@ -241,14 +262,14 @@ static void read_done(struct holt_cluster *c, const struct holt_raft_done *done)
   }
 }
 
-static void end_all(struct holt_list *list, int code) {
+void holt__requests_end_all(struct holt_list *list, int code) {
   while (!holt_list_is_empty(list))
     holt__cluster_request_end(HOLT_CONTAINER(list->next, struct holt_cluster_request, node), code,
                               holt_buf(NULL, 0), 0);
 }
 
 bool holt_cluster_has_state(const struct holt_cluster *c) {
-  return c->raft && c->settled_as == c->self;
+  return c->remote ? holt__client_is_served(c) : c->raft && c->settled_as == c->self;
 }
 
 bool holt_cluster_is_returning(const struct holt_cluster *c) {
@@ -258,7 +279,7 @@ bool holt_cluster_is_returning(const struct holt_cluster *c) {
 /* This node has the state. If it was a member earlier, listeners of members and objects get one event, which
  * says that anything may have changed. */
 static void settle(struct holt_cluster *c) {
-  if (holt_cluster_has_state(c)) return;
+  if (c->remote || holt_cluster_has_state(c)) return;
   bool is_back = c->settled_as != 0;
   c->settled_as = c->self;
   if (!is_back) return;
@@ -281,7 +302,7 @@ static void look_settled(struct holt_cluster *c) {
 }
 
 void holt__requests_reached(struct holt_cluster *c) {
-  look_settled(c);
+  if (!c->remote) look_settled(c);
   struct holt_list *at = c->reads.next;
   while (at != &c->reads) {
     struct holt__read *read = HOLT_CONTAINER(at, struct holt__read, node);
@@ -292,8 +313,9 @@ void holt__requests_reached(struct holt_cluster *c) {
     at = c->reads.next;
   }
   if (!holt_cluster_has_state(c)) return;
-  end_all(&c->blind, 0);
-  if (holt__cluster_is_ready(c) && holt__version_is_settled(c)) end_all(&c->ready, 0);
+  holt__requests_end_all(&c->blind, 0);
+  if (holt__cluster_is_ready(c) && (c->remote || holt__version_is_settled(c)))
+    holt__requests_end_all(&c->ready, 0);
 }
 
 /* --- Ready, outcome ------------------------------------------------------------------------------------ */
@@ -329,6 +351,7 @@ void holt_cluster_cancel(struct holt_cluster *c, struct holt_cluster_request *re
   holt_list_remove(&request->node);
   struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
   if (op && op->request == request) op->request = NULL;
+  if (c->remote) holt__questions_cancel(c, request);
   if (c->leaving == request) c->leaving = NULL;
   if (c->transferring == request) c->transferring = NULL;
   if (c->removing == request) c->removing = NULL;
@@ -412,7 +435,7 @@ static void refuse_left(struct holt_cluster *c) {
     op_end(c, HOLT_CONTAINER(c->unsent.next, struct holt__op, queue), HOLT_ENOLEADER, holt_buf(NULL, 0));
   while (!holt_list_is_empty(&c->reads))
     read_end(HOLT_CONTAINER(c->reads.next, struct holt__read, node), HOLT_ENOLEADER);
-  end_all(&c->blind, HOLT_ENOLEADER);
+  holt__requests_end_all(&c->blind, HOLT_ENOLEADER);
 }
 
 void holt__requests_end(struct holt_cluster *c, struct holt__op *op, int code, struct holt_buf answer) {
@@ -442,12 +465,16 @@ static void expire_op(struct holt_cluster *c, struct holt__op *op) {
     op_end(c, op, c->leader ? HOLT_EBUSY : HOLT_ENOLEADER, holt_buf(NULL, 0));
     return;
   }
+  if (op->is_relayed) { /* its client has a deadline of its own, and wants the outcome */
+    op->deadline_ms = holt__cluster_now(c) + c->config.election_ms;
+    return;
+  }
   op->request = NULL;
   op->deadline_ms = UINT64_MAX; /* the node goes on asking */
   holt__cluster_request_end(request, HOLT_EUNKNOWN, holt_buf(NULL, 0), op->seq);
 }
 
-static bool expire_list(struct holt_list *list, uint64_t now, int code) {
+bool holt__requests_expire(struct holt_list *list, uint64_t now, int code) {
   for (struct holt_list *at = list->next; at != list; at = at->next) {
     struct holt_cluster_request *request = HOLT_CONTAINER(at, struct holt_cluster_request, node);
     if (now < request->deadline_ms) continue;
@@ -459,12 +486,12 @@ static bool expire_list(struct holt_list *list, uint64_t now, int code) {
 
 static void expire(struct holt_cluster *c, uint64_t now) {
   int code = c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER;
-  while (expire_list(&c->ready, now, code)) continue;
-  while (expire_list(&c->blind, now, code)) continue;
-  while (expire_list(&c->outcomes, now, HOLT_EUNKNOWN)) continue;
+  while (holt__requests_expire(&c->ready, now, code)) continue;
+  while (holt__requests_expire(&c->blind, now, code)) continue;
+  while (holt__requests_expire(&c->outcomes, now, HOLT_EUNKNOWN)) continue;
   for (struct holt_list *at = c->reads.next; at != &c->reads;) {
     struct holt__read *read = HOLT_CONTAINER(at, struct holt__read, node);
-    while (expire_list(&read->requests, now, code)) continue;
+    while (holt__requests_expire(&read->requests, now, code)) continue;
     at = at->next;
     if (!holt_list_is_empty(&read->requests)) continue;
     holt_list_remove(&read->node);
@@ -515,7 +542,7 @@ void holt__requests_tick(struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c);
   expire(c, now);
   expire_ops(c, now);
-  holt__outbox_tick(c);
+  if (!c->remote) holt__outbox_tick(c);
   repeat_reads(c, now);
   bury_orphans(c);
   holt__cluster_stir(c);
@@ -532,8 +559,8 @@ void holt__requests_fail(struct holt_cluster *c, int code) {
   }
   while (!holt_list_is_empty(&c->reads))
     read_end(HOLT_CONTAINER(c->reads.next, struct holt__read, node), code);
-  end_all(&c->ready, code);
-  end_all(&c->blind, code);
+  holt__requests_end_all(&c->ready, code);
+  holt__requests_end_all(&c->blind, code);
   while (!holt_list_is_empty(&c->outcomes)) {
     struct holt_cluster_request *request =
         HOLT_CONTAINER(c->outcomes.next, struct holt_cluster_request, node);

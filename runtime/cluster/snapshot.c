@@ -68,10 +68,12 @@ int holt__snapshot_part(void *arg, const struct holt_raft_part *part) {
 /* The machine that `meta` stands for takes the place of ours. */
 static void take_place(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
                        struct holt__machine *machine) {
+  uint64_t applied = c->machine.applied;
   holt__machine_stand(machine, meta);
   holt__bury_machine(c, &c->machine);
   c->machine = *machine;
-  holt_collections_on_change(c->machine.collections, c->ops->on_change, c->arg);
+  holt_collections_on_change(c->machine.collections, holt__feeds_on_change, c);
+  holt__feeds_replaced(c, applied);
 }
 
 static void drop_made(struct holt_cluster *c) {

@@ -220,6 +220,8 @@ void holt_command_op(struct holt_command *command, uint8_t object, uint8_t op, s
 void holt_command_op_args(struct holt_command *command, uint8_t object, uint8_t op,
                           const struct holt_op_args *args);
 void holt_command_end(struct holt_command *command);
+/* The kind of the first object that a command names; 0: it is no command. */
+uint8_t holt_command_kind(struct holt_buf command);
 /* The names of the objects that a command touches, until `each` returns false. HOLT_EINVAL: no command. */
 int holt_command_names(struct holt_buf command, bool (*each)(void *arg, struct holt_buf name), void *arg);
 

@@ -205,6 +205,14 @@ int holt__command_view(struct holt__command_view *view, struct holt_buf bytes) {
   return look.failed || holt_reader_left(&look) != 0 ? HOLT_EINVAL : 0;
 }
 
+uint8_t holt_command_kind(struct holt_buf command) {
+  struct holt__command_view view; /* too large to be zeroed for each command */
+  view.rest = holt_reader(command);
+  holt_read_u16(&view.rest); /* version and flags */
+  read_objects(&view);
+  return view.rest.failed || view.object_count == 0 ? 0 : view.objects[0].kind;
+}
+
 int holt_command_names(struct holt_buf command, bool (*each)(void *arg, struct holt_buf name), void *arg) {
   struct holt__command_view view;
   int rc = holt__command_view(&view, command);

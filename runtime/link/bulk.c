@@ -160,6 +160,16 @@ static int check_post(const struct holt_conn *conn, size_t len) {
   return conn->control.len + backlog(&conn->bulk) + len > HOLT_POST_MAX ? HOLT_EFULL : 0;
 }
 
+size_t holt_link_post_max(const struct holt_link *link) {
+  if (!holt_link_is_up(link)) return 0;
+  uint32_t ours = link->links->config.frame_max, theirs = link->conn->hello.frame_max;
+  return ours < theirs ? ours : theirs;
+}
+
+size_t holt_link_posted(const struct holt_link *link) {
+  return holt_link_is_up(link) ? link->conn->control.len : 0;
+}
+
 int holt_link_post(struct holt_link *link, enum holt_wire_type type, struct holt_buf body) {
   struct holt_conn *conn = link->conn;
   int rc = check_post(conn, body.len);

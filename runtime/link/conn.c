@@ -36,8 +36,13 @@ void holt__put_frame(struct holt_writer *out, enum holt_wire_type type, enum hol
   if (len > 0) memcpy(at + HOLT_WIRE_HEADER, body, len);
 }
 
+static uint32_t features_of(const struct holt_links_config *config) {
+  return HOLT_WIRE_TAKES_CHOICES | (config->takes_clients ? HOLT_WIRE_TAKES_CLIENTS : 0) |
+         (config->is_client ? HOLT_WIRE_IS_CLIENT : 0);
+}
+
 void holt__conn_control(struct holt_conn *conn, enum holt_wire_type type, const struct holt_writer *body) {
-  uint32_t features = type == HOLT_WIRE_HELLO ? HOLT_WIRE_TAKES_CHOICES : 0;
+  uint32_t features = type == HOLT_WIRE_HELLO ? features_of(&conn->links->config) : 0;
   holt__put_frame(&conn->control, type, HOLT_LANE_CONTROL, features, body == NULL ? NULL : body->data,
                   body == NULL ? 0 : body->len);
   holt__conn_weigh(conn);

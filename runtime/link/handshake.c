@@ -80,6 +80,7 @@ static void finish(struct holt_conn *conn) {
 static void accept(struct holt_conn *conn) {
   struct holt_links *links = conn->links;
   struct holt_link *link = holt__links_find(links, conn->hello.name);
+  if (links->config.is_client) link = conn->peer->link;
   if (link == NULL)
     link = conn->peer != NULL && conn->peer->link->name[0] == '\0' ? conn->peer->link : holt__link_new(links);
   if (conn->peer != NULL) attach(conn->peer, link);
@@ -88,6 +89,7 @@ static void accept(struct holt_conn *conn) {
   link->boot = conn->hello.boot;
   link->id = conn->hello.id;
   link->conn = conn;
+  link->is_client = conn->is_client;
   holt_identity_release(link->identity);
   link->identity = holt_identity_retain(conn->stream->identity);
   conn->link = link;
@@ -213,6 +215,12 @@ static int check_hello(const struct holt_conn *conn, struct holt_err *err) {
   if (strcmp(hello->name, config->name) == 0)
     return holt_err_set(err, HOLT_ENAMEINUSE, "both nodes are named '%s'; give each node a name of its own",
                         config->name);
+  if ((config->is_client && !conn->takes_clients) || (conn->is_client && !config->takes_clients))
+    return holt_err_set(
+        err, HOLT_EUNSUPPORTED,
+        "node '%s' takes no clients: it is in no cluster, or runs a holt before 0.2; connect the "
+        "client '%s' to a member",
+        config->is_client ? hello->name : config->name, config->is_client ? config->name : hello->name);
   const struct holt_link *known = holt__links_find(conn->links, hello->name);
   if (conn->peer == NULL && (known == NULL || known->conn == NULL) &&
       holt__links_live(conn->links) >= config->max_peers)
@@ -328,6 +336,8 @@ void holt__conn_on_control(struct holt_conn *conn, const struct holt_frame *fram
   switch (frame->type) {
   case HOLT_WIRE_HELLO:
     conn->takes_choices = (frame->age_ms & HOLT_WIRE_TAKES_CHOICES) != 0;
+    conn->takes_clients = (frame->age_ms & HOLT_WIRE_TAKES_CLIENTS) != 0;
+    conn->is_client = (frame->age_ms & HOLT_WIRE_IS_CLIENT) != 0;
     on_hello(conn, body);
     break;
   case HOLT_WIRE_RESUME:

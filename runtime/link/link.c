@@ -719,6 +719,10 @@ void holt_link_reset(struct holt_link *link) {
   holt__conn_close(link->conn, &err, false);
 }
 
+bool holt_link_is_client(const struct holt_link *link) {
+  return link->is_client;
+}
+
 void holt_link_status(const struct holt_link *link, struct holt_link_status *out) {
   *out = (struct holt_link_status){.name = link->name,
                                    .id = link->id,

@@ -47,6 +47,8 @@ struct holt_links_config {
                       * has been away longest is forgotten, and its events are dropped */
   uint64_t backoff_min_ms, backoff_max_ms;
   enum holt_overflow overflow;
+  bool is_client;     /* it has one link, to one member at a time: see roam.c */
+  bool takes_clients; /* it is a member */
   /* Limits at the door, see HOLT_LIMITS. */
   uint32_t max_connections;          /* 0: max_peers and max_handshakes together */
   uint32_t max_connections_per_host; /* 0: as many as in all */
@@ -206,6 +208,16 @@ int holt_links_connect(struct holt_links *links, const char *address, struct hol
  * as that of any absent node. Without effect on an address that is dialled for ever. */
 void holt_links_meet(struct holt_links *links, const char *address);
 
+/* For a client, whose holt_links_connect adds an address and returns its only peer. The addresses of all
+ * members (copied) take the place of those that were learned before; `present` is that of its member. */
+void holt_links_learn(struct holt_links *links, const char *const *addresses, size_t count,
+                      const char *present);
+/* How many addresses a client knows. */
+size_t holt_links_choices(const struct holt_links *links);
+/* A client ends its connection, and dials another member. Not from a callback of the links. */
+void holt_links_move(struct holt_links *links);
+bool holt_links_is_client(const struct holt_links *links);
+
 struct holt_link *holt_links_first(struct holt_links *links);
 struct holt_link *holt_links_next(struct holt_links *links, struct holt_link *link);
 struct holt_peer *holt_links_first_peer(struct holt_links *links);
@@ -240,6 +252,8 @@ struct holt_link_status {
 };
 void holt_link_status(const struct holt_link *link, struct holt_link_status *out);
 bool holt_link_is_up(const struct holt_link *link);
+/* Whether the remote is a client, as its last hello said. */
+bool holt_link_is_client(const struct holt_link *link);
 /* Whether the address leads to a node of this bus, as far as is known: not to this node itself, nor to one of
  * another channel or version, and it was not only learned from other nodes. */
 bool holt_link_is_for_us(const struct holt_link *link);
@@ -276,8 +290,11 @@ void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg
  * arrives by on_message with number 0, which is not to be consumed. */
 #define HOLT_POST_MAX (32 * 1024 * 1024)
 int holt_link_post(struct holt_link *link, enum holt_wire_type type, struct holt_buf body);
-/* The same for a message of Raft that may be large. Such messages keep their order, and take turns with the
- * numbered lanes; holt_link_post passes them. Also HOLT_ENOMEM. */
+/* The largest body that holt_link_post takes, and the bytes that wait for the connection; 0 while absent. */
+size_t holt_link_post_max(const struct holt_link *link);
+size_t holt_link_posted(const struct holt_link *link);
+/* As holt_link_post, for a message of Raft that may be large. Such messages keep their order, and take turns
+ * with the numbered lanes; holt_link_post passes them. Also HOLT_ENOMEM. */
 int holt_link_post_in_turn(struct holt_link *link, struct holt_buf body);
 /* As the last one, but it waits one turn of the loop, to share a write with what the script sends then. */
 int holt_link_post_with_next(struct holt_link *link, struct holt_buf body);

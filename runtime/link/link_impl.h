@@ -12,6 +12,7 @@
  *   throttle.c   peers that flood are read less often
  *   shed.c       what goes first when all links together take too much memory
  *   away.c       disconnected nodes: how long they are kept and waited for
+ *   roam.c       a client's one link, from member to member
  *   rights.c     what the remote may do here
  */
 #ifndef HOLT_LINK_LINK_IMPL_H
@@ -73,15 +74,15 @@ struct holt_conn {
   struct holt_resume resume;
   struct holt_proving *proving; /* while the secret is not proven; NULL: there is none */
   bool has_hello, has_resume, has_sent_hello;
-  bool takes_choices;         /* as its hello has said */
-  bool is_blocked;            /* a write waits for on_writable */
-  struct holt_writer in;      /* a frame that has come in part */
-  struct holt_writer control; /* control frames to be written first */
-  struct holt_timer timer;    /* silence and pings; JUDGING: the probe's end */
-  struct holt_door_pass pass; /* of one that came in */
-  uint64_t buffers;           /* what it has taken of links->buffers */
-  size_t unsent;              /* bytes that the stream has copied and not sent */
-  struct holt_post linger;    /* holt_link_post_with_next */
+  bool takes_choices, takes_clients, is_client; /* as its hello has said */
+  bool is_blocked;                              /* a write waits for on_writable */
+  struct holt_writer in;                        /* a frame that has come in part */
+  struct holt_writer control;                   /* control frames to be written first */
+  struct holt_timer timer;                      /* silence and pings; JUDGING: the probe's end */
+  struct holt_door_pass pass;                   /* of one that came in */
+  uint64_t buffers;                             /* what it has taken of links->buffers */
+  size_t unsent;                                /* bytes that the stream has copied and not sent */
+  struct holt_post linger;                      /* holt_link_post_with_next */
   bool has_lingered;
   struct holt_bulk bulk;
   struct holt_throttle throttle;
@@ -102,6 +103,7 @@ struct holt_link {
   uint64_t out_session;     /* of our numbers; 0: none that the remote could know */
   uint64_t in_session;      /* of the remote's numbers, as it told us with START */
   bool is_resumed;          /* the present connection went on in out_session */
+  bool is_client;           /* the remote is one */
   bool is_doomed;           /* closed by its owner; freed on a later turn */
   bool has_parted;          /* the remote said goodbye, and has not reconnected … */
   bool is_left;             /* … and needs no events kept */
@@ -176,6 +178,12 @@ struct holt_outage {
   size_t link_count;
 };
 
+/* The addresses of a client: see roam.c. */
+struct holt_roam {
+  char **addresses;
+  size_t count, given;
+};
+
 struct holt_links {
   struct holt_env *env;
   struct holt_transport *transport;
@@ -195,6 +203,7 @@ struct holt_links {
   struct holt_post away;  /* forgets nodes beyond max_away */
   struct holt_writer out; /* one batch */
   struct holt_door door;
+  struct holt_roam roam;
   struct holt_outage outage;
   struct holt_limited limited[HOLT_LIMIT_COUNT];
   struct holt_refusals refusals;
@@ -208,6 +217,12 @@ struct holt_links {
   bool has_joined;               /* it has had two links: events may have gone from one to the other */
   bool is_closed;
 };
+
+/* roam.c */
+void holt__roam_give(struct holt_roam *roam, const char *address);
+void holt__roam_free(struct holt_roam *roam);
+/* An attempt has failed: the peer gets the next address. True: it has not been tried since the last link. */
+bool holt__roam_next(struct holt_peer *peer);
 
 /* links.c */
 struct holt_link *holt__links_find(struct holt_links *links, const char *name);

@@ -196,6 +196,7 @@ void holt_links_free(struct holt_links *links) {
   holt_post_cancel(&links->away);
   holt_post_cancel(&links->shed);
   holt_timer_stop(&links->limit_timer);
+  holt__roam_free(&links->roam);
   holt__door_free(&links->door);
   holt_writer_free(&links->out);
   free((char *)(uintptr_t)links->config.name);
@@ -214,6 +215,9 @@ static void on_accept(void *arg, struct holt_stream *stream) {
 
 int holt_links_listen(struct holt_links *links, const char *address, char actual[128], struct holt_err *err) {
   if (links->is_closed) return holt_err_code(err, HOLT_ECLOSED);
+  if (links->config.is_client)
+    return holt_err_set(err, HOLT_EUNSUPPORTED,
+                        "a client takes no links: leave out listen, or client = true");
   links->has_met = true;
   struct listener *listener = holt_alloc(sizeof *listener);
   int rc = links->transport->ops->listen(links->transport, address, on_accept, links, &listener->handle,
@@ -230,7 +234,7 @@ static struct holt_peer *find_address(struct holt_links *links, const char *addr
   HOLT_LIST_EACH(&links->peers, node, next) {
     struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
     if (peer->state == HOLT_PEER_ENDED || peer->link->is_doomed) continue;
-    if (strcmp(peer->address, address) == 0) return peer;
+    if (links->config.is_client || strcmp(peer->address, address) == 0) return peer;
   }
   return NULL;
 }
@@ -245,6 +249,7 @@ static struct holt_peer *dial_new(struct holt_links *links, const char *address)
 int holt_links_connect(struct holt_links *links, const char *address, struct holt_peer **out,
                        struct holt_err *err) {
   if (links->is_closed) return holt_err_code(err, HOLT_ECLOSED);
+  if (links->config.is_client) holt__roam_give(&links->roam, address);
   *out = find_address(links, address);
   if (*out == NULL) *out = dial_new(links, address);
   (*out)->is_met = false;
@@ -267,6 +272,10 @@ struct holt_link *holt__links_find(struct holt_links *links, const char *name) {
     if (!link->is_doomed && strcmp(link->name, name) == 0 && *name != '\0') return link;
   }
   return NULL;
+}
+
+bool holt_links_is_client(const struct holt_links *links) {
+  return links->config.is_client;
 }
 
 uint32_t holt_links_frame_max(const struct holt_links *links) {

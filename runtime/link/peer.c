@@ -152,6 +152,7 @@ static bool is_lasting(int code) {
   case HOLT_ENOTLS:
   case HOLT_ESECRET:
   case HOLT_EDENIED:
+  case HOLT_EUNSUPPORTED:
     return true;
   default:
     return false;
@@ -213,7 +214,7 @@ void holt__peer_retry(struct holt_peer *peer, const struct holt_err *err) {
   }
   peer->attempts++;
   peer->state = HOLT_PEER_WAITING;
-  peer->delay_ms = draw_delay_ms(peer, code);
+  peer->delay_ms = peer->links->config.is_client && holt__roam_next(peer) ? 0 : draw_delay_ms(peer, code);
   holt_timer_start(&peer->timer, peer->delay_ms);
   struct holt_peer_notice notice = {
       .event = HOLT_PEER_BACKOFF, .attempt = peer->attempts, .delay_ms = peer->delay_ms};

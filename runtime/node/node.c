@@ -58,7 +58,7 @@ static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_no
   struct holt_node *node = arg;
   struct holt_link *link = notice->event == HOLT_PEER_BACKOFF ? holt_peer_link(peer) : NULL;
   if (link != NULL && *holt_link_name(link) == '\0') holt_bus_link_unnamed(node->bus, link);
-  if (link != NULL && node->cluster != NULL) holt_cluster_dial_failed(node->cluster, peer, notice->err.code);
+  if (link != NULL && node->cluster != NULL) holt_cluster_dial_failed(node->cluster, peer, &notice->err);
   if (node->ops->on_peer != NULL) node->ops->on_peer(node->arg, peer, notice);
 }
 
@@ -297,8 +297,12 @@ static void look_drained(void *arg) {
   }
 }
 
+static bool has_cluster(const struct holt_node_config *config) {
+  return config->cluster.is_client || (config->cluster.name != NULL && *config->cluster.name != '\0');
+}
+
 static int join_cluster(struct holt_node *node, const struct holt_node_config *config, struct holt_err *err) {
-  if (config->cluster.name == NULL || *config->cluster.name == '\0') return 0;
+  if (!has_cluster(config)) return 0;
   struct holt_cluster_config cluster = config->cluster;
   cluster.node_name = node->name;
   cluster.is_node_named = !node->has_drawn_name;
@@ -337,6 +341,8 @@ int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
   link.id = node->id;
   link.boot = node->boot;
   link.transport = node->transport;
+  link.is_client = config->cluster.is_client;
+  link.takes_clients = has_cluster(config) && !link.is_client;
   node->links = holt_links_new(env, &link, &links_ops, node);
   if (config->secret.data != NULL) holt_secret_wipe(&secret);
   node->journals = holt_journals_new(env, node->links, node->name, config->journal, &journals_ops, node);

@@ -67,6 +67,7 @@ enum holt_wire_type {
   /* raft lane: never numbered, never kept */
   HOLT_WIRE_RAFT = 64,
   HOLT_WIRE_CLUSTER = 65,
+  HOLT_WIRE_CLIENT = 66, /* only between a client and its member */
   /* journal lane */
   HOLT_WIRE_JOURNAL = 80
 };
@@ -91,6 +92,8 @@ int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, st
 
 /* What its sender understands beyond version 1, as bits in the place of the age of a HELLO's frame. */
 #define HOLT_WIRE_TAKES_CHOICES 1u
+#define HOLT_WIRE_TAKES_CLIENTS 2u /* it is a member of a cluster */
+#define HOLT_WIRE_IS_CLIENT     4u
 
 /* First message of each side. */
 struct holt_hello {

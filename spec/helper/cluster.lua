@@ -66,6 +66,22 @@ function M.join(name, extra)
   })
 end
 
+---A client of the cluster of the last start, which is ready.
+---@param name string
+---@param at? integer The member that it dials first; by default n1.
+---@param extra? table More options of the node.
+---@return holt.Node
+function M.client(name, at, extra)
+  local node = M.node(settings({
+    name = name,
+    connect = ("cluster-%d-%d"):format(serial, at or 1),
+    request_timeout = 2,
+    cluster = { name = "spec", client = true, election_timeout = 0.2 },
+  }, extra))
+  assert(node:ready(10))
+  return node
+end
+
 ---The node that leads.
 function M.leader(list)
   return eventually("a leader", function()

@@ -54,7 +54,7 @@ end
 local fail, must = M.fail, M.must
 
 function Call:check_member()
-  if not self.node.cluster_settings.is_member then
+  if not self.node.cluster_settings.has_cluster then
     fail("unsupported", "node '%s' is in no cluster; ask a member", self.node.name)
   end
 end

@@ -86,7 +86,7 @@ end
 local function warn_alone(nodes)
   for _, node in ipairs(nodes) do
     local status = node:status()
-    local is_alone = status.open and #status.listen + #status.peers == 0 and not node.cluster_settings.is_member
+    local is_alone = status.open and #status.listen + #status.peers == 0 and not node.cluster_settings.has_cluster
     if is_alone and status.limits.subscriptions.used > 0 then
       core.log("warn", ("%s neither listens nor dials, so its handlers hear nothing: its own events do not reach them; "
         .. "start it with --listen :7001, or --connect ADDRESS"):format(node.name))

@@ -79,7 +79,7 @@ end
 
 function M.tells.joined(node)
   node.has_joined = true
-  log(node, "info", "joined the cluster '%s'")
+  log(node, "info", node.cluster_settings.is_client and "is a client of the cluster '%s'" or "joined the cluster '%s'")
   notify("joined", node)
   look_at_vote(node)
   node.events:fire("joined")
@@ -95,7 +95,11 @@ end
 
 function M.tells.rejoining(node)
   node.has_joined = false
-  log(node, "info", "was taken out of the cluster '%s', and joins anew")
+  if node.cluster_settings.is_client then
+    log(node, "warn", "the cluster '%s' has ended the session of this client, which was away for too long; it begins a new one")
+  else
+    log(node, "info", "was taken out of the cluster '%s', and joins anew")
+  end
   node.events:fire("rejoining")
 end
 
@@ -111,7 +115,10 @@ local function missing(node)
 end
 
 function M.tells.quorum_lost(node)
-  if node:is_open() then
+  local status = node.cluster_settings.is_client and core.cluster_status(node)
+  if status and not status.via then
+    log(node, "warn", "no member of the cluster '%s' serves this client: %s", status.problem)
+  elseif node:is_open() then
     local names = missing(node)
     local what = names and "; not connected: " .. names .. "; start them, or mend the network between" or ""
     log(node, "warn", "the cluster '%s' has lost its majority and takes no writes%s", what)
@@ -169,7 +176,8 @@ end
 
 function M.tells.cluster_waiting(node, _, told)
   if node:is_open() then
-    log(node, "warn", "is not in the cluster '%s' yet: %s", told.err.message)
+    local text = node.cluster_settings.is_client and "is not served by the cluster '%s' yet: %s" or "is not in the cluster '%s' yet: %s"
+    log(node, "warn", text, told.err.message)
   end
 end
 
@@ -177,7 +185,7 @@ end
 function M.listens(node, name, count)
   if name == "commit" then
     core.cluster_wants_commits(node, count > 0)
-  elseif name == "heartbeat" and count > 0 and not node.ticker and node.cluster_settings.is_member then
+  elseif name == "heartbeat" and count > 0 and not node.ticker and node.cluster_settings.has_cluster then
     node.ticker = require("holt.script.tasks").every(node.cluster_settings.heartbeat, function()
       node.events:fire("heartbeat")
     end)

@@ -16,7 +16,7 @@ M.methods = Node
 local function check_member(self, method, level)
   if type(self) ~= "table" or not self.cluster_settings then
     error(("%s is a method: call it with a colon, node:%s(…)"):format(method, method), level + 1)
-  elseif not self.cluster_settings.is_member then
+  elseif not self.cluster_settings.has_cluster then
     error(("node:%s: this node is in no cluster; give holt.node { cluster = { … } }"):format(method), level + 1)
   end
 end

@@ -7,6 +7,8 @@ local M = {}
 M.RULES = {
   name = { "string" },
   members = { "integer", min = 1, max = 16 },
+  client = { "boolean" },
+  client_timeout = { "seconds", min = 0.1 },
   join = { "string|list" },
   election_timeout = { "seconds", min = 0.01 },
   heartbeat = { "seconds", min = 0.001 },
@@ -18,6 +20,8 @@ M.RULES = {
   max_state_bytes = { "integer", min = 64 * 1024, max = 1 << 50, example = "256 << 20, the bytes of 256 MiB" },
   secret = { "string", is_hidden = true },
 }
+local OF_MEMBERS = { "members", "can_lead", "voter", "priority", "snapshot_threshold", "max_entry_bytes", "max_state_bytes",
+  "client_timeout" }
 local REQUEST_TIMEOUT = 5
 local HEARTBEAT = 0.05
 
@@ -30,10 +34,15 @@ function M.problem(given)
     return "option 'cluster': " .. problem
   end
   local name = given.name
-  if name and (name == "" or #name > 64 or name:find("\0", 1, true)) then
+  if name and (name == "" and not given.client or #name > 64 or name:find("\0", 1, true)) then
     return "option 'cluster': a name has 1 to 64 bytes, none of them zero"
   end
-  if not given.members and not given.join then
+  for _, option in ipairs(given.client and OF_MEMBERS or {}) do
+    if given[option] ~= nil then
+      return ("option 'cluster': '%s' is for members, and this node is a client; leave out one of the two"):format(option)
+    end
+  end
+  if not given.members and not given.join and not given.client then
     return "option 'cluster' needs members = N (how many nodes begin it), or join = { addresses of members }"
   end
 end
@@ -50,6 +59,8 @@ function M.for_core(settings)
   return {
     name = given.name,
     members = given.members,
+    client = given.client,
+    client_timeout = given.client_timeout,
     election_timeout = given.election_timeout,
     heartbeat = given.heartbeat,
     can_lead = given.can_lead,
@@ -71,9 +82,10 @@ function M.attach(node, settings)
   node.cluster_settings = {
     request_timeout = settings.request_timeout or REQUEST_TIMEOUT,
     codecs = settings.codecs or {},
-    is_member = settings.cluster ~= nil,
+    has_cluster = settings.cluster ~= nil,
+    is_client = settings.cluster ~= nil and settings.cluster.client == true,
     name = settings.cluster and settings.cluster.name or "default",
-    is_durable = settings.data ~= nil,
+    is_durable = settings.data ~= nil and not (settings.cluster and settings.cluster.client),
     voter = settings.cluster and settings.cluster.voter,
     heartbeat = settings.cluster and settings.cluster.heartbeat or HEARTBEAT,
   }

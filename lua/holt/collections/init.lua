@@ -158,7 +158,15 @@ end
 
 --- Registration ------------------------------------------------------------------------------------------------------
 
-local M = { methods = Node, closed = registry.close_all }
+local M = { methods = Node }
+
+---@param node holt.Node
+function M.closed(node)
+  if package.loaded["holt.collections.serving"] then
+    require("holt.collections.serving").closed(node)
+  end
+  registry.close_all(node)
+end
 
 ---@param node holt.Node
 function M.attach(node)

@@ -100,7 +100,7 @@ end
 
 -- The object of this name, as node:objects lists it.
 local function find(node, name)
-  for _, found in ipairs(node.cluster_settings.is_member and core.cluster_objects(node) or {}) do
+  for _, found in ipairs(node.cluster_settings.has_cluster and core.cluster_objects(node) or {}) do
     if found.name == name then
       return found
     end

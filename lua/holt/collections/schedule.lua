@@ -395,13 +395,13 @@ function M.new(node, text, given, f, level)
   end
   local due = due_of(text, given, level)
   local offset_of = zone_of(given.zone, level)
-  local is_member = node.cluster_settings.is_member
+  local has_cluster = node.cluster_settings.has_cluster
   local id = given.id
-  if is_member and not id then
+  if has_cluster and not id then
     error("node:every: in a cluster a schedule needs an id, the same on every member: { id = 'nightly' }", level)
   elseif id and (id == "" or #id > 200 or id:find("\0", 1, true)) then
     error("node:every: option 'id' has 1 to 200 bytes and no zero byte", level)
-  elseif not is_member and (given.leader or given.retry) then
+  elseif not has_cluster and (given.leader or given.retry) then
     error("node:every: the options leader and retry need a cluster: holt.node { cluster = { … } }", level)
   end
   if not node:is_open() then
@@ -421,7 +421,7 @@ function M.new(node, text, given, f, level)
     gate = core.gate(),
     began = math.floor(core.wall()),
   }, Schedule)
-  if is_member then
+  if has_cluster then
     self.map = node:map(MAP)
     self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil
   end

@@ -439,7 +439,7 @@ function M.answer(node, request)
     fail("invalid", "there is no method %q", tostring(request.method))
   elseif not node then
     fail("not_found", "the script has made no node yet")
-  elseif not node.cluster_settings.is_member then
+  elseif not node.cluster_settings.has_cluster then
     fail("invalid", "node '%s' is in no cluster", node.name)
   end
   request.opened = {}

@@ -109,7 +109,7 @@ local function quoted_words(node, object, method, partial, quote)
         offer(subject)
       end
     end
-  elseif KINDS[method] and node.cluster_settings.is_member then
+  elseif KINDS[method] and node.cluster_settings.has_cluster then
     for _, shared in ipairs(core.cluster_objects(node) or {}) do
       if shared.kind == KINDS[method] then
         offer(shared.kind == "semaphore" and shared.name:match("^lock:(.+)") or shared.name)

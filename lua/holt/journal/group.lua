@@ -60,7 +60,7 @@ local PASSING = { timeout = true, no_quorum = true, unknown = true, canceled = t
 ---@param what string
 ---@param level integer
 function M.check(log, given, what, level)
-  if not log.node.cluster_settings.is_member then
+  if not log.node.cluster_settings.has_cluster then
     error(what .. ": option 'group' needs a cluster: holt.node { cluster = { … } }; on a single node use option 'cursor'", level + 1)
   elseif given.cursor then
     error(what .. ": give option 'group' or option 'cursor', not both: a group keeps its place in the cluster", level + 1)

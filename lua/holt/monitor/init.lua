@@ -24,7 +24,7 @@ local function unready(node)
   if problem then
     return problem
   end
-  local cluster = node.cluster_settings.is_member and core.cluster_status(node)
+  local cluster = node.cluster_settings.has_cluster and core.cluster_status(node)
   if cluster then
     return cluster.state ~= "member" and (cluster.problem or "this node is no member yet")
       or not cluster.quorum and "no leader with a majority is known"
@@ -38,7 +38,7 @@ end
 
 -- Why the node needs a person; nil: it does not.
 local function unhealthy(node)
-  local cluster = node.cluster_settings.is_member and core.cluster_status(node)
+  local cluster = node.cluster_settings.has_cluster and core.cluster_status(node)
   return cluster and cluster.state == "failed" and (cluster.problem or "this member has stopped") or journals.problem(node)
 end
 

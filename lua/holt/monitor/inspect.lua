@@ -35,7 +35,7 @@ local function answer(node, request)
   if request.id then
     return { steps = parse(request.id) and steps_of(node, STEPS_MAX, parse(request.id)) or {}, now = core.wall() }
   end
-  return jsonable.value(node.cluster_settings.is_member and core.cluster_status(node) or {})
+  return jsonable.value(node.cluster_settings.has_cluster and core.cluster_status(node) or {})
 end
 
 ---Keep the steps of events from now on, and answer other nodes.

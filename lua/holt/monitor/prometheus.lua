@@ -171,7 +171,7 @@ return function(node)
     metric.put_head(out, name, "histogram", histogram[2])
     metric.put_histogram(out, name, "", histograms[histogram[1]], bounds)
   end
-  local cluster = node.cluster_settings.is_member and core.cluster_status(node)
+  local cluster = node.cluster_settings.has_cluster and core.cluster_status(node)
   if cluster then
     cluster.is_leader, cluster.count, cluster.is_full = cluster.role == "leader", #cluster.members, cluster.disk == "full"
     put(out, CLUSTER, { [""] = cluster })

@@ -51,7 +51,7 @@ end
 
 function tells.refused(node, _, told)
   local err = told.err
-  if err.code == "duplicate" and node.cluster_settings.is_member then
+  if err.code == "duplicate" and node.cluster_settings.has_cluster then
     return -- members dial each other; one connection stays
   elseif err.code == "connection_reset" then -- who dialled it knows why: of two that dial each other one lets go; some look for open ports
     core.log("debug", ("%s: somebody connected and left before saying who it is"):format(node.name))
@@ -85,7 +85,10 @@ for name, tell in pairs(journal.tells) do
   tells["journal_" .. name] = tell
 end
 
-local function dispatch(node, kind, told)
+local function dispatch(node, kind, told, ...)
+  if kind == "client" then
+    return require("holt.collections.serving")[told](node, ...)
+  end
   tells[kind](node, told.peer ~= 0 and peers.of(node, told.peer, told) or nil, told)
   if kind == "initialized" then
     announce(node)

@@ -174,7 +174,7 @@ end
 ---Wait until every address this node dials has been linked; in a cluster, until it is a member and a leader is known. An address
 ---that was given up (`attempts` of `connect`) is `unreachable` until it is dialled again, or its peer is closed.
 function Node:ready(timeout)
-  if self.cluster_settings.is_member then
+  if self.cluster_settings.has_cluster then
     return cluster.methods.ready(self, timeout)
   end
   check_timeout("ready", timeout)

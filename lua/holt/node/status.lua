@@ -32,7 +32,7 @@ end
 ---slowest_handler; in a cluster also members pending in_progress partial log_bytes.
 function Node:stats()
   local stats, err = node_stats(self)
-  local status = stats and self.cluster_settings.is_member and core.cluster_status(self)
+  local status = stats and self.cluster_settings.has_cluster and core.cluster_status(self)
   if status then
     stats.members, stats.pending, stats.log_bytes = #status.members, status.pending, status.log_bytes
     stats.in_progress, stats.partial = status.last - status.commit, 0
@@ -42,7 +42,7 @@ end
 
 -- A cluster's part of `status`.
 local function add_cluster(node, status)
-  local found = node.cluster_settings.is_member and core.cluster_status(node)
+  local found = node.cluster_settings.has_cluster and core.cluster_status(node)
   if not found then
     return status
   end

@@ -20,7 +20,7 @@ local function set_watch()
     if warning > 0 and warning < (limit or math.huge) then
       limit = warning
     end
-    local heartbeat = node.cluster_settings.is_member and node.cluster_settings.heartbeat
+    local heartbeat = node.cluster_settings.has_cluster and node.cluster_settings.heartbeat
     if heartbeat and heartbeat < (tick or math.huge) then
       tick = heartbeat
     end

@@ -50,12 +50,47 @@ function core.cluster_set_quota(node, bytes) end
 function core.cluster_wants_commits(node, is_wanted) end
 
 ---@param node holt.Node
----@param what "ready"|"barrier"|"leave"|"transfer"|"remove"|"applied"|"state"
+---@param what "ready"|"barrier"|"leave"|"transfer"|"remove"|"applied"|"state"|"session"
 ---@param timeout number
 ---@param name? string
 ---@return true|nil ok
 ---@return holt.Error? err
 function core.cluster_wait(node, what, timeout, name) end
+
+---At a client: ask its member. See holt.collections.client.ask.
+---@param node holt.Node
+---@param timeout number
+---@param bytes string
+---@return string|nil reply
+---@return holt.Error? err
+function core.client_ask(node, timeout, bytes) end
+
+---At a client: a question without a reply, for its present member.
+---@param node holt.Node
+---@param bytes string
+function core.client_notify(node, bytes) end
+
+---At a member: reply to the question of a client.
+---@param node holt.Node
+---@param connection integer
+---@param tag integer
+---@param bytes string
+function core.client_reply(node, connection, tag, bytes) end
+
+---Whether the client is behind with taking what it was sent.
+---@param node holt.Node
+---@param connection integer
+---@return boolean
+function core.client_is_choked(node, connection) end
+
+---Whether the rules of the client's certificate let it read an object.
+---@param node holt.Node
+---@param connection integer
+---@param name string
+---@param is_quiet? boolean A refusal is not logged.
+---@return true|nil ok
+---@return holt.Error? err
+function core.client_may_read(node, connection, name, is_quiet) end
 
 ---Call `f(...)`; a call in it that must wait raises `cannot_block`.
 ---@param f function

@@ -1,0 +1,43 @@
+--- How a client asks its member: `ask.call(node, timeout, "part.name", …)` runs that function of holt.collections.serving.
+-- Arguments and results travel as MessagePack. After a move the next member gets the same question, so each must be safe to repeat.
+-- @module holt.collections.client.ask
+local core = require("holt.core")
+local errors = require("holt.errors")
+
+local M = {}
+
+local encode, decode = core.msgpack_encode, core.msgpack_decode
+
+---@param is_decoded boolean|nil
+---@param is_done any
+---@return any ...
+local function results(is_decoded, is_done, ...)
+  if not is_decoded then
+    return nil, is_done
+  elseif not is_done then
+    return errors.fail(...)
+  end
+  return ...
+end
+
+---The member has applied all that this client has seen. A caller that is canceled, or whose time is over, withdraws the question.
+---@param node holt.Node
+---@param timeout number
+---@param name string
+---@return any ... What the member's function returned; or nil, err.
+function M.call(node, timeout, name, ...)
+  local reply, err = core.client_ask(node, timeout, assert(encode(name, ...)))
+  if not reply then
+    return nil, err
+  end
+  return results(decode(reply))
+end
+
+---The same without waiting, for what the present member keeps for this client. It is dropped while no member serves.
+---@param node holt.Node
+---@param name string
+function M.notify(node, name, ...)
+  core.client_notify(node, assert(encode(name, ...)))
+end
+
+return M

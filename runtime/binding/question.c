@@ -1,0 +1,146 @@
+/* question.c - the questions of clients at their member: queued in the loop, handed to Lua between turns.
+ * lua/holt/collections/client/ gives them their meaning. */
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "binding/object_impl.h"
+#include "cluster/client.h"
+#include "link/rights.h"
+
+#define BATCH 512 /* told between two turns of the loop */
+
+struct asked {
+  struct holt_list node;
+  const char *kind;
+  uint64_t connection, tag;
+  size_t len;
+  char bytes[];
+};
+
+static void queue(struct lua_node *node, const char *kind, uint64_t connection, uint64_t tag,
+                  struct holt_buf bytes) {
+  struct asked *asked = holt_alloc(sizeof *asked + bytes.len);
+  *asked = (struct asked){.kind = kind, .connection = connection, .tag = tag, .len = bytes.len};
+  if (bytes.len > 0) memcpy(asked->bytes, bytes.data, bytes.len);
+  holt_list_push(&node->questions, &asked->node);
+  holt_source_ready(node->script, &node->source);
+}
+
+static void on_question(void *arg, uint64_t connection, uint64_t tag, struct holt_buf question) {
+  queue(arg, "question", connection, tag, question);
+}
+
+static void on_withdrawn(void *arg, uint64_t connection, uint64_t tag) {
+  queue(arg, "withdrawn", connection, tag, holt_buf(NULL, 0));
+}
+
+static void on_gone(void *arg, uint64_t connection) {
+  queue(arg, "gone", connection, 0, holt_buf(NULL, 0));
+}
+
+void holt__questions_attach(struct lua_node *node) {
+  static const struct holt_client_ops ops = {.on_question = on_question,
+                                             .on_withdrawn = on_withdrawn,
+                                             .on_gone = on_gone,
+                                             .on_missed = holt__on_missed};
+  struct holt_cluster *cluster = holt_node_cluster(node->node);
+  if (cluster != NULL) holt_cluster_serve_clients(cluster, &ops, node, node->objects_max);
+}
+
+struct telling {
+  const struct lua_node *node;
+  const struct asked *asked;
+};
+
+/* dispatch(node, "client", kind, connection, tag, bytes) */
+static void tell(lua_State *L, void *arg) {
+  const struct telling *telling = arg;
+  const struct asked *asked = telling->asked;
+  lua_rawgeti(L, LUA_REGISTRYINDEX, telling->node->dispatch_ref);
+  lua_rawgeti(L, LUA_REGISTRYINDEX, telling->node->self_ref);
+  lua_pushliteral(L, "client");
+  lua_pushstring(L, asked->kind);
+  lua_pushinteger(L, (lua_Integer)asked->connection);
+  lua_pushinteger(L, (lua_Integer)asked->tag);
+  lua_pushlstring(L, asked->bytes, asked->len);
+  lua_call(L, 6, 0);
+}
+
+bool holt__questions_run(struct lua_node *node) {
+  for (int i = 0; i < BATCH && !holt_list_is_empty(&node->questions); i++) {
+    struct asked *asked = HOLT_CONTAINER(holt_list_shift(&node->questions), struct asked, node);
+    struct telling telling = {.node = node, .asked = asked};
+    struct holt_err err = {0};
+    if (node->self_ref != LUA_NOREF && holt_lua_call(node->script, tell, &telling, &err) != 0)
+      holt_log(HOLT_LOG_ERROR, "the question of a client failed: %s", err.message);
+    free(asked);
+  }
+  return !holt_list_is_empty(&node->questions);
+}
+
+void holt__questions_drop(struct lua_node *node) {
+  HOLT_LIST_EACH(&node->questions, at, next) free(HOLT_CONTAINER(at, struct asked, node));
+  holt_list_init(&node->questions);
+}
+
+/* --- For Lua ------------------------------------------------------------------------------------------- */
+
+/* client_reply(node, connection, tag, bytes). A member that is closing is silent: its clients move on. */
+static int l_reply(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  uint64_t connection = (uint64_t)luaL_checkinteger(L, 2), tag = (uint64_t)luaL_checkinteger(L, 3);
+  struct holt_buf reply;
+  reply.data = (const uint8_t *)luaL_checklstring(L, 4, &reply.len);
+  if (cluster != NULL) holt_cluster_reply(cluster, connection, tag, reply);
+  return 0;
+}
+
+/* client_is_choked(node, connection) */
+static int l_is_choked(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
+  lua_pushboolean(L, cluster != NULL && holt_cluster_is_choked(cluster, connection));
+  return 1;
+}
+
+/* client_may_read(node, connection, name, is_quiet) -> true | nil, err; unless quiet, both sides log a
+ * refusal */
+static int l_may_read(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
+  size_t len;
+  const char *name = luaL_checklstring(L, 3, &len);
+  struct holt_link *link = cluster != NULL ? holt_cluster_client_link(cluster, connection) : NULL;
+  struct holt_err err;
+  if (link == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  if (holt_link_may(link, HOLT_MAY_READ, name, len)) {
+    lua_pushboolean(L, 1);
+    return 1;
+  }
+  if (!lua_toboolean(L, 4)) holt_link_deny(link, HOLT_MAY_READ, name, len);
+  holt_link_denied_err(link, HOLT_MAY_READ, name, len, &err);
+  return holt_lua_fail(L, &err);
+}
+
+/* client_notify(node, bytes), at a client */
+static int l_notify(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  struct holt_buf question;
+  question.data = (const uint8_t *)luaL_checklstring(L, 2, &question.len);
+  luaL_argcheck(L, question.len <= HOLT_QUESTION_MAX, 2, "too long");
+  if (cluster != NULL && holt_cluster_is_client(cluster)) holt_cluster_notify(cluster, question);
+  return 0;
+}
+
+void holt__binding_questions(lua_State *L) {
+  static const luaL_Reg functions[] = {{"client_reply", l_reply},
+                                       {"client_is_choked", l_is_choked},
+                                       {"client_may_read", l_may_read},
+                                       {"client_notify", l_notify},
+                                       {NULL, NULL}};
+  lua_pushvalue(L, -2);
+  lua_pushvalue(L, -2);
+  luaL_setfuncs(L, functions, 1);
+  lua_pop(L, 1);
+}

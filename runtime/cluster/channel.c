@@ -1,0 +1,116 @@
+/* channel.c - records into batches and frames, and back. */
+#include "cluster/channel.h"
+
+enum { BATCH_HEAD = 12, RECORD_HEAD = 5 };
+enum {
+  FRAME_BYTES = 64 << 10,
+  POSTED_BYTES = 256 << 10, /* that the link holds at most, so that its other lanes get their turns */
+  KEPT_BYTES = 4 << 10,     /* of an empty buffer */
+};
+
+void holt__channel_free(struct holt__channel *channel) {
+  holt_writer_free(&channel->out);
+  holt_writer_free(&channel->in);
+  *channel = (struct holt__channel){0};
+}
+
+/* Drop the first `len` bytes. */
+static void consume(struct holt_writer *buffer, size_t len) {
+  buffer->len -= len;
+  if (buffer->len > 0 && len > 0) memmove(buffer->data, buffer->data + len, buffer->len);
+  if (buffer->len == 0 && buffer->cap > KEPT_BYTES) holt_writer_free(buffer);
+}
+
+/* --- Writing ------------------------------------------------------------------------------------------- */
+
+struct holt_writer *holt__record_begin(struct holt__channel *channel, uint8_t kind) {
+  if (channel->out.len == channel->sealed) holt_writer_grow(&channel->out, BATCH_HEAD);
+  channel->record_at = channel->out.len;
+  *holt_writer_grow(&channel->out, RECORD_HEAD) = kind;
+  return &channel->out;
+}
+
+void holt__record_end(struct holt__channel *channel) {
+  size_t len = channel->out.len - channel->record_at - RECORD_HEAD;
+  holt_put_u32(channel->out.data + channel->record_at + 1, (uint32_t)len);
+}
+
+void holt__record_empty(struct holt__channel *channel, uint8_t kind) {
+  holt__record_begin(channel, kind);
+  holt__record_end(channel);
+}
+
+void holt__write_sized(struct holt_writer *out, struct holt_buf bytes) {
+  holt_write_u32(out, (uint32_t)bytes.len);
+  if (bytes.len > 0) holt_write_bytes(out, bytes.data, bytes.len);
+}
+
+void holt__channel_seal(struct holt__channel *channel, uint64_t index) {
+  if (channel->out.len == channel->sealed) return;
+  uint8_t *head = channel->out.data + channel->sealed;
+  holt_put_u32(head, (uint32_t)(channel->out.len - channel->sealed - BATCH_HEAD));
+  holt_put_u64(head + 4, index);
+  channel->sealed = channel->out.len;
+}
+
+size_t holt__channel_backlog(const struct holt__channel *channel) {
+  return channel->out.len - channel->sent;
+}
+
+enum holt__flow holt__channel_flush(struct holt__channel *channel, uint64_t index) {
+  holt__channel_seal(channel, index);
+  size_t most = holt_link_post_max(channel->link), before = channel->sent;
+  if (most > FRAME_BYTES) most = FRAME_BYTES;
+  while (channel->sent < channel->sealed && most > 0 && holt_link_posted(channel->link) < POSTED_BYTES) {
+    size_t len = channel->sealed - channel->sent < most ? channel->sealed - channel->sent : most;
+    if (holt_link_post(channel->link, HOLT_WIRE_CLIENT, holt_buf(channel->out.data + channel->sent, len)) !=
+        0)
+      break;
+    channel->sent += len;
+  }
+  bool has_moved = channel->sent > before;
+  if (channel->sent >= channel->sealed - channel->sent) {
+    consume(&channel->out, channel->sent);
+    channel->sealed = channel->out.len;
+    channel->sent = 0;
+  }
+  if (channel->out.len == 0) return HOLT__FLOW_DONE;
+  return has_moved ? HOLT__FLOW_MOVING : HOLT__FLOW_STUCK;
+}
+
+/* --- Reading ------------------------------------------------------------------------------------------- */
+
+struct holt_buf holt__read_sized(struct holt_reader *in) {
+  return holt_read_bytes(in, holt_read_u32(in));
+}
+
+struct holt_buf holt__read_rest(struct holt_reader *in) {
+  return holt_read_bytes(in, holt_reader_left(in));
+}
+
+static bool read_records(struct holt_buf records, const struct holt__channel_ops *ops, void *arg) {
+  struct holt_reader in = holt_reader(records);
+  while (holt_reader_left(&in) > 0) {
+    uint8_t kind = holt_read_u8(&in);
+    struct holt_reader body = holt_reader(holt__read_sized(&in));
+    if (in.failed || !ops->record(arg, kind, &body)) return false;
+  }
+  return true;
+}
+
+int holt__channel_feed(struct holt__channel *channel, struct holt_buf bytes, size_t batch_max,
+                       const struct holt__channel_ops *ops, void *arg) {
+  struct holt_writer *in = &channel->in;
+  if (bytes.len > 0) holt_write_bytes(in, bytes.data, bytes.len);
+  size_t at = 0;
+  while (in->len - at >= BATCH_HEAD) {
+    size_t len = holt_get_u32(in->data + at);
+    if (len > batch_max) return HOLT_EPROTOCOL;
+    if (in->len - at - BATCH_HEAD < len) break;
+    if (!read_records(holt_buf(in->data + at + BATCH_HEAD, len), ops, arg)) return HOLT_EPROTOCOL;
+    if (ops->batch != NULL) ops->batch(arg, holt_get_u64(in->data + at + 4));
+    at += BATCH_HEAD + len;
+  }
+  consume(in, at);
+  return 0;
+}

@@ -1,0 +1,48 @@
+/* channel.h - the records between a client and its member, within one connection of their link.
+ *
+ * A stream of batches: length u32, index u64, records; each record: kind u8, length u32, body. The stream is
+ * cut into frames of type HOLT_WIRE_CLIENT at any place, and a batch is read only when it is whole. A member
+ * ends a batch between two entries of the log, and writes the index that it has applied. */
+#ifndef HOLT_CLUSTER_CHANNEL_H
+#define HOLT_CLUSTER_CHANNEL_H
+
+#include "link/link.h"
+
+/* Zero-initialised but for `link`. */
+struct holt__channel {
+  struct holt_link *link;
+  struct holt_writer out, in;
+  size_t sent, sealed; /* of `out`: so much the link has, and so much is whole batches */
+  size_t record_at;
+};
+
+enum holt__flow { HOLT__FLOW_DONE, HOLT__FLOW_MOVING, HOLT__FLOW_STUCK };
+
+void holt__channel_free(struct holt__channel *channel);
+/* Write the body of a record to the returned writer, then end it. */
+struct holt_writer *holt__record_begin(struct holt__channel *channel, uint8_t kind);
+void holt__record_end(struct holt__channel *channel);
+void holt__record_empty(struct holt__channel *channel, uint8_t kind);
+/* Bytes with their length u32 in front. */
+void holt__write_sized(struct holt_writer *out, struct holt_buf bytes);
+struct holt_buf holt__read_sized(struct holt_reader *in);
+struct holt_buf holt__read_rest(struct holt_reader *in);
+
+/* End the open batch, if there is one. */
+void holt__channel_seal(struct holt__channel *channel, uint64_t index);
+/* Seal, and give the link as much as it should hold. Unless all is gone, call again: soon while it moves. */
+enum holt__flow holt__channel_flush(struct holt__channel *channel, uint64_t index);
+/* Bytes that the link does not have yet. The owner bounds them. */
+size_t holt__channel_backlog(const struct holt__channel *channel);
+
+/* Neither may free the channel. `record` returns false for a malformed one; `batch` follows the records. */
+struct holt__channel_ops {
+  bool (*record)(void *arg, uint8_t kind, struct holt_reader *body);
+  void (*batch)(void *arg, uint64_t index);
+};
+/* Take the body of a frame. HOLT_EPROTOCOL: something is malformed, or a batch has more than `batch_max`
+ * bytes; the channel is good for nothing then. */
+int holt__channel_feed(struct holt__channel *channel, struct holt_buf bytes, size_t batch_max,
+                       const struct holt__channel_ops *ops, void *arg);
+
+#endif /* HOLT_CLUSTER_CHANNEL_H */

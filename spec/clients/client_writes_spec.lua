@@ -1,0 +1,88 @@
+-- Clients and their members: sessions, writes that count once, changes, and moving on.
+local cluster = require("spec.helper.cluster")
+local eventually = require("spec.helper.eventually")
+local holt = require("holt")
+
+local function by_name(members, name)
+  for _, member in ipairs(members) do
+    if member.name == name then
+      return member
+    end
+  end
+end
+
+local function status(node)
+  return require("holt.core").cluster_status(node)
+end
+
+describe("a client", function()
+  cluster.guard(before_each, after_each)
+
+  it("writes through a member, and is none", function()
+    local members = cluster.start(3)
+    local client = cluster.client("c", 2)
+    assert.same({ true }, { client:map("stock"):set("apple", 10) })
+    assert.same({ true, 10 }, { client:map("stock"):set("apple", 11) })
+    assert.equal(11, members[3]:map("stock"):get("apple", { linearizable = true }))
+    assert.same({ "client", "n2", 3, 3 }, { client:role(), status(client).via, #client:members(), #members[1]:members() })
+    assert.equal(cluster.leader(members).name, client:leader())
+  end)
+
+  it("has a session from its first write until it closes", function()
+    local members = cluster.start(3)
+    local leader, client = cluster.leader(members), cluster.client("c")
+    assert(client:barrier())
+    assert.equal(0, status(leader).client_sessions)
+    assert(client:counter("visits"):add(1))
+    assert.equal(1, status(leader).client_sessions)
+    client:close()
+    eventually("the end of the session", function()
+      return status(leader).client_sessions == 0 and status(members[1]).clients == 0
+    end)
+  end)
+
+  it("moves to members that it was not given, with each write done once and each change told once", function()
+    local members = cluster.start(5)
+    local client, count, told, sums = cluster.client("c"), 400, {}, {}
+    client:map("log"):on("insert", function(key)
+      told[#told + 1] = key
+    end)
+    local writer = holt.go(function()
+      for i = 1, count do
+        sums[i] = assert(client:counter("sum"):add(1))
+        assert(client:map("log"):insert(i, true))
+      end
+    end)
+    for _, at in ipairs({ 50, 200 }) do
+      eventually("some writes", function()
+        return #sums >= at and status(client).via
+      end)
+      by_name(members, status(client).via):close()
+    end
+    assert(writer:join())
+    eventually("all changes", function()
+      return #told >= count
+    end)
+    local expected = {}
+    for i = 1, count do
+      expected[i] = i
+    end
+    assert.same(expected, sums)
+    assert.same(expected, told)
+  end)
+
+  it("says why a member refuses a write", function()
+    local members = cluster.start(3, { max_state_bytes = 64 * 1024, max_entry_bytes = 200000 })
+    local client = cluster.client("c")
+    assert(members[1]:queue("mail"):push(1))
+    for _, case in ipairs({
+      { "mail", 1, "wrong_kind", "there is a queue of this name" },
+      { "big", ("x"):rep(100000), "full", "of 64.0 KiB" },
+      { "big", ("x"):rep(300000), "too_large", "takes 200000 bytes" },
+    }) do
+      local ok, err = client:map(case[1]):set("key", case[2])
+      assert.same({ nil, case[3] }, { ok, err.code })
+      assert.matches(case[4], err.message, 1, true)
+    end
+  end)
+end)
