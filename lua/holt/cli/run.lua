@@ -22,12 +22,15 @@ local verb = {
   examples = {
     { "holt run node.lua --name n1 --listen :7001 --connect :7002", "a node that listens, and dials another for ever" },
     { "holt run node.lua --topology shop.lua --name n2", "the node n2 as the topology file describes it" },
+    { "holt run worker.lua --client --connect :7001", "a client: it uses the shared objects of that member's cluster, and holds none" },
     { "HOLT_LOG_LEVEL=debug holt run node.lua -- fast", "settings from the environment; \"fast\" is for the script" },
   },
   flags = {
     { "name", "n", value = "NAME", help = "the node's name (a random one)" },
     { "listen", "l", value = "ADDRESS", help = "listen at host:port or :port; may be repeated", is_repeatable = true },
     { "connect", "c", value = "ADDRESS", help = "dial host:port or :port; may be repeated", is_repeatable = true },
+    { "client", help = "be a client of the cluster whose members --connect names, whatever the script says" },
+    { "cluster-name", value = "NAME", help = "the cluster's name (the script's; a client without one takes the cluster that it meets)" },
     { "advertise", value = "ADDRESS", help = "where others can dial this node, when not at its listen address", is_repeatable = true },
     { "transport", value = "NAME", help = "tcp, tls (needs --keys), or unix: addresses are paths (tcp)",
       values = { "tcp", "tls", "unix" } },

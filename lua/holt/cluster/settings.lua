@@ -47,6 +47,27 @@ function M.problem(given)
   end
 end
 
+---Merge the settings `client` and `cluster_name`, which a flag or a variable can give, into the option `cluster`. A client by this way
+---drops the options of members, so that one script serves as both.
+---@param settings table Changed; the script's table `cluster` is not.
+function M.merge(settings)
+  if not settings.client and not (settings.cluster and (settings.cluster_name or settings.client == false)) then
+    return
+  end
+  local merged = {}
+  for name, value in pairs(settings.cluster or { name = "" }) do
+    merged[name] = value
+  end
+  for _, name in ipairs(settings.client and OF_MEMBERS or {}) do
+    merged[name] = nil
+  end
+  if settings.client ~= nil then
+    merged.client = settings.client
+  end
+  merged.name = settings.cluster_name or merged.name
+  settings.cluster = merged
+end
+
 ---What the C side takes.
 ---@param settings table
 ---@return table|nil

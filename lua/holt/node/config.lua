@@ -50,6 +50,8 @@ M.rules = {
   handler_warning = { "seconds" },
   request_timeout = { "seconds" },
   cluster = { "table" },
+  client = { "boolean" },
+  cluster_name = { "string" },
   secret = { "string", is_hidden = true },
   data = { "string" },
   api = { "boolean" },

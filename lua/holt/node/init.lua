@@ -193,6 +193,7 @@ function M.new(given)
     return kept
   end
   local settings, origins = config.resolve(given)
+  cluster_settings.merge(settings)
   local plan = codec.plan(settings, 2)
   local problem = settings_problem(settings)
   if problem then

@@ -68,6 +68,8 @@
 ---`--secret-file`.
 ---@field secret? string
 ---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/collections.md.
+---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
+---@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
 ---@field http? string Serve the dashboard, /metrics, /health, /ready and /status at this address. Includes `trace`.
 ---@field api? boolean Serve the API for other languages at the address `http`, under /v1.
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
