@@ -3,7 +3,7 @@
  * request.c keeps them, as it does for a member. A try is open from when it is sent until the member says
  * that it went nowhere; a try at an earlier member stays open for good.
  *
- * - The first operation opens the session: a client that only reads or waits is in no log.
+ * - The first operation opens the session: a client that only reads is in no log.
  * - Only a first try may be a claim. A later one that is declined would hide what an earlier one has taken.
  * - The session has ended: operations with an open try are unknown, and the client takes a new id. */
 #include <stdio.h>

@@ -122,6 +122,11 @@ function M.guard(before_each, after_each)
   end)
   after_each(function()
     for _, node in ipairs(nodes) do
+      if node.cluster_settings.is_client then -- first, while a member hears its goodbye
+        node:close()
+      end
+    end
+    for _, node in ipairs(nodes) do
       node:close()
     end
     nodes = {}

@@ -139,6 +139,10 @@ local ON_LEADER = scope.kind({
 ---@param f function
 ---@return holt.Office
 function M.on_leader(node, f)
+  if node.cluster_settings.is_client then
+    core.log("warn", ("%s: a client never leads, so its function of on_leader never runs; "
+      .. "to run something at one client at a time, hold a lock: node:lock(name, { wait = math.huge, cancel = true })"):format(node.name))
+  end
   local self = M.new(node, f)
   scope.add(ON_LEADER, self, node, "")
   return self

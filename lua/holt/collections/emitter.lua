@@ -16,7 +16,7 @@ local subscriptions = require("holt.collections.subscriptions")
 local M = {}
 
 local OP = object.ops("emitter")
-local name_of, members_of = subscriptions.name_of, subscriptions.members_of
+local listeners_of = subscriptions.listeners_of
 
 local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 } }
 local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" } }
@@ -31,6 +31,8 @@ local ROOM_REST = 256 -- what an event on its way costs beside its own bytes
 
 ---@class holt.SharedEmitter: holt.Object
 ---@field subscriptions holt.Subscriptions
+---@field at_client table|false At a client, the module holt.collections.client.emitter.
+---@field sentry holt.Task|false A task of that module.
 local Emitter = object.class()
 
 local function check_event(method, event)
@@ -77,6 +79,11 @@ local function own(self, op, event, meta, expected, timeout)
     bytes,
     expected_bytes,
   })
+  if self.at_client and op == OP.set and core.cluster_self(self.node) ~= id and self.node:is_open() then
+    core.go_quiet(self.at_client.withdraw, self, id) -- it was written in the next session, whose end would not remove it
+  elseif self.at_client and op == OP.set and ok then
+    self.at_client.subscribed(self, SUBJECT)
+  end
   if not ok then
     return nil, done
   elseif op == OP.set or op == OP.remove then
@@ -117,10 +124,12 @@ end
 
 -- Drop the listeners of an event whose subscription has gone with the emitter.
 local function forget_if_gone(self, event)
-  local id = core.cluster_self(self.node)
-  if self.listeners[event].asked or self.listens_as[event] ~= id or not core.cluster_has_state(self.node) then
+  local id, list = core.cluster_self(self.node), self.listeners[event]
+  if not list or list.asked or self.listens_as[event] ~= id or not (self.at_client or core.cluster_has_state(self.node)) then
     return -- the subscription is on its way
-  elseif not core.object_item(self[1], key_of(event, id)) then
+  end
+  local revision, err = core.object_item(self[1], key_of(event, id))
+  if not revision and not (err and self.at_client) and self.listeners[event] == list and core.cluster_self(self.node) == id then
     listen(self, event, nil)
     self.metas[event], self.listens_as[event] = nil, nil
   end
@@ -183,16 +192,18 @@ local function subscribe(self, event, listener, opts)
   local function busy() -- another task makes the first one known just now, or takes the last one away
     return self.leaving[event] or self.listeners[event] and self.listeners[event].asked
   end
-  while busy() do
-    local ok, late = busy():wait(timeout)
-    if not ok then
-      return nil, late
+  repeat
+    while busy() do
+      local ok, late = busy():wait(timeout)
+      if not ok then
+        return nil, late
+      end
     end
+    forget_if_gone(self, event) -- a snapshot may have brought the news that the emitter was destroyed; a client waits here
+  until not busy()
+  if not self.at_client then
+    object.follow(self)
   end
-  if self.listeners[event] then
-    forget_if_gone(self, event) -- a snapshot may have brought the news that the emitter was destroyed
-  end
-  object.follow(self)
   local list = self.listeners[event]
   if list then
     list[#list + 1] = listener
@@ -335,12 +346,10 @@ function Emitter:has_subscribers(event, opts)
       return nil, err
     end
   end
-  local size, err = core.object_size(self[1])
-  if not size then
+  local members, err = listeners_of(self, event)
+  if not members then
     return nil, err
-  end
-  local members = members_of(self.subscriptions, event)
-  if not opts.own then
+  elseif not opts.own then
     return #members > 0
   end
   local id = core.cluster_self(self.node)
@@ -411,10 +420,9 @@ end
 
 -- The bytes of an event, if they fit into one frame.
 local function payload(self, method, event, ...)
-  local size, problem = core.object_size(self[1])
   local frame_max = core.node_frame_max(self.node)
-  if not size or not frame_max then
-    return nil, problem or select(2, closed(self))
+  if not frame_max then
+    return closed(self)
   end
   local bytes, err = encode(self, method, event, ...)
   if not bytes then
@@ -471,8 +479,7 @@ local function complain(self, event, name, err)
 end
 
 -- An event of `notify` did not get to a member, or nobody can tell.
-local function drop(self, event, id, err)
-  local name = name_of(self.node, id)
+local function drop(self, event, name, err)
   self.dropped = self.dropped + 1
   if not self.events:fire("dropped", event, name, err) then
     complain(self, event, name, err)
@@ -486,14 +493,18 @@ function Emitter:publish(event, ...)
   if self.closed then
     return closed(self)
   end
+  local members, names = listeners_of(self, event)
+  if not members then
+    return nil, names
+  end
   local bytes, err = payload(self, "publish", event, ...)
   if not bytes then
     return nil, err
   end
   local self_id, handled, silent, why, calls = core.cluster_self(self.node), {}, {}, {}, {}
   local deadline = core.now() + self.timeout
-  for _, id in ipairs(members_of(self.subscriptions, event)) do
-    local name = name_of(self.node, id)
+  for _, id in ipairs(members) do
+    local name = names[id]
     calls[#calls + 1] = core.go_quiet(function(...)
       if id == self_id then
         self.sent = self.sent + 1
@@ -528,12 +539,15 @@ function Emitter:notify(event, ...)
   if self.closed then
     return closed(self)
   end
+  local members, names = listeners_of(self, event)
+  if not members then
+    return nil, names
+  end
   local bytes, err = payload(self, "notify", event, ...)
   if not bytes then
     return nil, err
   end
   local self_id, lost = core.cluster_self(self.node), nil
-  local members = members_of(self.subscriptions, event)
   local deadline = core.now() + self.timeout
   for _, id in ipairs(members) do
     local room, problem
@@ -547,15 +561,15 @@ function Emitter:notify(event, ...)
       room, problem = outbox_of(self.node, id):take(#bytes + ROOM_REST, math.max(0, deadline - core.now()), true)
     end
     if not room then
-      problem.node = name_of(self.node, id)
+      problem.node = names[id]
       problem.message = ("emitter:notify: '%s' to %s: %s"):format(event, problem.node, problem.message)
       lost = problem
-      drop(self, event, id, problem)
+      drop(self, event, names[id], problem)
     elseif id ~= self_id then
       core.go_quiet(function()
         local answer, why = send(self, id, event, bytes, deadline, false)
         if answer == nil then
-          drop(self, event, id, why)
+          drop(self, event, names[id], why)
         end
       end)
     end
@@ -592,8 +606,11 @@ local close = Emitter.close
 function Emitter:close()
   note(self, -number_of(self.listeners))
   local is_closed = close(self)
+  if self.sentry then
+    self.sentry:cancel()
+  end
   if is_closed and next(self.listeners) and self.node:is_open() then
-    stale.withdraw(self.node)
+    stale.withdraw(self.node, self.at_client and self or nil)
   end
   return is_closed
 end
@@ -645,26 +662,21 @@ function Emitter:import(given, opts)
   return true
 end
 
-function Emitter.internal.changed(self, type, event, old, new, id, bytes)
-  local handlers = self.subscriptions.handlers
-  if type == "insert" then
-    handlers:fire_bounded(bytes, "added", event, name_of(self.node, id), new)
-  elseif type == "update" then
-    handlers:fire_bounded(bytes, "updated", event, name_of(self.node, id), new, old)
-  elseif type == "remove" then
-    handlers:fire_bounded(bytes, "removed", event, name_of(self.node, id), old)
-  else
-    handlers:miss(type == "resync" and id or nil)
-  end
+function Emitter.internal.changed(self, ...)
+  subscriptions.changed(self.subscriptions, ...)
 end
 
 function Emitter.internal.destroyed(self)
   for event in pairs(self.listeners) do
-    forget_if_gone(self, event)
+    if self.at_client then
+      core.go_quiet(forget_if_gone, self, event)
+    else
+      forget_if_gone(self, event)
+    end
   end
 end
 
--- This node is a member under a new id: what it listens to is made known again.
+-- This node has a new id: what it listens to is made known again.
 local function resubscribe(self)
   for event in pairs(self.listeners) do
     core.go_quiet(function()
@@ -757,9 +769,8 @@ function M.new(node, name, given, level)
   self.running, self.calm = 0, core.gate() -- listeners that run now, and the gate that opens when there are few enough
   self.listens_as = {} -- by event: the member id under which the cluster has the subscription
   self.leaving = {} -- gates, by event: see withdraw
-  self.subscriptions = subscriptions.new(self, function()
-    object.follow(self)
-  end)
+  self.at_client, self.sentry = node.cluster_settings.is_client and require("holt.collections.client.emitter") or false, false
+  self.subscriptions = subscriptions.new(self)
   object.bound(self, self.subscriptions.handlers)
   M.serve(node)
   return self

@@ -178,7 +178,7 @@ function M.joined(node)
   if node.emitter_id then
     require("holt.collections.emitter").serve(node)
   end
-  if node.cluster_settings.is_durable and not node.is_tidy then
+  if node.cluster_settings.is_durable and not node.cluster_settings.is_client and not node.is_tidy then
     node.is_tidy = true
     require("holt.collections.stale").withdraw(node)
   end

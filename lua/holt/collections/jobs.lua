@@ -261,12 +261,30 @@ local function take_in_turn(self, visibility, timeout, deadline, is_over, may_wa
   return job, found
 end
 
+-- The same at a client, whose member holds turns back for a pause or a rate.
+local function take_at_client(self, visibility, timeout, may_wait, has_waited)
+  local line = self.job_line
+  local turn <close> = line:take_turn()
+  if has_waited and not may_wait then
+    local is_empty, err = line:is_empty(timeout or core.patience(self.timeout))
+    if is_empty ~= false then
+      return nil, err or 0
+    end
+  end
+  local job, found = take(self, visibility, timeout, may_wait)
+  line:note(turn, job, found)
+  return job, found
+end
+
 -- The next job; waits for one until the deadline, or is_over. Only the log says that there is none: the last try is no claim.
 local function lease(self, visibility, timeout, deadline, is_over)
+  local has_waited = false
   while true do
     local job, found = scope.admit(self.node)
     local may_wait = deadline == math.huge or core.now() < deadline
-    if job then
+    if job and self.is_at_client then
+      job, found = take_at_client(self, visibility, timeout, may_wait, has_waited)
+    elseif job then
       job, found = take_in_turn(self, visibility, timeout, deadline, is_over, may_wait)
     end
     if job or type(found) ~= "number" then
@@ -275,6 +293,7 @@ local function lease(self, visibility, timeout, deadline, is_over)
       return nil
     end
     self.job_line:wait(deadline, is_over)
+    has_waited = true
     if is_over() then
       return nil
     end
@@ -305,7 +324,7 @@ function M.extend(Queue)
   function Queue:reserve(opts)
     opts = options.check("queue:reserve", opts, RESERVE_RULES)
     local wait = opts.wait or 0
-    if wait > 0 then
+    if wait > 0 and not self.is_at_client then
       object.follow(self)
     end
     return hold(lease(self, opts.visibility or self.policy.visibility, opts.timeout, core.now() + wait, function()
@@ -364,7 +383,9 @@ function M.extend(Queue)
     if type(f) ~= "function" then
       error("queue:work: expected a function that does a job, got " .. type(f), 2)
     end
-    object.follow(self)
+    if not self.is_at_client then
+      object.follow(self)
+    end
     local visibility = opts.visibility or self.policy.visibility
     local settings = { count = opts.workers or 1, visibility = visibility, timeout = opts.timeout or self.policy.timeout }
     return workers.new(self, settings, f, function(is_over)
@@ -439,6 +460,7 @@ function M.begin(queue, given)
   queue.policy = policy(given, queue.name)
   queue.leases = setmetatable({}, { __mode = "k" }) -- the lease of a job that the script has dropped expires
   queue.has_put, queue.doubts = false, {}
+  queue.has_dead = queue.is_at_client and queue.policy.dead == "" or nil -- members that take clients support jobs
 end
 
 return M

@@ -68,8 +68,12 @@ Queue.__close = Queue.close
 
 -- Take the first item for a caller that waits if it gets none: the leader may decline that without an entry of the log.
 local function claim(self, timeout)
-  local turn <close> = self.pop_line:take_turn() -- luacheck: ignore 211
-  return core.object_claim(self[1], OP.pop, timeout)
+  local turn <close> = self.pop_line:take_turn()
+  local done, item = core.object_claim(self[1], OP.pop, timeout)
+  if self.is_at_client then
+    self.pop_line:note(turn, done)
+  end
+  return done, item
 end
 
 ---Take the first item: it, or nil when there is none. `{ wait = seconds }` waits for one.
@@ -79,7 +83,7 @@ function Queue:pop(opts)
     opts = options.check("queue:pop", opts, POP_RULES)
     wait, timeout = opts.wait or 0, opts.timeout or timeout
   end
-  if wait > 0 then
+  if wait > 0 and not self.is_at_client then
     object.follow(self)
   end
   local deadline = wait > 0 and core.now() + wait or 0
@@ -88,6 +92,14 @@ function Queue:pop(opts)
     local may_wait = wait > 0 and core.now() < deadline
     if done and may_wait then
       done, item = claim(self, timeout)
+    elseif done and wait > 0 and self.is_at_client then
+      local is_empty, err = self.pop_line:is_empty(timeout)
+      if is_empty then
+        return nil
+      elseif err then
+        return nil, err
+      end
+      done, item = write(self[1], OP.pop, timeout)
     elseif done then
       done, item = write(self[1], OP.pop, timeout)
     end
@@ -223,8 +235,14 @@ function M.new(node, name, given, level)
     events = EVENTS,
     options = given,
   })
+  self.is_at_client = node.cluster_settings.is_client or false
   jobs.begin(self, given)
-  self.pop_line, self.job_line = line.new(self), line.new(self) -- a pause or a rate holds back only the second
+  if self.is_at_client then
+    local client_line = require("holt.collections.client.line")
+    self.pop_line, self.job_line = client_line.new(self, -1), client_line.new(self, self.policy.rate)
+  else
+    self.pop_line, self.job_line = line.new(self), line.new(self) -- a pause or a rate holds back only the second
+  end
   return self
 end
 

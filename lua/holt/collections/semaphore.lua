@@ -33,6 +33,10 @@ local RULES = {
 -- Locks have a separate namespace: a lock may have the same name as the map that it protects.
 local PREFIX = "lock:"
 
+local function at_client()
+  return require("holt.collections.client.lock")
+end
+
 local function ms(seconds)
   return math.ceil(math.min(seconds, FAR) * 1000)
 end
@@ -66,7 +70,10 @@ local function enter(node, name)
       options = {},
     })
     door.label, door.waiting, door.users = name, {}, 0
-    object.follow(door)
+    door.is_at_client = node.cluster_settings.is_client
+    if not door.is_at_client then
+      object.follow(door)
+    end
     node.doors[name] = door
   end
   door.users = door.users + 1
@@ -332,7 +339,10 @@ local function turn_of(done, bytes)
   return done, string.unpack("<I8I8", bytes)
 end
 
-local function holders_of(door)
+local function holders_of(door, timeout)
+  if door.is_at_client then
+    return at_client().holders(door, timeout)
+  end
   local list = {}
   local next_holder, _, _, view = core.object_pairs(door[1])
   if next_holder then
@@ -345,8 +355,8 @@ local function holders_of(door)
 end
 
 -- "n2, this node (n1)"
-local function words_of_holders(door)
-  local names = holders_of(door)
+local function words_of_holders(door, names)
+  names = names or holders_of(door, LOOK) or {}
   for i, name in ipairs(names) do
     if name == door.node.name then
       names[i] = ("this node (%s)"):format(name)
@@ -355,16 +365,23 @@ local function words_of_holders(door)
   return #names > 0 and table.concat(names, ", ") or "another one"
 end
 
+local function fail_late(door, holders, opts)
+  return errors.fail("timeout", ("'%s' is held by %s; waited %g s"):format(door.label, holders, opts.wait))
+end
+
 -- Wait until `ticket`, requested at `asked`, gets a place. Its lease may have begun long before this node learns of it, so it is
 -- renewed at once. nil without an error: the lease began and expired unnoticed, and `ticket` is not in the queue.
-local function claim(door, ticket, asked, deadline, opts)
+local function claim(door, ticket, asked, deadline, opts, place)
   local key, gate, lock, is_gone = string.pack(">I8", ticket), core.gate(), nil, false
   local may_have_come = core.now() >= asked + opts.ttl -- the lease may have begun and expired: then the local state does not show it
   door.waiting[key], opts.gate = gate, gate
+  if place then
+    place:follow(gate, ticket)
+  end
   while not opts.is_over do
     local pause = LOOK
     gate:shut()
-    if may_have_come or core.object_item(door[1], key) then
+    if may_have_come or (place and place.has_reply) or (not place and core.object_item(door[1], key)) then
       local since = core.now()
       local done, number, fence = object.change(door, "lock", OP.renew, nil, { numbers = { ticket, ms(opts.ttl) } }, turn_of)
       if done and core.now() < since + opts.ttl then
@@ -388,34 +405,60 @@ local function claim(door, ticket, asked, deadline, opts)
     release(door, ticket, LEAVING)
     return fail_ending(door.label)
   end
-  local holders = words_of_holders(door)
   release_later(door, ticket)
-  return errors.fail("timeout", ("'%s' is held by %s; waited %g s"):format(door.label, holders, opts.wait))
+  return fail_late(door, words_of_holders(door), opts)
 end
 
 -- Handle the answer to a request for a place: held, waiting, or neither. nil without an error: send a new request.
-local function take(door, asked, deadline, opts, is_held, ticket, fence)
+local function take(door, place, asked, deadline, opts, is_held, ticket, fence)
   if is_held and core.now() < asked + opts.ttl then
     return held(door, ticket, fence, asked, opts)
   elseif ticket ~= 0 then
-    return claim(door, ticket, asked, deadline, opts)
+    return claim(door, ticket, asked, deadline, opts, place)
+  elseif place and opts.wait > 0 then
+    return fail_late(door, words_of_holders(door), opts)
   end
   return errors.fail("locked", ("'%s' is held by %s"):format(door.label, words_of_holders(door)))
+end
+
+-- A client waits in the line of its member before it takes a ticket. If its time is over first, it tries only for a free place.
+local function await_turn(door, place, deadline, opts)
+  place:await_turn(opts, deadline)
+  if opts.is_over then
+    return fail_ending(door.label)
+  elseif place.has_reply then
+    return true
+  end
+  local holders, err = holders_of(door, opts.timeout)
+  if not holders then
+    return nil, err
+  elseif #holders >= opts.limit then
+    return fail_late(door, words_of_holders(door, holders), opts)
+  end
+  return true
 end
 
 local wait_in_line
 
 local function ask(node, name, limit, opts, deadline)
-  local door, asked = enter(node, name), core.now()
+  local door = enter(node, name)
   local leaving <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
     leave(door)
   end })
+  local place <close> = door.is_at_client and at_client().place(door, limit) or nil
+  if place and opts.wait > 0 then
+    local has_turn, err = await_turn(door, place, deadline, opts)
+    if not has_turn then
+      return nil, err
+    end
+  end
+  local asked = core.now()
   local is_held, ticket, fence = object.change(door, "lock", OP.acquire, opts.timeout and { timeout = opts.timeout }, {
     numbers = { ms(opts.ttl), ms(math.max(0, deadline - asked)), limit, core.cluster_self(node) or 0 },
     texts = { node.name },
   }, turn_of)
   if is_held ~= nil then
-    return take(door, asked, deadline, opts, is_held, ticket, fence)
+    return take(door, place, asked, deadline, opts, is_held, ticket, fence)
   end
   local err = ticket
   local outcome = err.outcome
@@ -428,7 +471,8 @@ local function ask(node, name, limit, opts, deadline)
       if done == nil then
         return nil, number
       end
-      local lock, problem = take(later.door, asked, deadline, opts, done, number, its_fence)
+      local its_place <close> = place and at_client().place(later.door, limit)
+      local lock, problem = take(later.door, its_place, asked, deadline, opts, done, number, its_fence)
       if lock or problem then
         return lock, problem
       end
@@ -569,15 +613,15 @@ function M.change_ticket(node, name, ticket, ttl)
   end)
 end
 
----The names of the nodes that hold it, as this member knows them.
+---The names of the nodes that hold it, as this member, or the member of this client, knows them.
 ---@param node holt.Node
 ---@param name string
----@return string[]
+---@return string[]|nil
+---@return holt.Error? err Only at a client.
 function M.holders(node, name)
   local door = enter(node, name)
-  local list = holders_of(door)
-  leave(door)
-  return list
+  local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
+  return holders_of(door)
 end
 
 object.finish(Lock, "lock", "fence")

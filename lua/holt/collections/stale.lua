@@ -36,14 +36,29 @@ local function find(node, box, name)
   return found
 end
 
-local function withdraw_from(node, emitter)
+-- The same at a client, for the events of a closed handle. Each read waits, so the listener is looked for after it.
+local function find_events(node, box, name, events)
+  local found = {}
+  for event in pairs(events) do
+    local key = event .. "\0" .. string.pack(">i8", core.cluster_self(node) or 0)
+    local revision, err = core.object_item(box, key)
+    if not revision and err then
+      return nil, err
+    elseif revision and not has_listener(node, name, event) then
+      found[#found + 1] = { 1, object.IF.revision, key, false, revision }
+    end
+  end
+  return found
+end
+
+local function withdraw_from(node, emitter, events)
   local box = core.object_new(node, object.number("emitter"), emitter.name, emitter.options, codecs.raw.core, codecs.msgpack.core)
   local closing <close> = setmetatable({}, { -- luacheck: ignore 211
     __close = function()
       core.object_close(box)
     end,
   })
-  local conditions, problem = find(node, box, emitter.name)
+  local conditions, problem = (events and find_events or find)(node, box, emitter.name, events)
   if not conditions then
     return nil, problem
   end
@@ -72,9 +87,16 @@ end
 
 ---Remove them in a separate task, which tries until it is done or the node is closed.
 ---@param node holt.Node
-function M.withdraw(node)
+---@param closed? holt.SharedEmitter Only those of this handle. A client has a new id in each process, and so needs no more.
+function M.withdraw(node, closed)
+  local function try()
+    if closed then
+      return withdraw_from(node, { name = closed.name, options = closed.agreement }, closed.listeners)
+    end
+    return withdraw_all(node)
+  end
   core.go_quiet(function()
-    while node:is_open() and not withdraw_all(node) do
+    while node:is_open() and not try() do
       core.sleep(ASK_AGAIN)
     end
   end)

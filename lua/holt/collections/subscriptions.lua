@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local loop = require("holt.util.loop")
+local object = require("holt.collections.object")
 
 local M = {}
 
@@ -12,37 +13,134 @@ local EVENTS = { "added", "updated", "removed", "resync" }
 local Subscriptions = {}
 Subscriptions.__index = Subscriptions
 
----Name of a member; of one that left, the name it had.
-function M.name_of(node, id)
+-- Name of a node; of a member that left, the name it had. Clients come and go, so their names are not kept.
+local function name_of(node, id)
   local name = core.cluster_member(node, id)
-  if name then
+  if name and id % 2 == 1 then
     node.member_names[id] = name
   end
   return name or node.member_names[id] or ("%016x"):format(id)
 end
 
-local function open_view(self)
-  local next_entry, err, _, view = core.object_pairs(self.emitter[1])
+-- A function that gives event, id, name and metadata of the next subscription, and what to close after the last; or nil, err.
+local function open_view(shared, only)
+  if not shared.at_client then
+    local next_entry, err, _, view = core.object_pairs(shared[1])
+    return next_entry and function()
+      for event, id, meta in next_entry do
+        if event == (only.event or event) then
+          return event, id, name_of(shared.node, id), meta
+        end
+      end
+    end, view or err
+  end
+  local list, err = shared.at_client.list(shared, only)
+  local at = -3
+  return list and function()
+    at = at + 4
+    if list[at] then
+      return list[at], list[at + 1], list[at + 2] or name_of(shared.node, list[at + 1]), object.decode(shared[1], list[at + 3])
+    end
+  end, err
+end
+
+local function must_view(self, only)
+  local next_entry, view = open_view(self.emitter, only)
   if not next_entry then
-    error(err, 0)
+    error(view, 0)
   end
   return next_entry, view
 end
 
-local function each(self)
-  return loop.over(open_view(self))
+local function each(self, only)
+  return loop.over(must_view(self, only))
 end
 
----Ids of the members that listen to an event.
-function M.members_of(self, event)
-  local list = {}
-  for name, id in each(self) do
-    if name == event then
-      list[#list + 1] = id
-    end
+---The ids of the nodes that listen to an event, and their names by id.
+---@param shared holt.SharedEmitter
+---@param event string
+---@return integer[]|nil ids
+---@return table<integer, string>|holt.Error names
+function M.listeners_of(shared, event)
+  local next_entry, view = open_view(shared, { event = event })
+  if not next_entry then
+    return nil, view
   end
-  return list
+  local closing <close> = view -- luacheck: ignore 211
+  local ids, names = {}, {}
+  for _, id, name in next_entry do
+    ids[#ids + 1], names[id] = id, name
+  end
+  return ids, names
 end
+
+--- Changes -------------------------------------------------------------------------------------------------------------
+
+-- The cluster forgets the name of a client together with its subscriptions, so `names` keeps it for each subscription until `removed`.
+local function learn_names(self, only)
+  local next_entry, view = open_view(self.emitter, only)
+  local closing <close> = next_entry and view or nil -- luacheck: ignore 211
+  for event, id, name in next_entry or function() end do
+    self.names[event .. "\0" .. id] = name
+  end
+end
+
+local function tell(self, type, event, old, new, id, bytes)
+  local handlers, shared = self.handlers, self.emitter
+  if type ~= "insert" and type ~= "update" and type ~= "remove" then
+    self.names = {}
+    learn_names(self, {})
+    return type ~= "begin" and handlers:miss(type == "resync" and id or nil)
+  end
+  local key = event .. "\0" .. id
+  if shared.at_client and type ~= "remove" and not self.names[key] and not core.cluster_member(shared.node, id) then
+    learn_names(self, { event = event, id = id })
+  end
+  local name = self.names[key] or name_of(shared.node, id)
+  self.names[key] = type ~= "remove" and name or nil
+  if type == "insert" then
+    handlers:fire_bounded(bytes, "added", event, name, new)
+  elseif type == "update" then
+    handlers:fire_bounded(bytes, "updated", event, name, new, old)
+  else
+    handlers:fire_bounded(bytes, "removed", event, name, old)
+  end
+end
+
+-- Asking for a name waits, so one task tells the changes, in their order.
+local function tell_later(self, ...)
+  local is_first = not self.untold
+  self.untold = self.untold or {}
+  if #self.untold >= self.emitter.events_max then
+    self.untold = { table.pack("replaced") }
+  end
+  table.insert(self.untold, table.pack(...))
+  if is_first then
+    core.go_quiet(function()
+      while self.untold[1] do
+        local changes = self.untold
+        self.untold = {}
+        for _, change in ipairs(changes) do
+          tell(self, table.unpack(change, 1, change.n))
+        end
+      end
+      self.untold = nil
+    end)
+  end
+end
+
+---Tell a change of the emitter to the listeners of its subscriptions, if there are or were any.
+---@param self holt.Subscriptions
+---@param type string
+function M.changed(self, type, ...)
+  if self.names and (self.emitter.at_client or not core.cluster_has_state(self.emitter.node) or self.untold) then
+    tell_later(self, type, ...)
+  elseif self.names then
+    tell(self, type, ...)
+  end
+end
+
+--- For scripts ---------------------------------------------------------------------------------------------------------
 
 ---How many subscriptions there are: one for each event and node.
 function Subscriptions:size()
@@ -56,7 +154,7 @@ end
 ---The events that somebody listens to.
 function Subscriptions:events()
   local list, last = {}, nil
-  for event in each(self) do
+  for event in each(self, {}) do
     if event ~= last then
       list[#list + 1], last = event, event
     end
@@ -66,12 +164,11 @@ end
 
 ---For each event, node and metadata, as they were when the loop began.
 function Subscriptions:pairs()
-  local next_entry, view = open_view(self)
-  local node = self.emitter.node
+  local next_entry, view = must_view(self, { has_meta = true })
   return loop.over(function()
-    local event, id, meta = next_entry()
+    local event, _, name, meta = next_entry()
     if event ~= nil then
-      return event, M.name_of(node, id), meta
+      return event, name, meta
     end
   end, view)
 end
@@ -79,12 +176,12 @@ end
 ---Who listens to an event: metadata by node; holt.null where it has none.
 function Subscriptions:get(event)
   local found = {}
-  for name, id, meta in each(self) do
-    if name == event then
+  for its_event, _, name, meta in each(self, { event = type(event) == "string" and event or "", has_meta = true }) do
+    if its_event == event then
       if meta == nil then
         meta = core.null
       end
-      found[M.name_of(self.emitter.node, id)] = meta
+      found[name] = meta
     end
   end
   return found
@@ -129,16 +226,20 @@ function Subscriptions:off(name, f)
   return self.handlers:off(name, f)
 end
 
-require("holt.collections.object").finish(Subscriptions, "subscriptions", "handlers")
+object.finish(Subscriptions, "subscriptions", "handlers")
 
 ---@param shared holt.SharedEmitter
----@param on_listen fun() Somebody listens to these events.
 ---@return holt.Subscriptions
-function M.new(shared, on_listen)
-  return setmetatable({
-    emitter = shared,
-    handlers = emitter.new(("subscriptions of emitter '%s'"):format(shared.name), EVENTS, on_listen),
-  }, Subscriptions)
+function M.new(shared)
+  local self = setmetatable({ emitter = shared }, Subscriptions)
+  self.handlers = emitter.new(("subscriptions of emitter '%s'"):format(shared.name), EVENTS, function()
+    object.follow(shared)
+    if not self.names then
+      self.names = {}
+      M.changed(self, "begin")
+    end
+  end)
+  return self
 end
 
 return M

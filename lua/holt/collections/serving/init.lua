@@ -11,6 +11,10 @@ local errors = require("holt.errors")
 local M = {}
 
 local PARTS = {
+  emitters = true,
+  locks = true,
+  queues = true,
+  schedules = true,
 }
 local PAUSE = 0.005 -- seconds between two checks of a client that is behind
 

@@ -1,0 +1,67 @@
+--- What an emitter does differently at a client: it asks its member who subscribes, and does not follow their changes unless the
+-- script listens to them.
+-- @module holt.collections.client.emitter
+local ask = require("holt.collections.client.ask")
+local core = require("holt.core")
+local object = require("holt.collections.object")
+
+local M = {}
+
+local PATIENCE = 3600 -- seconds until a question is asked anew
+local PROBE = 1 -- seconds in which a namesake must answer
+
+---The subscriptions, as `list` of holt.collections.serving.emitters gives them.
+---@param self holt.SharedEmitter
+---@param only { event?: string, node?: string, id?: integer, has_meta?: boolean }
+---@return any[]|nil
+---@return holt.Error? err
+function M.list(self, only)
+  if self.closed then
+    return object.fail(self, "closed", "this handle is closed")
+  end
+  return ask.call(self.node, core.patience(self.timeout), "emitters.list", self.name, self.agreement, only)
+end
+
+---Remove all subscriptions under an id that this client has no more, or that its former process had.
+---@param self holt.SharedEmitter
+---@param id integer
+function M.withdraw(self, id)
+  core.command(self.node, self.timeout, false, { self[1] }, {}, { 1, object.ops("emitter").withdraw, string.pack(">i8", id), false, false })
+end
+
+-- A process that was killed keeps its session for a while, and publishers would wait for it under the name of its successor.
+---@param self holt.SharedEmitter
+---@param subject string With a place for the id.
+local function withdraw_namesakes(self, subject)
+  local list, seen = M.list(self, { node = self.node.name }) or {}, {}
+  for i = 2, #list, 4 do
+    local id = list[i]
+    if not seen[id] and id % 2 == 0 and id ~= core.cluster_self(self.node) then
+      seen[id] = true
+      if core.node_call_patiently(self.node, subject:format(id), PROBE, { self.name, "", "", false }) == nil and not self.closed then
+        M.withdraw(self, id)
+      end
+    end
+  end
+end
+
+---The handle has subscribed: tidy up after a former process, and tell the handle when the emitter is destroyed.
+---@param self holt.SharedEmitter
+---@param subject string
+function M.subscribed(self, subject)
+  self.sentry = self.sentry or core.go_quiet(function()
+    local ending <close> = setmetatable({}, { __close = function() self.sentry = false end }) -- luacheck: ignore 211
+    withdraw_namesakes(self, subject)
+    while next(self.listeners) and not self.closed do
+      local has_ended, err = ask.call(self.node, PATIENCE, "emitters.await_end", self.name)
+      if has_ended then
+        self.internal.destroyed(self)
+      end
+      if not (err and err.code == "timeout") then
+        core.sleep(PROBE)
+      end
+    end
+  end)
+end
+
+return M

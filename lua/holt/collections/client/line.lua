@@ -1,0 +1,177 @@
+--- The tasks of a client's handle that wait for items of its queue: holt.collections.line without the queue's changes.
+--
+-- - One question to the member stands for all waiting tasks. Its reply is a grant of turns, for those that have waited longest.
+-- - The last turn of a grant has ended: the member is told, and gives what is left to other clients.
+-- - The last claim got an item: the next task claims without a turn.
+-- - The member refuses the question: each task gets a turn after a pause, and its claim says what is wrong.
+-- @module holt.collections.client.line
+local ask = require("holt.collections.client.ask")
+local core = require("holt.core")
+local waiters = require("holt.collections.waiters")
+
+local M = {}
+
+local PATIENCE = 3600 -- seconds until the question is asked anew
+local PAUSE = 0.2 -- seconds after a refusal
+
+local serial = 0
+
+---@class holt.ClientLine
+---@field is_rarely_used boolean The client opens its session with its first claim, and not when it begins to wait.
+---@field package queue holt.Queue
+---@field package rate integer
+---@field package waiters holt.Waiters
+---@field package is_busy boolean
+---@field package asking? { task: holt.Task, id?: integer } The open question.
+---@field package offer? holt.Grant Of the task that has just left `wait`.
+local Line = {}
+Line.__index = Line
+
+---Closing it ends one of its turns.
+---@class holt.Grant
+---@field package line holt.ClientLine
+---@field package id integer
+---@field package left integer
+---@field package held_back? number
+local Grant = {}
+
+---@param self holt.ClientLine
+---@param id integer
+---@param held_back? number
+local function tell_finished(self, id, held_back)
+  ask.notify(self.queue.node, "queues.finish", self.queue.name, self.rate, id, held_back)
+end
+
+---@param grant? holt.Grant
+local function end_turn(grant)
+  if grant then
+    grant.left = grant.left - 1
+    if grant.left == 0 then
+      tell_finished(grant.line, grant.id, grant.held_back)
+    end
+  end
+end
+
+Grant.__close = end_turn
+
+---@param self holt.ClientLine
+---@param asking { id?: integer }
+local function ask_for_turns(self, asking)
+  local node = self.queue.node
+  if not self.is_rarely_used then -- or each job that meets a fresh client would wait for a session
+    core.cluster_wait(node, "session", PAUSE)
+  end
+  while self.asking == asking and self.waiters.first do
+    serial = serial + 1
+    asking.id = serial
+    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, self.waiters.count)
+    if (count or 0) == 0 and not (err and err.code == "timeout") then
+      core.sleep(PAUSE)
+      count = self.waiters.count
+    end
+    local grant = setmetatable({ line = self, id = asking.id, left = math.min(count or 0, self.waiters.count) }, Grant)
+    for _ = 1, grant.left do
+      local waiter = self.waiters.first
+      self.waiters:remove(waiter)
+      waiter.grant = grant
+      waiter.gate:open()
+    end
+  end
+  if self.asking == asking then
+    self.asking = nil
+  end
+end
+
+local Waiter = {}
+
+function Waiter:__close()
+  local line = self.line
+  end_turn(self.grant)
+  line.waiters:remove(self)
+  local asking = line.asking
+  if asking and not line.waiters.first then
+    line.asking = nil
+    asking.task:cancel()
+    if asking.id then -- a grant may be on its way
+      tell_finished(line, asking.id)
+    end
+  end
+end
+
+---The member watches the queue, so changes that listeners hear wake no task.
+function Line.wake() end
+
+---Wake all tasks, so that each checks whether its wait is over.
+function Line:wake_all()
+  local waiter = self.waiters.first
+  while waiter do
+    waiter.gate:open()
+    waiter = waiter.after
+  end
+end
+
+---Wait until there may be an item for this task, until `deadline`, or until `is_over`.
+---@param deadline number
+---@param is_over? fun(): boolean
+---@return boolean has_waited
+function Line:wait(deadline, is_over)
+  if self.is_busy then
+    return false
+  end
+  local waiter <close> = setmetatable({ line = self, gate = core.gate() }, Waiter)
+  self.waiters:push(waiter)
+  if not self.asking then
+    self.asking = {}
+    self.asking.task = core.go_quiet(ask_for_turns, self, self.asking)
+  end
+  while not self.queue.closed and not (is_over and is_over()) and core.now() < deadline do
+    if waiter.grant then
+      end_turn(self.offer)
+      self.offer, waiter.grant = waiter.grant, nil
+      break
+    end
+    waiter.gate:shut()
+    waiter.gate:wait(math.max(0, deadline - core.now()))
+  end
+  return true
+end
+
+---Begin a turn; it ends when the returned value is closed.
+---@return holt.Grant|nil
+function Line:take_turn()
+  local grant = self.offer
+  self.offer = nil
+  return grant
+end
+
+---Note the result of a claim.
+---@param turn? holt.Grant
+---@param has_item any
+---@param held_back? any Seconds for which the cluster holds jobs back.
+function Line:note(turn, has_item, held_back)
+  self.is_busy = has_item and self.rate <= 0 or false
+  if turn and type(held_back) == "number" and held_back > 0 then
+    turn.held_back = held_back
+  end
+end
+
+---Whether the queue is empty, as the leader confirms: a wait that ends without an item adds nothing to the log.
+---@param timeout number
+---@return boolean|nil
+---@return holt.Error? err
+function Line:is_empty(timeout)
+  local ok, err = core.cluster_wait(self.queue.node, "barrier", timeout)
+  if not ok then
+    return nil, err
+  end
+  return core.object_size(self.queue[1]) == 0
+end
+
+---@param queue holt.Queue
+---@param rate integer Jobs in a thousand seconds; 0: no limit; -1: the line is for `pop`.
+---@return holt.ClientLine
+function M.new(queue, rate)
+  return setmetatable({ queue = queue, rate = rate, waiters = waiters.new(), is_busy = false, is_rarely_used = false }, Line)
+end
+
+return M

@@ -1,0 +1,71 @@
+--- Clients wait at their member for the items of a queue. It gives one turn for each item, none for jobs while the queue is paused,
+-- and none faster than the clients' rate. The other side is holt.collections.client.line.
+-- @module holt.collections.serving.queues
+local core = require("holt.core")
+local desks = require("holt.collections.serving.desk")
+
+local M = { now = {}, later = {} }
+
+local POP = -1 -- in place of a rate: a pause does not hold these waiters back
+local PAUSED = 1 -- see runtime/collections/job_impl.h
+local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, as in the cluster
+
+---`about` of a desk is the rate, in jobs for a thousand seconds; `needed_until` is the time of the next turn by that rate.
+---@type holt.DeskRules
+local RULES = {
+  kind = "queue",
+  room = function(desk)
+    local size, err = core.object_size(desk.box, true)
+    if not size then -- for an object of another kind, the claim says what is wrong
+      return err.code == "wrong_kind" and math.maxinteger // 2 or 0, true
+    elseif size > 0 and desk.about ~= POP and core.object_number(desk.box, PAUSED) ~= 0 then
+      return 0, true
+    end
+    return size, size > 0 and desk.about > 0
+  end,
+  give = function(desk, count)
+    if desk.about <= 0 then
+      return count
+    end
+    local now, each = core.now(), 1000 / desk.about
+    local from = math.max(desk.needed_until, now - BURST)
+    count = from > now and 0 or math.min(count, 1 + math.floor((now - from) / each))
+    desk.needed_until = from + count * each
+    return count
+  end,
+}
+
+---Wait for up to `wanted` turns; returns how many.
+---@param asker holt.Asker
+---@param name string
+---@param rate integer
+---@param id integer
+---@param wanted integer
+---@return integer|nil
+---@return holt.Error? err
+function M.later.wait(asker, name, rate, id, wanted)
+  desks.check_count(rate, POP)
+  desks.check_count(wanted, 1)
+  local desk, err = desks.open(asker, RULES, name, rate, rate)
+  if not desk then
+    return nil, err
+  end
+  return desk:wait(asker, id, wanted)
+end
+
+---@param asker holt.Asker
+---@param name string
+---@param rate integer
+---@param id integer
+---@param held_back? number Seconds for which the cluster holds the next job back.
+function M.now.finish(asker, name, rate, id, held_back)
+  local desk = desks.find(asker, RULES, name, rate)
+  if not desk then
+    return
+  elseif desk.about > 0 and held_back and held_back > 0 then
+    desk.needed_until = core.now() + math.min(held_back, 1000 / desk.about)
+  end
+  desk:finish(asker, id)
+end
+
+return M

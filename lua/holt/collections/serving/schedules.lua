@@ -1,0 +1,43 @@
+--- Clients with the same schedule all want to write its entry at the same time. Their member lets one of them try, and sends the others
+-- away when the entry has changed.
+-- @module holt.collections.serving.schedules
+local codecs = require("holt.collections.codecs")
+local core = require("holt.core")
+local desks = require("holt.collections.serving.desk")
+
+local M = { later = {} }
+
+local MAP = "holt.schedules"
+
+---`about` of a desk has the `id` of a schedule, and the `due` and `plan` that its waiters have read.
+---@type holt.DeskRules
+local RULES = {
+  kind = "map",
+  codec = codecs.msgpack,
+  room = function(desk)
+    local seen = desk.about
+    local entry, err = core.object_get(desk.box, seen.id)
+    entry = type(entry) == "table" and entry or {}
+    if err or entry.due ~= seen.due or entry.plan ~= seen.plan then
+      desk:dismiss()
+    end
+    return 1
+  end,
+}
+
+---True: the client may write the entry that it has read. False: the entry has changed.
+---@param asker holt.Asker
+---@param id string
+---@param due? integer
+---@param plan? string
+---@return boolean|nil
+---@return holt.Error? err
+function M.later.wait(asker, id, due, plan)
+  local desk, err = desks.open(asker, RULES, MAP, table.concat({ id, due or "", plan or "" }, "\0"), { id = id, due = due, plan = plan })
+  if not desk then
+    return nil, err
+  end
+  return desk:wait(asker, id, 1) > 0
+end
+
+return M
