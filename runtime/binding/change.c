@@ -27,7 +27,7 @@ struct change {
   struct lua_object *object; /* counted */
   const char *type;
   struct holt_item *old, *now; /* held */
-  size_t count;                /* entries of the object after it; "resync": changes left out */
+  uint64_t count; /* entries of the object after it, or a counter's number; "resync": changes left out */
   size_t bytes;
   uint64_t revision;
   bool is_last; /* of its operation, for this object */
@@ -38,7 +38,7 @@ static size_t size_of(const struct holt_item *item) {
 }
 
 static void queue_change(struct lua_object *object, const char *type, struct holt_item *old,
-                         struct holt_item *now, size_t count, uint64_t revision) {
+                         struct holt_item *now, uint64_t count, uint64_t revision) {
   struct change *change = holt_alloc(sizeof *change);
   object->refs++;
   change->object = object;
@@ -58,7 +58,7 @@ static void queue_change(struct lua_object *object, const char *type, struct hol
 }
 
 static void push_change(struct lua_object *object, const char *type, struct holt_item *old,
-                        struct holt_item *now, size_t count, uint64_t revision) {
+                        struct holt_item *now, uint64_t count, uint64_t revision) {
   size_t bytes = size_of(old) + size_of(now);
   bool is_full = object->queued >= object->changes_max ||
                  (object->queued > 0 && object->queued_bytes + bytes > BYTES_MAX);
@@ -117,10 +117,11 @@ void holt__on_change(void *arg, struct holt_object *object, enum holt_change_typ
   struct lua_node *node = arg;
   if (node->node != NULL && holt_cluster_is_returning(holt_node_cluster(node->node))) return;
   struct lua_object *watching = holt_map_get(&node->watching_by_name, name_hash(object->name));
+  uint64_t count = object->kind == HOLT_KIND_COUNTER ? object->numbers[0] : object->tree.count;
   for (; watching != NULL; watching = watching->same_name) {
     if (!means(watching, object)) continue;
     if (type != HOLT_CHANGE_INSERT || now != NULL)
-      push_change(watching, holt_change_name(type), old, now, object->tree.count, revision);
+      push_change(watching, holt_change_name(type), old, now, count, revision);
     else if (watching->newest == NULL || watching->newest->type != ARRIVED)
       queue_change(watching, ARRIVED, NULL, NULL, 0, revision);
   }

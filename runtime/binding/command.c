@@ -329,8 +329,6 @@ static int refuse(lua_State *L, struct lua_node *node, const struct holt_err *er
 int holt__object_await(lua_State *L, struct lua_object *object, lua_CFunction read, int count) {
   struct blame blame = {.object = object};
   struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
-  if (cluster != NULL && holt_cluster_is_client(cluster))
-    return fail(L, object->node, &blame, HOLT_EUNSUPPORTED);
   if (cluster == NULL || object->patience_ms == 0 || !holt_wait_is_possible(L))
     return fail(L, object->node, &blame, HOLT_ENOLEADER);
   holt_wait_check(L);

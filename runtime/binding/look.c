@@ -2,7 +2,7 @@
  *
  * A node without the state (it joins or rejoins) waits for it, at most for the object's
  * time-out; then the answer is nil, err. A node that has left answers nil, err at once. Neither returns an
- * empty result. */
+ * empty result. A client asks its member: hand_over.c. */
 #include <string.h>
 
 #include "binding/key_range.h"
@@ -20,8 +20,10 @@ static int find_item(lua_State *L, struct lua_object *object, struct holt_item *
 
 /* nil, err; or the function runs again, once this member has the state. */
 static int fail_or_wait(lua_State *L, struct lua_object *object, const struct holt_err *err,
-                        lua_CFunction read, int count) {
-  return err->code == HOLT_EAGAIN ? holt__object_await(L, object, read, count) : holt_lua_fail(L, err);
+                        lua_CFunction read, const char *name, int count) {
+  if (err->code != HOLT_EAGAIN) return holt_lua_fail(L, err);
+  return holt__is_client(object->node) ? holt__hand_over(L, name, count)
+                                       : holt__object_await(L, object, read, count);
 }
 
 /* object_get(box, key) -> value | nil | nil, err */
@@ -31,7 +33,7 @@ static int l_object_get(lua_State *L) {
   struct holt_err err;
   int rc = find_item(L, object, &item, &err);
   if (rc == 0 && item != NULL) rc = holt__value_push(L, object, holt_item_value(item), &err);
-  if (rc != 0) return fail_or_wait(L, object, &err, l_object_get, 2);
+  if (rc != 0) return fail_or_wait(L, object, &err, l_object_get, "object_get", 2);
   if (item == NULL) lua_pushnil(L);
   return 1;
 }
@@ -52,7 +54,8 @@ static int l_object_item(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct holt_item *item;
   struct holt_err err;
-  if (find_item(L, object, &item, &err) != 0) return fail_or_wait(L, object, &err, l_object_item, 2);
+  if (find_item(L, object, &item, &err) != 0)
+    return fail_or_wait(L, object, &err, l_object_item, "object_item", 2);
   return push_item(L, object, item);
 }
 
@@ -61,7 +64,8 @@ static int l_object_peek(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct holt_object *there;
   struct holt_err err;
-  if (holt__object_find(object, &there, &err) != 0) return fail_or_wait(L, object, &err, l_object_peek, 1);
+  if (holt__object_find(object, &there, &err) != 0)
+    return fail_or_wait(L, object, &err, l_object_peek, "object_peek", 1);
   return push_item(L, object, there != NULL ? holt_object_peek(there) : NULL);
 }
 
@@ -73,7 +77,7 @@ static int l_object_size(lua_State *L) {
   struct holt_object *there;
   struct holt_err err;
   if (holt__object_find(object, &there, &err) != 0)
-    return is_now ? holt_lua_fail(L, &err) : fail_or_wait(L, object, &err, l_object_size, 1);
+    return is_now ? holt_lua_fail(L, &err) : fail_or_wait(L, object, &err, l_object_size, "object_size", 1);
   lua_pushinteger(L, there != NULL ? (lua_Integer)there->tree.count : 0);
   lua_pushinteger(L, there != NULL ? (lua_Integer)there->revision : 0);
   lua_Integer beside = 0;
@@ -90,7 +94,8 @@ static int l_object_number(lua_State *L) {
   luaL_argcheck(L, place > 0 && place <= HOLT_NUMBERS, 2, "out of range");
   struct holt_object *there;
   struct holt_err err;
-  if (holt__object_find(object, &there, &err) != 0) return fail_or_wait(L, object, &err, l_object_number, 2);
+  if (holt__object_find(object, &there, &err) != 0)
+    return fail_or_wait(L, object, &err, l_object_number, "object_number", 2);
   lua_pushinteger(L, there != NULL ? (lua_Integer)there->numbers[place - 1] : 0);
   return 1;
 }
@@ -104,7 +109,7 @@ static int l_object_ttl(lua_State *L) {
   struct holt_buf key;
   int rc = holt__object_find(object, &there, &err);
   if (rc == 0) rc = holt__key_bytes(L, object, 2, &object->node->parts[0], &key, &err);
-  if (rc != 0) return fail_or_wait(L, object, &err, l_object_ttl, 2);
+  if (rc != 0) return fail_or_wait(L, object, &err, l_object_ttl, "object_ttl", 2);
   uint64_t ends_ms = there != NULL ? holt_object_ends_ms(there, key) : 0;
   uint64_t now_ms = holt_cluster_clock_ms(holt__open_cluster(object->node, NULL));
   if (ends_ms == 0)
@@ -165,7 +170,8 @@ static int l_object_past(lua_State *L) {
   struct telling telling = {.L = L, .filter = check_filter(L, object, 3)};
   struct holt_object *there;
   struct holt_err err;
-  if (holt__object_find(object, &there, &err) != 0) return fail_or_wait(L, object, &err, l_object_past, 3);
+  if (holt__object_find(object, &there, &err) != 0)
+    return fail_or_wait(L, object, &err, l_object_past, "object_past", 3);
   const struct holt_collections *c = holt_cluster_collections(holt__open_cluster(object->node, NULL));
   uint64_t upto, since = lua_isnil(L, 2) ? holt_collections_revision(c) : (uint64_t)luaL_checkinteger(L, 2);
   lua_newtable(L);
@@ -187,7 +193,8 @@ static int l_object_marks(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct holt_object *there;
   struct holt_err err;
-  if (holt__object_find(object, &there, &err) != 0) return fail_or_wait(L, object, &err, l_object_marks, 1);
+  if (holt__object_find(object, &there, &err) != 0)
+    return fail_or_wait(L, object, &err, l_object_marks, "object_marks", 1);
   if (holt_collections_version(holt_cluster_collections(holt__open_cluster(object->node, NULL))) < 3)
     lua_pushboolean(L, 0);
   else
@@ -224,7 +231,7 @@ static int l_object_old_keys(lua_State *L) {
   struct holt_object *there;
   struct holt_err err;
   if (holt__object_find(object, &there, &err) != 0)
-    return fail_or_wait(L, object, &err, l_object_old_keys, 1);
+    return fail_or_wait(L, object, &err, l_object_old_keys, "object_old_keys", 1);
   const struct holt_collections *c = holt_cluster_collections(holt__open_cluster(object->node, NULL));
   struct old_keys keys = {.L = L, .version_3_at = holt_collections_version_3_at(c)};
   uint64_t since = holt_collections_past_from(c);
@@ -265,7 +272,8 @@ static int l_object_ends(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct holt_object *there;
   struct holt_err err;
-  if (holt__object_find(object, &there, &err) != 0) return fail_or_wait(L, object, &err, l_object_ends, 1);
+  if (holt__object_find(object, &there, &err) != 0)
+    return fail_or_wait(L, object, &err, l_object_ends, "object_ends", 1);
   lua_pushinteger(L, there != NULL ? (lua_Integer)there->head : 0);
   lua_pushinteger(L, there != NULL ? (lua_Integer)there->tail : 0);
   return 2;
@@ -283,6 +291,8 @@ struct view {
 };
 
 #define LOOP "holt.loop"
+
+enum { PAGE_MAX = 3 << 20 };
 
 static void let_go(struct view *view) {
   holt_key_range_free(view->range);
@@ -305,13 +315,17 @@ void holt__subscription_push(lua_State *L, struct holt_buf key) {
   lua_pushinteger(L, (lua_Integer)id);
 }
 
-/* next() -> key, value | place, item | event, id, metadata; nothing at the end */
+/* NULL at the end. */
+static const struct holt_item *next_item(struct view *view) {
+  if (view->object == NULL || view->count >= view->limit) return NULL;
+  view->count++;
+  return view->range != NULL ? holt_key_range_next(view->range) : holt_cursor_next(&view->cursor);
+}
+
+/* next() -> key, value | place, item | event, id, metadata | raw: key, value, revision; nothing at the end */
 static int l_view_next(lua_State *L) {
   struct view *view = lua_touserdata(L, lua_upvalueindex(1));
-  if (view->object == NULL) return 0;
-  const struct holt_item *item = NULL;
-  if (view->count < view->limit)
-    item = view->range != NULL ? holt_key_range_next(view->range) : holt_cursor_next(&view->cursor);
+  const struct holt_item *item = next_item(view);
   if (item == NULL) { /* at once, before the view is closed */
     let_go(view);
     return 0;
@@ -319,7 +333,7 @@ static int l_view_next(lua_State *L) {
   struct holt_err err;
   int rc = 0, before = lua_gettop(L);
   struct holt_buf key = holt_item_key(item);
-  view->count++;
+  uint64_t revision = item->revision;
   if (view->is_raw)
     lua_pushlstring(L, (const char *)key.data, key.len);
   else if (view->object->kind == HOLT_KIND_QUEUE)
@@ -329,14 +343,43 @@ static int l_view_next(lua_State *L) {
   else
     rc = holt__key_push(L, view->object, key, &err);
   if (rc == 0) rc = holt__value_push(L, view->object, holt_item_value(item), &err);
+  if (rc == 0 && view->is_raw) lua_pushinteger(L, (lua_Integer)revision);
   if (rc == 0) return lua_gettop(L) - before;
   holt_lua_push_err(L, &err);
   return lua_error(L);
 }
 
-/* object_pairs(box, is_raw, prefix, after, limit) -> next, nil, nil, view | nil, err; raw: keys as bytes, in
- * the order of those. Otherwise each of the last three gives the order of key_range.h; `after` is a key as
- * bytes. The view is for a to-be-closed variable or for holt.util.loop, never for a `for` statement. */
+/* object_page(view, bytes) -> the next entries of a view of object_pairs, about so many bytes of them;
+ * whether they are the last. Each is "<s4s4I8": key, value, revision. */
+static int l_object_page(lua_State *L) {
+  struct view *view = luaL_checkudata(L, 1, LOOP);
+  lua_Integer most = luaL_checkinteger(L, 2);
+  luaL_argcheck(L, most > 0 && most <= PAGE_MAX, 2, "out of range");
+  if (view->object == NULL) {
+    lua_pushliteral(L, "");
+    lua_pushboolean(L, 1);
+    return 2;
+  }
+  struct holt_writer *out = &view->object->node->parts[1];
+  const struct holt_item *item = NULL;
+  out->len = 0;
+  while (out->len < (size_t)most && (item = next_item(view)) != NULL) {
+    holt_write_u32(out, (uint32_t)item->key_len);
+    if (item->key_len > 0) holt_write_bytes(out, holt_item_key(item).data, item->key_len);
+    holt_write_u32(out, (uint32_t)item->value_len);
+    if (item->value_len > 0) holt_write_bytes(out, holt_item_value(item).data, item->value_len);
+    holt_write_u64(out, item->revision);
+  }
+  lua_pushlstring(L, out->len > 0 ? (const char *)out->data : "", out->len);
+  lua_pushboolean(L, item == NULL);
+  if (item == NULL) let_go(view);
+  return 2;
+}
+
+/* object_pairs(box, is_raw, prefix, after, limit) -> next, nil, nil, view, revision | nil, err; raw: keys as
+ * bytes, in the order of those. Otherwise each of the last three gives the order of key_range.h; `after` is a
+ * key as bytes. The view is for a to-be-closed variable or for holt.util.loop, never for a `for` statement.
+ */
 static int l_object_pairs(lua_State *L) {
   lua_settop(L, 5);
   struct lua_object *object = holt__check_object(L, 1);
@@ -347,7 +390,10 @@ static int l_object_pairs(lua_State *L) {
   bool is_range = filter.has_prefix || after.data != NULL || !lua_isnil(L, 5);
   struct holt_object *there;
   struct holt_err err;
-  if (holt__object_find(object, &there, &err) != 0) return fail_or_wait(L, object, &err, l_object_pairs, 5);
+  if (holt__object_find(object, &there, &err) != 0)
+    return fail_or_wait(L, object, &err, l_object_pairs, "object_pairs", 5);
+  uint64_t revision =
+      holt_collections_revision(holt_cluster_collections(holt__open_cluster(object->node, NULL)));
   struct view *view = lua_newuserdatauv(L, sizeof *view, 0);
   memset(view, 0, sizeof *view);
   luaL_setmetatable(L, LOOP);
@@ -366,23 +412,19 @@ static int l_object_pairs(lua_State *L) {
   lua_pushnil(L);
   lua_pushnil(L);
   lua_pushvalue(L, at);
-  return 4;
+  lua_pushinteger(L, (lua_Integer)revision);
+  return 5;
 }
 
 void holt__binding_look(lua_State *L) {
-  static const luaL_Reg functions[] = {{"object_get", l_object_get},
-                                       {"object_item", l_object_item},
-                                       {"object_peek", l_object_peek},
-                                       {"object_size", l_object_size},
-                                       {"object_ends", l_object_ends},
-                                       {"object_pairs", l_object_pairs},
-                                       {"object_number", l_object_number},
-                                       {"object_ttl", l_object_ttl},
-                                       {"object_past", l_object_past},
-                                       {"object_kinds", l_object_kinds},
-                                       {"object_marks", l_object_marks},
-                                       {"object_old_keys", l_object_old_keys},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"object_get", l_object_get},           {"object_item", l_object_item},
+      {"object_peek", l_object_peek},         {"object_size", l_object_size},
+      {"object_ends", l_object_ends},         {"object_pairs", l_object_pairs},
+      {"object_page", l_object_page},         {"object_number", l_object_number},
+      {"object_ttl", l_object_ttl},           {"object_past", l_object_past},
+      {"object_kinds", l_object_kinds},       {"object_marks", l_object_marks},
+      {"object_old_keys", l_object_old_keys}, {NULL, NULL}};
   luaL_newmetatable(L, LOOP);
   lua_pushcfunction(L, l_view_close);
   lua_setfield(L, -2, "__gc");

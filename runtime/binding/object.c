@@ -362,5 +362,6 @@ void holt_binding_objects(lua_State *L) {
   holt__binding_look(L); /* with the same metatable as upvalue */
   holt__binding_commands(L);
   holt__binding_jobs(L);
+  holt__binding_hand_over(L);
   luaL_setfuncs(L, functions, 1);
 }

@@ -83,11 +83,11 @@ function M.overview(node, most)
   return list
 end
 
----The overview for `node:status` and the monitor: it has a bound, and its errors are short and UTF-8.
+---The overview for `node:status` and the monitor: it has a bound, and its errors are short and UTF-8. A client holds no queues.
 ---@param node holt.Node
 ---@return holt.JobCounts[]
 function M.brief(node)
-  local list = M.overview(node, BRIEF_QUEUES)
+  local list = node.cluster_settings.is_client and {} or M.overview(node, BRIEF_QUEUES)
   for _, counts in ipairs(list) do
     local text = counts.last_error and show.utf8(counts.last_error)
     local past = text and utf8.offset(text, BRIEF_CHARACTERS + 1)

@@ -93,7 +93,9 @@ function Counter.internal.import_list(_, given)
 end
 
 function Counter.internal.changed(self, type, _, _, _, count)
-  if type == "update" or type == "clear" then
+  if (type == "update" or type == "clear") and self.node.cluster_settings.is_client then
+    self.events:fire_bounded(0, "update", type == "clear" and 0 or count)
+  elseif type == "update" or type == "clear" then
     self.events:fire_bounded(0, "update", core.object_number(self[1], 1))
   else
     self.events:miss(type == "resync" and count or nil)

@@ -90,13 +90,7 @@ function Map:get(key, opts)
   return get(box, key)
 end
 
----The values of those keys that are there, by key.
-function Map:get_all(keys, opts)
-  object.check_keys(self, "get_all", keys)
-  local ok, err = object.prepare(self, "get_all", opts)
-  if not ok then
-    return nil, err
-  end
+local function get_each(self, keys)
   local found = {}
   for _, key in ipairs(keys) do
     local value, problem = get(self[1], key)
@@ -106,6 +100,18 @@ function Map:get_all(keys, opts)
     found[key] = value
   end
   return found
+end
+
+---The values of those keys that are there, by key.
+function Map:get_all(keys, opts)
+  object.check_keys(self, "get_all", keys)
+  local ok, err = object.prepare(self, "get_all", opts)
+  if not ok then
+    return nil, err
+  elseif self.node.cluster_settings.is_client and self.node:is_open() and not self.closed then
+    return require("holt.collections.client.reads").with_keys(self, keys, get_each)
+  end
+  return get_each(self, keys)
 end
 
 ---Put a value under a key: true and what was there.

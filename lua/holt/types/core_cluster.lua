@@ -92,6 +92,32 @@ function core.client_is_choked(node, connection) end
 ---@return holt.Error? err
 function core.client_may_read(node, connection, name, is_quiet) end
 
+---What `unblockable` does before and after its function. Calls come in pairs.
+---@param is_forbidden boolean
+function core.forbid_waits(is_forbidden) end
+
+---The revision of the objects of this member.
+---@param node holt.Node
+---@return integer|nil
+---@return holt.Error? err
+function core.cluster_revision(node) end
+
+---@param box holt.Box
+---@return holt.Node node
+---@return string kind
+---@return string name
+---@return string options
+---@return integer|false key_codec False: one in Lua.
+---@return number patience
+function core.object_about(box) end
+
+---The next entries of a view of `object_pairs`. Each is "<s4s4I8": key, value, revision.
+---@param view userdata
+---@param bytes integer About so many.
+---@return string page
+---@return boolean is_last
+function core.object_page(view, bytes) end
+
 ---Call `f(...)`; a call in it that must wait raises `cannot_block`.
 ---@param f function
 ---@param ... any

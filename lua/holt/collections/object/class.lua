@@ -170,8 +170,7 @@ function Object:destroy(opts)
   end)
 end
 
----The content as a table of plain values, of one moment.
-function Object:export()
+local function export(self)
   local size, revision = core.object_size(self[1])
   if not size then
     return nil, revision
@@ -184,6 +183,14 @@ function Object:export()
     return nil, err -- one of the values cannot be decoded
   end
   error(err, 0)
+end
+
+---The content as a table of plain values, of one moment.
+function Object:export()
+  if self.node.cluster_settings.is_client and self.node:is_open() and not self.closed then
+    return require("holt.collections.client.reads").with_contents(self, export)
+  end
+  return export(self)
 end
 
 ---Put in what export gave, as one operation through the log: merged into a map or record, in place of what a

@@ -396,7 +396,7 @@ end
 ---@return holt.Error? err
 function M.may_exist(self, deadline)
   local ok, err = core.cluster_wait(self.node, "barrier", math.max(0, deadline - core.now()))
-  return ok and select(2, core.object_size(self[1], true)) ~= 0, err
+  return ok and select(2, core.object_size(self[1])) ~= 0, err
 end
 
 return M

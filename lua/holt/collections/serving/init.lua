@@ -11,6 +11,9 @@ local errors = require("holt.errors")
 local M = {}
 
 local PARTS = {
+  reads = true,
+  views = true,
+  watches = true,
   emitters = true,
   locks = true,
   queues = true,

@@ -1,0 +1,66 @@
+--- The objects that clients ask about. A *target* is a text that names one: see holt.collections.client.target.
+-- @module holt.collections.serving.targets
+local core = require("holt.core")
+local kinds = require("holt.collections.object.kinds")
+
+local M = {}
+
+local RAW = 0 -- HOLT_CODEC_RAW
+local ANY = "object" -- in the place of a kind: whichever the object has
+
+---@class holt.ServedTarget
+---@field kind string
+---@field name string
+---@field options string
+---@field box holt.Box Its keys and values are bytes.
+---@field ordered holt.Box It knows the order and the prefixes of the keys.
+
+---@type table<holt.Node, table<string, holt.ServedTarget>>
+local known = setmetatable({}, { __mode = "k" })
+
+---@param node holt.Node
+---@param text string
+---@return holt.ServedTarget
+local function new(node, text)
+  local kind, name, options, key_codec = string.unpack("<s1s1s2B", text)
+  if kind == ANY then
+    local _ <close>, about = core.object_view(node, name)
+    kind = about and about.kind or "map"
+  end
+  local number = assert(kinds.KINDS[kind], "not a kind").number
+  local box = core.object_new(node, number, name, options, RAW, RAW)
+  local ordered = key_codec == RAW and box or core.object_new(node, number, name, options, key_codec, RAW)
+  return { kind = kind, name = name, options = options, box = box, ordered = ordered }
+end
+
+---The object that a client means. Raises if the client may not read it.
+---@param asker holt.Asker
+---@param text any
+---@return holt.ServedTarget
+function M.of(asker, text)
+  local node = asker.node
+  known[node] = known[node] or setmetatable({}, { __mode = "v" })
+  local target = known[node][text] or new(node, text)
+  known[node][text] = string.unpack("s1", text) ~= ANY and target or nil
+  M.must(asker:may_read(target.name))
+  return target
+end
+
+---Pass the results of a reader on, or raise its error.
+---@return any ...
+function M.must(...)
+  local first, err = ...
+  if first == nil and err ~= nil then
+    error(err, 0)
+  end
+  return ...
+end
+
+---The revision of the last change of an object; 0: it does not exist.
+---@param target holt.ServedTarget
+---@return integer
+function M.revision(target)
+  return (select(2, M.must(core.object_size(target.box))))
+end
+
+return M

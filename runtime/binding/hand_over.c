@@ -1,0 +1,74 @@
+/* hand_over.c - a client holds no objects, so its readers hand over to the functions of the same names in
+ * holt.collections.client.reads, which ask its member. Also what those and the member's side need of C. */
+#include "binding/object_impl.h"
+#include "cluster/client.h"
+
+bool holt__is_client(const struct lua_node *node) {
+  const struct holt_cluster *cluster = holt__open_cluster(node, NULL);
+  return cluster != NULL && holt_cluster_is_client(cluster);
+}
+
+static int all_results(lua_State *L, int status, lua_KContext context) {
+  (void)status;
+  (void)context;
+  return lua_gettop(L);
+}
+
+int holt__hand_over(lua_State *L, const char *reader, int count) {
+  static const char module[] = "holt.collections.client.reads";
+  lua_settop(L, count);
+  luaL_getsubtable(L, LUA_REGISTRYINDEX, LUA_LOADED_TABLE);
+  if (lua_getfield(L, -1, module) != LUA_TTABLE) {
+    lua_getglobal(L, "require");
+    lua_pushstring(L, module);
+    lua_call(L, 1, 1);
+  }
+  lua_getfield(L, -1, reader);
+  lua_insert(L, 1);
+  lua_settop(L, count + 1);
+  lua_callk(L, count, LUA_MULTRET, 0, all_results);
+  return lua_gettop(L);
+}
+
+/* object_about(box) -> node, kind, name, options, the id of the key codec or false for one in Lua, seconds
+ * that a read may take */
+static int l_object_about(lua_State *L) {
+  const struct lua_object *object = holt__check_object(L, 1);
+  lua_rawgeti(L, LUA_REGISTRYINDEX, object->node->self_ref);
+  lua_pushstring(L, holt_kind_name(object->kind));
+  lua_pushstring(L, object->name);
+  lua_pushlstring(L, (const char *)object->options.data, object->options.len);
+  if (object->key.encode_ref == LUA_NOREF)
+    lua_pushinteger(L, object->key.id);
+  else
+    lua_pushboolean(L, 0);
+  lua_pushnumber(L, (lua_Number)object->patience_ms / 1000);
+  return 6;
+}
+
+/* cluster_revision(node) -> the revision of the objects of this member | nil, err */
+static int l_cluster_revision(lua_State *L) {
+  struct holt_err err;
+  struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), &err);
+  if (cluster == NULL) return holt_lua_fail(L, &err);
+  lua_pushinteger(L, (lua_Integer)holt_collections_revision(holt_cluster_collections(cluster)));
+  return 1;
+}
+
+/* forbid_waits(is_forbidden): what unblockable does before and after its function; calls come in pairs */
+static int l_forbid_waits(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TBOOLEAN);
+  holt_wait_forbid(holt_script_of(L), lua_toboolean(L, 1));
+  return 0;
+}
+
+void holt__binding_hand_over(lua_State *L) {
+  static const luaL_Reg functions[] = {{"object_about", l_object_about},
+                                       {"cluster_revision", l_cluster_revision},
+                                       {"forbid_waits", l_forbid_waits},
+                                       {NULL, NULL}};
+  lua_pushvalue(L, -2);
+  lua_pushvalue(L, -2);
+  luaL_setfuncs(L, functions, 1);
+  lua_pop(L, 1);
+}
