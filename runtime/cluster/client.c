@@ -3,8 +3,9 @@
  * - The link is up: HELLO says which index the client has seen. The member answers WELCOME once it has
  * applied that, so no read goes back, and whatever is open is sent to it.
  * - The link falls, or is silent for two election time-outs: link/roam.c dials the next member.
- * - The member is closing, refuses, or has had no leader for two election time-outs: the client moves on.
- * That time doubles after each round through all members, since a move does not mend a lost majority.
+ * - The member is closing, or for two election time-outs it refuses, has no leader or applies nothing: the
+ * client moves on. That time doubles after each round through all members, since a move does not mend a lost
+ * majority.
  * - The member is of a cluster with another id, as after a restore: the session and all revisions are void.
  */
 #include <stdio.h>
@@ -67,12 +68,21 @@ static uint64_t election_ms(const struct holt_cluster *c) {
   return told_ms > c->config.election_ms ? told_ms : c->config.election_ms;
 }
 
+/* A dial gets an election time-out, and silence two. Both double after each round in which all members were
+ * too slow, as they are far away. */
+static void pace(struct holt_cluster *c, struct holt_link *link) {
+  size_t choices = holt_links_choices(c->links), rounds = choices > 0 ? c->remote->slow_dials / choices : 0;
+  uint64_t limit_ms = election_ms(c) << (rounds < DOUBLINGS_MAX ? rounds : DOUBLINGS_MAX);
+  holt_link_pace(link, limit_ms, 2 * limit_ms);
+}
+
 /* `c->leader` is not 0 while operations can be sent. */
 static void look_at_leader(struct holt_cluster *c) {
   struct holt__remote *remote = c->remote;
   bool is_ready = remote->is_served && remote->view.flags & HOLT__IS_READY;
-  if (is_ready) remote->unready_ms = remote->moves = 0;
-  if (!is_ready && remote->unready_ms == 0) remote->unready_ms = holt__cluster_now(c) | 1;
+  bool is_well = is_ready && !(remote->view.flags & (HOLT__IS_CLOSING | HOLT__IS_AILING));
+  if (is_well) remote->unready_ms = remote->moves = 0;
+  if (!is_well && remote->unready_ms == 0) remote->unready_ms = holt__cluster_now(c) | 1;
   holt__cluster_set_leader(c, is_ready ? remote->view.leader : 0);
   holt__cluster_stir(c);
 }
@@ -132,7 +142,7 @@ static bool on_state(struct holt_cluster *c, struct holt_reader *in) {
   }
   remote->view = told;
   if (told.cluster_id != 0) learn_members(c, &before);
-  holt_link_pace(remote->channel.link, election_ms(c), 2 * election_ms(c));
+  pace(c, remote->channel.link);
   if (told.term != before.term && told.term != 0) holt__cluster_tell(c, HOLT_CLUSTER_TERM, "", "", told.term);
   look_at_leader(c);
   return true;
@@ -156,6 +166,8 @@ static bool on_welcome(struct holt_cluster *c, struct holt_reader *in) {
   c->cluster_id = remote->view.cluster_id;
   remote->is_served = true;
   remote->refusal[0] = '\0';
+  if (holt__cluster_now(c) < remote->greeted_ms + election_ms(c) / 4) remote->slow_dials = 0;
+  pace(c, remote->channel.link);
   if (!c->is_joined) holt__cluster_tell(c, HOLT_CLUSTER_JOINED, "", "", 0);
   c->is_joined = true;
   holt__follows_welcome(c, is_other); /* first, so that it hears of its own operations */
@@ -217,8 +229,9 @@ void holt__client_message(struct holt_cluster *c, struct holt_buf body) {
 void holt__client_link_up(struct holt_cluster *c, struct holt_link *link) {
   struct holt__remote *remote = c->remote;
   remote->channel.link = link;
+  remote->greeted_ms = holt__cluster_now(c);
   remote->unready_ms = holt__cluster_now(c) | 1;
-  holt_link_pace(link, election_ms(c), 2 * election_ms(c));
+  pace(c, link);
   struct holt_writer *out = holt__client_record(c, HOLT__C_HELLO);
   holt_write_text8(out, c->name);
   holt_write_u64(out, c->cluster_id);
@@ -251,7 +264,7 @@ static bool should_move(const struct holt_cluster *c) {
 void holt__client_tick(struct holt_cluster *c) {
   struct holt__remote *remote = c->remote;
   struct holt_link *link = holt_links_first(c->links);
-  if (link && !remote->channel.link) holt_link_pace(link, election_ms(c), 2 * election_ms(c));
+  if (link && !remote->channel.link) pace(c, link);
   holt__questions_tick(c);
   while (holt__requests_expire(&remote->opening, holt__cluster_now(c),
                                c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER))
@@ -316,6 +329,7 @@ void holt__client_free(struct holt_cluster *c) {
 /* --- Looking ------------------------------------------------------------------------------------------- */
 
 void holt__client_dial_failed(struct holt_cluster *c, const struct holt_err *err) {
+  if (err->code == HOLT_ETIMEOUT) c->remote->slow_dials++;
   if (!c->remote->is_served && err->code != 0 && err->code != HOLT_ECLOSED)
     snprintf(c->remote->refusal, sizeof c->remote->refusal, "%.379s", err->message);
 }

@@ -38,10 +38,10 @@ enum {
   HOLT__M_FOLLOWING,
   HOLT__M_CHANGE,
 };
-enum { HOLT__IS_READY = 1, HOLT__IS_CLOSING = 2 };   /* flags of STATE */
-enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */
-enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED }; /* of FOLLOWING */
-enum { HOLT__BACKLOG_MAX = 256 << 20 };              /* bytes for one client, or its connection is cut */
+enum { HOLT__IS_READY = 1, HOLT__IS_CLOSING = 2, HOLT__IS_AILING = 4 }; /* flags of STATE */
+enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };                          /* of CHANGE */
+enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED };                    /* of FOLLOWING */
+enum { HOLT__BACKLOG_MAX = 256 << 20 }; /* bytes for one client, or its connection is cut */
 
 /* --- At a client ---------------------------------------------------------------------------------------- */
 
@@ -64,7 +64,9 @@ struct holt__remote {
   uint64_t seen;       /* the highest index that a member has told */
   uint64_t unready_ms; /* since when this member is of no use; 0: it is ready */
   uint32_t moves;      /* since a member was ready */
-  char refusal[380];   /* of the last member that refused, or could not be reached */
+  uint32_t slow_dials; /* that have timed out since a member answered HELLO quickly */
+  uint64_t greeted_ms;
+  char refusal[380]; /* of the last member that refused, or could not be reached */
   /* client_write.c */
   uint64_t session;         /* 0: none */
   bool is_opening;          /* this member was asked for one */
@@ -127,6 +129,7 @@ struct holt__leaves {
   struct holt_timer pump;
   bool is_review_due;
   uint64_t connections, index_told_ms;
+  uint64_t free_ms;              /* when a tick last found the loop not held by the script */
   uint64_t relayed_bytes;        /* of the operations under way */
   struct holt_map topics;        /* by the hash of their names: see leaf_feed.c */
   struct holt_list live, behind; /* feeds */

@@ -462,6 +462,7 @@ int holt_cluster_new(struct holt_env *env, struct holt_links *links, const struc
   c->config.node_name = c->node_name;
   c->config.address = c->address;
   c->memory_bytes = holt_env_memory_bytes(env);
+  c->objects_max = UINT64_MAX;
   c->ops = ops;
   c->arg = arg;
   c->self = holt_env_random(env) | 1;

@@ -89,9 +89,16 @@ static bool can_serve(struct holt_cluster *c, char *why, size_t cap) {
   return err.code == 0;
 }
 
+/* It applies nothing, though the others may: its script computes for long, or its disk takes no writes. */
+static bool is_ailing(const struct holt_cluster *c) {
+  return holt__cluster_now(c) > c->leaves->free_ms + c->config.election_ms ||
+         strcmp(holt__disk_state(c), "full") == 0 || c->is_disk_failed;
+}
+
 static void write_state(struct holt_cluster *c, struct holt_writer *out, const char *problem) {
   const struct holt_raft_conf *conf = &c->machine.conf;
-  uint8_t flags = (holt__cluster_is_ready(c) ? HOLT__IS_READY : 0) | (c->closing_ms ? HOLT__IS_CLOSING : 0);
+  uint8_t flags = (holt__cluster_is_ready(c) ? HOLT__IS_READY : 0) | (c->closing_ms ? HOLT__IS_CLOSING : 0) |
+                  (is_ailing(c) ? HOLT__IS_AILING : 0);
   holt_write_u64(out, c->cluster_id);
   holt_write_u64(out, c->self);
   holt_write_u64(out, c->term);
@@ -280,6 +287,7 @@ struct holt__leaves *holt__leaves_of(struct holt_cluster *c) {
   holt_list_init(&leaves->dirty);
   holt_list_init(&leaves->live);
   holt_list_init(&leaves->behind);
+  leaves->free_ms = holt__cluster_now(c);
   holt_timer_init(&leaves->pump, c->env, flush, c);
   return leaves;
 }
@@ -347,6 +355,7 @@ static void tell_index(struct holt_cluster *c) {
 
 void holt__leaves_tick(struct holt_cluster *c) {
   holt__expiry_tick(c);
+  if (c->leaves && !holt_env_is_held(c->env)) c->leaves->free_ms = holt__cluster_now(c);
   if (holt__leaves_count(c) == 0) return;
   holt__leaves_review_soon(c);
   if (holt__cluster_now(c) < c->leaves->index_told_ms + INDEX_EVERY_MS) return;

@@ -211,6 +211,13 @@ static size_t complete_partial(struct holt_conn *conn, const uint8_t *data, size
   return taken;
 }
 
+/* A client soon gives up a silent member, and on a slow link its pings wait behind what else it sends. */
+static void reassure(struct holt_conn *conn) {
+  enum { EVERY_MS = 50 };
+  if (conn->in.len > 0 && conn->control.len == 0 && conn->heard_ms >= conn->said_ms + EVERY_MS)
+    holt__conn_control(conn, HOLT_WIRE_PONG, NULL);
+}
+
 static void on_data(void *arg, const uint8_t *data, size_t len) {
   struct holt_conn *conn = arg;
   conn->heard_ms = holt_env_now_ms(conn->links->env);
@@ -236,6 +243,7 @@ static void on_data(void *arg, const uint8_t *data, size_t len) {
     len -= taken;
   }
   holt__conn_weigh(conn);
+  if (conn->state == HOLT_CONN_UP && conn->is_client) reassure(conn);
   if (conn->state == HOLT_CONN_UP) holt__throttle_judge(conn, read_bytes);
 }
 

@@ -2,6 +2,7 @@
 local cluster = require("spec.helper.cluster")
 local eventually = require("spec.helper.eventually")
 local holt = require("holt")
+local nodes = require("holt.test")
 
 local function by_name(members, name)
   for _, member in ipairs(members) do
@@ -84,5 +85,21 @@ describe("a client", function()
       assert.same({ nil, case[3] }, { ok, err.code })
       assert.matches(case[4], err.message, 1, true)
     end
+  end)
+end)
+
+describe("a client process", function()
+  it("leaves a member whose script computes for long", function()
+    local script = "holt = require 'holt' node = holt.node { cluster = { name = 'shop', election_timeout = 0.2, heartbeat = 0.02, %s } }"
+    local members = {}
+    for i = 1, 3 do
+      members[i] = nodes.start { name = "n" .. i, script = script:format("members = 3"), connect = { members[1] } }
+    end
+    local client = nodes.start { name = "c", script = script:format("client = true"), connect = { members[1]:address() }, listen = false }
+    client:eval("assert(node:ready(20)) assert(node:counter('sum'):add(1))", 30)
+    nodes.group(members):wait_for("#node:members() == 3 and node:members()[3].address")
+    members[1]:eval("holt.after(0, function() while true do end end)")
+    assert.equal(2, client:eval("return assert(node:counter('sum'):add(1, { timeout = 20 }))", 30))
+    members[1]:kill()
   end)
 end)

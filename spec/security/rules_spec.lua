@@ -34,6 +34,7 @@ describe("a node whose certificate has rules", function()
       name = name,
       script = (SCRIPT:gsub("CLUSTER", given.cluster or "")),
       connect = given.connect,
+      listen = given.listen,
       flags = { "--keys=" .. keys(table.unpack(words)) },
     }
   end
@@ -104,6 +105,43 @@ describe("a node whose certificate has rules", function()
     assert.equal("letter", clerk:eval("return node:queue('mail'):pop { wait = 5 }"))
     assert.equal("denied", clerk:eval("return (fails(node:queue('secrets'):pop { wait = 5 }))"))
     assert.equal(1, hub:eval("return node:queue('secrets'):size()"))
+  end)
+
+  it("is a client that writes and hears only of the objects that it may", function()
+    local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
+    local clerk = start("clerk", {
+      cluster = "cluster = { name = 'shop', client = true }",
+      listen = false,
+      connect = { hub:address() },
+      rules = { "--allow", "use shop", "--allow", "write stock", "--allow", "read prices" },
+    })
+    clerk:eval([[
+      assert(node:ready(20))
+      for _, name in ipairs { "wages", "prices" } do
+        node:map(name):on("insert", function() heard[#heard + 1] = name end)
+      end
+      assert(node:map("stock"):set("apples", 1))
+    ]], 30)
+    local code, message = clerk:eval([[return fails(node:map("prices"):set("apples", 1))]])
+    assert.same({ "denied", "map 'prices': node 'clerk' may not write 'prices' (rules of its certificate)" }, { code, message })
+    hub:eval([[assert(node:map("wages"):set("ada", 1)) assert(node:map("prices"):insert("apples", 2))]])
+    clerk:wait_for("#heard > 0")
+    assert.same({ "prices" }, clerk:eval("return heard"))
+    clerk:wait_output("node 'clerk' may not read 'wages'")
+  end)
+
+  it("is no client of a cluster that it may not use, and says why", function()
+    local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
+    local guest = start("guest", {
+      cluster = "cluster = { name = 'shop', client = true }",
+      listen = false,
+      connect = { hub:address() },
+      rules = { "--allow", "write >" },
+    })
+    guest:wait_output("node 'hub' does not serve this client: node 'guest' may not use 'shop'")
+    local code, message = guest:eval([[return fails(node:map("stock"):set("apples", 1, { timeout = 0.1 }))]])
+    assert.equal("no_quorum", code)
+    assert.matches("may not use 'shop'", message, 1, true)
   end)
 
   it("stays out of a cluster that it may not join, and its status says why", function()

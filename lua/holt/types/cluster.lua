@@ -27,6 +27,10 @@ local Node = {}
 ---The quota of all shared objects, in bytes: writes that would grow them beyond it are refused (`full`). The smallest among the voters
 ---counts. Without it, a member allows about a quarter of its memory. See docs/run/full-state.md.
 ---@field max_state_bytes? integer
+---This node is a client: it uses the shared objects through a member, which `connect` names, and holds none. It takes `name`, `join`,
+---`secret` and `election_timeout`. See docs/use/clients.md.
+---@field client? boolean
+---@field client_timeout? number The session of a client ends when no member has been linked to it for so many seconds. Default 30.
 
 ---Options of a read.
 ---@class holt.ReadOptions

@@ -34,6 +34,18 @@ static void one_allow_denies_all_that_none_covers(void **state) {
     assert_false(may(text, right, "sensors.hall.heat"));
 }
 
+static void write_includes_read_and_join_includes_use(void **state) {
+  (void)state;
+  assert_true(may("allow write stock", HOLT_MAY_READ, "stock"));
+  assert_false(may("allow read stock", HOLT_MAY_WRITE, "stock"));
+  assert_true(may("deny write stock", HOLT_MAY_READ, "stock"));
+  assert_false(may("allow write >; deny read stock", HOLT_MAY_WRITE, "stock"));
+  assert_true(may("allow join shop", HOLT_MAY_USE, "shop"));
+  assert_false(may("allow use shop", HOLT_MAY_JOIN, "shop"));
+  assert_true(may("deny read stock", HOLT_MAY_USE, "shop"));
+  assert_false(may("deny read stock", HOLT_MAY_JOIN, "shop"));
+}
+
 static void rules_that_only_deny_leave_the_rest_allowed(void **state) {
   (void)state;
   const char *text = "deny write prices; deny emit admin.>";
@@ -100,7 +112,7 @@ static void a_faulty_rule_is_quoted_with_what_is_wrong(void **state) {
   const char *cases[][3] = {
       {"allow emit a\npermit emit b", "permit emit b", "neither 'allow' nor 'deny'"},
       {"allow", "'allow'", "verbs"},
-      {"allow read stock", "allow read stock", "verbs"},
+      {"allow see stock", "allow see stock", "verbs"},
       {"deny write", "deny write", "no pattern"},
       {"deny write stock orders", "deny write stock orders", "more than one pattern"},
       {"deny emit a..b", "'a..b'", "empty word"},
@@ -128,6 +140,7 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(without_rules_everything_is_allowed),
       cmocka_unit_test(one_allow_denies_all_that_none_covers),
+      cmocka_unit_test(write_includes_read_and_join_includes_use),
       cmocka_unit_test(rules_that_only_deny_leave_the_rest_allowed),
       cmocka_unit_test(a_deny_wins_wherever_it_stands),
       cmocka_unit_test(a_name_without_dots_is_one_word_whatever_its_bytes),
