@@ -9,9 +9,13 @@ local text = require("holt.util.text")
 
 local M = {}
 
+local COUNT = { "integer", min = 1, max = 1000 }
+
 ---@class holt.TopologyNode
 ---@field name string
 ---@field connect? string[] Names of other nodes of the file, or addresses.
+---@field client? boolean It does not listen, and dials the nodes that are no clients.
+---@field count? integer So many nodes alike, with a number behind the name.
 ---@field script? string Instead of the file's.
 ---@field listen? string Instead of host:base_port + its place - 1.
 ---@field env? table<string, string> Besides the file's.
@@ -28,27 +32,50 @@ setmetatable(M, {
   end,
 })
 
+local function is_client(node)
+  local given = type(node.options) == "table" and node.options or {}
+  return node.client or given.client or type(given.cluster) == "table" and given.cluster.client or false
+end
+
+-- The nodes that one item stands for: copies, numbered where it has a `count`.
+local function copies(node)
+  local list = {}
+  for i = 1, node.count or 1 do
+    list[i] = merged(node, { name = node.count and node.name .. i })
+    list[i].count = nil
+  end
+  return list
+end
+
+-- The nodes that a shape links, and the clients, which have no place in it.
 local function names_of(what, names)
   if type(names) ~= "table" or #names == 0 then
     error(("%s: a list of node names was expected, as in: %s { \"n1\", \"n2\", \"n3\" }"):format(what, what), 3)
   end
-  local nodes, seen = {}, {}
+  local nodes, clients, seen = {}, {}, {}
   for i, item in ipairs(names) do
     local node = type(item) == "table" and item or { name = item }
     if type(node.name) ~= "string" then
       error(("%s: item %d must be a name, or a table with one"):format(what, i), 3)
-    elseif seen[node.name] then
-      error(("%s: two nodes are called '%s'; each needs a name of its own"):format(what, node.name), 3)
     end
-    seen[node.name] = true
-    local copy = {}
-    for key, value in pairs(node) do
-      copy[key] = value
+    local problem = node.count ~= nil and options.problem("count", node.count, COUNT)
+    if problem then
+      error(("%s: item %d: %s"):format(what, i, problem), 3)
     end
-    copy.connect = {}
-    nodes[i] = copy
+    clients[#clients + 1] = is_client(node) and node or nil
+    for _, copy in ipairs(is_client(node) and {} or copies(node)) do
+      if seen[copy.name] then
+        error(("%s: two nodes are called '%s'; each needs a name of its own"):format(what, copy.name), 3)
+      end
+      seen[copy.name], copy.connect = true, {}
+      nodes[#nodes + 1] = copy
+    end
   end
-  return nodes
+  return nodes, clients
+end
+
+local function with(nodes, clients)
+  return table.move(clients, 1, #clients, #nodes + 1, nodes)
 end
 
 local function join(nodes, from, to)
@@ -59,49 +86,49 @@ end
 ---@param names string[]
 ---@return holt.TopologyNode[]
 function M.chain(names)
-  local nodes = names_of("chain", names)
+  local nodes, clients = names_of("chain", names)
   for i = 1, #nodes - 1 do
     join(nodes, i, i + 1)
   end
-  return nodes
+  return with(nodes, clients)
 end
 
 ---A chain whose last node dials the first.
 ---@param names string[]
 ---@return holt.TopologyNode[]
 function M.ring(names)
-  local nodes = names_of("ring", names)
+  local nodes, clients = names_of("ring", names)
   for i = 1, #nodes - 1 do
     join(nodes, i, i + 1)
   end
   if #nodes > 2 then
     join(nodes, #nodes, 1)
   end
-  return nodes
+  return with(nodes, clients)
 end
 
 ---All others dial the first.
 ---@param names string[]
 ---@return holt.TopologyNode[]
 function M.star(names)
-  local nodes = names_of("star", names)
+  local nodes, clients = names_of("star", names)
   for i = 2, #nodes do
     join(nodes, i, 1)
   end
-  return nodes
+  return with(nodes, clients)
 end
 
 ---Every two nodes have a link.
 ---@param names string[]
 ---@return holt.TopologyNode[]
 function M.mesh(names)
-  local nodes = names_of("mesh", names)
+  local nodes, clients = names_of("mesh", names)
   for i = 1, #nodes do
     for j = i + 1, #nodes do
       join(nodes, i, j)
     end
   end
-  return nodes
+  return with(nodes, clients)
 end
 
 ---The first is the root; each node dials its parent.
@@ -111,11 +138,11 @@ end
 function M.tree(names, opts)
   options.check("tree", opts, { branches = { "integer", min = 1 } })
   local branches = opts and opts.branches or 2
-  local nodes = names_of("tree", names)
+  local nodes, clients = names_of("tree", names)
   for i = 2, #nodes do
     join(nodes, i, (i - 2) // branches + 1)
   end
-  return nodes
+  return with(nodes, clients)
 end
 
 local RESTART = { "string", values = { "always", "on-failure", "never" } }
@@ -132,6 +159,8 @@ local FILE_RULES = {
 local NODE_RULES = {
   name = { "string" },
   connect = { "list" },
+  client = { "boolean" },
+  count = COUNT,
   script = { "string" },
   listen = { "string|list" },
   env = { "table" },
@@ -157,6 +186,50 @@ local function beside(folder, path)
   return folder .. path
 end
 
+-- Each node has a folder and a certificate of its own.
+local function options_of(file, node)
+  local given = merged(file.options, node.options)
+  for _, name in ipairs({ "data", "keys" }) do
+    if type(given[name]) == "string" then
+      given[name] = given[name]:gsub("{name}", function() return node.name end)
+    end
+  end
+  return given
+end
+
+-- A list that begins `steps` items later, so that clients spread over the members.
+local function rotated(list, steps)
+  local result = {}
+  for i = 1, #list do
+    result[i] = list[(i - 1 + steps) % #list + 1]
+  end
+  return result
+end
+
+-- The nodes of a file, one table each; or nil and what is wrong.
+local function expanded(items)
+  local nodes = {}
+  for i, item in ipairs(items) do
+    local node = type(item) == "string" and { name = item } or item
+    local problem = type(node) ~= "table" and "a node is a name or a table" or problems(node, NODE_RULES)
+    if problem or not node.name then
+      return nil, ("node %d: %s"):format(i, problem or "it has no name; add name = \"n" .. i .. "\"")
+    elseif node.name == "" or node.name:find("[%s%c]") then
+      return nil, ("the node name '%s' is empty, or has a space or a control character; use letters, digits, - and _"):format(node.name)
+    elseif node.listen and is_client(node) then
+      return nil, ("'%s' is a client, which does not listen; leave out its `listen`"):format(node.name)
+    elseif node.listen and (node.count or 1) > 1 then
+      return nil, ("%d nodes '%s' cannot listen at one address; leave out `listen`, and base_port gives each a port"):format(node.count,
+        node.name)
+    end
+    for number, copy in ipairs(copies(node)) do
+      copy.turn = number - 1 + (node.connect and node.connect[1] and 0 or i - 1)
+      nodes[#nodes + 1] = copy
+    end
+  end
+  return nodes
+end
+
 ---Check what a topology file returned and fill in what it leaves open.
 ---@param file table
 ---@param path string For messages; scripts are looked for beside it.
@@ -179,46 +252,56 @@ function M.resolve(file, path)
     return fail("nodes is missing; say for example: nodes = shape.ring { \"n1\", \"n2\", \"n3\" }")
   end
   local folder, by_name, nodes = path:match("^(.*/)[^/]*$") or "", {}, {}
-  for i, item in ipairs(file.nodes) do
-    local node = type(item) == "string" and { name = item } or item
-    problem = type(node) ~= "table" and "a node is a name or a table" or problems(node, NODE_RULES)
-    if problem or not node.name then
-      return fail("node %d: %s", i, problem or "it has no name; add name = \"n" .. i .. "\"")
-    elseif node.name == "" or node.name:find("[%s%c]") then
-      return fail("the node name '%s' is empty, or has a space or a control character; use letters, digits, - and _", node.name)
-    elseif by_name[node.name] then
+  local listeners, items, wrong = {}, expanded(file.nodes)
+  if not items then
+    return fail("%s", wrong)
+  end
+  for i, node in ipairs(items) do
+    if by_name[node.name] then
       return fail("two nodes are called '%s'; each needs a name of its own", node.name)
     end
-    local script = node.script or file.script
+    local script, given = node.script or file.script, options_of(file, node)
+    local is_leaf = is_client({ client = node.client, options = given })
+    local needs_port = not (node.listen or is_leaf)
     if not script then
       return fail("node '%s' has no script; add script = \"node.lua\" to the file", node.name)
-    elseif not node.listen and not file.base_port then
+    elseif needs_port and not file.base_port then
       return fail("base_port is missing; say for example: base_port = 7001")
-    elseif not node.listen and file.base_port + i - 1 > 65535 then
+    elseif needs_port and file.base_port + #listeners > 65535 then
       return fail("base_port = %d leaves no port for node %d, '%s': ports end at 65535", file.base_port, i, node.name)
     end
-    problem = options.problems(merged(file.options, node.options), config.rules)
+    problem = options.problems(given, config.rules)
     if problem then
       return fail("options of node '%s': %s", node.name, problem)
     end
-    local listen = node.listen or ("%s:%d"):format(file.host or "127.0.0.1", file.base_port + i - 1)
+    local listen = is_leaf and {} or node.listen or ("%s:%d"):format(file.host or "127.0.0.1", file.base_port + #listeners)
+    listeners[#listeners + 1] = not is_leaf and node.name or nil
     local resolved = {
       name = node.name,
       script = beside(folder, script),
       listen = type(listen) == "table" and listen or { listen },
-      wants = node.connect or {},
+      is_client = is_leaf,
       connect = {},
       env = merged(file.env, node.env),
       args = node.args or file.args or {},
-      options = merged(file.options, node.options),
+      options = given,
       restart = node.restart or file.restart or "never",
     }
     nodes[i], by_name[node.name] = resolved, resolved
   end
-  for _, node in ipairs(nodes) do
-    for _, wanted in ipairs(node.wants) do
+  for i, node in ipairs(nodes) do
+    local wants = items[i].connect or {}
+    if node.is_client then
+      wants = rotated(wants[1] and wants or listeners, items[i].turn)
+    end
+    if node.is_client and not wants[1] then
+      return fail("the client '%s' has no member to dial; add members to the file, or connect = { \"host:port\" } to it", node.name)
+    end
+    for _, wanted in ipairs(wants) do
       local other = by_name[wanted]
-      if not other and not wanted:find(":", 1, true) then
+      if other and other.is_client then
+        return fail("node '%s' connects to '%s', which is a client and does not listen; name a member", node.name, wanted)
+      elseif not other and not wanted:find(":", 1, true) then
         local known = {}
         for name in pairs(by_name) do
           known[#known + 1] = name
@@ -229,7 +312,6 @@ function M.resolve(file, path)
       end
       table.insert(node.connect, other and other.listen[1] or wanted)
     end
-    node.wants = nil
   end
   return { nodes = nodes, by_name = by_name, path = path }
 end
@@ -316,7 +398,7 @@ function M.settings(topology, name)
     end
     return errors.fail("not_found", ("%s has no node '%s'; there are: %s"):format(topology.path, name, table.concat(known, ", ")))
   end
-  return merged(node.options, { name = node.name, listen = node.listen, connect = node.connect })
+  return merged(node.options, { name = node.name, listen = node.listen, connect = node.connect, client = node.is_client or nil })
 end
 
 return M

@@ -62,7 +62,8 @@ function verb.run(values, arguments)
   end
   local asked = core.now()
   for _, up in ipairs(list) do
-    while up.is_asked and launched.is_running(up.pid) and core.now() < asked + up.drain_timeout + GRACE do
+    local deadline = asked + 2 * (up.drain_timeout + GRACE) -- the clients end first, then the others
+    while up.is_asked and launched.is_running(up.pid) and core.now() < deadline do
       core.sleep(0.05)
     end
     if launched.is_running(up.pid) then

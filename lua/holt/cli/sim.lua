@@ -14,6 +14,7 @@ local verb = {
   },
   flags = {
     { "nodes", value = "COUNT", help = "called n1, n2, …, all linked (3)", kind = "integer", min = 1 },
+    { "clients", value = "COUNT", help = "besides the nodes, called c1, c2, … (0)", kind = "integer", min = 0 },
     { "topology", "t", value = "FILE", help = "its nodes, in place of SCRIPT and --nodes" },
     { "seconds", "s", value = "N", help = "simulated for each seed (60)", kind = "seconds" },
     { "seeds", value = "COUNT", help = "runs (20; with --seed, 1)", kind = "integer", min = 1 },
@@ -37,7 +38,7 @@ local verb = {
 local function settings_of(values, script, rest)
   local given = { script = script, topology = values.topology, nodes = values.nodes, seeds = values.seeds, seed = values.seed,
     marks = values.mark, allow = values.allow, strict = values.strict, data = not values.no_data, args = rest[1] and rest,
-    faults = {}, env = {} }
+    clients = values.clients, faults = {}, env = {} }
   if not (script or values.topology) then
     error("name the script to simulate, as in: holt sim node.lua", 0)
   end

@@ -171,6 +171,15 @@ local function conclude(display, keepers, is_stopping)
   return 0
 end
 
+-- Until each node that is no client is ready, or has ended.
+local function wait_for_members(keepers)
+  for _, kept in ipairs(keepers) do
+    if not kept.node.is_client then
+      kept.child.settled:wait()
+    end
+  end
+end
+
 function verb.run(values, arguments)
   local file = arguments[1]
   local plan, err = topology.load(file)
@@ -192,8 +201,8 @@ function verb.run(values, arguments)
     display.talk(kept, kind == "bad" and term.say or term.note, display.paint("red", text))
   end
   function host.on_ready(kept)
-    display.talk(kept, term.note, display.paint("green", kept.count > 0 and "ready again" or "ready") .. " at "
-      .. table.concat(kept.node.listen, ", "))
+    display.talk(kept, term.note, display.paint("green", kept.count > 0 and "ready again" or "ready")
+      .. (kept.node.is_client and ", as a client" or " at " .. table.concat(kept.node.listen, ", ")))
     local ready = 0
     for _, other in ipairs(keepers) do
       ready = ready + ((other == kept or other.has_been_ready) and 1 or 0)
@@ -232,10 +241,15 @@ function verb.run(values, arguments)
     group:kill()
   end)
 
-  for _, node in ipairs(list) do
-    if not add(node) then
-      stop(5)
-      return 1
+  for _, is_client in ipairs({ false, true }) do -- clients start when the others listen
+    for _, node in ipairs(list) do
+      if node.is_client == is_client then
+        wait_for_members(is_client and keepers or {})
+        if not group.is_stopping and not add(node) then
+          stop(5)
+          return 1
+        end
+      end
     end
   end
   if values.watch then

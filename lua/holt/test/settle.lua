@@ -1,4 +1,4 @@
---- Whether the nodes of a spec are at rest: every event was handled, every link is up, and each cluster agrees.
+--- Whether the nodes of a spec are at rest: every event was handled, every link is up, each cluster agrees and serves its clients.
 -- Nodes that were killed or paused, and links that were cut, are not waited for.
 -- @module holt.test.settle
 local links = require("holt.test.links")
@@ -31,6 +31,10 @@ local function peers_to(status, name)
   return is_up, buffered
 end
 
+local function is_client(status)
+  return status.cluster ~= nil and status.cluster.role == "client"
+end
+
 local function links_problem(places, statuses, has_cut)
   for _, place in ipairs(places) do
     local wants = { table.unpack(place.wants or {}) }
@@ -38,7 +42,8 @@ local function links_problem(places, statuses, has_cut)
       wants[#wants + 1] = peer.up and peer.name or nil -- then the other side has to know it, too
     end
     for _, other in ipairs(wants) do
-      if statuses[place.name] and statuses[other] and not has_cut(place.name, other) then
+      local is_roaming = statuses[other] and (is_client(statuses[place.name]) or is_client(statuses[other]))
+      if statuses[other] and not is_roaming and not has_cut(place.name, other) then
         if not (peers_to(statuses[place.name], other) and peers_to(statuses[other], place.name)) then
           return ("there is no link from %s to %s"):format(place.name, other)
         end
@@ -96,16 +101,22 @@ local function agreement_problem(side, is_reachable, members)
   end
 end
 
-local function cluster_problem(statuses, has_cut)
-  local clusters, count = {}, {} -- by the name of the cluster: what its nodes here say, and how many members it has
+-- What the members say of their clusters, by the name of the cluster and of the member; and how many members each cluster has.
+local function clusters_of(statuses)
+  local clusters, count = {}, {}
   for name, status in pairs(statuses) do
     local found = status.cluster
-    if found then
+    if found and not is_client(status) then
       clusters[found.name] = clusters[found.name] or {}
       clusters[found.name][name] = found
       count[found.name] = math.max(count[found.name] or 1, #status.members)
     end
   end
+  return clusters, count
+end
+
+local function cluster_problem(statuses, has_cut)
+  local clusters, count = clusters_of(statuses)
   for cluster, members in pairs(clusters) do
     for name in pairs(members) do
       local side, is_reachable = side_of(name, members, has_cut)
@@ -115,6 +126,37 @@ local function cluster_problem(statuses, has_cut)
           return problem
         end
       end
+    end
+  end
+end
+
+-- The members of a majority that a client knows of and can reach, by name.
+local function useful_members(place, statuses, has_cut)
+  local clusters, count = clusters_of(statuses)
+  local names, useful = { table.unpack(place.wants or {}) }, {}
+  for _, member in ipairs(statuses[place.name].members) do
+    names[#names + 1] = member.name
+  end
+  for _, name in ipairs(names) do
+    local found = statuses[name] and not is_client(statuses[name]) and statuses[name].cluster
+    local is_in_reach = found and found.leader and not has_cut(place.name, name)
+    if is_in_reach and 2 * #side_of(name, clusters[found.name], has_cut) > count[found.name] then
+      useful[name] = found
+    end
+  end
+  return useful
+end
+
+-- A client needs one link, to any member that is of use. `is_whole`: it has heard of all entries, too.
+local function clients_problem(places, statuses, has_cut, is_whole)
+  for _, place in ipairs(places) do
+    local own = statuses[place.name].cluster
+    local useful = is_client(statuses[place.name]) and useful_members(place, statuses, has_cut) or {}
+    local via = next(useful) and useful[own.via]
+    if next(useful) and not (via and own.leader == via.leader) then
+      return ("no member with a leader serves the client %s%s"):format(place.name, own.problem and ": " .. own.problem or "")
+    elseif via and is_whole and own.applied < via.applied then
+      return ("the client %s has heard of %d of the %d entries of the cluster"):format(place.name, own.applied, via.applied)
     end
   end
 end
@@ -138,7 +180,7 @@ local function look(places, part)
     return cuts[a .. " " .. b]
   end
   local problem = links_problem(places, statuses, has_cut) or part ~= "links" and cluster_problem(statuses, has_cut)
-    or not part and work_problem(statuses, has_cut) or nil
+    or clients_problem(places, statuses, has_cut, not part) or not part and work_problem(statuses, has_cut) or nil
   return problem, ("%d %d"):format(sum(statuses, "emitted"), sum(statuses, "received"))
 end
 

@@ -22,6 +22,7 @@ local RUN_RULES = {
   name = { "string" },
   connect = { "string|list|table" },
   listen = { "boolean" },
+  client = { "boolean" },
   args = { "list" },
   env = { "table" },
   input = { "boolean" },
@@ -33,6 +34,7 @@ local UP_RULES = { args = { "list" }, env = { "table" }, options = { "table" } }
 ---@field name? string Default n1, n2 and so on.
 ---@field connect? holt.test.Node|holt.test.Node[]|string|string[] Nodes or addresses that it dials.
 ---@field listen? boolean false: the script alone says where the node listens. Its links cannot be cut then.
+---@field client? boolean It is a client of the cluster whose members `connect` names.
 ---@field args? string[] Arguments of the script.
 ---@field env? table<string, string> Variables for its environment.
 ---@field input? boolean Whether the spec writes to its standard input, with `write`.
@@ -96,6 +98,7 @@ end
 ---@field wants string[] Names of nodes that it dials.
 ---@field connect string[] Addresses that it dials besides.
 ---@field listen boolean
+---@field is_client? boolean Its door leads nowhere, and only tells the network which process it is.
 ---@field args? string[]
 ---@field env? table<string, string>
 ---@field input? boolean
@@ -121,12 +124,13 @@ local function start(plans)
       connect[#connect + 1] = doors[name].address
     end
     local door = plan.listen and doors[plan.name] or nil
-    local flags = { door and "--advertise=" .. door.address }
+    local listens = door and not plan.is_client or nil
+    local flags = { plan.is_client and "--client" or listens and "--advertise=" .. door.address }
     flags[#flags + 1] = plan.topology and "--topology=" .. plan.topology or nil
     list[i] = node.launch({
       name = plan.name,
       script = plan.script,
-      listen = door and { "127.0.0.1:0" },
+      listen = listens and { "127.0.0.1:0" },
       connect = connect,
       flags = flags,
       args = plan.args,
@@ -134,7 +138,7 @@ local function start(plans)
       input = plan.input,
       control = folder.control_path(plan.name),
     }, door)
-    list[i].wants = plan.wants
+    list[i].wants, list[i].is_client = plan.wants, plan.is_client
   end
   for _, one in ipairs(list) do
     one:wait_start()
@@ -153,6 +157,8 @@ local function targets(connect)
   for _, target in ipairs(connect or {}) do
     if getmetatable(target) ~= node.Node then
       addresses[#addresses + 1] = target
+    elseif target.is_client then
+      waiting.fail(("node %s is a client, which does not listen; connect to a member"):format(target.name))
     elseif target.door then
       wants[#wants + 1] = target.name
     else
@@ -162,7 +168,7 @@ local function targets(connect)
   return wants, addresses
 end
 
----Start one node, and wait until it answers and has a link to each running node in `connect`.
+---Start one node, and wait until it answers and has a link to each running node in `connect`; a client, until a member serves it.
 ---@param script string Path of a Lua file.
 ---@param given? holt.test.RunOptions
 ---@return holt.test.Node
@@ -177,12 +183,16 @@ function M.run(script, given)
     waiting.fail(("there is no script %s; test.write(\"name.lua\", text) makes one from a text"):format(script))
   end
   local wants, addresses = targets(given.connect)
+  if given.client and #wants + #addresses == 0 then
+    waiting.fail("test.run: a client needs a member to dial, as in { client = true, connect = nodes.n1 }")
+  end
   local one = start({ {
     name = given.name or free_name(),
     script = script,
     wants = wants,
     connect = addresses,
-    listen = given.listen ~= false,
+    listen = given.listen ~= false or given.client,
+    is_client = given.client,
     args = given.args,
     env = given.env,
     input = given.input,
@@ -238,7 +248,7 @@ local function resolve(what)
   end
   local nodes = {}
   for i, one in ipairs(plan.nodes) do
-    nodes[i] = { name = one.name, options = one.options }
+    nodes[i] = { name = one.name, options = one.options, client = one.is_client, connect = one.is_client and one.connect or nil }
   end
   local ok, text = pcall(literal.of, nodes, "nodes")
   if not ok then
@@ -249,7 +259,7 @@ local function resolve(what)
 end
 
 ---Start the nodes of a topology, as `holt up` does but on free ports, and wait until all have their links; those of a cluster, until it
----has a leader.
+---has a leader and serves its clients.
 ---@param what string|table Path of a topology file, or what such a file returns.
 ---@param given? { args?: string[], env?: table<string, string>, options?: table } For all nodes, besides what the topology says.
 ---@return holt.test.Group
@@ -258,7 +268,9 @@ function M.up(what, given)
   local plan, path = resolve(what)
   local by_address, plans = {}, {}
   for _, one in ipairs(plan.nodes) do
-    by_address[one.listen[1]] = one.name
+    if not one.is_client then
+      by_address[one.listen[1]] = one.name
+    end
   end
   for i, one in ipairs(plan.nodes) do
     local wants, addresses = {}, {}
@@ -271,6 +283,7 @@ function M.up(what, given)
       wants = wants,
       connect = addresses,
       listen = true,
+      is_client = one.is_client,
       args = given.args or one.args,
       env = merged(one.env, given.env),
       options = given.options,

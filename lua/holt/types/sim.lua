@@ -6,6 +6,7 @@
 ---@class holt.SimOptions
 ---@field script? string Path of the Lua file that the nodes run.
 ---@field nodes? integer|table A count up to 100 (n1, n2, …) or names, all linked; or nodes as in a topology file. Default 3.
+---@field clients? integer So many clients besides (c1, c2, …), up to 100. They run `script` too.
 ---@field topology? string Path of a topology file, in place of `script` and `nodes`.
 ---@field args? string[] Arguments of the script.
 ---@field env? table<string, string> All that `os.getenv` finds.

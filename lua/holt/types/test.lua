@@ -99,6 +99,7 @@ function test.wait_until(what, check, timeout) end
 ---@field name? string Default: n1, n2 and so on.
 ---@field connect? holt.TestNode|holt.TestNode[]|string|string[] Nodes or addresses that it dials.
 ---@field listen? boolean `false`: the script says where the node listens. The spec cannot cut its links then. Default true.
+---@field client? boolean It is a client of the cluster whose members `connect` names, whatever its script says.
 ---@field args? string[] Arguments of the script.
 ---@field env? table<string, string> Environment variables.
 ---@field input? boolean Whether the spec writes to its standard input.

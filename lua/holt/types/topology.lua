@@ -10,13 +10,15 @@
 ---@field host? string Where they listen. Other machines reach them only with `insecure` or `keys` in `options`. Default "127.0.0.1".
 ---@field args? string[] Arguments of the scripts.
 ---@field env? table<string, string> Environment variables, besides those of `holt up`.
----@field options? holt.NodeOptions Options of `holt.node`.
+---@field options? holt.NodeOptions Options of `holt.node`. In `data` and `keys`, `{name}` stands for the name of the node.
 ---@field restart? "always"|"on-failure"|"never" Whether `holt up` starts a node again that has ended. Default "never".
 
 ---A node of a topology file.
 ---@class holt.TopologyNode
 ---@field name string Without spaces; each node has its own.
----@field connect? string[] The nodes that it dials: names from this file, or addresses.
+---@field connect? string[] The nodes that it dials: names from this file, or addresses. Default for a client: all that are no clients.
+---@field client? boolean It is a client of the cluster, whatever its script says. It takes no port, and no place in a shape.
+---@field count? integer So many nodes alike, up to 1000: `name` with 1, 2, 3, … behind it.
 ---@field listen? string|string[] Default: `host`, and the port that `base_port` gives it.
 ---@field script? string Default: the file's.
 ---@field args? string[] Default: the file's.

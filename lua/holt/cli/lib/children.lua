@@ -102,17 +102,14 @@ function M.end_one(child, grace)
   child.ended:wait()
 end
 
----Ask all to end with SIGTERM; one that outlasts `grace` seconds and its drain gets SIGKILL. Returns when all have ended.
----@param grace number
-function Children:stop(grace)
-  self.is_stopping = true
+local function end_all(list, grace)
   local asked = core.now()
-  for _, child in ipairs(self.list) do
+  for _, child in ipairs(list) do
     if child.is_running then
       child.process:kill("TERM")
     end
   end
-  for _, child in ipairs(self.list) do
+  for _, child in ipairs(list) do
     if child.is_running then
       local code = child.process:wait(math.max(0, asked + grace_of(child, grace) - core.now()))
       if not code then
@@ -121,6 +118,19 @@ function Children:stop(grace)
       child.ended:wait()
     end
   end
+end
+
+---Ask all to end with SIGTERM; one that outlasts `grace` seconds and its drain gets SIGKILL. Returns when all have ended.
+---Clients end first: they need their members while they drain.
+---@param grace number
+function Children:stop(grace)
+  self.is_stopping = true
+  local clients, others = {}, {}
+  for _, child in ipairs(self.list) do
+    table.insert(child.is_client and clients or others, child)
+  end
+  end_all(clients, grace)
+  end_all(others, grace)
 end
 
 ---Kill all that run, now; what they still had to say is not waited for.

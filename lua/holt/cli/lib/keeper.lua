@@ -101,7 +101,7 @@ function Keeper:start()
   if not child then
     return nil, err
   end
-  child.settled = core.gate()
+  child.settled, child.is_client = core.gate(), self.node.is_client
   self.child = child
   core.go(function()
     child.is_ready = wait_ready(child)

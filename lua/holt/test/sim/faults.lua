@@ -271,13 +271,23 @@ local function strike(run, fault, last)
   end
 end
 
+-- The place of the first victim among the nodes. Members get half of the faults, however many clients there are.
+local function first_victim(run, random)
+  local members, clients = {}, {}
+  for i, node in ipairs(run.nodes) do
+    table.insert(node.is_client and clients or members, i)
+  end
+  local places = not clients[1] and members or (not members[1] or random(2) == 1) and clients or members
+  return places[random(#places)]
+end
+
 local function draw(run, random, kind, at)
   local from, to = {}, {}
   for i, victim in ipairs(IS_OUTSIDE[kind] and run.stand_ins or run.nodes) do
     to[i] = victim.name
   end
   for i = 1, random(math.max(1, #to // 2)) do
-    from[i] = table.remove(to, random(#to))
+    from[i] = table.remove(to, i == 1 and not IS_OUTSIDE[kind] and first_victim(run, random) or random(#to))
   end
   local amounts = AMOUNTS[kind] or DELAYS
   to.is_rest = true

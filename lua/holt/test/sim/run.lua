@@ -87,11 +87,15 @@ function Run:start(node)
   local settings, machines, histories, stand_ins = self.settings, self.machines, {}, {}
   node.state, node.starts, node.code, node.is_stopping = "running", node.starts + 1, nil, false
   local given, data = machines:start(node.name, node.starts, node.env)
+  if node.is_client then
+    given = {}
+  end
   given.name, given.connect = node.name, {}
   for i, other in ipairs(node.connect) do
     given.connect[i] = other:find(":", 1, true) and other or machines:address(other)
   end
   given = settings.listen ~= false and given or {}
+  given.client = node.is_client or nil
   for option, value in pairs(node.options) do
     given[option] = given[option] or value
   end

@@ -14,6 +14,7 @@ local NODES_MAX, EVERY = 100, 2
 local RULES = {
   script = { "string" },
   nodes = { "any" },
+  clients = { "integer", min = 0, max = NODES_MAX },
   topology = { "string" },
   args = { "list" },
   env = { "table" },
@@ -35,6 +36,7 @@ local RULES = {
 ---@field script string
 ---@field source string
 ---@field connect string[] Names of nodes, or addresses.
+---@field is_client? boolean
 ---@field args string[]
 ---@field env table<string, string>
 ---@field options table
@@ -59,7 +61,9 @@ end
 local function plans_of(given, resolved, err)
   local names = {}
   for _, node in ipairs((resolved or refuse("%s", err.message)).nodes) do
-    names[node.listen[1]] = node.name
+    if not node.is_client then
+      names[node.listen[1]] = node.name
+    end
   end
   for _, node in ipairs(resolved.nodes) do
     if not node.name:find("^[%w_][%w_.-]*$") or #node.name > 63 or node.name == "localhost" then
@@ -104,6 +108,12 @@ local function nodes_of(given)
   return nodes
 end
 
+local function with_clients(nodes, count)
+  local all = table.move(nodes, 1, #nodes, 1, {})
+  all[#all + 1] = (count or 0) > 0 and { name = "c", count = count, client = true } or nil
+  return all
+end
+
 local function profile_of(given)
   local profile, all = { every = EVERY }, faults.PROFILES.all
   given = type(given) == "table" and given or { given }
@@ -132,9 +142,12 @@ function M.new(given)
     refuse("%s", problem)
   elseif given.topology and (given.script or given.nodes) then
     refuse("a topology file names the nodes and their scripts; leave out 'nodes' and 'script'")
+  elseif given.topology and given.clients then
+    refuse("a topology file names the clients, as in { name = \"c\", client = true, count = 3 }; leave out 'clients'")
   end
   local self = merged(given, { faults = profile_of(given.faults), allowed = {} })
-  self.plans = given.topology and plans_of(given, topology.load(given.topology)) or resolve(given, nodes_of(given.nodes or 3), given.script)
+  self.plans = given.topology and plans_of(given, topology.load(given.topology))
+    or resolve(given, with_clients(nodes_of(given.nodes or 3), given.clients), given.script)
   for _, word in ipairs(given.allow or {}) do
     self.allowed[word] = true
   end
@@ -144,20 +157,32 @@ end
 ---The plan of a node that is added during a run.
 ---@param self holt.test.sim.Settings
 ---@param what? string|table Its name, or a node as in a topology.
----@param present string[] The nodes that it dials by default.
----@param used table<string, any> Names that are or were in use.
+---@param present string[] The nodes that it dials by default, unless they are clients.
+---@param used table<string, holt.test.sim.Plan> By the names that are or were in use.
 ---@return holt.test.sim.Plan
 function M.plan_of_newcomer(self, what, present, used)
   local node, number = merged(type(what) == "table" and what or { name = what }), 1
-  while used["n" .. number] do
+  local letter, connect, model = node.client and "c" or "n", {}, self.plans[1]
+  while used[letter .. number] do
     number = number + 1
   end
-  local connect = merged(node.connect or present)
-  node.name, node.connect = node.name or "n" .. number, nil
+  for _, name in ipairs(node.connect or present) do
+    if not (used[name] and used[name].is_client) then
+      connect[#connect + 1] = name
+    elseif node.connect then
+      refuse("'%s' is a client, which does not listen; name a member", name)
+    end
+  end
+  for i = #self.plans, 1, -1 do -- the first of its kind
+    model = self.plans[i].is_client == (node.client or false) and self.plans[i] or model
+  end
+  node.name, node.connect = node.name or letter .. number, { "localhost:1" } -- it is resolved alone, where no other name is known
   if used[node.name] then
     refuse("the name '%s' is taken; s:restart starts that node again", node.name)
+  elseif node.count then
+    refuse("s:add adds one node; call it in a loop, without 'count'")
   end
-  local plan = resolve(self.topology and self.plans[1] or self, { node }, self.script or self.plans[1].script)[1]
+  local plan = resolve(self.topology and model or self, { node }, self.script or model.script)[1]
   plan.connect = connect
   return plan
 end
