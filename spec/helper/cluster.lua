@@ -9,6 +9,13 @@ local M = {}
 
 local nodes, serial = {}, 0
 
+---While this is true, `start` and `join` give clients n1, n2, …, each of which dials a member of its own: m1, m2, ….
+M.is_through_clients = false
+
+---The members of the last start.
+---@type holt.Node[]
+M.members = {}
+
 ---One node; it is closed at the spec's end.
 ---@param options table
 ---@return holt.Node
@@ -37,7 +44,7 @@ function M.start(count, extra, folder)
   for i = 1, count do
     local address = ("cluster-%d-%d"):format(serial, i)
     made[i] = M.node({
-      name = "n" .. i,
+      name = (M.is_through_clients and "m" or "n") .. i,
       listen = address,
       connect = i > 1 and { ("cluster-%d-1"):format(serial) } or nil,
       request_timeout = 2,
@@ -48,11 +55,22 @@ function M.start(count, extra, folder)
   for _, node in ipairs(made) do
     assert(node:ready(10))
   end
-  return made
+  M.members = made
+  if not M.is_through_clients then
+    return made
+  end
+  local clients = {}
+  for i = 1, count do
+    clients[i] = M.client("n" .. i, i)
+  end
+  return clients
 end
 
 ---One more node that joins the cluster of the last start.
 function M.join(name, extra)
+  if M.is_through_clients then
+    return M.client(name)
+  end
   return M.node({
     name = name,
     listen = ("cluster-%d-%s"):format(serial, name),
@@ -82,11 +100,12 @@ function M.client(name, at, extra)
   return node
 end
 
----The node that leads.
+---The node that leads; through clients, the one whose member leads.
 function M.leader(list)
   return eventually("a leader", function()
     for _, node in ipairs(list) do
-      if node:is_open() and node:is_leader() then
+      local status = M.is_through_clients and node:is_open() and core.cluster_status(node) or {}
+      if node:is_open() and (node:is_leader() or (status.via and status.via == status.leader)) then
         return node
       end
     end

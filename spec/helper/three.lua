@@ -1,4 +1,5 @@
 --- Three processes of one cluster, n1, n2, n3, for specs that go through its rows one by one.
+local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
 local assert = require("luassert")
 
@@ -24,21 +25,34 @@ local SCRIPT = [[
   function clear_told() told = {} end
 ]]
 
----Start them and wait until all are members.
+local function start_client(name, address, more)
+  local script = SCRIPT:gsub("members = 3.-OPTIONS", "client = true, election_timeout = 0.3") .. (more or "")
+  local node = nodes.start({ name = name, script = script, args = { address } })
+  node:eval("assert(node:ready(20))")
+  return node
+end
+
+local first_member
+
+---Start them and wait until all are members. Through clients (spec.helper.cluster) they are clients of members m1, m2, m3.
 ---@param options? string[] More settings of the cluster, by place.
 ---@param more? string What each runs besides, before it is a member.
 function M.start(options, more)
   local list, addresses = {}, {}
   for i = 1, 3 do
     list[i] = nodes.start({
-      name = "n" .. i,
-      script = SCRIPT:gsub("OPTIONS", options and options[i] or "") .. (more or ""),
+      name = (cluster.is_through_clients and "m" or "n") .. i,
+      script = SCRIPT:gsub("OPTIONS", options and options[i] or "") .. (not cluster.is_through_clients and more or ""),
       args = { table.concat(addresses, ",") },
     })
     addresses[i] = list[i]:address()
   end
   for _, node in ipairs(list) do
     node:eval("assert(node:ready(20))")
+  end
+  first_member = addresses[1]
+  for i = 1, cluster.is_through_clients and 3 or 0 do
+    list[i] = start_client("n" .. i, addresses[i], more)
   end
   return list[1], list[2], list[3], list
 end
@@ -55,6 +69,9 @@ end
 
 ---Another process that joins them.
 function M.join(name, of, options, more)
+  if cluster.is_through_clients then
+    return start_client(name, first_member, more)
+  end
   local node = nodes.start({
     name = name,
     script = SCRIPT:gsub("members = 3", ("join = { %q }"):format(of:address())):gsub("OPTIONS", options or "") .. (more or ""),

@@ -16,6 +16,7 @@ for name in ([[spawn holt.process.__index.upvalue.kill holt.process.__index.upva
   LEFT_OUT[name] = true
 end
 
+LEFT_OUT.forbid_waits = true -- a call without its counterpart would forbid all waits
 LEFT_OUT["libpq.connect"] = true -- it would reach the default server of this machine
 
 local only = arg[2]

@@ -28,6 +28,34 @@ M.FILTERS = { "ready", "leased", "delayed", "waiting", "dead", "failing" }
 local JOBS_RULES = { state = { "string", values = M.FILTERS }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local STEER_RULES = { timeout = { "seconds" } }
 
+-- A reader fails when the node is closed, and at a client that no member serves. The functions of this module raise that error.
+---@return any ...
+local function must(...)
+  local first, err = ...
+  if first == nil and err ~= nil then
+    error(err, 0)
+  end
+  return ...
+end
+
+---@param has_returned boolean
+---@return any ...
+local function returned(has_returned, ...)
+  if has_returned then
+    return ...
+  elseif not errors.is(...) or (...).code == "canceled" or (...).code == "cannot_block" then
+    error(..., 0)
+  end
+  return nil, ...
+end
+
+-- Call `f`, and return the error of a reader that it raises.
+---@param f function
+---@return any ...
+local function try(f, ...)
+  return returned(pcall(f, ...))
+end
+
 --- Counts -------------------------------------------------------------------------------------------------------------
 
 ---@param figures holt.QueueFigures
@@ -118,7 +146,7 @@ end
 ---@return string? holder
 local function find_letter(node, name, id)
   for _, holder in ipairs(type(id) == "string" and core.queue_figures(node, ALL, name) or {}) do
-    local letter = core.queue_job(node, holder.name, NO_NUMBER, id --[[@as string]])
+    local letter = must(core.queue_job(node, holder.name, NO_NUMBER, id --[[@as string]]))
     if letter and letter.from == name then
       return letter, holder.name
     end
@@ -163,7 +191,7 @@ end
 ---@return holt.JobInfo|nil job
 ---@return string? bytes Its body, encoded.
 function M.find(node, name, id)
-  local job, holder = core.queue_job(node, name, address(id)), nil
+  local job, holder = must(core.queue_job(node, name, address(id))), nil
   if not job then
     job, holder = find_letter(node, name, id)
   end
@@ -175,7 +203,7 @@ end
 ---@param job holt.JobInfo
 ---@return holt.JobInfo|nil
 function M.blocker(node, job)
-  local number = job.state == "waiting" and core.queue_first_of_key(node, job.queue, job.key)
+  local number = job.state == "waiting" and must(core.queue_first_of_key(node, job.queue, job.key))
   return number and M.find(node, job.queue, number) or nil
 end
 
@@ -204,11 +232,12 @@ end
 function M.walk(node, name, state)
   local views = setmetatable({}, Views)
   if state == "dead" then
-    for i, holder in ipairs(core.queue_figures(node, ALL, name)) do
-      views[i] = { view = core.queue_view(node, holder.name), holder = holder.name }
+    for _, holder in ipairs(core.queue_figures(node, ALL, name)) do
+      local view = must(core.queue_view(node, holder.name))
+      views[#views + 1] = view and { view = view, holder = holder.name }
     end
   else
-    local view = core.queue_view(node, name, state ~= "failing" and state or nil)
+    local view = must(core.queue_view(node, name, state ~= "failing" and state or nil))
     views[1] = view and { view = view }
   end
   local place, page, at = 1, {}, 0
@@ -267,9 +296,11 @@ end
 function M.cancel(node, name, id, timeout)
   return run(node, name, OP.cancel, id, timeout, function(done)
     if not done then
-      local letter, holder = find_letter(node, name, id)
-      if letter and holder then
+      local letter, holder = try(find_letter, node, name, id)
+      if letter then
         return run(node, holder, OP.cancel, letter.number, timeout, as_it_is)
+      elseif holder then
+        return nil, holder
       end
     end
     return done
@@ -325,8 +356,15 @@ function M.retry(node, name, id, from, timeout)
     if not ok then
       return nil, err
     end
-    local revisions, letter = {}, core.queue_job(node, name, address(id))
-    for _, found in ipairs(core.cluster_objects(node) or {}) do
+    local revisions, all, unread = {}, core.cluster_objects(node) -- first: the letter must be no older than its queue's revision
+    local letter
+    if all then
+      letter, unread = core.queue_job(node, name, address(id))
+    end
+    if unread then
+      return nil, unread
+    end
+    for _, found in ipairs(all or {}) do
       revisions[found.name] = found.kind == "queue" and found.revision or nil
     end
     if not letter or letter.state ~= "ready" or not revisions[letter.from] or letter.from == name or (from and letter.from ~= from) then
@@ -378,8 +416,10 @@ function M.extend(Queue)
     if not figures then
       return nil, err
     end
-    local job, bytes = M.find(self.node, self.name, id)
-    if not job then
+    local job, bytes = try(M.find, self.node, self.name, id)
+    if not job and bytes then
+      return nil, bytes
+    elseif not job then
       return nil
     end
     local ok, body = core.object_decode(self[1], bytes --[[@as string]])
@@ -422,8 +462,11 @@ function M.extend(Queue)
     if not figures then
       return nil, err
     end
-    local counts = counts_of(figures)
-    for _, holder in ipairs(core.queue_figures(self.node, ALL, self.name)) do
+    local counts, holders, problem = counts_of(figures), try(core.queue_figures, self.node, ALL, self.name)
+    if not holders then
+      return nil, problem
+    end
+    for _, holder in ipairs(holders) do
       add_letters(counts, self.name, holder)
     end
     return counts

@@ -9,12 +9,15 @@ local registry = require("holt.collections.registry")
 ---@param node holt.Node
 ---@param name any
 ---@return string|nil kind
+---@return holt.Error? err
 local function kind_of(node, name)
-  for _, found in ipairs(core.cluster_objects(node) or {}) do
+  local list, err = core.cluster_objects(node)
+  for _, found in ipairs(list or {}) do
     if found.name == name then
       return found.kind
     end
   end
+  return nil, err
 end
 
 ---@param node holt.Node
@@ -28,8 +31,10 @@ return function(node, request)
   if not ok then
     return nil, err
   end
-  local kind = kind_of(node, name)
-  if not kind then
+  local kind, problem = kind_of(node, name)
+  if problem then
+    return nil, problem
+  elseif not kind then
     return errors.fail("not_found", ("there is no object '%s'"):format(tostring(name)))
   elseif kind == "semaphore" and not request.is_forced then
     return errors.fail("locked", ("'%s' is held, and ends when it is released; --force takes it from its holders"):format(name))

@@ -10,7 +10,7 @@ local quota = require("holt.cluster.quota")
 
 local M = {}
 
-local LASTING = { codec = true, too_large = true, wrong_kind = true, option_conflict = true } -- trying again does not help
+local LASTING = { codec = true, too_large = true, wrong_kind = true, option_conflict = true, denied = true } -- trying again does not help
 local PAUSE, LOOK = 0.1, 0.5 -- seconds after a failure; between two checks of the cluster's version
 
 ---@class holt.InitialEntry
@@ -47,11 +47,12 @@ local function persist(self, attempt)
 end
 
 ---@param self holt.Object
-local function start(self)
+---@param attempt? fun(): boolean|nil, holt.Error?
+local function start(self, attempt)
   local begun = core.gate()
   self.begun, self.not_begun, self.is_beginning = begun, nil, true
   core.go_quiet(function()
-    self.not_begun = persist(self, self.initial.set)
+    self.not_begun = persist(self, attempt or self.initial.set)
     self.is_beginning = false
     begun:open()
   end)
@@ -98,7 +99,13 @@ local function set_entries(self, entries, keys)
     return nil, problem
   end
   local OP, list = object.ops(self.kind), {}
-  local old = (marks or 0) < #entries and core.object_old_keys(self[1]) or {}
+  local old = {} ---@type table<string, true>|nil
+  if (marks or 0) < #entries then
+    old, problem = core.object_old_keys(self[1])
+  end
+  if not old then
+    return nil, problem
+  end
   for i, entry in ipairs(entries) do
     if not old[keys[i]] then
       list[#list + 1] = { op = marks and OP.initial or OP.insert, key = entry.key, value = entry.value, box = entry.box, also = entry.also }
@@ -149,7 +156,7 @@ function M.number(self, number)
       return done ~= nil, err
     end,
     is_due = function()
-      return select(2, core.object_size(self[1], true)) == 0
+      return select(2, core.object_size(self[1], not self.node.cluster_settings.is_client)) == 0
     end,
   }
   start(self)
@@ -158,7 +165,16 @@ end
 ---The script asks again for a handle with `initial`: an object that was destroyed meanwhile gets its values anew.
 ---@param self holt.Object
 function M.again(self)
-  if self.initial and not self.is_beginning and self.initial.is_due() then
+  if not self.initial or self.is_beginning then
+    return
+  elseif self.node.cluster_settings.is_client then -- only its member knows, and the caller does not wait
+    start(self, function()
+      if self.initial.is_due() then
+        return self.initial.set()
+      end
+      return true
+    end)
+  elseif self.initial.is_due() then
     start(self)
   end
 end

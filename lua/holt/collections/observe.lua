@@ -100,7 +100,11 @@ end
 
 -- The object of this name, as node:objects lists it.
 local function find(node, name)
-  for _, found in ipairs(node.cluster_settings.has_cluster and core.cluster_objects(node) or {}) do
+  if not node.cluster_settings.has_cluster then
+    return nil
+  end
+  local list, err = core.cluster_objects(node)
+  for _, found in ipairs(list or error(err, 0)) do
     if found.name == name then
       return found
     end

@@ -202,7 +202,9 @@ local function conditions_on(self, expected)
       list[n + 1], list[n + 2], list[n + 3], list[n + 4], list[n + 5] = 1, IF.equal, field, bytes, 0
     else
       local revision, found = core.object_item(box, field)
-      if not revision or not (self.equal or codecs.same)(found, value) then
+      if not revision and found then
+        return nil, found
+      elseif not revision or not (self.equal or codecs.same)(found, value) then
         return false
       end
       list[n + 1], list[n + 2], list[n + 3], list[n + 4], list[n + 5] = 1, IF.revision, field, false, revision

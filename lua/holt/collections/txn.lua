@@ -2,6 +2,7 @@
 -- draft; what it read becomes conditions, what it wrote operations of one entry. When a condition does not hold any
 -- more, the body runs again, until the deadline.
 -- @module holt.collections.txn
+local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local jobs = require("holt.collections.job")
@@ -25,11 +26,25 @@ local function set_of(...)
   return set
 end
 
+local READING = { get = true, insert = true, remove = true, peek = true, pop = true, pairs = true, size = true } -- methods of `t`
 local KEYED, QUEUE, ANY = set_of("entries"), set_of("items"), set_of("entries", "items")
 
 ---@class holt.Txn
 local Txn = {}
 Txn.__index = Txn
+
+local function must(value, err)
+  if value == nil then
+    error(err, 0)
+  end
+  return value
+end
+
+-- How many entries or items an object has, and its revision.
+local function size_of(box)
+  local size, revision = core.object_size(box)
+  return must(size, revision), revision
+end
 
 -- The draft of one object: its place in the command, what was read of it, what is to be written.
 local function draft_of(self, handle, method, kinds, level)
@@ -53,28 +68,20 @@ local function draft_of(self, handle, method, kinds, level)
   local id = handle.kind .. "\0" .. handle.name
   local draft = self.drafts[id]
   if not draft then
-    local size, revision = core.object_size(handle[1])
-    if not size then
-      error(revision, 0)
+    if not READING[method] then -- a read finds an object of another kind by itself
+      self.check(handle[1])
     end
     if #self.boxes == OBJECTS_MAX then
       error(("t:%s: a transaction takes at most %d objects; make several of it"):format(method, OBJECTS_MAX), level)
     end
     self.boxes[#self.boxes + 1] = handle[1]
-    draft = { handle = handle, place = #self.boxes, values = {}, revision = revision, is_read = {} }
+    draft = { handle = handle, place = #self.boxes, values = {}, is_read = {} }
     if QUEUE[handle.kind] then
       draft.items, draft.first = nil, 1
     end
     self.drafts[id] = draft
   end
   return draft
-end
-
-local function must(value, err)
-  if value == nil then
-    error(err, 0)
-  end
-  return value
 end
 
 local function box_for(draft, key)
@@ -104,8 +111,9 @@ end
 -- The whole object has been looked at: it must not change.
 local function read_whole(self, draft)
   if not draft.is_whole then
-    draft.is_whole = true
-    condition(self, draft, IF.unchanged, false, draft.revision)
+    local size, revision = size_of(draft.handle[1])
+    draft.is_whole, draft.size = true, size
+    condition(self, draft, IF.unchanged, false, revision)
   end
 end
 
@@ -273,22 +281,27 @@ function Txn:pop(handle)
   return item
 end
 
--- Keys and values of a map or record as the draft has them, in order of their bytes.
-local function entries_of(self, draft)
+-- Keys and values of a map or record as the draft has them, in order of their bytes. Stored ones outside of `range` may be absent.
+local function entries_of(self, draft, range)
   read_whole(self, draft)
   local handle, list, seen = draft.handle, {}, {}
   if not draft.is_cleared then
-    local next_entry, err, _, view = core.object_pairs(handle[1], true)
+    local is_unwritten = next(draft.values) == nil
+    local limit = is_unwritten and handle.spec.key ~= codecs.msgpack and range.limit or nil -- such keys are stored in their order
+    local next_entry, err, _, view = core.object_pairs(handle.watched, true, range.prefix, range.after, limit)
     if not next_entry then
       error(err, 0)
     end
     local closing <close> = view -- luacheck: ignore 211
-    for bytes in next_entry do
+    for bytes, value in next_entry do
       local _, key = core.object_decode(handle[1], bytes, true)
       local written = draft.values[bytes]
       seen[bytes] = true
-      if written == nil then
-        list[#list + 1] = { bytes, key, select(2, core.object_item(box_for(draft, key), key)) }
+      if written == nil and handle.views then -- each field has its codec
+        local is_decoded, decoded = core.object_decode(box_for(draft, key), value)
+        list[#list + 1] = { bytes, key, must(is_decoded, decoded) and decoded }
+      elseif written == nil then
+        list[#list + 1] = { bytes, key, value }
       elseif written ~= GONE then
         list[#list + 1] = { bytes, key, written.value }
       end
@@ -322,9 +335,10 @@ function Txn:pairs(handle, opts)
       end
     end
   end
-  local list = entries_of(self, draft)
-  if next(given) then
-    list = ranges.select(handle, ranges.new(handle, "t:pairs", options.check("t:pairs", given, ranges.RULES)), list)
+  local range = next(given) and ranges.new(handle, "t:pairs", options.check("t:pairs", given, ranges.RULES))
+  local list = entries_of(self, draft, range or {})
+  if range then
+    list = ranges.select(handle, range, list)
   end
   return function()
     i = i + 1
@@ -337,10 +351,13 @@ end
 ---How many entries or items there are.
 function Txn:size(handle)
   local draft = draft_of(self, handle, "size", ANY)
-  if QUEUE[handle.kind] then
+  if not (draft.items or draft.pushed or draft.is_cleared or next(draft.values)) then
+    read_whole(self, draft)
+    return draft.size
+  elseif QUEUE[handle.kind] then
     return #items_of(self, draft) - draft.first + 1
   end
-  return #entries_of(self, draft)
+  return #entries_of(self, draft, {})
 end
 
 ---Take everything out.
@@ -421,6 +438,16 @@ local function conclude(self, done, problem)
   return false, problem
 end
 
+-- Run the body once: its results, or at a client nil and why its reads have failed. What it raises goes to the caller.
+local function attempt(t, body, deadline)
+  if t.node.cluster_settings.is_client then
+    t.check = require("holt.collections.client.reads").check
+    return require("holt.collections.client.moment").attempt(t.node, deadline, body, t)
+  end
+  t.check = size_of
+  return table.pack(core.unblockable(body, t))
+end
+
 ---Run `body(t)`: its reads and writes happen at one moment, or not at all. Returns true and what the body returned.
 ---@param node holt.Node
 ---@param body fun(t: holt.Txn): ...
@@ -440,28 +467,39 @@ function M.run(node, body, opts)
   if not ok then
     return nil, err
   end
-  local t, has_old_members
+  local t, has_old_members, has_lost
   repeat
     if not node:is_open() then
       return errors.fail("closed", "node:txn: the node is closed")
     end
     t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, fence = fence }, Txn)
     t.has_old_members = has_old_members
-    t.results = table.pack(core.unblockable(body, t)) -- what it raises goes to the caller, nothing is proposed
+    t.results, err = attempt(t, body, deadline)
     t.is_over = true
-    if #t.boxes == 0 then
+    if err and err.code ~= "contended" and not (has_lost and err.code == "timeout") then
+      if job then -- the body has not run to its end
+        job.barrier_error = err
+      end
+      return failed(t, err)
+    elseif not err and #t.boxes == 0 then
       return conclude(t, true)
+    elseif not err then
+      pop_first(t)
+      t.fences_at = add_fence(t, fence)
+      local done, problem = object.submit(node, deadline, false, t.boxes, t.conditions, t.ops)
+      if done == nil and problem.code == "wrong_version" and t.has_times then
+        has_old_members = true -- once more, with delays in place of the times of day
+      elseif done ~= false or t.acks[problem] or problem >= t.fences_at then
+        return conclude(t, done, problem)
+      end
     end
-    pop_first(t)
-    t.fences_at = add_fence(t, fence)
-    local done, problem = object.submit(node, deadline, false, t.boxes, t.conditions, t.ops)
-    if done == nil and problem.code == "wrong_version" and t.has_times then
-      has_old_members = true -- once more, with delays in place of the times of day
-    elseif done ~= false or t.acks[problem] or problem >= t.fences_at then
-      return conclude(t, done, problem)
-    end
+    has_lost = true
   until core.now() >= deadline
-  return failed(t, errors.new("contended", "node:txn: others changed what it had read each time before the deadline"))
+  local contended = errors.new("contended", "node:txn: others changed what it had read each time before the deadline")
+  if job and err then
+    job.barrier_error = contended
+  end
+  return failed(t, contended)
 end
 
 return M

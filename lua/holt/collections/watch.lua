@@ -11,6 +11,7 @@ local watch_index = require("holt.collections.watch_index")
 local M = {}
 
 local CATCH_UP = 1 -- seconds
+local UNSERVED = { timeout = true, no_quorum = true } -- a client's watch outlasts them
 local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = { "boolean" }, timeout = { "seconds" } }
 
 ---@class holt.Change
@@ -69,23 +70,42 @@ local function add(self, type, key_bytes, old, new, revision)
   }
 end
 
+-- Key, value and revision of each entry with the prefix, and the revision of that state.
+local function read_entries(self)
+  local next_entry, err, _, view, upto = core.object_pairs(self.map[1], true, self.prefix)
+  if not next_entry then
+    error(err, 0)
+  end
+  local entries, closing <close> = {}, view -- luacheck: ignore 211
+  for key_bytes, value, revision in next_entry do
+    entries[#entries + 1], entries[#entries + 2], entries[#entries + 3] = key_bytes, value, revision
+  end
+  return entries, upto
+end
+
+-- A client that moves in the middle of the list may have to begin again.
+local function list_entries(self)
+  while true do
+    local ok, entries, upto = pcall(read_entries, self)
+    if ok then
+      return entries, upto
+    elseif not errors.is(entries) or entries.code ~= "compacted" then
+      error(entries, 0)
+    end
+  end
+end
+
 -- The requested changes are not retained: list the present entries, and report how they differ from the changes already returned.
 local function list_again(self)
-  local present = {}
-  local _, upto = core.object_past(self.map[1])
+  local present, entries, upto = {}, list_entries(self)
   if not self.known then
     self.waiting[#self.waiting + 1] = { type = "reset", revision = upto }
   end
   self.known = self.known or {}
-  local next_entry, err, _, view = core.object_pairs(self.map[1], true, self.prefix)
-  if not next_entry then
-    error(err, 0)
-  end
-  local closing <close> = view -- luacheck: ignore 211
-  for key_bytes in next_entry do
+  for i = 1, #entries, 3 do
+    local key_bytes, value, revision = entries[i], entries[i + 1], entries[i + 2]
     local key = value_of(self, key_bytes, true)
-    local revision, value = core.object_item(self.map[1], key)
-    if revision and is_wanted(self, key) then -- the entry may have expired meanwhile
+    if is_wanted(self, key) then
       present[key_bytes] = true
       if self.known[key_bytes] ~= revision then
         local type = self.known[key_bytes] and "update" or "insert"
@@ -119,9 +139,8 @@ local function is_foreign(self)
   return self.is_resyncing
 end
 
--- Read the changes after `self.next`; false if there are none.
-local function look(self)
-  local list, upto = core.object_past(self.map[1], self.next, self.prefix)
+-- Take what core.object_past gives for `self.next`; false if there are no changes.
+local function take(self, list, upto)
   self.is_ahead = list and upto < self.next and not self.is_since_checked
   if list == nil then
     error(upto, 0)
@@ -151,7 +170,7 @@ end
 local function look_on(self)
   repeat
     self.is_whole = true
-    local has_found = look(self)
+    local has_found = take(self, core.object_past(self.map[1], self.next, self.prefix))
   until has_found or self.is_whole
   return #self.waiting > 0
 end
@@ -193,6 +212,22 @@ local function await(self, seconds)
   end
 end
 
+-- At a client: take the member's next answer, for which it waits at most `seconds`.
+local function poll(self, seconds)
+  local list, upto = self.map.watches:poll(self, seconds)
+  if list == nil and not upto or self.is_over or self.map.closed then
+    return false
+  end
+  local ok, has_found = pcall(take, self, list, upto)
+  if ok then
+    self.has_looked = true
+    return has_found
+  elseif not (errors.is(has_found) and UNSERVED[has_found.code]) then
+    error(has_found, 0)
+  end
+  return false
+end
+
 ---The next change; waits for it. nil once the watch or the map is closed, or nothing came within `timeout`.
 ---@return holt.Change|nil
 function Watch:__call(_, control)
@@ -206,7 +241,13 @@ function Watch:__call(_, control)
     if self.is_over or self.map.closed then
       return nil
     end
-    if not look_on(self) then
+    if self.is_remote then
+      local left = math.max(0, deadline - core.now())
+      if not poll(self, self.is_ahead and math.min(left, CATCH_UP) or left) and core.now() >= deadline then
+        self.revision = self.next
+        return nil
+      end
+    elseif not look_on(self) then
       local left = deadline - core.now()
       if left <= 0 then
         return nil
@@ -270,10 +311,13 @@ function M.new(map, opts)
   if not has_room then
     error(problem, 0)
   end
-  map.watches = map.watches or watch_index.new(map[1])
+  local is_remote = map.node.cluster_settings.is_client
+  map.watches = map.watches or (is_remote and require("holt.collections.client.polls") or watch_index).new(map[1])
   local self = setmetatable({
     map = map,
     prefix = opts.prefix,
+    is_remote = is_remote,
+    has_looked = not opts.since,
     timeout = opts.timeout,
     is_resyncing = opts.resync,
     known = opts.resync and not opts.since and {} or nil,
@@ -284,7 +328,9 @@ function M.new(map, opts)
   core.subscriptions_add(map.node, 1)
   self.is_counted = true
   scope.add(WATCH, self, map.node)
-  object.follow(map)
+  if not is_remote then
+    object.follow(map)
+  end
   if opts.since then
     self.next = opts.since
   elseif opts.resync then

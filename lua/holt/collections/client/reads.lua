@@ -241,6 +241,19 @@ local function together(target, reads, f, ...)
   end, ...)
 end
 
+---Raise if the handle does not fit its object. That is no read of a transaction, which only writes the object.
+---@param box holt.Box
+function M.check(box)
+  local target = targets.of(box)
+  local _, err = core.object_size(box, true)
+  if err.code == "again" then
+    _, err = moment.ask(target, "reads.one", 0, read_of(target, "object_size"))
+  end
+  if err and err.code ~= "denied" then
+    error(err, 0)
+  end
+end
+
 ---Run `f(map, keys)`, which gets these keys.
 ---@param map holt.Map
 ---@param keys any[]

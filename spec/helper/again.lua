@@ -1,0 +1,45 @@
+--- Runs the specs of a file of spec/collections a second time, through clients: see docs/HACKING.md.
+local cluster = require("spec.helper.cluster")
+
+---@param _ENV table Of the calling spec file.
+---@param name string Of the file, without "_spec.lua".
+---@param left_out? table<string, string> A part of the full name of specs, and why they are not for clients.
+return function(_ENV, name, left_out)
+  local env, path, unused = setmetatable({}, { __index = _ENV }), {}, {}
+  for words in pairs(left_out or {}) do
+    unused[words] = true
+  end
+
+  function env.describe(text, body)
+    _ENV.describe(text, function()
+      path[#path + 1] = text
+      body()
+      path[#path] = nil
+    end)
+  end
+
+  function env.it(text, body)
+    local full, is_wanted = table.concat(path, " ") .. " " .. text, true
+    for words in pairs(left_out or {}) do
+      if full:find(words, 1, true) then
+        unused[words], is_wanted = nil, false
+      end
+    end
+    if is_wanted then
+      _ENV.it(text, body)
+    end
+  end
+
+  _ENV.describe("through clients:", function()
+    _ENV.setup(function()
+      cluster.is_through_clients = true
+    end)
+    _ENV.teardown(function()
+      cluster.is_through_clients = false
+    end)
+    _ENV.assert(loadfile(("spec/collections/%s_spec.lua"):format(name), "t", env))()
+    if next(unused) then
+      error(("%s has no spec '%s' to leave out"):format(name, next(unused)))
+    end
+  end)
+end
