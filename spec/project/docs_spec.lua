@@ -293,7 +293,7 @@ describe("docs/run/topology.md", function()
     for _, block in ipairs(blocks) do
       assert(topology.load(nodes.write("block.lua", block.text)))
     end
-    assert.equal(2, #blocks)
+    assert.equal(3, #blocks)
   end)
 end)
 
