@@ -29,8 +29,11 @@ void holt_identity_release(struct holt_identity *identity) {
   free(identity);
 }
 
+/* A certificate for "cron" is also good for its instances, such as "cron#1". */
 bool holt_identity_is(const struct holt_identity *identity, const char *name) {
-  for (const char *at = identity->names; *at != '\0'; at += strlen(at) + 1)
-    if (strcmp(at, name) == 0) return true;
+  for (const char *at = identity->names; *at != '\0'; at += strlen(at) + 1) {
+    size_t len = strlen(at);
+    if (strncmp(at, name, len) == 0 && (name[len] == '\0' || name[len] == '#')) return true;
+  }
   return false;
 }

@@ -239,7 +239,15 @@ static int choose_transport(struct holt_node *node, const struct holt_node_confi
   return rc;
 }
 
-/* The name it was given, else that of its certificate, else a random one. */
+/* A random instance of the certificate's name; the name itself if it leaves no room for that. */
+static void draw_instance(struct holt_node *node, const char *name) {
+  unsigned number = (unsigned)(holt_env_random(node->env) >> 32);
+  int len = snprintf(node->name, sizeof node->name, "%s#%08x", name, number);
+  node->has_drawn_name = len <= HOLT_NAME_MAX;
+  if (!node->has_drawn_name) snprintf(node->name, sizeof node->name, "%s", name);
+}
+
+/* The name it was given, else that of its certificate, else a random one. "#" draws an instance. */
 static int choose_name(struct holt_node *node, const char *given, struct holt_err *err) {
   const struct holt_identity *identity = holt_node_identity(node);
   bool is_given = given != NULL && *given != '\0';
@@ -248,6 +256,10 @@ static int choose_name(struct holt_node *node, const char *given, struct holt_er
   if (node->has_drawn_name) {
     snprintf(node->name, sizeof node->name, "node-%08x", (unsigned)(holt_env_random(node->env) >> 32));
     return 0;
+  }
+  if (identity != NULL && strcmp(name, "#") == 0) {
+    draw_instance(node, identity->names);
+    return check_text("node name", node->name, err);
   }
   if (check_text("node name", name, err) != 0) return HOLT_EINVAL;
   snprintf(node->name, sizeof node->name, "%s", name);
