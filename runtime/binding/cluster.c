@@ -206,9 +206,9 @@ static int l_self(lua_State *L) {
   return 1;
 }
 
-/* cluster_objects(node) -> { { name, kind, size }, … } */
+/* cluster_objects(node, name?, is_needed?) -> { { name, kind, size }, … } */
 static int l_objects(lua_State *L) {
-  if (holt__is_client(holt__check_node(L, 1))) return holt__hand_over(L, "cluster_objects", 1);
+  if (holt__is_client(holt__check_node(L, 1))) return holt__hand_over(L, "cluster_objects", 3);
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), &err);
   if (cluster == NULL) return holt_lua_fail(L, &err);

@@ -156,11 +156,12 @@ int holt__l_off_run(lua_State *L) {
  * the oldest first */
 int holt__l_subscriptions(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
-  lua_Integer run = luaL_checkinteger(L, 2), count = 0;
+  bool wants_groups = lua_isnoneornil(L, 2); /* those with a group, of any run */
+  lua_Integer run = luaL_optinteger(L, 2, 0), count = 0;
   lua_newtable(L);
   HOLT_LIST_EACH(&node->subs, at, next) {
     const struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
-    if (sub->run != run) continue;
+    if (wants_groups ? sub->group[0] == '\0' : sub->run != run) continue;
     lua_createtable(L, 0, 4);
     lua_pushlstring(L, sub->pattern, sub->pattern_len);
     lua_setfield(L, -2, "pattern");

@@ -464,6 +464,10 @@ static void push_peer(lua_State *L, struct holt_peer *peer) {
     lua_pushstring(L, status.name);
     lua_setfield(L, -2, "name");
   }
+  if (holt_link_is_client(link)) {
+    lua_pushboolean(L, 1);
+    lua_setfield(L, -2, "client");
+  }
   if (status.id != 0) set_hex(L, "id", status.id);
   if (status.boot != 0) set_hex(L, "boot", status.boot);
   set_integer(L, "buffered", status.buffered);

@@ -37,7 +37,8 @@ The socket is a Unix socket; `holt run --control PATH` chooses its place. A requ
     {"id": 1, "ok": true, "value": [3]}
 
 If it fails, `ok` is false, and `error` has `code` and `message`: [Errors](errors.md). `id` is yours, and comes back with the answer.
-Answers can come in another order than requests. The operations of [the API](../use/api.md#operations) are ops, too.
+Answers can come in another order than requests. The operations of [the API](../use/api.md#operations) are ops, too. They and the methods
+below are one table, which HTTP, this socket and the shell's verbs all use.
 
 ## Requests
 ]],

@@ -20,6 +20,9 @@ local M = {}
 ---@field node holt.Node
 ---@field caller holt.api.Caller
 ---@field has_left? boolean
+---@field is_shell? boolean It is a request of a verb, or one in that form at the control socket.
+---@field handle? any The shell has opened the object.
+---@field timeout? number The shell's, which replaces that of the handle.
 ---@field package used holt.api.SharedHandle[]
 local Call = {}
 Call.__index = Call
@@ -77,7 +80,7 @@ end
 function Call:open(kind, name)
   self:check_member()
   local node, id = self.node, kind .. "\0" .. name
-  local own = registry.open_objects(node, kind, name)[1]
+  local own = self.handle or registry.open_objects(node, kind, name)[1]
   if own then
     return own
   end

@@ -1,8 +1,10 @@
---- The table of operations that a node offers to other programs. The HTTP API, its OpenAPI document and the control socket read it.
+--- The table of operations that a node offers to other programs. The HTTP API, its OpenAPI document, the control socket and the
+-- shell read it. Those of holt.collections.shell have no route: only the node's user and verbs with --connect reach them.
 -- @module holt.api
 local calls = require("holt.api.call")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
+local shell = require("holt.collections.shell")
 
 local M = {}
 
@@ -18,6 +20,7 @@ local M = {}
 ---@field run fun(call: holt.api.Call, request: table): table Raises error tables. Of a stream: the checks before it begins.
 ---@field feed? fun(call: holt.api.Call, request: table, stream: holt.EventStream)
 
+---Those with a route.
 ---@type holt.api.Operation[]
 M.list = {}
 
@@ -29,6 +32,23 @@ for _, group in ipairs({ (require("holt.api.operations.bus")), (require("holt.ap
   for _, operation in ipairs(group) do
     M.list[#M.list + 1], M.by_name[operation.name] = operation, operation
   end
+end
+
+for method in pairs(shell.methods) do
+  local name = "object_" .. method
+  M.by_name[name] = { name = name, run = shell.answer } --[[@as holt.api.Operation]]
+end
+
+---Run an operation for the shell, which checks its own requests and is not bound to the limits of HTTP. Raises error tables.
+---@param node holt.Node
+---@param name string
+---@param request table
+---@param handle? any Of the object that the request names, if that is open.
+---@return any answer
+function M.perform(node, name, request, handle)
+  local call <close> = calls.new(node)
+  call.is_shell, call.handle, call.timeout = true, handle, request.timeout
+  return M.by_name[name].run(call, request)
 end
 
 ---Check a request and the caller's right, and run the operation. Raises error tables.

@@ -77,7 +77,7 @@ function M.commit(call, handle, conditions, ops, answer)
     local own = { 2, OP.set, key, record(call, { answer = answer }), false, 2, OP.touch, key, false, { REMEMBER * 1000, WRITTEN } }
     table.move(own, 1, #own, #ops + 1, ops)
   end
-  local ok, done, bytes = must(object.submit(call.node, core.now() + handle.timeout, false, boxes, conditions, ops))
+  local ok, done, bytes = must(object.submit(call.node, core.now() + (call.timeout or handle.timeout), false, boxes, conditions, ops))
   if ok then
     return done, bytes
   elseif key and done == 1 then

@@ -103,7 +103,7 @@ local function find(node, name)
   if not node.cluster_settings.has_cluster then
     return nil
   end
-  local list, err = core.cluster_objects(node)
+  local list, err = core.cluster_objects(node, name)
   for _, found in ipairs(list or error(err, 0)) do
     if found.name == name then
       return found
@@ -139,7 +139,7 @@ end
 
 ---Begin to watch `request.name`: an object where there is one of this name, else a pattern of subjects.
 ---@param node holt.Node
----@param request { name: string, only?: "events"|"object" }
+---@param request { name: string, only?: "events"|"object", flush?: number } `flush`: seconds to wait until other nodes know the pattern.
 ---@param tell fun(item: table, count: integer, ...: any) Gets each with its values.
 ---@return fun() stop
 ---@return { what: string, name: string }
@@ -149,12 +149,16 @@ function M.start(node, request, tell)
     error(errors.new("invalid", "watch needs \"name\", a pattern or an object"), 0)
   end
   local found = request.only ~= "events" and find(node, name)
-  if found then
-    return watch_object(node, found, tell)
-  elseif request.only == "object" then
+  if not found and request.only == "object" then
     error(errors.new("not_found", ("there is no object '%s'"):format(name)), 0)
   end
-  return watch_events(node, name, tell)
+  local stop, about = (found and watch_object or watch_events)(node, found or name, tell)
+  if found and node.cluster_settings.is_client then
+    core.cluster_objects(node, name) -- the member answers after it has begun to send changes
+  elseif request.flush then
+    node:flush(request.flush)
+  end
+  return stop, about
 end
 
 return M

@@ -1,4 +1,5 @@
---- The operations of the control socket on shared objects, for the shell: get, set, push, pop, keys, queue, and the membership.
+--- The operations of holt.api that HTTP does not offer: on objects of any kind, on the backlog of queues, and on the membership.
+-- For an entry of a map and for new jobs they find the object, and pass the request on to the operation that HTTP offers too.
 -- @module holt.collections.shell
 local backlog = require("holt.collections.backlog")
 local classes = require("holt.collections.classes")
@@ -64,8 +65,9 @@ local function handle_of(node, request, kind, options)
   return handle
 end
 
-local function find(node, request)
-  for _, found in ipairs(must(core.cluster_objects(node))) do
+-- A client that may not read an object does not find it; with `is_needed` it is told so.
+local function find(node, request, is_needed)
+  for _, found in ipairs(must(core.cluster_objects(node, request.name, is_needed))) do
     if found.name == request.name then
       return handle_of(node, request, found.kind, options_of(found))
     end
@@ -94,7 +96,7 @@ local function open(node, request, default)
     return handle
   end
   confirm(node, request)
-  handle = find(node, request)
+  handle = find(node, request, not default)
   if handle then
     return handle
   elseif not default then
@@ -120,6 +122,18 @@ local function read_options(request)
   return { linearizable = not request.is_local, timeout = request.timeout }
 end
 
+-- Run another operation of the table on the open object.
+local function pass_on(node, request, handle, name, fields)
+  fields.name, fields.timeout = handle.name, request.timeout
+  return require("holt.api").perform(node, name, fields, handle)
+end
+
+local function check_is_member(node, what)
+  if node.cluster_settings.is_client then
+    fail("unsupported", "%s needs a member, and '%s' is a client; run it where a member runs", what, node.name)
+  end
+end
+
 local KEYED, HOLDING = object.kinds_of("entries"), object.kinds_of("entries", "items")
 local methods = {}
 M.methods = methods
@@ -135,6 +149,12 @@ function methods.get(node, request)
   elseif request.key == nil then
     must(handle:size(options))
     value = must(handle:export()).entries
+  elseif handle.kind == "map" then
+    local ok, answer = pcall(pass_on, node, request, handle, "map_get", { key = request.key, stale = request.is_local })
+    if not ok and not (errors.is(answer) and answer.code == "not_found") then
+      error(answer, 0)
+    end
+    return { found = ok, value = answer.value }
   else
     value = must(handle:get(request.key, options))
   end
@@ -147,6 +167,8 @@ function methods.set(node, request)
   local handle = check_kind(open(node, request, "map"), table.unpack(KEYED))
   if request.key == nil or request.value == nil then
     fail("invalid", "set needs a key and a value")
+  elseif handle.kind == "map" then
+    return pass_on(node, request, handle, "map_set", { key = request.key, value = request.value })
   end
   local done, old = handle:set(request.key, request.value, { timeout = request.timeout })
   must(done, old)
@@ -157,6 +179,11 @@ end
 ---@param request { name: string, key: any }
 function methods.remove(node, request)
   local handle = check_kind(open(node, request), table.unpack(KEYED))
+  if request.key == nil then
+    fail("invalid", "remove needs a key")
+  elseif handle.kind == "map" then
+    return pass_on(node, request, handle, "map_remove", { key = request.key })
+  end
   local done, old = handle:remove(request.key, { timeout = request.timeout })
   must(done, old)
   return { found = done, value = done and old or nil }
@@ -170,8 +197,11 @@ function methods.push(node, request)
     fail("invalid", "push needs \"values\", a list")
   end
   local handle = check_kind(open(node, request, "queue"), "queue")
-  local timed = setmetatable({ timeout = request.timeout or handle.timeout }, { __index = handle }) -- push takes no options
-  return must(timed:push(table.unpack(values)))
+  local jobs = {}
+  for i, value in ipairs(values) do
+    jobs[i] = { body = value }
+  end
+  return not jobs[1] or pass_on(node, request, handle, "job_put", { jobs = jobs }) ~= nil
 end
 
 ---Take the first item of a queue. Gives `found` and `value`. With `wait` it waits so many seconds for an item.
@@ -196,6 +226,7 @@ function methods.queues(node, request)
     end
   end
   if request.name and #list == 0 then
+    must(core.cluster_objects(node, request.name, true))
     fail("not_found", "there is no queue '%s'", request.name)
   end
   return list
@@ -400,6 +431,9 @@ end
 ---@param request { action?: "remove"|"transfer", name?: string }
 function methods.member(node, request)
   local options = { timeout = request.timeout }
+  if request.action then
+    check_is_member(node, "holt member " .. tostring(request.action))
+  end
   if request.action == "remove" then
     return must(node:remove_member(request.name, options))
   elseif request.action == "transfer" then
@@ -411,6 +445,7 @@ end
 ---The size of the state and its quota. With `bytes` it sets the quota first; 0 returns to that of the voters.
 ---@param request { bytes?: integer }
 function methods.quota(node, request)
+  check_is_member(node, "holt member quota")
   if request.bytes then
     must(node:set_quota(request.bytes ~= 0 and request.bytes or nil, { timeout = request.timeout }))
   end
@@ -421,6 +456,9 @@ end
 
 ---Parts of objects and of the whole state, for `holt export`, `import` and `backup`. Another version of holt can change it.
 function methods.transfer(node, request)
+  if request.action == "copy" then
+    check_is_member(node, "a backup")
+  end
   return require("holt.collections.transfer").answer(node, request)
 end
 
@@ -432,14 +470,13 @@ function M.open(node, request)
   return open(node, request)
 end
 
----Answer one request { op = "object", method, … }; raises what goes wrong.
-function M.answer(node, request)
-  local method = methods[request.method]
-  if not method then
-    fail("invalid", "there is no method %q", tostring(request.method))
-  elseif not node then
-    fail("not_found", "the script has made no node yet")
-  elseif not node.cluster_settings.has_cluster then
+---Run the operation `request.method`; raises what goes wrong.
+---@param call holt.api.Call
+---@param request table
+---@return any answer
+function M.answer(call, request)
+  local node, method = call.node, methods[request.method]
+  if not node.cluster_settings.has_cluster then
     fail("invalid", "node '%s' is in no cluster", node.name)
   end
   request.opened = {}

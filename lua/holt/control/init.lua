@@ -1,7 +1,8 @@
 --- The control socket: what a running node answers to this user's other programs.
 -- One JSON object a line: { "id": 1, "op": "eval", "code": "return 1+1" } gives { "id": 1, "ok": true, "value": [2] };
 -- a failure gives { "id": 1, "ok": false, "error": { "code": …, "message": … } }.
--- Operations: eval, status, emit, call, why, object, session, stop; and those of holt.api.
+-- The operations eval, status, clients, why, session and stop concern this process. All others are those of holt.api: emit, call and
+-- object only translate the requests of the shell.
 -- @module holt.control
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -62,6 +63,12 @@ function operations.status(context)
   return status
 end
 
+---The clients that are linked to this member: `name`, `address`, and the figures of each link.
+function operations.clients(context)
+  local node = context.nodes[#context.nodes] or error(errors.new("not_found", "the script has made no node yet"), 0)
+  return require("holt.node.status").clients_of(node)
+end
+
 -- The node that the socket belongs to, for requests that say `own`; else the one that was made last.
 local function node_of(context, request, peer)
   return request.own and peer and peer.node or context.nodes[#context.nodes]
@@ -80,18 +87,12 @@ function operations.emit(context, request, peer)
   if type(arguments) ~= "table" or (next(arguments) ~= nil and #arguments == 0) then
     error(errors.new("invalid", "emit may have \"args\", a list"), 0)
   end
-  local count = #arguments
-  for i = 1, count do
-    if arguments[i] == json.null then
-      arguments[i] = nil
-    end
-  end
   local before = request.own and node:stats().no_peer
-  local ok = assert(node:emit(request.subject, table.unpack(arguments, 1, count)))
+  require("holt.api").perform(node, "event_emit", { subject = request.subject, values = arguments })
   if before and node:stats().no_peer > before then
     error(errors.new("no_peer", ("node %s has no peer: the event went nowhere"):format(node.name)), 0)
   end
-  return ok
+  return true
 end
 
 ---Ask who serves a subject. Gives a list of what the handler returns.
@@ -103,11 +104,7 @@ function operations.call(context, request, peer)
   elseif type(request.subject) ~= "string" then
     error(errors.new("invalid", "call needs \"subject\", a text, and may have \"value\""), 0)
   end
-  local results = table.pack(node:call(request.subject, request.value, { timeout = request.timeout }))
-  if results[1] == nil and errors.is(results[2]) then
-    error(results[2], 0)
-  end
-  return jsonable.list(results.n, table.unpack(results, 1, results.n))
+  return require("holt.api").perform(node, "call_send", request).values
 end
 
 ---The steps of an event at all nodes that keep them, or the latest events of this node. Gives `steps`, and the nodes that are `missing`.
@@ -127,7 +124,12 @@ end
 ---@param request { method: string, name?: string, timeout?: number }
 function operations.object(context, request)
   request.value, request.values = json.keep_lists(request.value), json.keep_lists(request.values)
-  return require("holt.collections.shell").answer(context.nodes[#context.nodes], request)
+  local api, name = require("holt.api"), "object_" .. tostring(request.method)
+  if not api.by_name[name] then
+    error(errors.new("invalid", ("there is no method %q"):format(tostring(request.method))), 0)
+  end
+  local node = context.nodes[#context.nodes] or error(errors.new("not_found", "the script has made no node yet"), 0)
+  return api.perform(node, name, request)
 end
 
 ---Close the node and end the process.
@@ -150,7 +152,7 @@ end
 local function run(context, request, peer)
   local operation = operations[request.op]
   local shared = not operation and require("holt.api").by_name[request.op]
-  if shared and not shared.feed then
+  if shared and shared.route and not shared.feed then
     local node = node_of(context, request, peer) or error(errors.new("not_found", "the script has made no node yet"), 0)
     request.id, request.op, request.own = nil, nil, nil
     return require("holt.api").run(node, shared, json.keep_lists(request))
@@ -260,7 +262,7 @@ end
 ---@class holt.ControlClient
 ---@field private stream table
 ---@field private last_id integer
----@field path string
+---@field path string Empty for one of `over`.
 local Client = {}
 Client.__index = Client
 
@@ -275,6 +277,13 @@ function M.connect(path, timeout)
     return nil, err
   end
   return setmetatable({ stream = stream, last_id = 0, path = path }, Client)
+end
+
+---The same over any stream of lines.
+---@param stream { write: function, read_line: function, close: function }
+---@return holt.ControlClient
+function M.over(stream)
+  return setmetatable({ stream = stream, last_id = 0, path = "" }, Client)
 end
 
 ---Ask and wait for the answer.

@@ -282,8 +282,9 @@ function Session:complete(request)
   return require("holt.control.complete").words(self.environment, self.kept, self.peer.node, tostring(request.line or ""))
 end
 
----Watch events of a pattern, or changes of a shared object: they are items for `next`.
----@param request { name: string, only?: "events"|"object", form?: table }
+---Watch events of a pattern, or changes of a shared object: they are items for `next`. It waits up to `flush` seconds until other nodes
+---know the pattern.
+---@param request { name: string, only?: "events"|"object", form?: table, flush?: number }
 function Session:watch(request)
   self.form = request.form or {}
   local stop, about = require("holt.collections.observe").start(self.peer.node, request, function(item, count, ...)

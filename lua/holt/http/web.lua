@@ -227,6 +227,9 @@ local function settings_of(given)
   if lack and not settings.is_local and not settings.insecure then
     local text = "HTTP at %s would be open to other machines %s, or allow that (insecure = true, --insecure)"
     error(errors.new("insecure", text:format(settings.listen, lack)), 0)
+  elseif settings.api and not settings.api_tokens and not settings.is_local then
+    local text = "the API at %s is OPEN: all who reach it can read and write everything; give it tokens (api_tokens)"
+    core.log("warn", text:format(settings.listen))
   end
   return settings
 end

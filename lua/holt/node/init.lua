@@ -158,6 +158,10 @@ local function start_monitor(node, settings)
     error(errors.new("invalid", "the API needs an address: add --http :8080, or the option http"), 0)
   elseif settings.http then
     local is_outside = not core.address_is_local(settings.http) -- on this machine, `insecure` is about the links alone
+    if is_outside and settings.api and not settings.api_tokens then
+      local text = "the API at %s would let all who reach it read and write everything; give it tokens (api_tokens, --api-tokens FILE)"
+      error(errors.new("insecure", text:format(settings.http)), 0)
+    end
     local has_tls = is_outside and settings.keys ~= nil
     local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls, api = settings.api, api_tokens = settings.api_tokens,
       insecure = is_outside and not has_tls and settings.insecure })

@@ -51,15 +51,66 @@ local function add_cluster(node, status)
   for _, name in ipairs({ "role", "term", "leader", "commit", "applied", "state_hash" }) do
     status[name] = found[name]
   end
-  found.objects = select(2, core.probe_objects(node, 0))
   status.cluster = found
-  status.queues = codec.array(require("holt.collections.backlog").brief(node))
+  if not node.cluster_settings.is_client then
+    found.objects = select(2, core.probe_objects(node, 0))
+    status.queues = codec.array(require("holt.collections.backlog").brief(node))
+  end
   return status
+end
+
+---The groups that handlers of this node are in, each with its patterns.
+---@param node holt.Node
+---@return { name: string, patterns: string[] }[]
+local function groups_of(node)
+  local list, by_name, seen = {}, {}, {}
+  for _, handler in ipairs(core.node_subscriptions(node)) do
+    local name = handler.group --[[@as string]]
+    if not by_name[name] then
+      by_name[name] = { name = name, patterns = {} }
+      list[#list + 1] = by_name[name]
+    end
+    if not seen[handler.pattern .. " " .. name] then
+      seen[handler.pattern .. " " .. name] = true
+      table.insert(by_name[name].patterns, handler.pattern)
+    end
+  end
+  table.sort(list, function(a, b)
+    return a.name < b.name
+  end)
+  return list
+end
+
+---The figures of a node's peers, and apart from them those of its clients.
+---@param node holt.Node
+---@return table[] others
+---@return table[] clients
+function M.peers_of(node)
+  local others, clients = {}, {}
+  for _, peer in ipairs(core.node_peers(node)) do
+    table.insert(peer.client and clients or others, peer)
+  end
+  return others, clients
+end
+
+---The clients that are linked to a member, by name.
+---@param node holt.Node
+---@return table[]
+function M.clients_of(node)
+  local list = {}
+  for _, peer in ipairs(select(2, M.peers_of(node))) do
+    list[#list + 1] = peer.up and peer or nil
+    peer.address, peer.number, peer.client = (node[peers.KEY][peer.number] or {}).place or "", nil, nil
+  end
+  table.sort(list, function(a, b)
+    return a.name < b.name
+  end)
+  return codec.array(list)
 end
 
 ---What `holt status --json` shows.
 function Node:status()
-  local list = core.node_peers(self)
+  local list = M.peers_of(self)
   for _, peer in ipairs(list) do
     peer.problem = peers.problem(self, peer.number)
     peer.number = nil
@@ -73,6 +124,7 @@ function Node:status()
     advertise = codec.array(advertised(self)),
     peers = codec.array(list),
     slow = codec.array(core.node_slow(self)),
+    groups = codec.array(groups_of(self)),
     stats = node_stats(self),
     memory = core.memory().bytes,
     tasks = core.task_count(),

@@ -31,9 +31,11 @@ function core.cluster_member(node, which) end
 function core.cluster_self(node) end
 
 ---@param node holt.Node
+---@param name? string A client gets only this object; a member ignores it.
+---@param is_needed? boolean A client that may not read it gets `denied`.
 ---@return table[]|nil
 ---@return holt.Error? err
-function core.cluster_objects(node) end
+function core.cluster_objects(node, name, is_needed) end
 
 ---@param node holt.Node
 function core.cluster_rejoin(node) end

@@ -73,7 +73,7 @@ function core.node_off(node, pattern, f) end
 
 ---The subscriptions that end with a run of the script, the oldest first.
 ---@param node table
----@param run integer
+---@param run? integer Without it: the subscriptions with a group, of any run.
 ---@return { pattern: string, f: function, is_once: boolean, group?: string }[]
 function core.node_subscriptions(node, run) end
 

@@ -5,7 +5,7 @@
 ---What `holt.node` takes. A flag of `holt run` wins over an environment variable, that over a topology file, and that over the script.
 ---Times are seconds.
 ---@class holt.NodeOptions
----@field name? string The name that others know the node by. Default: a random one.
+---@field name? string The name that others know the node by. Default: a random one. With `keys`, "#" draws an instance's name.
 ---@field listen? string|string[] Accept links at these addresses: "127.0.0.1:7001", ":7001", "[::1]:7001"; port 0 takes a free one.
 ---@field connect? string|string[] Link to the nodes at these addresses, and again after each loss.
 ---Where other nodes reach this one, if that is not where it listens: behind a router, in a container. Shown in its status.
@@ -193,7 +193,8 @@ function Node:peers() end
 function Node:stats() end
 
 ---Everything about the node, as `holt status --json` shows it.
----`slow` lists the receivers that hold up its events, each with `name` and `lag` in seconds.
+---`slow` lists the receivers that hold up its events, each with `name` and `lag` in seconds. `groups` lists the groups of its handlers,
+---each with `name` and `patterns`. A member's clients are not among its `peers`: `cluster.clients` counts them. A client has `cluster.via`.
 ---@return table
 function Node:status() end
 

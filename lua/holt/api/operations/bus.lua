@@ -1,6 +1,5 @@
 --- The operations on events and calls.
 -- @module holt.api.operations.bus
-local bridge = require("holt.http.bridge")
 local calls = require("holt.api.call")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -34,6 +33,20 @@ local function encoded(ok, ...)
   error((...), 0)
 end
 
+---Emit or call. The shell gets errors as a script does.
+---@param call holt.api.Call
+---@param method function
+---@param subject string
+---@param ... any
+---@return any ...
+local function send(call, method, subject, ...)
+  if call.is_shell then
+    return method(call.node, subject, ...)
+  end
+  check_subject(subject, false)
+  return encoded(pcall(method, call.node, subject, ...))
+end
+
 ---@type holt.api.Operation[]
 return {
   {
@@ -42,7 +55,6 @@ return {
     request = schema.object({ subject = SUBJECT, values = schema.list("The arguments of the event.", {}, 0, VALUES_MAX) }, "subject"),
     answer = schema.object({}),
     run = function(call, request)
-      check_subject(request.subject, false)
       local values = request.values or {}
       local count = #values
       for i = 1, count do
@@ -50,8 +62,9 @@ return {
           values[i] = nil
         end
       end
-      local ok, err = encoded(pcall(core.node_import, call.node, request.subject, table.unpack(values, 1, count)))
-      if not ok and err.code ~= "stalled" then -- a stalled peer is told by a gap
+      local method = call.is_shell and call.node.emit or core.node_import -- the shell emits as the node's script does
+      local ok, err = send(call, method, request.subject, table.unpack(values, 1, count))
+      if not ok and (call.is_shell or err.code ~= "stalled") then -- a stalled peer is told by a gap
         error(err, 0)
       end
       return {}
@@ -68,7 +81,7 @@ return {
       return {}
     end,
     feed = function(call, request, stream)
-      local may, events = call.caller.may, assert(bridge(call.node, { hear = request.subject }))
+      local may, events = call.caller.may, assert(require("holt.http.bridge")(call.node, { hear = request.subject }))
       function events.is_wanted(subject)
         return not subject:find("^_holt%.") and (not may or may("hear", subject))
       end
@@ -82,9 +95,7 @@ return {
       timeout = schema.seconds("Seconds. Default: the node's request_timeout.", 0.001, 20) }, "subject"),
     answer = schema.object({ values = schema.list("What the handler returns.", {}) }, "values"),
     run = function(call, request)
-      check_subject(request.subject, false)
-      local node = call.node
-      local results = table.pack(encoded(pcall(node.call, node, request.subject, request.value, { timeout = request.timeout })))
+      local results = table.pack(send(call, call.node.call, request.subject, request.value, { timeout = request.timeout }))
       if results[1] == nil and errors.is(results[2]) then
         error(results[2], 0)
       end

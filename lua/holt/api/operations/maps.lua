@@ -27,7 +27,7 @@ local FENCE = schema.integer("The fence of a lock or a job: the write is refused
 ---@return any map
 local function open_to_read(call, request)
   local map = call:open("map", request.name)
-  must(map:size({ linearizable = not request.stale }))
+  must(map:size({ linearizable = not request.stale, timeout = call.timeout }))
   return map
 end
 
@@ -57,7 +57,7 @@ local function revision_of(map, since, request, key, value)
   return revision
 end
 
----Write or remove an entry, under the conditions of the request.
+---Write or remove an entry, under the conditions of the request. The shell gets the value before in place of the revision.
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -80,11 +80,13 @@ local function write(call, request)
   if ttl and ttl > 0 then
     add(ops, OP.touch, key, false, { math.ceil(ttl * 1000), WRITTEN })
   end
-  local since = present(map)
-  local done, failed = once.commit(call, map, conditions, ops, { revision = is_set and 0 or nil })
-  if done then
+  local since = call.is_shell and 0 or present(map)
+  local done, result = once.commit(call, map, conditions, ops, { revision = is_set and 0 or nil })
+  if done and call.is_shell then
+    return result[1] and { found = true, value = object.decode(map[1], result[1]) } or { found = false }
+  elseif done then
     return { revision = is_set and revision_of(map, since, request, key, value) or nil }
-  elseif request.fence and failed == 1 then
+  elseif request.fence and result == 1 then
     fail("fenced", "map '%s': " .. object.FENCED, map.name, request.fence)
   end
   local revision = core.object_item(map[1], request.key)
@@ -102,7 +104,7 @@ return {
     run = function(call, request)
       local revision, value = must(core.object_item(open_to_read(call, request)[1], request.key))
       if not revision then
-        fail("not_found", "map '%s' has no key %q", request.name, request.key)
+        fail("not_found", "map '%s' has no key %q", request.name, tostring(request.key))
       end
       return { value = jsonable.value(value), revision = revision }
     end,

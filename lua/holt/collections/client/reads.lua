@@ -135,9 +135,11 @@ for _, reader in ipairs({ "queue_job", "queue_first_of_key", "queue_remembers" }
 end
 
 ---@param node holt.Node
+---@param name? string
+---@param is_needed? boolean
 ---@return any ...
-function M.cluster_objects(node)
-  return read(targets.all(node), "cluster_objects")
+function M.cluster_objects(node, name, is_needed)
+  return read(targets.all(node), "cluster_objects", name, is_needed)
 end
 
 ---It raises its error, since it has none at a member.

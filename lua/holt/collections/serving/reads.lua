@@ -56,8 +56,15 @@ end
 -- Readers without a target.
 ---@type table<string, fun(asker: holt.Asker, ...: any): table[]>
 local LISTS = {
-  cluster_objects = function(asker)
-    return readable(asker, must(core.cluster_objects(asker.node)))
+  cluster_objects = function(asker, name, is_needed)
+    if name and is_needed then
+      must(asker:may_read(name))
+    end
+    local list = {}
+    for _, found in ipairs(must(core.cluster_objects(asker.node))) do
+      list[#list + 1] = (not name or found.name == name) and found or nil
+    end
+    return readable(asker, list)
   end,
   queue_figures = function(asker, most, from)
     return readable(asker, core.queue_figures(asker.node, most, from))
