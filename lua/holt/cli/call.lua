@@ -15,7 +15,7 @@ local verb = {
     { "holt call add 1 2", "ask with the list [1, 2]" },
     { "holt call report --timeout 60", "without a value; wait up to 60 s" },
   },
-  flags = asking.flags({ "text", help = "values are texts, whatever they look like" }, { "json", help = "print texts as JSON too" }),
+  flags = asking.remote_flags({ "text", help = "values are texts, whatever they look like" }, { "json", help = "print texts as JSON too" }),
   arguments = { min = 1, max = 200, names = "SUBJECT [VALUE...]" },
 }
 

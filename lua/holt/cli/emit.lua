@@ -9,12 +9,14 @@ local verb = {
   name = "emit",
   usage = "holt emit SUBJECT [VALUE...] [options]",
   summary = "Send an event from a running node to every other node. Handlers of the node itself do not run for its own events. A value is "
-    .. "JSON where it can be read as such, else a text. Exit code 1 when the node has no peer.",
+    .. "JSON where it can be read as such, else a text. Exit code 1 when the node has no peer. With --connect the verb sends it, "
+    .. "and waits for the acknowledgement.",
   examples = {
     { "holt emit order.new apple 3 --node n1", "a text and a number" },
     { "holt emit order.new '{\"sku\": \"apple\"}'", "a table; where one node runs here, it need not be named" },
+    { "holt emit backup.done --connect 192.0.2.1:7001 --keys cron.keys", "from another machine" },
   },
-  flags = asking.flags({ "text", help = "values are texts, whatever they look like" }),
+  flags = asking.remote_flags({ "text", help = "values are texts, whatever they look like" }),
   arguments = { min = 1, max = 200, names = "SUBJECT [VALUE...]" },
 }
 
@@ -44,9 +46,9 @@ end
 ---@return any answer
 ---@return integer? exit
 function verb.send(values, request)
-  local client, problem, exit = asking.client(values)
+  local client, problem, exit = asking.client(values, true)
   if not client then
-    local is_alone = exit == 2 and #core.control_find() == 0
+    local is_alone = exit == 2 and not (values.connect or {})[1] and #core.control_find() == 0
     term.say(is_alone and "%s; it goes out from a running node: `holt run` starts one" or "%s", problem)
     return nil, exit
   end

@@ -132,7 +132,7 @@ return {
     { "holt export --node n1 > shop.ndjson", "all maps, records, queues and counters" },
     { "holt export stock orders --output shop.ndjson --node n1", "two of them, into a file that is there when it is whole" },
   },
-  flags = asking.flags(
+  flags = asking.remote_flags(
     { "output", "o", value = "FILE", help = "write this file, not standard output" },
     { "local", help = "what this node has applied, without asking the others" }
   ),

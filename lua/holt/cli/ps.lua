@@ -8,7 +8,8 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "ps",
   usage = "holt ps [options]",
-  summary = "List the nodes that run here: process id, since when, memory, restarts, topology file. Links and clusters: holt status.",
+  summary = "List the nodes that run here: process id, since when, memory, restarts, topology file, and whether it is a client. "
+    .. "Links and clusters: holt status.",
   examples = {
     { "holt ps", "a line for each of your nodes" },
     { "holt ps --topology topology.lua", "only the nodes of this file" },
@@ -42,7 +43,7 @@ function verb.run(values)
     for _, node in ipairs(list) do
       local memory = node.memory and ("%.1f MiB"):format(node.memory / 1048576) or "?"
       term.print(("%-16s %8d  %-10s %9s %8s  %s"):format(node.name, node.pid, since(node.since), memory, node.restarts or "-",
-        node.topology or "-"))
+        (node.topology or "-") .. (node.kind == "client" and "  (client)" or "")))
     end
   end
   return #list > 0 and 0 or 1

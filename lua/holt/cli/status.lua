@@ -18,8 +18,9 @@ local verb = {
     { "holt status", "which nodes run here" },
     { "holt status --node n1", "one of them, for people" },
     { "holt status --node n1 --json", "all of it, as one JSON object; without --node a list of them" },
+    { "holt status --node n1 --clients", "the clients that are linked to this member" },
   },
-  flags = asking.flags(asking.TOPOLOGY, asking.SOCKETS, { "json", help = "print JSON" }),
+  flags = asking.flags(asking.TOPOLOGY, asking.SOCKETS, { "clients", help = "list a member's clients" }, { "json", help = "print JSON" }),
   arguments = { min = 0, max = 0 },
 }
 
@@ -54,6 +55,26 @@ function verb.quota_line(cluster)
   local line = ("%s, quota %s"):format(quota.usage(cluster), QUOTA_SOURCES[cluster.quota_source])
   local refused = cluster.refused_writes > 0 and (", writes refused here: %d"):format(cluster.refused_writes) or ""
   return line .. refused .. (quota.is_near(cluster) and "; see: holt explain full" or "")
+end
+
+-- A client knows the cluster from its member alone.
+local function print_client(status)
+  local cluster = status.cluster
+  local of = cluster.name and cluster.name .. "  " or ""
+  if cluster.via then
+    term.print(("cluster  %sclient of %s, term %d, leader %s"):format(of, cluster.via, status.term, status.leader or "none"))
+    term.print("session  " .. (cluster.session or "none"))
+    term.print("quorum   " .. (cluster.quorum and "yes" or ("NO for %.0f s"):format(cluster.no_quorum)))
+  else
+    term.print(("cluster  %sclient, NOT SERVED"):format(of))
+    term.print("problem  " .. (cluster.problem or "no member has answered yet"))
+  end
+  for _, member in ipairs(status.members) do
+    local words = { member.leader and "leader" or nil }
+    words[#words + 1] = member.name == cluster.via and "serves this client" or nil
+    words[#words + 1] = cluster.via and not member.linked and "not connected to " .. cluster.via or nil
+    term.print(("member   %-16s %-8s %-22s %s"):format(member.name or "?", member.role, member.address or "", table.concat(words, ", ")))
+  end
 end
 
 local function print_cluster(status)
@@ -97,6 +118,10 @@ local function print_cluster(status)
   end
   for _, member in ipairs(status.members) do
     term.print("member   " .. verb.member_line(member))
+  end
+  if (cluster.clients or 0) + (cluster.client_sessions or 0) > 0 then
+    term.print(("clients  %d at this member (--clients lists them); sessions in the cluster: %d"):format(cluster.clients,
+      cluster.client_sessions))
   end
 end
 
@@ -160,7 +185,12 @@ local function print_status(status)
   for _, line in ipairs(limits.lines(status.limits or {})) do
     term.print("limit    " .. line)
   end
-  if status.cluster then
+  for _, group in ipairs(status.groups or {}) do
+    term.print(("group    %s: %s"):format(jobs.text(group.name), table.concat(group.patterns, ", ")))
+  end
+  if status.role == "client" then
+    print_client(status)
+  elseif status.cluster then
     print_cluster(status)
   end
   print_queues(status.queues or {})
@@ -199,9 +229,29 @@ local function run_for_all(values)
   return #list > 0 and 0 or 1
 end
 
+local function run_for_clients(values)
+  local list, code = asking.ask(values, { op = "clients" })
+  if not list then
+    return code
+  elseif values.json then
+    term.print(assert(json.encode(json.array(list))))
+  elseif #list == 0 then
+    term.say("no client is linked to this node")
+  else
+    term.print(("%-32s %-22s %8s  %s"):format("CLIENT", "ADDRESS", "BUFFERED", "CERTIFICATE"))
+    for _, client in ipairs(list) do
+      term.print(("%-32s %-22s %8d  %s"):format(jobs.text(client.name), client.address, client.buffered,
+        client.encrypted and os.date("!until %Y-%m-%d", client.certificate_until) or "-"))
+    end
+  end
+  return 0
+end
+
 function verb.run(values)
   local path, name = asking.wanted(values)
-  if not path and not name then
+  if values.clients then
+    return run_for_clients(values)
+  elseif not path and not name then
     return run_for_all(values)
   end
   local status, code = asking.ask(values, { op = "status" })

@@ -24,6 +24,7 @@ local verb = {
     { "count", "c", value = "COUNT", help = "end after so many", kind = "integer", min = 1 },
     { "events", help = "events, even where an object has that name" },
     { "json", help = "an object a line" },
+    table.unpack(asking.REMOTE),
   },
   arguments = { min = 1, max = 1, names = "PATTERN|OBJECT" },
 }
@@ -78,19 +79,22 @@ local function take(item, values)
 end
 
 function verb.run(values, arguments)
-  local client, problem, exit = asking.client(values)
+  local client, problem, exit = asking.client(values, true)
   if not client then
     term.say("%s", problem)
     return exit
   end
   local session = sessions.new(client)
   local request = { name = arguments[1], only = values.events and "events" or nil, form = { is_json = values.json } }
+  request.flush = client.path == "" and 1 or nil -- with --connect, no node knows this one yet
   local about, err = session:ask("watch", request)
   if not about then
     term.say("watch: %s", tostring(err))
+    session:close()
     return asking.EXIT[err.code] or 1
   end
   local function leave()
+    session:close()
     core.exit(0)
   end
   core.on_signal("SIGINT", leave)

@@ -13,6 +13,7 @@ local SOON = 30 * 24 * 3600
 local ALERTS_MAX = 50
 local ADVICE = { -- of alerts that are no error codes
   site_expiry = "Clients refuse an expired certificate. Find out why its renewal failed; the server takes new files within ten seconds.",
+  unserved = "The client tries all members that it knows. Start one, or correct its addresses, its keys or the name of its cluster.",
   near_quota = "At the quota, writes that grow the state are refused. Remove entries, start workers, or raise the quota: "
     .. "`holt member quota SIZE` (docs/run/full-state.md).",
   small_member = "This member may run out of memory. Give it more, or lower the quota (docs/run/full-state.md).",
@@ -22,7 +23,9 @@ local ADVICE = { -- of alerts that are no error codes
 }
 
 local function of_cluster(add, cluster)
-  if cluster.state ~= "member" then
+  if cluster.role == "client" and not cluster.via then
+    add("error", "unserved", "No member serves this client: %s", cluster.problem or "none has answered yet")
+  elseif cluster.role ~= "client" and cluster.state ~= "member" then
     add("error", "no_quorum", "This node is no working member (%s): %s", cluster.state, cluster.problem or "it has not joined yet")
   elseif not cluster.quorum then
     add("error", "no_quorum", "The cluster has no leader with a majority")
@@ -75,6 +78,8 @@ return function(node, status, seen)
   end
   if status.cluster then
     of_cluster(add, status.cluster)
+  end
+  if status.cluster and status.role ~= "client" then
     of_quota(add, status.cluster, has_risen("refused_writes", status.cluster.refused_writes))
   end
   if node.last_error and now < node.last_error.at + RECENT then
@@ -83,7 +88,7 @@ return function(node, status, seen)
   local dropped = 0
   for _, peer in ipairs(status.peers) do
     dropped = dropped + (peer.dropped or 0)
-    if not peer.up then
+    if not peer.up and status.role ~= "client" then
       add("warning", "unreachable", "No link with %s: %s", peer.name, peer.problem or "it is away")
     end
   end

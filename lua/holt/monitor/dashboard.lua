@@ -37,6 +37,13 @@ local function topology(status, graph)
     nodes[name] = nodes[name] or peer.up
     link(status.name, name, { up = peer.up, buffered = peer.buffered, dropped = peer.dropped })
   end
+  local via = status.role == "client" and status.cluster.via
+  for _, member in ipairs(via and status.members or {}) do -- a client knows them from its member
+    if member.name and member.name ~= via then
+      nodes[member.name] = member.linked
+      link(via, member.name, { up = member.linked })
+    end
+  end
   return nodes, links
 end
 
@@ -90,18 +97,22 @@ local function queues_of(status)
 end
 
 local function state(node, kept)
-  local status, graph = node:status(), inspect.graph(node)
+  local status, graph = node:status(), node.cluster_settings.is_client and {} or inspect.graph(node)
   status.peers = distinct_peers(status)
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)
   return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,
     memory = status.memory, cluster = status.cluster, members = status.members, nodes = nodes, links = links,
-    alerts = json.array(alerts(node, status, kept.seen)), queues = queues_of(status), journals = status.journals })
+    alerts = json.array(alerts(node, status, kept.seen)), queues = queues_of(status), journals = status.journals,
+    groups = status.groups })
 end
 
 --- Objects ------------------------------------------------------------------------------------------------------------
 
 local function objects(node, word)
+  if node.cluster_settings.is_client then
+    return { list = json.array(), count = 0 }
+  end
   local found, count = core.probe_objects(node, SEARCHED_MAX, true)
   local list = json.array()
   for i = 1, #found, 3 do
@@ -136,7 +147,9 @@ end
 local READABLE = { map = true, queue = true, record = true, counter = true }
 
 local function look(node, query)
-  if not READABLE[query.kind] then
+  if node.cluster_settings.is_client then
+    return { rows = json.array(), note = "A client holds no objects; the dashboard of a member shows them." }
+  elseif not READABLE[query.kind] then
     return { rows = json.array(), note = "The dashboard shows the contents of maps, queues, records and counters." }
   end
   local request = { name = query.name, is_local = true, timeout = 1, opened = {} }

@@ -25,7 +25,11 @@ local function unready(node)
     return problem
   end
   local cluster = node.cluster_settings.has_cluster and core.cluster_status(node)
-  if cluster then
+  if cluster and cluster.role == "client" then
+    return not cluster.via and "no member serves this client: " .. (cluster.problem or "none has answered yet")
+      or not cluster.quorum and "no leader with a majority is known"
+      or nil
+  elseif cluster then
     return cluster.state ~= "member" and (cluster.problem or "this node is no member yet")
       or not cluster.quorum and "no leader with a majority is known"
       or not core.cluster_has_state(node) and "this member is catching up"

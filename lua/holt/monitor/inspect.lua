@@ -127,11 +127,15 @@ function M.why(node, id, timeout)
   return { steps = ordered(steps), missing = missing }
 end
 
----The other nodes by name, each with the names of its neighbours. Of several boots of one name, the reachable one counts.
+---The other nodes by name, each with the names of its neighbours. Of several boots of one name, the reachable one counts. Clients are
+---not among them.
 ---@param node holt.Node
 ---@return table<string, { boot: integer, is_reachable: boolean, neighbours: table<string, true> }>
 function M.graph(node)
   local by_boot, by_name = core.probe_graph(node), {}
+  for _, client in ipairs(select(2, require("holt.node.status").peers_of(node))) do
+    by_boot[tonumber(client.boot or "0", 16)] = nil
+  end
   for boot, vertex in pairs(by_boot) do
     if vertex.name ~= node.name and (vertex.is_reachable or not by_name[vertex.name]) then
       vertex.boot, vertex.neighbours, by_name[vertex.name] = boot, {}, vertex

@@ -32,6 +32,7 @@ button { padding: 0; border: 0; background: none; color: var(--accent); font: in
   text-decoration: underline }
 #graph { display: block; width: 100%; max-height: 300px } #graph text { fill: var(--ink); font-size: 14px; text-anchor: middle }
 #graph line, #graph circle { stroke: currentColor; stroke-width: 2; fill: var(--card) } #graph .leader { fill: currentColor }
+#graph .clients { stroke-dasharray: 2 3 } #clients:not(:empty) { margin: -4px 0 12px }
 #graph .error { stroke-dasharray: 5 4 }
 .dim { color: var(--dim) } .good { color: var(--good) } .warning { color: var(--warning) } .error { color: var(--error) }
 .stale main { opacity: .45 }
@@ -56,14 +57,15 @@ local PAGE = [[
   <section id="of-journals" hidden><h2>Journals</h2><div><table id="journals"></table></div></section>
   <section><h2>Topology</h2><svg id="graph" viewBox="0 0 400 280" role="img" aria-label="Nodes and their links"></svg></section>
   <section>
-    <div class="of-cluster"><h2>Cluster</h2><table id="members"></table></div>
+    <div class="of-cluster"><h2>Cluster</h2><table id="members"></table><p id="clients" class="dim"></p></div>
     <h2>Links of this node</h2><table id="links"></table>
+    <div id="of-groups" hidden><h2>Groups of this node's handlers</h2><table id="groups"></table></div>
   </section>
-  <section class="of-cluster">
+  <section class="of-member">
     <h2>Objects</h2><input id="find-object" type="search" placeholder="Find by name" aria-label="Find by name">
     <table id="objects"></table><p id="objects-note" class="dim"></p>
   </section>
-  <section class="of-cluster">
+  <section class="of-member">
     <h2 id="object">Contents</h2><input id="find-row" type="search" placeholder="Find a key or item" aria-label="Find a key or item" hidden>
     <p id="rows-note" class="dim">Choose an object to look into it.</p><table id="rows"></table>
   </section>

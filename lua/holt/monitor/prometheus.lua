@@ -6,6 +6,7 @@ local core = require("holt.core")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local metric = require("holt.metric")
+local peers_of = require("holt.node.status").peers_of
 
 local OBJECTS_MAX = 10000 -- with a series each; holt_objects counts all
 
@@ -23,7 +24,7 @@ local STATS = {
   { "handler_errors_total", "errors", "Handlers and tasks that raised an error." },
   { "slow_handlers_total", "slow_handlers", "Runs of Lua that held the loop for longer than handler_warning." },
   { "tasks", "tasks", "Tasks that have not ended, handlers included." },
-  { "links", "links", "Links that are up." },
+  { "links", "links", "Links that are up, without those of clients." },
   { "lua_memory_bytes", "memory", "Memory of the Lua state." },
   { "resident_memory_bytes", "resident", "Resident memory of the process." },
 }
@@ -41,12 +42,16 @@ local LIMITS = {
 }
 local CLUSTER = {
   { "cluster_quorum", "quorum", "Whether a leader with a majority is known." },
-  { "cluster_leader", "is_leader", "Whether this member leads." },
   { "cluster_members", "count", "Members of the cluster." },
   { "cluster_term", "term", "The Raft term, which rises with each election." },
+  { "cluster_pending_operations", "pending", "Operations of this node without an answer." },
+}
+local OF_MEMBER = {
+  { "cluster_leader", "is_leader", "Whether this member leads." },
+  { "cluster_clients", "clients", "Clients that are linked to this member." },
+  { "cluster_client_sessions", "client_sessions", "Sessions of clients in the whole cluster." },
   { "cluster_commit_index", "commit", "The last committed entry of the log." },
   { "cluster_applied_index", "applied", "The last entry that is applied here." },
-  { "cluster_pending_operations", "pending", "Operations of this member without an answer." },
   { "cluster_log_bytes", "log_bytes", "Size of the log." },
   { "cluster_state_bytes", "state_bytes", "Memory of all shared objects." },
   { "cluster_max_state_bytes", "max_state_bytes", "The quota: writes that grow the state beyond it are refused." },
@@ -150,7 +155,7 @@ end
 ---@param node holt.Node
 ---@return string
 return function(node)
-  local out, stats, links = {}, assert(node:stats()), labelled("peer", core.node_peers(node))
+  local out, stats, links = {}, assert(node:stats()), labelled("peer", (peers_of(node)))
   stats.tasks, stats.memory, stats.resident, stats.links = core.task_count(), core.memory().bytes, resident_bytes(), 0
   stats.errors = node.error_count or 0
   for _, link in pairs(links) do
@@ -175,6 +180,13 @@ return function(node)
   if cluster then
     cluster.is_leader, cluster.count, cluster.is_full = cluster.role == "leader", #cluster.members, cluster.disk == "full"
     put(out, CLUSTER, { [""] = cluster })
+  end
+  if cluster and cluster.role == "client" then
+    put(out, { { "client_served", 1, "Whether a member serves this client." } }, { [""] = { cluster.via ~= nil } })
+    put(out, { { "client_member_info", 1, "The member that serves this client." } },
+      cluster.via and { [metric.label("member", cluster.via)] = { 1 } } or {})
+  elseif cluster then
+    put(out, OF_MEMBER, { [""] = cluster })
     put(out, MEMBERS, labelled("member", cluster.members))
     put_objects(out, node)
     put_queues(out, node)

@@ -6,6 +6,7 @@ const STATE_MS = 250, OBJECTS_MS = 1000, ANSWER_MS = 2000, POINTS = 60, DRAWN_MA
 const SVG = new Set(["svg", "polyline", "line", "circle", "text", "title"]);
 const $ = id => document.getElementById(id);
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 }).format;
+const counted = (count, word) => `${count} ${word}${count === 1 ? "" : "s"}`;
 const by = field => (a, b) => String(a[field]).localeCompare(b[field], "en", { numeric: true });
 
 function make(tag, attributes, ...children) {
@@ -67,26 +68,29 @@ function showCharts(state) {
 
 function showGraph(state, leader) {
   const others = Object.keys(state.nodes).filter(name => name !== state.name).map(name => ({ name })).sort(by("name"));
-  const names = [state.name, ...others.map(other => other.name)].slice(0, DRAWN_MAX), isCrowded = names.length > 12;
+  const crowd = state.cluster?.clients ? [counted(state.cluster.clients, "client")] : []; // no node has a space in its name
+  const names = [state.name, ...crowd, ...others.map(other => other.name)].slice(0, DRAWN_MAX), isCrowded = names.length > 12;
   const places = new Map(names.map((name, i) => {
     const angle = 2 * Math.PI * i / names.length, reach = names.length > 1 ? 1 : 0;
     return [name, { x: 200 + reach * 140 * Math.sin(angle), y: 140 - reach * 98 * Math.cos(angle) }];
   }));
-  const lines = state.links.filter(link => places.has(link.from) && places.has(link.to)).map(link => {
+  const links = [...state.links, ...crowd.map(to => ({ from: state.name, to, up: true }))];
+  const lines = links.filter(link => places.has(link.from) && places.has(link.to)).map(link => {
     const a = places.get(link.from), b = places.get(link.to);
     return make("line", { x1: a.x, y1: a.y, x2: b.x, y2: b.y, class: link.up ? "good" : "error" });
   });
   const nodes = [...places].flatMap(([name, { x, y }]) => {
-    const isUp = state.nodes[name], label = (name.length > 16 ? name.slice(0, 15) + "…" : name);
+    const isCrowd = name === crowd[0], isUp = isCrowd || state.nodes[name];
+    const label = (name.length > 16 ? name.slice(0, 15) + "…" : name);
     const note = !isUp ? " (down)" : name === leader ? " (leader)" : "";
     return [
-      make("circle", { cx: x, cy: y, r: isCrowded ? 5 : 13, class: !isUp ? "error" : name === leader ? "good leader" : "good" },
-        make("title", {}, name)),
+      make("circle", { cx: x, cy: y, r: isCrowded ? 5 : 13,
+        class: !isUp ? "error" : name === leader ? "good leader" : isCrowd ? "good clients" : "good" }, make("title", {}, name)),
       make("text", { x: Math.min(320, Math.max(80, x)), y: y < 140 ? y - 21 : y + 31 },
-        isCrowded && !note && name !== state.name ? "" : label + note),
+        isCrowded && !note && !isCrowd && name !== state.name ? "" : label + note),
     ];
   });
-  const more = others.length + 1 - names.length;
+  const more = others.length + crowd.length + 1 - names.length;
   show("graph", ...lines, ...nodes, make("text", { x: 60, y: 275 }, more ? `and ${more} more` : ""));
 }
 
@@ -119,20 +123,30 @@ function sizeText(bytes) {
 
 function showState(state) {
   const members = (state.members ?? []).sort(by("name")), cluster = state.cluster;
+  const isClient = cluster?.role === "client", isMember = cluster && !isClient;
   const leader = cluster?.quorum ? members.find(member => member.leader && member.linked)?.name : undefined;
   const level = state.alerts.some(alert => alert.level === "error") ? "error" : state.alerts.length ? "warning" : "good";
   document.title = `${state.name} · holt`;
   show("name", state.name);
-  show("verdict", marked(level, level === "good" ? "All is well" : `${state.alerts.length} alert${state.alerts.length > 1 ? "s" : ""}`));
-  show("summary", (cluster ? `cluster ${cluster.name} · ${leader ? "leader " + leader : "no leader"} · term ${cluster.term} · ` : "")
-    + (cluster ? `state ${sizeText(cluster.state_bytes)} of ${sizeText(cluster.max_state_bytes)} · ` : "")
+  show("verdict", marked(level, level === "good" ? "All is well" : counted(state.alerts.length, "alert")));
+  show("summary", (isClient ? (cluster.via ? `client of ${cluster.via} · ` : "client, not served · ") : "")
+    + (cluster?.name ? `cluster ${cluster.name} · ` : "")
+    + (cluster ? `${leader ? "leader " + leader : "no leader"} · term ${cluster.term} · ` : "")
+    + (isMember ? `state ${sizeText(cluster.state_bytes)} of ${sizeText(cluster.max_state_bytes)} · ` : "")
     + `holt ${state.version}`);
   show("alerts", ...state.alerts.map(alert => make("section", { class: alert.level }, make("p", {}, make("b", {}, alert.message)),
     make("p", { class: "dim" }, `${alert.code}: ${alert.explain ?? "an error of the script"}`))));
   for (const part of document.querySelectorAll(".of-cluster")) part.hidden = !cluster;
+  for (const part of document.querySelectorAll(".of-member")) part.hidden = !isMember;
   table("members", ["member", "role", "link", "lag"], members.map(member => [
     member.name ?? member.id, leader && member.name === leader ? "leader" : member.role,
-    member.self ? "this node" : member.linked ? marked("good", "up") : marked("error", "down"), member.lag]));
+    member.self ? "this node" : isClient && !cluster.via ? null
+      : isClient && member.name === cluster.via ? marked("good", "serves this client")
+      : member.linked ? marked("good", "up") : marked("error", "down"), member.lag]));
+  show("clients", ...isMember && cluster.clients + cluster.client_sessions > 0
+    ? [`${counted(cluster.clients, "client")} at this member, ${counted(cluster.client_sessions, "session")} in the cluster.`] : []);
+  $("of-groups").hidden = state.groups.length === 0;
+  table("groups", ["group", "patterns"], state.groups.map(group => [group.name, group.patterns.join(", ")]));
   table("links", ["peer", "state", "buffered", "dropped"], state.links.filter(link => link.from === state.name).sort(by("to")).map(link => [
     link.to, link.up ? marked("good", "up") : marked("error", "down"), link.buffered, link.dropped]));
   showQueues(state.queues);

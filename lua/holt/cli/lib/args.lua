@@ -13,6 +13,7 @@ local M = {}
 ---@field values? string[] The only values it may have.
 ---@field is_repeatable? boolean Gathered in a list.
 ---@field is_single? boolean A second one is refused; without this, the last one counts.
+---@field default? any Its value where it is not given.
 ---@field min? number Least value.
 ---@field is_hidden? boolean Not for people: left out of the help and of suggestions.
 
@@ -154,6 +155,10 @@ function M.parse(verb, argv)
       end
     end
     return nil, ("'%s' is one argument too many; usage: %s"):format(arguments[wanted.max + 1], verb.usage)
+  end
+  for _, flag in ipairs(verb.flags) do
+    local key = flag[1]:gsub("-", "_")
+    values[key] = values[key] or flag.default
   end
   return values, arguments, rest
 end

@@ -1,4 +1,4 @@
---- Running nodes from the shell: find them, choose the one that the flags name, and ask it over its control socket.
+--- Running nodes from the shell: find them, choose the one that the flags name, and ask it over its control socket or with --connect.
 -- @module holt.cli.lib.ask
 local control = require("holt.control")
 local core = require("holt.core")
@@ -21,6 +21,25 @@ function M.flags(...)
     { "timeout", value = "SECONDS", help = "how long it may take (5)", kind = "seconds" },
   }
   return table.move({ ... }, 1, select("#", ...), #list + 1, list)
+end
+
+---The flags with which a verb works from another machine.
+M.REMOTE = {
+  { "connect", value = "ADDRESS", help = "or dial host:port of a member, from any machine; may be repeated (HOLT_CONNECT)",
+    is_repeatable = true, default = {} },
+  { "keys", value = "FILE", help = "with --connect: use TLS, with the keys in this PEM file (HOLT_KEYS)" },
+  { "secret-file", value = "FILE", help = "with --connect: the secret that the nodes share (HOLT_SECRET)" },
+  { "channel", value = "NAME", help = "with --connect: the channel of the nodes (HOLT_CHANNEL)" },
+  { "cluster-name", value = "NAME", help = "with --connect: refuse any other cluster (HOLT_CLUSTER_NAME)" },
+  { "transport", value = "NAME", help = "with --connect: tcp, tls or unix (HOLT_TRANSPORT)", values = { "tcp", "tls", "unix" } },
+}
+
+---As `flags`, for a verb that takes --connect too.
+---@param ... holt.Flag
+---@return holt.Flag[]
+function M.remote_flags(...)
+  local list = M.flags(...)
+  return table.move(M.REMOTE, 1, #M.REMOTE, #list + 1, list)
 end
 
 ---The flags that limit a verb to some of the nodes that run here. Their variables limit every verb that looks for nodes.
@@ -184,19 +203,50 @@ local function client_by_name(name, values)
   return choose(list)
 end
 
--- A connection to the chosen node; or nil, the message, and the exit code.
-local function client_of(values)
+---@param values table
+---@param given string The addresses, with commas or spaces between them.
+---@param is_for_subjects? boolean
+---@return holt.ControlClient|nil
+---@return string? problem
+---@return integer? exit
+local function client_by_address(values, given, is_for_subjects)
+  local addresses = {}
+  for address in given:gmatch("[^,%s]+") do
+    addresses[#addresses + 1] = address
+  end
+  if values.node or values.control or not addresses[1] then
+    return nil, addresses[1] and "give only one of --connect, --node and --control" or "--connect needs an address, such as host:7001", 2
+  end
+  local client, err = require("holt.cli.lib.remote").client(values, addresses, is_for_subjects)
+  if not client then
+    return nil, tostring(err), err.code == "invalid" and 2 or EXIT[err.code] or 1
+  end
+  return client
+end
+
+-- A connection to the chosen node; or nil, the message, and the exit code. HOLT_CONNECT may be meant for a node that runs here, so it
+-- counts only where none does.
+local function client_of(values, is_for_subjects)
   local path, name = M.wanted(values)
-  if path then
+  local addresses = values.connect and from_environment("HOLT_CONNECT")
+  if values.connect and values.connect[1] then
+    return client_by_address(values, table.concat(values.connect, ","), is_for_subjects)
+  elseif path then
     return client_by_path(path)
   elseif name then
     return client_by_name(name, values)
   end
   local list = M.running(nil, values)
   if #list == 1 then
+    if addresses then
+      term.say("warning: %s runs here and is asked, although HOLT_CONNECT is set; give --node or --connect", list[1].name)
+    end
     return choose(list)
+  elseif #list == 0 and addresses then
+    return client_by_address(values, addresses, is_for_subjects)
   elseif #list == 0 then
-    return nil, ("which node? none of yours was found running %s; give --node NAME, or --control PATH"):format(M.where(values)), 2
+    return nil, ("which node? none of yours was found running %s; give --node NAME, or --control PATH%s"):format(M.where(values),
+      values.connect and ", or --connect HOST:PORT" or ""), 2
   end
   choose(list):close()
   return nil, ("which node? %s run here; give --node NAME, or --control PATH"):format(names_of(list)), 2
@@ -204,6 +254,7 @@ end
 
 ---For a verb that asks several questions.
 ---@param values table
+---@param is_for_subjects? boolean With --connect, the verb can do without shared objects.
 ---@return holt.ControlClient|nil
 ---@return string? problem
 ---@return integer? exit

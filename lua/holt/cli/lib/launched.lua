@@ -8,7 +8,9 @@ local M = {}
 -- Every release answers this question. What `holt up` tells its nodes stands in their environment.
 local QUESTION = [[(function()
   local node = node
-  return { name = node and node.name, pid = require("holt.core").pid(), up = os.getenv("HOLT_UP"),
+  local cluster = node and node.cluster_settings or {}
+  return { kind = cluster.is_client and "client" or cluster.has_cluster and "member" or nil, name = node and node.name,
+    pid = require("holt.core").pid(), up = os.getenv("HOLT_UP"),
     topology = os.getenv("HOLT_UP_FILE"), restarts = os.getenv("HOLT_UP_RESTARTS"),
     drain_timeout = node and (node:settings().drain_timeout or {}).value }
 end)()]]
@@ -48,6 +50,7 @@ end
 ---@class holt.Launched
 ---@field name string
 ---@field pid integer
+---@field kind? "member"|"client" In its cluster.
 ---@field since? integer Seconds since 1970.
 ---@field memory? integer Bytes of the process in memory.
 ---@field topology? string The file from which `holt up` started it.
@@ -68,6 +71,7 @@ function M.list(values)
     list[#list + 1] = {
       name = found.name or "?",
       pid = found.pid,
+      kind = found.kind,
       since = since(found.pid),
       memory = kilobytes and math.tointeger(tonumber(kilobytes)) * 1024,
       topology = is_child and found.topology or nil,

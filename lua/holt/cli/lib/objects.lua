@@ -11,7 +11,7 @@ local wide = require("holt.util.wide")
 
 local M = {}
 
-local flags, ask = asking.flags, asking.ask
+local flags, ask = asking.remote_flags, asking.ask
 local QUOTAS = settings.RULES.max_state_bytes
 local LOCAL = { "local", help = "read what this node has applied, without asking the others" }
 local KEY_JSON = { "json-key", help = "the key is JSON, not a text: 7 is a number" }
@@ -73,6 +73,7 @@ M.get = {
   summary = "Print a value of a map, a field of a record, or the first item of a queue.",
   examples = {
     { "holt get stock apple --node n1", "the value under a key" },
+    { "holt get stock apple --connect 192.0.2.1:7001 --keys cron.keys", "the same from another machine" },
     { "holt get conf --node n1", "all fields of a record" },
     { "holt get jobs --node n1 --local", "the first item of a queue, as far as this node knows" },
   },
@@ -292,7 +293,7 @@ M.member = {
     { "holt member transfer n2 --node n1", "n2 leads from now on" },
     { "holt member quota 2GiB --node n1", "the shared objects may take so much memory; auto returns to what the voters allow" },
   },
-  flags = flags(JSON),
+  flags = asking.flags(JSON),
   arguments = { min = 0, max = 2, names = "[remove NAME | transfer [NAME] | quota [SIZE]]" },
   run = function(values, arguments)
     local action = arguments[1]

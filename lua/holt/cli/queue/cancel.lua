@@ -11,7 +11,7 @@ local verb = {
   examples = {
     { "holt queue cancel mail m-17 --node n1", "it does not run; the next job of its key may" },
   },
-  flags = asking.flags({ "json", help = "print the job as it was before" }),
+  flags = asking.remote_flags({ "json", help = "print the job as it was before" }),
   arguments = { min = 2, max = 2, names = "QUEUE ID" },
 }
 

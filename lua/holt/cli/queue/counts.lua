@@ -12,7 +12,7 @@ local verb = {
     { "holt queue counts mail --node n1", "one figure a line" },
     { "holt queue counts mail --json --node n1 | jq .oldest", "for programs; the age is in seconds" },
   },
-  flags = asking.flags({ "json", help = "print them as a JSON object" }, { "local", help = "as far as this node knows" }),
+  flags = asking.remote_flags({ "json", help = "print them as a JSON object" }, { "local", help = "as far as this node knows" }),
   arguments = { min = 1, max = 1, names = "QUEUE" },
 }
 

@@ -13,7 +13,7 @@ local verb = {
     { "holt queue get mail m-17 --node n1", "its state, body, attempts and last error" },
     { "holt queue get mail m-17 --json --node n1 | jq -r .state", "for programs" },
   },
-  flags = asking.flags({ "json", help = "print it as a JSON object" }, { "local", help = "as far as this node knows" }),
+  flags = asking.remote_flags({ "json", help = "print it as a JSON object" }, { "local", help = "as far as this node knows" }),
   arguments = { min = 2, max = 2, names = "QUEUE ID" },
 }
 

@@ -14,7 +14,7 @@ local verb = {
     { "holt queue jobs mail --state failing --node n1", "jobs whose last attempt failed, and that get another one" },
     { "holt queue jobs mail --state dead --json --node n1 | jq -r .error", "for programs: one object a job" },
   },
-  flags = asking.flags(
+  flags = asking.remote_flags(
     { "state", value = "STATE", values = require("holt.collections.backlog").FILTERS, help = "only jobs in this state" },
     { "count", value = "N", help = "at most so many (100)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a job" },

@@ -13,7 +13,7 @@ local verb = {
     { "holt queue list --node n1", "one line a queue" },
     { "holt queue list mail --json --node n1 | jq .dead", "for programs: one object a queue" },
   },
-  flags = asking.flags({ "json", help = "one JSON object a queue" }, { "local", help = "as far as this node knows" }),
+  flags = asking.remote_flags({ "json", help = "one JSON object a queue" }, { "local", help = "as far as this node knows" }),
   arguments = { min = 0, max = 1, names = "[QUEUE]" },
 }
 

@@ -6,7 +6,7 @@ local verb = {
   usage = "holt queue pause QUEUE [options]",
   summary = "Let no worker of any node take a job of the queue. Jobs at work go on, new ones are accepted, `pop` still takes.",
   examples = { { "holt queue pause mail --node n1", "until holt queue resume mail" } },
-  flags = asking.flags(),
+  flags = asking.remote_flags(),
   arguments = { min = 1, max = 1, names = "QUEUE" },
 }
 

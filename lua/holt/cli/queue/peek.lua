@@ -13,7 +13,7 @@ local verb = {
     { "holt queue peek mail.dead --count 100 --node n1", "dead letters, each with where it came from and its last error" },
     { "holt queue peek mail.dead --json --node n1 | jq -r .traceback", "for programs: one object a job" },
   },
-  flags = asking.flags(
+  flags = asking.remote_flags(
     { "count", value = "N", help = "at most so many (10)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a job, with the traceback of its last error" }
   ),

@@ -11,7 +11,7 @@ local verb = {
   examples = {
     { "holt queue promote mail m-17 --node n1", "try it again now, without the rest of its back-off" },
   },
-  flags = asking.flags({ "json", help = "print the job as it was before" }),
+  flags = asking.remote_flags({ "json", help = "print the job as it was before" }),
   arguments = { min = 2, max = 2, names = "QUEUE ID" },
 }
 

@@ -8,7 +8,7 @@ local verb = {
   summary = "Throw away all jobs of a queue, also those that are leased, delayed or waiting. Prints how many there were. A worker that "
     .. "has one is told when it is done that its lease is over.",
   examples = { { "holt queue purge mail.dead --node n1", "the dead letters of 'mail'" } },
-  flags = asking.flags(),
+  flags = asking.remote_flags(),
   arguments = { min = 1, max = 1, names = "QUEUE" },
 }
 

@@ -6,7 +6,7 @@ local verb = {
   usage = "holt queue resume QUEUE [options]",
   summary = "Let workers take jobs of a paused queue again.",
   examples = { { "holt queue resume mail --node n1", "after holt queue pause mail" } },
-  flags = asking.flags(),
+  flags = asking.remote_flags(),
   arguments = { min = 1, max = 1, names = "QUEUE" },
 }
 

@@ -14,7 +14,7 @@ local verb = {
     { "holt queue retry mail m-17 --node n1", "one of them" },
     { "holt queue retry failed --node n1", "all that lie in 'failed', each to where it came from" },
   },
-  flags = asking.flags(),
+  flags = asking.remote_flags(),
   arguments = { min = 1, max = 2, names = "QUEUE [ID]" },
 }
 

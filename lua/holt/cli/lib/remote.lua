@@ -1,0 +1,302 @@
+--- Verbs with --connect: the verb makes a node of its own for as long as it runs, and asks that as it would ask a control socket.
+--
+-- - The node is a client, so its writes count once, and it moves on when its member dies.
+-- - No member serves it: for events and requests it links to one of the addresses as a plain node.
+-- - Its name is drawn, also under a certificate, so that verbs with the same keys can overlap.
+-- @module holt.cli.lib.remote
+local config = require("holt.node.config")
+local control = require("holt.control")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local nodes = require("holt.node")
+local secret = require("holt.util.secret")
+local term = require("holt.cli.lib.term")
+
+local M = {}
+
+local KEYS = require("holt.node.fields").KEYS
+local TIMEOUT = 5 -- seconds, where the user gave none
+local GOODBYE = 1 -- seconds that a verb which is done waits for its member
+local LOOK = 0.001
+local PASSING = { timeout = true, limit = true, max_peers = true, connection_reset = true, closed = true, busy = true } -- tried again
+local HINTS = {
+  connection_refused = "start that node, or correct the address",
+  needs_tls = "give --keys FILE",
+  no_certificate = "give --keys FILE",
+  no_tls = "or leave out --keys",
+  wrong_channel = "give --channel NAME",
+}
+local SIGNALS = { SIGINT = 130, SIGTERM = 143 }
+
+--- Linking ---------------------------------------------------------------------------------------------------------------
+
+-- The options of the node, from flags and their variables. The other variables are meant for `holt run`.
+---@param values table
+---@param addresses string[]
+---@return table|nil settings
+---@return string? problem
+local function settings_of(values, addresses)
+  local settings = { connect = addresses, handler_warning = 0, request_timeout = values.timeout }
+  for _, name in ipairs({ "keys", "channel", "transport", "cluster_name" }) do
+    local variable = "HOLT_" .. name:upper()
+    local text = values[name] or os.getenv(variable)
+    settings[name] = text ~= "" and text or nil
+  end
+  local text, problem = secret.read("secret", { file = values.secret_file, env = not values.secret_file and "HOLT_SECRET" or nil })
+  if not text and values.secret_file then
+    return nil, problem
+  end
+  settings.secret, settings.name = text ~= "" and text or nil, settings.keys and "#" or nil
+  return settings
+end
+
+---@param node holt.Node
+---@return boolean
+local function is_linked(node)
+  local peer = core.node_peers(node)[1]
+  return peer ~= nil and peer.up
+end
+
+---Make a node, and wait until it is served or linked. It gives up before the deadline once each address has refused it.
+---@param settings table
+---@param deadline number
+---@return holt.Node|nil
+---@return holt.Error[]? failures The latest of each kind, if there is no node.
+local function link(settings, deadline)
+  local is_made, node = pcall(nodes.new, settings)
+  if not is_made then
+    return nil, { errors.new("invalid", errors.is(node) and node.message or (tostring(node):gsub("^.-holt%.node: ", ""))) }
+  end
+  local failures, seen, refusals = {}, {}, 0
+  local function note(err)
+    seen[err.message] = seen[err.message] or #failures + 1
+    failures[seen[err.message]] = err
+  end
+  node:peers()[1]:on("backoff", function(_, _, err)
+    if err and err.code ~= "closed" then
+      note(err)
+      refusals = refusals + (PASSING[err.code] and 0 or 1)
+    end
+  end)
+  node.events:on("error", function(err)
+    if err.code == "foreign" or err.code == "denied" then
+      note(err)
+      refusals = math.maxinteger // 2
+    end
+  end)
+  while refusals < #settings.connect do
+    local cluster = settings.client and core.cluster_status(node)
+    if cluster and cluster.via or not cluster and is_linked(node) then
+      return node
+    elseif core.now() >= deadline then
+      if cluster and is_linked(node) then
+        failures = { errors.new("no_quorum", cluster.problem) }
+      elseif not failures[1] then
+        note(errors.new("timeout", ("no answer from %s; check the address and the network"):format(table.concat(settings.connect, ", "))))
+      end
+      break
+    end
+    core.sleep(LOOK)
+  end
+  core.node_close(node, true, 0)
+  return nil, failures
+end
+
+---@param failures holt.Error[]
+---@param ... string
+---@return boolean
+local function has_code(failures, ...)
+  for _, err in ipairs(failures) do
+    for _, code in ipairs({ ... }) do
+      if err.code == code then
+        return true
+      end
+    end
+  end
+  return false
+end
+
+---A plain node takes one address, or it would pass events on between them.
+---@param settings table
+---@param deadline number
+---@return holt.Node|nil
+---@return holt.Error[]? failures
+local function link_plainly(settings, deadline)
+  local all, addresses, name = {}, settings.connect, settings.name
+  settings.client = nil
+  for i, address in ipairs(addresses) do
+    local share = core.now() + (deadline - core.now()) / (#addresses - i + 1)
+    settings.connect, settings.name = { address }, name
+    local node, failures = link(settings, share)
+    if failures and has_code(failures, "wrong_name") then -- a node of release 0.1 takes only the certificate's own name
+      settings.name = nil
+      node, failures = link(settings, share)
+    end
+    if not failures then
+      return node
+    end
+    table.move(failures, 1, #failures, #all + 1, all)
+  end
+  return nil, all
+end
+
+---@param failures holt.Error[]
+---@return holt.Error
+local function summary(failures)
+  local lines = {}
+  for i, err in ipairs(failures) do
+    lines[i] = err.message .. (HINTS[err.code] and "; " .. HINTS[err.code] or "")
+  end
+  return errors.new(failures[#failures].code, table.concat(lines, "\n      "))
+end
+
+--- Asking ----------------------------------------------------------------------------------------------------------------
+
+---What a connection to a control socket is to `holt.ControlClient`, for the verb's own node.
+---@class holt.Loopback
+---@field node holt.Node
+---@field private lines string[]
+---@field private gate table
+---@field private is_closed? boolean
+local Loopback = {}
+Loopback.__index = Loopback
+
+---@param line string
+---@return true
+function Loopback:write(line)
+  core.go_quiet(function()
+    local answer = control.answer({ nodes = { self.node } }, line, { control = self, client = 1, node = self.node })
+    self.lines[#self.lines + 1] = answer
+    self.gate:open()
+  end)
+  return true
+end
+
+---@param timeout? number
+---@return string|nil
+---@return holt.Error? err
+function Loopback:read_line(timeout)
+  if not self.lines[1] then
+    self.gate:shut()
+    self.gate:wait(timeout)
+  end
+  if not self.lines[1] then
+    return errors.fail("timeout", "no answer")
+  end
+  return table.remove(self.lines, 1)
+end
+
+---@return boolean
+function Loopback:is_there()
+  return not self.is_closed
+end
+
+---Say goodbye, which ends the session. It fails if an event is not acknowledged in time.
+---@param seconds? number
+---@return true|nil ok
+---@return holt.Error? err
+function Loopback:close(seconds)
+  if self.is_closed then
+    return true
+  end
+  self.is_closed = true
+  return core.node_close(self.node, true, seconds or is_linked(self.node) and GOODBYE or 0)
+end
+
+---The other end acknowledges an event that it drops for the rules, so the verb checks them itself.
+---@param keys { certificates: table[] }
+---@param name string Of the node.
+---@param subject string
+---@return boolean
+local function may_emit(keys, name, subject)
+  for _, certificate in ipairs(keys.certificates) do
+    if certificate.rules and (certificate.name == name or certificate.name == name:match("^(.*)#")) then
+      local token = { name = name, rules = {}, has_allow = false }
+      for word, right, pattern in certificate.rules:gmatch("(%l+)%s+(%l+)%s+([^%s;]+)") do
+        table.insert(token.rules, { is_allowed = word == "allow", right = right, pattern = pattern })
+        token.has_allow = token.has_allow or word == "allow"
+      end
+      return require("holt.api.tokens").allows(token, "emit", subject)
+    end
+  end
+  return true
+end
+
+---Emit, and wait for the acknowledgement. The node is closed afterwards.
+---@param client holt.ControlClient
+---@param stream holt.Loopback
+---@param request table
+---@param timeout? number
+---@return any answer
+---@return holt.Error? err
+---@return boolean? has_answered
+local function emit(client, stream, request, timeout)
+  local node, seconds = stream.node, request.timeout or TIMEOUT
+  local deadline, keys = core.now() + seconds, node[KEYS] and core.keys_read(node[KEYS])
+  if keys and not may_emit(keys, node.name, request.subject) then
+    local text = "the rules of this certificate do not allow 'emit %s'; holt keys renew gives it other rules"
+    return nil, errors.new("denied", text:format(request.subject)), true
+  end
+  node:flush(math.min(GOODBYE, seconds / 4)) -- so that it knows all who listen; a silent node far away does not stop it
+  local answer, err, has_answered = getmetatable(client).request(client, request, timeout)
+  if not answer then
+    return nil, err, has_answered
+  end
+  if not stream:close(math.max(0, deadline - core.now())) then
+    return nil, errors.new("unknown", "the event was sent and not acknowledged in time; whether it arrived is unknown"), true
+  end
+  return answer
+end
+
+---@param node holt.Node
+---@return holt.ControlClient
+local function client_of(node)
+  local stream = setmetatable({ node = node, lines = {}, gate = core.gate() }, Loopback)
+  local client = control.over(stream)
+  function client.request(_, request, timeout)
+    if request.op == "emit" then
+      return emit(client, stream, request, timeout)
+    end
+    return getmetatable(client).request(client, request, timeout)
+  end
+  node.events:on("gap", function(origin, count)
+    term.say("%d events of %s were missed", count, origin)
+  end)
+  for name, exit in pairs(SIGNALS) do
+    core.on_signal(name, function()
+      stream:close()
+      core.exit(exit)
+    end)
+  end
+  return client
+end
+
+---Link to one of the addresses. What that takes goes off the verb's `--timeout`.
+---@param values table Flags.
+---@param addresses string[]
+---@param is_for_subjects? boolean The verb can do without shared objects.
+---@return holt.ControlClient|nil
+---@return holt.Error? err With the code `invalid` for wrong flags.
+function M.client(values, addresses, is_for_subjects)
+  local level = os.getenv("HOLT_LOG_LEVEL")
+  local settings, problem = settings_of(values, addresses)
+  if not settings then
+    return errors.fail("invalid", problem)
+  end
+  core.log_level(level ~= "" and level or "error")
+  config.take()
+  local seconds = values.timeout or TIMEOUT
+  local deadline = core.now() + seconds
+  settings.client, settings.drain_timeout = true, math.max(seconds, GOODBYE)
+  local node, failures = link(settings, is_for_subjects and deadline - seconds / 2 or deadline)
+  if failures and is_for_subjects and has_code(failures, "unsupported", "wrong_name", "denied", "no_quorum", "timeout") then
+    node, failures = link_plainly(settings, deadline)
+  end
+  if not node then
+    return nil, summary(failures or {})
+  end
+  values.timeout = values.timeout and math.max(LOOK, deadline - core.now())
+  return client_of(node)
+end
+
+return M
