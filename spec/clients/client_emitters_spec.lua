@@ -1,0 +1,90 @@
+-- Emitters and remote maps at clients.
+local cluster = require("spec.helper.cluster")
+local core = require("holt.core")
+local eventually = require("spec.helper.eventually")
+
+describe("an emitter at a client", function()
+  cluster.guard(before_each, after_each)
+
+  it("publishes to members and clients, and knows their names and metadata", function()
+    local members, heard = cluster.start(3), {}
+    local sender = cluster.client("sender", 1):emitter("news")
+    assert.is_false(sender:notify("sport", 0))
+    for _, node in ipairs({ cluster.client("a", 1), cluster.client("b", 2), members[3] }) do
+      assert(node:emitter("news"):subscribe("sport", function(goals)
+        heard[node.name] = (heard[node.name] or 0) + goals
+      end, { meta = { at = node.name } }))
+    end
+    assert.is_true(sender:has_subscribers("sport", { linearizable = true }))
+    assert.is_false(sender:has_subscribers("sport", { own = true }))
+    assert.same({ { "a", "b", "n3" }, {} }, { sender:publish("sport", 1) })
+    assert.same({ { "a", "b", "n3" }, {} }, { members[3]:emitter("news"):publish("sport", 2) })
+    assert.is_true(sender:notify("sport", 4))
+    eventually("the notice", function() return heard.a + heard.b + heard.n3 == 21 end)
+    assert.same({ a = { at = "a" }, b = { at = "b" }, n3 = { at = "n3" } }, sender.subscriptions:get("sport"))
+  end)
+
+  it("names clients that come and go, at members and at clients, and keeps none of their names", function()
+    local members, early = cluster.start(3), cluster.client("early")
+    assert(early:emitter("news"):subscribe("sport", print, { meta = 0 }))
+    local told, watchers = {}, { members[1], cluster.client("watcher") }
+    for i, node in ipairs(watchers) do
+      told[i] = cluster.record(node:emitter("news").subscriptions, { "added", "updated", "removed" })
+      assert(node:barrier())
+    end
+    local late = cluster.client("late", 2)
+    assert(late:emitter("news"):subscribe("sport", print, { meta = 1 }))
+    assert(late:emitter("news"):update_meta("sport", 2))
+    eventually("the update", function() return #told[1] + #told[2] == 4 end)
+    late:emitter("news"):close()
+    eventually("the removal", function() return #told[1] == 3 end)
+    early:close()
+    for i, node in ipairs(watchers) do
+      cluster.expect({ "added sport late 1", "updated sport late 2 1", "removed sport late 2", "removed sport early 0" }, told[i])
+      assert.same({}, node:emitter("news").subscriptions.names)
+      for _, name in pairs(node.member_names) do
+        assert.matches("^n%d$", name)
+      end
+    end
+  end)
+
+  it("keeps its subscription across a move, and drops its listeners with the emitter", function()
+    local members, client, heard = cluster.start(3), cluster.client("c"), 0
+    local news = client:emitter("news")
+    assert(news:subscribe("sport", function() heard = heard + 1 end))
+    members[1]:close()
+    eventually("a move", function()
+      local via = core.cluster_status(client).via
+      return via and via ~= "n1" and members[2]:barrier()
+    end)
+    assert.same({ { "c" }, {} }, { members[2]:emitter("news"):publish("sport") })
+    assert.equal(1, heard)
+    assert(members[2]:emitter("news"):destroy())
+    eventually("the end of its listeners", function() return news:stats().subscriptions == 0 end)
+  end)
+end)
+
+describe("a remote map at a client", function()
+  cluster.guard(before_each, after_each)
+
+  it("needs no store of its own", function()
+    local entries = {}
+    local store = {
+      get = function(key) return entries[key] end,
+      set = function(key, value) entries[key] = value end,
+      remove = function(key) entries[key] = nil end,
+      clear = function() entries = {} end,
+      size = function() return 0 end,
+      keys = function() return {} end,
+    }
+    for _, member in ipairs(cluster.start(3)) do
+      member:remote_map("users", { store = store, codec = "raw", key_codec = "raw" })
+    end
+    local users = cluster.client("c"):remote_map("users", { codec = "raw", key_codec = "raw" })
+    local told = cluster.record(users, { "insert" })
+    assert(users:set("ada", "1815"))
+    assert.same({ ada = "1815" }, entries)
+    assert.equal("1815", users:get("ada"))
+    cluster.expect({ "insert ada 1815" }, told)
+  end)
+end)

@@ -1,0 +1,272 @@
+-- Clients wait for jobs and locks at their member. Costs are counted in entries of the log and in questions.
+local cluster = require("spec.helper.cluster")
+local core = require("holt.core")
+local eventually = require("spec.helper.eventually")
+local holt = require("holt")
+local serving = require("holt.collections.serving")
+
+local function entries(members)
+  return core.cluster_status(cluster.leader(members)).last
+end
+
+local function member_of(members, client)
+  local name = eventually("a member", function()
+    return core.cluster_status(client).via
+  end)
+  return members[tonumber(name:sub(2))]
+end
+
+local function crowd(count)
+  local clients = {}
+  for i = 1, count do
+    clients[i] = cluster.client("c" .. i, i % 3 + 1, { request_timeout = 20 })
+  end
+  return clients
+end
+
+describe("clients that wait", function()
+  cluster.guard(before_each, after_each)
+
+  local question, asked, is_deaf = serving.question, {}, nil
+  before_each(function()
+    asked, is_deaf = setmetatable({ all = 0 }, { __index = function() return 0 end }), nil
+    function serving.question(node, connection, tag, bytes)
+      local name = select(2, core.msgpack_decode(bytes))
+      asked[name], asked.all = asked[name] + 1, asked.all + 1
+      question(node, connection, is_deaf and is_deaf(name) and tag + (1 << 40) or tag, bytes) -- a reply under this tag is dropped
+    end
+  end)
+  after_each(function()
+    serving.question = question
+  end)
+
+  local function await_questions(name, count)
+    eventually(name, function()
+      return asked[name] >= count
+    end, 20)
+  end
+
+  describe("for jobs", function()
+    it("add nothing to the log, and a job costs the same among 10 and 100 of them", function()
+      local members, done, gate = cluster.start(3, { election_timeout = 1 }), 0, core.gate()
+      local queue, hired = members[1]:queue("mail"), 0
+      local function cost(count)
+        for i = hired + 1, count do
+          cluster.client("c" .. i, i % 3 + 1):queue("mail"):work(function()
+            done = done + 1
+            gate:open()
+          end)
+        end
+        hired = count
+        eventually("all sessions", function()
+          return core.cluster_status(cluster.leader(members)).client_sessions == count
+        end, 20)
+        await_questions("queues.wait", count)
+        local idle = entries(members)
+        holt.sleep(0.3)
+        assert.equal(idle, entries(members))
+        local before = asked.all
+        for i = 1, 30 do
+          gate:shut()
+          assert(queue:put(i))
+          assert(gate:wait(10))
+        end
+        return entries(members) - idle, asked.all - before
+      end
+      local few_entries, few_questions = cost(10)
+      local many_entries, many_questions = cost(100)
+      assert.equal(60, done)
+      assert.is_true(many_entries <= 2 * few_entries and many_entries <= 30 * 4, many_entries)
+      assert.is_true(many_questions <= 2 * few_questions, many_questions)
+    end)
+
+    it("are served in the order in which they came", function()
+      local members, got = cluster.start(3), {}
+      for i = 1, 4 do
+        local queue = cluster.client("c" .. i):queue("q")
+        holt.go(function()
+          got[i] = queue:pop({ wait = 10 })
+        end)
+        await_questions("queues.wait", i)
+      end
+      for i = 1, 4 do
+        assert(members[2]:queue("q"):push(i))
+        eventually("the item", function()
+          return got[i]
+        end)
+      end
+      assert.same({ 1, 2, 3, 4 }, got)
+    end)
+
+    it("end an empty wait without an entry", function()
+      local members, queue = cluster.start(3), cluster.client("c"):queue("q")
+      assert(queue:push(1))
+      assert.equal(1, queue:pop())
+      local before = entries(members)
+      assert.same({}, { queue:pop({ wait = 0.05 }) })
+      assert.same({}, { queue:reserve({ wait = 0.05 }) })
+      assert.equal(before, entries(members))
+    end)
+
+    it("lose their turn if they do not use it, with all their workers", function()
+      local members, by = cluster.start(3), nil
+      for i, name in ipairs({ "paused", "awake" }) do
+        is_deaf = function() return name == "paused" end
+        cluster.client(name):queue("q"):work({ workers = 100 }, function()
+          by = name
+        end)
+        await_questions("queues.wait", i)
+      end
+      assert(members[1]:queue("q"):put(1))
+      assert.equal("awake", eventually("the job", function() return by end))
+    end)
+
+    it("ask nothing while they are busy, and share a backlog with the workers of a member", function()
+      local members, counts = cluster.start(3), { n1 = 0, c = 0 }
+      for i = 1, 200 do
+        assert(members[1]:queue("q"):put(i))
+      end
+      local client = cluster.client("c")
+      assert(client:counter("session"):add(1))
+      for _, node in ipairs({ client, members[1] }) do
+        node:queue("q"):work(function()
+          counts[node.name] = counts[node.name] + 1
+          holt.sleep(0.002)
+        end)
+      end
+      eventually("all jobs", function() return counts.n1 + counts.c == 200 end)
+      assert.is_true(counts.n1 >= 40 and counts.c >= 40, counts.c)
+      assert.is_true(asked["queues.wait"] <= 3, asked["queues.wait"])
+    end)
+
+    it("do not try while the queue is paused, nor faster than its rate", function()
+      local members, done = cluster.start(3), 0
+      local queue = members[1]:queue("q")
+      assert(queue:pause())
+      for i = 1, 100 do
+        assert(queue:put(i))
+      end
+      for _, client in ipairs(crowd(30)) do
+        client:queue("q", { rate = 20 }):work(function()
+          done = done + 1
+        end)
+      end
+      await_questions("queues.wait", 30)
+      assert(queue:pause())
+      local before = entries(members)
+      holt.sleep(0.3)
+      assert.same({ 0, before }, { done, entries(members) })
+      assert(queue:resume())
+      eventually("some jobs", function() return done >= 12 end)
+      assert.is_true(entries(members) - before <= 6 * done, entries(members) - before)
+    end)
+
+    it("lose no job and no wake-up when they move", function()
+      local members, seen, count = cluster.start(5), {}, 0
+      local worker, producer = cluster.client("worker"), cluster.client("producer", 5)
+      worker:queue("q"):work({ workers = 4 }, function(i)
+        seen[i], count = (seen[i] or 0) + 1, count + 1
+      end)
+      await_questions("queues.wait", 1)
+      member_of(members, worker):close()
+      local expected = {}
+      for i = 1, 100 do
+        expected[i] = 1
+        assert(producer:queue("q"):put(i, { timeout = 10 }))
+        if i == 50 then
+          eventually("a first job", function() return count > 0 end)
+          holt.go(function() member_of(members, worker):close() end)
+        end
+      end
+      eventually("all jobs", function() return count >= 100 end)
+      assert.same(expected, seen)
+    end)
+  end)
+
+  describe("for a lock", function()
+    it("have one ticket for each member in the log, and a release costs a few questions", function()
+      local members, inside, most, fences = cluster.start(3, { election_timeout = 1 }), 0, 0, {}
+      local first, tasks = assert(members[1]:lock("door")), {}
+      for i, client in ipairs(crowd(90)) do
+        tasks[i] = holt.go(function()
+          local lock <close> = assert(client:lock("door", { wait = 30 }))
+          inside, fences[#fences + 1] = inside + 1, lock.fence
+          most = math.max(most, inside)
+          assert.same({ client.name }, client:holders("door"))
+          inside = inside - 1
+        end)
+      end
+      await_questions("locks.wait", 90)
+      await_questions("locks.follow", 3)
+      assert(members[1]:barrier())
+      assert.equal(3, select(3, core.object_size(members[1].doors.door[1])))
+      first:close()
+      for _, task in ipairs(tasks) do
+        assert(task:join())
+      end
+      assert.same({ 1, 90 }, { most, #fences })
+      for i = 2, #fences do
+        assert.is_true(fences[i] > fences[i - 1])
+      end
+      assert.is_true(asked.all <= 90 * 5, asked.all)
+    end)
+
+    it("name the holder, keep a lock across a move, and get it after one", function()
+      local members = cluster.start(3)
+      local a, b, c = cluster.client("a"), cluster.client("b"), cluster.client("c")
+      local held, order = assert(a:lock("door")), {}
+      assert.matches("'door' is held by a", select(2, b:lock("door")).message, 1, true)
+      local tasks = {}
+      for i, client in ipairs({ b, c }) do
+        tasks[i] = holt.go(function()
+          local lock <close> = assert(client:lock("door", { wait = 10 }))
+          order[#order + 1] = lock:is_held() and not held:is_held() and client.name
+        end)
+        await_questions("locks.wait", i)
+        await_questions("locks.follow", 1)
+      end
+      local _, err = c:lock("door", { wait = 0.05 })
+      assert.same({ "timeout", "'door' is held by a; waited 0.05 s" }, { err.code, err.message })
+      members[1]:close()
+      assert.same({ "a" }, b:holders("door"))
+      assert.is_true(held:close())
+      assert(tasks[1]:join() and tasks[2]:join())
+      assert.same({ "b", "c" }, order)
+    end)
+
+    it("fill all places of a semaphore, past a client that does not use its turn", function()
+      cluster.start(3)
+      local clients, locks = crowd(12), {}
+      for i, client in ipairs(clients) do
+        is_deaf = function() return i <= 3 end
+        holt.go(function()
+          local lock = client:semaphore("pool", 4, { wait = 10 })
+          locks[#locks + 1] = lock
+        end)
+        await_questions("locks.wait", i)
+      end
+      eventually("four holders", function() return #locks == 4 end)
+      assert.equal(4, #clients[1]:holders("pool"))
+      locks[1]:close()
+      eventually("the next holder", function() return #locks == 5 end)
+    end)
+  end)
+
+  it("for a due time run it once, and write few entries for it", function()
+    local members, runs, count = cluster.start(3, { election_timeout = 1 }), {}, 0
+    local clients = crowd(90)
+    local before = entries(members)
+    for _, client in ipairs(clients) do
+      for id, retry in pairs({ plain = false, safe = true }) do
+        client:every({ interval = 1, id = id, retry = retry }, function(due)
+          runs[id .. due], count = (runs[id .. due] or 0) + 1, count + 1
+        end)
+      end
+    end
+    eventually("two runs of each", function() return count >= 4 end)
+    for _, times in pairs(runs) do
+      assert.equal(1, times)
+    end
+    assert.is_true(entries(members) - before < 90, entries(members) - before)
+  end)
+end)

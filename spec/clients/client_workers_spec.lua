@@ -1,0 +1,137 @@
+-- Workers, holders and subscribers that are clients in processes of their own: stop, reload, kill, pause, rights, the HTTP API.
+local holt = require("holt")
+local test = require("holt.test")
+
+local MEMBER = [[
+  holt = require "holt"
+  node = holt.node { cluster = { name = "shop", members = 1, client_timeout = tonumber(arg[1]) } }
+]]
+local CLIENT = [[
+  holt = require "holt"
+  node = holt.node { cluster = { name = "shop", client = true }, drain_timeout = 0.2 }
+  assert(node:ready(20))
+]]
+
+describe("a client in a process", function()
+  local hub
+
+  local function start_hub(flags, client_timeout)
+    hub = test.start { name = "hub", script = MEMBER:gsub("arg%[1%]", client_timeout or "nil"), flags = flags }
+    hub:wait_for("node:is_leader()")
+  end
+
+  local function start(name, script, flags)
+    local client = test.start { name = name, script = CLIENT .. script .. "\nis_up = true", connect = { hub }, listen = false, flags = flags }
+    client:wait_for("is_up")
+    return client
+  end
+
+  it("works on through a reload, and gives back its job and its lock at a stop", function()
+    start_hub()
+    local script = [[
+      lock = assert(node:lock("door", { wait = 5, ttl = 60 }))
+      node:queue("mail"):work(function(body) print("took " .. body) holt.sleep(body == "long" and 60 or 0) end)
+    ]]
+    local worker = start("worker", script)
+    local fence = worker:eval("lock.fence")
+    local reload = worker:holt("reload")
+    assert.equal(0, reload:wait(), reload:output())
+    assert.same({ fence, true }, worker:eval("return { lock.fence, lock:is_held() }"))
+    local waiter = start("waiter", [[holt.go(function() lock = node:lock("door", { wait = 60 }) end)]])
+    local quitter = start("quitter", [[holt.go(function() lock = node:lock("door", { wait = 60 }) end)]])
+    quitter:stop()
+    hub:eval([[assert(node:queue("mail"):put("long"))]])
+    worker:wait_output("took long")
+    worker:stop()
+    assert.is_true(waiter:wait_for("lock and lock.fence") > fence)
+    assert.equal(1, hub:eval([[node:queue("mail"):reserve().attempts]]))
+  end)
+
+  it("takes no job while it is frozen, loses its lock, and subscribes anew after its session has ended", function()
+    start_hub(nil, 0.5)
+    local script = [[
+      node:queue("mail"):work({ workers = 20 }, function(body) print("took " .. body) end)
+      assert(node:emitter("news"):subscribe("sport", function() end))
+    ]]
+    local frozen = start("frozen", script .. [[assert(node:lock("door", { ttl = 0.5 })):on("lost", function() print "lost" end)]])
+    local awake = start("awake", script)
+    frozen:pause()
+    hub:eval([[assert(node:queue("mail"):put("first"))]])
+    awake:wait_output("took first")
+    awake:eval([[assert(node:lock("door", { wait = 10 }))]])
+    hub:wait_for([[not node:emitter("news").subscriptions:has("sport", "frozen")]])
+    frozen:resume()
+    frozen:wait_output("lost")
+    hub:wait_for([[node:emitter("news").subscriptions:has("sport", "frozen")]])
+    assert.same({ "awake", "frozen" }, hub:eval([[(node:emitter("news"):publish("sport"))]]))
+  end)
+
+  it("takes the place of its killed predecessor among the subscribers", function()
+    start_hub(nil, 600)
+    local client = start("c", [[assert(node:emitter("news"):subscribe("sport", function() end, { meta = node.boot }))]])
+    client:kill()
+    client:restart()
+    local boot = client:wait_for("is_up and node.boot")
+    hub:wait_for([[node:emitter("news").subscriptions:size() == 1]])
+    assert.same({ c = boot }, hub:eval([[node:emitter("news").subscriptions:get("sport")]]))
+    assert.same({ { "c" }, {} }, hub:eval([[{ node:emitter("news"):publish("sport") }]]))
+  end)
+
+  it("works with a certificate that may write only its queue", function()
+    local function keys(verb, ...)
+      local program = test.holt("keys", verb, "--dir", test.folder() .. "/keys", ...)
+      assert.equal(0, program:wait(), program:output())
+      return { "--keys=" .. program:output("stdout") }
+    end
+    keys("init")
+    start_hub(keys("issue", "hub"))
+    local clerk = start("clerk", [[node:queue("mail"):work(function(body) print("took " .. body) end)]],
+      keys("issue", "clerk", "--allow", "use shop", "--allow", "write mail"))
+    hub:eval([[assert(node:queue("mail"):put("letter")) assert(node:queue("secrets"):push("word"))]])
+    clerk:wait_output("took letter")
+    for _, call in ipairs({ "queue('secrets'):pop { wait = 5 }", "lock('door', { wait = 5 })", "holders('door')",
+      "emitter('news'):has_subscribers('sport')" }) do
+      assert.equal("denied", clerk:eval(("select(2, node:%s).code"):format(call)))
+    end
+  end)
+
+  it("serves jobs and locks over HTTP", function()
+    start_hub()
+    local token = "all-0123456789abcdef"
+    local url = start("gate", ("web = node:http { listen = '127.0.0.1:0', api_tokens = %q }"):format(test.write("tokens", "admin " .. token)))
+      :eval("web.url")
+    local function post(path, body)
+      local response = assert(holt.http.request(url .. "/v1" .. path, { method = "POST", body = body,
+        headers = { Authorization = "Bearer " .. token } }))
+      return response:json(), response.status
+    end
+    local poll = holt.go(post, "/queues/mail/reserve", { wait = 10, count = 5 })
+    hub:wait_for("node:status().cluster.client_sessions == 1")
+    post("/queues/mail/jobs", { jobs = { { body = "x" }, { body = "y" } } })
+    local jobs = select(2, assert(poll:join())).jobs
+    assert.same({ "x", "y" }, { jobs[1].body, jobs[2].body })
+    assert.same({ lost = {} }, (post("/queues/mail/ack", { leases = { jobs[1].lease, jobs[2].lease } })))
+    local lock = post("/locks/door/acquire", { wait = 5 })
+    assert.same({ "gate" }, hub:eval("node:holders('door')"))
+    assert.equal(409, select(2, post("/locks/door/acquire", { wait = 0.05 })))
+    assert.equal(200, select(2, post("/locks/door/extend", { lease = lock.lease, ttl = 5 })))
+    assert.equal(200, select(2, post("/locks/door/release", { lease = lock.lease })))
+  end)
+
+  it("takes its turn in a group of journal handlers", function()
+    start_hub()
+    local script = [[
+      log = assert(node:journal("shop", { codec = "json" }))
+      assert(log:on("Order", function(order) print("billed " .. order.n) end, { group = "billing" }))
+    ]]
+    hub:eval([[log = assert(node:journal("shop", { codec = "json" }))]])
+    local first = start("first", script)
+    hub:eval([[assert(log:emit("Order", { n = 1 }))]])
+    first:wait_output("billed 1")
+    local second = start("second", script)
+    first:stop()
+    hub:eval([[assert(log:emit("Order", { n = 2 }))]])
+    second:wait_output("billed 2")
+    assert.is_nil(second:output():find("billed 1"))
+  end)
+end)
