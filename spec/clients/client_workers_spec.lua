@@ -4,7 +4,7 @@ local test = require("holt.test")
 
 local MEMBER = [[
   holt = require "holt"
-  node = holt.node { cluster = { name = "shop", members = 1, client_timeout = tonumber(arg[1]) } }
+  node = holt.node { cluster = { name = "shop", members = 1, client_timeout = tonumber(arg[1] or 600) } }
 ]]
 local CLIENT = [[
   holt = require "holt"
@@ -15,8 +15,8 @@ local CLIENT = [[
 describe("a client in a process", function()
   local hub
 
-  local function start_hub(flags, client_timeout)
-    hub = test.start { name = "hub", script = MEMBER:gsub("arg%[1%]", client_timeout or "nil"), flags = flags }
+  local function start_hub(flags)
+    hub = test.start { name = "hub", script = MEMBER, flags = flags }
     hub:wait_for("node:is_leader()")
   end
 
@@ -48,26 +48,33 @@ describe("a client in a process", function()
   end)
 
   it("takes no job while it is frozen, loses its lock, and subscribes anew after its session has ended", function()
-    start_hub(nil, 0.5)
+    hub = test.run(test.write("hub.lua", MEMBER), { name = "hub", args = { "0.5" } })
     local script = [[
       node:queue("mail"):work({ workers = 20 }, function(body) print("took " .. body) end)
       assert(node:emitter("news"):subscribe("sport", function() end))
     ]]
-    local frozen = start("frozen", script .. [[assert(node:lock("door", { ttl = 0.5 })):on("lost", function() print "lost" end)]])
-    local awake = start("awake", script)
+    local function run(name, more)
+      local client = test.run(test.write(name .. ".lua", CLIENT .. script .. more), { name = name, client = true, connect = hub })
+      client:wait_for("is_up")
+      return client
+    end
+    local frozen = run("frozen", [[assert(node:lock("door", { ttl = 0.5 })):on("lost", function() print "lost" end) is_up = true]])
+    local awake = run("awake", "is_up = true")
     frozen:pause()
     hub:eval([[assert(node:queue("mail"):put("first"))]])
     awake:wait_output("took first")
     awake:eval([[assert(node:lock("door", { wait = 10 }))]])
+    frozen:cut()
     hub:wait_for([[not node:emitter("news").subscriptions:has("sport", "frozen")]])
     frozen:resume()
+    frozen:heal()
     frozen:wait_output("lost")
     hub:wait_for([[node:emitter("news").subscriptions:has("sport", "frozen")]])
     assert.same({ "awake", "frozen" }, hub:eval([[(node:emitter("news"):publish("sport"))]]))
   end)
 
   it("takes the place of its killed predecessor among the subscribers", function()
-    start_hub(nil, 600)
+    start_hub()
     local client = start("c", [[assert(node:emitter("news"):subscribe("sport", function() end, { meta = node.boot }))]])
     client:kill()
     client:restart()

@@ -121,6 +121,7 @@ function Node:set_quota(bytes, options) end
 function Node:objects() end
 
 ---Run `f()` in a task while this node leads. The task is canceled when leadership ends, and begun anew with the next.
+---A client never leads, and logs a warning.
 ---@param f fun()
 ---@return holt.Office
 function Node:on_leader(f) end
@@ -171,9 +172,10 @@ function Node:lock(name, options) end
 ---@return holt.Error? err locked, timeout, no_quorum, unknown, closed
 function Node:semaphore(name, limit, options) end
 
----The names of the nodes that hold a lock or a semaphore, as far as this member knows.
+---The names of the nodes that hold a lock or a semaphore, as far as this member knows. A client asks its member.
 ---@param name string
----@return string[]
+---@return string[]|nil names
+---@return holt.Error? err Only at a client: no_quorum, timeout, denied, closed
 function Node:holders(name) end
 
 ---Run `body(t)`: its reads and writes happen at one moment, or not at all. It may not wait, and can run several times.
