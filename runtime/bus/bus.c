@@ -68,12 +68,19 @@ static void tell_gap(struct holt_bus *bus) {
     bus->ops->on_gap(bus->arg, bus->gap.origin, bus->gap.boot, count);
 }
 
-static void note_gap(void *arg, const struct holt_origin *origin, uint64_t count) {
-  struct holt_bus *bus = arg;
+void holt__bus_note_gap(struct holt_bus *bus, const struct holt_origin *origin, uint64_t count) {
   if (bus->gap.boot != origin->boot) tell_gap(bus);
   bus->gap = holt__bus_range(origin->boot, holt_buf_text(origin->name), 0);
   bus->gap_count += count;
   bus->stats.lost += count;
+}
+
+static void on_gap(void *arg, const struct holt_origin *origin, struct holt_span span, uint64_t count) {
+  struct holt_bus *bus = arg;
+  struct holt_wire_range range = holt__bus_range(origin->boot, holt_buf_text(origin->name), span.from);
+  range.to = span.to;
+  holt__fanout_gap(bus, &range, count);
+  if (bus->leaves.made == 0 || !holt_list_is_empty(&bus->subs.all)) holt__bus_note_gap(bus, origin, count);
 }
 
 /* --- Links ---------------------------------------------------------------------------------------- */
@@ -81,19 +88,23 @@ static void note_gap(void *arg, const struct holt_origin *origin, uint64_t count
 struct holt_bus_link *holt__bus_link(struct holt_bus *bus, struct holt_link *link) {
   struct holt_bus_link *bl = holt_link_data(link);
   if (bl != NULL) return bl;
-  bus->link_count++;
-  holt__interest_links_changed(bus);
   bl = holt_alloc(sizeof *bl);
+  bl->is_leaf = holt_link_is_client(link);
+  if (!bl->is_leaf) {
+    bus->link_count++;
+    holt__interest_links_changed(bus);
+  }
   bl->link = link;
   bl->refs = 1;
   bl->made_ms = holt_env_now_ms(bus->env);
   bl->slot = ~bus->slots & (bus->slots + 1); /* the lowest bit that is free */
-  if (bl->slot == 0) bl->slot = HOLT_SLOT_SHARED;
+  if (bl->slot == 0 || bl->is_leaf) bl->slot = HOLT_SLOT_SHARED;
   if (bl->slot != HOLT_SLOT_SHARED) bus->slots |= bl->slot;
   holt_list_init(&bl->blocked);
   holt_list_init(&bl->held);
   holt__gate_init(&bl->gate);
-  holt_list_push(&bus->links, &bl->node);
+  holt_list_push(bl->is_leaf ? &bus->leaves.links : &bus->links, &bl->node);
+  holt_list_push(&bus->all_links, &bl->of_all);
   holt_link_set_data(link, bl);
   return bl;
 }
@@ -105,12 +116,20 @@ static void unblock(struct holt_bus_link *bl) {
 }
 
 static void forget_link(struct holt_bus *bus, struct holt_bus_link *bl) {
-  holt__tree_link_down(bus, bl);
+  if (bus->uplink.bl == bl) bus->uplink.bl = NULL;
+  if (bl->is_leaf) {
+    holt__fanout_link_down(bus, bl);
+  } else {
+    holt__topics_link_lost(bus, bl);
+    holt__tree_link_down(bus, bl);
+  }
   unblock(bl);
   holt__held_link_down(bus, bl);
   holt__flush_link_lost(bus, bl);
-  bus->link_count--;
-  holt__interest_links_changed(bus);
+  if (!bl->is_leaf) {
+    bus->link_count--;
+    holt__interest_links_changed(bus);
+  }
   holt__gate_close(bus, &bl->gate);
   holt__missed_keep(bus, bl);
   holt__backlog_link_gone(bl);
@@ -119,6 +138,7 @@ static void forget_link(struct holt_bus *bus, struct holt_bus_link *bl) {
   holt_link_set_data(bl->link, NULL);
   bl->link = NULL;
   holt_list_remove(&bl->node);
+  holt_list_remove(&bl->of_all);
   holt__bus_link_release(bl);
 }
 
@@ -127,20 +147,32 @@ void holt__bus_start_ticking(struct holt_bus *bus) {
 }
 
 void holt_bus_link_unnamed(struct holt_bus *bus, struct holt_link *link) {
-  holt__bus_link(bus, link);
-  holt__interest_links_changed(bus);
+  if (!holt__bus_link(bus, link)->is_leaf) holt__interest_links_changed(bus);
 }
 
-void holt_bus_link_up(struct holt_bus *bus, struct holt_link *link) {
-  struct holt_bus_link *bl = holt__bus_link(bus, link);
+static void greet_peer(struct holt_bus *bus, struct holt_bus_link *bl) {
+  struct holt_link *link = bl->link;
   holt__tree_end(bus);
   if (!holt_link_is_resumed(link)) bl->told_changes = bl->told_sequence = 0;
   holt__gossip_link_up(bus, bl);
   holt__missed_tell(bus, bl);
   holt__backlog_link_up(bus, bl);
   holt__border_open(bus, bl);
-  holt__held_room(bus);
+  holt__topics_greet(bus, bl);
   holt__bus_start_ticking(bus);
+}
+
+void holt_bus_link_up(struct holt_bus *bus, struct holt_link *link) {
+  if (holt__bus_link(bus, link)->is_leaf != holt_link_is_client(link))
+    holt_bus_link_gone(bus, link); /* a node of the other kind has taken the name */
+  struct holt_bus_link *bl = holt__bus_link(bus, link);
+  if (bl->is_leaf) {
+    bl->gossip.frame_max = holt_link_frame_max(link);
+    holt__fanout_link_down(bus, bl); /* it may hold the events of a peer of that name */
+  } else {
+    greet_peer(bus, bl);
+  }
+  holt__held_room(bus);
   holt__routes_gained(bus);
   holt__routes_greet(bus, link);
 }
@@ -152,8 +184,18 @@ void holt_bus_link_merged(struct holt_bus *bus, struct holt_link *link) {
 void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link) {
   struct holt_bus_link *bl = holt__bus_link(bus, link);
   bl->gossip.told = bus->adverts.changes;
-  holt__tree_link_down(bus, bl);
-  holt__backlog_link_down(bus, bl);
+  if (bus->is_client) {
+    bus->uplink.bl = NULL;
+    bl->gossip.state = HOLT_PARTNER_NEW;
+  }
+  if (bl->is_leaf) {
+    holt__fanout_link_down(bus, bl);
+    unblock(bl);
+  } else {
+    holt__topics_link_lost(bus, bl);
+    holt__tree_link_down(bus, bl);
+    if (!bus->is_client) holt__backlog_link_down(bus, bl);
+  }
   holt__flush_link_lost(bus, bl);
   holt__held_link_down(bus, bl);
   holt__routes_lost(bus);
@@ -172,7 +214,10 @@ void holt_bus_link_dropped(struct holt_bus *bus, struct holt_link *link, struct 
   if (msg->type == HOLT_WIRE_EVENT) trace_link(bus, HOLT_STEP_DROPPED, msg->tag[0], msg->tag[1], link);
   holt__calls_on_dropped(bus, msg, was_sent);
   holt__gossip_dropped(bus, bl, msg);
-  holt__unsent_dropped(bus, bl, msg);
+  if (bl->is_leaf)
+    holt__fanout_dropped(bl, msg);
+  else
+    holt__unsent_dropped(bus, bl, msg);
   if (msg->type == HOLT_WIRE_LAST) { /* tell it all again */
     bl->told_changes = bl->told_sequence = 0;
     holt__bus_start_ticking(bus);
@@ -214,13 +259,18 @@ static void note_slow(struct holt_bus *bus, const struct holt_bus_link *bl) {
 }
 
 void holt__bus_pass_on(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_bus_event *e) {
+  holt__bus_pass_as(bus, bl, e, e->msg);
+}
+
+void holt__bus_pass_as(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_bus_event *e,
+                       struct holt_msg *msg) {
   bool is_choked = holt_link_is_choked(bl->link, HOLT_LANE_BUS);
   if (is_choked) note_slow(bus, bl);
   if (is_choked && holt_link_is_stalled(bl->link, HOLT_LANE_BUS)) {
-    drop_event(bl, e->msg);
+    drop_event(bl, msg);
     return;
   }
-  holt__bus_send(bus, bl, e->msg);
+  holt__bus_send(bus, bl, msg);
   bus->stats.forwarded++;
   if (!is_choked || !holt_list_is_empty(&e->blocked)) return; /* one choked link holds it well enough */
   e->owed++;
@@ -230,7 +280,7 @@ void holt__bus_pass_on(struct holt_bus *bus, struct holt_bus_link *bl, struct ho
 static void forward(struct holt_bus *bus, struct holt_bus_event *e, const struct holt_wire_event *wire) {
   const struct holt_targets *targets = holt__branches_match(bus, wire->subject);
   struct holt_run *run = holt__unsent_begin(bus, wire->boot, wire->origin, wire->sequence, wire->sequence);
-  holt__unsent_except(bus, run, e->from, wire->sequence);
+  if (!e->from->is_leaf) holt__unsent_except(bus, run, e->from, wire->sequence);
   for (size_t i = 0; i < targets->count; i++) {
     struct holt_bus_link *bl = targets->links[i];
     holt__unsent_except(bus, run, bl, wire->sequence);
@@ -267,7 +317,7 @@ struct holt_origin *holt__bus_origin_over(struct holt_bus *bus, struct holt_bus_
 }
 
 bool holt__bus_may_speak_of(const struct holt_bus_link *bl, uint64_t boot) {
-  return boot == holt_link_boot(bl->link) || holt_link_may_all(bl->link, HOLT_MAY_EMIT);
+  return boot == holt_link_boot(bl->link) || (!bl->is_leaf && holt_link_may_all(bl->link, HOLT_MAY_EMIT));
 }
 
 static void hear_last(struct holt_bus *bus, const struct holt_wire_range *range) {
@@ -292,9 +342,11 @@ static void on_range(void *arg, const struct holt_summary *summary) {
   if (summary->range.boot == h->bus->boot || !holt__bus_may_speak_of(h->from, summary->range.boot)) return;
   if (h->type == HOLT_WIRE_LAST)
     hear_last(h->bus, &summary->range);
+  else if (h->bus->is_client)
+    holt__uplink_hear_loss(h->bus, summary, h->is_backlog);
   else if (h->type == HOLT_WIRE_WITHHELD)
     holt__border_hear(h->bus, h->from, &summary->range);
-  else if (!h->bus->is_flooding)
+  else if (!h->bus->is_flooding && !h->from->is_leaf)
     holt__backlog_hear(h->bus, h->from, summary, h->is_backlog);
   else if (summary->has_drops)
     holt__unsent_hear(h->bus, h->from, &(struct holt_summary){.range = summary->range, .has_drops = true});
@@ -320,6 +372,17 @@ bool holt__bus_read_event(struct holt_bus *bus, struct holt_buf body, struct hol
          holt_subject_check(subject, wire->subject.len, false, &err) == 0;
 }
 
+/* A client knows no other members of groups: its member chooses, and writes the event anew into `out`. */
+static void choose_for_client(struct holt_bus *bus, struct holt_wire_event *wire, struct holt_buf *body,
+                              struct holt_writer *out) {
+  holt__groups_choose(bus, wire);
+  size_t size = holt_wire_event_size(wire);
+  holt_wire_event_write(holt_writer_grow(out, size), wire);
+  *body = holt_buf(out->data, size);
+  int rc = holt_wire_event_read(*body, wire, NULL);
+  HOLT_ASSERT(rc == 0);
+}
+
 /* Takes the event over, or says that it is none of ours (any more). */
 static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
                      const struct holt_link_message *message) {
@@ -332,13 +395,16 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
     bus->stats.duplicates++;
     return false;
   }
-  if (!may_come_in(bus, link, &wire)) return false;
+  if ((bl->is_leaf && wire.boot != holt_link_boot(link)) || !may_come_in(bus, link, &wire)) return false;
   uint64_t now = holt_env_now_ms(bus->env);
   if (message->age_ms > bus->buffer_timeout_ms || wire.hops == UINT8_MAX) {
     struct holt_summary lost = {.range = holt__bus_range(wire.boot, wire.origin, wire.sequence),
                                 .has_drops = true};
     bus->stats.expired++;
-    holt__unsent_hear(bus, bl, &lost);
+    if (bus->is_client)
+      holt__uplink_hear_loss(bus, &lost, true);
+    else
+      holt__unsent_hear(bus, bl, &lost);
     return false;
   }
   struct holt_origin *origin = holt__bus_origin_over(bus, bl, wire.boot, wire.origin);
@@ -357,15 +423,25 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
     bus->stats.duplicates += seen == HOLT_SEEN_DUPLICATE;
     if (seen == HOLT_SEEN_DUPLICATE) match = &none; /* it is still new to the other links */
   }
-  bool is_passed_on = bus->link_count > 1;
-  if (match->count == 0 && !is_passed_on) return false;
-  struct holt_bus_event *e = holt__event_new(bus, bl, message, &wire);
-  if (e == NULL) return false; /* out of memory: as if it had been dropped; the next event shows the hole */
-  e->event.late = seen == HOLT_SEEN_LATE;
-  if (is_passed_on) forward(bus, e, &wire);
-  holt__bus_hand_out(bus, e, match);
-  holt_event_done(&e->event);
-  return true;
+  bool is_passed_on = bus->link_count > (bl->is_leaf ? 0 : 1);
+  bool has_topics = bus->leaves.topic_count > 0 && seen != HOLT_SEEN_DUPLICATE;
+  if (match->count == 0 && !is_passed_on && !has_topics) return false;
+  struct holt_link_message taken = *message;
+  struct holt_writer chosen = {0};
+  if (bl->is_leaf && bus->groups.count > 0) choose_for_client(bus, &wire, &taken.body, &chosen);
+  struct holt_bus_event *e = holt__event_new(bus, bl, &taken, &wire);
+  if (e != NULL) { /* else memory is out: as if it had been dropped; the next event shows the hole */
+    e->event.late = seen == HOLT_SEEN_LATE;
+    if (is_passed_on) forward(bus, e, &wire);
+    if (has_topics) {
+      holt__fanout_match(bus, &wire);
+      holt__fanout_send(bus, &wire, e);
+    }
+    holt__bus_hand_out(bus, e, match);
+    holt_event_done(&e->event);
+  }
+  if (chosen.data != NULL) holt_writer_free(&chosen);
+  return e != NULL;
 }
 
 void holt_bus_link_message(struct holt_bus *bus, struct holt_link *link,
@@ -378,7 +454,7 @@ void holt_bus_link_message(struct holt_bus *bus, struct holt_link *link,
     is_taken = !holt__gossip_hear(bus, bl, message);
     if (is_taken) holt__calls_on_message(bus, link, message);
   } else if (holt_wire_is_of_tree(message->type)) {
-    is_taken = holt__graft_hear(bus, bl, message);
+    is_taken = !bl->is_leaf && holt__graft_hear(bus, bl, message);
   } else if (message->type == HOLT_WIRE_DENIED) {
     holt_link_on_denied(link, bus->name, message->body);
   } else {
@@ -410,7 +486,7 @@ static int fail_stalled(const struct holt_link *link, struct holt_err *err) {
 
 /* A node that neither listens nor dials is alone on purpose. */
 static void note_no_peer(struct holt_bus *bus) {
-  if (bus->is_heard_here) return;
+  if (bus->is_heard_here || !holt_list_is_empty(&bus->leaves.links)) return;
   bus->stats.no_peer++;
   if (holt_links_is_alone(bus->node_links)) return;
   bus->no_peer_untold++;
@@ -445,7 +521,14 @@ struct holt_msg *holt__bus_event_msg(const struct holt_wire_event *wire, uint64_
   return msg;
 }
 
-/* With `may_drop`, stalled links without room do not get it. */
+void holt__bus_send_own(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_msg *msg, bool may_drop) {
+  if (may_drop && holt_link_is_stalled(bl->link, HOLT_LANE_BUS) &&
+      holt_link_room(bl->link, HOLT_LANE_BUS, msg->len) == HOLT_ESTALLED)
+    drop_event(bl, msg);
+  else
+    holt__bus_send(bus, bl, msg);
+}
+
 static inline void flood(struct holt_bus *bus, const struct holt_targets *targets,
                          const struct holt_wire_event *wire, struct holt_msg *msg, bool may_drop) {
   struct holt_run *run = holt__unsent_begin(bus, wire->boot, wire->origin, wire->sequence, wire->sequence);
@@ -454,17 +537,58 @@ static inline void flood(struct holt_bus *bus, const struct holt_targets *target
     holt__unsent_except(bus, run, bl, wire->sequence);
     if (!holt_link_may(bl->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len))
       withhold(bus, bl, wire);
-    else if (may_drop && holt_link_is_stalled(bl->link, HOLT_LANE_BUS) &&
-             holt_link_room(bl->link, HOLT_LANE_BUS, msg->len) == HOLT_ESTALLED)
-      drop_event(bl, msg);
     else
-      holt__bus_send(bus, bl, msg);
+      holt__bus_send_own(bus, bl, msg, may_drop);
   }
   trace_unwanted(bus, run);
 }
 
 void holt__bus_flood_again(struct holt_bus *bus, const struct holt_wire_event *wire, struct holt_msg *msg) {
   flood(bus, holt__branches_match(bus, wire->subject), wire, msg, false);
+}
+
+/* Whether an own event may go over this link now: 0, HOLT_EAGAIN or HOLT_EFULL. A stalled link is no reason
+ * to wait. */
+static inline int find_room(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_buf subject,
+                            size_t size, bool has_turn, struct holt_link **stalled, struct holt_err *err) {
+  if (!has_turn && holt__gate_holds(bus, &bl->gate, subject)) return HOLT_EAGAIN;
+  int rc = holt_link_room(bl->link, HOLT_LANE_BUS, size);
+  if (rc == 0) return 0;
+  if (rc == HOLT_EFULL) return fail_full(bl->link, err);
+  if (rc == HOLT_EAGAIN) return holt__bus_wait_for(bus, bl, subject);
+  note_slow(bus, bl);
+  *stalled = bl->link;
+  return 0;
+}
+
+static int emit_to_graph(struct holt_bus *bus, const struct holt_wire_event *wire, size_t size, bool has_turn,
+                         struct holt_link **stalled, struct holt_err *err) {
+  const struct holt_targets *targets = holt__branches_match(bus, wire->subject);
+  if (bus->branches.needs_tree) {
+    int rc = holt__tree_emit(bus, wire, has_turn, err);
+    if (rc != HOLT_ENOTFOUND) return rc;
+    targets = holt__branches_match(bus, wire->subject);
+  }
+  for (size_t i = 0; i < targets->count; i++) {
+    struct holt_bus_link *bl = targets->links[i];
+    if (!holt_link_may(bl->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len))
+      continue;
+    int rc = find_room(bus, bl, wire->subject, size, has_turn, stalled, err);
+    if (rc != 0) return rc;
+  }
+  holt__bus_count_emit(bus, wire);
+  holt__bus_start_ticking(bus);
+  if (bus->link_count == 0) {
+    note_no_peer(bus);
+    return 0;
+  }
+  struct holt_msg *msg = holt__bus_event_msg(wire, holt_env_now_ms(bus->env));
+  if (msg == NULL) return holt_err_code(err, HOLT_ENOMEM);
+  flood(bus, targets, wire, msg, *stalled != NULL);
+  holt_links_log_event(bus->node_links, msg);
+  if (bus->is_client) holt__recent_add(bus, NULL, msg);
+  holt_msg_release(msg);
+  return 0;
 }
 
 int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len, uint8_t codec,
@@ -489,36 +613,16 @@ int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len,
     holt__groups_choose(bus, &wire);
     size = holt_wire_event_size(&wire);
   }
-  const struct holt_targets *targets = holt__branches_match(bus, wire.subject);
   bool has_turn = !holt__gates_are_busy(&bus->gates) || holt__gates_take_turn(bus, wire.subject);
-  if (bus->branches.needs_tree) {
-    int rc = holt__tree_emit(bus, &wire, has_turn, err);
-    if (rc != HOLT_ENOTFOUND) return rc;
-    targets = holt__branches_match(bus, wire.subject);
-  }
+  bool has_topics = bus->leaves.topic_count > 0;
   struct holt_link *stalled = NULL;
-  for (size_t i = 0; i < targets->count; i++) {
-    struct holt_bus_link *bl = targets->links[i];
-    if (!holt_link_may(bl->link, HOLT_MAY_HEAR, subject, subject_len)) continue;
-    if (!has_turn && holt__gate_holds(bus, &bl->gate, wire.subject)) return HOLT_EAGAIN;
-    int rc = holt_link_room(bl->link, HOLT_LANE_BUS, size);
-    if (rc == 0) continue;
-    if (rc == HOLT_EFULL) return fail_full(bl->link, err);
-    if (rc == HOLT_EAGAIN) return holt__bus_wait_for(bus, bl, wire.subject);
-    note_slow(bus, bl);
-    stalled = bl->link;
-  }
-  holt__bus_count_emit(bus, &wire);
-  holt__bus_start_ticking(bus);
-  if (bus->link_count == 0) {
-    note_no_peer(bus);
-    return 0;
-  }
-  struct holt_msg *msg = holt__bus_event_msg(&wire, holt_env_now_ms(bus->env));
-  if (msg == NULL) return holt_err_code(err, HOLT_ENOMEM);
-  flood(bus, targets, &wire, msg, stalled != NULL);
-  holt_links_log_event(bus->node_links, msg);
-  holt_msg_release(msg);
+  int rc = 0;
+  if (has_topics) holt__fanout_match(bus, &wire);
+  for (size_t i = 0; has_topics && rc == 0 && i < bus->leaves.takers.count; i++)
+    rc = find_room(bus, bus->leaves.takers.items[i], wire.subject, size, has_turn, &stalled, err);
+  if (rc == 0) rc = emit_to_graph(bus, &wire, size, has_turn, &stalled, err);
+  if (rc != 0) return rc;
+  if (has_topics) holt__fanout_send(bus, &wire, NULL);
   return stalled == NULL ? 0 : fail_stalled(stalled, err);
 }
 
@@ -533,8 +637,8 @@ void holt_bus_link_credit(struct holt_bus *bus, struct holt_link *link, uint64_t
 }
 
 void holt_bus_link_room(struct holt_bus *bus) {
-  HOLT_LIST_EACH(&bus->links, node, next) {
-    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
+  HOLT_LIST_EACH(&bus->all_links, node, next) {
+    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, of_all);
     if (!holt_link_is_choked(bl->link, HOLT_LANE_BUS) || holt_link_is_stalled(bl->link, HOLT_LANE_BUS))
       unblock(bl);
   }
@@ -587,7 +691,7 @@ static void add_reachable(struct telling *t, uint64_t change) {
 
 /* May last numbers be told to this link now, and is there anything new to tell? */
 static bool lacks_last(struct holt_bus *bus, const struct holt_bus_link *bl) {
-  return (bl->passed.count > 0 || bl->told_changes < bus->origins.changes ||
+  return (bl->passed.count > 0 || (bl->told_changes < bus->origins.changes && !bus->is_client) ||
           bl->told_sequence < holt__tree_flooded(bus)) &&
          holt_link_is_up(bl->link);
 }
@@ -602,7 +706,7 @@ static void tell_last(struct holt_bus *bus, struct holt_bus_link *bl) {
   unsigned left = bl->told_changes == 0 && !bl->backlog.was_down ? NEWCOMER_ORIGINS : UINT_MAX;
   for (struct holt_list *node = bus->origins.changed.prev; node != &bus->origins.changed; node = node->prev) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, changed);
-    if (origin->change <= bl->told_changes) break;
+    if (origin->change <= bl->told_changes || bus->is_client) break;
     if (left-- == 0) {
       add_reachable(&t, origin->change);
       break;
@@ -636,6 +740,7 @@ static void on_tick(void *arg) {
   uint64_t now = holt_env_now_ms(bus->env);
   holt__origins_close_holes(&bus->origins, now);
   tell_gap(bus);
+  if (bus->origins.by_boot.count > HOLT_ORIGINS_KEPT) holt__fanout_sweep_later(bus);
   bool is_news = !holt_list_is_empty(&bus->runs.all) || has_news(bus);
   if (is_news && now - bus->told_ms >= HOLT_LAST_MS) tell_last_to_all(bus);
   if (bus->origins.hole_count > 0 || is_news) holt_timer_start(&bus->timer, TICK_MS);
@@ -656,7 +761,10 @@ struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, ui
   snprintf(bus->name, sizeof bus->name, "%s", name);
   bus->name_len = strlen(bus->name);
   holt__subs_init(&bus->subs);
-  holt__origins_init(&bus->origins, 2 * buffer_timeout_ms, note_gap, bus);
+  holt__origins_init(&bus->origins, 2 * buffer_timeout_ms, on_gap, bus);
+  bus->origins.is_sparse = bus->is_client = holt_links_is_client(links);
+  holt_list_init(&bus->all_links);
+  holt__fanout_init(bus);
   holt_list_init(&bus->links);
   holt_list_init(&bus->events);
   holt_list_init(&bus->spares);
@@ -693,6 +801,8 @@ void holt_bus_close(struct holt_bus *bus) {
   bus->is_closed = true;
   holt__tree_end(bus);
   holt__flush_close(bus);
+  holt__fanout_close(bus);
+  holt__groups_withdraw(bus);
   holt__routes_close(bus);
   holt__calls_close(bus);
   holt__gates_wake_all(bus);
@@ -701,7 +811,9 @@ void holt_bus_close(struct holt_bus *bus) {
 void holt_bus_free(struct holt_bus *bus) {
   if (bus == NULL) return;
   holt__flush_close(bus);
-  HOLT_LIST_EACH(&bus->links, node, next) forget_link(bus, HOLT_CONTAINER(node, struct holt_bus_link, node));
+  HOLT_LIST_EACH(&bus->all_links, node, next)
+  forget_link(bus, HOLT_CONTAINER(node, struct holt_bus_link, of_all));
+  holt__fanout_free(bus);
   HOLT_LIST_EACH(&bus->events, other, after) { /* whoever holds one lets go later */
     struct holt_bus_event *e = HOLT_CONTAINER(other, struct holt_bus_event, node);
     holt_list_remove(&e->node);
@@ -733,13 +845,15 @@ struct holt_sub *holt_bus_subscribe(struct holt_bus *bus, const char *pattern, s
                                     void *arg) {
   bus->was_heard = true;
   struct holt_sub *sub = holt__subs_add(&bus->subs, pattern, len, cb, arg);
-  holt__interest_add(bus, sub);
+  sub->made_ms = holt_env_now_ms(bus->env);
+  holt__interest_add(bus, &sub->item);
   return sub;
 }
 
 void holt_bus_unsubscribe(struct holt_bus *bus, struct holt_sub *sub) {
   if (sub->membership != NULL) holt__groups_remove(bus, sub);
-  holt__interest_remove(bus, sub);
+  holt__uplink_ended(bus, sub);
+  holt__interest_remove(bus, &sub->item);
   holt__subs_remove(&bus->subs, sub);
 }
 

@@ -14,7 +14,7 @@
  *   gate.c     emitters that wait for room
  *   slow.c     receivers that hold up events
  *
- * interest.h and tree.h list the files that decide where an event goes.
+ * interest.h, tree.h and leaves.h list the files that decide where an event goes.
  */
 #ifndef HOLT_BUS_BUS_IMPL_H
 #define HOLT_BUS_BUS_IMPL_H
@@ -24,6 +24,7 @@
 #include "bus/gate.h"
 #include "bus/groups.h"
 #include "bus/interest.h"
+#include "bus/leaves.h"
 #include "bus/trace.h"
 #include "bus/tree.h"
 #include "bus/trie.h"
@@ -36,6 +37,7 @@
 #define HOLT_SPARES_MAX       4096
 #define HOLT_HOLES_MAX        1024  /* ranges kept per origin, then the oldest closes early */
 #define HOLT_ORIGINS_MAX      65536 /* then the one silent for longest is forgotten */
+#define HOLT_ORIGINS_KEPT     256   /* so many stay, however long they are silent */
 #define HOLT_TAKEN_MAX        8     /* trees of one origin that flooding has not caught up with */
 #define HOLT_SLOW_MAX         64
 #define HOLT_HOLE_MS          5000 /* how long a hole may still be filled */
@@ -46,7 +48,7 @@
 struct holt_sub {
   struct holt_list node; /* in subs->all, in the order they were made */
   struct holt_trie_item item;
-  uint64_t number;
+  uint64_t number, made_ms;
   bool is_dead;
   struct holt_membership *membership; /* NULL: it is in no group */
   holt_event_cb cb;
@@ -110,6 +112,7 @@ struct holt_origin {
   uint64_t boot;
   char name[HOLT_NAME_MAX + 1];
   uint64_t highest;
+  uint64_t resumed; /* at a client: `highest` when its connection began */
   uint64_t first_ms, last_ms;
   bool knows_us;           /* a summary of its events had this node in its audience */
   bool is_expected;        /* this node was there at its first event */
@@ -123,6 +126,10 @@ struct holt_origin {
 
 enum holt_seen { HOLT_SEEN_NEW, HOLT_SEEN_LATE, HOLT_SEEN_DUPLICATE };
 
+/* `count` events of the span are lost. */
+typedef void (*holt_gap_cb)(void *arg, const struct holt_origin *origin, struct holt_span span,
+                            uint64_t count);
+
 struct holt_origins {
   struct holt_map by_boot;
   struct holt_list used;
@@ -132,15 +139,18 @@ struct holt_origins {
   struct holt_origin *latest; /* the one asked for last */
   uint64_t forget_ms;
   size_t hole_count; /* in all origins */
-  void (*on_gap)(void *arg, const struct holt_origin *origin, uint64_t count);
+  bool is_sparse;    /* at a client: missing numbers are no gap */
+  holt_gap_cb on_gap;
   void *arg;
 };
 
-void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms,
-                        void (*on_gap)(void *, const struct holt_origin *, uint64_t), void *arg);
+void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_gap_cb on_gap, void *arg);
 void holt__origins_free(struct holt_origins *origins);
 struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boot, struct holt_buf name,
                                       uint64_t now_ms);
+/* Forget those that have been silent for `forget_ms`. Returns whether more than HOLT_ORIGINS_KEPT are left.
+ */
+bool holt__origins_prune(struct holt_origins *origins, uint64_t now_ms);
 /* The origin emits its first event: no hole of it is silent. Its name comes with its first number. */
 void holt__origins_expect(struct holt_origins *origins, uint64_t boot, uint64_t now_ms);
 /* Enter one event. */
@@ -174,8 +184,10 @@ void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms);
 
 /* What the bus keeps of a link; outlives it while events still point here. */
 struct holt_bus_link {
-  struct holt_list node;  /* in bus->links */
-  struct holt_link *link; /* NULL: gone */
+  struct holt_list node;   /* in bus->links, or in leaves->links */
+  struct holt_list of_all; /* in bus->all_links */
+  bool is_leaf;            /* it leads to a client */
+  struct holt_link *link;  /* NULL: gone */
   uint32_t refs;
   uint64_t made_ms;
   uint64_t slot;                /* its bit in holt_origin.carriers */
@@ -188,6 +200,7 @@ struct holt_bus_link {
   struct holt_summaries passed; /* of what never entered it: sent behind it */
   struct holt_gossip gossip;
   struct holt_backlog backlog;
+  struct holt_leaf leaf;
   size_t index; /* in branches->every; valid, as the next two, while branches are computed */
   struct holt_bus_link *next_in_branch;
   struct holt_audience *audience;
@@ -424,7 +437,9 @@ struct holt_bus {
   uint32_t frame_max;
   struct holt_subs subs;
   struct holt_origins origins;
-  struct holt_list links, events;
+  struct holt_list links;     /* without those to clients … */
+  struct holt_list all_links; /* … and with them */
+  struct holt_list events;
   struct holt_gates gates;
   struct holt_slow *slow;
   size_t slow_count;
@@ -433,7 +448,10 @@ struct holt_bus {
   struct holt_timer timer; /* holes, and telling last numbers */
   uint64_t slots;          /* bits given to links */
   uint64_t told_ms;        /* when last numbers were told */
-  size_t link_count;
+  size_t link_count;       /* of `links` */
+  bool is_client;
+  struct holt_leaves leaves;
+  struct holt_uplink uplink;
   struct holt_interest interest;
   struct holt_adverts adverts;
   struct holt_branches branches;
@@ -483,6 +501,13 @@ bool holt__bus_read_event(struct holt_bus *bus, struct holt_buf body, struct hol
 void holt__bus_send(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_msg *msg);
 /* The event is not acknowledged before the link has credit for it. */
 void holt__bus_pass_on(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_bus_event *e);
+/* The same with another message in the place of the event's own. */
+void holt__bus_pass_as(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_bus_event *e,
+                       struct holt_msg *msg);
+/* With `may_drop`, a stalled link without room does not get it. */
+void holt__bus_send_own(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_msg *msg, bool may_drop);
+/* Report lost events of this node's own subscriptions, at the end of the message or the tick. */
+void holt__bus_note_gap(struct holt_bus *bus, const struct holt_origin *origin, uint64_t count);
 void holt__bus_hand_out(struct holt_bus *bus, struct holt_bus_event *e, const struct holt_match *match);
 /* The link has no room for an emit. Returns HOLT_EAGAIN. */
 int holt__bus_wait_for(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_buf subject);

@@ -447,6 +447,7 @@ void holt_bus_unserve(struct holt_bus *bus, struct holt_serve *serve) {
 
 void holt_bus_withdraw(struct holt_bus *bus) {
   bus->is_withdrawn = true;
+  holt__groups_withdraw(bus);
   holt__routes_changed(bus);
 }
 

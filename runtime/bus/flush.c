@@ -3,19 +3,21 @@
  * - A node that is asked for the first time asks its other neighbours, and answers when they all have. Asked
  *   again meanwhile, it answers at once.
  * - A link is asked once its adverts are exchanged. An older holt is not asked: it gets and sends everything.
+ * - A member asks its clients in a roll call (fanout.c). A client without a member waits for the next one.
  * - A link breaks before its answer: the wave is incomplete, and the node that began it begins another. */
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 
-enum { WAVES_MAX = 1024, RETRY_MS = 20 };
+enum { WAVES_MAX = 4096, RETRY_MS = 20 };
 
 struct holt_wave {
   struct holt_list node;
   uint64_t id;
   struct holt_bus_link *parent;     /* NULL: it is our own, or that link is lost */
   struct holt_map unasked, awaited; /* of links */
+  uint64_t roll;                    /* the roll call that it waits for; 0: none */
   bool is_whole;
 };
 
@@ -37,7 +39,7 @@ static void end_callers(struct holt_list *callers, int status) {
 
 static void end_if_answered(struct holt_bus *bus, struct holt_wave *wave) {
   struct holt_flushes *flushes = &bus->flushes;
-  if (wave->awaited.count > 0) return;
+  if (wave->awaited.count > 0 || wave->roll != 0) return;
   holt_list_remove(&wave->node);
   flushes->wave_count--;
   if (wave->parent != NULL) send_wave(bus, wave->parent, HOLT_GOSSIP_FLUSHED, wave->id, wave->is_whole);
@@ -64,14 +66,15 @@ static void ask(struct holt_bus *bus, struct holt_wave *wave, struct holt_bus_li
 
 static void begin_wave(struct holt_bus *bus, uint64_t id, struct holt_bus_link *parent) {
   struct holt_wave *wave = holt_alloc(sizeof *wave);
-  *wave = (struct holt_wave){.id = id, .parent = parent, .is_whole = true};
+  *wave =
+      (struct holt_wave){.id = id, .parent = parent, .roll = holt__fanout_call_roll(bus), .is_whole = true};
   holt_list_push(&bus->flushes.waves, &wave->node);
   bus->flushes.wave_count++;
   if (parent == NULL) bus->flushes.own = wave;
   HOLT_LIST_EACH(&bus->links, node, next) {
     struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
-    if (bl == parent || !holt_link_is_up(bl->link) || (HOLT_BUS_BUG(FLUSH_ONE_HOP) && parent != NULL))
-      continue;
+    bool is_absent = !holt_link_is_up(bl->link) && !bus->is_client;
+    if (bl == parent || is_absent || (HOLT_BUS_BUG(FLUSH_ONE_HOP) && parent != NULL)) continue;
     holt_map_set(&wave->awaited, (uintptr_t)bl, bl);
     ask(bus, wave, bl);
   }
@@ -84,6 +87,10 @@ void holt__flush_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_
   bool is_whole = holt_read_u8(in) != 0;
   struct holt_wave *wave = NULL;
   if (in->failed) return;
+  if (kind == HOLT_GOSSIP_FLUSH && bus->is_client) {
+    send_wave(bus, bl, HOLT_GOSSIP_FLUSHED, id, true);
+    return;
+  }
   HOLT_LIST_EACH(&bus->flushes.waves, node, next)
   if (HOLT_CONTAINER(node, struct holt_wave, node)->id == id)
     wave = HOLT_CONTAINER(node, struct holt_wave, node);
@@ -103,6 +110,18 @@ void holt__flush_link_ready(struct holt_bus *bus, struct holt_bus_link *bl) {
     if (holt_map_remove(&wave->unasked, (uintptr_t)bl) != NULL) ask(bus, wave, bl);
     end_if_answered(bus, wave);
   }
+}
+
+bool holt__flush_roll_ended(struct holt_bus *bus, uint64_t roll) {
+  bool needs_next = false;
+  HOLT_LIST_EACH(&bus->flushes.waves, node, next) {
+    struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
+    needs_next = needs_next || wave->roll > roll;
+    if (wave->roll == 0 || wave->roll > roll) continue;
+    wave->roll = 0;
+    end_if_answered(bus, wave);
+  }
+  return needs_next;
 }
 
 void holt__flush_link_lost(struct holt_bus *bus, struct holt_bus_link *bl) {

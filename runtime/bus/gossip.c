@@ -104,6 +104,11 @@ void holt__gossip_link_up(struct holt_bus *bus, struct holt_bus_link *bl) {
   gossip->frame_max = holt_link_frame_max(bl->link);
   gossip->up_ms = holt_env_now_ms(bus->env);
   if (bus->is_flooding) return;
+  if (bus->is_client) {
+    holt__uplink_up(bus, bl);
+    move(bus, bl, HOLT_PARTNER_SYNCED);
+    return;
+  }
   if (is_new) {
     if (gossip->former == 0 && gossip->state == HOLT_PARTNER_SYNCED) gossip->former = gossip->boot;
     gossip->boot = holt_link_boot(bl->link);
@@ -124,6 +129,7 @@ void holt__gossip_link_up(struct holt_bus *bus, struct holt_bus_link *bl) {
 }
 
 bool holt__gossip_is_known(const struct holt_bus *bus, const struct holt_bus_link *bl) {
+  if (bus->is_client) return false;
   if (bl->gossip.state != HOLT_PARTNER_SYNCED || bl->gossip.frame_max < HOLT_SUMMARY_BYTES) return false;
   if (holt_link_may_all(bl->link, HOLT_MAY_EMIT)) return true;
   const struct holt_advert *advert = holt_map_get(&bus->adverts.by_boot, bl->gossip.boot);
@@ -136,7 +142,7 @@ static bool is_gossip(uint8_t type, struct holt_buf body) {
 }
 
 void holt__gossip_dropped(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_msg *msg) {
-  if (!is_gossip(msg->type, holt_buf(msg->data, msg->len))) return;
+  if (bus->is_client || bl->is_leaf || !is_gossip(msg->type, holt_buf(msg->data, msg->len))) return;
   bl->gossip.has_lost = true;
   holt__adverts_tidy_later(bus);
 }
@@ -177,6 +183,13 @@ static void on_hello(struct holt_bus *bus, struct holt_bus_link *bl, struct holt
 static void on_message(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_buf body) {
   struct holt_reader in = holt_reader(body);
   uint8_t kind = holt_read_u8(&in);
+  if (bl->is_leaf) {
+    holt__fanout_hear(bus, bl, (enum holt_gossip_kind)kind, &in);
+    return;
+  }
+  if (kind >= HOLT_GOSSIP_RESET && kind <= HOLT_GOSSIP_UNWANT)
+    holt__topics_hear(bus, bl, (enum holt_gossip_kind)kind, &in);
+  if (kind == HOLT_GOSSIP_GAP && bus->is_client) holt__uplink_hear_gap(bus, &in);
   if (kind == HOLT_GOSSIP_HELLO) on_hello(bus, bl, &in);
   if (bl->gossip.state < HOLT_PARTNER_GREETED) return; /* it was meant for an earlier boot */
   if (kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT)
@@ -194,7 +207,7 @@ static void on_message(struct holt_bus *bus, struct holt_bus_link *bl, struct ho
 bool holt__gossip_hear(struct holt_bus *bus, struct holt_bus_link *bl,
                        const struct holt_link_message *message) {
   struct holt_writer *parts = &bl->gossip.in;
-  if (message->type == HOLT_WIRE_KNOWN && bl->gossip.state == HOLT_PARTNER_NEW)
+  if (message->type == HOLT_WIRE_KNOWN && bl->gossip.state == HOLT_PARTNER_NEW && !bl->is_leaf)
     move(bus, bl, HOLT_PARTNER_OLD);
   if (bus->is_flooding || !is_gossip(message->type, message->body)) return false;
   struct holt_buf part = holt_buf(message->body.data + PART_HEAD, message->body.len - PART_HEAD);

@@ -281,6 +281,10 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *from,
     if (is_for_us) {
       e->graft = graft;
       holt_list_push(&graft->open, &e->open);
+      if (bus->leaves.topic_count > 0) {
+        holt__fanout_match(bus, &wire);
+        holt__fanout_send(bus, &wire, e);
+      }
       holt__bus_hand_out(bus, e, holt__subs_match(&bus->subs, e->event.subject, e->event.subject_len));
     }
   }

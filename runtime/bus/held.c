@@ -149,8 +149,8 @@ static bool is_full_for(struct holt_bus *bus, size_t len) {
   if (bus->held.bytes + len > HOLT_HELD_MAX && now >= bus->held.look_ms) {
     bus->held.look_ms = now + LOOK_MS;
     drop_old(bus, &bus->held.homeless);
-    HOLT_LIST_EACH(&bus->links, node, next)
-    drop_old(bus, &HOLT_CONTAINER(node, struct holt_bus_link, node)->held);
+    HOLT_LIST_EACH(&bus->all_links, node, next)
+    drop_old(bus, &HOLT_CONTAINER(node, struct holt_bus_link, of_all)->held);
   }
   return bus->held.bytes + len > HOLT_HELD_MAX;
 }
@@ -186,8 +186,8 @@ void holt__held_send(struct holt_bus *bus, uint64_t to, struct holt_msg *msg, ui
 
 void holt__held_room(struct holt_bus *bus) {
   if (bus->held.bytes == 0) return;
-  HOLT_LIST_EACH(&bus->links, node, next) {
-    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
+  HOLT_LIST_EACH(&bus->all_links, node, next) {
+    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, of_all);
     if (!holt_list_is_empty(&bl->held)) advance(bus, bl);
   }
 }
@@ -211,8 +211,8 @@ void holt__held_init(struct holt_bus *bus) {
 
 bool holt__held_are_owed(const struct holt_bus *bus) {
   if (bus->held.bytes == 0) return false;
-  HOLT_LIST_EACH(&bus->links, node, next)
-  if (!holt_list_is_empty(&HOLT_CONTAINER(node, struct holt_bus_link, node)->held)) return true;
+  HOLT_LIST_EACH(&bus->all_links, node, next)
+  if (!holt_list_is_empty(&HOLT_CONTAINER(node, struct holt_bus_link, of_all)->held)) return true;
   HOLT_LIST_EACH(&bus->held.homeless, other, after)
   if (holt_env_now_ms(bus->env) - HOLT_CONTAINER(other, struct held, node)->msg->born_ms < HOPE_MS)
     return true;
@@ -221,10 +221,10 @@ bool holt__held_are_owed(const struct holt_bus *bus) {
 
 void holt__held_give_up(struct holt_bus *bus) {
   look_again(bus); /* a route may have changed on this turn */
-  HOLT_LIST_EACH(&bus->links, node, next)
-  give_requests_back(bus, HOLT_CONTAINER(node, struct holt_bus_link, node));
-  HOLT_LIST_EACH(&bus->links, other, after) {
-    struct holt_bus_link *bl = HOLT_CONTAINER(other, struct holt_bus_link, node);
+  HOLT_LIST_EACH(&bus->all_links, node, next)
+  give_requests_back(bus, HOLT_CONTAINER(node, struct holt_bus_link, of_all));
+  HOLT_LIST_EACH(&bus->all_links, other, after) {
+    struct holt_bus_link *bl = HOLT_CONTAINER(other, struct holt_bus_link, of_all);
     for (struct held *h; (h = first_of(&bl->held)) != NULL; let_go(bus, h)) {
       struct holt_msg *word =
           h->msg->len <= SMALL

@@ -14,9 +14,9 @@ enum {
   WRITES_MAX = 16,
 };
 
-static uint64_t key_of(const struct holt_sub *sub, unsigned depth) {
+static uint64_t key_of(const struct holt_trie_item *item, unsigned depth) {
   char pattern[HOLT_SUBJECT_MAX + 1];
-  return holt_key_of(holt_trie_pattern(&sub->item, pattern), depth);
+  return holt_key_of(holt_trie_pattern(item, pattern), depth);
 }
 
 /* A timer would keep a program alive that has no links. */
@@ -72,6 +72,11 @@ static bool is_urgent(const struct holt_advert *own, const struct holt_advert *d
 static void publish(struct holt_bus *bus, bool may_wait) {
   struct holt_interest *interest = &bus->interest;
   struct holt_advert *own = &interest->own;
+  if (bus->is_client) {
+    interest->is_due = false;
+    holt__uplink_tell(bus);
+    return;
+  }
   struct holt_advert delta = {.boot = own->boot, .version = own->version + 1, .id = own->id};
   delta.keys = take_keys(&interest->toggled);
   if (interest->has_new_links || !may_wait) delta.neighbours = neighbour_changes(bus);
@@ -135,12 +140,18 @@ void holt__interest_links_changed(struct holt_bus *bus) {
 
 /* --- Keys ----------------------------------------------------------------------------------------- */
 
-/* The keys of all subscriptions, with as many words as fit. */
+/* The keys of all subscriptions and topics, with as many words as fit. */
 static struct holt_set live_keys(struct holt_bus *bus) {
   struct holt_map keys = {0};
   for (bus->interest.depth = HOLT_KEY_WORDS;; bus->interest.depth--) {
     HOLT_LIST_EACH(&bus->subs.all, node, next) {
-      holt_map_set(&keys, key_of(HOLT_CONTAINER(node, struct holt_sub, node), bus->interest.depth), bus);
+      holt_map_set(&keys, key_of(&HOLT_CONTAINER(node, struct holt_sub, node)->item, bus->interest.depth),
+                   bus);
+      if (keys.count > KEYS_MAX) break;
+    }
+    HOLT_LIST_EACH(&bus->leaves.topics, node, next) {
+      holt_map_set(&keys, key_of(&HOLT_CONTAINER(node, struct holt_topic, node)->item, bus->interest.depth),
+                   bus);
       if (keys.count > KEYS_MAX) break;
     }
     if (keys.count <= KEYS_MAX) return take_keys(&keys);
@@ -179,9 +190,13 @@ void holt__interest_narrow(struct holt_bus *bus) {
   if (is_worth_sweeping(bus)) sweep(bus, false);
 }
 
-void holt__interest_add(struct holt_bus *bus, const struct holt_sub *sub) {
+void holt__interest_add(struct holt_bus *bus, const struct holt_trie_item *item) {
   struct holt_interest *interest = &bus->interest;
-  uint64_t key = key_of(sub, interest->depth);
+  if (bus->is_client) {
+    announce_soon(bus);
+    return;
+  }
+  uint64_t key = key_of(item, interest->depth);
   interest->subscriptions++;
   if (holt_set_find(&interest->own.keys, key) >= 0) return;
   holt_map_set(&interest->toggled, key, bus);
@@ -189,11 +204,12 @@ void holt__interest_add(struct holt_bus *bus, const struct holt_sub *sub) {
   if (interest->own.keys.count + interest->toggled.count > HOLT_ADVERT_KEYS_MAX) sweep(bus, false);
 }
 
-void holt__interest_remove(struct holt_bus *bus, const struct holt_sub *sub) {
+void holt__interest_remove(struct holt_bus *bus, const struct holt_trie_item *item) {
   struct holt_interest *interest = &bus->interest;
+  if (bus->is_client) return;
   interest->subscriptions--;
   interest->ended++;
-  holt_map_set(&interest->lingering, key_of(sub, interest->depth), bus);
+  holt_map_set(&interest->lingering, key_of(item, interest->depth), bus);
   holt__interest_arm(bus, &interest->sweep, SWEEP_MS);
 }
 

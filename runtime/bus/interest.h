@@ -18,6 +18,7 @@
 #include "bus/bus.h"
 #include "bus/keys.h"
 #include "bus/summary.h"
+#include "bus/trie.h"
 
 #define HOLT_ADVERT_KEYS_MAX 8192
 #define HOLT_ADVERTS_MAX     4096
@@ -60,8 +61,9 @@ struct holt_interest {
 
 void holt__interest_init(struct holt_bus *bus);
 void holt__interest_free(struct holt_bus *bus);
-void holt__interest_add(struct holt_bus *bus, const struct holt_sub *sub);
-void holt__interest_remove(struct holt_bus *bus, const struct holt_sub *sub);
+/* The pattern of a subscription, or of a topic of clients. */
+void holt__interest_add(struct holt_bus *bus, const struct holt_trie_item *item);
+void holt__interest_remove(struct holt_bus *bus, const struct holt_trie_item *item);
 /* A link was made, is about to be freed, or may have changed in holt__gossip_is_known. */
 void holt__interest_links_changed(struct holt_bus *bus);
 /* Start a timer unless it runs; without links, stop it. */
@@ -136,7 +138,12 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_FLUSH,
   HOLT_GOSSIP_FLUSHED,
   HOLT_GOSSIP_CONFIRM, /* these two: see tree.h */
-  HOLT_GOSSIP_CUT
+  HOLT_GOSSIP_CUT,
+  HOLT_GOSSIP_RESET, /* from here on: see leaves.h */
+  HOLT_GOSSIP_WANT,
+  HOLT_GOSSIP_UNWANT,
+  HOLT_GOSSIP_RESUME,
+  HOLT_GOSSIP_GAP
 };
 
 /*  NEW ──HELLO──> GREETED ──SYNCED──> SYNCED      a new boot: NEW
@@ -246,6 +253,8 @@ void holt__flush_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_
                       struct holt_reader *in);
 /* The partner has turned out to be OLD, or is SYNCED. */
 void holt__flush_link_ready(struct holt_bus *bus, struct holt_bus_link *bl);
+/* The clients have answered that roll call. Returns whether a wave waits for the next. */
+bool holt__flush_roll_ended(struct holt_bus *bus, uint64_t roll);
 /* No answer can be expected over this link. */
 void holt__flush_link_lost(struct holt_bus *bus, struct holt_bus_link *bl);
 

@@ -13,8 +13,7 @@
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 
-void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms,
-                        void (*on_gap)(void *, const struct holt_origin *, uint64_t), void *arg) {
+void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_gap_cb on_gap, void *arg) {
   *origins = (struct holt_origins){.forget_ms = forget_ms, .on_gap = on_gap, .arg = arg};
   holt_list_init(&origins->used);
   holt_list_init(&origins->changed);
@@ -45,6 +44,15 @@ static void forget_old(struct holt_origins *origins, uint64_t now_ms) {
     if (origins->by_boot.count < HOLT_ORIGINS_MAX && now_ms - origin->last_ms < origins->forget_ms) return;
     free_origin(origins, origin);
   }
+}
+
+bool holt__origins_prune(struct holt_origins *origins, uint64_t now_ms) {
+  HOLT_LIST_EACH(&origins->used, node, next) {
+    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
+    if (origins->by_boot.count <= HOLT_ORIGINS_KEPT || now_ms - origin->last_ms < origins->forget_ms) break;
+    free_origin(origins, origin);
+  }
+  return origins->by_boot.count > HOLT_ORIGINS_KEPT;
 }
 
 struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boot, struct holt_buf name,
@@ -134,7 +142,8 @@ static void close_hole(struct holt_origins *origins, struct holt_origin *origin,
   remove_hole(origins, origin, at);
   uint64_t missing = hole.to - hole.from + 1 - count_taken(origin, hole.from, hole.to);
   uint64_t lost = hole.lost_max < missing ? hole.lost_max : missing;
-  if (!hole.is_silent && lost > 0) origins->on_gap(origins->arg, origin, lost);
+  if (!hole.is_silent && lost > 0)
+    origins->on_gap(origins->arg, origin, (struct holt_span){hole.from, hole.to}, lost);
 }
 
 static size_t oldest_hole(const struct holt_origin *origin) {
@@ -200,7 +209,7 @@ static void miss_below(struct holt_origins *origins, struct holt_origin *origin,
               (struct holt_hole){.from = origin->highest + 1,
                                  .to = number - 1,
                                  .since_ms = now_ms,
-                                 .lost_max = UINT64_MAX,
+                                 .lost_max = origins->is_sparse ? 0 : UINT64_MAX,
                                  .is_silent = origin->highest == 0 && origin->taken_count == 0 &&
                                               !origin->is_expected});
 }

@@ -22,6 +22,7 @@ void holt__unsent_tell(struct holt_bus *bus, struct holt_bus_link *bl) {
     bus->scratch.len = 0;
     holt_summaries_write(&bl->passed, len_max, &bus->scratch);
     if (bus->scratch.len == 0) continue;
+    if (bl->is_leaf) holt_summaries_flag_backlog(bus->scratch.data, bus->scratch.len);
     struct holt_msg *msg = holt__bus_quiet_msg(bus, HOLT_WIRE_DROPPED, bus->scratch.len);
     memcpy(msg->data, bus->scratch.data, bus->scratch.len);
     holt_link_send(bl->link, HOLT_LANE_BUS, msg);
@@ -75,7 +76,8 @@ void holt__unsent_settle(struct holt_bus *bus) {
 }
 
 void holt_bus_part(struct holt_bus *bus) {
-  bool has_told = holt__grafts_confirm(bus);
+  bool has_told = holt__grafts_confirm(bus) || bus->uplink.bl != NULL;
+  if (bus->uplink.bl != NULL) holt__fanout_say(bus, bus->uplink.bl, HOLT_GOSSIP_RESET, 0);
   holt__unsent_settle(bus);
   HOLT_LIST_EACH(&bus->links, node, next) {
     struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);

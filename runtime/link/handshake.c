@@ -82,7 +82,8 @@ static void accept(struct holt_conn *conn) {
   struct holt_link *link = holt__links_find(links, conn->hello.name);
   if (links->config.is_client) link = conn->peer->link;
   if (link == NULL)
-    link = conn->peer != NULL && conn->peer->link->name[0] == '\0' ? conn->peer->link : holt__link_new(links);
+    link = conn->peer != NULL && conn->peer->link->name[0] == '\0' ? conn->peer->link
+                                                                   : holt__link_new(links, conn->is_client);
   if (conn->peer != NULL) attach(conn->peer, link);
   HOLT_ASSERT(link->conn == NULL);
   snprintf(link->name, sizeof link->name, "%s", conn->hello.name);

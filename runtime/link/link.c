@@ -211,9 +211,10 @@ static void on_stalled(void *arg) {
   }
 }
 
-struct holt_link *holt__link_new(struct holt_links *links) {
+struct holt_link *holt__link_new(struct holt_links *links, bool is_client) {
   struct holt_link *link = holt_alloc(sizeof *link);
   link->links = links;
+  link->is_client = is_client;
   holt_list_init(&link->peers);
   holt_timer_init(&link->ack_timer, links->env, on_ack_timer, link);
   holt_timer_init(&link->age_timer, links->env, on_age, link);

@@ -274,7 +274,7 @@ void holt__conn_unproven(const struct holt_conn *conn, struct holt_err *err);
 void holt__conn_end_proving(struct holt_conn *conn); /* harmless when there is nothing to prove */
 
 /* link.c */
-struct holt_link *holt__link_new(struct holt_links *links);
+struct holt_link *holt__link_new(struct holt_links *links, bool is_client);
 void holt__link_free(struct holt_link *link);
 void holt__rights_free(struct holt_rights *rights); /* harmless for NULL */
 /* The remote numbers its messages anew. */

@@ -241,7 +241,7 @@ static struct holt_peer *find_address(struct holt_links *links, const char *addr
 
 static struct holt_peer *dial_new(struct holt_links *links, const char *address) {
   links->has_met = true;
-  struct holt_peer *peer = holt__peer_new(links, holt__link_new(links), address);
+  struct holt_peer *peer = holt__peer_new(links, holt__link_new(links, false), address);
   holt__peer_dial(peer);
   return peer;
 }

@@ -1,0 +1,278 @@
+/* fanout.c - which clients of a member get an event. leaves.h has the whole picture.
+ *
+ * - An event goes to each client with a matching subscription, and to one client of each pool that its origin
+ *   has chosen: the one whose turn is oldest. That client gets a copy whose choices name it.
+ * - A client without credit holds events up as a peer does. Once it is stalled they are dropped, and counted.
+ * - Events that have not reached the member: its clients are told, and report them if they know the origin.
+ * - Flushes share a roll call, one round trip to all clients. It waits ROLL_MS for a silent one, and later
+ *   roll calls leave that one out until it has answered. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "bus/bus_impl.h"
+#include "link/role.h"
+
+enum { SWEEP_MS = 1000, ROLL_MS = 2000 };
+
+void holt__pointers_add(struct holt_pointers *list, void *item) {
+  if (list->count == list->cap) {
+    list->cap = list->cap == 0 ? 16 : 2 * list->cap;
+    list->items = holt_realloc(list->items, list->cap * sizeof *list->items);
+  }
+  list->items[list->count++] = item;
+}
+
+/* --- Matching ------------------------------------------------------------------------------------- */
+
+struct matching {
+  struct holt_bus *bus;
+  const struct holt_wire_event *wire;
+};
+
+static bool may_take(const struct holt_bus_link *bl, const struct holt_wire_event *wire) {
+  return bl->leaf.is_live && holt_link_boot(bl->link) != wire->boot &&
+         holt_link_may(bl->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len);
+}
+
+static void add_taker(struct holt_leaves *leaves, struct holt_bus_link *bl) {
+  if (bl->leaf.match == leaves->matches) return;
+  bl->leaf.match = leaves->matches;
+  bl->leaf.is_picked = false;
+  holt__pointers_add(&leaves->takers, bl);
+}
+
+/* 0 is best. */
+static int rank_of(const struct holt_want *want) {
+  return 2 * holt_link_is_stalled(want->bl->link, HOLT_LANE_BUS) + want->is_leaving;
+}
+
+static bool is_better(const struct holt_want *want, const struct holt_want *other) {
+  if (other == NULL) return true;
+  return rank_of(want) != rank_of(other) ? rank_of(want) < rank_of(other) : want->turn < other->turn;
+}
+
+static void pick(struct holt_leaves *leaves, struct holt_topic *topic, const struct holt_wire_event *wire) {
+  size_t at = 0;
+  while (at < leaves->pick_count && leaves->picks[at]->topic->pool->group != topic->pool->group) at++;
+  if (at == HOLT_WIRE_CHOICES_MAX) return;
+  struct holt_want *best = at < leaves->pick_count ? leaves->picks[at] : NULL;
+  HOLT_LIST_EACH(&topic->wants, node, next) {
+    struct holt_want *want = HOLT_CONTAINER(node, struct holt_want, node);
+    if (!may_take(want->bl, wire)) continue;
+    if (is_better(want, best)) best = want;
+    if (rank_of(want) == 0) break;
+  }
+  if (best == NULL) return;
+  leaves->picks[at] = best;
+  if (at == leaves->pick_count) leaves->pick_count++;
+}
+
+static void consider(void *arg, struct holt_trie_item *item) {
+  const struct matching *m = arg;
+  struct holt_leaves *leaves = &m->bus->leaves;
+  struct holt_topic *topic = HOLT_CONTAINER(item, struct holt_topic, item);
+  if (topic->pool != NULL) {
+    if (holt__groups_is_chosen(m->bus, m->wire, topic->pool)) pick(leaves, topic, m->wire);
+    return;
+  }
+  holt__pointers_add(&leaves->matched, topic);
+  HOLT_LIST_EACH(&topic->wants, node, next) {
+    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_want, node)->bl;
+    if (may_take(bl, m->wire)) add_taker(leaves, bl);
+  }
+}
+
+void holt__fanout_match(struct holt_bus *bus, const struct holt_wire_event *wire) {
+  struct holt_leaves *leaves = &bus->leaves;
+  leaves->matches++;
+  leaves->takers.count = leaves->matched.count = leaves->pick_count = 0;
+  holt_trie_match(&leaves->index, (const char *)wire->subject.data, wire->subject.len, consider,
+                  &(struct matching){bus, wire});
+  for (size_t i = 0; i < leaves->pick_count; i++) {
+    add_taker(leaves, leaves->picks[i]->bl);
+    leaves->picks[i]->bl->leaf.is_picked = true;
+  }
+}
+
+/* --- Sending -------------------------------------------------------------------------------------- */
+
+/* The event with the choices that name this client. NULL when memory is out. */
+static struct holt_msg *copy_for(struct holt_leaves *leaves, const struct holt_bus_link *bl,
+                                 struct holt_wire_event wire, uint64_t born_ms) {
+  uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
+  wire.choices = holt_buf(choices, 0);
+  for (size_t i = 0; i < leaves->pick_count; i++) {
+    struct holt_want *want = leaves->picks[i];
+    if (want->bl != bl) continue;
+    holt_put_u64(choices + wire.choices.len, want->topic->pool->group);
+    holt_put_u64(choices + wire.choices.len + 8, holt__groups_id(holt_link_name(bl->link)));
+    wire.choices.len += HOLT_WIRE_CHOICE_BYTES;
+    want->turn = ++leaves->turns;
+    holt_list_remove(&want->node);
+    holt_list_push(&want->topic->wants, &want->node);
+  }
+  return holt__bus_event_msg(&wire, born_ms);
+}
+
+void holt__fanout_send(struct holt_bus *bus, const struct holt_wire_event *wire, struct holt_bus_event *e) {
+  struct holt_leaves *leaves = &bus->leaves;
+  if (leaves->takers.count == 0 && leaves->matched.count == 0) return;
+  uint64_t born_ms = e != NULL ? e->msg->born_ms : holt_env_now_ms(bus->env);
+  struct holt_wire_event plain = *wire;
+  plain.choices.len = 0;
+  if (e != NULL) plain.hops++;
+  struct holt_msg *shared = holt__bus_event_msg(&plain, born_ms);
+  if (shared == NULL) return;
+  for (size_t i = 0; i < leaves->matched.count; i++) holt__recent_add(bus, leaves->matched.items[i], shared);
+  for (size_t i = 0; i < leaves->takers.count; i++) {
+    struct holt_bus_link *bl = leaves->takers.items[i];
+    struct holt_msg *msg =
+        bl->leaf.is_picked ? copy_for(leaves, bl, plain, born_ms) : holt_msg_retain(shared);
+    if (msg != NULL && e != NULL)
+      holt__bus_pass_as(bus, bl, e, msg);
+    else if (msg != NULL)
+      holt__bus_send_own(bus, bl, msg, true);
+    holt_msg_release(msg);
+  }
+  holt_msg_release(shared);
+}
+
+/* --- Losses --------------------------------------------------------------------------------------- */
+
+void holt__fanout_add_loss(struct holt_summaries *list, const struct holt_wire_range *range, uint64_t count) {
+  struct holt_set client = {0};
+  holt_set_append(&client, 0);
+  struct holt_summary summary = {
+      .range = *range, .audience = holt_audience_new(client), .has_drops = true, .wanted = &count};
+  holt_summaries_add(list, &summary);
+  holt_audience_release(summary.audience);
+}
+
+void holt__fanout_dropped(struct holt_bus_link *bl, const struct holt_msg *msg) {
+  struct holt_wire_event event;
+  if (msg->type != HOLT_WIRE_EVENT || holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0)
+    return;
+  for (size_t i = bl->drops.count; i-- > 0;) {
+    struct holt_summary *last = &bl->drops.items[i];
+    if (last->range.boot != event.boot || last->range.to >= event.sequence) continue;
+    last->range.to = event.sequence;
+    last->wanted[0]++;
+    return;
+  }
+  struct holt_wire_range range = holt__bus_range(event.boot, event.origin, event.sequence);
+  holt__fanout_add_loss(&bl->drops, &range, 1);
+}
+
+void holt__fanout_gap(struct holt_bus *bus, const struct holt_wire_range *range, uint64_t count) {
+  if (bus->leaves.topic_count == 0) return;
+  struct holt_writer body = {0};
+  holt_write_u8(&body, HOLT_GOSSIP_GAP);
+  holt_write_u64(&body, count);
+  holt_wire_range_write(&body, range);
+  HOLT_LIST_EACH(&bus->leaves.links, node, next) {
+    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
+    if (bl->leaf.is_live && bl->leaf.wants.count > 0)
+      holt__gossip_send(bus, bl, holt_buf(body.data, body.len));
+  }
+  holt_writer_free(&body);
+}
+
+/* --- The roll call -------------------------------------------------------------------------------- */
+
+static void on_roll_timer(void *arg) {
+  struct holt_bus *bus = arg;
+  struct holt_leaves *leaves = &bus->leaves;
+  leaves->silent = 0;
+  if (!holt__flush_roll_ended(bus, leaves->roll)) return;
+  leaves->roll++;
+  HOLT_LIST_EACH(&leaves->links, node, next) {
+    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
+    if (!holt_link_is_up(bl->link) || bl->leaf.roll != 0) continue;
+    bl->leaf.roll = leaves->roll;
+    leaves->silent++;
+    holt__fanout_say(bus, bl, HOLT_GOSSIP_FLUSH, leaves->roll);
+  }
+  holt_timer_start(&leaves->roll_timer, leaves->silent > 0 ? ROLL_MS : 0);
+}
+
+uint64_t holt__fanout_call_roll(struct holt_bus *bus) {
+  struct holt_leaves *leaves = &bus->leaves;
+  if (holt_list_is_empty(&leaves->links) || bus->is_closed) return 0;
+  if (!holt_timer_is_active(&leaves->roll_timer)) holt_timer_start(&leaves->roll_timer, 0);
+  return leaves->roll + 1;
+}
+
+static void excuse(struct holt_leaves *leaves, struct holt_bus_link *bl) {
+  if (bl->leaf.roll == leaves->roll && leaves->silent > 0 && --leaves->silent == 0)
+    holt_timer_start(&leaves->roll_timer, 0);
+  bl->leaf.roll = 0;
+}
+
+/* --- Links ---------------------------------------------------------------------------------------- */
+
+void holt__fanout_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
+                       struct holt_reader *in) {
+  if (kind == HOLT_GOSSIP_RESUME && !bl->leaf.is_live) {
+    bl->leaf.is_live = true;
+    holt__recent_replay(bus, bl, in);
+  } else if (kind == HOLT_GOSSIP_FLUSH) {
+    holt__flush_hear(bus, bl, kind, in);
+  } else if (kind != HOLT_GOSSIP_FLUSHED) {
+    holt__topics_hear(bus, bl, kind, in);
+  } else if (holt_read_u64(in) == bl->leaf.roll) {
+    excuse(&bus->leaves, bl);
+  }
+}
+
+static bool is_about_events(void *arg, const struct holt_msg *msg) {
+  (void)arg;
+  return msg->type == HOLT_WIRE_EVENT || msg->type == HOLT_WIRE_DROPPED;
+}
+
+void holt__fanout_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
+  holt__topics_link_lost(bus, bl);
+  excuse(&bus->leaves, bl);
+  holt_link_withhold(bl->link, is_about_events, NULL);
+  holt_summaries_free(&bl->drops);
+}
+
+/* --- Life ----------------------------------------------------------------------------------------- */
+
+/* A timer would keep a program alive that has no links, and waits for none. */
+void holt__fanout_sweep_later(struct holt_bus *bus) {
+  bool has_company = bus->link_count > 0 || holt_links_is_member(bus->node_links);
+  if (has_company && !bus->is_closed && !holt_timer_is_active(&bus->leaves.sweep))
+    holt_timer_start(&bus->leaves.sweep, SWEEP_MS);
+}
+
+static void sweep(void *arg) {
+  struct holt_bus *bus = arg;
+  holt__topics_sweep(bus);
+  holt__recent_trim(bus);
+  bool has_origins = holt__origins_prune(&bus->origins, holt_env_now_ms(bus->env));
+  if (has_origins || bus->leaves.idle_count > 0 || bus->leaves.recent_count > 0)
+    holt__fanout_sweep_later(bus);
+}
+
+void holt__fanout_init(struct holt_bus *bus) {
+  struct holt_leaves *leaves = &bus->leaves;
+  holt_list_init(&leaves->links);
+  holt_list_init(&leaves->topics);
+  holt_list_init(&leaves->idle);
+  holt_list_init(&leaves->recent);
+  holt_timer_init(&leaves->sweep, bus->env, sweep, bus);
+  holt_timer_init(&leaves->roll_timer, bus->env, on_roll_timer, bus);
+}
+
+void holt__fanout_close(struct holt_bus *bus) {
+  holt_timer_stop(&bus->leaves.sweep);
+}
+
+void holt__fanout_free(struct holt_bus *bus) {
+  holt__topics_free(bus);
+  holt__recent_clear(bus, NULL);
+  holt_timer_stop(&bus->leaves.sweep);
+  holt_timer_stop(&bus->leaves.roll_timer);
+  free(bus->leaves.takers.items);
+  free(bus->leaves.matched.items);
+}

@@ -1,0 +1,169 @@
+/* leaves.h - clients are leaves of the graph: their member listens for them.
+ *
+ *   uplink.c  a client: tells its subscriptions to its member, and hears what that sends
+ *   topics.c  a member: the subscriptions of its clients, counted by pattern
+ *   fanout.c  a member: which clients get an event; the roll call of a flush
+ *   recent.c  a member: the latest events of each topic, for clients that return
+ *
+ * A link to a client is not in bus->links. It has no advert, branch, summaries, last numbers or trees. To the
+ * graph the member is one listener, which hands each event to its clients as it does to its handlers.
+ *
+ * - A member keeps nothing for one absent client. It keeps the latest events of each topic instead, and other
+ *   members stand by: they listen to its topics, too. So any member can continue where another has stopped.
+ * - A client keeps its latest own events, and sends them again to its next member.
+ * - The clients of one member in one group are a pool, which the member announces with its size (groups.h).
+ */
+#ifndef HOLT_BUS_LEAVES_H
+#define HOLT_BUS_LEAVES_H
+
+#include "bus/groups.h"
+#include "bus/interest.h"
+
+#define HOLT_RECENT_MS     30000 /* how long members and clients keep their latest events */
+#define HOLT_POSITIONS_MAX 1024  /* origins in a RESUME */
+
+enum { HOLT_WANT_GROUP = 1, HOLT_WANT_LEAVING = 2 };
+
+/* One pattern, in one group or in none, that clients listen to. */
+struct holt_topic {
+  struct holt_trie_item item; /* in leaves->index */
+  struct holt_list node;      /* in leaves->topics */
+  struct holt_list idle;      /* in leaves->idle, or alone */
+  struct holt_list wants;     /* of clients; in a group, the one chosen last is at the end */
+  size_t standbys, staying;   /* wants of other members; wants of clients that do not leave */
+  uint64_t number;
+  uint64_t until_ms;            /* it outlives its wants until then */
+  uint64_t replay;              /* the last one that has taken its events */
+  bool is_told;                 /* other members stand by for it */
+  struct holt_membership *pool; /* NULL: it is in no group */
+  struct holt_list recent;      /* oldest first */
+  struct holt_evicted *evicted;
+  size_t evicted_count;
+};
+
+/* One subscription of a client, or one topic of another member. */
+struct holt_want {
+  struct holt_list node; /* in topic->wants; alone for a member */
+  struct holt_topic *topic;
+  struct holt_bus_link *bl;
+  uint64_t since_ms; /* events that were emitted later are for it */
+  uint64_t turn;     /* when its group chose it last */
+  bool is_leaving;
+};
+
+/* Of one link. */
+struct holt_leaf {
+  struct holt_map wants; /* by the number that the remote gave each */
+  uint64_t match;        /* the last one that chose it … */
+  bool is_picked;        /* … also for a group */
+  bool is_live;          /* it has said RESUME on this connection */
+  uint64_t roll;         /* the roll call that it has not answered; 0: none */
+};
+
+struct holt_pointers {
+  void **items;
+  size_t count, cap;
+};
+
+struct holt_leaves {
+  struct holt_list links;
+  struct holt_trie index;
+  struct holt_list topics, idle;
+  size_t topic_count, idle_count;
+  uint64_t made, matches, turns, replays;
+  /* Of the event that was matched last. */
+  struct holt_pointers takers, matched; /* links; topics without a group */
+  struct holt_want *picks[HOLT_WIRE_CHOICES_MAX];
+  size_t pick_count;
+  struct holt_list recent; /* of all topics, or a client's own events; oldest first */
+  size_t recent_count, recent_bytes;
+  uint64_t recent_made;
+  struct holt_timer sweep;
+  uint64_t roll; /* number of the last roll call … */
+  size_t silent; /* … and the clients that owe their answer to it */
+  struct holt_timer roll_timer;
+};
+
+void holt__pointers_add(struct holt_pointers *list, void *item);
+
+/* --- topics.c ------------------------------------------------------------------------------------- */
+
+/* The body of a WANT. */
+struct holt_want_order {
+  uint64_t number, age_ms, group;
+  uint8_t flags;
+  struct holt_buf pattern;
+};
+
+void holt__want_send(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_want_order *order);
+/* UNWANT, RESET, FLUSH: a kind and one number. */
+void holt__fanout_say(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
+                      uint64_t number);
+/* RESET, WANT or UNWANT of a client or of another member. */
+void holt__topics_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
+                       struct holt_reader *in);
+/* The link is up: a member at its other end is to stand by. */
+void holt__topics_greet(struct holt_bus *bus, struct holt_bus_link *bl);
+/* The link is down: its wants end, and their topics wait for clients that return. */
+void holt__topics_link_lost(struct holt_bus *bus, struct holt_bus_link *bl);
+/* End the topics that have waited long enough. */
+void holt__topics_sweep(struct holt_bus *bus);
+void holt__topics_free(struct holt_bus *bus); /* when all links are gone */
+
+/* --- fanout.c ------------------------------------------------------------------------------------- */
+
+void holt__fanout_init(struct holt_bus *bus);
+void holt__fanout_close(struct holt_bus *bus);
+void holt__fanout_free(struct holt_bus *bus);
+/* Something is kept that has to expire. */
+void holt__fanout_sweep_later(struct holt_bus *bus);
+void holt__fanout_link_down(struct holt_bus *bus, struct holt_bus_link *bl);
+/* Gossip of a client. */
+void holt__fanout_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
+                       struct holt_reader *in);
+/* Find the clients of an event: leaves->takers. */
+void holt__fanout_match(struct holt_bus *bus, const struct holt_wire_event *wire);
+/* Send the event that was matched last. `e` is NULL for an own event. */
+void holt__fanout_send(struct holt_bus *bus, const struct holt_wire_event *wire, struct holt_bus_event *e);
+/* Count an event that a client does not get, for its next notice. */
+void holt__fanout_dropped(struct holt_bus_link *bl, const struct holt_msg *msg);
+/* Add a range, of which a client wanted `count` events, to a list for it. */
+void holt__fanout_add_loss(struct holt_summaries *list, const struct holt_wire_range *range, uint64_t count);
+/* `count` events of the range have not reached this member. */
+void holt__fanout_gap(struct holt_bus *bus, const struct holt_wire_range *range, uint64_t count);
+/* Have the clients asked for a round trip. Returns the number for holt__flush_roll_ended; 0: there are none.
+ */
+uint64_t holt__fanout_call_roll(struct holt_bus *bus);
+
+/* --- recent.c ------------------------------------------------------------------------------------- */
+
+/* Keep an event (retained) for a topic; at a client `topic` is NULL. */
+void holt__recent_add(struct holt_bus *bus, struct holt_topic *topic, struct holt_msg *msg);
+void holt__recent_trim(struct holt_bus *bus);
+/* Forget the events of one topic, or with NULL all. */
+void holt__recent_clear(struct holt_bus *bus, struct holt_topic *topic);
+/* RESUME: send a client what it lacks. */
+void holt__recent_replay(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_reader *in);
+/* A client's own events go ahead of those in the buffer of its link. */
+void holt__recent_resend(struct holt_bus *bus, struct holt_bus_link *bl);
+
+/* --- uplink.c ------------------------------------------------------------------------------------- */
+
+struct holt_uplink {
+  struct holt_bus_link *bl; /* NULL: there is no member now */
+  uint64_t told;            /* the member knows the subscriptions up to this number */
+  bool was_up;
+  uint64_t first_ms; /* when it first met a member */
+};
+
+void holt__uplink_up(struct holt_bus *bus, struct holt_bus_link *bl);
+/* Tell the subscriptions that were made since the last call. */
+void holt__uplink_tell(struct holt_bus *bus);
+/* A subscription has joined a group or leaves it; it ends. Both are harmless at other nodes than clients. */
+void holt__uplink_changed(struct holt_bus *bus, const struct holt_sub *sub);
+void holt__uplink_ended(struct holt_bus *bus, const struct holt_sub *sub);
+/* A summary of the member; with `is_unsure` the client may have had the events from another member. */
+void holt__uplink_hear_loss(struct holt_bus *bus, const struct holt_summary *summary, bool is_unsure);
+void holt__uplink_hear_gap(struct holt_bus *bus, struct holt_reader *in);
+
+#endif /* HOLT_BUS_LEAVES_H */

@@ -1,0 +1,97 @@
+/* uplink.c - a client and its member. leaves.h has the whole picture.
+ *
+ * - Each connection begins with RESET, a WANT for each subscription, and RESUME.
+ * - The member gets every event of the client, which knows nothing of the interest of other nodes.
+ * - The client gets only events that it wants, so a missing number means nothing. It reports as a gap what
+ *   its member says was lost. */
+#include "bus/bus_impl.h"
+
+static void tell(struct holt_bus *bus, const struct holt_sub *sub) {
+  char room[HOLT_SUBJECT_MAX + 1];
+  uint64_t since_ms = sub->made_ms > bus->uplink.first_ms ? sub->made_ms : bus->uplink.first_ms;
+  struct holt_want_order order = {.number = sub->number,
+                                  .age_ms = holt_env_now_ms(bus->env) - since_ms,
+                                  .pattern = holt_trie_pattern(&sub->item, room)};
+  if (order.age_ms > bus->buffer_timeout_ms) order.age_ms = bus->buffer_timeout_ms; /* origins expire */
+  if (sub->membership != NULL) {
+    order.group = sub->membership->group;
+    order.flags = HOLT_WANT_GROUP | (holt__groups_is_leaving(bus, sub->membership) ? HOLT_WANT_LEAVING : 0);
+  }
+  holt__want_send(bus, bus->uplink.bl, &order);
+}
+
+void holt__uplink_tell(struct holt_bus *bus) {
+  struct holt_list *all = &bus->subs.all, *at = all;
+  if (bus->uplink.bl == NULL) return;
+  while (at->prev != all && HOLT_CONTAINER(at->prev, struct holt_sub, node)->number > bus->uplink.told)
+    at = at->prev;
+  for (; at != all; at = at->next) tell(bus, HOLT_CONTAINER(at, struct holt_sub, node));
+  bus->uplink.told = bus->subs.made;
+}
+
+void holt__uplink_changed(struct holt_bus *bus, const struct holt_sub *sub) {
+  if (bus->uplink.bl != NULL && sub->number <= bus->uplink.told) tell(bus, sub);
+}
+
+void holt__uplink_ended(struct holt_bus *bus, const struct holt_sub *sub) {
+  if (bus->uplink.bl == NULL || sub->number > bus->uplink.told) return;
+  holt__uplink_tell(bus); /* a subscription that replaces this one goes first */
+  holt__fanout_say(bus, bus->uplink.bl, HOLT_GOSSIP_UNWANT, sub->number);
+}
+
+/* The positions only spare traffic: the client drops what it has seen in any case. */
+static void resume(struct holt_bus *bus) {
+  struct holt_writer body = {0};
+  size_t count = 0;
+  holt_write_u8(&body, HOLT_GOSSIP_RESUME);
+  for (struct holt_list *at = bus->origins.used.prev; at != &bus->origins.used; at = at->prev) {
+    struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
+    origin->resumed = origin->highest;
+    if (count++ >= HOLT_POSITIONS_MAX) continue;
+    holt_write_u64(&body, origin->boot);
+    holt_write_u64(&body, origin->highest);
+  }
+  holt__gossip_send(bus, bus->uplink.bl, holt_buf(body.data, body.len));
+  holt_writer_free(&body);
+}
+
+void holt__uplink_up(struct holt_bus *bus, struct holt_bus_link *bl) {
+  struct holt_uplink *uplink = &bus->uplink;
+  if (!uplink->was_up)
+    uplink->first_ms = holt_env_now_ms(bus->env);
+  else if (!holt_link_is_resumed(bl->link))
+    holt__recent_resend(bus, bl);
+  uplink->was_up = true;
+  uplink->bl = bl;
+  uplink->told = 0;
+  holt__fanout_say(bus, bl, HOLT_GOSSIP_RESET, 0);
+  holt__uplink_tell(bus);
+  resume(bus);
+}
+
+/* --- Losses --------------------------------------------------------------------------------------- */
+
+/* Of `count` lost events in the range, as many as can lie above `seen`. */
+static uint64_t count_above(const struct holt_wire_range *range, uint64_t count, uint64_t seen) {
+  uint64_t above = range->to > seen ? range->to - seen : 0;
+  return count < above ? count : above;
+}
+
+void holt__uplink_hear_loss(struct holt_bus *bus, const struct holt_summary *summary, bool is_unsure) {
+  const struct holt_wire_range *range = &summary->range;
+  uint64_t now = holt_env_now_ms(bus->env);
+  struct holt_origin *origin =
+      holt__origins_get(&bus->origins, range->boot, holt_buf_text(range->origin), now);
+  uint64_t count = summary->wanted != NULL ? summary->wanted[0] : 1;
+  holt__bus_note_gap(bus, origin, count_above(range, count, is_unsure ? origin->highest : origin->resumed));
+  holt__origin_last(&bus->origins, origin, range->to, now);
+  holt__bus_start_ticking(bus);
+}
+
+void holt__uplink_hear_gap(struct holt_bus *bus, struct holt_reader *in) {
+  struct holt_wire_range range;
+  uint64_t count = holt_read_u64(in);
+  if (in->failed || holt_wire_range_read(in, &range, NULL) != 1) return;
+  const struct holt_origin *origin = holt_map_get(&bus->origins.by_boot, range.boot);
+  if (origin != NULL) holt__bus_note_gap(bus, origin, count_above(&range, count, origin->resumed));
+}

@@ -1,0 +1,12 @@
+/* role.c - see role.h. */
+#include "link/role.h"
+
+#include "link/link_impl.h"
+
+bool holt_links_is_member(const struct holt_links *links) {
+  return links->config.takes_clients;
+}
+
+bool holt_link_joins_members(const struct holt_link *link) {
+  return holt_link_is_up(link) && link->conn->takes_clients && holt_links_is_member(link->links);
+}

@@ -1,0 +1,12 @@
+/* role.h - what the two ends of a link are in their clusters. */
+#ifndef HOLT_LINK_ROLE_H
+#define HOLT_LINK_ROLE_H
+
+#include "link/link.h"
+
+/* Whether this node takes clients. */
+bool holt_links_is_member(const struct holt_links *links);
+/* Whether the link is up, and both its ends take clients. */
+bool holt_link_joins_members(const struct holt_link *link);
+
+#endif /* HOLT_LINK_ROLE_H */
