@@ -1,0 +1,213 @@
+-- Events to and from clients: interest, order across moves, gaps, groups and flush.
+local test = require("holt.test")
+local topology = require("holt.topology")
+
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node { cluster = { name = "shop", members = 3, election_timeout = 0.3 } }
+  heard, missed, sent = {}, 0, 0
+  node.events:on("gap", function(_, count) missed = missed + count end)
+  function hear(pattern, group)
+    assert(node:on(pattern, function(n)
+      heard[#heard + 1] = n
+      if NOTE then NOTE(n) end
+    end, { group = group }))
+  end
+  -- Each event has one before it that nobody wants.
+  function send(count, pause, padding)
+    for _ = 1, count do
+      sent = sent + 1
+      node:emit("noise", sent)
+      node:emit("order.new", sent, padding and ("x"):rep(padding))
+      if pause then holt.sleep(pause) end
+    end
+  end
+  function via() return node:status().cluster.via end
+]]
+
+local function range(from, to)
+  local list = {}
+  for n = from, to do
+    list[#list + 1] = n
+  end
+  return list
+end
+
+-- The members m1 to m3, and clients w1, w2, … that begin at m1, m2, m3, m1, …
+local function fleet(name, count, f, seeds)
+  it(name, function()
+    local nodes = topology.mesh({ { name = "w", client = true, count = count }, { name = "m", count = 3 } })
+    test.sim(name, { script = test.write("node.lua", SCRIPT), nodes = nodes, seeds = seeds or 3 }, function(s)
+      s:run(3)
+      f(s)
+    end)
+  end)
+end
+
+local function assert_whole(s, count, ...)
+  for _, name in ipairs({ ... }) do
+    assert.same({ name, 0, range(1, count) }, { name, s:eval(name, "missed"), s:eval(name, "heard") })
+  end
+end
+
+-- All events that these nodes have handled, and how many each.
+local function shares(s, names)
+  local all, counts = {}, {}
+  for i, name in ipairs(names) do
+    local list = s:eval(name, "heard")
+    counts[i] = #list
+    table.move(list, 1, #list, #all + 1, all)
+  end
+  table.sort(all)
+  return all, counts
+end
+
+describe("events at clients", function()
+  fleet("reach the clients that listen, and no others", 4, function(s)
+    s:eval("w1", "hear 'order.*' hear 'other' assert(node:flush())")
+    s:eval("w2", "hear 'order.new'")
+    s:eval("w4", "hear 'order.paid'")
+    s:eval("m1", "assert(node:flush()) send(100)")
+    s:eval("m3", "sent = 100 holt.sleep(0.5) send(100)")
+    s:run(1)
+    s:eval("w3", "sent = 200 send(100)")
+    s:run(8)
+    assert_whole(s, 300, "w1", "w2")
+    assert_whole(s, 0, "w3", "w4", "m1", "m2", "m3")
+    for name, count in pairs({ w1 = 300, w3 = 0, w4 = 0 }) do
+      assert.equal(count, s:eval(name, "node:stats().received"))
+    end
+    assert.equal(0, s:eval("w4", "node:peers()[1]:status().received"), "an idle client gets no summaries")
+  end)
+
+  fleet("follow a tree, which clients that come and go do not end", 6, function(s)
+    s:eval("w1", "hear 'order.*'")
+    s:eval("w2", "hear 'order.*' assert(node:flush())")
+    s:go("m3", "send(300, 0.01)")
+    for _, name in ipairs({ "w4", "w5", "w6" }) do
+      s:run(0.5)
+      s:restart(name)
+      s:run(0.3)
+      s:eval(name, "hear 'order.*'")
+    end
+    s:run(3)
+    assert_whole(s, 300, "w1", "w2")
+    for _, name in ipairs({ "m1", "m2" }) do
+      assert.same({ 300, 0 }, { s:eval(name, "node:stats().received, node:stats().duplicates") })
+    end
+  end)
+
+  fleet("begin with the subscription, also after a move", 4, function(s)
+    s:eval("w4", "hear 'order.*' assert(node:flush())")
+    s:eval("m3", "send(50)")
+    s:run(1)
+    s:eval("w1", "hear 'order.*' assert(node:flush())")
+    s:crash("m1")
+    s:run(3)
+    s:eval("m3", "send(10)")
+    s:run(8)
+    assert.same({ range(51, 60), 0 }, { s:eval("w1", "heard, missed") })
+    assert_whole(s, 60, "w4")
+  end)
+
+  for _, fault in ipairs({ "crash", "pause", "stop" }) do
+    fleet("come once and in order across the " .. fault .. " of the member", 2, function(s)
+      s:eval("w1", "hear 'order.*' assert(node:flush())")
+      s:delay(0.05, "w1")
+      s:go("w2", "send(400, 0.01)")
+      s:run(1.5)
+      s[fault](s, "m1")
+      s:run(15)
+      assert.not_equal("m1", s:eval("w1", "via()"))
+      assert_whole(s, 400, "w1")
+    end)
+
+    fleet("of a client come once and in order across the " .. fault .. " of its member", 2, function(s)
+      s:eval("w2", "hear 'order.*'")
+      s:eval("m3", "hear 'order.*' assert(node:flush())")
+      s:go("w1", "send(400, 0.01)")
+      s:run(1)
+      s:cut("m1", "m2")
+      s:cut("m1", "m3")
+      s:run(0.4)
+      s[fault](s, "m1")
+      s:run(15)
+      assert_whole(s, 400, "w2", "m3")
+    end)
+  end
+
+  fleet("that no member has kept are a gap, at the clients that wanted them", 4, function(s)
+    s:eval("w4", "hear 'order.paid'")
+    s:eval("w1", "hear 'order.*' assert(node:flush())")
+    s:eval("m3", "send(5)")
+    s:run(1)
+    s:cut("w1")
+    s:cut("w4")
+    s:eval("m3", "for n = 6, 25 do node:emit('order.new', n) end sent = 25")
+    s:run(35)
+    s:eval("m3", "send(5)")
+    s:heal()
+    s:run(15)
+    assert.same({ { 1, 2, 3, 4, 5, 26, 27, 28, 29, 30 }, 20 }, { s:eval("w1", "heard, missed") })
+    assert_whole(s, 0, "w4")
+  end, 1)
+
+  fleet("go on beside a stalled client, which learns what it has missed", 4, function(s)
+    s:eval("w1", "hear 'order.*' require('holt.core').node_hold(node, true)")
+    s:eval("w4", "hear 'order.*' assert(node:flush())")
+    s:go("m3", "send(300, nil, 100000)")
+    s:run(4)
+    assert_whole(s, 300, "w4")
+    s:eval("w1", "require('holt.core').node_hold(node, false)")
+    s:run(4)
+    local count, missed = s:eval("w1", "#heard, missed")
+    assert.same({ true, 300 }, { missed > 0, count + missed })
+  end, 1)
+end)
+
+describe("flush", function()
+  fleet("waits for the subscriptions of clients, but not for ever", 2, function(s)
+    s:delay(0.1, "w1")
+    s:eval("w1", "hear 'order.*'")
+    s:go("m3", "assert(node:flush()) send(1)")
+    s:run(2)
+    assert_whole(s, 1, "w1")
+    s:pause("w2")
+    s:go("m3", "flushed = node:flush()")
+    s:run(3)
+    assert.is_true(s:eval("m3", "flushed"))
+  end)
+end)
+
+describe("a group of clients", function()
+  fleet("shares events evenly, wherever its clients are", 13, function(s)
+    local workers = { "w1", "w4", "w7", "w10", "w13", "w2", "m2" } -- five of them at m1
+    for _, name in ipairs(workers) do
+      s:eval(name, "hear('order.*', 'billing')")
+    end
+    s:eval("w3", "hear('order.*', 'billing') assert(node:flush()) send(1400)")
+    s:run(2)
+    assert_whole(s, 0, "w3")
+    local all, counts = shares(s, workers)
+    assert.same(range(1, 1400), all)
+    for _, count in ipairs(counts) do
+      assert.near(200, count, 60)
+    end
+    assert.equal(counts[1], s:eval("w1", "node:stats().received"))
+  end)
+
+  fleet("handles each event once while its clients drain", 4, function(s)
+    for _, name in ipairs({ "w1", "w2", "w4" }) do
+      s:eval(name, "hear('order.*', 'billing') function NOTE(n) node:emit('done', n) end")
+    end
+    s:eval("m2", "hear 'done' assert(node:flush())")
+    s:delay(0.02, "w1")
+    s:go("m3", "send(500, 0.01)")
+    for _, name in ipairs({ "w1", "w2" }) do
+      s:run(1)
+      s:stop(name)
+    end
+    s:run(8)
+    assert.same(range(1, 500), (shares(s, { "m2" })))
+  end)
+end)
