@@ -127,6 +127,13 @@ describe("a verb with --connect", function()
     m:resume()
   end)
 
+  it("does not take a write without an answer for failed", function()
+    local m = start()
+    m:eval('node.events:once("commit", function() holt.sleep(0) os.execute("kill -STOP $PPID") end)')
+    fails(6, "%[unknown%]", run("push", "mail", "1", "--connect", m:address(), "--timeout", "1"))
+    m:resume()
+  end)
+
   it("watches on when its member dies, and tells of a lost majority", function()
     local n1, n2, n3 = three.start()
     assert.same({ 0, "", "" }, run("set", "stock", "apple", "1", "--connect", n1:address()))

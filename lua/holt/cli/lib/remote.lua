@@ -57,7 +57,7 @@ local function is_linked(node)
   return peer ~= nil and peer.up
 end
 
----Make a node, and wait until it is served or linked. It gives up before the deadline once each address has refused it.
+---Make a node, and wait until it is served or linked. It gives up before the deadline if each address has refused it.
 ---@param settings table
 ---@param deadline number
 ---@return holt.Node|nil
@@ -68,6 +68,7 @@ local function link(settings, deadline)
     return nil, { errors.new("invalid", errors.is(node) and node.message or (tostring(node):gsub("^.-holt%.node: ", ""))) }
   end
   local failures, seen, refusals = {}, {}, 0
+  local delay ---@type holt.Error? Why a member that has answered does not serve it yet.
   local function note(err)
     seen[err.message] = seen[err.message] or #failures + 1
     failures[seen[err.message]] = err
@@ -75,7 +76,7 @@ local function link(settings, deadline)
   node:peers()[1]:on("backoff", function(_, _, err)
     if err and err.code ~= "closed" then
       note(err)
-      refusals = refusals + (PASSING[err.code] and 0 or 1)
+      refusals = refusals + ((delay or PASSING[err.code]) and 0 or 1)
     end
   end)
   node.events:on("error", function(err)
@@ -88,9 +89,12 @@ local function link(settings, deadline)
     local cluster = settings.client and core.cluster_status(node)
     if cluster and cluster.via or not cluster and is_linked(node) then
       return node
-    elseif core.now() >= deadline then
-      if cluster and is_linked(node) then
-        failures = { errors.new("no_quorum", cluster.problem) }
+    elseif cluster and is_linked(node) then
+      delay = errors.new("no_quorum", cluster.problem)
+    end
+    if core.now() >= deadline then
+      if delay then
+        failures = { delay }
       elseif not failures[1] then
         note(errors.new("timeout", ("no answer from %s; check the address and the network"):format(table.concat(settings.connect, ", "))))
       end
