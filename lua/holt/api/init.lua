@@ -34,9 +34,16 @@ for _, group in ipairs({ (require("holt.api.operations.bus")), (require("holt.ap
   end
 end
 
+---@param call holt.api.Call
+---@param request table
+---@return any answer
+local function run_method(call, request)
+  return shell.answer(call.node, request, M.perform)
+end
+
 for method in pairs(shell.methods) do
   local name = "object_" .. method
-  M.by_name[name] = { name = name, run = shell.answer } --[[@as holt.api.Operation]]
+  M.by_name[name] = { name = name, run = run_method } --[[@as holt.api.Operation]]
 end
 
 ---Run an operation for the shell, which checks its own requests and is not bound to the limits of HTTP. Raises error tables.

@@ -125,7 +125,7 @@ end
 -- Run another operation of the table on the open object.
 local function pass_on(node, request, handle, name, fields)
   fields.name, fields.timeout = handle.name, request.timeout
-  return require("holt.api").perform(node, name, fields, handle)
+  return request.perform(node, name, fields, handle)
 end
 
 local function check_is_member(node, what)
@@ -471,15 +471,16 @@ function M.open(node, request)
 end
 
 ---Run the operation `request.method`; raises what goes wrong.
----@param call holt.api.Call
+---@param node holt.Node
 ---@param request table
+---@param perform function `perform` of holt.api.
 ---@return any answer
-function M.answer(call, request)
-  local node, method = call.node, methods[request.method]
+function M.answer(node, request, perform)
+  local method = methods[request.method]
   if not node.cluster_settings.has_cluster then
     fail("invalid", "node '%s' is in no cluster", node.name)
   end
-  request.opened = {}
+  request.opened, request.perform = {}, perform
   local ok, result = pcall(method, node, request)
   for _, handle in ipairs(request.opened) do
     handle:close()

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local peers_of = require("holt.monitor.peers")
 
 local M = {}
 
@@ -133,7 +134,7 @@ end
 ---@return table<string, { boot: integer, is_reachable: boolean, neighbours: table<string, true> }>
 function M.graph(node)
   local by_boot, by_name = core.probe_graph(node), {}
-  for _, client in ipairs(select(2, require("holt.node.status").peers_of(node))) do
+  for _, client in ipairs(select(2, peers_of(node))) do
     by_boot[tonumber(client.boot or "0", 16)] = nil
   end
   for boot, vertex in pairs(by_boot) do

@@ -6,7 +6,7 @@ local core = require("holt.core")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local metric = require("holt.metric")
-local peers_of = require("holt.node.status").peers_of
+local peers_of = require("holt.monitor.peers")
 
 local OBJECTS_MAX = 10000 -- with a series each; holt_objects counts all
 

@@ -8,6 +8,7 @@ local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local links = require("holt.node.links")
 local peers = require("holt.link.peers")
+local peers_of = require("holt.monitor.peers")
 
 local M = {}
 
@@ -81,24 +82,12 @@ local function groups_of(node)
   return list
 end
 
----The figures of a node's peers, and apart from them those of its clients.
----@param node holt.Node
----@return table[] others
----@return table[] clients
-function M.peers_of(node)
-  local others, clients = {}, {}
-  for _, peer in ipairs(core.node_peers(node)) do
-    table.insert(peer.client and clients or others, peer)
-  end
-  return others, clients
-end
-
 ---The clients that are linked to a member, by name.
 ---@param node holt.Node
 ---@return table[]
 function M.clients_of(node)
   local list = {}
-  for _, peer in ipairs(select(2, M.peers_of(node))) do
+  for _, peer in ipairs(select(2, peers_of(node))) do
     list[#list + 1] = peer.up and peer or nil
     peer.address, peer.number, peer.client = (node[peers.KEY][peer.number] or {}).place or "", nil, nil
   end
@@ -110,7 +99,7 @@ end
 
 ---What `holt status --json` shows.
 function Node:status()
-  local list = M.peers_of(self)
+  local list = peers_of(self)
   for _, peer in ipairs(list) do
     peer.problem = peers.problem(self, peer.number)
     peer.number = nil
