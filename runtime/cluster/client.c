@@ -168,8 +168,10 @@ static bool on_welcome(struct holt_cluster *c, struct holt_reader *in) {
   remote->refusal[0] = '\0';
   if (holt__cluster_now(c) < remote->greeted_ms + election_ms(c) / 4) remote->slow_dials = 0;
   pace(c, remote->channel.link);
-  if (!c->is_joined) holt__cluster_tell(c, HOLT_CLUSTER_JOINED, "", "", 0);
-  c->is_joined = true;
+  if (!c->is_joined) {
+    c->is_joined = c->has_quorum = true;
+    holt__cluster_tell(c, HOLT_CLUSTER_JOINED, "", "", 0);
+  }
   holt__follows_welcome(c, is_other); /* first, so that it hears of its own operations */
   holt__writes_welcome(c, has_session);
   holt__questions_welcome(c);

@@ -47,7 +47,7 @@ describe("clients that wait", function()
   end
 
   describe("for jobs", function()
-    it("add nothing to the log, and a job costs the same among 10 and 100 of them", function()
+    it("add nothing to the log, and a job costs the same among 10 and 1,000 of them", function()
       local members, done, gate = cluster.start(3, { election_timeout = 1 }), 0, core.gate()
       local queue, hired = members[1]:queue("mail"), 0
       local function cost(count)
@@ -74,7 +74,7 @@ describe("clients that wait", function()
         return entries(members) - idle, asked.all - before
       end
       local few_entries, few_questions = cost(10)
-      local many_entries, many_questions = cost(100)
+      local many_entries, many_questions = cost(1000)
       assert.equal(60, done)
       assert.is_true(many_entries <= 2 * few_entries and many_entries <= 30 * 4, many_entries)
       assert.is_true(many_questions <= 2 * few_questions, many_questions)

@@ -27,7 +27,7 @@ local SCRIPT = [[
 
 local function start_client(name, address, more)
   local script = SCRIPT:gsub("members = 3.-OPTIONS", "client = true, election_timeout = 0.3") .. (more or "")
-  local node = nodes.start({ name = name, script = script, args = { address } })
+  local node = nodes.start({ name = name, script = script, args = { address }, listen = false })
   node:eval("assert(node:ready(20))")
   return node
 end
