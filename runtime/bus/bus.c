@@ -409,6 +409,8 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
   }
   struct holt_origin *origin = holt__bus_origin_over(bus, bl, wire.boot, wire.origin);
   enum holt_seen seen = holt__origin_see(&bus->origins, origin, wire.sequence, now);
+  if (wire.sequence <= bl->leaf.repeated && message->age_ms > now - bus->started_ms)
+    seen = HOLT_SEEN_DUPLICATE; /* an earlier start of this member may have handled it */
   if (seen == HOLT_SEEN_DUPLICATE) {
     trace_link(bus, HOLT_STEP_DUPLICATE, wire.boot, wire.sequence, link);
     bus->stats.duplicates++;
@@ -756,6 +758,7 @@ struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, ui
   bus->ops = ops;
   bus->arg = arg;
   bus->boot = boot;
+  bus->started_ms = holt_env_now_ms(env);
   bus->buffer_timeout_ms = buffer_timeout_ms;
   bus->frame_max = holt_links_frame_max(links);
   snprintf(bus->name, sizeof bus->name, "%s", name);

@@ -431,6 +431,7 @@ struct holt_bus {
   const struct holt_bus_ops *ops;
   void *arg;
   uint64_t boot, sequence;
+  uint64_t started_ms;
   char name[HOLT_NAME_MAX + 1];
   size_t name_len;
   uint64_t buffer_timeout_ms;

@@ -34,6 +34,12 @@ static bool may_take(const struct holt_bus_link *bl, const struct holt_wire_even
          holt_link_may(bl->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len);
 }
 
+bool holt__fanout_may_hear(const struct holt_bus_link *bl, const struct holt_msg *event) {
+  struct holt_wire_event wire;
+  return holt_link_may_all(bl->link, HOLT_MAY_HEAR) ||
+         (holt_wire_event_read(holt_buf(event->data, event->len), &wire, NULL) == 0 && may_take(bl, &wire));
+}
+
 static void add_taker(struct holt_leaves *leaves, struct holt_bus_link *bl) {
   if (bl->leaf.match == leaves->matches) return;
   bl->leaf.match = leaves->matches;
@@ -62,6 +68,7 @@ static void pick(struct holt_leaves *leaves, struct holt_topic *topic, const str
     if (is_better(want, best)) best = want;
     if (rank_of(want) == 0) break;
   }
+  if (holt_list_is_empty(&topic->wants) && wire->choices.len > 0) holt__pointers_add(&leaves->orphans, topic);
   if (best == NULL) return;
   leaves->picks[at] = best;
   if (at == leaves->pick_count) leaves->pick_count++;
@@ -85,7 +92,7 @@ static void consider(void *arg, struct holt_trie_item *item) {
 void holt__fanout_match(struct holt_bus *bus, const struct holt_wire_event *wire) {
   struct holt_leaves *leaves = &bus->leaves;
   leaves->matches++;
-  leaves->takers.count = leaves->matched.count = leaves->pick_count = 0;
+  leaves->takers.count = leaves->matched.count = leaves->orphans.count = leaves->pick_count = 0;
   holt_trie_match(&leaves->index, (const char *)wire->subject.data, wire->subject.len, consider,
                   &(struct matching){bus, wire});
   for (size_t i = 0; i < leaves->pick_count; i++) {
@@ -114,13 +121,37 @@ static struct holt_msg *copy_for(struct holt_leaves *leaves, const struct holt_b
   return holt__bus_event_msg(&wire, born_ms);
 }
 
+/* Whether a client of the group has the event, or an orphan before this one. */
+static bool is_served(const struct holt_leaves *leaves, size_t orphan, uint64_t group) {
+  for (size_t i = 0; i < leaves->pick_count; i++)
+    if (leaves->picks[i]->topic->pool->group == group) return true;
+  for (size_t i = 0; i < orphan; i++)
+    if (((struct holt_topic *)leaves->orphans.items[i])->pool->group == group) return true;
+  return false;
+}
+
+static void send_orphans(struct holt_bus *bus, struct holt_wire_event wire, uint64_t born_ms) {
+  uint8_t choice[HOLT_WIRE_CHOICE_BYTES];
+  wire.choices = holt_buf(choice, sizeof choice);
+  for (size_t i = 0; i < bus->leaves.orphans.count; i++) {
+    const struct holt_topic *topic = bus->leaves.orphans.items[i];
+    if (is_served(&bus->leaves, i, topic->pool->group)) continue;
+    holt_put_u64(choice, topic->pool->group);
+    holt_put_u64(choice + 8, topic->heir_id);
+    struct holt_msg *msg = holt__bus_event_msg(&wire, born_ms);
+    if (msg != NULL) holt__handover_send(bus, topic->heir, msg);
+    holt_msg_release(msg);
+  }
+}
+
 void holt__fanout_send(struct holt_bus *bus, const struct holt_wire_event *wire, struct holt_bus_event *e) {
   struct holt_leaves *leaves = &bus->leaves;
-  if (leaves->takers.count == 0 && leaves->matched.count == 0) return;
+  if (leaves->takers.count == 0 && leaves->matched.count == 0 && leaves->orphans.count == 0) return;
   uint64_t born_ms = e != NULL ? e->msg->born_ms : holt_env_now_ms(bus->env);
   struct holt_wire_event plain = *wire;
   plain.choices.len = 0;
   if (e != NULL) plain.hops++;
+  send_orphans(bus, plain, born_ms);
   struct holt_msg *shared = holt__bus_event_msg(&plain, born_ms);
   if (shared == NULL) return;
   for (size_t i = 0; i < leaves->matched.count; i++) holt__recent_add(bus, leaves->matched.items[i], shared);
@@ -210,11 +241,24 @@ static void excuse(struct holt_leaves *leaves, struct holt_bus_link *bl) {
 
 /* --- Links ---------------------------------------------------------------------------------------- */
 
+static void on_resume(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_reader *in) {
+  uint64_t number;
+  void *want;
+  bool has_groups = false;
+  bl->leaf.connection = holt_read_u64(in);
+  bl->leaf.repeated = holt_read_u64(in);
+  if (in->failed) return;
+  bl->leaf.is_live = true;
+  for (size_t cursor = 0; holt_map_next(&bl->leaf.wants, &cursor, &number, &want);)
+    has_groups = has_groups || ((struct holt_want *)want)->topic->pool != NULL;
+  if (has_groups && bl->leaf.connection > 1) holt__handover_moved(bus, bl);
+  holt__recent_replay(bus, bl, in);
+}
+
 void holt__fanout_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
                        struct holt_reader *in) {
   if (kind == HOLT_GOSSIP_RESUME && !bl->leaf.is_live) {
-    bl->leaf.is_live = true;
-    holt__recent_replay(bus, bl, in);
+    on_resume(bus, bl, in);
   } else if (kind == HOLT_GOSSIP_FLUSH) {
     holt__flush_hear(bus, bl, kind, in);
   } else if (kind != HOLT_GOSSIP_FLUSHED) {
@@ -224,16 +268,33 @@ void holt__fanout_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt
   }
 }
 
-static bool is_about_events(void *arg, const struct holt_msg *msg) {
-  (void)arg;
+static bool take_out(void *chosen, const struct holt_msg *msg) {
+  struct holt_wire_event wire;
+  if (msg->type == HOLT_WIRE_EVENT && holt_wire_event_read(holt_buf(msg->data, msg->len), &wire, NULL) == 0 &&
+      wire.choices.len > 0)
+    holt__pointers_add(chosen, holt_msg_retain((struct holt_msg *)msg));
   return msg->type == HOLT_WIRE_EVENT || msg->type == HOLT_WIRE_DROPPED;
 }
 
 void holt__fanout_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
+  struct holt_pointers chosen = {0};
+  bool was_live = bl->leaf.is_live;
+  bl->leaf.repeated = 0;
   holt__topics_link_lost(bus, bl);
   excuse(&bus->leaves, bl);
-  holt_link_withhold(bl->link, is_about_events, NULL);
+  holt_link_withhold(bl->link, take_out, &chosen);
   holt_summaries_free(&bl->drops);
+  for (size_t i = 0; i < chosen.count; i++) {
+    if (was_live) holt__handover_send(bus, holt_link_boot(bl->link), chosen.items[i]);
+    holt_msg_release(chosen.items[i]);
+  }
+  free(chosen.items);
+}
+
+bool holt__fanout_part(struct holt_bus *bus) {
+  HOLT_LIST_EACH(&bus->leaves.links, node, next)
+  holt__fanout_link_down(bus, HOLT_CONTAINER(node, struct holt_bus_link, node));
+  return !holt_list_is_empty(&bus->leaves.links);
 }
 
 /* --- Life ----------------------------------------------------------------------------------------- */
@@ -260,6 +321,7 @@ void holt__fanout_init(struct holt_bus *bus) {
   holt_list_init(&leaves->topics);
   holt_list_init(&leaves->idle);
   holt_list_init(&leaves->recent);
+  holt_list_init(&leaves->parked);
   holt_timer_init(&leaves->sweep, bus->env, sweep, bus);
   holt_timer_init(&leaves->roll_timer, bus->env, on_roll_timer, bus);
 }
@@ -275,4 +337,5 @@ void holt__fanout_free(struct holt_bus *bus) {
   holt_timer_stop(&bus->leaves.roll_timer);
   free(bus->leaves.takers.items);
   free(bus->leaves.matched.items);
+  free(bus->leaves.orphans.items);
 }

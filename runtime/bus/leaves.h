@@ -1,9 +1,10 @@
 /* leaves.h - clients are leaves of the graph: their member listens for them.
  *
- *   uplink.c  a client: tells its subscriptions to its member, and hears what that sends
- *   topics.c  a member: the subscriptions of its clients, counted by pattern
- *   fanout.c  a member: which clients get an event; the roll call of a flush
- *   recent.c  a member: the latest events of each topic, for clients that return
+ *   uplink.c    a client: tells its subscriptions to its member, and hears what that sends
+ *   topics.c    a member: the subscriptions of its clients, counted by pattern
+ *   fanout.c    a member: which clients get an event; the roll call of a flush
+ *   recent.c    a member: the latest events of each topic, for clients that return
+ *   handover.c  a member: events of a group follow their client to the next member
  *
  * A link to a client is not in bus->links. It has no advert, branch, summaries, last numbers or trees. To the
  * graph the member is one listener, which hands each event to its clients as it does to its handlers.
@@ -37,6 +38,7 @@ struct holt_topic {
   bool is_told;                 /* other members stand by for it */
   struct holt_membership *pool; /* NULL: it is in no group */
   struct holt_list recent;      /* oldest first */
+  uint64_t heir, heir_id;       /* of a pool: boot and id of the client that was lost last; 0: none */
   struct holt_evicted *evicted;
   size_t evicted_count;
 };
@@ -57,6 +59,8 @@ struct holt_leaf {
   uint64_t match;        /* the last one that chose it … */
   bool is_picked;        /* … also for a group */
   bool is_live;          /* it has said RESUME on this connection */
+  uint64_t connection;   /* how many the client has had, this one included */
+  uint64_t repeated;     /* another member has acknowledged its events up to this number */
   uint64_t roll;         /* the roll call that it has not answered; 0: none */
 };
 
@@ -73,9 +77,11 @@ struct holt_leaves {
   uint64_t made, matches, turns, replays;
   /* Of the event that was matched last. */
   struct holt_pointers takers, matched; /* links; topics without a group */
+  struct holt_pointers orphans;         /* topics whose pool is chosen, and empty */
   struct holt_want *picks[HOLT_WIRE_CHOICES_MAX];
   size_t pick_count;
   struct holt_list recent; /* of all topics, or a client's own events; oldest first */
+  struct holt_list parked; /* those of them that were handed over */
   size_t recent_count, recent_bytes;
   uint64_t recent_made;
   struct holt_timer sweep;
@@ -125,6 +131,9 @@ void holt__fanout_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt
 void holt__fanout_match(struct holt_bus *bus, const struct holt_wire_event *wire);
 /* Send the event that was matched last. `e` is NULL for an own event. */
 void holt__fanout_send(struct holt_bus *bus, const struct holt_wire_event *wire, struct holt_bus_event *e);
+/* The member closes: hand over what its clients have not acknowledged. Returns whether it has any clients. */
+bool holt__fanout_part(struct holt_bus *bus);
+bool holt__fanout_may_hear(const struct holt_bus_link *bl, const struct holt_msg *event);
 /* Count an event that a client does not get, for its next notice. */
 void holt__fanout_dropped(struct holt_bus_link *bl, const struct holt_msg *msg);
 /* Add a range, of which a client wanted `count` events, to a list for it. */
@@ -139,20 +148,32 @@ uint64_t holt__fanout_call_roll(struct holt_bus *bus);
 
 /* Keep an event (retained) for a topic; at a client `topic` is NULL. */
 void holt__recent_add(struct holt_bus *bus, struct holt_topic *topic, struct holt_msg *msg);
+/* Keep an event (retained) for the client of this boot alone. */
+void holt__recent_park(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg);
 void holt__recent_trim(struct holt_bus *bus);
 /* Forget the events of one topic, or with NULL all. */
 void holt__recent_clear(struct holt_bus *bus, struct holt_topic *topic);
 /* RESUME: send a client what it lacks. */
 void holt__recent_replay(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_reader *in);
-/* A client's own events go ahead of those in the buffer of its link. */
-void holt__recent_resend(struct holt_bus *bus, struct holt_bus_link *bl);
+/* A client's own events go ahead of those in the buffer of its link. Returns the number before these. */
+uint64_t holt__recent_resend(struct holt_bus *bus, struct holt_bus_link *bl);
+
+/* --- handover.c ----------------------------------------------------------------------------------- */
+
+/* An event (borrowed) whose choices name the client of this boot goes to that client, wherever it is. */
+void holt__handover_send(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg);
+/* The client has come here from another connection. */
+void holt__handover_moved(struct holt_bus *bus, const struct holt_bus_link *bl);
+/* HANDOVER or MOVED. */
+void holt__handover_hear(struct holt_bus *bus, struct holt_bus_link *from, enum holt_gossip_kind kind,
+                         struct holt_reader *in);
 
 /* --- uplink.c ------------------------------------------------------------------------------------- */
 
 struct holt_uplink {
   struct holt_bus_link *bl; /* NULL: there is no member now */
   uint64_t told;            /* the member knows the subscriptions up to this number */
-  bool was_up;
+  uint64_t connections;
   uint64_t first_ms; /* when it first met a member */
 };
 

@@ -312,6 +312,7 @@ void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms) {
   HOLT_LIST_EACH(&origins->holed, node, next) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
     for (size_t at = origin->hole_count; at-- > 0;)
-      if (now_ms - origin->holes[at].since_ms >= HOLT_HOLE_MS) close_hole(origins, origin, at);
+      if (now_ms - origin->holes[at].since_ms >= (origins->is_sparse ? HOLT_RECENT_MS : HOLT_HOLE_MS))
+        close_hole(origins, origin, at);
   }
 }

@@ -5,7 +5,7 @@
  * - An event goes after HOLT_RECENT_MS, or when there are too many. Its topic remembers the numbers of
  *   EVICTED_MAX origins; a client that lacks them reports a gap.
  * - A member may die with events of a client that it has acknowledged and not passed on. So the next member
- *   gets them again, and drops those that it has seen. */
+ *   gets them again, and drops those that it has seen or that are older than its own start. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -23,6 +23,7 @@ struct recent {
   struct holt_topic *topic;
   struct holt_msg *msg;
   uint64_t order, kept_ms;
+  uint64_t client; /* the boot that a parked one is for */
 };
 
 /* Events of one origin that a topic has let go. */
@@ -80,7 +81,7 @@ void holt__recent_trim(struct holt_bus *bus) {
   }
 }
 
-void holt__recent_add(struct holt_bus *bus, struct holt_topic *topic, struct holt_msg *msg) {
+static struct recent *keep(struct holt_bus *bus, struct holt_topic *topic, struct holt_msg *msg) {
   struct holt_leaves *leaves = &bus->leaves;
   struct recent *recent = holt_alloc(sizeof *recent);
   *recent = (struct recent){.topic = topic,
@@ -92,8 +93,20 @@ void holt__recent_add(struct holt_bus *bus, struct holt_topic *topic, struct hol
   holt_list_push(&leaves->recent, &recent->node);
   leaves->recent_count++;
   leaves->recent_bytes += msg->len;
-  holt__recent_trim(bus);
   holt__fanout_sweep_later(bus);
+  return recent;
+}
+
+void holt__recent_add(struct holt_bus *bus, struct holt_topic *topic, struct holt_msg *msg) {
+  keep(bus, topic, msg);
+  holt__recent_trim(bus);
+}
+
+void holt__recent_park(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg) {
+  struct recent *recent = keep(bus, NULL, msg);
+  recent->client = boot;
+  holt_list_push(&bus->leaves.parked, &recent->of_topic);
+  holt__recent_trim(bus);
 }
 
 void holt__recent_clear(struct holt_bus *bus, struct holt_topic *topic) {
@@ -118,13 +131,6 @@ static bool lacks(const struct replay *replay, uint64_t boot, uint64_t number) {
   return boot != holt_link_boot(replay->bl->link) && (position == NULL || holt_get_u64(position) < number);
 }
 
-static bool may_hear(struct holt_link *link, const struct holt_msg *msg) {
-  struct holt_wire_event event;
-  return holt_link_may_all(link, HOLT_MAY_HEAR) ||
-         (holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) == 0 &&
-          holt_link_may(link, HOLT_MAY_HEAR, (const char *)event.subject.data, event.subject.len));
-}
-
 static void gather(struct replay *replay, const struct holt_want *want) {
   const struct holt_topic *topic = want->topic;
   struct holt_link *link = replay->bl->link;
@@ -140,7 +146,8 @@ static void gather(struct replay *replay, const struct holt_want *want) {
     struct recent *recent = HOLT_CONTAINER(at, struct recent, of_topic);
     const struct holt_msg *msg = recent->msg;
     if (recent->kept_ms <= want->since_ms) break;
-    if (msg->born_ms > want->since_ms && lacks(replay, msg->tag[0], msg->tag[1]) && may_hear(link, msg))
+    if (msg->born_ms > want->since_ms && lacks(replay, msg->tag[0], msg->tag[1]) &&
+        holt__fanout_may_hear(replay->bl, msg))
       holt__pointers_add(&replay->events, recent);
   }
 }
@@ -172,12 +179,22 @@ static void gather_all(struct holt_leaves *leaves, struct replay *replay) {
   free(wants.items);
 }
 
+static void send_parked(struct holt_bus *bus, struct holt_bus_link *bl) {
+  HOLT_LIST_EACH(&bus->leaves.parked, node, next) {
+    struct recent *recent = HOLT_CONTAINER(node, struct recent, of_topic);
+    if (recent->client != holt_link_boot(bl->link)) continue;
+    if (holt__fanout_may_hear(bl, recent->msg)) holt__bus_send(bus, bl, recent->msg);
+    let_go(&bus->leaves, recent);
+  }
+}
+
 void holt__recent_replay(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_reader *in) {
   struct replay replay = {.bl = bl};
   while (holt_reader_left(in) >= 16) {
     uint64_t boot = holt_read_u64(in);
     holt_map_set(&replay.positions, boot, (void *)holt_read_bytes(in, 8).data);
   }
+  send_parked(bus, bl); /* first: a copy without choices would make them duplicates */
   gather_all(&bus->leaves, &replay);
   holt__unsent_tell(bus, bl);
   struct holt_pointers *events = &replay.events;
@@ -200,17 +217,19 @@ static bool take_out(void *list, const struct holt_msg *msg) {
   return true;
 }
 
-void holt__recent_resend(struct holt_bus *bus, struct holt_bus_link *bl) {
+uint64_t holt__recent_resend(struct holt_bus *bus, struct holt_bus_link *bl) {
   struct holt_pointers buffered = {0};
   holt_link_withhold(bl->link, take_out, &buffered);
-  uint64_t first = buffered.count > 0 ? ((struct holt_msg *)buffered.items[0])->tag[1] : UINT64_MAX;
+  uint64_t first = buffered.count > 0 ? ((struct holt_msg *)buffered.items[0])->tag[1] : bus->sequence + 1;
   HOLT_LIST_EACH(&bus->leaves.recent, node, next) {
     struct holt_msg *msg = HOLT_CONTAINER(node, struct recent, node)->msg;
-    if (msg->tag[1] < first) holt_link_send(bl->link, HOLT_LANE_BUS, msg);
+    bool is_fresh = holt_env_now_ms(bus->env) - msg->born_ms < bus->buffer_timeout_ms / 2;
+    if (msg->tag[1] < first && is_fresh) holt_link_send(bl->link, HOLT_LANE_BUS, msg);
   }
   for (size_t i = 0; i < buffered.count; i++) {
     holt_link_send(bl->link, HOLT_LANE_BUS, buffered.items[i]);
     holt_msg_release(buffered.items[i]);
   }
   free(buffered.items);
+  return first - 1;
 }

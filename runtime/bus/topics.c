@@ -6,14 +6,16 @@
  *   stand by: they keep the events of these topics, and do not pass the wants on.
  * - A topic outlives its last want for a moment, and for minutes if a link broke: the client may return here.
  *   Beyond IDLE_MAX the oldest ends early.
- * - A topic of a group ends with its last want, and no member stands by for it. */
+ * - No member stands by for a topic of a group. It ends with its last want, or ORPHAN_MS after a link broke.
+ */
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 #include "link/role.h"
 
-enum { ENDED_MS = 2000, LOST_MS = 300000, IDLE_MAX = 4096 };
+enum { ENDED_MS = 2000, LOST_MS = 300000, ORPHAN_MS = 5000, WANTS_MAX = 131072, IDLE_MAX = 4096 };
 
 /* --- Telling -------------------------------------------------------------------------------------- */
 
@@ -130,8 +132,8 @@ void holt__topics_free(struct holt_bus *bus) {
 /* --- Wants ---------------------------------------------------------------------------------------- */
 
 static void weigh_pool(struct holt_bus *bus, const struct holt_topic *topic) {
-  const struct holt_want *first = HOLT_CONTAINER(topic->wants.next, struct holt_want, node);
-  const struct holt_want *sole = topic->wants.next == topic->wants.prev ? first : NULL;
+  bool has_one = !holt_list_is_empty(&topic->wants) && topic->wants.next == topic->wants.prev;
+  const struct holt_want *sole = has_one ? HOLT_CONTAINER(topic->wants.next, struct holt_want, node) : NULL;
   for (const struct holt_list *at = topic->wants.next; sole == NULL && topic->staying == 1; at = at->next)
     if (!HOLT_CONTAINER(at, struct holt_want, node)->is_leaving)
       sole = HOLT_CONTAINER(at, struct holt_want, node);
@@ -149,14 +151,14 @@ static void end_want(struct holt_bus *bus, struct holt_want *want, uint64_t ling
     topic->staying--;
   holt_list_remove(&want->node);
   free(want);
-  if (until_ms > topic->until_ms) topic->until_ms = until_ms;
+  if (until_ms > topic->until_ms && topic->pool == NULL) topic->until_ms = until_ms;
   bool is_empty = holt_list_is_empty(&topic->wants);
-  if (topic->pool == NULL)
-    set_idle(bus, topic, is_empty);
-  else if (is_empty)
+  if (topic->pool != NULL && is_empty && topic->until_ms <= holt_env_now_ms(bus->env)) {
     end_topic(bus, topic);
-  else
-    weigh_pool(bus, topic);
+    return;
+  }
+  set_idle(bus, topic, is_empty);
+  if (topic->pool != NULL) weigh_pool(bus, topic);
 }
 
 static void end_wants(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t linger_ms) {
@@ -169,6 +171,15 @@ static void end_wants(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t l
 }
 
 void holt__topics_link_lost(struct holt_bus *bus, struct holt_bus_link *bl) {
+  uint64_t number;
+  void *want;
+  for (size_t cursor = 0; holt_map_next(&bl->leaf.wants, &cursor, &number, &want);) {
+    struct holt_topic *topic = ((struct holt_want *)want)->topic;
+    if (topic->pool == NULL) continue;
+    topic->heir = holt_link_boot(bl->link);
+    topic->heir_id = holt__groups_id(holt_link_name(bl->link));
+    topic->until_ms = holt_env_now_ms(bus->env) + ORPHAN_MS;
+  }
   end_wants(bus, bl, bus->buffer_timeout_ms < LOST_MS ? bus->buffer_timeout_ms : LOST_MS);
 }
 
@@ -213,6 +224,11 @@ static void on_want(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_
   order.group = holt_read_u64(in);
   order.pattern = holt_read_bytes(in, holt_reader_left(in));
   if (in->failed || !may_want(bl, &order)) return;
+  bool is_new = holt_map_get(&bl->leaf.wants, order.number) == NULL;
+  if (is_new && bl->is_leaf && bl->leaf.wants.count >= WANTS_MAX) return;
+  if (is_new && bl->is_leaf && bl->leaf.wants.count == WANTS_MAX - 1)
+    holt_log(HOLT_LOG_WARN, "client '%s' has %d subscriptions, and further ones get no events; use wildcards",
+             holt_link_name(bl->link), WANTS_MAX);
   end_want(bus, holt_map_set(&bl->leaf.wants, order.number, want_new(bus, bl, &order)), 0);
 }
 

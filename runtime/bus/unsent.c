@@ -77,6 +77,7 @@ void holt__unsent_settle(struct holt_bus *bus) {
 
 void holt_bus_part(struct holt_bus *bus) {
   bool has_told = holt__grafts_confirm(bus) || bus->uplink.bl != NULL;
+  has_told = holt__fanout_part(bus) || has_told;
   if (bus->uplink.bl != NULL) holt__fanout_say(bus, bus->uplink.bl, HOLT_GOSSIP_RESET, 0);
   holt__unsent_settle(bus);
   HOLT_LIST_EACH(&bus->links, node, next) {

@@ -40,10 +40,12 @@ void holt__uplink_ended(struct holt_bus *bus, const struct holt_sub *sub) {
 }
 
 /* The positions only spare traffic: the client drops what it has seen in any case. */
-static void resume(struct holt_bus *bus) {
+static void resume(struct holt_bus *bus, uint64_t repeated) {
   struct holt_writer body = {0};
   size_t count = 0;
   holt_write_u8(&body, HOLT_GOSSIP_RESUME);
+  holt_write_u64(&body, bus->uplink.connections);
+  holt_write_u64(&body, repeated);
   for (struct holt_list *at = bus->origins.used.prev; at != &bus->origins.used; at = at->prev) {
     struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
     origin->resumed = origin->highest;
@@ -57,16 +59,16 @@ static void resume(struct holt_bus *bus) {
 
 void holt__uplink_up(struct holt_bus *bus, struct holt_bus_link *bl) {
   struct holt_uplink *uplink = &bus->uplink;
-  if (!uplink->was_up)
+  uint64_t repeated = 0;
+  if (uplink->connections++ == 0)
     uplink->first_ms = holt_env_now_ms(bus->env);
   else if (!holt_link_is_resumed(bl->link))
-    holt__recent_resend(bus, bl);
-  uplink->was_up = true;
+    repeated = holt__recent_resend(bus, bl);
   uplink->bl = bl;
   uplink->told = 0;
   holt__fanout_say(bus, bl, HOLT_GOSSIP_RESET, 0);
   holt__uplink_tell(bus);
-  resume(bus);
+  resume(bus, repeated);
 }
 
 /* --- Losses --------------------------------------------------------------------------------------- */

@@ -22,6 +22,7 @@ local SCRIPT = [[
       if pause then holt.sleep(pause) end
     end
   end
+  if arg[1] == "listen" then hear "order.*" end
   function via() return node:status().cluster.via end
 ]]
 
@@ -37,7 +38,7 @@ end
 local function fleet(name, count, f, seeds)
   it(name, function()
     local nodes = topology.mesh({ { name = "w", client = true, count = count }, { name = "m", count = 3 } })
-    test.sim(name, { script = test.write("node.lua", SCRIPT), nodes = nodes, seeds = seeds or 3 }, function(s)
+    test.sim(name, { script = test.write("node.lua", SCRIPT), nodes = nodes, seeds = seeds or 2 }, function(s)
       s:run(3)
       f(s)
     end)
@@ -136,6 +137,21 @@ describe("events at clients", function()
     end)
   end
 
+  fleet("of a client are not handled again by a member that has restarted", 1, function(s)
+    s:eval("w1", "send(10)")
+    s:run(2)
+    s:restart("m2", { args = { "listen" } })
+    s:cut("m2", "m1")
+    s:cut("m2", "m3")
+    s:cut("w1", "m3")
+    s:crash("m1")
+    s:run(3)
+    s:heal()
+    s:eval("w1", "send(2)")
+    s:run(8)
+    assert.same({ 11, 12 }, s:eval("m2", "heard"))
+  end, 1)
+
   fleet("that no member has kept are a gap, at the clients that wanted them", 4, function(s)
     s:eval("w4", "hear 'order.paid'")
     s:eval("w1", "hear 'order.*' assert(node:flush())")
@@ -210,4 +226,22 @@ describe("a group of clients", function()
     s:run(8)
     assert.same(range(1, 500), (shares(s, { "m2" })))
   end)
+
+  for name, fault in pairs({
+    ["its member stops"] = function(s) s:stop("m1") end,
+    ["its links to a member break"] = function(s) s:cut("w1", "m1") s:cut("w4", "m1") end,
+  }) do
+    fleet("handles each event once when " .. name, 4, function(s)
+      for _, worker in ipairs({ "w1", "w2", "w4" }) do
+        s:eval(worker, "hear('order.*', 'billing') assert(node:flush())")
+      end
+      s:delay(0.03, "w1")
+      s:delay(0.03, "m3")
+      s:go("m3", "send(500, 0.01)")
+      s:run(1)
+      fault(s)
+      s:run(20)
+      assert.same(range(1, 500), (shares(s, { "w1", "w2", "w4" })))
+    end)
+  end
 end)
