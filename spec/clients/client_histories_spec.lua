@@ -53,11 +53,13 @@ local function judged(faults)
     s:ready()
     s:each("is_resting = true assert(node:barrier(30))")
     s:run(1)
-    local sum = s:eval("c1", "assert(beats:set('last', 'end')) return assert(pace:add(1))")
+    local sum = s:eval("c1", "assert(beats:set('last', 'end')) assert(news:notify('news', 'end')) return assert(pace:add(1))")
     s:run(1)
     for _, name in ipairs(CLIENTS) do
       s:wait_until(name .. " hears of the last changes", function()
-        return s:eval(name, "heard.beats == 'end' and heard.pace == ...", sum)
+        local heard = s:eval(name, "heard")
+        return heard.beats == "end" and heard.watch == "end" and heard.news == "end" and heard.pace == sum,
+          ("%s, %s, %s, %s"):format(heard.beats, heard.watch, heard.news, heard.pace)
       end, 10)
     end
     check_counter(s)
@@ -104,7 +106,7 @@ end
 
 describe("the histories of clients", function()
   test.sim("hold under kill, pause, cut and throttle", options {
-    faults = { "crash", "pause", "cut", "drop", "delay", "throttle", every = 1 }, marks = { "session ended", "resync" },
+    faults = { "crash", "pause", "cut", "drop", "delay", "throttle", every = 1 }, marks = { "resync" },
   }, judged(function(s) s:run(20) end))
 
   test.sim("hold under stops, reloads and wrong clocks, too", options { faults = "all" }, judged(function(s) s:run(15) end))
@@ -120,6 +122,19 @@ describe("the histories of clients", function()
       s:restart(name)
       s:wait_until(name .. " votes again", function() return s:eval(name, "node:role() == 'follower' or node:is_leader()") end)
       s:run(2)
+    end
+  end))
+
+  test.sim("hold while each member is replaced by one that the clients were not given", options {
+    faults = { "drop", every = 1 }, seeds = (SEEDS + 2) // 3,
+  }, judged(function(s)
+    s:ready()
+    for _, name in ipairs(MEMBERS) do
+      local new = s:add()
+      s:wait_until(new .. " votes", function() return s:eval(new, "node:role() == 'follower' or node:is_leader()") end)
+      s:run(s:random())
+      s:remove(name)
+      s:run(1)
     end
   end))
 

@@ -1,4 +1,6 @@
 -- Clients in topology files, under `holt up`, in the kit and in simulation.
+local holt = require("holt")
+local keys = require("spec.helper.keys")
 local scenarios = require("spec.helper.scenarios")
 local test = require("holt.test")
 local topology = require("holt.topology")
@@ -98,7 +100,36 @@ describe("the kit", function()
     nodes.w1:restart()
     test.settle()
     assert.is_true(late:eval "stock:set('pear', 1)")
-    assert.has_error(function() test.run(nodes.m1.script, { connect = late }) end)
+    assert.error_matches(function() test.run(nodes.m1.script, { connect = late }) end, "late is a client, which does not listen")
+  end)
+
+  it("cuts one of two clients that share their keys", function()
+    local authority = keys.authority()
+    for _, name in ipairs { "m1", "m2", "m3" } do
+      authority:issue(name)
+    end
+    local nodes = test.up { script = test.write("node.lua", SCRIPT), options = { keys = authority.folder .. "/{name}.pem" },
+      nodes = topology.mesh {
+        { name = "m", count = 3 },
+        { name = "w#", count = 2, client = true, options = { keys = authority:issue("w") } },
+      } }
+    nodes["w#1"]:cut()
+    assert.is_true(nodes["w#2"]:eval "stock:set('apple', 1)")
+    assert.is_nil((nodes["w#1"]:eval "stock:get('apple', { timeout = 0.5 })"))
+    nodes["w#1"]:heal()
+    test.settle()
+    assert.same({ "apple" }, nodes["w#1"]:eval "heard")
+  end)
+
+  it("settles a client that the spec has made, and closes it", function()
+    local nodes = test.up { script = test.write("node.lua", SCRIPT), nodes = topology.mesh { { name = "m", count = 3 } } }
+    local client, heard = holt.node { name = "own", cluster = { name = "shop", client = true }, connect = nodes.m1:address() }, {}
+    client:map("stock"):on("insert", function(key) heard[#heard + 1] = key end)
+    test.settle()
+    nodes.m2:delay(0.1)
+    nodes.m3:eval "assert(stock:set('apple', 1))"
+    test.settle()
+    assert.same({ "apple" }, heard)
   end)
 end)
 
@@ -108,6 +139,7 @@ describe("the simulation", function()
       s:ready()
       assert.same({ "n1", "n2", "n3", "c1", "c2" }, s.nodes)
       assert.equal("c3", s:add { client = true, connect = { "n2" } })
+      s:add { name = "w#1", client = true }
       s:ready()
       s:remove("c1")
       s:crash("n2")

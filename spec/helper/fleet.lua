@@ -1,6 +1,6 @@
 -- A script for scenarios. Its clients use every kind of shared object without rest, and check what a single client can check.
 -- They print what only the spec can judge: "sum CALLED RETURNED SUM" and "holds TIME FENCE". `is_resting = true` ends their calls.
--- luacheck: globals node is_resting beats pace heard
+-- luacheck: globals node is_resting beats pace news heard
 local holt = require("holt")
 
 node = holt.node {
@@ -11,7 +11,7 @@ node = holt.node {
 local cells, line, sum = node:map("cells"), node:queue("line"), node:counter("sum")
 local left, right = node:map("left"), node:map("right")
 local jobs = node:queue("jobs", { visibility = 1, backoff = 0.1, attempts = 3 })
-beats, pace, is_resting = node:map("beats"), node:counter("pace"), false
+beats, pace, news, is_resting = node:map("beats"), node:counter("pace"), node:emitter("news"), false
 
 if node:role() ~= "client" then
   return
@@ -71,6 +71,12 @@ again_and_again(0.5, function()
     holt.mark("transfer")
   end
   jobs:put(fresh())
+end)
+
+again_and_again(0.5, function()
+  local key = "k" .. math.random(3)
+  local ok, total = node:txn(function(t) return (t:get(left, key) or 0) + (t:get(right, key) or 0) end)
+  assert(not ok or total == 0, "a transaction sees half of a transfer")
 end)
 
 jobs:work({ workers = 2 }, function(_, job)
@@ -145,7 +151,36 @@ for name, object in pairs { beats = beats, pace = pace } do
     holt.mark("resync")
   end)
 end
+
+-- So does each change of a watch. A watch that fails begins anew.
+holt.go(function()
+  while node:is_open() do
+    local last
+    local ok, err = pcall(function()
+      for change in beats:watch { resync = true } do
+        assert(not (last and change.old) or change.old == last.value and change.revision > last.revision, "a watch has a gap, or goes back")
+        last = change.type ~= "reset" and change or nil
+        heard.watch = change.value
+      end
+    end)
+    assert(ok or type(err) == "table", err)
+    holt.sleep(0.1)
+  end
+end)
+
+-- No event of an emitter comes twice.
+local is_heard = {}
+holt.go(function()
+  repeat
+    holt.sleep(0.1)
+  until news:subscribe("news", function(id)
+    assert(not is_heard[id], "an event comes twice")
+    is_heard[id], heard.news = true, id
+  end)
+end)
+
 again_and_again(0.2, function()
   beats:set("last", fresh())
   pace:add(1)
+  news:notify("news", fresh())
 end)

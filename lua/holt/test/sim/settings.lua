@@ -66,7 +66,7 @@ local function plans_of(given, resolved, err)
     end
   end
   for _, node in ipairs(resolved.nodes) do
-    if not node.name:find("^[%w_][%w_.-]*$") or #node.name > 63 or node.name == "localhost" then
+    if not node.name:find(node.is_client and "^[%w_][%w_.#-]*$" or "^[%w_][%w_.-]*$") or #node.name > 63 or node.name == "localhost" then
       refuse("'%s' cannot name a simulated machine; use up to 63 letters, digits, - and _", node.name)
     end
     for i, address in ipairs(node.connect) do
