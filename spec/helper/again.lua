@@ -4,22 +4,24 @@ local cluster = require("spec.helper.cluster")
 ---@param _ENV table Of the calling spec file.
 ---@param name string Of the file, without "_spec.lua".
 ---@param left_out? table<string, string> A part of the full name of specs, and why they are not for clients.
-return function(_ENV, name, left_out)
-  local env, path, unused = setmetatable({}, { __index = _ENV }), {}, {}
+---@param only? string Only the specs with this in their full name: another file runs the rest.
+return function(_ENV, name, left_out, only)
+  local env, path, unused = setmetatable({}, { __index = _ENV }), "", {}
   for words in pairs(left_out or {}) do
     unused[words] = true
   end
 
   function env.describe(text, body)
-    _ENV.describe(text, function()
-      path[#path + 1] = text
+    local own = path .. text .. " "
+    _ENV.describe(text, function() -- busted runs it after the body around it
+      path = own
       body()
-      path[#path] = nil
     end)
   end
 
   function env.it(text, body)
-    local full, is_wanted = table.concat(path, " ") .. " " .. text, true
+    local full = path .. text
+    local is_wanted = full:find(only or "", 1, true) ~= nil
     for words in pairs(left_out or {}) do
       if full:find(words, 1, true) then
         unused[words], is_wanted = nil, false
@@ -38,8 +40,10 @@ return function(_ENV, name, left_out)
       cluster.is_through_clients = false
     end)
     _ENV.assert(loadfile(("spec/collections/%s_spec.lua"):format(name), "t", env))()
-    if next(unused) then
-      error(("%s has no spec '%s' to leave out"):format(name, next(unused)))
-    end
+    _ENV.describe("the list of what is left out", function()
+      if next(unused) then
+        error(("%s has no spec '%s' to leave out"):format(name, next(unused)))
+      end
+    end)
   end)
 end

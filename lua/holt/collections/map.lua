@@ -234,7 +234,7 @@ local function open_view(self, method, opts)
   local range = WHOLE
   if opts ~= nil then
     range = ranges.new(self, "map:" .. method, options.check("map:" .. method, opts, LOOP_RULES))
-    object.must_prepare(self, method, opts.linearizable and { linearizable = true, timeout = opts.timeout } or nil, 1)
+    object.must_prepare(self, method, { linearizable = opts.linearizable, timeout = opts.timeout }, 1)
   end
   local next_entry, err, _, view = core.object_pairs(self[1], false, range.prefix, range.after, range.limit)
   if not next_entry then

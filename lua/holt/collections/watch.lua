@@ -214,18 +214,17 @@ end
 
 -- At a client: take the member's next answer, for which it waits at most `seconds`.
 local function poll(self, seconds)
+  local since = self.next
   local list, upto = self.map.watches:poll(self, seconds)
-  if list == nil and not upto or self.is_over or self.map.closed then
-    return false
+  if upto == nil or self.is_over or self.map.closed or self.next ~= since then -- or another task has read on
+    return
   end
-  local ok, has_found = pcall(take, self, list, upto)
+  local ok, err = pcall(take, self, list, upto)
   if ok then
     self.has_looked = true
-    return has_found
-  elseif not (errors.is(has_found) and UNSERVED[has_found.code]) then
-    error(has_found, 0)
+  elseif not (errors.is(err) and UNSERVED[err.code]) then
+    error(err, 0)
   end
-  return false
 end
 
 ---The next change; waits for it. nil once the watch or the map is closed, or nothing came within `timeout`.
@@ -243,7 +242,8 @@ function Watch:__call(_, control)
     end
     if self.is_remote then
       local left = math.max(0, deadline - core.now())
-      if not poll(self, self.is_ahead and math.min(left, CATCH_UP) or left) and core.now() >= deadline then
+      poll(self, self.is_ahead and math.min(left, CATCH_UP) or left)
+      if core.now() >= deadline and self.at > #self.waiting then
         self.revision = self.next
         return nil
       end

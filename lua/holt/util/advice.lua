@@ -11,7 +11,8 @@ return {
   cannot_block = "Lua cannot suspend table.sort, string.gsub, a finaliser or the body of a txn. Make the call before or after it.",
   closed = "The node, peer or stream was closed before. Make a new one.",
   codec = "The value has no form in this codec: a function, a cycle, NaN in JSON. Send plain values, or another codec.",
-  compacted = "The watch asks for changes older than those kept. Read the state, and watch from its revision; or ask with resync = true.",
+  compacted = "The watch asks for changes older than those kept. Read the state, and watch from its revision; or ask with resync = true. "
+    .. "A loop of a client has lost the state that it read: begin it again.",
   connection_refused = "No program listens at that address. Start the other node, or check the address; holt goes on dialling.",
   connection_reset = "The other side ended or was restarted, or something between cut the connection. holt dials again.",
   contended = "Others changed what the operation had looked at, each time before it was done. Try again, or give it more time.",

@@ -3,7 +3,9 @@
 -- @module holt.collections.client.emitter
 local ask = require("holt.collections.client.ask")
 local core = require("holt.core")
+local moment = require("holt.collections.client.moment")
 local object = require("holt.collections.object")
+local targets = require("holt.collections.client.target")
 
 local M = {}
 
@@ -19,7 +21,7 @@ function M.list(self, only)
   if self.closed then
     return object.fail(self, "closed", "this handle is closed")
   end
-  return ask.call(self.node, core.patience(self.timeout), "emitters.list", self.name, self.agreement, only)
+  return moment.ask(targets.of(self[1]), "emitters.list", self.name, self.agreement, only)
 end
 
 ---Remove all subscriptions under an id that this client has no more, or that its former process had.

@@ -28,6 +28,25 @@ local UNSERVED = { timeout = true, no_quorum = true, closed = true, busy = true 
 local current -- while its function runs, and not while that waits for a reply
 local last_id = 0
 
+---@type table<thread, { name: string, seconds: number }>
+local limits = setmetatable({}, { __mode = "k" })
+
+---The option `timeout` of a read: the next question of this coroutine has that time, if it is about this object.
+---@param name string
+---@param seconds number
+function M.limit(name, seconds)
+  limits[coroutine.running()] = { name = name, seconds = seconds }
+end
+
+---@param target holt.Target
+---@return number seconds
+local function take_timeout(target)
+  local thread = coroutine.running()
+  local limit = limits[thread]
+  limits[thread] = nil
+  return limit and limit.name == target.name and limit.seconds or core.patience(target.timeout)
+end
+
 ---@param node holt.Node
 ---@return holt.Moment|nil
 local function moment_of(node)
@@ -85,7 +104,7 @@ end
 ---@param name string
 ---@return any ...
 function M.ask(target, name, ...)
-  local moment, timeout = moment_of(target.node), core.patience(target.timeout)
+  local moment, timeout = moment_of(target.node), take_timeout(target)
   if not moment then
     return call(target, timeout, name, ...)
   elseif moment.failure then
@@ -206,9 +225,10 @@ function M.run(target, f, ...)
   if moment_of(target.node) then
     return f(...)
   end
-  local deadline = core.now() + target.timeout
+  local is_limited = limits[coroutine.running()] ~= nil
+  local deadline = core.now() + take_timeout(target)
   while true do
-    local results, err = M.attempt(target.node, nil, f, ...)
+    local results, err = M.attempt(target.node, is_limited and deadline or nil, f, ...)
     if results then
       return table.unpack(results, 1, results.n)
     elseif assert(err).code ~= "contended" or core.now() >= deadline then

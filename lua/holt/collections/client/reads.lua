@@ -8,7 +8,7 @@ local views = require("holt.collections.client.view")
 
 local M = {}
 
-local PAGE, PAGE_MAX = 64 << 10, 512 << 10 -- bytes of a loop's second page, and of the later ones, which double
+local PAGE, PAGE_MAX = 32 << 10, 512 << 10 -- bytes of a loop's second page, and of later ones, which double while they come quickly
 
 local encode, decode, unpack = core.msgpack_encode, core.msgpack_decode, string.unpack
 
@@ -206,8 +206,10 @@ function M.object_pairs(box, is_raw, prefix, after, limit)
       if view.is_closed then
         return
       end
+      local began = core.now()
       local more, is_last = view:turn("entries", bytes)
-      page, at, bytes = more, 1, math.min(2 * bytes, PAGE_MAX)
+      page, at = more, 1
+      bytes = core.now() - began < target.timeout / 8 and math.min(2 * bytes, PAGE_MAX) or bytes
       if is_last then
         view:close()
       end
@@ -243,16 +245,17 @@ local function together(target, reads, f, ...)
   end, ...)
 end
 
----Raise if the handle does not fit its object. That is no read of a transaction, which only writes the object.
+---Raise if the handle does not fit its object. The member is asked once, and a transaction does not depend on the reply.
 ---@param box holt.Box
 function M.check(box)
-  local target = targets.of(box)
   local _, err = core.object_size(box, true)
-  if err.code == "again" then
-    _, err = moment.ask(target, "reads.one", 0, read_of(target, "object_size"))
-  end
-  if err and err.code ~= "denied" then
+  if err.code ~= "again" then
     error(err, 0)
+  end
+  local target = targets.of(box)
+  if not target.is_checked then
+    local _, refusal = moment.ask(target, "reads.one", 0, read_of(target, "object_size"))
+    target.is_checked = not refusal or refusal.code == "denied" or error(refusal, 0)
   end
 end
 

@@ -10,6 +10,8 @@ local RAW = 0 -- HOLT_CODEC_RAW
 ---@class holt.Target
 ---@field node holt.Node
 ---@field kind? string Absent in a read about no object.
+---@field name? string
+---@field is_checked? boolean The member has found no object of another kind or other options under the name.
 ---@field subject string For messages.
 ---@field text string|false What the member gets.
 ---@field timeout number
@@ -26,6 +28,7 @@ function M.of(box)
     of_boxes[box] = {
       node = node,
       kind = kind,
+      name = name,
       subject = ("%s '%s'"):format(kind, name),
       text = string.pack("<s1s1s2B", kind, name, options, key_codec or RAW),
       timeout = timeout > 0 and timeout or node.cluster_settings.request_timeout,
@@ -37,7 +40,7 @@ end
 
 ---An object of any options.
 ---@param node holt.Node
----@param kind string
+---@param kind string "object": of any kind.
 ---@param name string
 ---@return holt.Target|nil target Nil: no object can have this name.
 function M.named(node, kind, name)
@@ -45,7 +48,8 @@ function M.named(node, kind, name)
     return nil
   end
   local text = string.pack("<s1s1s2B", kind, name, "", RAW)
-  return { node = node, kind = kind, subject = ("%s '%s'"):format(kind, name), text = text, timeout = node.cluster_settings.request_timeout }
+  local subject = ("%s '%s'"):format(kind, name)
+  return { node = node, kind = kind, name = name, subject = subject, text = text, timeout = node.cluster_settings.request_timeout }
 end
 
 ---For a read about all objects.

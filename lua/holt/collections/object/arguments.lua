@@ -108,10 +108,16 @@ end
 ---@param level? integer How many functions are between this one and the method that the user called.
 function M.prepare(self, method, opts, level)
   opts = options.check(self.kind .. ":" .. method, opts, M.READ_RULES)
-  if not opts.linearizable or self.closed then
-    return true
+  local began, ok, err = core.now(), true, nil
+  if opts.linearizable and not self.closed then
+    ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or core.patience(self.timeout))
   end
-  return core.cluster_wait(self.node, "barrier", opts.timeout or core.patience(self.timeout))
+  if not ok then
+    return nil, err
+  elseif opts.timeout and self.node.cluster_settings.is_client then
+    require("holt.collections.client.moment").limit(self.name, math.max(0, began + opts.timeout - core.now()))
+  end
+  return true
 end
 
 ---The same for an iterator, which raises.

@@ -9,6 +9,7 @@ local RAW = 0 -- HOLT_CODEC_RAW
 local ANY = "object" -- in the place of a kind: whichever the object has
 
 ---@class holt.ServedTarget
+---@field node holt.Node
 ---@field kind string
 ---@field name string
 ---@field options string
@@ -30,7 +31,7 @@ local function new(node, text)
   local number = assert(kinds.KINDS[kind], "not a kind").number
   local box = core.object_new(node, number, name, options, RAW, RAW)
   local ordered = key_codec == RAW and box or core.object_new(node, number, name, options, key_codec, RAW)
-  return { kind = kind, name = name, options = options, box = box, ordered = ordered }
+  return { node = node, kind = kind, name = name, options = options, box = box, ordered = ordered }
 end
 
 ---The object that a client means. Raises if the client may not read it.

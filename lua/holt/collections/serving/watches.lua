@@ -14,7 +14,7 @@ local PROGRESS_BYTES, CHANGE_BYTES = 2 << 20, 256
 
 local must = targets.must
 
----core.object_past, with a list of bounded size.
+---core.object_past, with a list of bounded size, which is empty only if no wanted change is left.
 ---@param target holt.ServedTarget
 ---@param since? integer
 ---@param prefix? string
@@ -22,7 +22,10 @@ local must = targets.must
 ---@return integer upto
 function M.past(target, since, prefix)
   local list, upto = must(core.object_past(target.ordered, since, prefix))
-  local bytes = 0
+  local bytes, present = 0, core.cluster_revision(target.node)
+  while list and #list == 0 and upto < present do
+    list, upto = must(core.object_past(target.ordered, upto, prefix))
+  end
   for at = 1, list and #list or 0, FIELDS do
     if bytes >= REPLY_BYTES and list[at + 4] > list[at - 1] then
       return table.move(list, 1, at - 1, 1, {}), list[at - 1]
@@ -127,7 +130,7 @@ function M.later.poll(asker, text, since, prefix, seconds)
   local target, present = targets.of(asker, text), must(core.cluster_revision(asker.node))
   assert(target.kind == "map", "not a map")
   local list, upto = read_on(target, since, prefix)
-  if list and #list == 0 and upto == present and seconds > 0 then
+  if list and #list == 0 and seconds > 0 then
     local quiet = await(target, present, prefix, math.min(seconds, WAIT_MAX))
     must(asker:may_read(target.name))
     return read_on(target, math.max(since, present, quiet), prefix)

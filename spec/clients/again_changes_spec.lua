@@ -1,0 +1,10 @@
+-- The specs of listeners, watches, counters and destroy, through clients.
+local again = require("spec.helper.again")
+
+again(_ENV, "changes", { ["within a snapshot"] = "only members load snapshots" })
+again(_ENV, "destroy", {
+  [": remote_map"] = "the members need the store",
+  ["holt destroy"] = "it starts a member of its own",
+})
+again(_ENV, "jobs", {}, "a watch of a map")
+again(_ENV, "jobs", {}, "a counter")

@@ -1,0 +1,6 @@
+-- The specs of maps, names and transactions, some on real processes, through clients.
+local again = require("spec.helper.again")
+
+again(_ENV, "maps", { ["whose cluster is away in the middle"] = "it pauses members" })
+again(_ENV, "names")
+again(_ENV, "transactions")

@@ -1,0 +1,10 @@
+-- The specs of maps, records and transactions, through clients.
+local again = require("spec.helper.again")
+
+again(_ENV, "collections", {
+  ["has its initial entries in once it is ready"] = "`existed` needs the state when the handle is made",
+  ["runs again when what it read was changed"] = "it counts the runs of a body whose reads do not wait",
+  ["a node without a cluster"] = "it has no members",
+})
+again(_ENV, "ranges", { ["holt keys"] = "it starts a member of its own" })
+again(_ENV, "initial", { ["over restarts, snapshots and clear"] = "it restarts a member" })
