@@ -281,6 +281,25 @@ describe("a client", function()
       end) < 10)
     end)
 
+    it("pops from a long queue without reading all of it, and pushes behind all that it has not read", function()
+      start(1)
+      local queue, items = client:queue("q"), {}
+      for i = 1, 5000 do
+        items[i] = i
+      end
+      assert(queue:push(table.unpack(items)))
+      local questions = questions_during(function()
+        assert.same({ true, 1, 2 }, { client:txn(function(t) return t:pop(queue), t:peek(queue) end) })
+      end)
+      assert.same({ "reads.all", "reads.all" }, questions)
+      assert.same({ true, 4999, 5000, "last" }, { client:txn(function(t)
+        t:pop(queue)
+        t:push(queue, "last")
+        local left = collect({}, t:pairs(queue))
+        return t:size(queue), left[4998], left[4999]
+      end) })
+    end)
+
     it("may wait again after a body that was canceled in a read, or has yielded", function()
       local map, is_reading = start(1), core.gate()
       local task = holt.go(client.txn, client, function(t)
@@ -301,6 +320,21 @@ describe("a client", function()
     assert.same({ a = 1 }, collect({}, map:pairs()))
     assert(map:destroy() and client:map("m", given):ready())
     assert.same({ a = 5, b = 6 }, collect({}, map:pairs()))
+  end)
+
+  it("exports and imports objects of each kind, state and codec", function()
+    local kept = dofile("spec/helper/kept.lua")
+    kept.folder = test.folder()
+    local function start_with_stores()
+      start(1)
+      assert.same({}, kept.each(members[1], function() end))
+      return client
+    end
+    local first = start_with_stores()
+    assert.same({}, kept.fill(first))
+    start_with_stores()
+    assert.same({}, kept.move(first, client))
+    assert.same({}, kept.check(client, { is_export = true }))
   end)
 
   it("without a member gets an error that names the object from each read, and never an empty result", function()
@@ -383,7 +417,7 @@ describe("a client in a process of its own", function()
     assert.equal(6000 * 6001 // 2, client:eval("local sum = 0 for _, value in loop do sum = sum + value end return sum"))
     client:wait_for("heard[1] == 'new'")
     client:holt("reload"):wait_output("reloaded")
-    assert.equal(1, client:eval("open = map:pairs() holt.go((map:watch())) return map:get('new')"))
+    assert.equal(1, client:eval("open = map:pairs() holt.go(function() map:watch()() end) return map:get('new')"))
     member:stop()
     client:stop()
     assert.not_matches("error", member:output() .. client:output())

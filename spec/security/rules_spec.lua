@@ -132,7 +132,7 @@ describe("a node whose certificate has rules", function()
 
   it("reads, as a client, only the objects that it may read, in whatever way", function()
     local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
-    hub:eval([[assert(node:ready(20) and node:map("wages"):set("ada", 1) and node:map("prices"):set("fig", 2) and node:queue("mail"):push(1))]])
+    hub:eval([[assert(node:ready(20) and node:map("wages"):set("ada", 1) and node:map("prices"):set("fig", 2))]])
     local clerk = start("clerk", {
       cluster = "cluster = { name = 'shop', client = true }",
       listen = false,
@@ -140,8 +140,9 @@ describe("a node whose certificate has rules", function()
       rules = { "--allow", "use shop", "--allow", "read prices" },
     })
     clerk:eval([[assert(node:ready(20)) wages, mail = node:map "wages", node:queue "mail"]], 30)
-    for read in ([[wages:get("ada") wages:get_all({"ada"}) wages:size() wages:ttl_of("ada") wages:pairs() wages:export() wages:watch()
-      wages:watch({since=0})() mail:peek() mail:get(0) mail:jobs() mail:counts() node:txn(function(t)t:get(wages,"ada")end)]]):gmatch("%S+") do
+    local reads = [[wages:get("ada") wages:get_all({"ada"}) wages:size() wages:ttl_of("ada") wages:pairs() wages:export() wages:watch()
+      wages:watch({since=0})() mail:peek() mail:get(0) mail:jobs() mail:counts() node:txn(function(t)t:get(wages,"ada")end)]]
+    for read in reads:gmatch("%S+") do
       local code = clerk:eval(("return select(2, pcall(function() error(select(2, %s)) end)).code"):format(read))
       assert.equal("denied", code, read)
     end

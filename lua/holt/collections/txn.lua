@@ -198,26 +198,31 @@ function Txn:remove(handle, key)
   return true, found
 end
 
--- The items of a queue as the draft has them.
-local function items_of(self, draft)
-  if draft.items then
-    return draft.items
+-- Insert a pushed item before those of a lower priority.
+local function add_item(draft, item)
+  local behind = math.min(draft.behind, #draft.items - draft.first + 1)
+  table.insert(draft.items, #draft.items - behind + 1, item)
+end
+
+-- The items of a queue as the draft has them. `is_first_enough`: those after the first may be unread yet.
+local function items_of(self, draft, is_first_enough)
+  if not draft.items then
+    read_whole(self, draft)
+    local next_item, err, _, view = core.object_pairs(draft.handle[1], true)
+    draft.next_item, self.views[#self.views + 1] = must(next_item, err), view
+    draft.items, draft.behind = {}, 0 -- items of a lower priority, which come after pushed ones
   end
-  read_whole(self, draft)
-  local items, next_item, err, _, view = {}, core.object_pairs(draft.handle[1], true)
-  if not next_item then
-    error(err, 0)
-  end
-  local closing <close> = view -- luacheck: ignore 211
-  draft.behind = 0 -- items of a lower priority, which come after pushed ones
-  for place, item in next_item do
-    items[#items + 1] = item
-    draft.behind = draft.behind + (place:byte(1) > RANK and 1 or 0)
-  end
-  draft.items = items
-  if not draft.is_cleared then
-    for _, item in ipairs(draft.pushed or {}) do
-      table.insert(items, #items - draft.behind + 1, item)
+  local items = draft.items
+  while draft.next_item and (not is_first_enough or draft.pushed or items[draft.first] == nil) do
+    local place, item = draft.next_item()
+    if place then
+      items[#items + 1] = item
+      draft.behind = draft.behind + (place:byte(1) > RANK and 1 or 0)
+    else
+      for _, pushed in ipairs(draft.pushed or {}) do
+        add_item(draft, pushed)
+      end
+      draft.next_item, draft.pushed = nil, nil
     end
   end
   return items
@@ -230,9 +235,8 @@ function Txn:push(handle, ...)
     local item = select(i, ...)
     check_value("push", item)
     operation(self, draft, "push", false, must(core.object_encode(handle[1], item)))
-    if draft.items then
-      local behind = math.min(draft.behind, #draft.items - draft.first + 1)
-      table.insert(draft.items, #draft.items - behind + 1, item)
+    if draft.items and not draft.next_item then
+      add_item(draft, item)
     else
       draft.pushed = draft.pushed or {}
       table.insert(draft.pushed, item)
@@ -265,14 +269,13 @@ end
 ---The first item of a queue, which stays; nil when it is empty.
 function Txn:peek(handle)
   local draft = draft_of(self, handle, "peek", QUEUE)
-  return items_of(self, draft)[draft.first]
+  return items_of(self, draft, true)[draft.first]
 end
 
 ---Take the first item of a queue; nil when it is empty.
 function Txn:pop(handle)
   local draft = draft_of(self, handle, "pop", QUEUE)
-  local items = items_of(self, draft)
-  local item = items[draft.first]
+  local item = items_of(self, draft, true)[draft.first]
   if item ~= nil then
     draft.first = draft.first + 1
     operation(self, draft, "pop", false, false)
@@ -366,7 +369,7 @@ function Txn:clear(handle)
   operation(self, draft, "clear", false, false)
   draft.is_cleared, draft.values, draft.last_pop, draft.unseen = true, {}, nil, nil
   if QUEUE[handle.kind] then
-    draft.items, draft.first, draft.pushed, draft.behind = {}, 1, nil, 0
+    draft.items, draft.first, draft.pushed, draft.behind, draft.next_item = {}, 1, nil, 0, nil
   end
 end
 
@@ -438,8 +441,18 @@ local function conclude(self, done, problem)
   return false, problem
 end
 
+local Views = {}
+
+function Views.__close(views)
+  for _, view in ipairs(views) do
+    local _ <close> = view
+  end
+end
+
 -- Run the body once: its results, or at a client nil and why its reads have failed. What it raises goes to the caller.
 local function attempt(t, body, deadline)
+  t.views = setmetatable({}, Views)
+  local _ <close> = t.views
   if t.node.cluster_settings.is_client then
     t.check = require("holt.collections.client.reads").check
     return require("holt.collections.client.moment").attempt(t.node, deadline, body, t)

@@ -233,7 +233,7 @@ function Shared:close() end
 ---What maps, queues, records and emitters can do besides. A write that fails with `no_quorum` or `busy` was not done; after `unknown`
 ---or `timeout` it may have been done, or may yet be.
 ---@class holt.Container: holt.Shared
----@field existed boolean Whether the object existed when this handle was made; false also if this node did not have the state, and at a client.
+---@field existed boolean Whether the object existed when this handle was made; false at a client, and without the state.
 local Container = {}
 
 ---How many entries, items, fields or subscriptions there are.

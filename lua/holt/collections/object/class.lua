@@ -227,7 +227,8 @@ local WRITES = {
 
 -- Fields that holt adds to a handle after the script got it.
 local ADDED = {}
-for name in ([[alone desk failures_told has_dead has_warned_of_range last_untold next_slot not_begun office others was_empty watches]]):gmatch("%S+") do
+for name in ([[alone desk failures_told has_dead has_warned_of_range last_untold next_slot
+  not_begun office others was_empty watches]]):gmatch("%S+") do
   ADDED[name] = true
 end
 

@@ -117,19 +117,21 @@ end
 ---@param asker holt.Asker
 ---@param at integer
 ---@param present integer
+---@param is_alone boolean The only read of its question. For many, checking the earlier stamps is cheaper than the retained changes.
 ---@param reader any
 ---@param text any
 ---@param key any
 ---@return string|false stamp
 ---@return boolean is_old The read would have had the same result at revision `at`.
-local function stamp(asker, at, present, _, reader, text, key)
+local function stamp(asker, at, present, is_alone, _, reader, text, key)
   if LISTS[reader] then
     return false, at == present
   end
   local target = targets.of(asker, text)
   key = reader == "object_item" and key
   local revision = revision_of(target, key)
-  local is_old = at == present or (revision > 0 and revision <= at) or (revision == 0 and key and was_absent(target, key, at, present))
+  local is_old = at == present or (revision > 0 and revision <= at)
+  is_old = is_old or (revision == 0 and is_alone and key and was_absent(target, key, at, present))
   return must(encode(text, key, revision)), is_old
 end
 
@@ -169,7 +171,7 @@ function M.now.all(asker, id, reads, at, earlier)
   local present, stamps, are_old = must(core.cluster_revision(asker.node)), {}, true
   for i = 1, math.min(#reads, READS_MAX) do
     local is_old
-    stamps[i], is_old = stamp(asker, are_old and at or present, present, must(decode(reads[i])))
+    stamps[i], is_old = stamp(asker, are_old and at or present, present, #reads == 1, must(decode(reads[i])))
     are_old = are_old and is_old
   end
   if not are_old and not earlier then
