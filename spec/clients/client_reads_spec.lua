@@ -360,7 +360,7 @@ describe("a client", function()
       assert.same({ i, true, "no_quorum" }, { i, not result, err.code })
       assert.matches("^%l+ '%l': ", err.message)
     end
-    assert.same({}, client:status().queues)
+    assert.equal("connecting", client:status().cluster.state)
   end)
 
   it("with wrong questions does its member no harm", function()
