@@ -175,7 +175,7 @@ function Node:semaphore(name, limit, options) end
 ---The names of the nodes that hold a lock or a semaphore, as far as this member knows. A client asks its member.
 ---@param name string
 ---@return string[]|nil names
----@return holt.Error? err Only at a client: no_quorum, timeout, denied, closed
+---@return holt.Error? err no_quorum, timeout, denied, closed
 function Node:holders(name) end
 
 ---Run `body(t)`: its reads and writes happen at one moment, or not at all. It may not wait, and can run several times.
