@@ -725,7 +725,8 @@ function M.serve(node)
   end
   node.emitter_id = id
   core.node_serve(node, SUBJECT:format(id), function(request)
-    return handle(node, request)
+    -- For a moment a client can be subscribed under its former id, too: see `own`.
+    return (node.emitter_id == id or not node.cluster_settings.is_client) and handle(node, request)
   end, nil, true)
   for _, self in ipairs(registry.open_objects(node, "emitter")) do
     resubscribe(self)

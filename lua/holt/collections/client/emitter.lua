@@ -11,6 +11,7 @@ local M = {}
 
 local PATIENCE = 3600 -- seconds until a question is asked anew
 local PROBE = 1 -- seconds in which a namesake must answer
+local IS_TRANSIENT = { unknown = true, no_quorum = true, timeout = true, busy = true }
 
 ---The subscriptions, as `list` of holt.collections.serving.emitters gives them.
 ---@param self holt.SharedEmitter
@@ -28,7 +29,14 @@ end
 ---@param self holt.SharedEmitter
 ---@param id integer
 function M.withdraw(self, id)
-  core.command(self.node, self.timeout, false, { self[1] }, {}, { 1, object.ops("emitter").withdraw, string.pack(">i8", id), false, false })
+  local ops = { 1, object.ops("emitter").withdraw, string.pack(">i8", id), false, false }
+  while self.node:is_open() do
+    local ok, err = core.command(self.node, self.timeout, false, { self[1] }, {}, ops)
+    if ok or not IS_TRANSIENT[err.code] then
+      return
+    end
+    core.sleep(PROBE)
+  end
 end
 
 -- A process that was killed keeps its session for a while, and publishers would wait for it under the name of its successor.
