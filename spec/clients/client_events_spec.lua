@@ -179,6 +179,49 @@ describe("events at clients", function()
     local count, missed = s:eval("w1", "#heard, missed")
     assert.same({ true, 300 }, { missed > 0, count + missed })
   end, 1)
+
+  fleet("come once and in order while clients lose their members at random", 4, function(s)
+    local draw = s:eval("m1", "local list = {} for i = 1, 40 do list[i] = math.random(12) end return list")
+    for _, name in ipairs({ "w1", "w2", "w3", "m2" }) do
+      s:eval(name, "hear 'order.*' assert(node:flush())")
+    end
+    s:go("w4", "send(600, 0.02)")
+    for i = 1, #draw, 2 do
+      local client = "w" .. draw[i] % 4 + 1
+      s:delay(draw[i + 1] / 200, client)
+      s:cut(client, "m" .. draw[i] % 3 + 1)
+      s:run(draw[i + 1] / 5)
+      if i % 3 == 0 then
+        s:heal()
+      end
+    end
+    s:heal()
+    s:run(15)
+    assert_whole(s, 600, "w1", "w2", "w3", "m2")
+  end, 3)
+
+  it("pass to and from a node of the released holt", function()
+    local old, new = os.getenv("HOLT_OLD"), test.executable
+    if not old then
+      return pending("HOLT_OLD names no program")
+    end
+    finally(function() test.executable = new end)
+    local script = test.write("one.lua", (SCRIPT:gsub("members = 3", "members = 1")))
+    local member = test.run(script, { name = "m" })
+    local client = test.run(script, { name = "w", client = true, connect = member })
+    local worker = test.run(script, { name = "g", client = true, connect = member })
+    test.executable = old
+    local peer = test.start({ name = "old", script = SCRIPT:gsub("{ cluster.-} }", "{}"), connect = { member } })
+    peer:eval("node:on('order.*', function(n) heard[#heard + 1] = n end)")
+    peer:wait_links(1)
+    worker:eval("hear('order.*', 'billing')")
+    client:eval("hear 'order.*' assert(node:flush()) send(50)")
+    peer:wait_for("#heard == 50")
+    peer:eval("sent = 50 send(50)")
+    client:wait_for("#heard == 50")
+    worker:wait_for("#heard == 100")
+    assert.same({ range(1, 50), range(51, 100), range(1, 100) }, { peer:eval("heard"), client:eval("heard"), (worker:eval("heard")) })
+  end)
 end)
 
 describe("flush", function()

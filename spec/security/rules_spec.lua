@@ -149,6 +149,22 @@ describe("a node whose certificate has rules", function()
     assert.same({ 2, 1, "prices" }, clerk:eval([[return { node:map("prices"):get("fig"), #node:objects(), node:objects()[1].name }]]))
   end)
 
+  it("is a client that emits and hears only what it may", function()
+    local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
+    local clerk = start("clerk", {
+      cluster = "cluster = { name = 'shop', client = true }",
+      listen = false,
+      connect = { hub:address() },
+      rules = { "--allow", "use shop", "--allow", "emit sales.>", "--allow", "hear news" },
+    })
+    clerk:eval([[node:on("wages", print, { group = "payroll" }) assert(node:flush()) node:emit("wages") node:emit("sales.a")]])
+    hub:wait_output("node 'clerk' may not hear 'wages'")
+    hub:wait_for("#heard > 0")
+    hub:eval([[node:emit("wages") node:emit("news")]])
+    clerk:wait_for("#heard > 0")
+    assert.same({ { "sales.a" }, { "news" } }, { hub:eval("return heard"), clerk:eval("return heard") })
+  end)
+
   it("is no client of a cluster that it may not use, and says why", function()
     local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
     local guest = start("guest", {

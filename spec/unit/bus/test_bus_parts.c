@@ -118,7 +118,8 @@ static void subscriptions_are_found_in_the_order_they_were_made(void **state) {
 /* --- Origins -------------------------------------------------------------------------------------- */
 
 static uint64_t lost;
-static void add_lost(void *arg, const struct holt_origin *origin, uint64_t count) {
+static void add_lost(void *arg, const struct holt_origin *origin, struct holt_span span, uint64_t count) {
+  (void)span;
   (void)arg, (void)origin;
   lost += count;
 }
