@@ -36,6 +36,7 @@ static int l_defaults(lua_State *L) {
       {"frame_max", link->frame_max},
       {"max_peers", link->max_peers},
       {"max_away", link->max_away},
+      {"max_clients", link->max_clients},
       {"max_handshakes", link->max_handshakes},
       {"max_handshakes_per_host", link->max_handshakes_per_host},
       {"handshake_rate", link->handshake_rate},

@@ -186,6 +186,7 @@ static void read_config(lua_State *L, struct holt_node_config *config) {
   link->frame_max = (uint32_t)field_integer(L, "frame_max", link->frame_max);
   link->max_peers = (uint32_t)field_integer(L, "max_peers", link->max_peers);
   link->max_away = (uint32_t)field_integer(L, "max_away", link->max_away);
+  link->max_clients = (uint32_t)field_integer(L, "max_clients", link->max_clients);
   link->max_connections = (uint32_t)field_integer(L, "max_connections", link->max_connections);
   link->max_handshakes = (uint32_t)field_integer(L, "max_handshakes", link->max_handshakes);
   link->max_connections_per_host =
@@ -253,8 +254,9 @@ static int l_node_new(lua_State *L) {
   *box = NULL;
   lua_pushvalue(L, lua_upvalueindex(1));
   lua_setmetatable(L, 4);
-  read_config(L, &config);
   holt__cluster_config(L, &config);
+  if (holt_node_is_member(&config)) holt_links_widen_door(&config.link);
+  read_config(L, &config);
 
   struct lua_node *node = holt_alloc(sizeof *node);
   struct holt_err err = {0};
@@ -435,10 +437,7 @@ static int l_is_open(lua_State *L) {
 
 static struct holt_peer *find_peer(struct lua_node *node, lua_Integer number) {
   if (node->node == NULL) return NULL;
-  struct holt_links *links = holt_node_links(node->node);
-  struct holt_peer *peer = holt_links_first_peer(links);
-  while (peer != NULL && (lua_Integer)holt_peer_number(peer) != number)
-    peer = holt_links_next_peer(links, peer);
+  struct holt_peer *peer = holt_links_find_peer(holt_node_links(node->node), (uint64_t)number);
   return peer != NULL && holt_peer_link(peer) != NULL ? peer : NULL; /* without a link it has ended */
 }
 
@@ -483,9 +482,10 @@ static void push_peer(lua_State *L, struct holt_peer *peer) {
   if (identity != NULL) set_integer(L, "certificate_until", (uint64_t)identity->until_s);
 }
 
-/* peers(node) -> list of tables with their figures */
+/* peers(node, without_clients) -> list of tables with their figures */
 static int l_peers(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
+  bool is_without_clients = lua_toboolean(L, 2);
   lua_newtable(L);
   if (node->node == NULL) return 1;
   struct holt_links *links = holt_node_links(node->node);
@@ -493,6 +493,7 @@ static int l_peers(lua_State *L) {
   for (struct holt_peer *peer = holt_links_first_peer(links); peer != NULL;
        peer = holt_links_next_peer(links, peer)) {
     if (holt_peer_link(peer) == NULL) continue; /* ended; its close event is under way */
+    if (is_without_clients && holt_link_is_client(holt_peer_link(peer))) break;
     push_peer(L, peer);
     lua_rawseti(L, -2, ++count);
   }

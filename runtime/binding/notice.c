@@ -18,6 +18,7 @@ struct notice {
   char place[128];
   uint64_t id, number, delay_ms;
   uint32_t attempt;
+  bool is_client; /* the peer is one */
   bool has_proof;
   uint8_t proof[2][32];
   struct holt_err err;
@@ -52,6 +53,7 @@ static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_no
     holt_link_status(link, &status);
     snprintf(notice->name, sizeof notice->name, "%s", status.name);
     notice->id = status.id;
+    notice->is_client = holt_link_is_client(link);
   }
   notice->number = told->number;
   notice->attempt = told->attempt;
@@ -187,6 +189,10 @@ static void tell(lua_State *L, void *arg) {
     char id[17];
     snprintf(id, sizeof id, "%016llx", (unsigned long long)notice->id);
     set_text(L, "id", id);
+  }
+  if (notice->is_client) {
+    lua_pushboolean(L, 1);
+    lua_setfield(L, -2, "client");
   }
   if (notice->has_proof) {
     holt__push_proof(L, notice->proof);

@@ -163,7 +163,8 @@ void holt_cluster_link_down(struct holt_cluster *c, struct holt_link *link) {
 
 static bool is_linked_name(struct holt_cluster *c, const char *name) {
   if (strcmp(name, c->node_name) == 0) return true;
-  for (struct holt_link *link = holt_links_first(c->links); link; link = holt_links_next(c->links, link))
+  struct holt_link *link = holt_links_first(c->links);
+  for (; link && !holt_link_is_client(link); link = holt_links_next(c->links, link))
     if (holt_link_is_up(link) && strcmp(holt_link_name(link), name) == 0) return true;
   return false;
 }
@@ -501,7 +502,7 @@ static void pace_links(struct holt_cluster *c) {
   uint64_t redial_ms = c->config.election_ms;
   bool is_whole = c->is_joined && has_all_members(c);
   for (struct holt_link *link = holt_links_first(c->links); link; link = holt_links_next(c->links, link)) {
-    if (holt_link_is_client(link)) continue;
+    if (holt_link_is_client(link)) break;
     const char *name = holt_link_name(link);
     bool is_member = name[0] != 0 && is_member_name(c, name);
     bool is_sought = !c->is_joined || (name[0] == 0 && !is_whole);

@@ -23,7 +23,7 @@
 #include "base/mem.h"
 #include "env/uv_impl.h"
 
-#define BACKLOG     1024
+#define BACKLOG     4096
 #define TURN_MAX    64 /* connections taken in one turn */
 #define PAUSE_MS    100
 #define REFUSAL_MS  2

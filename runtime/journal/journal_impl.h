@@ -232,6 +232,7 @@ struct holt_journals {
   struct holt_signer *directory_key;
   struct holt_list journals;
   struct holt_list stations;
+  struct holt_map station_by_link;
   struct holt_list compactions; /* struct holt_journal_compaction: who waits for the one under way */
   bool is_compacting;
   bool is_damage_told;   /* of its pages */

@@ -4,6 +4,7 @@
  * secret key.
  * - A message names its journal; one that is not open here is acknowledged and forgotten: whoever opens it
  * later asks for everything.
+ * - A client speaks first, so a member keeps nothing for one that holds no journal.
  * - The credit of a message goes back when it is dealt with and all before it are: a neighbour cannot have
  * more under way than the lane's window, however slow the disk is. */
 #include <stdio.h>
@@ -187,13 +188,7 @@ struct holt_signer *holt__journals_new_chain(struct holt_journals *all) {
  */
 
 static struct holt__station *station_of(struct holt_journals *all, const struct holt_link *link) {
-  /* The analyser does not see that a removed node is out of the ring.
-   * NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
-  HOLT_LIST_EACH(&all->stations, at, next) {
-    struct holt__station *station = HOLT_CONTAINER(at, struct holt__station, node);
-    if (station->link == link) return station;
-  }
-  return NULL;
+  return holt_map_get(&all->station_by_link, (uintptr_t)link);
 }
 
 static void station_look_free(struct holt__station *station) {
@@ -219,20 +214,26 @@ void holt__station_consume(struct holt__station *station) {
   station_look_free(station);
 }
 
-void holt_journals_link_up(struct holt_journals *all, struct holt_link *link) {
-  if (all->is_closing || station_of(all, link) != NULL) return;
+static struct holt__station *station_new(struct holt_journals *all, struct holt_link *link) {
   struct holt__station *station = holt_alloc(sizeof *station);
   station->link = link;
   station->source = ++all->last_source;
   holt_list_init(&station->runs);
   snprintf(station->name, sizeof station->name, "%s", holt_link_name(link));
   holt_list_push(&all->stations, &station->node);
+  holt_map_set(&all->station_by_link, (uintptr_t)link, station);
+  return station;
+}
+
+void holt_journals_link_up(struct holt_journals *all, struct holt_link *link) {
+  if (all->is_closing || holt_link_is_client(link) || station_of(all, link) != NULL) return;
+  struct holt__station *station = station_new(all, link);
   HOLT_LIST_EACH(&all->journals, at, next)
   holt__exchange_open(HOLT_CONTAINER(at, struct holt_journal, node), station, false);
 }
 
 void holt_journals_link_down(struct holt_journals *all, struct holt_link *link) {
-  struct holt__station *station = station_of(all, link);
+  struct holt__station *station = holt_map_remove(&all->station_by_link, (uintptr_t)link);
   if (station == NULL) return;
   HOLT_LIST_EACH(&all->journals, at, next) {
     struct holt_journal *j = HOLT_CONTAINER(at, struct holt_journal, node);
@@ -250,6 +251,8 @@ void holt_journals_link_down(struct holt_journals *all, struct holt_link *link) 
 void holt_journals_message(struct holt_journals *all, struct holt_link *link,
                            const struct holt_link_message *message) {
   struct holt__station *station = station_of(all, link);
+  bool is_client = holt_link_is_client(link);
+  if (station == NULL && is_client && !all->is_closing) station = station_new(all, link);
   if (station == NULL) { /* we are closing */
     holt_link_consume(link, message->lane, message->number);
     return;
@@ -262,9 +265,10 @@ void holt_journals_message(struct holt_journals *all, struct holt_link *link,
   if (station->consumed == 0) station->consumed = message->number - 1; /* the first of this connection */
   if (!in.failed && message->type == HOLT_WIRE_JOURNAL) HOLT_LIST_EACH(&all->journals, at, next) {
       struct holt_journal *j = HOLT_CONTAINER(at, struct holt_journal, node);
-      if (strcmp(j->name, name) == 0)
-        holt__exchange_message(j, station, flags, holt_read_bytes(&in, holt_reader_left(&in)),
-                               message->number);
+      if (strcmp(j->name, name) != 0) continue;
+      if (is_client && j->opens > 0 && holt__exchange_of(j, station) == NULL)
+        holt__exchange_open(j, station, false);
+      holt__exchange_message(j, station, flags, holt_read_bytes(&in, holt_reader_left(&in)), message->number);
     }
   holt__station_consume(station);
 }
@@ -306,6 +310,7 @@ static void free_all(struct holt_journals *all) {
     }
     free(station);
   }
+  holt_map_free(&all->station_by_link);
   holt_signer_free(all->directory_key);
   free(all->node_name);
   free(all->directory);

@@ -5,7 +5,9 @@
  * longest.
  * - It said goodbye and that no events need to be kept: it is forgotten at once, unless this node dials it.
  * - This node closes: it waits for nodes that may reconnect soon, then reports the events that are still
- *   unacknowledged. */
+ *   unacknowledged.
+ *
+ * The links of clients have rules of their own: clients.c. */
 #include <stdio.h>
 
 #include "base/assert.h"
@@ -46,11 +48,18 @@ static void return_calls(struct holt_link *link) {
     if (links->ops->on_dropped != NULL) links->ops->on_dropped(links->arg, link, msg, false);
 }
 
+void holt__link_doom(struct holt_link *link) {
+  HOLT_ASSERT(!link->is_doomed);
+  link->is_doomed = true;
+  holt_list_push(&link->links->doomed, &link->of_doomed);
+  holt_env_post(link->links->env, &link->links->doom);
+}
+
 void holt__link_part(struct holt_link *link) {
   if (link->conn != NULL || link->is_doomed || holt__link_is_dialled(link)) return;
-  link->is_left = link->is_doomed = true; /* a caller further up the stack may still use the link */
+  link->is_left = true;
+  holt__link_doom(link);
   return_calls(link);
-  holt_env_post(link->links->env, &link->links->doom);
 }
 
 /* Prefer to forget a link that was never up; otherwise the one that has been away longer. */
@@ -115,9 +124,11 @@ bool holt_links_await(struct holt_links *links, uint64_t patience_ms) {
 }
 
 void holt_links_hurry(struct holt_links *links) {
+  if (links->hurried_ms == 0) links->hurried_ms = holt_env_now_ms(links->env) | 1;
   HOLT_LIST_EACH(&links->conns, node, next) {
     struct holt_conn *conn = HOLT_CONTAINER(node, struct holt_conn, node);
-    if (conn->state == HOLT_CONN_UP) holt__conn_ping(conn);
+    if (conn->state == HOLT_CONN_UP && (!conn->is_client || holt__clients_owed(conn->link) > 0))
+      holt__conn_ping(conn);
   }
   HOLT_LIST_EACH(&links->peers, node, next) {
     struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
@@ -158,6 +169,6 @@ bool holt_links_is_alone(const struct holt_links *links) {
 }
 
 bool holt_links_is_leaf(const struct holt_links *links) {
-  return !links->has_joined && holt_list_is_empty(&links->listeners) &&
+  return !links->has_joined && holt_list_is_empty(&links->clients) && holt_list_is_empty(&links->listeners) &&
          links->links.next->next == &links->links;
 }

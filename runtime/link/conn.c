@@ -87,6 +87,19 @@ void holt__conn_flush(struct holt_conn *conn) {
   }
 }
 
+void holt__conn_say_bye(struct holt_conn *conn, const char *word, const char *why) {
+  if (conn->state == HOLT_CONN_UP) holt__link_ack_now(conn->link); /* or the remote would count it as lost */
+  holt__conn_flush(conn);
+  if (conn->state != HOLT_CONN_UP) return;
+  struct holt_reason reason = {0};
+  struct holt_writer body = {0};
+  snprintf(reason.word, sizeof reason.word, "%s", word);
+  snprintf(reason.text, sizeof reason.text, "%s", why);
+  holt_reason_write(&body, &reason);
+  holt__conn_control(conn, HOLT_WIRE_BYE, &body);
+  holt_writer_free(&body);
+}
+
 static void on_writable(void *arg) {
   struct holt_conn *conn = arg;
   conn->is_blocked = false;
@@ -354,6 +367,7 @@ struct holt_conn *holt__conn_new(struct holt_links *links, struct holt_stream *s
   conn->stream = stream;
   conn->peer = peer;
   holt_list_init(&conn->dirty);
+  holt_list_init(&conn->judged);
   holt_list_push(&links->conns, &conn->node);
   conn->began_ms = conn->heard_ms = conn->said_ms = holt_env_now_ms(links->env);
   holt_timer_init(&conn->timer, links->env, on_timer, conn);
@@ -389,6 +403,7 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   holt_post_cancel(&conn->linger);
   holt_timer_stop(&conn->throttle.pause);
   holt_list_remove(&conn->dirty);
+  holt_list_remove(&conn->judged);
   holt_list_remove(&conn->node);
   holt__door_leave(&links->door, &conn->pass);
   links->buffers -= conn->buffers;

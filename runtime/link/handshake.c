@@ -80,17 +80,24 @@ static void finish(struct holt_conn *conn) {
 static void accept(struct holt_conn *conn) {
   struct holt_links *links = conn->links;
   struct holt_link *link = holt__links_find(links, conn->hello.name);
+  holt_list_remove(&conn->judged);
   if (links->config.is_client) link = conn->peer->link;
+  if (link != NULL && link->is_client != conn->is_client) { /* a node of the other kind had the name */
+    holt__link_drop_all(link, HOLT_ENAMEINUSE);
+    holt__link_tell_drops(link);
+    holt__link_doom(link);
+    link = NULL;
+  }
   if (link == NULL)
     link = conn->peer != NULL && conn->peer->link->name[0] == '\0' ? conn->peer->link
                                                                    : holt__link_new(links, conn->is_client);
   if (conn->peer != NULL) attach(conn->peer, link);
   HOLT_ASSERT(link->conn == NULL);
-  snprintf(link->name, sizeof link->name, "%s", conn->hello.name);
+  holt__link_set_name(link, conn->hello.name);
   link->boot = conn->hello.boot;
   link->id = conn->hello.id;
   link->conn = conn;
-  link->is_client = conn->is_client;
+  links->client_count += link->is_client;
   holt_identity_release(link->identity);
   link->identity = holt_identity_retain(conn->stream->identity);
   conn->link = link;
@@ -118,10 +125,9 @@ static void refuse_newcomer(struct holt_conn *conn, const struct holt_link *link
 
 /* Refuse whoever else waits for the name of `link`. */
 static void refuse_waiting(struct holt_link *link, const struct holt_conn *except) {
-  HOLT_LIST_EACH(&link->links->conns, node, next) {
-    struct holt_conn *conn = HOLT_CONTAINER(node, struct holt_conn, node);
-    if (conn != except && conn->state == HOLT_CONN_JUDGING && strcmp(conn->hello.name, link->name) == 0)
-      refuse_newcomer(conn, link);
+  HOLT_LIST_EACH(&link->links->judged, node, next) {
+    struct holt_conn *conn = HOLT_CONTAINER(node, struct holt_conn, judged);
+    if (conn != except && strcmp(conn->hello.name, link->name) == 0) refuse_newcomer(conn, link);
   }
 }
 
@@ -131,6 +137,7 @@ static void replace(struct holt_link *link, struct holt_conn *conn, int code, co
   holt_err_set(&err, code, "%s", why);
   refuse_waiting(link, conn); /* so that closing the present one lets nobody else in */
   conn->state = HOLT_CONN_HELLO;
+  holt_list_remove(&conn->judged);
   holt__conn_close(link->conn, &err, false);
   accept(conn);
 }
@@ -138,6 +145,8 @@ static void replace(struct holt_link *link, struct holt_conn *conn, int code, co
 static void probe(struct holt_conn *present, struct holt_conn *newcomer) {
   uint64_t limit_ms = holt__conn_limit_ms(present) / 4;
   newcomer->state = HOLT_CONN_JUDGING;
+  holt_list_remove(&newcomer->judged);
+  holt_list_push(&newcomer->links->judged, &newcomer->judged);
   holt_timer_start(&newcomer->timer, limit_ms > PROBE_MS_MAX ? PROBE_MS_MAX : limit_ms + 1);
   if (present->probe_ms != 0) return;
   present->probe_ms = holt_env_now_ms(present->links->env) | 1;
@@ -158,7 +167,8 @@ static void judge(struct holt_conn *conn) {
     accept(conn);
   } else if (present->state == HOLT_CONN_UP) {
     bool is_ours = conn->peer != NULL; /* the listening side names what is present, half open or not */
-    if (!is_ours && conn->hello.boot == link->boot && conn->hello.last == present->number)
+    bool is_given_up = conn->hello.last == present->number || link->is_client; /* which has one at a time */
+    if (!is_ours && conn->hello.boot == link->boot && is_given_up)
       replace(link, conn, HOLT_EREPLACED, "the other side made a new connection");
     else
       probe(present, conn);
@@ -173,9 +183,9 @@ static void judge(struct holt_conn *conn) {
 
 void holt__link_judge_again(struct holt_link *link, bool is_present_alive) {
   if (link == NULL) return;
-  HOLT_LIST_EACH(&link->links->conns, node, next) {
-    struct holt_conn *conn = HOLT_CONTAINER(node, struct holt_conn, node);
-    if (conn->state != HOLT_CONN_JUDGING || strcmp(conn->hello.name, link->name) != 0) continue;
+  HOLT_LIST_EACH(&link->links->judged, node, next) {
+    struct holt_conn *conn = HOLT_CONTAINER(node, struct holt_conn, judged);
+    if (strcmp(conn->hello.name, link->name) != 0) continue;
     if (is_present_alive || link->conn != NULL)
       refuse_newcomer(conn, link);
     else
@@ -223,7 +233,8 @@ static int check_hello(const struct holt_conn *conn, struct holt_err *err) {
         "client '%s' to a member",
         config->is_client ? hello->name : config->name, config->is_client ? config->name : hello->name);
   const struct holt_link *known = holt__links_find(conn->links, hello->name);
-  if (conn->peer == NULL && (known == NULL || known->conn == NULL) &&
+  if (conn->is_client) return holt__clients_check(conn, known, err);
+  if (conn->peer == NULL && (known == NULL || known->conn == NULL || known->is_client) &&
       holt__links_live(conn->links) >= config->max_peers)
     return holt_err_set(err, HOLT_EMAXPEERS, "node '%s' has all the %u peers it may have (max_peers)",
                         config->name, config->max_peers);
@@ -302,9 +313,9 @@ static void on_bye(struct holt_conn *conn, struct holt_buf body) {
     holt_err_set(&err, code == 0 ? HOLT_ECLOSED : code, "the other side ended the link: %s", reason.text);
   }
   struct holt_link *link = conn->link;
-  link->has_parted = true;
+  link->has_parted = !conn->links->config.is_client; /* another member takes the events of a client */
   holt__conn_close(conn, &err, false);
-  if (strcmp(reason.word, HOLT_WORD_LEFT) == 0) holt__link_part(link);
+  if (link->is_client || strcmp(reason.word, HOLT_WORD_LEFT) == 0) holt__link_part(link);
 }
 
 static bool fits_state(const struct holt_conn *conn, uint8_t type) {
@@ -338,7 +349,7 @@ void holt__conn_on_control(struct holt_conn *conn, const struct holt_frame *fram
   case HOLT_WIRE_HELLO:
     conn->takes_choices = (frame->age_ms & HOLT_WIRE_TAKES_CHOICES) != 0;
     conn->takes_clients = (frame->age_ms & HOLT_WIRE_TAKES_CLIENTS) != 0;
-    conn->is_client = (frame->age_ms & HOLT_WIRE_IS_CLIENT) != 0;
+    conn->is_client = conn->peer == NULL && (frame->age_ms & HOLT_WIRE_IS_CLIENT) != 0;
     on_hello(conn, body);
     break;
   case HOLT_WIRE_RESUME:

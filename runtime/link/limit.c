@@ -35,6 +35,7 @@ static uint64_t value_of(const struct holt_links_config *config, enum holt_link_
       [HOLT_LIMIT_HANDSHAKE_TIME] = config->handshake_timeout_ms,
       [HOLT_LIMIT_BUFFER] = config->buffer_max,
       [HOLT_LIMIT_PEERS] = config->max_peers,
+      [HOLT_LIMIT_CLIENTS] = config->max_clients,
       [HOLT_LIMIT_FRAME] = config->frame_max,
       [HOLT_LIMIT_FLOOD] = config->flood_rate,
       [HOLT_LIMIT_MEMORY] = config->max_link_memory,
@@ -53,6 +54,9 @@ bool holt_links_limit(const struct holt_links *links, enum holt_link_limit limit
     return true;
   case HOLT_LIMIT_PEERS:
     out->used = holt__links_live(links);
+    return true;
+  case HOLT_LIMIT_CLIENTS:
+    out->used = links->client_count;
     return true;
   case HOLT_LIMIT_MEMORY:
     out->used = holt_links_memory(links);
@@ -73,6 +77,7 @@ static void describe(const struct holt_links_config *config, enum holt_link_limi
       [HOLT_LIMIT_HOST_RATE] = "more than %llu new connections a second from one address",
       [HOLT_LIMIT_HANDSHAKE_TIME] = "handshakes of more than %llu ms",
       [HOLT_LIMIT_PEERS] = "more than %llu links",
+      [HOLT_LIMIT_CLIENTS] = "more than %llu clients",
       [HOLT_LIMIT_FRAME] = "frames of more than %llu bytes",
       [HOLT_LIMIT_FLOOD] = "more than %llu frames a second that carry nothing or ignore flow control",
       [HOLT_LIMIT_MEMORY] = "more than %llu bytes for all links together",
@@ -178,6 +183,7 @@ void holt__links_open_door(struct holt_links *links) {
   if (config->max_link_memory / 4 < least)
     config->max_link_memory = least < UINT64_MAX / 4 ? 4 * least : UINT64_MAX;
   uint64_t connections = (uint64_t)config->max_peers + config->max_handshakes;
+  if (config->takes_clients) connections += config->max_clients;
   if (config->max_connections == 0)
     config->max_connections = connections < UINT32_MAX ? (uint32_t)connections : UINT32_MAX;
   if (config->max_connections_per_host == 0) config->max_connections_per_host = config->max_connections;

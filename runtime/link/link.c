@@ -42,7 +42,8 @@ static void drop(struct holt_link *link, enum holt_lane lane, struct holt_msg *m
     link->dropped++;
     link->dropped_untold++;
     link->dropped_why = why;
-    if (why == HOLT_EFULL) holt__link_overflowed(link);
+    if (why == HOLT_EFULL && !link->is_client) holt__link_overflowed(link);
+    if (holt_list_is_empty(&link->of_dropping)) holt_list_push(&links->dropping, &link->of_dropping);
     holt_env_post(links->env, &links->drops);
   }
   holt_msg_release(msg);
@@ -69,6 +70,8 @@ void holt__link_tell_drops(struct holt_link *link) {
     holt_err_set(&notice.err, why, "this node was closed before they were acknowledged");
   else if (why == HOLT_ETIMEOUT)
     holt_err_set(&notice.err, why, "older than buffer_timeout");
+  else if (why == HOLT_ENAMEINUSE)
+    holt_err_set(&notice.err, why, "a client has taken the name of this peer");
   else if (why == HOLT_ESTALLED)
     holt_err_set(&notice.err, why, "it has taken nothing for a second; what is slow there?");
   else
@@ -152,6 +155,10 @@ void holt__link_drop_all(struct holt_link *link, int why) {
 static void on_age(void *arg) {
   struct holt_link *link = arg;
   struct holt_links *links = link->links;
+  if (link->is_client) {
+    holt__link_part(link);
+    return;
+  }
   uint64_t now = holt_env_now_ms(links->env), timeout_ms = links->config.buffer_timeout_ms;
   if (now > timeout_ms)
     for (size_t i = 0; i < NUMBERED_COUNT; i++) drop_old(link, numbered[i], now - timeout_ms, HOLT_ETIMEOUT);
@@ -216,6 +223,8 @@ struct holt_link *holt__link_new(struct holt_links *links, bool is_client) {
   link->links = links;
   link->is_client = is_client;
   holt_list_init(&link->peers);
+  holt_list_init(&link->of_doomed);
+  holt_list_init(&link->of_dropping);
   holt_timer_init(&link->ack_timer, links->env, on_ack_timer, link);
   holt_timer_init(&link->age_timer, links->env, on_age, link);
   holt_timer_init(&link->stall_timer, links->env, on_stalled, link);
@@ -225,8 +234,8 @@ struct holt_link *holt__link_new(struct holt_links *links, bool is_client) {
     struct holt_lane_out *out = &link->out[numbered[i]];
     out->unacked.load = out->pending.load = &links->load;
   }
-  holt_list_push(&links->links, &link->node);
-  holt_timer_start(&link->age_timer, 50);
+  holt_list_push(is_client ? &links->clients : &links->links, &link->node);
+  if (!is_client) holt_timer_start(&link->age_timer, 50);
   if (links->ops->on_link_new != NULL) links->ops->on_link_new(links->arg, link);
   return link;
 }
@@ -237,6 +246,7 @@ void holt__link_free(struct holt_link *link) {
     struct holt_conn *conn = link->conn;
     link->conn = NULL;
     conn->link = NULL;
+    links->client_count -= link->is_client;
     holt__conn_close(conn, NULL, true);
   }
   if (links->ops->on_link_gone != NULL) links->ops->on_link_gone(links->arg, link);
@@ -254,6 +264,9 @@ void holt__link_free(struct holt_link *link) {
     holt__lane_in_free(&link->in[lane]);
   }
   holt_list_remove(&link->node);
+  holt_list_remove(&link->of_doomed);
+  holt_list_remove(&link->of_dropping);
+  holt__link_set_name(link, "");
   if (link->waiting != 0 && !links->is_closed) holt_env_post(links->env, &links->room);
   holt_identity_release(link->identity);
   holt__rights_free(link->rights);
@@ -291,6 +304,13 @@ static void forget_sent(struct holt_link *link, enum holt_lane lane) {
   }
 }
 
+/* What a client's journals had for one member is not for the next, which may have other rights. */
+static void forget_journals(struct holt_link *link) {
+  forget_sent(link, HOLT_LANE_JOURNAL);
+  for (struct holt_msg *msg; (msg = holt__lane_out_shift(&link->out[HOLT_LANE_JOURNAL])) != NULL;)
+    holt_msg_release(msg);
+}
+
 /* The remote does not know the session we are in: number everything anew, and say so first. */
 static void start_session(struct holt_link *link) {
   struct holt_writer body = {0};
@@ -299,6 +319,7 @@ static void start_session(struct holt_link *link) {
   holt__conn_control(link->conn, HOLT_WIRE_START, &body);
   holt_writer_free(&body);
   forget_sent(link, HOLT_LANE_CALL);
+  if (link->links->config.is_client) forget_journals(link);
   for (size_t i = 0; i < NUMBERED_COUNT; i++) holt__lane_out_restart(&link->out[numbered[i]]);
 }
 
@@ -340,6 +361,7 @@ void holt__link_up(struct holt_link *link) {
   link->window =
       links->config.window_bytes < conn->hello.window ? links->config.window_bytes : conn->hello.window;
   link->connects++;
+  links->roam.up_ms = holt_env_now_ms(links->env) | 1;
   note_joined(link);
   link->has_parted = link->is_left = false;
   link->refused_why = 0;
@@ -404,13 +426,14 @@ void holt__link_down(struct holt_link *link, const struct holt_err *err) {
   struct holt_links *links = link->links;
   bool was_up = link->conn->state == HOLT_CONN_UP;
   link->conn = NULL;
+  links->client_count -= link->is_client;
   links->has_away_events = true;
   note_newcomer(link);
   if (was_up) keep_accepted(link, HOLT_LANE_BUS);
   keep_accepted(link, HOLT_LANE_JOURNAL);
   link->absent_since_ms = holt_env_now_ms(links->env);
   holt_timer_stop(&link->ack_timer);
-  holt_timer_start(&link->age_timer, 50);
+  holt_timer_start(&link->age_timer, link->is_client ? HOLT_CLIENT_AWAY_MS : 50);
   struct holt_peer_notice notice = {.event = HOLT_PEER_DISCONNECT};
   if (err != NULL) notice.err = *err;
   if (was_up) holt__link_tell(link, &notice);
@@ -420,7 +443,7 @@ void holt__link_down(struct holt_link *link, const struct holt_err *err) {
     if (peer->state == HOLT_PEER_RESTING && *peer->address != '\0') holt__peer_retry(peer, err);
   }
   if (was_up) holt__link_room_changed(link);
-  holt_env_post(links->env, &links->away);
+  if (!link->is_client) holt_env_post(links->env, &links->away);
 }
 
 void holt_link_pace(struct holt_link *link, uint64_t redial_ms, uint64_t silence_ms) {
@@ -491,7 +514,7 @@ int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
     choke(link, lane);
     return holt_link_is_stalled(link, lane) ? HOLT_ESTALLED : HOLT_EAGAIN;
   }
-  if (links->config.overflow == HOLT_OVERFLOW_DROP_OLDEST) return 0;
+  if (links->config.overflow == HOLT_OVERFLOW_DROP_OLDEST || link->is_client) return 0;
   bool is_full = is_absent_buffer_full(link, lane, len);
   bool has_memory = !holt__links_are_short(links, false, len);
   if (!is_full && has_memory) return 0;
@@ -508,7 +531,8 @@ int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
 void holt__link_room_changed(struct holt_link *link) {
   unchoke(link);
   if (link->waiting == 0) return;
-  bool is_up = holt_link_is_up(link), waits = link->links->config.overflow == HOLT_OVERFLOW_WAIT;
+  bool is_up = holt_link_is_up(link),
+       waits = link->links->config.overflow == HOLT_OVERFLOW_WAIT && !link->is_client;
   unsigned still = 0;
   for (size_t i = 0; i < NUMBERED_COUNT; i++) {
     enum holt_lane lane = numbered[i];

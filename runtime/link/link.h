@@ -45,12 +45,13 @@ struct holt_links_config {
   uint32_t max_peers;               /* most links that are up; a further node that dials is refused */
   uint32_t max_away; /* most nodes that are away and that this node does not dial; beyond that, the one that
                       * has been away longest is forgotten, and its events are dropped */
+  uint32_t max_clients; /* most clients that are linked; they count for neither of the two */
   uint64_t backoff_min_ms, backoff_max_ms;
   enum holt_overflow overflow;
   bool is_client;     /* it has one link, to one member at a time: see roam.c */
   bool takes_clients; /* it is a member */
   /* Limits at the door, see HOLT_LIMITS. */
-  uint32_t max_connections;          /* 0: max_peers and max_handshakes together */
+  uint32_t max_connections;          /* 0: max_peers, max_handshakes and, at a member, max_clients together */
   uint32_t max_connections_per_host; /* 0: as many as in all */
   uint32_t max_handshakes, max_handshakes_per_host;
   uint32_t handshake_rate, handshake_rate_per_host; /* a second */
@@ -60,6 +61,8 @@ struct holt_links_config {
 };
 /* The defaults of every field but transport, name, id and boot. */
 struct holt_links_config holt_links_defaults(void);
+/* Raise the defaults at the door to those of a member, to which all clients of another one come at once. */
+void holt_links_widen_door(struct holt_links_config *config);
 
 /* X(limit, option): what a node does not let others take from it. Each has a counter, and those
  * that nothing else reports a notice once a minute at most (on_refused, HOLT_ELIMIT). */
@@ -73,6 +76,7 @@ struct holt_links_config holt_links_defaults(void);
   X(HANDSHAKE_TIME, "handshake_timeout")          /* handshakes that took too long */                        \
   X(BUFFER, "buffer_max")      /* events dropped: more than buffer_max or buffer_bytes for one peer */       \
   X(PEERS, "max_peers")        /* links that were refused */                                                 \
+  X(CLIENTS, "max_clients")    /* clients that were refused */                                               \
   X(FRAME, "frame_max")        /* frames that were too large */                                              \
   X(FLOOD, "flood_rate")       /* pauses for peers that flood */                                             \
   X(MEMORY, "max_link_memory") /* events dropped, connections cut */
@@ -196,7 +200,8 @@ void holt_links_note_too_large(struct holt_links *links);
  * and what waits to be sent. */
 uint64_t holt_links_memory(const struct holt_links *links);
 uint32_t holt_links_frame_max(const struct holt_links *links);
-/* Messages not yet acknowledged over links that are up: 0 when everything has arrived. */
+/* Messages not yet acknowledged over links that are up, silent clients left out: 0 when everything has
+ * arrived. */
 uint64_t holt_links_unacknowledged(const struct holt_links *links);
 
 int holt_links_listen(struct holt_links *links, const char *address, char actual[128], struct holt_err *err);
@@ -218,6 +223,9 @@ size_t holt_links_choices(const struct holt_links *links);
 void holt_links_move(struct holt_links *links);
 bool holt_links_is_client(const struct holt_links *links);
 
+/* The peer with this holt_peer_number, or NULL. */
+struct holt_peer *holt_links_find_peer(const struct holt_links *links, uint64_t number);
+/* Links and peers of clients come last: a walk that does not need them ends at the first. */
 struct holt_link *holt_links_first(struct holt_links *links);
 struct holt_link *holt_links_next(struct holt_links *links, struct holt_link *link);
 struct holt_peer *holt_links_first_peer(struct holt_links *links);
@@ -252,7 +260,7 @@ struct holt_link_status {
 };
 void holt_link_status(const struct holt_link *link, struct holt_link_status *out);
 bool holt_link_is_up(const struct holt_link *link);
-/* Whether the remote is a client, as its last hello said. */
+/* Whether the remote is a client. That does not change while the link lives. */
 bool holt_link_is_client(const struct holt_link *link);
 /* Whether the address leads to a node of this bus, as far as is known: not to this node itself, nor to one of
  * another channel or version, and it was not only learned from other nodes. */

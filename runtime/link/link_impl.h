@@ -12,6 +12,8 @@
  *   throttle.c   peers that flood are read less often
  *   shed.c       what goes first when all links together take too much memory
  *   away.c       disconnected nodes: how long they are kept and waited for
+ *   names.c      links by name
+ *   clients.c    the links of a member's clients: how many, and how long they are kept
  *   roam.c       a client's one link, from member to member
  *   rights.c     what the remote may do here
  */
@@ -63,8 +65,9 @@ struct holt_throttle {
 
 struct holt_conn {
   struct holt_links *links;
-  struct holt_list node;  /* in links->conns */
-  struct holt_list dirty; /* in links->dirty */
+  struct holt_list node;   /* in links->conns */
+  struct holt_list dirty;  /* in links->dirty */
+  struct holt_list judged; /* in links->judged */
   struct holt_stream *stream;
   enum holt_conn_state state;
   struct holt_peer *peer;  /* that dialled it, or NULL when it came in */
@@ -93,12 +96,14 @@ struct holt_conn {
 
 struct holt_link {
   struct holt_links *links;
-  struct holt_list node;          /* in links->links */
-  char name[HOLT_NAME_MAX + 1];   /* "" while unknown */
-  uint64_t id, boot;              /* of the remote; boot 0: nothing remembered of it */
-  struct holt_conn *conn;         /* RESUME or UP */
-  struct holt_identity *identity; /* what the remote has proved with its last connection, or NULL */
-  struct holt_rights *rights;     /* what that lets it do, as it was asked; NULL: never */
+  struct holt_list node;                   /* in links->links or links->clients */
+  struct holt_list of_doomed, of_dropping; /* in those lists of the links, or alone */
+  struct holt_link *same_hash;             /* see names.c */
+  char name[HOLT_NAME_MAX + 1];            /* "" while unknown */
+  uint64_t id, boot;                       /* of the remote; boot 0: nothing remembered of it */
+  struct holt_conn *conn;                  /* RESUME or UP */
+  struct holt_identity *identity;          /* what the remote has proved with its last connection, or NULL */
+  struct holt_rights *rights;              /* what that lets it do, as it was asked; NULL: never */
   uint64_t window;          /* bytes of frames that may be unacknowledged in a lane, in either direction */
   uint64_t out_session;     /* of our numbers; 0: none that the remote could know */
   uint64_t in_session;      /* of the remote's numbers, as it told us with START */
@@ -141,7 +146,7 @@ enum holt_peer_state {
 
 struct holt_peer {
   struct holt_links *links;
-  struct holt_list node;      /* in links->peers */
+  struct holt_list node;      /* in links->peers, links->client_peers or links->ended */
   struct holt_list link_node; /* in link->peers */
   struct holt_link *link;
   uint64_t number;
@@ -180,8 +185,10 @@ struct holt_outage {
 
 /* The addresses of a client: see roam.c. */
 struct holt_roam {
-  char **addresses;
-  size_t count, given;
+  struct holt_roam_address *addresses;
+  size_t count;
+  uint32_t rounds; /* through all addresses, since the last link that lasted */
+  uint64_t up_ms;  /* when the present link came up; 0: there is none */
 };
 
 struct holt_links {
@@ -191,7 +198,15 @@ struct holt_links {
   struct holt_secret secret; /* config.secret leads here */
   const struct holt_links_ops *ops;
   void *arg;
-  struct holt_list links, peers, conns, dirty;
+  struct holt_list links, peers;          /* without those of clients */
+  struct holt_list clients, client_peers; /* so that clients cost the other links nothing */
+  uint32_t client_count;                  /* clients with a connection */
+  struct holt_map by_name;                /* see names.c */
+  struct holt_map peer_by_number;
+  struct holt_list conns, dirty;
+  struct holt_list judged;           /* connections in HOLT_CONN_JUDGING */
+  struct holt_list doomed, dropping; /* links that wait for `doom`, and for `drops` */
+  struct holt_list ended;            /* peers that wait for `farewell` */
   struct holt_list listeners;
   struct holt_post flush;
   struct holt_post farewell; /* tells HOLT_PEER_CLOSE of ended peers */
@@ -211,6 +226,7 @@ struct holt_links {
   uint64_t load, buffers;        /* bytes of messages, and of connections: see shed.c */
   struct holt_post shed;         /* brings it below max_link_memory */
   uint64_t newcomer_stalled_ms;  /* when a peer stalled that had never given credit; 0: none has */
+  uint64_t hurried_ms;           /* when holt_links_hurry was first called; 0: never */
   bool has_away_events;          /* something may wait for a peer that is away */
   bool is_short;                 /* holt_link_room has refused for lack of that */
   bool has_met;                  /* it has listened or dialled */
@@ -219,13 +235,26 @@ struct holt_links {
 };
 
 /* roam.c */
-void holt__roam_give(struct holt_roam *roam, const char *address);
+bool holt__roam_give(struct holt_roam *roam, const char *address); /* true: it was not known */
 void holt__roam_free(struct holt_roam *roam);
-/* An attempt has failed: the peer gets the next address. True: it has not been tried since the last link. */
-bool holt__roam_next(struct holt_peer *peer);
+/* The attempt or the link has ended with `code`. Returns how long to wait before the next attempt. */
+uint64_t holt__roam_failed(struct holt_peer *peer, int code);
+/* Give the peer the address of its next attempt. */
+void holt__roam_next(struct holt_peer *peer);
+
+/* names.c */
+struct holt_link *holt__links_find(const struct holt_links *links, const char *name);
+/* Enter the link under this name, in place of its former one; "": under none. */
+void holt__link_set_name(struct holt_link *link, const char *name);
+
+/* clients.c */
+#define HOLT_CLIENT_AWAY_MS 3000 /* a member keeps the link of a client for so long after its connection */
+/* What speaks against the client of this connection; `known` is the link of its name, or NULL. */
+int holt__clients_check(const struct holt_conn *conn, const struct holt_link *known, struct holt_err *err);
+/* Messages whose acknowledgement a closing member awaits from this client: none if it is silent or away. */
+uint64_t holt__clients_owed(const struct holt_link *link);
 
 /* links.c */
-struct holt_link *holt__links_find(struct holt_links *links, const char *name);
 void holt__links_tell(struct holt_peer *peer, const struct holt_peer_notice *notice);
 
 /* conn.c */
@@ -243,6 +272,8 @@ void holt__conn_control(struct holt_conn *conn, enum holt_wire_type type, const 
 void holt__conn_dirty(struct holt_conn *conn);
 void holt__conn_flush(struct holt_conn *conn);
 void holt__conn_ping(struct holt_conn *conn);
+/* Write what waits and, if the link is up, acknowledge and queue a goodbye. A polite close has to follow. */
+void holt__conn_say_bye(struct holt_conn *conn, const char *word, const char *why);
 /* Silence after which the connection is given up. */
 uint64_t holt__conn_limit_ms(const struct holt_conn *conn);
 void holt__conn_watch(struct holt_conn *conn); /* set the timer for pings and silence */
@@ -307,6 +338,8 @@ void holt__link_merge(struct holt_link *to, struct holt_link *from);
 void holt__link_overflowed(struct holt_link *link);
 
 /* away.c */
+/* Free the link on a later turn: a caller further up the stack may still use it. */
+void holt__link_doom(struct holt_link *link);
 /* Its node said that it needs no events kept: forget it on a later turn, unless this node dials it. */
 void holt__link_part(struct holt_link *link);
 /* Drop everything that waits for the remote, report that, and free the link. */
@@ -314,7 +347,7 @@ void holt__link_forget(struct holt_link *link, int why);
 /* Whether this node dials it. */
 bool holt__link_is_dialled(const struct holt_link *link);
 void holt__links_bound_away(void *links);
-/* How many links are up or about to be. */
+/* How many links are up or about to be, without those of clients. */
 uint32_t holt__links_live(const struct holt_links *links);
 
 /* limit.c */
@@ -357,6 +390,8 @@ void holt__links_shed(void *links);
 struct holt_peer *holt__peer_new(struct holt_links *links, struct holt_link *link, const char *address);
 /* The link has another pace: a wait that is longer now ends sooner. */
 void holt__peer_pace(struct holt_peer *peer);
+/* Whether a refusal with this code does not change by itself. */
+bool holt__refusal_is_lasting(int code);
 void holt__peer_dial(struct holt_peer *peer);
 void holt__peer_rest(struct holt_peer *peer);
 /* The attempt or the link ended: wait, then dial again. */

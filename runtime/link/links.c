@@ -1,5 +1,4 @@
 /* links.c - all that one node has to do with its neighbours: listeners, names, and what is to be flushed. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -23,6 +22,7 @@ struct holt_links_config holt_links_defaults(void) {
       .frame_max = HOLT_WIRE_FRAME_MAX,
       .max_peers = 1000,
       .max_away = 1000,
+      .max_clients = 10000,
       .backoff_min_ms = 100,
       .backoff_max_ms = 30000,
       .overflow = HOLT_OVERFLOW_DROP_OLDEST,
@@ -34,6 +34,13 @@ struct holt_links_config holt_links_defaults(void) {
       .handshake_timeout_ms = 10000,
       .max_link_memory = HOLT_LINK_MEMORY,
   };
+}
+
+void holt_links_widen_door(struct holt_links_config *config) {
+  config->max_handshakes = 1600;
+  config->max_handshakes_per_host = 1000;
+  config->handshake_rate = 4000;
+  config->handshake_rate_per_host = 2000;
 }
 
 /* --- Put-off work --------------------------------------------------------------------------------- */
@@ -56,8 +63,8 @@ static void tell_room(void *arg) {
 
 static void tell_drops(void *arg) {
   struct holt_links *links = arg;
-  HOLT_LIST_EACH(&links->links, node, next)
-  holt__link_tell_drops(HOLT_CONTAINER(node, struct holt_link, node));
+  for (struct holt_list *node; (node = holt_list_shift(&links->dropping)) != NULL;)
+    holt__link_tell_drops(HOLT_CONTAINER(node, struct holt_link, of_dropping));
 }
 
 static void bury(void *arg) {
@@ -67,14 +74,12 @@ static void bury(void *arg) {
 
 static void free_doomed(void *arg) {
   struct holt_links *links = arg;
-  HOLT_LIST_EACH(&links->links, node, next) {
-    struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
-    if (link->is_doomed) holt__link_free(link);
-  }
+  for (struct holt_list *node; (node = holt_list_shift(&links->doomed)) != NULL;)
+    holt__link_free(HOLT_CONTAINER(node, struct holt_link, of_doomed));
 }
 
 static void free_peer(struct holt_peer *peer) {
-  holt_list_remove(&peer->node);
+  holt_map_remove(&peer->links->peer_by_number, peer->number);
   holt_list_remove(&peer->link_node);
   holt_timer_stop(&peer->timer);
   free(peer->address);
@@ -83,9 +88,8 @@ static void free_peer(struct holt_peer *peer) {
 
 static void farewell(void *arg) {
   struct holt_links *links = arg;
-  HOLT_LIST_EACH(&links->peers, node, next) {
+  for (struct holt_list *node; (node = holt_list_shift(&links->ended)) != NULL;) {
     struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
-    if (peer->state != HOLT_PEER_ENDED) continue;
     struct holt_peer_notice notice = {.event = HOLT_PEER_CLOSE};
     if (links->ops->on_peer != NULL) links->ops->on_peer(links->arg, peer, &notice);
     free_peer(peer);
@@ -115,6 +119,12 @@ struct holt_links *holt_links_new(struct holt_env *env, const struct holt_links_
   links->arg = arg;
   holt_list_init(&links->links);
   holt_list_init(&links->peers);
+  holt_list_init(&links->clients);
+  holt_list_init(&links->client_peers);
+  holt_list_init(&links->judged);
+  holt_list_init(&links->doomed);
+  holt_list_init(&links->dropping);
+  holt_list_init(&links->ended);
   holt_list_init(&links->conns);
   holt_list_init(&links->dirty);
   holt_list_init(&links->listeners);
@@ -141,22 +151,13 @@ static void close_listeners(struct holt_links *links) {
 }
 
 static void close_conns(struct holt_links *links, const char *word, const char *why) {
-  struct holt_reason reason = {0};
-  struct holt_writer body = {0};
   struct holt_err err;
-  snprintf(reason.word, sizeof reason.word, "%s", word);
-  snprintf(reason.text, sizeof reason.text, "%s", why);
-  holt_reason_write(&body, &reason);
   holt_err_set(&err, HOLT_ECLOSED, "%s", why);
   while (!holt_list_is_empty(&links->conns)) {
     struct holt_conn *conn = HOLT_CONTAINER(links->conns.next, struct holt_conn, node);
-    if (conn->state == HOLT_CONN_UP)
-      holt__link_ack_now(conn->link); /* otherwise the remote would count it as lost */
-    holt__conn_flush(conn);
-    if (conn->state == HOLT_CONN_UP) holt__conn_control(conn, HOLT_WIRE_BYE, &body);
+    holt__conn_say_bye(conn, word, why);
     holt__conn_close(conn, &err, true);
   }
-  holt_writer_free(&body);
 }
 
 void holt_links_close(struct holt_links *links, bool for_good) {
@@ -167,6 +168,8 @@ void holt_links_close(struct holt_links *links, bool for_good) {
   close_conns(links, for_good ? HOLT_WORD_LEFT : "closed", "the node is leaving");
   while (!holt_list_is_empty(&links->links))
     holt__link_free(HOLT_CONTAINER(links->links.next, struct holt_link, node));
+  while (!holt_list_is_empty(&links->clients))
+    holt__link_free(HOLT_CONTAINER(links->clients.next, struct holt_link, node));
 }
 
 void holt_links_disconnect(struct holt_links *links) {
@@ -177,6 +180,7 @@ void holt_links_disconnect(struct holt_links *links) {
     peer->link = NULL;
     holt__peer_end(peer);
   }
+  holt__roam_free(&links->roam);
   close_conns(links, "closed", "the node disconnected");
 }
 
@@ -197,6 +201,8 @@ void holt_links_free(struct holt_links *links) {
   holt_post_cancel(&links->shed);
   holt_timer_stop(&links->limit_timer);
   holt__roam_free(&links->roam);
+  holt_map_free(&links->by_name);
+  holt_map_free(&links->peer_by_number);
   holt__door_free(&links->door);
   holt_writer_free(&links->out);
   free((char *)(uintptr_t)links->config.name);
@@ -217,7 +223,7 @@ int holt_links_listen(struct holt_links *links, const char *address, char actual
   if (links->is_closed) return holt_err_code(err, HOLT_ECLOSED);
   if (links->config.is_client)
     return holt_err_set(err, HOLT_EUNSUPPORTED,
-                        "a client takes no links: leave out listen, or client = true");
+                        "a client does not listen: leave out the address, or make the node a member");
   links->has_met = true;
   struct listener *listener = holt_alloc(sizeof *listener);
   int rc = links->transport->ops->listen(links->transport, address, on_accept, links, &listener->handle,
@@ -233,7 +239,7 @@ int holt_links_listen(struct holt_links *links, const char *address, char actual
 static struct holt_peer *find_address(struct holt_links *links, const char *address) {
   HOLT_LIST_EACH(&links->peers, node, next) {
     struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
-    if (peer->state == HOLT_PEER_ENDED || peer->link->is_doomed) continue;
+    if (peer->link->is_doomed) continue;
     if (links->config.is_client || strcmp(peer->address, address) == 0) return peer;
   }
   return NULL;
@@ -241,7 +247,8 @@ static struct holt_peer *find_address(struct holt_links *links, const char *addr
 
 static struct holt_peer *dial_new(struct holt_links *links, const char *address) {
   links->has_met = true;
-  struct holt_peer *peer = holt__peer_new(links, holt__link_new(links, false), address);
+  struct holt_link *kept = links->config.is_client ? holt_links_first(links) : NULL; /* it has one link */
+  struct holt_peer *peer = holt__peer_new(links, kept != NULL ? kept : holt__link_new(links, false), address);
   holt__peer_dial(peer);
   return peer;
 }
@@ -249,9 +256,10 @@ static struct holt_peer *dial_new(struct holt_links *links, const char *address)
 int holt_links_connect(struct holt_links *links, const char *address, struct holt_peer **out,
                        struct holt_err *err) {
   if (links->is_closed) return holt_err_code(err, HOLT_ECLOSED);
-  if (links->config.is_client) holt__roam_give(&links->roam, address);
+  bool is_new_choice = links->config.is_client && holt__roam_give(&links->roam, address);
   *out = find_address(links, address);
   if (*out == NULL) *out = dial_new(links, address);
+  if (is_new_choice) holt_peer_hurry(*out);
   (*out)->is_met = false;
   return 0;
 }
@@ -264,14 +272,6 @@ void holt_links_meet(struct holt_links *links, const char *address) {
     peer->is_met = true;
   }
   peer->met_ms = holt_env_now_ms(links->env);
-}
-
-struct holt_link *holt__links_find(struct holt_links *links, const char *name) {
-  HOLT_LIST_EACH(&links->links, node, next) {
-    struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
-    if (!link->is_doomed && strcmp(link->name, name) == 0 && *name != '\0') return link;
-  }
-  return NULL;
 }
 
 bool holt_links_is_client(const struct holt_links *links) {
@@ -289,16 +289,19 @@ uint64_t holt_links_unacknowledged(const struct holt_links *links) {
     if (!holt_link_is_up(link)) continue;
     for (int lane = 0; lane < HOLT_LANE_COUNT; lane++) count += holt__lane_out_count(&link->out[lane]);
   }
+  HOLT_LIST_EACH(&links->clients, node, next)
+  count += holt__clients_owed(HOLT_CONTAINER(node, struct holt_link, node));
   return count;
 }
 
 /* The first link from `node` on that was not closed. */
 static struct holt_link *living_from(struct holt_links *links, struct holt_list *node) {
-  for (; node != &links->links; node = node->next) {
+  for (;; node = node->next) {
+    if (node == &links->links) node = links->clients.next;
+    if (node == &links->clients) return NULL;
     struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
     if (!link->is_doomed) return link;
   }
-  return NULL;
 }
 
 struct holt_link *holt_links_first(struct holt_links *links) {
@@ -309,10 +312,20 @@ struct holt_link *holt_links_next(struct holt_links *links, struct holt_link *li
   return living_from(links, link->node.next);
 }
 
+static struct holt_peer *peer_at(struct holt_links *links, struct holt_list *node) {
+  if (node == &links->peers) node = links->client_peers.next;
+  return node == &links->client_peers ? NULL : HOLT_CONTAINER(node, struct holt_peer, node);
+}
+
 struct holt_peer *holt_links_first_peer(struct holt_links *links) {
-  return holt_list_is_empty(&links->peers) ? NULL : HOLT_CONTAINER(links->peers.next, struct holt_peer, node);
+  return peer_at(links, links->peers.next);
 }
 
 struct holt_peer *holt_links_next_peer(struct holt_links *links, struct holt_peer *peer) {
-  return peer->node.next == &links->peers ? NULL : HOLT_CONTAINER(peer->node.next, struct holt_peer, node);
+  HOLT_ASSERT(peer->state != HOLT_PEER_ENDED);
+  return peer_at(links, peer->node.next);
+}
+
+struct holt_peer *holt_links_find_peer(const struct holt_links *links, uint64_t number) {
+  return holt_map_get(&links->peer_by_number, number);
 }

@@ -70,6 +70,7 @@ static void on_timer(void *arg) {
     give_up(peer);
     return;
   }
+  if (peer->links->config.is_client) holt__roam_next(peer);
   holt__links_tell(peer, &(struct holt_peer_notice){.event = HOLT_PEER_RECONNECT,
                                                     .attempt = peer->attempts,
                                                     .delay_ms = peer->delay_ms});
@@ -83,7 +84,8 @@ struct holt_peer *holt__peer_new(struct holt_links *links, struct holt_link *lin
       (struct holt_peer){.links = links, .link = link, .number = ++peers_made, .state = HOLT_PEER_RESTING};
   peer->address = holt_strdup(address);
   holt_timer_init(&peer->timer, links->env, on_timer, peer);
-  holt_list_push(&links->peers, &peer->node);
+  holt_list_push(link->is_client ? &links->client_peers : &links->peers, &peer->node);
+  holt_map_set(&links->peer_by_number, peer->number, peer);
   holt_list_push(&link->peers, &peer->link_node);
   return peer;
 }
@@ -134,7 +136,7 @@ void holt__peer_rest(struct holt_peer *peer) {
   }
 }
 
-static bool is_lasting(int code) {
+bool holt__refusal_is_lasting(int code) {
   switch (code) {
   case HOLT_ECHANNEL:
   case HOLT_EVERSION:
@@ -161,7 +163,7 @@ static bool is_lasting(int code) {
 
 /* A person has to give one of the nodes other keys, another secret or other rules. */
 static bool needs_other_keys(int code) {
-  return is_lasting(code) && code <= HOLT_ENOCERTIFICATE && code >= HOLT_EDENIED;
+  return holt__refusal_is_lasting(code) && code <= HOLT_ENOCERTIFICATE && code >= HOLT_EDENIED;
 }
 
 static uint64_t draw_delay_ms(struct holt_peer *peer, int code) {
@@ -171,11 +173,11 @@ static uint64_t draw_delay_ms(struct holt_peer *peer, int code) {
   const struct holt_link *link = peer->link;
   uint64_t paced = link == NULL ? 0 : link->redial_ms;
   if (paced != 0 && link->silence_ms == 0 &&
-      is_lasting(code)) /* a name is free again once its owner is missed */
+      holt__refusal_is_lasting(code)) /* a name is free again once its owner is missed */
     paced = code == HOLT_ENAMEINUSE ? 4 * paced : 0;
   if (needs_other_keys(code)) paced *= KEYS_PACES;
   if (paced != 0 && paced < cap) cap = paced;
-  if (is_lasting(code)) return cap / 2 + draw % (cap - cap / 2 + 1);
+  if (holt__refusal_is_lasting(code)) return cap / 2 + draw % (cap - cap / 2 + 1);
   uint32_t doublings = peer->attempts - 1;
   if (doublings < 32 && config->backoff_min_ms << doublings < cap) cap = config->backoff_min_ms << doublings;
   return draw % (cap + 1);
@@ -214,7 +216,7 @@ void holt__peer_retry(struct holt_peer *peer, const struct holt_err *err) {
   }
   peer->attempts++;
   peer->state = HOLT_PEER_WAITING;
-  peer->delay_ms = peer->links->config.is_client && holt__roam_next(peer) ? 0 : draw_delay_ms(peer, code);
+  peer->delay_ms = peer->links->config.is_client ? holt__roam_failed(peer, code) : draw_delay_ms(peer, code);
   holt_timer_start(&peer->timer, peer->delay_ms);
   struct holt_peer_notice notice = {
       .event = HOLT_PEER_BACKOFF, .attempt = peer->attempts, .delay_ms = peer->delay_ms};
@@ -243,6 +245,8 @@ void holt__peer_end(struct holt_peer *peer) {
   if (peer->state == HOLT_PEER_ENDED) return;
   stop_attempt(peer);
   peer->state = HOLT_PEER_ENDED;
+  holt_list_remove(&peer->node);
+  holt_list_push(&peer->links->ended, &peer->node);
   struct holt_conn *conn = peer->conn;
   peer->conn = NULL;
   if (conn != NULL) {
@@ -250,7 +254,8 @@ void holt__peer_end(struct holt_peer *peer) {
     if (conn->link == NULL) holt__conn_close(conn, NULL, false);
   }
   holt_env_post(peer->links->env, &peer->links->farewell);
-  holt_env_post(peer->links->env, &peer->links->away); /* the link may have lost its last peer that dials */
+  if (*peer->address != '\0') /* the link may have lost its last peer that dials */
+    holt_env_post(peer->links->env, &peer->links->away);
 }
 
 uint64_t holt_peer_number(const struct holt_peer *peer) {
@@ -279,6 +284,6 @@ void holt_peer_close(struct holt_peer *peer) {
     holt_writer_free(&body);
   }
   stop_attempt(peer);
-  link->is_doomed = true; /* somebody below us on the stack may stand on it */
-  holt_env_post(peer->links->env, &peer->links->doom);
+  holt__roam_free(&peer->links->roam);
+  holt__link_doom(link);
 }

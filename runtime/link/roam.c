@@ -3,76 +3,158 @@
  * A client has one peer and one link, whatever addresses it knows. The link takes the name of the member that
  * answers, and keeps its buffers: to the bus another member is a new boot of the same neighbour.
  *
- * - The addresses that were given come first, in their order. Those that members told follow.
- * - After a loss the client dials at once, from a random place in the list, so that the clients of a dead
- * member spread over the others. Back-off begins after a round through all addresses. */
+ * - A round tries each address once, without a pause. Until the first link it takes them in their order, then
+ *   at random, so that the clients of a dead member spread over the others.
+ * - A link that ends counts as a failed attempt. If it has lasted, a new round begins with that.
+ * - After a round the client waits: twice as long each time, with full jitter, up to a ceiling that depends
+ * on the most hopeful answer of the round.
+ * - The peer is closed: the addresses are forgotten. */
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "link/link_impl.h"
 
-static size_t place_of(const struct holt_roam *roam, const char *address) {
-  size_t place = 0;
-  while (place < roam->count && strcmp(roam->addresses[place], address) != 0) place++;
-  return place;
+enum { LASTED_MS = 1000 };
+
+/* What an address has answered in this round, as the ceiling of the wait in units of the link's pace. */
+enum outcome { UNTRIED = 0, DOWN = 2, BUSY = 8, REFUSING = 20 };
+
+struct holt_roam_address {
+  char *text;
+  enum outcome outcome;
+  bool is_given; /* by holt_links_connect; else a member has told it */
+};
+
+/* --- Addresses ------------------------------------------------------------------------------------ */
+
+static struct holt_roam_address *find(const struct holt_roam *roam, const char *text) {
+  for (size_t i = 0; i < roam->count; i++)
+    if (strcmp(roam->addresses[i].text, text) == 0) return &roam->addresses[i];
+  return NULL;
 }
 
-static void add(struct holt_roam *roam, const char *address) {
-  if (place_of(roam, address) < roam->count) return;
+static struct holt_roam_address *add(struct holt_roam *roam, const char *text) {
+  struct holt_roam_address *known = find(roam, text);
+  if (known != NULL) return known;
   roam->addresses = holt_realloc(roam->addresses, (roam->count + 1) * sizeof *roam->addresses);
-  roam->addresses[roam->count++] = holt_strdup(address);
-}
-
-static void keep_first(struct holt_roam *roam, size_t count) {
-  while (roam->count > count) free(roam->addresses[--roam->count]);
+  roam->addresses[roam->count] = (struct holt_roam_address){.text = holt_strdup(text)};
+  return &roam->addresses[roam->count++];
 }
 
 void holt__roam_free(struct holt_roam *roam) {
-  keep_first(roam, 0);
+  for (size_t i = 0; i < roam->count; i++) free(roam->addresses[i].text);
   free(roam->addresses);
   *roam = (struct holt_roam){0};
 }
 
-void holt__roam_give(struct holt_roam *roam, const char *address) {
-  add(roam, address);
-  size_t place = place_of(roam, address);
-  if (place < roam->given) return;
-  char *kept = roam->addresses[place];
-  roam->addresses[place] = roam->addresses[roam->given];
-  roam->addresses[roam->given++] = kept;
+bool holt__roam_give(struct holt_roam *roam, const char *address) {
+  size_t count = roam->count;
+  add(roam, address)->is_given = true;
+  return roam->count > count;
+}
+
+static bool is_among(const char *text, const char *const *texts, size_t count) {
+  for (size_t i = 0; i < count; i++)
+    if (strcmp(texts[i], text) == 0) return true;
+  return false;
 }
 
 void holt_links_learn(struct holt_links *links, const char *const *addresses, size_t count,
                       const char *present) {
   struct holt_roam *roam = &links->roam;
   const struct holt_peer *peer = holt_links_first_peer(links);
-  bool is_given = peer != NULL && place_of(roam, peer->address) < roam->given;
-  keep_first(roam, roam->given);
+  if (peer == NULL || roam->count == 0) return;
+  const struct holt_roam_address *dialled = find(roam, peer->address);
+  const char *alias = dialled != NULL && dialled->is_given ? present : ""; /* one address a member will do */
+  size_t kept = 0;
+  for (size_t i = 0; i < roam->count; i++) {
+    struct holt_roam_address address = roam->addresses[i];
+    bool is_told = is_among(address.text, addresses, count) && strcmp(address.text, alias) != 0;
+    if (address.is_given || is_told)
+      roam->addresses[kept++] = address;
+    else
+      free(address.text);
+  }
+  roam->count = kept;
   for (size_t i = 0; i < count; i++)
-    if (!is_given || strcmp(addresses[i], present) != 0) add(roam, addresses[i]);
+    if (strcmp(addresses[i], alias) != 0) add(roam, addresses[i]);
 }
 
 size_t holt_links_choices(const struct holt_links *links) {
   return links->roam.count;
 }
 
+/* --- Rounds --------------------------------------------------------------------------------------- */
+
+static size_t count_untried(const struct holt_roam *roam) {
+  size_t count = 0;
+  for (size_t i = 0; i < roam->count; i++) count += roam->addresses[i].outcome == UNTRIED;
+  return count;
+}
+
+static void begin_round(struct holt_roam *roam) {
+  for (size_t i = 0; i < roam->count; i++) roam->addresses[i].outcome = UNTRIED;
+}
+
+static enum outcome outcome_of(int code) {
+  if (code == HOLT_ELIMIT || code == HOLT_ENAMEINUSE) return BUSY;
+  return holt__refusal_is_lasting(code) ? REFUSING : DOWN;
+}
+
+static uint64_t draw_pause_ms(const struct holt_peer *peer) {
+  const struct holt_links *links = peer->links;
+  const struct holt_roam *roam = &links->roam;
+  enum outcome best = REFUSING;
+  for (size_t i = 0; i < roam->count; i++)
+    if (roam->addresses[i].outcome < best) best = roam->addresses[i].outcome;
+  uint64_t cap = links->config.backoff_max_ms, paced = peer->link->redial_ms * best;
+  uint64_t draw = holt_env_random(links->env);
+  if (paced != 0 && paced < cap) cap = paced;
+  if (best == REFUSING) return cap / 2 + draw % (cap - cap / 2 + 1);
+  if (roam->rounds < 32 && links->config.backoff_min_ms << roam->rounds < cap)
+    cap = links->config.backoff_min_ms << roam->rounds;
+  return draw % (cap + 1);
+}
+
+uint64_t holt__roam_failed(struct holt_peer *peer, int code) {
+  struct holt_roam *roam = &peer->links->roam;
+  if (roam->up_ms != 0 && holt_env_now_ms(peer->links->env) >= roam->up_ms + LASTED_MS) {
+    roam->rounds = 0;
+    begin_round(roam);
+  }
+  roam->up_ms = 0;
+  struct holt_roam_address *failed = find(roam, peer->address);
+  if (failed != NULL) failed->outcome = outcome_of(code);
+  if (count_untried(roam) > 0) return 0;
+  uint64_t pause_ms = draw_pause_ms(peer);
+  roam->rounds++;
+  return pause_ms;
+}
+
+/* The first address of a round is not the last of the round before: a member that was just left, perhaps. */
+void holt__roam_next(struct holt_peer *peer) {
+  struct holt_roam *roam = &peer->links->roam;
+  if (count_untried(roam) == 0) begin_round(roam);
+  const char *chosen = NULL;
+  uint64_t seen = 0;
+  for (size_t i = 0; i < roam->count; i++) {
+    const struct holt_roam_address *address = &roam->addresses[i];
+    if (address->outcome != UNTRIED || strcmp(address->text, peer->address) == 0) continue;
+    if (++seen == 1 || (peer->link->connects > 0 && holt_env_random(peer->links->env) % seen == 0))
+      chosen = address->text;
+  }
+  if (chosen == NULL) return;
+  free(peer->address);
+  peer->address = holt_strdup(chosen);
+}
+
 void holt_links_move(struct holt_links *links) {
   struct holt_link *link = holt_links_first(links);
   struct holt_err err;
+  HOLT_ASSERT(links->config.is_client);
   if (link == NULL || link->conn == NULL) return;
-  holt_err_set(&err, HOLT_ECLOSED, "the client moves on to another member");
-  holt__link_ack_now(link);
-  holt__conn_flush(link->conn);
-  if (link->conn != NULL) holt__conn_close(link->conn, &err, true);
-}
-
-bool holt__roam_next(struct holt_peer *peer) {
-  struct holt_roam *roam = &peer->links->roam;
-  if (roam->count == 0) return false;
-  size_t place = place_of(roam, peer->address), step = 1;
-  if (peer->attempts == 1 && peer->link->connects > 0 && roam->count > 1)
-    step += holt_env_random(peer->links->env) % (roam->count - 1);
-  free(peer->address);
-  peer->address = holt_strdup(roam->addresses[(place + step) % roam->count]);
-  return peer->attempts < roam->count;
+  holt_err_set(&err, HOLT_ECLOSED, "the member is closing, or cannot serve this client");
+  holt__conn_say_bye(link->conn, "closed", "the client moves on to another member");
+  holt__conn_close(link->conn, &err, true);
 }

@@ -309,12 +309,12 @@ static void look_drained(void *arg) {
   }
 }
 
-static bool has_cluster(const struct holt_node_config *config) {
-  return config->cluster.is_client || (config->cluster.name != NULL && *config->cluster.name != '\0');
+bool holt_node_is_member(const struct holt_node_config *config) {
+  return !config->cluster.is_client && config->cluster.name != NULL && *config->cluster.name != '\0';
 }
 
 static int join_cluster(struct holt_node *node, const struct holt_node_config *config, struct holt_err *err) {
-  if (!has_cluster(config)) return 0;
+  if (!config->cluster.is_client && !holt_node_is_member(config)) return 0;
   struct holt_cluster_config cluster = config->cluster;
   cluster.node_name = node->name;
   cluster.is_node_named = !node->has_drawn_name;
@@ -354,7 +354,7 @@ int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
   link.boot = node->boot;
   link.transport = node->transport;
   link.is_client = config->cluster.is_client;
-  link.takes_clients = has_cluster(config) && !link.is_client;
+  link.takes_clients = holt_node_is_member(config);
   node->links = holt_links_new(env, &link, &links_ops, node);
   if (config->secret.data != NULL) holt_secret_wipe(&secret);
   node->journals = holt_journals_new(env, node->links, node->name, config->journal, &journals_ops, node);

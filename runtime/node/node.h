@@ -30,6 +30,8 @@ struct holt_node_config {
                               * dialled or away */
 };
 struct holt_node_config holt_node_defaults(void);
+/* Whether these settings make a member of a cluster. */
+bool holt_node_is_member(const struct holt_node_config *config);
 
 struct holt_node_ops {
   void (*on_peer)(void *arg, struct holt_peer *peer, const struct holt_peer_notice *notice);

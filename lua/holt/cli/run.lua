@@ -54,6 +54,7 @@ local verb = {
     { "handshake-timeout", value = "SECONDS", help = "give a handshake up after this time (10)", kind = "seconds" },
     { "max-link-memory", value = "BYTES", help = "all buffers of all links together (256 MiB)", kind = "integer" },
     { "frame-max", value = "BYTES", help = "the largest event or message taken (8 MiB)", kind = "integer" },
+    { "max-clients", value = "COUNT", help = "clients that a member serves at a time (10000)", kind = "integer" },
     { "max-away", value = "COUNT", help = "nodes that are away and that events are kept for (1000)", kind = "integer" },
     { "backoff-min", value = "SECONDS", help = "first wait before dialling anew (0.1)", kind = "seconds" },
     { "backoff-max", value = "SECONDS", help = "longest such wait (30)", kind = "seconds" },

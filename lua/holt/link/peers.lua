@@ -49,6 +49,7 @@ M.GIVEN_UP = {}
 ---@field name string|nil The other node's name, once it is known.
 ---@field id string|nil The other node's id.
 ---@field address string The address that this node dials; "" if the other side dialled.
+---@field is_client boolean Whether the other node is a client of this member.
 ---@field node holt.Node
 local Peer = {}
 Peer.__index = Peer
@@ -73,7 +74,9 @@ end
 
 ---Stop dialling, close the link, drop the buffered events. False if it is closed already.
 function Peer:close()
-  if self.address ~= "" then
+  if self.node.cluster_settings.is_client then
+    self.node[M.GIVEN_UP] = {}
+  elseif self.address ~= "" then
     notify("parted", self.node, self.address)
     self.node[M.GIVEN_UP][self.address] = nil
   end
@@ -95,13 +98,13 @@ end
 ---The peer with this number, made at the first call.
 ---@param node holt.Node
 ---@param number integer
----@param details? { name?: string, id?: string, address?: string, place?: string } What is known about it by now.
+---@param details? { name?: string, id?: string, address?: string, place?: string, client?: boolean } What is known about it by now.
 ---@return holt.Peer
 function M.of(node, number, details)
   local peers = node[KEY]
   local peer = peers[number]
   if not peer then
-    peer = setmetatable({ node = node, number = number, address = "", is_up = false, down_since = core.now() }, Peer)
+    peer = setmetatable({ node = node, number = number, address = "", is_up = false, is_client = false, down_since = core.now() }, Peer)
     peer.events = emitter.new("peer", PEER_EVENTS, function(name, count)
       if name == "acknowledge" and count > 0 then
         core.node_wants_acks(node, true)
@@ -113,6 +116,7 @@ function M.of(node, number, details)
     peer.name, peer.id = details.name or peer.name, details.id or peer.id
     peer.address = details.address or peer.address
     peer.place = details.place or peer.place
+    peer.is_client = details.client or peer.is_client
   end
   return peer
 end
@@ -141,10 +145,19 @@ local function is_only(node, peer)
 end
 
 local function log_link(node, peer, format, err)
-  if core.log_enabled("info") and is_only(node, peer) then
+  local level = peer.is_client and "debug" or "info" -- thousands of clients come and go
+  if core.log_enabled(level) and (peer.is_client or is_only(node, peer)) then
     local address = peer.address ~= "" and peer.address or peer.place or "an unknown place"
-    core.log("info", format:format(node.name, peer.name or "a node", address, err and err.message or "closed"))
+    core.log(level, format:format(node.name, peer.name or "a node", address, err and err.message or "closed"))
   end
+end
+
+-- A client logs the loss of a member with its next link, as one line. If none follows, `complain` tells of that.
+local function log_move(node, peer)
+  local left = peer.left
+  local where = left.name == peer.name and ("linked again to %s"):format(peer.name) or ("moved from %s to %s"):format(left.name, peer.name)
+  core.log("info", ("%s: %s at %s: %s"):format(node.name, where, peer.address, left.why))
+  peer.left = nil
 end
 
 local function warn(node, peer, err)
@@ -174,11 +187,15 @@ function M.tells.peerid(_, peer, told)
 end
 
 function M.tells.initialized(node, peer)
-  local status = core.node_peer_status(node, peer.number)
-  log_link(node, peer, status and status.encrypted and "%s: linked to %s at %s with TLS" or "%s: linked to %s at %s")
+  if peer.left then
+    log_move(node, peer)
+  else
+    local status = core.node_peer_status(node, peer.number)
+    log_link(node, peer, status and status.encrypted and "%s: linked to %s at %s with TLS" or "%s: linked to %s at %s")
+  end
   peer.is_up = true
   peer.node[M.LINKED] = core.now()
-  if peer.wanted then
+  if peer.wanted and not node.cluster_settings.is_client then
     notify("connected", node, peer.wanted)
   end
   peer.events:fire("initialized")
@@ -193,7 +210,9 @@ function M.tells.disconnect(node, peer, told)
   local was_up = peer.is_up
   peer.is_up, peer.down_since = false, core.now()
   peer.problem = told.err and told.err.message or peer.problem
-  if was_up then
+  if was_up and node.cluster_settings.is_client then
+    peer.left = { name = peer.name, why = peer.problem or "the link was closed" }
+  elseif was_up then
     log_link(node, peer, "%s: the link to %s at %s is down: %s", told.err)
   end
   peer.events:fire("disconnect", told.err)
@@ -224,13 +243,15 @@ local REFUSALS = {
   wrong_authority = true,
   needs_tls = true,
   no_tls = true,
+  unsupported = true,
 }
 
 function M.tells.backoff(node, peer, told)
   local err = told.err
   peer.problem = err and err.message or peer.problem
-  if err and REFUSALS[err.code] and peer.refused ~= err.code then
-    peer.refused, peer.told_at = err.code, core.now()
+  peer.refused = peer.refused or {} -- by address: a client has several
+  if err and REFUSALS[err.code] and peer.refused[peer.address] ~= err.code then
+    peer.refused[peer.address], peer.told_at = err.code, core.now()
     if not node.events:fire("error", err) then
       warn(node, peer, err)
     end

@@ -26,6 +26,7 @@ M.rules = {
   buffer_bytes = { "integer", min = 1 },
   max_peers = { "integer", min = 1 },
   max_away = { "integer", min = 1 },
+  max_clients = { "integer", min = 1 },
   max_calls = { "integer", min = 1 },
   max_requests = { "integer", min = 1 },
   max_subscriptions = { "integer", min = 1 },

@@ -122,8 +122,13 @@ local function give_up(node, err)
   error(err, 0)
 end
 
+local LISTEN_FROM = { flags = "the flag --listen", environment = "the variable HOLT_LISTEN", file = "'listen' of the topology file" }
+
 -- What is wrong with settings that have the right types, or nil.
-local function settings_problem(settings)
+local function settings_problem(settings, origins)
+  if settings.cluster and settings.cluster.client and #list_of(settings.listen) > 0 then
+    return ("a client does not listen: leave out %s, or make the node a member"):format(LISTEN_FROM[origins.listen] or "the option 'listen'")
+  end
   if settings.data == "" then
     return "option 'data' is an empty text: name a folder, or leave it out to live in memory"
   elseif settings.name == "" then
@@ -199,7 +204,7 @@ function M.new(given)
   local settings, origins = config.resolve(given)
   cluster_settings.merge(settings)
   local plan = codec.plan(settings, 2)
-  local problem = settings_problem(settings)
+  local problem = settings_problem(settings, origins)
   if problem then
     error("holt.node: " .. problem, 2)
   end

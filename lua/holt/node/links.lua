@@ -69,7 +69,7 @@ end
 
 -- Whether an address is being dialled for the first time.
 local function is_dialling(node)
-  for _, status in ipairs(core.node_peers(node)) do
+  for _, status in ipairs(core.node_peers(node, true)) do
     if status.connects == 0 and status.attempts == 0 and peers.of(node, status.number, status).wanted then
       return true
     end
@@ -109,7 +109,7 @@ function Node:listen(address)
 end
 
 ---Link to the node at this address, now and after every loss; with `{ attempts = n }` until n attempts in a row have failed. The
----same address gives the same peer.
+---same address gives the same peer. A client has one peer, which gets one more address to try.
 function Node:connect(address, opts)
   check_address("connect", address)
   opts = options.check("node:connect", opts, CONNECT_RULES)
@@ -117,7 +117,7 @@ function Node:connect(address, opts)
   if not number then
     return nil, err
   end
-  local peer = peers.of(self, number, { address = address })
+  local peer = peers.of(self, number, core.node_peer_status(self, number) or { address = address })
   peer.wanted = address
   self[peers.GIVEN_UP][address] = nil
   watch_keys(self)

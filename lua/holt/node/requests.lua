@@ -68,7 +68,7 @@ local WAYS_KNOWN = 0.5 -- seconds that this node needs after a link came up to l
 
 -- Whether a link is up, and its notice still waits in the queue.
 local function has_untold_link(node)
-  for _, status in ipairs(core.node_peers(node)) do
+  for _, status in ipairs(core.node_peers(node, true)) do
     local peer = node[peers.KEY][status.number]
     if status.up and not (peer and peer.is_up) then
       return true

@@ -236,8 +236,9 @@ function core.node_close(node, wait, seconds) end
 function core.node_is_open(node) end
 
 ---@param node table
+---@param without_clients? boolean
 ---@return table[] status
-function core.node_peers(node) end
+function core.node_peers(node, without_clients) end
 
 ---@param node table
 ---@param peer integer

@@ -28,6 +28,8 @@
 ---Nodes that dialled this one and are away, for which events are kept. Beyond that, the node that has been away longest is forgotten, and
 ---`dropped` reports its events.
 ---@field max_away? integer Default 1000.
+---Clients that are linked to this member; a further one is refused, and dials another member. They do not count as peers.
+---@field max_clients? integer Default 10000.
 ---@field max_calls? integer Calls of this node that wait for their answer; a further one fails (`limit`). Default 100000.
 ---Requests of other nodes that handlers work on. A further one goes to another node that serves the subject, or its caller gets `limit`.
 ---@field max_requests? integer Default 100000.
@@ -39,13 +41,13 @@
 ---Shared objects of the cluster: if it has so many, this node makes no further one (`limit`). Give all members the same value.
 ---@field max_objects? integer Default 1000000.
 ---Open connections that other nodes began, with or without a finished handshake. Further ones are closed at once.
----@field max_connections? integer Default: `max_peers` and `max_handshakes` together.
+---@field max_connections? integer Default: `max_peers`, `max_handshakes` and, at a member, `max_clients` together.
 ---Of those, from one address (of IPv6: from one /64).
 ---@field max_connections_per_host? integer Default: `max_connections`.
----@field max_handshakes? integer Of those, with an unfinished handshake. Default 800.
----@field max_handshakes_per_host? integer Of those, from one address (of IPv6: from one /64). Default 500.
----@field handshake_rate? integer New connections in a second. Default 1000.
----@field handshake_rate_per_host? integer Of those, from one address. Default 500.
+---@field max_handshakes? integer Of those, with an unfinished handshake; at a member 1600 unless set. Default 800.
+---@field max_handshakes_per_host? integer Of those, from one address (of IPv6: from one /64); at a member 1000 unless set. Default 500.
+---@field handshake_rate? integer New connections in a second; at a member 4000 unless set. Default 1000.
+---@field handshake_rate_per_host? integer Of those, from one address; at a member 2000 unless set. Default 500.
 ---@field flood_rate? integer Frames a second that are read from a peer if they carry nothing or ignore flow control. Default 2000.
 ---@field handshake_timeout? number A node that dials this one has so long to finish the handshake. Default 10.
 ---Bytes that all links hold together. Half is for kept events: the oldest events for peers that are away go first. Half is for frames that
@@ -258,7 +260,8 @@ function Service:close() end
 ---@class holt.Peer
 ---@field name string|nil Known from `peerid` on.
 ---@field id string|nil Known from `peerid` on.
----@field address string The address that this node dials; "" if the other side dialled.
+---@field address string The address that this node dials; "" if the other side dialled. At a client it changes with each move.
+---@field is_client boolean Whether the other node is a client of this member.
 ---@field node holt.Node
 ---@field events holt.Emitter The same events as `peer:on`.
 local Peer = {}
