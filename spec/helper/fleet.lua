@@ -1,186 +1,210 @@
--- A script for scenarios. Its clients use every kind of shared object without rest, and check what a single client can check.
--- They print what only the spec can judge: "sum CALLED RETURNED SUM" and "holds TIME FENCE". `is_resting = true` ends their calls.
--- luacheck: globals node is_resting beats pace news heard
-local holt = require("holt")
+--- Three real members and many clients, of which hundreds share a process. For spec/clients/client_fleet_spec.lua and
+-- `scripts/bench fleet`. The processes end with `test.stop_all`.
+local core = require("holt.core")
+local keys = require("spec.helper.keys")
+local test = require("holt.test")
 
-node = holt.node {
-  timeout = 1,
-  request_timeout = 3,
-  cluster = { members = 3, election_timeout = 0.3, snapshot_threshold = 60, client_timeout = 1.5 },
-}
-local cells, line, sum = node:map("cells"), node:queue("line"), node:counter("sum")
-local left, right = node:map("left"), node:map("right")
-local jobs = node:queue("jobs", { visibility = 1, backoff = 0.1, attempts = 3 })
-beats, pace, news, is_resting = node:map("beats"), node:counter("pace"), node:emitter("news"), false
+local M = {}
 
-if node:role() ~= "client" then
-  return
-end
+local PER_HOST = 500 -- clients in one process
+local PATIENCE = 120
 
-local life, serial = ("%s-%x"):format(node.name, math.random(1 << 40)), 0 -- of this run of the script
+local MEMBER = [[
+  node = require("holt").node { cluster = { name = "fleet", members = 3, client_timeout = CLIENT_TIMEOUT } }
+  visits = 0
+  node:on("visit", function() visits = visits + 1 end)
+]]
 
-local function fresh()
-  serial = serial + 1
-  return life .. "-" .. serial
-end
+local HOST = [[
+  local holt = require("holt")
+  node = holt.node {} -- takes the flags
+  local addresses, keys, clients, made = { ADDRESSES }, KEYS, {}, 0
 
-local function again_and_again(seconds, f)
-  holt.go(function()
-    while node:is_open() do
-      holt.sleep(2 * seconds * math.random())
-      if not is_resting then
-        f()
-      end
-    end
-  end)
-end
-
-local function may_have_happened(err)
-  return err.code == "unknown" or err.code == "closed"
-end
-
-node.events:on("rejoining", function() holt.mark("session ended") end)
-
--- --- For the checkers of s:history --------------------------------------------------------------------------------
-
-again_and_again(0.1, function()
-  local key, choice = "k" .. math.random(4), math.random(5)
-  if choice == 1 then
-    cells:set(key, fresh())
-  elseif choice == 2 then
-    cells:insert(key, fresh())
-  elseif choice == 3 then
-    cells:remove(key)
-  else
-    local found = cells:get(key, { linearizable = true })
-    return choice == 4 and found and cells:update_if(key, fresh(), found)
+  -- It knows one member, and learns the others.
+  local function client(name)
+    made = made + 1
+    local made_now = holt.node { cluster = { name = "fleet", client = true }, connect = addresses[made % #addresses + 1], keys = keys,
+      name = keys and "#" or name, request_timeout = 30 }
+    assert(made_now:ready(60))
+    return made_now
   end
-end)
 
-again_and_again(0.2, function()
-  return math.random(2) == 1 and line:push(fresh()) or line:pop()
-end)
-
-again_and_again(0.5, function()
-  local key, amount, id = "k" .. math.random(3), math.random(9), fresh()
-  if node:txn(function(t)
-    t:set(left, key, (t:get(left, key) or 0) - amount)
-    t:set(right, key, (t:get(right, key) or 0) + amount)
-    t:put(jobs, id)
-  end) then
-    holt.mark("transfer")
+  local function in_tasks(count, f)
+    local tasks = {}
+    for i = 1, count do tasks[i] = holt.go(f, i) end
+    for _, task in ipairs(tasks) do assert(task:join()) end
   end
-  jobs:put(fresh())
-end)
 
-again_and_again(0.5, function()
-  local key = "k" .. math.random(3)
-  local ok, total = node:txn(function(t) return (t:get(left, key) or 0) + (t:get(right, key) or 0) end)
-  assert(not ok or total == 0, "a transaction sees half of a transfer")
-end)
-
-jobs:work({ workers = 2 }, function(_, job)
-  holt.sleep(math.random() / 3)
-  holt.mark("job")
-  if math.random(8) == 1 then
-    return nil, "unlucky"
+  -- Each has a session, listens to events, and waits for a job.
+  function open(count)
+    in_tasks(count, function(i)
+      clients[i] = client(("%s-%d"):format(node.name, i))
+      clients[i]:on("news", function() end)
+      clients[i]:queue("jobs"):work(function() end)
+      assert(clients[i]:counter("opened"):add(1))
+      assert(clients[i]:emit("hello"))
+    end)
   end
-  return math.random(2) == 1 or node:txn(function(t)
-    t:set(right, "done", (t:get(right, "done") or 0) + 1)
-    t:ack(job)
-  end)
-end)
 
--- --- For the spec -------------------------------------------------------------------------------------------------
-
-again_and_again(0.2, function()
-  local called, result = holt.now(), sum:add(1)
-  if result then
-    print(("sum %.6f %.6f %d"):format(called, holt.now(), result))
+  function write()
+    in_tasks(#clients, function(i) assert(clients[i]:counter("writes"):add(1)) end)
   end
-end)
 
-again_and_again(0.3, function()
-  local lock <close> = node:lock("lock", { ttl = 1, wait = 2 })
-  for _ = 1, lock and math.random(6) or 0 do
-    local now = holt.now()
-    if lock:is_held() then
-      holt.mark("lock")
-      print(("holds %.6f %d"):format(now, lock.fence))
-    end
-    holt.sleep(0.05)
-  end
-end)
-
--- --- Checked here -------------------------------------------------------------------------------------------------
-
--- A counter that only this client writes: each write counts once, and a plain read has it.
-local own, least, most = node:counter(life), 0, 0
-again_and_again(0.1, function()
-  local result, err = own:add(1)
-  if result then
-    assert(result > least and result <= most + 1, ("add gives %d after %d to %d"):format(result, least, most))
-    least, most = result, most + 1
-  elseif may_have_happened(err) then
-    most = most + 1
-  end
-  local found = own:get()
-  assert(not found or found >= least, ("the client has written %d, and reads %s"):format(least, found))
-end)
-
-local highest = 0
-again_and_again(0.05, function()
-  local before, found = highest, sum:get()
-  assert(not found or found >= before, ("a read goes back from %d to %s"):format(before, found))
-  highest = math.max(highest, found or 0)
-end)
-
--- Each change begins where the one before has ended, unless `resync` lies between them.
-heard = {}
-local function hear(name, old, new)
-  assert(heard[name] == nil or heard[name] == old, ("%s changes from %s, but the last change was to %s"):format(name, old, heard[name]))
-  heard[name] = new
-  holt.mark("change")
-end
-beats:on("insert", function(_, value) hear("beats", nil, value) end)
-beats:on("update", function(_, old, new) hear("beats", old, new) end)
-pace:on("update", function(now) hear("pace", now - 1, now) end)
-for name, object in pairs { beats = beats, pace = pace } do
-  object:on("resync", function()
-    heard[name] = nil
-    holt.mark("resync")
-  end)
-end
-
--- So does each change of a watch. A watch that fails begins anew.
-holt.go(function()
-  while node:is_open() do
-    local last
-    local ok, err = pcall(function()
-      for change in beats:watch { resync = true } do
-        assert(not (last and change.old) or change.old == last.value and change.revision > last.revision, "a watch has a gap, or goes back")
-        last = change.type ~= "reset" and change or nil
-        heard.watch = change.value
+  -- Every second one has a name.
+  function visit(count)
+    in_tasks(30, function()
+      while count > 0 do
+        count = count - 1
+        local visitor <close> = client(count % 2 == 0 and ("%s-visitor-%d"):format(node.name, made) or nil)
+        assert(visitor:counter("visits"):add(1))
+        assert(visitor:emit("visit"))
       end
     end)
-    assert(ok or type(err) == "table", err)
-    holt.sleep(0.1)
   end
-end)
+]]
 
--- No event of an emitter comes twice.
-local is_heard = {}
-holt.go(function()
-  repeat
-    holt.sleep(0.1)
-  until news:subscribe("news", function(id)
-    assert(not is_heard[id], "an event comes twice")
-    is_heard[id], heard.news = true, id
+---@class spec.Fleet
+---@field members holt.test.Node[]
+---@field hosts holt.test.Node[] The processes of the clients that stay.
+---@field private keys? string
+---@field private host_count integer
+local Fleet = {}
+Fleet.__index = Fleet
+
+---Start the members.
+---@param given? { tls?: boolean, client_timeout?: number }
+---@return spec.Fleet
+function M.start(given)
+  given = given or {}
+  local authority = given.tls and keys.authority() or nil
+  local self = setmetatable({ members = {}, hosts = {}, host_count = 0, keys = authority and authority:issue("client") }, Fleet)
+  for i = 1, 3 do
+    local name = "m" .. i
+    self.members[i] = test.start({
+      name = name,
+      script = MEMBER:gsub("CLIENT_TIMEOUT", given.client_timeout or 30),
+      connect = { table.unpack(self.members) },
+      flags = { "--log-level=info", ("--data=%s/%s"):format(test.folder(), name), authority and "--keys=" .. authority:issue(name) },
+    })
+  end
+  self:settle()
+  return self
+end
+
+---Wait until each member has the others and a leader.
+function Fleet:settle()
+  for _, member in ipairs(self.members) do
+    member:wait_for("node:barrier() and #node:members() == 3 and node:status().limits.peers.used == 2", PATIENCE)
+  end
+end
+
+---One more process for clients.
+---@return holt.test.Node
+function Fleet:host()
+  local addresses = {}
+  for i, member in ipairs(self.members) do
+    addresses[i] = ("%q"):format(member:address())
+  end
+  self.host_count = self.host_count + 1
+  local script = HOST:gsub("%u+", { ADDRESSES = table.concat(addresses, ", "), KEYS = ("%q"):format(self.keys) })
+  return test.start({ name = "h" .. self.host_count, script = script, listen = false, flags = { "--log-level=error" } })
+end
+
+local function at_all(hosts, code)
+  local tasks = {}
+  for i, host in ipairs(hosts) do
+    tasks[i] = core.go(host.eval, host, code, PATIENCE)
+  end
+  for _, task in ipairs(tasks) do
+    assert(task:join())
+  end
+end
+
+---Start clients that stay, all at once, a third at each member.
+---@param count integer
+function Fleet:open(count)
+  local host_count = math.ceil(count / PER_HOST)
+  for i = 1, host_count do
+    self.hosts[i] = self:host()
+  end
+  at_all(self.hosts, ("open(%d)"):format(count // host_count))
+end
+
+---Kill the processes of the clients.
+function Fleet:kill_clients()
+  for _, host in ipairs(self.hosts) do
+    host:kill()
+  end
+  self.hosts = {}
+end
+
+---Each client adds 1 to the counter "writes".
+---@return number seconds Until the last one has its answer.
+function Fleet:write()
+  local began = core.now()
+  at_all(self.hosts, "write()")
+  return core.now() - began
+end
+
+---The member that leads, or one that does not.
+---@param role "leader"|"follower"
+---@return holt.test.Node
+function Fleet:member(role)
+  return test.wait_until("a " .. role, function()
+    for _, member in ipairs(self.members) do
+      if member:eval("node:role()") == role then
+        return member
+      end
+    end
   end)
-end)
+end
 
-again_and_again(0.2, function()
-  beats:set("last", fresh())
-  pace:add(1)
-  news:notify("news", fresh())
-end)
+---The sum of a Lua expression over the members.
+---@param code string
+---@return number
+function Fleet:sum(code)
+  local sum = 0
+  for _, member in ipairs(self.members) do
+    sum = sum + member:eval(code)
+  end
+  return sum
+end
+
+---Wait until the members have no link, peer or session of a client.
+function Fleet:wait_empty()
+  for _, member in ipairs(self.members) do
+    member:wait_for([[(function()
+      for _, peer in ipairs(node:peers()) do if peer.is_client then return false end end
+      local status = node:status()
+      return status.cluster.clients + status.cluster.client_sessions + status.limits.clients.used == 0
+    end)()]], PATIENCE)
+  end
+end
+
+local function sum_of_proc(self, file_name, read)
+  local sum = 0
+  for _, member in ipairs(self.members) do
+    local file <close> = assert(io.open(("/proc/%d/%s"):format(member.process:pid(), file_name)))
+    sum = sum + read(file:read("a"))
+  end
+  return sum
+end
+
+---Resident memory of the members together, without mapped files, in kB.
+---@return integer
+function Fleet:memory()
+  return sum_of_proc(self, "status", function(text)
+    return tonumber(text:match("RssAnon:%s+(%d+) kB"))
+  end)
+end
+
+---Processor time of the members together, in seconds.
+---@return number
+function Fleet:processor()
+  return sum_of_proc(self, "stat", function(text)
+    local user, system = text:match("%) %S+ " .. ("%S+ "):rep(10) .. "(%d+) (%d+)")
+    return (user + system) / 100
+  end)
+end
+
+return M

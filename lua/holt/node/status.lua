@@ -99,7 +99,7 @@ end
 
 ---What `holt status --json` shows.
 function Node:status()
-  local list = peers_of(self)
+  local list = core.node_peers(self, true)
   for _, peer in ipairs(list) do
     peer.problem = peers.problem(self, peer.number)
     peer.number = nil

@@ -1,0 +1,41 @@
+-- Many clients on three real members. `scripts/bench fleet` does the same at full size, and tells the times.
+local core = require("holt.core")
+local fleet = require("spec.helper.fleet")
+
+local CLIENTS = 150
+
+describe("a fleet of clients", function()
+  it("costs its members little memory, no log entries and no log lines, and outlives a leader that hangs", function()
+    local shop = fleet.start({ tls = true })
+    local before = shop:memory()
+    shop:open(CLIENTS)
+    local function progress()
+      return { shop:sum("node:barrier() and node:status().commit"), shop:sum("node:status().term") }
+    end
+    local began = progress()
+    core.sleep(1.2) -- members report their sessions once a second
+    local ended = progress()
+    assert(ended[1] == began[1] or ended[2] > began[2], "the log grew without an election")
+    assert.equal(CLIENTS, shop:sum("node:status().limits.clients.used"))
+    if not os.getenv("HOLT_BUILD") then -- a sanitizer's memory is its own
+      local each = (shop:memory() - before) / CLIENTS
+      assert(each <= 100, each .. " kB a client")
+    end
+    local leader, follower = shop:member("leader"), shop:member("follower")
+    assert.not_matches("client#", leader:output())
+    leader:pause()
+    shop:write()
+    assert.equal(CLIENTS, follower:eval("node:barrier() and node:counter('writes'):get()"))
+  end)
+
+  it("leaves no link, peer or session behind, whether its clients close or are killed", function()
+    local shop = fleet.start({ client_timeout = 1 })
+    shop:open(30)
+    shop:kill_clients()
+    shop:host():eval("visit(300)", 60)
+    shop:wait_empty()
+    for _, member in ipairs(shop.members) do
+      member:wait_for("visits == 300 and node:counter('visits'):get() == 300")
+    end
+  end)
+end)
