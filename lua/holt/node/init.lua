@@ -127,7 +127,8 @@ local LISTEN_FROM = { flags = "the flag --listen", environment = "the variable H
 -- What is wrong with settings that have the right types, or nil.
 local function settings_problem(settings, origins)
   if settings.cluster and settings.cluster.client and #list_of(settings.listen) > 0 then
-    return ("a client does not listen: leave out %s, or make the node a member"):format(LISTEN_FROM[origins.listen] or "the option 'listen'")
+    local from = LISTEN_FROM[origins.listen] or "the option 'listen'"
+    return ("a client does not listen: leave out %s, or make the node a member"):format(from)
   end
   if settings.data == "" then
     return "option 'data' is an empty text: name a folder, or leave it out to live in memory"
