@@ -173,8 +173,7 @@ void holt_bus_link_up(struct holt_bus *bus, struct holt_link *link) {
     greet_peer(bus, bl);
   }
   holt__held_room(bus);
-  holt__routes_gained(bus);
-  holt__routes_greet(bus, link);
+  holt__routes_link_up(bus, bl);
 }
 
 void holt_bus_link_merged(struct holt_bus *bus, struct holt_link *link) {
@@ -198,11 +197,11 @@ void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link) {
   }
   holt__flush_link_lost(bus, bl);
   holt__held_link_down(bus, bl);
-  holt__routes_lost(bus);
+  holt__routes_link_down(bus, bl);
 }
 
 void holt_bus_link_gone(struct holt_bus *bus, struct holt_link *link) {
-  holt__routes_changed(bus);
+  if (holt_link_data(link) != NULL) holt__routes_link_gone(bus, holt_link_data(link));
   if (holt_link_data(link) != NULL) forget_link(bus, holt_link_data(link));
 }
 

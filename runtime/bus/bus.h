@@ -139,6 +139,9 @@ void holt_bus_withdraw(struct holt_bus *bus);
 /* Every subject that other nodes serve, as far as this one knows; `subject` is borrowed until return. */
 void holt_bus_served(const struct holt_bus *bus, void (*cb)(void *arg, const char *subject), void *arg);
 
+/* Whether a client has calls or requests under way, which a move to another member would cut off. */
+bool holt_bus_needs_member(const struct holt_bus *bus);
+
 /* Milliseconds until the caller gives up; 0: it has, so running the handler is in vain. */
 uint64_t holt_request_left_ms(const struct holt_request *request);
 /* The handler has parked: its request no longer counts against its link's credit. Answering implies it. */

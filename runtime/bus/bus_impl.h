@@ -6,6 +6,7 @@
  *   bus.c      emitting, receiving, passing on
  *   routes.c   who serves what, and the shortest way there
  *   call.c     requests and replies
+ *   relay.h    lists the files for the requests of clients
  *   groups.c   which member of a group handles an event
  *   line.c     requests of our own that wait in line for a way with room
  *   held.c     replies and forwarded requests that wait for a route, or for room on it
@@ -25,6 +26,7 @@
 #include "bus/groups.h"
 #include "bus/interest.h"
 #include "bus/leaves.h"
+#include "bus/relay.h"
 #include "bus/trace.h"
 #include "bus/tree.h"
 #include "bus/trie.h"
@@ -198,6 +200,7 @@ struct holt_bus_link {
   struct holt_list held;        /* replies and requests that wait for room */
   struct holt_summaries drops;  /* of what left its buffer: sent in that place */
   struct holt_summaries passed; /* of what never entered it: sent behind it */
+  struct holt_relay_link *relay; /* NULL: it is none between a client and a member */
   struct holt_gossip gossip;
   struct holt_backlog backlog;
   struct holt_leaf leaf;
@@ -270,16 +273,18 @@ void holt__routes_init(struct holt_bus *bus);
 void holt__routes_free(struct holt_bus *bus);
 /* What we serve has changed: tell everybody on a later turn. */
 void holt__routes_changed(struct holt_bus *bus);
-/* A link came up: the same, together with those that come up next to it. */
-void holt__routes_gained(struct holt_bus *bus);
+/* The same for what an annex offers; the ways stay as they are. */
+void holt__routes_annex_changed(struct holt_bus *bus);
+/* A link came up: the same, together with those that come up next to it. The neighbour is told what we know of
+ * whom, so that it tells us the rest. */
+void holt__routes_link_up(struct holt_bus *bus, struct holt_bus_link *bl);
 /* A link fell: tell everybody in a moment, unless it has come back until then. */
-void holt__routes_lost(struct holt_bus *bus);
+void holt__routes_link_down(struct holt_bus *bus, struct holt_bus_link *bl);
+void holt__routes_link_gone(struct holt_bus *bus, struct holt_bus_link *bl);
 /* The bus has closed: say that nothing is served here any more. */
 void holt__routes_close(struct holt_bus *bus);
 /* Something comes by that might be sent astray for want of that word: tell it now. */
 void holt__routes_hurry(struct holt_bus *bus);
-/* Tell a neighbour that has just come up what we know of whom, so that it tells us the rest. */
-void holt__routes_greet(struct holt_bus *bus, struct holt_link *link);
 void holt__routes_hear(struct holt_bus *bus, struct holt_link *link, struct holt_buf body);
 /* A neighbour told what it knows: tell it what it lacks. */
 void holt__routes_answer(struct holt_bus *bus, struct holt_link *link, struct holt_buf known);
@@ -291,6 +296,9 @@ struct holt_route *holt__routes_to(struct holt_bus *bus, uint64_t boot);
  * none. */
 struct holt_route *holt__routes_nearest(struct holt_bus *bus, const char *subject, size_t len,
                                         const uint64_t *tried, size_t tried_count);
+bool holt__is_tried(uint64_t boot, const uint64_t *tried, size_t count);
+/* Whether clients served it at a member that went out of reach within HOLT_MOVE_MS. */
+bool holt__routes_have_lost_annex(struct holt_bus *bus, const char *subject, size_t len);
 
 /* --- call.c --------------------------------------------------------------------------------------- */
 
@@ -338,7 +346,7 @@ struct holt_calls {
 };
 
 void holt__calls_init(struct holt_bus *bus);
-/* Every open call ends with HOLT_ECLOSED, on this turn. */
+/* Every open call of this node ends with HOLT_ECLOSED, on this turn. Relayed ones that were sent go on. */
 void holt__calls_close(struct holt_bus *bus);
 void holt__calls_free(struct holt_bus *bus);
 void holt__calls_on_message(struct holt_bus *bus, struct holt_link *link,
@@ -466,6 +474,7 @@ struct holt_bus {
   struct holt_routes routes;
   struct holt_groups groups;
   struct holt_calls calls;
+  struct holt_relay relay;
   struct holt_held held;
   struct holt_list missed;
   size_t missed_count;

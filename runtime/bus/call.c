@@ -14,37 +14,28 @@
  * - a patient call waits in line (line.c) whenever there is no way with room, and again when it surely did
  * not run: it ends in an answer, at the deadline, or where it may have run.
  * - the target has as many requests as it may have: it answers "nobody serves it here", and why; the caller
- * tries another responder. */
+ * tries another responder.
+ * - a client asks its member, which makes the call for it (relay.c). A call that finds no way because a client
+ *   moves to another member waits in line for HOLT_MOVE_MS. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "bus/bus_impl.h"
+#include "bus/call_impl.h"
 
 #define CALLS_MAX       100000 /* 5 KB each, with the task that waits */
 #define REQUESTS_MAX    100000 /* 2 KB each, with the handler's coroutine */
 #define REFUSED_TELL_MS 60000  /* between two log lines about refused requests */
 
-struct holt_call {
-  struct holt_bus *bus;
-  uint64_t id;
-  uint64_t deadline_ms;
-  struct holt_timer timer;
-  struct holt_post post; /* for what is known at once */
-  holt_call_cb cb;
-  void *arg;
-  uint64_t tried[HOLT_CALL_TRIES_MAX]; /* boots asked */
-  size_t tried_count;
-  bool is_sent; /* to the last one tried */
-  bool is_patient;
-  struct holt_err *refusal; /* owned: why the last one tried did not take it; NULL: it did not say */
-  struct holt_place place;  /* of a patient one without room */
-  char node[HOLT_NAME_MAX + 1];
-  uint8_t codec;
-  size_t subject_len, payload_len;
-  uint8_t bytes[]; /* subject, payload */
+/* Where a call goes next. */
+struct way {
+  uint64_t boot;
+  const char *name;
+  struct holt_link *link; /* the first */
+  struct holt_list *sent; /* where the call is kept meanwhile; NULL: nowhere */
+  bool is_indirect;
 };
 
 struct bus_request {
@@ -55,6 +46,7 @@ struct bus_request {
   uint64_t number;             /* at its link */
   uint64_t id, deadline_ms;
   bool is_begun;
+  bool is_own;     /* no other node waits for it */
   bool is_counted; /* in limits.requests */
   char subject[HOLT_SUBJECT_MAX + 1];
   char origin[HOLT_NAME_MAX + 1];
@@ -68,7 +60,11 @@ struct holt_bus_limits *holt_bus_limits(struct holt_bus *bus) {
 }
 
 static void free_call(struct holt_call *call) {
-  if (!call->is_patient) holt_limit_give(&call->bus->calls.limits.calls);
+  if (call->relayed != NULL)
+    holt__relayed_free(call->bus, call->relayed);
+  else if (!call->is_patient)
+    holt_limit_give(&call->bus->calls.limits.calls);
+  holt_list_remove(&call->sent);
   holt_map_remove(&call->bus->calls.open, call->id);
   holt_timer_stop(&call->timer);
   holt_post_cancel(&call->post);
@@ -98,12 +94,21 @@ static void fail_with(struct holt_call *call, int code, bool may_have_run, const
 }
 
 static void fail(struct holt_call *call, int code, bool may_have_run, const char *what) {
-  fail_with(call, code, may_have_run, what, (struct holt_buf){0});
+  if (call->relayed != NULL)
+    holt__relay_fail(call, code, may_have_run, what);
+  else
+    fail_with(call, code, may_have_run, what, (struct holt_buf){0});
+}
+
+void holt__call_lose(struct holt_call *call) {
+  fail(call, HOLT_EUNREACHABLE, true, "the way to its responder broke; it may have run");
 }
 
 static void on_deadline(void *arg) {
   struct holt_call *call = arg;
-  if (call->is_sent)
+  if (call->relayed != NULL)
+    free_call(call); /* its caller has given up */
+  else if (call->is_sent)
     fail(call, HOLT_ETIMEOUT, true, "no answer within the timeout; it may have run, or may yet");
   else
     fail(call, HOLT_ETIMEOUT, false,
@@ -125,8 +130,7 @@ static void on_reply(struct holt_bus *bus, const struct holt_wire_reply *reply);
 
 #define PASSED_MS 60000 /* how long a forwarded reply waits for a route, or for room */
 
-/* Send a reply towards its caller, which waits until `until_ms`. */
-static void send_reply(struct holt_bus *bus, const struct holt_wire_reply *reply, uint64_t until_ms) {
+void holt__call_reply(struct holt_bus *bus, const struct holt_wire_reply *reply, uint64_t until_ms) {
   if (reply->origin == bus->boot) {
     on_reply(bus, reply);
     return;
@@ -146,16 +150,14 @@ static void answer_unreachable(struct holt_bus *bus, const struct holt_wire_call
                                   .status = HOLT_REPLY_UNREACHABLE,
                                   .may_have_run = may_have_run,
                                   .name = holt_buf_text(bus->name)};
-  send_reply(bus, &reply, in_a_minute(bus));
+  holt__call_reply(bus, &reply, in_a_minute(bus));
 }
 
 static void serve_here(struct holt_bus *bus, struct holt_link *link, uint64_t number,
-                       const struct holt_wire_call *wire, uint64_t left_ms);
+                       const struct holt_wire_call *wire, bool is_own);
 
 /* Whether the first link of a way takes the request now. */
-static int check_room(const struct holt_route *route, const struct holt_wire_call *wire,
-                      struct holt_err *err) {
-  struct holt_link *link = route->first->link;
+static int check_room(struct holt_link *link, const struct holt_wire_call *wire, struct holt_err *err) {
   int rc = holt_link_room(link, HOLT_LANE_CALL, holt_wire_call_size(wire));
   if (rc == 0) return 0;
   int code = rc == HOLT_ESTALLED ? HOLT_ESTALLED : HOLT_EFULL;
@@ -168,35 +170,96 @@ static int check_room(const struct holt_route *route, const struct holt_wire_cal
 
 static struct holt_wire_call wire_of(const struct holt_call *call) {
   uint64_t now = holt_env_now_ms(call->bus->env);
+  const struct holt_relayed *relayed = call->relayed;
   return (struct holt_wire_call){.origin = call->bus->boot,
                                  .id = call->id,
                                  .left_ms = (uint32_t)(call->deadline_ms > now ? call->deadline_ms - now : 0),
+                                 .hops = relayed != NULL ? relayed->hops : 0,
                                  .codec = call->codec,
-                                 .name = holt_buf_text(call->bus->name),
+                                 .name = holt_buf_text(relayed != NULL ? relayed->name : call->bus->name),
                                  .subject = holt_buf(call->bytes, call->subject_len),
                                  .payload = holt_buf(call->bytes + call->subject_len, call->payload_len)};
+}
+
+static bool is_for_annex(const struct holt_call *call) {
+  return call->relayed != NULL && call->relayed->client == NULL;
+}
+
+/* A patient call that its own node refuses would be tried again at once, for ever. */
+static bool may_run_here(const struct holt_call *call, const struct holt_serve *serve) {
+  const struct holt_bus *bus = call->bus;
+  const struct holt_limit *limit = &bus->calls.limits.requests;
+  if (call->relayed == NULL) return true;
+  if (is_for_annex(call) || bus->is_withdrawn || bus->is_closed) return false;
+  return !call->is_patient || serve->is_exempt || limit->used < limit->max;
 }
 
 /* Hand it to a handler of this very node, if there is one. */
 static bool try_here(struct holt_call *call) {
   struct holt_bus *bus = call->bus;
   if (call->tried_count > 0) return false;
-  if (holt__calls_find_serve(bus, (const char *)call->bytes, call->subject_len) == NULL) return false;
+  const struct holt_serve *serve = holt__calls_find_serve(bus, (const char *)call->bytes, call->subject_len);
+  if (serve == NULL || !may_run_here(call, serve)) return false;
   struct holt_wire_call wire = wire_of(call);
   snprintf(call->node, sizeof call->node, "%s", bus->name);
   call->tried[call->tried_count++] = wire.target = bus->boot;
   call->is_sent = true;
-  serve_here(bus, NULL, 0, &wire, wire.left_ms);
+  call->is_indirect = false;
+  serve_here(bus, NULL, 0, &wire, call->relayed == NULL);
   return true;
 }
 
-/* The first link of the way takes it. */
-static void send_by(struct holt_call *call, const struct holt_route *route) {
+/* The member of a client, if it takes calls of this subject. */
+static struct holt_relay_link *member_for(const struct holt_bus *bus, struct holt_buf subject) {
+  struct holt_relay_link *member = bus->relay.member;
+  return member != NULL && holt_link_may(member->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len)
+             ? member
+             : NULL;
+}
+
+static bool find_member(const struct holt_call *call, struct holt_buf subject, struct way *way) {
+  struct holt_relay_link *member = call->tried_count == 0 ? member_for(call->bus, subject) : NULL;
+  if (member == NULL) return false;
+  *way = (struct way){.boot = call->is_patient ? HOLT_WIRE_ANY_LATER : HOLT_WIRE_ANY,
+                      .name = "",
+                      .link = member->link,
+                      .sent = &member->asked,
+                      .is_indirect = true};
+  return true;
+}
+
+/* The nearest responder that has not been tried. The clients of this node take turns with its neighbours. */
+static bool find_way(const struct holt_call *call, const struct holt_wire_call *wire, struct way *way) {
+  struct holt_bus *bus = call->bus;
+  if (call->tried_count == HOLT_CALL_TRIES_MAX) return false;
+  if (bus->is_client) return find_member(call, wire->subject, way);
+  const struct holt_route *route =
+      is_for_annex(call) ? NULL
+                         : holt__routes_nearest(bus, (const char *)call->bytes, call->subject_len, call->tried,
+                                                call->tried_count);
+  struct holt_pool *pool = holt__pools_find(bus, wire->subject);
+  struct holt_relay_link *client = NULL;
+  if (pool != NULL && (route == NULL || route->distance > 1 || ++pool->turn % (pool->count + 1) != 0))
+    client = holt__pool_next(pool, holt_wire_call_size(wire), call->tried, call->tried_count);
+  if (client != NULL) {
+    *way = (struct way){
+        .boot = client->boot, .name = holt_link_name(client->link), .link = client->link, .sent = &client->asked};
+    return true;
+  }
+  if (route == NULL) return false;
+  *way = (struct way){.boot = route->boot,
+                      .name = route->name,
+                      .link = route->first->link,
+                      .is_indirect = holt__route_is_annex(route)};
+  if (way->is_indirect || call->relayed != NULL) way->sent = &bus->relay.watched;
+  return true;
+}
+
+/* The first link of the way takes it. A relayed call may wait for room there, as a forwarded one does. */
+static void send_by(struct holt_call *call, const struct way *way) {
   struct holt_bus *bus = call->bus;
   struct holt_wire_call wire = wire_of(call);
-  holt__routes_hurry(bus); /* whoever answers shall know the way back */
-  bus->calls.turn++;       /* the next call asks the next of equally near ones */
-  wire.target = route->boot;
+  wire.target = way->boot;
   struct holt_msg *msg = holt_msg_new(HOLT_WIRE_CALL, holt_wire_call_size(&wire));
   if (msg == NULL) {
     fail(call, HOLT_ENOMEM, false, "out of memory");
@@ -204,40 +267,76 @@ static void send_by(struct holt_call *call, const struct holt_route *route) {
   }
   holt_wire_call_write(msg->data, &wire);
   msg->born_ms = holt_env_now_ms(bus->env);
-  snprintf(call->node, sizeof call->node, "%s", route->name);
-  call->tried[call->tried_count++] = route->boot;
+  snprintf(call->node, sizeof call->node, "%s", way->name);
+  call->tried[call->tried_count++] = way->boot;
   call->is_sent = true;
-  holt_link_send(route->first->link, HOLT_LANE_CALL, msg);
+  call->is_indirect = way->is_indirect;
+  if (way->sent != NULL) holt_list_push(way->sent, &call->sent);
+  if (!holt_link_is_client(way->link)) bus->calls.turn++; /* the next call asks the next of equally near ones */
+  holt__routes_hurry(bus);                                /* whoever answers shall know the way back */
+  if (call->relayed != NULL && !call->is_patient) {
+    holt__held_send(bus, way->boot, msg, call->deadline_ms);
+    return;
+  }
+  holt_link_send(way->link, HOLT_LANE_CALL, msg);
   holt_msg_release(msg);
 }
 
-static void try_next(struct holt_call *call) {
+static void wait_in_line(struct holt_call *call) {
+  if (call->bus->is_closed && call->relayed != NULL) {
+    holt__relay_turn_away(call);
+    return;
+  }
+  call->tried_count = 0;
+  call->node[0] = '\0';
+  holt__line_wait(&call->bus->calls.lines, (const char *)call->bytes, call->subject_len, &call->place);
+}
+
+/* Whether a call without a way waits for a client that moves. `is_turned_away`: by a member that closes. */
+static bool awaits_move(struct holt_call *call, bool is_turned_away) {
   struct holt_bus *bus = call->bus;
-  if (try_here(call)) return;
-  struct holt_wire_call wire = wire_of(call);
-  struct holt_route *route = call->tried_count == HOLT_CALL_TRIES_MAX
-                                 ? NULL
-                                 : holt__routes_nearest(bus, (const char *)call->bytes, call->subject_len,
-                                                        call->tried, call->tried_count);
-  if (route == NULL && call->tried_count == 0) {
-    fail(call, HOLT_ENORESPONDER, false, "no node that can be reached serves it with node:serve");
-    return;
-  }
-  if (route == NULL && call->refusal != NULL) {
+  uint64_t now = holt_env_now_ms(bus->env);
+  bool is_moving = bus->is_client
+                       ? bus->relay.member == NULL && now < bus->relay.alone_ms + HOLT_MOVE_MS
+                       : holt__routes_have_lost_annex(bus, (const char *)call->bytes, call->subject_len);
+  if (is_for_annex(call) || !(is_turned_away || (is_moving && call->tried_count == 0))) return false;
+  if (call->move_until_ms == 0) call->move_until_ms = now + HOLT_MOVE_MS;
+  return now < call->move_until_ms;
+}
+
+static void fail_without_way(struct holt_call *call) {
+  const struct holt_bus *bus = call->bus;
+  if (call->tried_count == 0) {
+    bool is_alone = bus->is_client && bus->relay.member == NULL;
+    fail(call, HOLT_ENORESPONDER, false,
+         is_alone ? "this client reaches no member of its cluster"
+                  : "no node that can be reached serves it with node:serve");
+  } else if (call->refusal != NULL) {
     struct holt_err refusal = *call->refusal;
+    if (refusal.code == HOLT_ENORESPONDER) call->node[0] = '\0';
     fail(call, refusal.code, false, refusal.message);
-    return;
-  }
-  if (route == NULL) {
+  } else {
     fail(call, HOLT_EUNREACHABLE, false,
          "the way to its responder broke and there is no other; it did not run");
-    return;
   }
-  int code = check_room(route, &wire, NULL);
+}
+
+/* False: it has to wait for a client that moves. */
+static bool try_next(struct holt_call *call, bool is_turned_away) {
+  if (try_here(call)) return true;
+  struct holt_wire_call wire = wire_of(call);
+  struct way way;
+  if (!find_way(call, &wire, &way)) {
+    if (awaits_move(call, is_turned_away)) return false;
+    fail_without_way(call);
+    return true;
+  }
+  int code = call->relayed != NULL ? 0 : check_room(way.link, &wire, NULL);
   if (code != 0)
     fail(call, code, false, "too much is under way on the way to its responder; it did not run");
   else
-    send_by(call, route);
+    send_by(call, &way);
+  return true;
 }
 
 /* A patient call, none of whose tries counts. An absent peer gets nothing: it could drop it for want of room.
@@ -246,38 +345,66 @@ static bool try_patient(struct holt_call *call) {
   call->tried_count = 0;
   if (try_here(call)) return true;
   struct holt_wire_call wire = wire_of(call);
-  struct holt_route *route =
-      holt__routes_nearest(call->bus, (const char *)call->bytes, call->subject_len, NULL, 0);
-  if (route == NULL || !holt_link_is_up(route->first->link) || check_room(route, &wire, NULL) != 0)
+  struct way way;
+  if (!find_way(call, &wire, &way) || !holt_link_is_up(way.link) || check_room(way.link, &wire, NULL) != 0)
     return false;
-  send_by(call, route);
+  send_by(call, &way);
   return true;
 }
 
 static bool try_place(struct holt_place *place) {
-  return try_patient(HOLT_CONTAINER(place, struct holt_call, place));
+  struct holt_call *call = HOLT_CONTAINER(place, struct holt_call, place);
+  return call->is_patient ? try_patient(call) : try_next(call, false);
 }
 
-static void wait_in_line(struct holt_call *call) {
-  call->tried_count = 0;
-  call->node[0] = '\0';
-  holt__line_wait(&call->bus->calls.lines, (const char *)call->bytes, call->subject_len, &call->place);
+void holt__call_begin(struct holt_call *call) {
+  const struct holt_lines *lines = &call->bus->calls.lines;
+  bool is_behind = call->is_patient && holt__lines_are_busy(lines, (const char *)call->bytes, call->subject_len);
+  if (is_behind || !try_place(&call->place)) wait_in_line(call);
 }
 
 static void begin(void *arg) {
-  struct holt_call *call = arg;
-  if (!call->is_patient)
-    try_next(call);
-  else if (holt__lines_are_busy(&call->bus->calls.lines, (const char *)call->bytes, call->subject_len) ||
-           !try_patient(call))
-    wait_in_line(call);
+  holt__call_begin(arg);
+}
+
+struct holt_call *holt__call_new(struct holt_bus *bus, const struct holt_wire_call *wire, bool is_patient) {
+  struct holt_call *call = holt_alloc(sizeof *call + wire->subject.len + wire->payload.len);
+  holt_list_init(&call->place.node);
+  holt_list_init(&call->sent);
+  call->is_patient = is_patient;
+  call->bus = bus;
+  call->id = call->place.id = ++bus->calls.next_id;
+  call->codec = wire->codec;
+  call->subject_len = wire->subject.len;
+  call->payload_len = wire->payload.len;
+  memcpy(call->bytes, wire->subject.data, wire->subject.len);
+  if (wire->payload.len > 0) memcpy(call->bytes + wire->subject.len, wire->payload.data, wire->payload.len);
+  call->deadline_ms = holt_env_now_ms(bus->env) + wire->left_ms;
+  holt_map_set(&bus->calls.open, call->id, call);
+  holt_timer_init(&call->timer, bus->env, on_deadline, call);
+  holt_timer_start(&call->timer, wire->left_ms);
+  holt_post_init(&call->post, begin, call);
+  return call;
+}
+
+/* The link that a new call of this subject takes; NULL: that is not known yet. */
+static struct holt_link *likely_link(struct holt_bus *bus, struct holt_buf subject) {
+  const struct holt_relay_link *member = member_for(bus, subject);
+  const char *text = (const char *)subject.data;
+  if (member != NULL) return holt__calls_find_serve(bus, text, subject.len) == NULL ? member->link : NULL;
+  if (holt__pools_find(bus, subject) != NULL) return NULL;
+  const struct holt_route *route = holt__routes_nearest(bus, text, subject.len, NULL, 0);
+  return route != NULL ? route->first->link : NULL;
 }
 
 static struct holt_call *make_call(struct holt_bus *bus, const char *subject, size_t len, uint8_t codec,
                                    struct holt_buf payload, uint64_t timeout_ms, bool is_patient,
                                    holt_call_cb cb, void *arg, struct holt_err *err) {
-  struct holt_wire_call wire = {
-      .name = holt_buf_text(bus->name), .subject = holt_buf(subject, len), .payload = payload};
+  struct holt_wire_call wire = {.left_ms = timeout_ms > UINT32_MAX ? UINT32_MAX : (uint32_t)timeout_ms,
+                                .codec = codec,
+                                .name = holt_buf_text(bus->name),
+                                .subject = holt_buf(subject, len),
+                                .payload = payload};
   size_t size = holt_wire_call_size(&wire);
   if (bus->is_closed) {
     holt_err_set(err, HOLT_ECLOSED, "the node is closed");
@@ -288,8 +415,8 @@ static struct holt_call *make_call(struct holt_bus *bus, const char *subject, si
                  (int)len, subject, size, bus->frame_max);
     return NULL;
   }
-  struct holt_route *route = is_patient ? NULL : holt__routes_nearest(bus, subject, len, NULL, 0);
-  if (route != NULL && check_room(route, &wire, err) != 0) return NULL;
+  struct holt_link *link = is_patient ? NULL : likely_link(bus, wire.subject);
+  if (link != NULL && check_room(link, &wire, err) != 0) return NULL;
   struct holt_limit *limit = &bus->calls.limits.calls;
   if (!is_patient && !holt_limit_take(limit)) {
     holt_err_set(
@@ -299,24 +426,9 @@ static struct holt_call *make_call(struct holt_bus *bus, const char *subject, si
         (int)len, subject, (unsigned long long)limit->used);
     return NULL;
   }
-  struct holt_call *call = holt_alloc(sizeof *call + len + payload.len);
-  holt_list_init(&call->place.node);
-  call->is_patient = is_patient;
-  call->bus = bus;
-  call->id = call->place.id = ++bus->calls.next_id;
+  struct holt_call *call = holt__call_new(bus, &wire, is_patient);
   call->cb = cb;
   call->arg = arg;
-  call->codec = codec;
-  call->subject_len = len;
-  call->payload_len = payload.len;
-  memcpy(call->bytes, subject, len);
-  if (payload.len > 0) memcpy(call->bytes + len, payload.data, payload.len);
-  if (timeout_ms > UINT32_MAX) timeout_ms = UINT32_MAX;
-  call->deadline_ms = holt_env_now_ms(bus->env) + timeout_ms;
-  holt_map_set(&bus->calls.open, call->id, call);
-  holt_timer_init(&call->timer, bus->env, on_deadline, call);
-  holt_timer_start(&call->timer, timeout_ms);
-  holt_post_init(&call->post, begin, call);
   holt_env_post(bus->env, &call->post);
   return call;
 }
@@ -353,23 +465,33 @@ static void note_refusal(struct holt_call *call, struct holt_buf payload) {
 }
 
 /* It surely did not run, for the reason in `why`, if there is one. */
-static void try_again(struct holt_call *call, struct holt_buf why) {
+static void try_again(struct holt_call *call, struct holt_buf why, bool is_turned_away) {
   call->is_sent = false;
+  holt_list_remove(&call->sent);
   free(call->refusal);
   call->refusal = NULL;
   note_refusal(call, why);
-  if (call->is_patient)
-    wait_in_line(call);
-  else
-    try_next(call);
+  if (is_turned_away) holt__relay_member_closes(call->bus);
+  if (call->is_patient || !try_next(call, is_turned_away)) wait_in_line(call);
+}
+
+/* Only a client is told `denied` by this status: see refuse_call. */
+static bool is_passed_back(const struct holt_call *call, enum holt_reply_status status) {
+  return call->relayed != NULL && (status == HOLT_REPLY_OK || status == HOLT_REPLY_RAISED ||
+                                   (status == HOLT_REPLY_DENIED && !is_for_annex(call)));
 }
 
 static void on_reply(struct holt_bus *bus, const struct holt_wire_reply *reply) {
   struct holt_call *call = holt_map_get(&bus->calls.open, reply->id);
   if (call == NULL || call->tried_count == 0 || call->tried[call->tried_count - 1] != reply->responder)
     return;
+  if (is_passed_back(call, reply->status)) {
+    holt__relay_pass(call, reply);
+    return;
+  }
   char name[HOLT_NAME_MAX + 1], text[300];
   snprintf(name, sizeof name, "%.*s", (int)reply->name.len, (const char *)reply->name.data);
+  if (call->is_indirect && strcmp(name, bus->name) != 0) memcpy(call->node, name, sizeof name);
   struct holt_call_result result = {.node = name, .codec = reply->codec, .payload = reply->payload};
   switch ((enum holt_reply_status)reply->status) {
   case HOLT_REPLY_OK:
@@ -381,14 +503,13 @@ static void on_reply(struct holt_bus *bus, const struct holt_wire_reply *reply) 
     fail_with(call, HOLT_EREMOTE, true, text, reply->payload); /* the text ends at the NUL */
     break;
   case HOLT_REPLY_UNREACHABLE:
-    if (reply->may_have_run) {
-      fail(call, HOLT_EUNREACHABLE, true, "the way to its responder broke; it may have run");
-      break;
-    }
-    try_again(call, (struct holt_buf){0});
+    if (reply->may_have_run)
+      holt__call_lose(call);
+    else
+      try_again(call, (struct holt_buf){0}, call->is_indirect && reply->payload.len > 0);
     break;
   case HOLT_REPLY_NO_RESPONDER:
-    try_again(call, reply->payload);
+    try_again(call, reply->payload, false);
     break;
   case HOLT_REPLY_DENIED:
     snprintf(text, sizeof text, "%.*s", (int)(reply->payload.len < 299 ? reply->payload.len : 299),
@@ -400,7 +521,7 @@ static void on_reply(struct holt_bus *bus, const struct holt_wire_reply *reply) 
 
 static void pass_reply_on(struct holt_bus *bus, const struct holt_wire_reply *reply, uint64_t age_ms) {
   struct holt_wire_reply copy = *reply;
-  if (copy.hops == UINT8_MAX) return;
+  if (copy.hops == UINT8_MAX || bus->is_client) return;
   holt__routes_hurry(bus);
   copy.hops++;
   struct holt_msg *msg = make_reply(bus, &copy);
@@ -481,7 +602,7 @@ static void send_answer(const struct bus_request *r, enum holt_reply_status stat
     reply.status = HOLT_REPLY_RAISED;
     reply.payload = holt_buf_text("the answer is larger than a frame");
   }
-  send_reply(r->bus, &reply, r->deadline_ms);
+  holt__call_reply(r->bus, &reply, r->deadline_ms);
 }
 
 /* The bus has no more to do with it. */
@@ -530,7 +651,7 @@ static void refuse(struct holt_bus *bus, struct holt_link *link, uint64_t number
                                   .name = holt_buf_text(bus->name),
                                   .payload = why};
   if (link != NULL) holt_link_consume(link, HOLT_LANE_CALL, number);
-  send_reply(bus, &reply, in_a_minute(bus));
+  holt__call_reply(bus, &reply, in_a_minute(bus));
 }
 
 /* This node has all the requests of others that it may have. */
@@ -554,23 +675,24 @@ static void refuse_full(struct holt_bus *bus, struct holt_link *link, uint64_t n
 }
 
 static void serve_here(struct holt_bus *bus, struct holt_link *link, uint64_t number,
-                       const struct holt_wire_call *wire, uint64_t left_ms) {
+                       const struct holt_wire_call *wire, bool is_own) {
   struct holt_serve *serve = holt__calls_find_serve(bus, (const char *)wire->subject.data, wire->subject.len);
-  if (serve == NULL || bus->is_closed || (bus->is_withdrawn && wire->origin != bus->boot)) {
+  if (serve == NULL || bus->is_closed || (bus->is_withdrawn && !is_own)) {
     refuse(bus, link, number, wire, (struct holt_buf){0});
     return;
   }
-  bool is_counted = wire->origin != bus->boot && !serve->is_exempt;
+  bool is_counted = !is_own && !serve->is_exempt;
   if (is_counted && !holt_limit_take(&bus->calls.limits.requests)) {
     refuse_full(bus, link, number, wire);
     return;
   }
   struct bus_request *r = holt_alloc(sizeof *r + wire->payload.len);
   r->bus = bus;
+  r->is_own = is_own;
   r->is_counted = is_counted;
   r->id = wire->id;
   r->number = number;
-  r->deadline_ms = holt_env_now_ms(bus->env) + left_ms;
+  r->deadline_ms = holt_env_now_ms(bus->env) + wire->left_ms;
   if (link != NULL) {
     r->from = holt__bus_link(bus, link);
     r->from->refs++;
@@ -628,7 +750,7 @@ static void refuse_call(struct holt_bus *bus, struct holt_link *link, const stru
                                   .status = is_neighbour ? HOLT_REPLY_DENIED : HOLT_REPLY_RAISED,
                                   .name = holt_buf_text(bus->name),
                                   .payload = holt_buf(payload.data, payload.len)};
-  send_reply(bus, &reply, in_a_minute(bus));
+  holt__call_reply(bus, &reply, in_a_minute(bus));
   holt_writer_free(&payload);
 }
 
@@ -640,12 +762,20 @@ static bool on_call(struct holt_bus *bus, struct holt_link *link, const struct h
     refuse_call(bus, link, &wire);
     return false;
   }
-  if (wire.target != bus->boot) {
+  bool is_of_client = holt_link_is_client(link);
+  if (!is_of_client && wire.target != bus->boot && !holt__annex_is_of(bus->boot, wire.target)) {
     pass_call_on(bus, message, &wire);
     return false;
   }
-  wire.hops++;
-  serve_here(bus, link, message->number, &wire, wire.left_ms - message->age_ms);
+  wire.hops += wire.hops < UINT8_MAX;
+  wire.left_ms -= (uint32_t)message->age_ms;
+  struct holt_relay_link *client = is_of_client ? holt__bus_link(bus, link)->relay : NULL;
+  if (is_of_client && (client == NULL || wire.origin != client->boot)) return false; /* it forwards nothing */
+  if (is_of_client || wire.target != bus->boot) {
+    holt__relay_call(bus, client, &wire);
+    return false;
+  }
+  serve_here(bus, link, message->number, &wire, false);
   return true;
 }
 
@@ -680,28 +810,33 @@ void holt__calls_init(struct holt_bus *bus) {
   bus->calls.served.is_flat = true;
   holt_list_init(&bus->calls.requests);
   holt__lines_init(&bus->calls.lines, bus->env, try_place);
+  holt__relay_init(bus);
 }
 
 void holt__calls_close(struct holt_bus *bus) {
-  size_t cursor = 0;
-  uint64_t id;
+  uint64_t *ids = holt_alloc((bus->calls.open.count + 1) * sizeof *ids);
+  size_t cursor = 0, count = 0;
   void *value;
-  while (holt_map_next(&bus->calls.open, &cursor, &id, &value)) {
-    struct holt_call *call = value;
-    fail(call, HOLT_ECLOSED, call->is_sent, "this node was closed");
-    cursor = 0;
+  while (holt_map_next(&bus->calls.open, &cursor, &ids[count], &value)) count++;
+  for (size_t i = 0; i < count; i++) {
+    struct holt_call *call = holt_map_get(&bus->calls.open, ids[i]);
+    if (call != NULL && call->relayed == NULL)
+      fail(call, HOLT_ECLOSED, call->is_sent, "this node was closed");
+    else if (call != NULL && !call->is_sent)
+      holt__relay_turn_away(call);
   }
+  free(ids);
 }
 
 /* Somebody elsewhere still waits for the answer. */
 static bool is_awaited(const struct bus_request *r) {
-  return r->request.boot != r->bus->boot && holt_request_left_ms(&r->request) > 0;
+  return !r->is_own && holt_request_left_ms(&r->request) > 0;
 }
 
 bool holt_bus_owes_answers(const struct holt_bus *bus) {
   HOLT_LIST_EACH(&bus->calls.requests, node, next)
   if (is_awaited(HOLT_CONTAINER(node, struct bus_request, node))) return true;
-  return holt__held_are_owed(bus);
+  return holt__held_are_owed(bus) || holt__relay_is_awaited(bus);
 }
 
 /* The handler goes on, but its answer comes too late. */
@@ -719,6 +854,7 @@ void holt_bus_give_up_answers(struct holt_bus *bus) {
                   holt_buf_text("the node was closed before the handler had finished; it may have run"));
     disown(r);
   }
+  holt__relay_give_up(bus);
 }
 
 void holt__calls_free(struct holt_bus *bus) {
@@ -730,6 +866,7 @@ void holt__calls_free(struct holt_bus *bus) {
     cursor = 0;
   }
   holt_map_free(&bus->calls.open);
+  holt__relay_free(bus);
   holt__lines_free(&bus->calls.lines);
   HOLT_LIST_EACH(&bus->calls.serves, node, next)
   free_serve(bus, HOLT_CONTAINER(node, struct holt_serve, node));

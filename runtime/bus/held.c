@@ -62,9 +62,12 @@ static bool may_carry(struct holt_link *link, const struct holt_msg *msg) {
 static struct holt_link *link_towards(struct holt_bus *bus, uint64_t boot, const struct holt_msg *msg) {
   struct holt_route *route = holt__routes_to(bus, boot);
   if (route != NULL) return may_carry(route->first->link, msg) ? route->first->link : NULL;
-  if (msg->type != HOLT_WIRE_REPLY) return NULL;
-  struct holt_link *link = holt_links_first(bus->node_links);
-  while (link != NULL && holt_link_boot(link) != boot) link = holt_links_next(bus->node_links, link);
+  struct holt_link *link = holt__relay_link_to(bus, boot);
+  if (msg->type != HOLT_WIRE_REPLY) return link != NULL && holt_link_is_up(link) ? link : NULL;
+  HOLT_LIST_EACH(&bus->links, node, next) {
+    struct holt_link *other = HOLT_CONTAINER(node, struct holt_bus_link, node)->link;
+    if (holt_link_boot(other) == boot) return other;
+  }
   return link;
 }
 

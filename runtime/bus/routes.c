@@ -14,9 +14,10 @@
  * - A neighbour whose certificate has rules about calls is on the way to another node only when there is no
  *   other way; what it may not serve counts as not offered.
  * - A node that cannot be reached for a minute is forgotten.
- * - A stray cannot be reached and is linked with no other such node, as a client that has gone. Its word is
+ * - A stray cannot be reached and is linked with no other such node, as a short-lived node that has gone. Its word is
  *   withheld from new neighbours, and flooded should a way lead to it again. Beyond STRAYS_MAX it is
- * forgotten after seconds. */
+ * forgotten after seconds.
+ * - A client is no part of the graph. It hears no words, and tells its own only to its member (relay.h). */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -85,10 +86,14 @@ static void write_own(struct holt_bus *bus, struct holt_writer *out) {
   struct holt_wire_route wire = {.boot = bus->boot, .version = bus->routes.version};
   snprintf(wire.name, sizeof wire.name, "%s", bus->name);
   struct holt_writer neighbours = {0}, subjects = {0};
-  for (struct holt_link *l = holt_links_first(bus->node_links); l != NULL;
-       l = holt_links_next(bus->node_links, l)) {
+  HOLT_LIST_EACH(&bus->links, node, next) {
+    const struct holt_link *l = HOLT_CONTAINER(node, struct holt_bus_link, node)->link;
     if (!holt_link_is_up(l) || wire.neighbour_count == HOLT_WIRE_NEIGHBOURS_MAX) continue;
     holt_write_u64(&neighbours, holt_link_boot(l));
+    wire.neighbour_count++;
+  }
+  for (size_t i = 0; i < bus->relay.annexes.count && wire.neighbour_count < HOLT_WIRE_NEIGHBOURS_MAX; i++) {
+    holt_write_u64(&neighbours, holt__annex_boot(bus->boot, i));
     wire.neighbour_count++;
   }
   HOLT_LIST_EACH(&bus->calls.serves, node, next) {
@@ -115,35 +120,50 @@ static void send_word(struct holt_bus *bus, struct holt_link *link, const struct
   if (link != NULL) {
     holt_link_send(link, HOLT_LANE_CALL, msg);
   } else {
-    struct holt_links *links = bus->node_links;
-    for (struct holt_link *l = holt_links_first(links); l != NULL; l = holt_links_next(links, l))
+    HOLT_LIST_EACH(&bus->links, node, next) {
+      struct holt_link *l = HOLT_CONTAINER(node, struct holt_bus_link, node)->link;
       if (l != except && holt_link_is_up(l)) holt_link_send(l, HOLT_LANE_CALL, msg);
+    }
   }
   holt_msg_release(msg);
 }
 
-/* Tell our word, should it differ from the one told last. */
-static void tell(void *arg) {
-  struct holt_bus *bus = arg;
+/* False: our word is the one told last. */
+static bool tell_own(struct holt_bus *bus) {
   struct holt_routes *routes = &bus->routes;
   struct holt_writer out = {0};
-  if (bus->groups.own_count > 0) holt__interest_hurry(bus); /* a member is chosen only once events reach it */
-  holt_timer_stop(&routes->tell);
   write_own(bus, &out);
   if (routes->own.len == out.len && memcmp(routes->own.data, out.data, out.len) == 0) {
     holt_writer_free(&out);
-    return;
+    return false;
   }
   out.len = 0;
   routes->version++;
   write_own(bus, &out);
   holt_writer_free(&routes->own);
   routes->own = out;
+  send_word(bus, NULL, NULL, holt_buf(out.data, out.len));
+  return true;
+}
+
+/* Tell what has changed: our word, and those of our annexes. */
+static void tell(void *arg) {
+  struct holt_bus *bus = arg;
+  struct holt_routes *routes = &bus->routes;
+  struct holt_writer out = {0};
+  if (bus->groups.own_count > 0) holt__interest_hurry(bus); /* a member is chosen only once events reach it */
+  holt_timer_stop(&routes->tell);
+  bool has_told = tell_own(bus);
+  for (; holt__annex_write_news(bus, &out); out.len = 0) {
+    send_word(bus, NULL, NULL, holt_buf(out.data, out.len));
+    has_told = true;
+  }
+  holt_writer_free(&out);
+  if (!has_told) return;
   uint64_t now = holt_env_now_ms(bus->env);
   routes->spent_ms = (routes->spent_ms > now ? routes->spent_ms : now) + SPACING_MS;
   uint64_t most_ms = now + (BURST + 1) * SPACING_MS; /* hurried words must not run up a debt */
   if (routes->spent_ms > most_ms) routes->spent_ms = most_ms;
-  send_word(bus, NULL, NULL, holt_buf(out.data, out.len));
 }
 
 static void review(void *arg) {
@@ -155,6 +175,7 @@ static void ways_changed(struct holt_bus *bus) {
   routes->is_stale = true;
   routes->changes++;
   holt__held_ways_changed(bus);
+  holt__relay_ways_changed(bus);
   bool needs_review = routes->has_withheld || bus->groups.count > 0; /* members rank by `lost_ms` */
   if (needs_review && !bus->is_closed && !holt_timer_is_active(&routes->review))
     holt_timer_start(&routes->review, REVIEW_MS);
@@ -167,7 +188,6 @@ static void withhold(struct holt_bus *bus, struct holt_route *route) {
 static void tell_in(struct holt_bus *bus, uint64_t wait_ms) {
   struct holt_routes *routes = &bus->routes;
   uint64_t now = holt_env_now_ms(bus->env), due = now + wait_ms;
-  ways_changed(bus);
   if (bus->is_closed) return;
   if (due + BURST * SPACING_MS < routes->spent_ms) due = routes->spent_ms - BURST * SPACING_MS;
   if (holt_timer_is_active(&routes->tell) && routes->tell_ms <= due) return;
@@ -176,15 +196,12 @@ static void tell_in(struct holt_bus *bus, uint64_t wait_ms) {
 }
 
 void holt__routes_changed(struct holt_bus *bus) {
+  ways_changed(bus);
   tell_in(bus, 0);
 }
 
-void holt__routes_gained(struct holt_bus *bus) {
-  tell_in(bus, UP_MS);
-}
-
-void holt__routes_lost(struct holt_bus *bus) {
-  tell_in(bus, LOST_MS);
+void holt__routes_annex_changed(struct holt_bus *bus) {
+  tell_in(bus, 0);
 }
 
 void holt__routes_hurry(struct holt_bus *bus) {
@@ -243,7 +260,7 @@ static void send_call_lane(struct holt_bus *bus, struct holt_link *link, enum ho
   holt_msg_release(msg);
 }
 
-void holt__routes_greet(struct holt_bus *bus, struct holt_link *link) {
+static void greet(struct holt_bus *bus, struct holt_link *link) {
   holt__routes_compute(bus);
   uint32_t body_max = holt_link_frame_max(link);
   if (body_max > KNOWN_MAX) body_max = KNOWN_MAX;
@@ -259,6 +276,35 @@ void holt__routes_greet(struct holt_bus *bus, struct holt_link *link) {
     send_call_lane(bus, link, HOLT_WIRE_KNOWN, holt_buf(range, sizeof range), holt_buf(known.data + at, len));
   }
   holt_writer_free(&known);
+}
+
+static bool is_relay(const struct holt_bus *bus, const struct holt_link *link) {
+  return holt_link_is_client(link) || bus->is_client;
+}
+
+void holt__routes_link_up(struct holt_bus *bus, struct holt_bus_link *bl) {
+  if (is_relay(bus, bl->link)) {
+    holt__relay_link_up(bus, bl);
+    if (!bus->is_client) return;
+    bus->routes.own.len = 0; /* a member forgets the word of an absent client */
+    tell(bus);
+    return;
+  }
+  ways_changed(bus);
+  tell_in(bus, UP_MS);
+  greet(bus, bl->link);
+}
+
+void holt__routes_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
+  holt__relay_link_down(bus, bl);
+  if (is_relay(bus, bl->link)) return;
+  ways_changed(bus);
+  tell_in(bus, LOST_MS);
+}
+
+void holt__routes_link_gone(struct holt_bus *bus, struct holt_bus_link *bl) {
+  if (!bl->is_leaf) holt__routes_changed(bus);
+  holt__relay_link_gone(bus, bl);
 }
 
 /* The version of `boot` in a list of ascending boots, 0 when it is not there. */
@@ -277,13 +323,20 @@ static uint64_t find_known(struct holt_buf list, uint64_t boot) {
 }
 
 void holt__routes_answer(struct holt_bus *bus, struct holt_link *link, struct holt_buf known) {
-  if (known.len < KNOWN_RANGE || !holt_link_is_up(link)) return;
+  if (known.len < KNOWN_RANGE || !holt_link_is_up(link) || is_relay(bus, link)) return;
   uint64_t lowest = holt_get_u64(known.data), highest = holt_get_u64(known.data + 8);
   struct holt_buf list = holt_buf(known.data + KNOWN_RANGE, known.len - KNOWN_RANGE);
   struct holt_routes *routes = &bus->routes;
   if (lowest <= bus->boot && bus->boot <= highest && find_known(list, bus->boot) < routes->version)
     send_word(bus, link, NULL, holt_buf(routes->own.data, routes->own.len));
   struct holt_writer out = {0};
+  for (size_t i = 0; i < bus->relay.annexes.count; i++) {
+    uint64_t boot = holt__annex_boot(bus->boot, i);
+    if (boot < lowest || boot > highest || find_known(list, boot) >= holt__annex_version(bus, i)) continue;
+    out.len = 0;
+    holt__annex_write(bus, i, &out);
+    send_word(bus, link, NULL, holt_buf(out.data, out.len));
+  }
   holt__routes_compute(bus);
   HOLT_LIST_EACH(&routes->all, node, next) {
     struct holt_route *route = HOLT_CONTAINER(node, struct holt_route, node);
@@ -349,11 +402,23 @@ static bool may_speak_of(const struct holt_link *link, uint64_t boot) {
          holt_link_may_any(link, HOLT_MAY_SERVE);
 }
 
+static void hear_client(struct holt_bus *bus, struct holt_link *link, struct holt_reader *in,
+                        const struct holt_wire_route *wire) {
+  struct holt_relay_link *client = holt__bus_link(bus, link)->relay;
+  struct holt_route word = {0};
+  if (client != NULL && wire->boot == client->boot && holt_link_is_up(link) && fill_route(&word, in, wire)) {
+    cut_denied(&word, link);
+    holt__pools_set(client, word.subjects, word.subject_count);
+  }
+  clear_route(bus, &word);
+}
+
 void holt__routes_hear(struct holt_bus *bus, struct holt_link *link, struct holt_buf body) {
   struct holt_reader in = holt_reader(body);
   struct holt_wire_route wire;
   if (holt_wire_route_read(&in, &wire, NULL) != 0 || wire.boot == bus->boot) return;
-  if (!may_speak_of(link, wire.boot)) return;
+  if (holt_link_is_client(link)) hear_client(bus, link, &in, &wire);
+  if (is_relay(bus, link) || holt__annex_is_of(bus->boot, wire.boot) || !may_speak_of(link, wire.boot)) return;
   struct holt_route *route = holt_map_get(&bus->routes.by_boot, wire.boot);
   if (route != NULL && route->version >= wire.version) return;
   size_t old_bytes = route == NULL ? 0 : route->bytes;
@@ -462,8 +527,8 @@ void holt__routes_compute(struct holt_bus *bus) {
     route->distance = 0;
     route->first = NULL;
   }
-  for (struct holt_link *l = holt_links_first(bus->node_links); l != NULL;
-       l = holt_links_next(bus->node_links, l)) {
+  HOLT_LIST_EACH(&bus->links, node, next) {
+    struct holt_link *l = HOLT_CONTAINER(node, struct holt_bus_link, node)->link;
     struct holt_route *route = holt_link_is_up(l) ? holt_map_get(&routes->by_boot, holt_link_boot(l)) : NULL;
     if (route != NULL && route->distance == 0) reach(route, 1, holt__bus_link(bus, l), queue, &tail);
   }
@@ -490,6 +555,7 @@ void holt_bus_graph(struct holt_bus *bus, void (*each)(void *arg, const struct h
   holt__routes_compute(bus);
   HOLT_LIST_EACH(&bus->routes.all, node, next) {
     const struct holt_route *route = HOLT_CONTAINER(node, struct holt_route, node);
+    if (holt__route_is_annex(route)) continue;
     each(arg, &(struct holt_bus_vertex){.name = route->name,
                                         .boot = route->boot,
                                         .neighbours = route->neighbours,
@@ -510,9 +576,22 @@ void holt_bus_served(const struct holt_bus *bus, void (*cb)(void *arg, const cha
     for (size_t i = 0; i < route->subject_count; i++)
       if (holt__groups_pattern(route->subjects[i]) == NULL) cb(arg, route->subjects[i]);
   }
+  holt__annexes_each(bus, cb, arg);
 }
 
-static bool is_tried(uint64_t boot, const uint64_t *tried, size_t count) {
+bool holt__routes_have_lost_annex(struct holt_bus *bus, const char *subject, size_t len) {
+  holt__routes_compute(bus);
+  for (struct holt_trie_item *item = holt_trie_exact(&bus->routes.offers, subject, len); item != NULL;
+       item = holt_trie_next(item)) {
+    const struct holt_route *route = HOLT_CONTAINER(item, struct holt_offer, item)->route;
+    if (route->distance == 0 && holt__route_is_annex(route) &&
+        holt_env_now_ms(bus->env) < route->lost_ms + HOLT_MOVE_MS)
+      return true;
+  }
+  return false;
+}
+
+bool holt__is_tried(uint64_t boot, const uint64_t *tried, size_t count) {
   for (size_t i = 0; i < count; i++)
     if (tried[i] == boot) return true;
   return false;
@@ -527,7 +606,7 @@ struct holt_route *holt__routes_nearest(struct holt_bus *bus, const char *subjec
   for (struct holt_trie_item *item = first; item != NULL; item = holt_trie_next(item)) {
     const struct holt_route *route = HOLT_CONTAINER(item, struct holt_offer, item)->route;
     if (route->distance == 0 || route->distance > nearest || !may_serve(route, subject, len) ||
-        is_tried(route->boot, tried, tried_count))
+        holt__is_tried(route->boot, tried, tried_count))
       continue;
     count = route->distance < nearest ? 1 : count + 1;
     nearest = route->distance;
@@ -537,7 +616,7 @@ struct holt_route *holt__routes_nearest(struct holt_bus *bus, const char *subjec
   for (struct holt_trie_item *item = first; item != NULL; item = holt_trie_next(item)) {
     struct holt_route *route = HOLT_CONTAINER(item, struct holt_offer, item)->route;
     if (route->distance == nearest && may_serve(route, subject, len) &&
-        !is_tried(route->boot, tried, tried_count) && wanted-- == 0)
+        !holt__is_tried(route->boot, tried, tried_count) && wanted-- == 0)
       return route;
   }
   return NULL;
