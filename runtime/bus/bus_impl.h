@@ -192,14 +192,14 @@ struct holt_bus_link {
   struct holt_link *link;  /* NULL: gone */
   uint32_t refs;
   uint64_t made_ms;
-  uint64_t slot;                /* its bit in holt_origin.carriers */
-  uint64_t told_changes;        /* last numbers were told up to this change … */
-  uint64_t told_sequence;       /* … and of our own events up to this one */
-  struct holt_list blocked;     /* events that wait for its credit to be acknowledged */
-  struct holt_gate gate;        /* emitters that wait for it */
-  struct holt_list held;        /* replies and requests that wait for room */
-  struct holt_summaries drops;  /* of what left its buffer: sent in that place */
-  struct holt_summaries passed; /* of what never entered it: sent behind it */
+  uint64_t slot;                 /* its bit in holt_origin.carriers */
+  uint64_t told_changes;         /* last numbers were told up to this change … */
+  uint64_t told_sequence;        /* … and of our own events up to this one */
+  struct holt_list blocked;      /* events that wait for its credit to be acknowledged */
+  struct holt_gate gate;         /* emitters that wait for it */
+  struct holt_list held;         /* replies and requests that wait for room */
+  struct holt_summaries drops;   /* of what left its buffer: sent in that place */
+  struct holt_summaries passed;  /* of what never entered it: sent behind it */
   struct holt_relay_link *relay; /* NULL: it is none between a client and a member */
   struct holt_gossip gossip;
   struct holt_backlog backlog;
@@ -275,8 +275,8 @@ void holt__routes_free(struct holt_bus *bus);
 void holt__routes_changed(struct holt_bus *bus);
 /* The same for what an annex offers; the ways stay as they are. */
 void holt__routes_annex_changed(struct holt_bus *bus);
-/* A link came up: the same, together with those that come up next to it. The neighbour is told what we know of
- * whom, so that it tells us the rest. */
+/* A link came up: the same, together with those that come up next to it. The neighbour is told what we know
+ * of whom, so that it tells us the rest. */
 void holt__routes_link_up(struct holt_bus *bus, struct holt_bus_link *bl);
 /* A link fell: tell everybody in a moment, unless it has come back until then. */
 void holt__routes_link_down(struct holt_bus *bus, struct holt_bus_link *bl);

@@ -15,8 +15,8 @@
  * not run: it ends in an answer, at the deadline, or where it may have run.
  * - the target has as many requests as it may have: it answers "nobody serves it here", and why; the caller
  * tries another responder.
- * - a client asks its member, which makes the call for it (relay.c). A call that finds no way because a client
- *   moves to another member waits in line for HOLT_MOVE_MS. */
+ * - a client asks its member, which makes the call for it (relay.c). A call that finds no way because a
+ * client moves to another member waits in line for HOLT_MOVE_MS. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -212,7 +212,8 @@ static bool try_here(struct holt_call *call) {
 /* The member of a client, if it takes calls of this subject. */
 static struct holt_relay_link *member_for(const struct holt_bus *bus, struct holt_buf subject) {
   struct holt_relay_link *member = bus->relay.member;
-  return member != NULL && holt_link_may(member->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len)
+  return member != NULL &&
+                 holt_link_may(member->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len)
              ? member
              : NULL;
 }
@@ -235,15 +236,17 @@ static bool find_way(const struct holt_call *call, const struct holt_wire_call *
   if (bus->is_client) return find_member(call, wire->subject, way);
   const struct holt_route *route =
       is_for_annex(call) ? NULL
-                         : holt__routes_nearest(bus, (const char *)call->bytes, call->subject_len, call->tried,
-                                                call->tried_count);
+                         : holt__routes_nearest(bus, (const char *)call->bytes, call->subject_len,
+                                                call->tried, call->tried_count);
   struct holt_pool *pool = holt__pools_find(bus, wire->subject);
   struct holt_relay_link *client = NULL;
   if (pool != NULL && (route == NULL || route->distance > 1 || ++pool->turn % (pool->count + 1) != 0))
     client = holt__pool_next(pool, holt_wire_call_size(wire), call->tried, call->tried_count);
   if (client != NULL) {
-    *way = (struct way){
-        .boot = client->boot, .name = holt_link_name(client->link), .link = client->link, .sent = &client->asked};
+    *way = (struct way){.boot = client->boot,
+                        .name = holt_link_name(client->link),
+                        .link = client->link,
+                        .sent = &client->asked};
     return true;
   }
   if (route == NULL) return false;
@@ -272,8 +275,9 @@ static void send_by(struct holt_call *call, const struct way *way) {
   call->is_sent = true;
   call->is_indirect = way->is_indirect;
   if (way->sent != NULL) holt_list_push(way->sent, &call->sent);
-  if (!holt_link_is_client(way->link)) bus->calls.turn++; /* the next call asks the next of equally near ones */
-  holt__routes_hurry(bus);                                /* whoever answers shall know the way back */
+  if (!holt_link_is_client(way->link))
+    bus->calls.turn++;     /* the next call asks the next of equally near ones */
+  holt__routes_hurry(bus); /* whoever answers shall know the way back */
   if (call->relayed != NULL && !call->is_patient) {
     holt__held_send(bus, way->boot, msg, call->deadline_ms);
     return;
@@ -359,7 +363,8 @@ static bool try_place(struct holt_place *place) {
 
 void holt__call_begin(struct holt_call *call) {
   const struct holt_lines *lines = &call->bus->calls.lines;
-  bool is_behind = call->is_patient && holt__lines_are_busy(lines, (const char *)call->bytes, call->subject_len);
+  bool is_behind =
+      call->is_patient && holt__lines_are_busy(lines, (const char *)call->bytes, call->subject_len);
   if (is_behind || !try_place(&call->place)) wait_in_line(call);
 }
 

@@ -42,7 +42,8 @@ struct holt_call {
 
 /* --- call.c --------------------------------------------------------------------------------------- */
 
-/* A call with subject, codec, payload (copied) and time of `wire`. Nothing is sent before holt__call_begin. */
+/* A call with subject, codec, payload (copied) and time of `wire`. Nothing is sent before holt__call_begin.
+ */
 struct holt_call *holt__call_new(struct holt_bus *bus, const struct holt_wire_call *wire, bool is_patient);
 void holt__call_begin(struct holt_call *call);
 /* The way to the responder broke after the call was sent: it ends. */
@@ -53,7 +54,8 @@ void holt__call_reply(struct holt_bus *bus, const struct holt_wire_reply *reply,
 /* --- relay.c -------------------------------------------------------------------------------------- */
 
 /* A request of `client`, or with NULL one for an annex. `wire` has the time that is left now. */
-void holt__relay_call(struct holt_bus *bus, struct holt_relay_link *client, const struct holt_wire_call *wire);
+void holt__relay_call(struct holt_bus *bus, struct holt_relay_link *client,
+                      const struct holt_wire_call *wire);
 /* These three end a relayed call: with the reply of its responder; with an error; because the member closes,
  * and it did not run. */
 void holt__relay_pass(struct holt_call *call, const struct holt_wire_reply *reply);

@@ -48,11 +48,11 @@ void holt__relay_fail(struct holt_call *call, int code, bool may_have_run, const
   snprintf(name, sizeof name, "%s", call->node[0] != '\0' ? call->node : call->bus->name);
   holt_write_bytes(&why, what, strlen(what) + 1);
   holt_write_bytes(&why, holt_err_word(code), strlen(holt_err_word(code)));
-  holt__relay_pass(call, &(struct holt_wire_reply){
-                             .status = may_have_run ? HOLT_REPLY_UNREACHABLE : HOLT_REPLY_NO_RESPONDER,
-                             .may_have_run = may_have_run,
-                             .name = holt_buf_text(name),
-                             .payload = holt_buf(why.data, why.len)});
+  holt__relay_pass(call, &(struct holt_wire_reply){.status = may_have_run ? HOLT_REPLY_UNREACHABLE
+                                                                          : HOLT_REPLY_NO_RESPONDER,
+                                                   .may_have_run = may_have_run,
+                                                   .name = holt_buf_text(name),
+                                                   .payload = holt_buf(why.data, why.len)});
   holt_writer_free(&why);
 }
 

@@ -88,7 +88,8 @@ void holt__relay_ways_changed(struct holt_bus *bus);
 /* From now on the client serves these subjects (borrowed), and no others. */
 void holt__pools_set(struct holt_relay_link *client, char *const *subjects, size_t count);
 struct holt_pool *holt__pools_find(const struct holt_bus *bus, struct holt_buf subject);
-/* The client whose turn it is, but none of `tried`; if possible one with room for `size` bytes. NULL: none. */
+/* The client whose turn it is, but none of `tried`; if possible one with room for `size` bytes. NULL: none.
+ */
 struct holt_relay_link *holt__pool_next(struct holt_pool *pool, size_t size, const uint64_t *tried,
                                         size_t tried_count);
 

@@ -14,8 +14,8 @@
  * - A neighbour whose certificate has rules about calls is on the way to another node only when there is no
  *   other way; what it may not serve counts as not offered.
  * - A node that cannot be reached for a minute is forgotten.
- * - A stray cannot be reached and is linked with no other such node, as a short-lived node that has gone. Its word is
- *   withheld from new neighbours, and flooded should a way lead to it again. Beyond STRAYS_MAX it is
+ * - A stray cannot be reached and is linked with no other such node, as a short-lived node that has gone. Its
+ * word is withheld from new neighbours, and flooded should a way lead to it again. Beyond STRAYS_MAX it is
  * forgotten after seconds.
  * - A client is no part of the graph. It hears no words, and tells its own only to its member (relay.h). */
 #include <stdio.h>
@@ -418,7 +418,8 @@ void holt__routes_hear(struct holt_bus *bus, struct holt_link *link, struct holt
   struct holt_wire_route wire;
   if (holt_wire_route_read(&in, &wire, NULL) != 0 || wire.boot == bus->boot) return;
   if (holt_link_is_client(link)) hear_client(bus, link, &in, &wire);
-  if (is_relay(bus, link) || holt__annex_is_of(bus->boot, wire.boot) || !may_speak_of(link, wire.boot)) return;
+  if (is_relay(bus, link) || holt__annex_is_of(bus->boot, wire.boot) || !may_speak_of(link, wire.boot))
+    return;
   struct holt_route *route = holt_map_get(&bus->routes.by_boot, wire.boot);
   if (route != NULL && route->version >= wire.version) return;
   size_t old_bytes = route == NULL ? 0 : route->bytes;

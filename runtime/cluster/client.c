@@ -14,6 +14,7 @@
 #include "cluster/client_impl.h"
 
 enum { BATCH_BYTES = 1 << 20, DOUBLINGS_MAX = 3 };
+enum { LINGER_MS = 1000 }; /* at a member that closes, for calls and requests under way */
 
 bool holt_cluster_is_client(const struct holt_cluster *c) {
   return c->remote != NULL;
@@ -257,7 +258,8 @@ static bool should_move(const struct holt_cluster *c) {
   if (remote->is_broken) return true;
   size_t choices = holt_links_choices(c->links);
   if (choices < 2 && !remote->is_refused) return false;
-  if (remote->view.flags & HOLT__IS_CLOSING && remote->moves < choices) return true;
+  if (remote->view.flags & HOLT__IS_CLOSING && remote->moves < choices)
+    return holt__cluster_now(c) >= remote->unready_ms + LINGER_MS || !c->ops->needs_member(c->arg);
   uint32_t rounds = choices > 0 ? remote->moves / (uint32_t)choices : 0;
   uint64_t patience_ms = 2 * election_ms(c) << (rounds < DOUBLINGS_MAX ? rounds : DOUBLINGS_MAX);
   return remote->unready_ms != 0 && holt__cluster_now(c) >= remote->unready_ms + patience_ms;

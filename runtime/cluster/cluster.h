@@ -86,7 +86,8 @@ struct holt_cluster_ops {
   /* The whole state was replaced: every holt_object pointer is invalid; look the objects up again. Sent
    * again when a node that rejoined has the state, see holt_cluster_is_returning. */
   void (*on_replaced)(void *arg);
-  /* Whether a client has other work under way through its member: it leaves one that closes a moment later. */
+  /* Whether a client has other work under way through its member: it leaves one that closes a moment later.
+   */
   bool (*needs_member)(void *arg);
 };
 

@@ -180,6 +180,10 @@ static void on_replaced(void *arg) {
   if (node->ops->on_replaced != NULL) node->ops->on_replaced(node->arg);
 }
 
+static bool needs_member(void *arg) {
+  return holt_bus_needs_member(((struct holt_node *)arg)->bus);
+}
+
 static void on_journal(void *arg, const struct holt_journal_notice *notice) {
   struct holt_node *node = arg;
   if (node->ops->on_journal != NULL) node->ops->on_journal(node->arg, notice);
@@ -187,7 +191,7 @@ static void on_journal(void *arg, const struct holt_journal_notice *notice) {
 
 static const struct holt_journals_ops journals_ops = {.on_event = on_journal};
 static const struct holt_cluster_ops cluster_ops = {
-    .on_event = on_cluster, .on_change = on_change, .on_replaced = on_replaced};
+    .on_event = on_cluster, .on_change = on_change, .on_replaced = on_replaced, .needs_member = needs_member};
 static const struct holt_bus_ops bus_ops = {.on_gap = on_gap, .on_no_peer = on_no_peer};
 
 /* --- Settings ------------------------------------------------------------------------------------- */

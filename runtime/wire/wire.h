@@ -206,7 +206,7 @@ struct holt_wire_call {
   struct holt_buf name, subject, payload; /* name of the caller */
 };
 /* The targets of a client: any responder that its member finds; the same, and the member may wait for one. */
-#define HOLT_WIRE_ANY 1
+#define HOLT_WIRE_ANY       1
 #define HOLT_WIRE_ANY_LATER 2
 #define HOLT_WIRE_CALL_HOPS 28 /* where the hop count lies in the body */
 size_t holt_wire_call_size(const struct holt_wire_call *call);

@@ -165,6 +165,24 @@ describe("a node whose certificate has rules", function()
     assert.same({ { "sales.a" }, { "news" } }, { hub:eval("return heard"), clerk:eval("return heard") })
   end)
 
+  it("is a client that calls and serves only what it may", function()
+    local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
+    local clerk = start("clerk", {
+      cluster = "cluster = { name = 'shop', client = true }",
+      listen = false,
+      connect = { hub:address() },
+      rules = { "--allow", "use shop", "--allow", "call price", "--allow", "serve stock" },
+    })
+    local serve = "for _, subject in ipairs { %s } do node:serve(subject, function() return node.name end) end"
+    hub:eval(serve:format("'price', 'wage'"))
+    clerk:eval(serve:format("'till', 'stock'"))
+    hub:wait_for("node:call('stock') == 'clerk'")
+    assert.equal("no_responder", (hub:eval("return fails(node:call('till'))")))
+    assert.equal("hub", clerk:eval("return node:call('price')"))
+    assert.same({ "denied", "call of 'wage' at hub: node 'clerk' may not call 'wage' (rules of its certificate)" },
+      { clerk:eval("return fails(node:call('wage'))") })
+  end)
+
   it("is no client of a cluster that it may not use, and says why", function()
     local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
     local guest = start("guest", {
