@@ -19,7 +19,10 @@ end
 local function crowd(count)
   local clients = {}
   for i = 1, count do
-    clients[i] = cluster.client("c" .. i, i % 3 + 1, { request_timeout = 20 })
+    clients[i] = cluster.new_client("c" .. i, i % 3 + 1, { request_timeout = 20 })
+  end
+  for _, client in ipairs(clients) do
+    assert(client:ready(20))
   end
   return clients
 end
@@ -52,7 +55,7 @@ describe("clients that wait", function()
       local queue, hired = members[1]:queue("mail"), 0
       local function cost(count)
         for i = hired + 1, count do
-          cluster.client("c" .. i, i % 3 + 1):queue("mail"):work(function()
+          cluster.new_client("c" .. i, i % 3 + 1):queue("mail"):work(function()
             done = done + 1
             gate:open()
           end)

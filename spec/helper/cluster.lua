@@ -84,18 +84,23 @@ function M.join(name, extra)
   })
 end
 
----A client of the cluster of the last start, which is ready.
+---A client of the cluster of the last start, which has only begun to dial.
 ---@param name string
 ---@param at? integer The member that it dials first; by default n1.
 ---@param extra? table More options of the node.
 ---@return holt.Node
-function M.client(name, at, extra)
-  local node = M.node(settings({
+function M.new_client(name, at, extra)
+  return M.node(settings({
     name = name,
     connect = ("cluster-%d-%d"):format(serial, at or 1),
     request_timeout = 2,
     cluster = { name = "spec", client = true, election_timeout = 0.2 },
   }, extra))
+end
+
+---The same, when it is ready.
+function M.client(name, at, extra)
+  local node = M.new_client(name, at, extra)
   assert(node:ready(10))
   return node
 end
@@ -140,10 +145,12 @@ function M.guard(before_each, after_each)
     nodes = {}
   end)
   after_each(function()
-    for _, node in ipairs(nodes) do
-      if node.cluster_settings.is_client then -- first, while a member hears its goodbye
-        node:close()
-      end
+    local closing = {}
+    for _, node in ipairs(nodes) do -- clients first, while a member hears their goodbye
+      closing[#closing + 1] = node.cluster_settings.is_client and holt.go(node.close, node) or nil
+    end
+    for _, task in ipairs(closing) do
+      task:join()
     end
     for _, node in ipairs(nodes) do
       node:close()
