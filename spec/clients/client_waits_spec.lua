@@ -16,10 +16,17 @@ local function member_of(members, client)
   return members[tonumber(name:sub(2))]
 end
 
-local function crowd(count)
+-- A crowd keeps the one loop busy, so all are patient.
+local PATIENT = { election_timeout = 5 }
+
+local function crowd(count, first)
   local clients = {}
-  for i = 1, count do
-    clients[i] = cluster.new_client("c" .. i, i % 3 + 1, { request_timeout = 20 })
+  for i = first or 1, count do
+    clients[#clients + 1] = cluster.new_client("c" .. i, i % 3 + 1,
+      { request_timeout = 20, cluster = { name = "spec", client = true, election_timeout = 5 } })
+    if i % 50 == 0 then
+      assert(clients[#clients]:ready(20))
+    end
   end
   for _, client in ipairs(clients) do
     assert(client:ready(20))
@@ -51,11 +58,11 @@ describe("clients that wait", function()
 
   describe("for jobs", function()
     it("add nothing to the log, and a job costs the same among 10 and 1,000 of them", function()
-      local members, done, gate = cluster.start(3, { election_timeout = 1 }), 0, core.gate()
+      local members, done, gate = cluster.start(3, PATIENT), 0, core.gate()
       local queue, hired = members[1]:queue("mail"), 0
       local function cost(count)
-        for i = hired + 1, count do
-          cluster.new_client("c" .. i, i % 3 + 1):queue("mail"):work(function()
+        for _, client in ipairs(crowd(count, hired + 1)) do
+          client:queue("mail"):work(function()
             done = done + 1
             gate:open()
           end)
@@ -188,7 +195,7 @@ describe("clients that wait", function()
 
   describe("for a lock", function()
     it("have one ticket for each member in the log, and a release costs a few questions", function()
-      local members, inside, most, fences = cluster.start(3, { election_timeout = 1 }), 0, 0, {}
+      local members, inside, most, fences = cluster.start(3, PATIENT), 0, 0, {}
       local first, tasks = assert(members[1]:lock("door")), {}
       for i, client in ipairs(crowd(90)) do
         tasks[i] = holt.go(function()
@@ -256,7 +263,7 @@ describe("clients that wait", function()
   end)
 
   it("for a due time run it once, and write few entries for it", function()
-    local members, runs, count = cluster.start(3, { election_timeout = 1 }), {}, 0
+    local members, runs, count = cluster.start(3, PATIENT), {}, 0
     local clients = crowd(90)
     local before = entries(members)
     for _, client in ipairs(clients) do
