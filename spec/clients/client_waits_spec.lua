@@ -118,11 +118,11 @@ describe("clients that wait", function()
       assert.equal(before, entries(members))
     end)
 
-    it("lose their turn if they do not use it, with all their workers", function()
+    it("lose their turn if they do not use it, with all their workers, and the rate does not count that turn", function()
       local members, by = cluster.start(3), nil
       for i, name in ipairs({ "paused", "awake" }) do
         is_deaf = function() return name == "paused" end
-        cluster.client(name):queue("q"):work({ workers = 100 }, function()
+        cluster.client(name):queue("q", { rate = 0.01 }):work({ workers = 100 }, function()
           by = name
         end)
         await_questions("queues.wait", i)

@@ -84,7 +84,7 @@ describe("a client in a process", function()
     assert.same({ { "c" }, {} }, hub:eval([[{ node:emitter("news"):publish("sport") }]]))
   end)
 
-  it("works with a certificate that may write only its queue", function()
+  it("works with a certificate that may write only its queue and its emitter", function()
     local function keys(verb, ...)
       local program = test.holt("keys", verb, "--dir", test.folder() .. "/keys", ...)
       assert.equal(0, program:wait(), program:output())
@@ -93,9 +93,13 @@ describe("a client in a process", function()
     keys("init")
     start_hub(keys("issue", "hub"))
     local clerk = start("clerk", [[node:queue("mail"):work(function(body) print("took " .. body) end)]],
-      keys("issue", "clerk", "--allow", "use shop", "--allow", "write mail"))
+      keys("issue", "clerk", "--allow", "use shop", "--allow", "write mail", "--allow", "write alarms"))
     hub:eval([[assert(node:queue("mail"):put("letter")) assert(node:queue("secrets"):push("word"))]])
     clerk:wait_output("took letter")
+    test.group({ hub, clerk }):eval([[assert(node:emitter("alarms"):subscribe("fire", function() end))]])
+    for _, node in ipairs({ hub, clerk }) do
+      assert.same({ "clerk", "hub" }, node:eval([[node:barrier() and node:emitter("alarms"):publish("fire")]]))
+    end
     for _, call in ipairs({ "queue('secrets'):pop { wait = 5 }", "lock('door', { wait = 5 })", "holders('door')",
       "emitter('news'):has_subscribers('sport')" }) do
       assert.equal("denied", clerk:eval(("select(2, node:%s).code"):format(call)))

@@ -32,7 +32,7 @@ Line.__index = Line
 ---@field package line holt.ClientLine
 ---@field package id integer
 ---@field package left integer
----@field package held_back? number
+---@field package held_back? number 0 until a claim says more; nil: it has got an item.
 local Grant = {}
 
 ---@param self holt.ClientLine
@@ -69,7 +69,7 @@ local function ask_for_turns(self, asking)
       core.sleep(PAUSE)
       count = self.waiters.count
     end
-    local grant = setmetatable({ line = self, id = asking.id, left = math.min(count or 0, self.waiters.count) }, Grant)
+    local grant = setmetatable({ line = self, id = asking.id, left = math.min(count or 0, self.waiters.count), held_back = 0 }, Grant)
     for _ = 1, grant.left do
       local waiter = self.waiters.first
       self.waiters:remove(waiter)
@@ -93,7 +93,7 @@ function Waiter:__close()
     line.asking = nil
     asking.task:cancel()
     if asking.id then -- a grant may be on its way
-      tell_finished(line, asking.id)
+      tell_finished(line, asking.id, 0)
     end
   end
 end
@@ -150,7 +150,9 @@ end
 ---@param held_back? any Seconds for which the cluster holds jobs back.
 function Line:note(turn, has_item, held_back)
   self.is_busy = has_item and self.rate <= 0 or false
-  if turn and type(held_back) == "number" and held_back > 0 then
+  if turn and has_item then
+    turn.held_back = nil
+  elseif turn and type(held_back) == "number" and held_back > 0 then
     turn.held_back = held_back
   end
 end

@@ -28,7 +28,7 @@ local SPARE_MAX = 63 -- turns beyond the room, after lapses
 ---@field node holt.Node
 ---@field box userdata
 ---@field about any What the rules need to know beside the object.
----@field needed_until number The desk stays until then, also without waiters.
+---@field needed_until number The desk stays until then, also without waiters. A lapse resets it.
 ---@field users integer It also stays while this is above 0.
 ---@field package rules holt.DeskRules
 ---@field package waiters holt.Waiters
@@ -74,7 +74,7 @@ local function lapse(self)
   end
   while self.grants.first and self.grants.first.lapses <= now do
     revoke(self, self.grants.first)
-    self.spare = math.min(2 * self.spare + 1, SPARE_MAX)
+    self.spare, self.needed_until = math.min(2 * self.spare + 1, SPARE_MAX), 0
   end
 end
 
@@ -147,6 +147,7 @@ end
 ---The client has used these turns, or does not need them.
 ---@param asker holt.Asker
 ---@param id any
+---@return boolean had_turns
 function Desk:finish(asker, id)
   local grant = self.by_id[asker.connection .. " " .. tostring(id)]
   if grant then
@@ -154,6 +155,7 @@ function Desk:finish(asker, id)
   end
   self.spare = 0
   self:stir()
+  return grant ~= nil
 end
 
 ---End all waits and turns.

@@ -57,15 +57,12 @@ end
 ---@param name string
 ---@param rate integer
 ---@param id integer
----@param held_back? number Seconds for which the cluster holds the next job back.
+---@param held_back? number Seconds for which the cluster holds the next job back; nil: the turns have got jobs.
 function M.now.finish(asker, name, rate, id, held_back)
   local desk = desks.find(asker, RULES, name, rate)
-  if not desk then
-    return
-  elseif desk.about > 0 and held_back and held_back > 0 then
+  if desk and desk:finish(asker, id) and desk.about > 0 and held_back then
     desk.needed_until = core.now() + math.min(held_back, 1000 / desk.about)
   end
-  desk:finish(asker, id)
 end
 
 return M

@@ -1,0 +1,14 @@
+-- The specs of queues, jobs, locks and emitters, through clients. Those that start members of their own have counterparts for clients:
+-- held in client_histories_spec.lua, schedules and the rest of waiting in client_waits_spec.lua and client_sim_waits_spec.lua.
+local again = require("spec.helper.again")
+
+again(_ENV, "queues")
+again(_ENV, "jobs", {
+  ["ends by itself where the cluster is lost"] = "it closes a majority of the members",
+  ["a watch of a map"] = "again_changes_spec.lua runs it",
+  ["a counter"] = "again_changes_spec.lua runs it",
+})
+again(_ENV, "job_steering")
+again(_ENV, "job_slips")
+again(_ENV, "fences")
+again(_ENV, "emitters", { ["a member that is gone"] = "only a member can leave" })
