@@ -8,7 +8,7 @@ again(_ENV, "jobs", {
   ["a watch of a map"] = "again_changes_spec.lua runs it",
   ["a counter"] = "again_changes_spec.lua runs it",
 })
-again(_ENV, "job_steering")
-again(_ENV, "job_slips")
+again(_ENV, "job_steering", { ["in a simulated cluster"] = "it starts members of its own" })
+again(_ENV, "job_slips", { ["the shell"] = "it starts a member of its own" })
 again(_ENV, "fences")
 again(_ENV, "emitters", { ["a member that is gone"] = "only a member can leave" })

@@ -16,15 +16,14 @@ local function member_of(members, client)
   return members[tonumber(name:sub(2))]
 end
 
--- A crowd keeps the one loop busy, so all are patient.
-local PATIENT = { election_timeout = 5 }
+local PATIENT = { election_timeout = 1 } -- a crowd keeps the one loop busy
 
 local function crowd(count, first)
   local clients = {}
   for i = first or 1, count do
     clients[#clients + 1] = cluster.new_client("c" .. i, i % 3 + 1,
       { request_timeout = 20, cluster = { name = "spec", client = true, election_timeout = 5 } })
-    if i % 50 == 0 then
+    if i % 20 == 0 then
       assert(clients[#clients]:ready(20))
     end
   end
@@ -58,7 +57,7 @@ describe("clients that wait", function()
 
   describe("for jobs", function()
     it("add nothing to the log, and a job costs the same among 10 and 1,000 of them", function()
-      local members, done, gate = cluster.start(3, PATIENT), 0, core.gate()
+      local members, done, gate = cluster.start(3, { election_timeout = 2 }), 0, core.gate()
       local queue, hired = members[1]:queue("mail"), 0
       local function cost(count)
         for _, client in ipairs(crowd(count, hired + 1)) do

@@ -93,7 +93,8 @@ describe("a client in a process", function()
     keys("init")
     start_hub(keys("issue", "hub"))
     local clerk = start("clerk", [[node:queue("mail"):work(function(body) print("took " .. body) end)]],
-      keys("issue", "clerk", "--allow", "use shop", "--allow", "write mail", "--allow", "write alarms"))
+      keys("issue", "clerk", "--allow", "use shop", "--allow", "write mail", "--allow", "write alarms",
+        "--allow", "serve _holt.emitter.*", "--allow", "call _holt.emitter.*"))
     hub:eval([[assert(node:queue("mail"):put("letter")) assert(node:queue("secrets"):push("word"))]])
     clerk:wait_output("took letter")
     test.group({ hub, clerk }):eval([[assert(node:emitter("alarms"):subscribe("fire", function() end))]])
