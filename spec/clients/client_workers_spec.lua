@@ -21,7 +21,8 @@ describe("a client in a process", function()
   end
 
   local function start(name, script, flags)
-    local client = test.start { name = name, script = CLIENT .. script .. "\nis_up = true", connect = { hub }, listen = false, flags = flags }
+    local client = test.start { name = name, script = CLIENT .. script .. "\nis_up = true", connect = { hub },
+      listen = false, flags = flags }
     client:wait_for("is_up")
     return client
   end
@@ -110,8 +111,8 @@ describe("a client in a process", function()
   it("serves jobs and locks over HTTP", function()
     start_hub()
     local token = "all-0123456789abcdef"
-    local url = start("gate", ("web = node:http { listen = '127.0.0.1:0', api_tokens = %q }"):format(test.write("tokens", "admin " .. token)))
-      :eval("web.url")
+    local tokens = test.write("tokens", "admin " .. token)
+    local url = start("gate", ("web = node:http { listen = '127.0.0.1:0', api_tokens = %q }"):format(tokens)):eval("web.url")
     local function post(path, body)
       local response = assert(holt.http.request(url .. "/v1" .. path, { method = "POST", body = body,
         headers = { Authorization = "Bearer " .. token } }))

@@ -1,5 +1,6 @@
 --- Runs the specs of a file of spec/collections a second time, through clients: see docs/HACKING.md.
 local cluster = require("spec.helper.cluster")
+require("holt.test") -- outside of any `describe`, so that it ends the processes of every spec of the calling file
 
 ---@param _ENV table Of the calling spec file.
 ---@param name string Of the file, without "_spec.lua".
@@ -13,6 +14,10 @@ return function(_ENV, name, left_out, only)
 
   function env.describe(text, body)
     local own = path .. text .. " "
+    if (left_out or {})[text] then -- as a whole: its simulations do not pass `it`
+      unused[text] = nil
+      return
+    end
     _ENV.describe(text, function() -- busted runs it after the body around it
       path = own
       body()
