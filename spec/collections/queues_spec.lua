@@ -9,7 +9,7 @@ local start_with, join, told = three.start_with, three.join, three.told
 describe("three processes", function()
   it("share a queue: in order, each item once, told on another, whole for a newcomer", function()
     local n1, n2, n3 = start_with("q = node:queue('q')")
-    n3:eval("listen(q, { 'add', 'remove', 'empty', 'not_empty', 'close' }) assert(node:barrier(5))")
+    n3:eval("listen(q, { 'add', 'remove', 'empty', 'not_empty', 'close' })")
     assert.is_true(n1:eval("return q:push('a', 'b')"))
     assert.is_true(n2:eval("return q:push('c')"))
     assert.equal("a", n3:eval("return q:peek { linearizable = true }"))

@@ -28,7 +28,15 @@ local SCRIPT = [[
 local function start_client(name, address, more)
   local script = SCRIPT:gsub("members = 3.-OPTIONS", "client = true, election_timeout = 0.3") .. (more or "")
   local node = nodes.start({ name = name, script = script, args = { address }, listen = false })
+  local eval = node.eval
   node:eval("assert(node:ready(20))")
+  function node:eval(code, ...) -- a listener of a client hears the writes of others once its member knows of it
+    local results = table.pack(eval(self, code, ...))
+    if code:find("listen(", 1, true) or code:find(":once(", 1, true) or code:find(":on(", 1, true) then
+      eval(self, "assert(node:barrier(20))")
+    end
+    return table.unpack(results, 1, results.n)
+  end
   return node
 end
 
