@@ -9,7 +9,8 @@
  *   tls      as core, with TLS on both sides; FOLDER has the keys of `holt keys issue beside`
  *   source   publish SECONDS messages, here a count; with FOLDER, each has that as its header Holt-Origin
  *   sink     print "ready", and receive that many; FOLDER is the name of the workload
- *   stream   JetStream, three replicas in memory: key-value puts, one and 64 outstanding
+ *   stream   JetStream, three replicas in memory: key-value puts, one and 64 outstanding. The servers are
+ *            named n1 to n3, and their digit completes URL; the client connects to the stream's leader
  *   queue    the same servers: a work queue and its pull consumer, 64 messages at a time */
 #include <nats/nats.h>
 #include <stdio.h>
@@ -214,8 +215,29 @@ static void core(const char *url) {
 /* --- Three servers ---------------------------------------------------------------------------------------
  */
 
+static jsCtx *connect_to_server(const char *url_start, const char *name) {
+  char url[128];
+  jsOptions options;
+  jsCtx *js;
+  snprintf(url, sizeof url, "%s%s", url_start, name + 1);
+  jsOptions_Init(&options);
+  options.PublishAsync.MaxPending = OUTSTANDING;
+  options.PublishAsync.StallWait = 10000;
+  must(natsConnection_JetStream(&js, connect_to(url, false), &options), "JetStream");
+  return js;
+}
+
+static jsCtx *connect_to_leader(const char *url_start, jsCtx *js, const char *stream) {
+  jsStreamInfo *info;
+  must(js_GetStreamInfo(&info, js, stream, NULL, NULL), stream);
+  if (info->Cluster == NULL || info->Cluster->Leader == NULL) must(NATS_NOT_FOUND, "the stream's leader");
+  js = connect_to_server(url_start, info->Cluster->Leader);
+  jsStreamInfo_Destroy(info);
+  return js;
+}
+
 /* Published, fetched and acknowledged by 64; it counts once the servers know of all acknowledgements. */
-static void queue(jsCtx *js) {
+static void queue(const char *url_start, jsCtx *js) {
   jsStreamConfig config;
   jsSubOptions options;
   natsSubscription *sub;
@@ -229,6 +251,7 @@ static void queue(jsCtx *js) {
   config.Storage = js_MemoryStorage;
   config.Retention = js_WorkQueuePolicy;
   must(js_AddStream(NULL, js, &config, NULL, NULL), "stream of three replicas");
+  js = connect_to_leader(url_start, js, "JOBS");
   jsSubOptions_Init(&options);
   must(js_PullSubscribe(&sub, js, "jobs", "workers", NULL, &options, NULL), "pull consumer");
   double began = now();
@@ -254,16 +277,10 @@ static void queue(jsCtx *js) {
   tell("jetstream_queue_c64", "jobs", (double)done / (now() - began), "jobs/s");
 }
 
-static void stream(const char *url, bool is_queue) {
-  natsConnection *connection = connect_to(url, false);
-  jsOptions options;
-  jsCtx *js;
+static void stream(const char *url_start, bool is_queue) {
+  jsCtx *js = connect_to_server(url_start, "n1");
   kvConfig config;
   kvStore *kv = NULL;
-  jsOptions_Init(&options);
-  options.PublishAsync.MaxPending = OUTSTANDING;
-  options.PublishAsync.StallWait = 10000;
-  must(natsConnection_JetStream(&js, connection, &options), "JetStream");
   kvConfig_Init(&config);
   config.Bucket = "BESIDE";
   config.Replicas = 3;
@@ -274,9 +291,12 @@ static void stream(const char *url, bool is_queue) {
     status = js_CreateKeyValue(&kv, js, &config);
   must(status, "key-value store of three replicas");
   if (is_queue) {
-    queue(js);
+    queue(url_start, js);
     return;
   }
+  js = connect_to_leader(url_start, js, "KV_BESIDE");
+  kvStore_Destroy(kv);
+  must(js_KeyValue(&kv, js, "BESIDE"), "key-value store");
 
   const long puts = scaled(PUTS);
   double *times = new_times(puts / 10);

@@ -22,13 +22,14 @@ end
 
 local verb = {
   name = "bench",
-  usage = "holt bench bus|cluster|queue|journal [--json] [--seconds N] [--transport NAME] [--failovers N]",
+  usage = "holt bench bus|cluster|queue|journal [--json] [--seconds N] [--transport NAME] [--callers PLACE] [--failovers N]",
   summary = "Measure events and round trips between two processes, a cluster of three, jobs, or journals, on this machine.",
   examples = {
     { "holt bench bus", "all workloads of the bus, 3 seconds each" },
     { "holt bench bus --transport tls", "the same with encrypted links, and keys of its own" },
     { "holt bench cluster", "sets in memory and on disk, local reads, a leader's death" },
     { "holt bench queue", "jobs that are put, leased and acknowledged" },
+    { "holt bench queue --callers client", "the same from a client node in a fourth process" },
     { "holt bench journal", "durable emits, replication, catching up" },
     { "holt bench bus --json --seconds 10", "one JSON object a line: workload, metric, value, unit" },
   },
@@ -38,12 +39,15 @@ local verb = {
     { "only", value = "WORKLOAD", help = "this workload only",
       values = workloads() },
     { "transport", value = "NAME", help = "of the bus: tcp, or tls (tcp)", values = { "tcp", "tls" } },
+    { "callers", value = "PLACE", help = "of cluster and queue: in a member, or in a client of its own (member)",
+      values = { "member", "client" } },
     { "failovers", value = "N", help = "leaders killed for cluster_failover (5)", kind = "integer", min = 1 },
-    { "role", is_hidden = true, value = "ROLE", help = "be a part of it", values = { "sink", "source", "member", "writer", "holder" } },
+    { "role", is_hidden = true, value = "ROLE", help = "be a part of it",
+      values = { "sink", "source", "member", "client", "writer", "holder" } },
     { "keys", is_hidden = true, value = "FILE", help = "of this part" },
     { "connect", is_hidden = true, value = "ADDRESS", help = "the sink, or a member" },
     { "member", is_hidden = true, value = "NAME", help = "with --role member" },
-    { "workload", is_hidden = true, value = "LIST", help = "with --role member: drive these" },
+    { "workload", is_hidden = true, value = "LIST", help = "with --role member or client: drive these" },
     { "directory", is_hidden = true, value = "DIR", help = "with --role member: its data" },
     { "entries", is_hidden = true, value = "N", help = "with --role holder: the position to reach", kind = "integer" },
   },
@@ -266,12 +270,17 @@ local function show(values, result)
     return
   end
   local number = (result.unit == "us" or result.unit == "bytes") and ("%.1f"):format(result.value) or ("%d"):format(result.value)
-  term.print(("%-22s %-15s %12s %s"):format(result.workload, result.metric, number, result.unit))
+  term.print(("%-26s %-15s %12s %s"):format(result.workload, result.metric, number, result.unit))
 end
 
 function verb.run(values, arguments)
   if values.role == "member" then
     return bench_cluster.be_member(values)
+  elseif values.role == "client" then
+    return bench_cluster.be_client(values)
+  elseif values.callers and (arguments[1] == "bus" or arguments[1] == "journal") then
+    term.say("--callers is for holt bench cluster and queue; leave it out")
+    return 2
   elseif arguments[1] == "cluster" then
     return bench_cluster.run(values, function(result)
       show(values, result)

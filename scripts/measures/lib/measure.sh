@@ -32,6 +32,12 @@ left_out() { # SYSTEM PACKAGES
 has() { type -P "$@" >/dev/null; }
 has_nats() { has nats-server && compiled beside_nats -lnats 2>/dev/null || left_out NATS "nats-server libnats-dev"; }
 has_redis() { has redis-server && has redis-benchmark || left_out Redis "redis-server redis-tools"; }
+has_etcd() { # the build uses Debian's sources of the Go client, and fetches nothing
+  has etcd && has go && { [ -x "$work/beside_etcd" ] ||
+    GO111MODULE=off GOPATH=/usr/share/gocode CGO_ENABLED=0 go build -o "$work/beside_etcd" spec/bench/beside_etcd.go; } ||
+    left_out "etcd 3.4" "etcd-server golang-go golang-etcd-server-dev"
+}
+has_bullmq() { has_redis && { has node && has npm || left_out Node.js "nodejs npm"; } && scripts/setup --npm spec/bench/bullmq; }
 has_zeromq() { compiled beside_zmq -lzmq 2>/dev/null || left_out ZeroMQ libzmq3-dev; }
 
 # --- Servers ----------------------------------------------------------------------------------------------------------
@@ -84,8 +90,20 @@ beside_jetstream() { # stream|queue
     start "1423$i" nats-server -n "n$i" -a 127.0.0.1 -p "1423$i" -js -sd . --cluster_name beside \
       --cluster "nats://127.0.0.1:1424$i" --routes "$routes"
   done
-  nats_client "$1" nats://127.0.0.1:14231
+  nats_client "$1" nats://127.0.0.1:1423
   stop_servers
+}
+
+beside_etcd() {
+  local i members=n1=http://127.0.0.1:12381,n2=http://127.0.0.1:12382,n3=http://127.0.0.1:12383
+  for i in 1 2 3; do
+    start "1238$i" etcd --name "n$i" --data-dir data --initial-cluster "$members" \
+      --listen-peer-urls "http://127.0.0.1:1238$i" --initial-advertise-peer-urls "http://127.0.0.1:1238$i" \
+      --listen-client-urls "http://127.0.0.1:1237$i" --advertise-client-urls "http://127.0.0.1:1237$i"
+  done
+  "$work/beside_etcd" "$BENCH_SECONDS" 127.0.0.1:1237{1,2,3}
+  kill -KILL "${servers[@]}" # a leader that is asked to stop waits for a successor
+  stop_servers 2>/dev/null
 }
 
 beside_sync() { # the floor of one caller: append an entry's bytes, and sync them

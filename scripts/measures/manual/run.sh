@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # scripts/bench sets runs
 # `scripts/bench manual`: what is measured for tables.md. With 3 runs of 1 second, all of it must fit into ten minutes on two cores.
+# `scripts/bench compare`: the same for comparisons.md, which must fit into three.
 raw=build/figures.txt
 
 step() { # NAME [ARGUMENT...]
@@ -21,16 +22,28 @@ check_installed() {
 
 version_of() { "$@" 2>&1 | grep -oE '[0-9]+\.[0-9]+' | sed -n 1p; }
 
-conditions() {
+conditions() { # VERB OTHERS
   local build system
   build=$(sed -En 's/^CMAKE_(BUILD_TYPE|C_FLAGS):[A-Z]*=(.+)/\2/p' "${HOLT%/*}/CMakeCache.txt" 2>/dev/null | paste -sd ' ') || true
   system=$(sed -n 's/^PRETTY_NAME="\(.*\)"/\1/p' /etc/os-release)
   echo "build: $("$HOLT" --version)${build:+, build type $build}"
   echo "machine: $(machine)"
   echo "system: $system, Linux $(version_of uname -r), $(findmnt -no FSTYPE -T "$BENCH_WORK" | tail -n 1)"
-  echo "command: scripts/bench manual $runs $BENCH_SECONDS"
-  echo "others: NATS $(version_of nats-server --version), Redis $(version_of redis-server --version)," \
-    "ZeroMQ $(version_of pkg-config --modversion libzmq), nginx $(version_of nginx -v), Node.js $(version_of node --version)"
+  echo "command: scripts/bench $1 $runs $BENCH_SECONDS"
+  echo "others: NATS $(version_of nats-server --version), Redis $(version_of redis-server --version), $2," \
+    "Node.js $(version_of node --version)"
+}
+
+begin_run() { # VERB OTHERS
+  began=$SECONDS
+  mkdir -p build
+  conditions "$@" >"$BENCH_WORK/conditions"
+  : >"$raw"
+}
+
+end_run() {
+  cat "$BENCH_WORK/conditions" >>"$raw" # last: a run that broke off has none, and cannot be written
+  printf '%4d s  done; the lines are in %s\n' $((SECONDS - began)) "$raw" >&2
 }
 
 measure_manual() {
@@ -38,10 +51,7 @@ measure_manual() {
   prepare expire
   . scripts/measures/lib/measure.sh
   check_installed
-  began=$SECONDS
-  mkdir -p build
-  conditions >"$BENCH_WORK/conditions"
-  : >"$raw"
+  begin_run manual "ZeroMQ $(version_of pkg-config --modversion libzmq), nginx $(version_of nginx -v)"
   step expire "$(scaled 100000)" $((2 + $(scaled 3)))
   step sim 5
   step memory $(($(scaled 1) > 1 ? 100000 : $(scaled 100000)))
@@ -62,8 +72,28 @@ measure_manual() {
     for name in echo postgres mqtt nats-bridge; do step "$name"; done
     step journal journal_durable_{seq,c64} journal_replicated journal_catchup_single
   done
-  cat "$BENCH_WORK/conditions" >>"$raw" # last: a run that broke off has none, and cannot be written
-  printf '%4d s  done; the lines are in %s\n' $((SECONDS - began)) "$raw" >&2
+  end_run
 }
 
-write_manual() { scripts/measures/manual/write "$raw" scripts/measures/manual/tables.md docs/run/performance.md README.md; }
+measure_comparisons() {
+  local run began name raw=build/comparisons.txt
+  prepare
+  . scripts/measures/lib/measure.sh
+  has_nats && has_etcd && has_bullmq || refuse "The manual shows holt beside all of these; nothing was measured."
+  begin_run compare "etcd $(version_of etcd --version), BullMQ $(version_of grep '"bullmq"' spec/bench/bullmq/package.json)"
+  for ((run = 1; run <= runs; run++)); do
+    for name in client-sets client-jobs node-jobs; do step "$name"; done
+  done
+  end_run
+}
+
+write_pages() { # MARK LINES TABLES
+  scripts/measures/manual/write "$1" "$2" "scripts/measures/manual/$3" docs/run/performance.md README.md
+}
+
+write_manual() { write_pages figures "$raw" tables.md; }
+
+write_comparisons() {
+  write_pages comparisons build/comparisons.txt comparisons.md
+  sed -n '/<!-- comparisons: /,/<!-- end -->/ { /^<!--/!p }' docs/run/performance.md
+}

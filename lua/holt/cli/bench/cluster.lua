@@ -1,5 +1,5 @@
 --- holt bench cluster: sets, reads and a leader's death, among three processes that the bench starts itself.
--- One of the three, the leader, has the callers; the other two are members like any. Callers are Lua tasks.
+-- Callers are Lua tasks: in the leader, or with `--callers client` in a fourth process, a client node that is linked to the leader.
 local bench_queue = require("holt.cli.bench.queue")
 local children = require("holt.cli.lib.children")
 local core = require("holt.core")
@@ -114,7 +114,9 @@ end
 local function through_a_failover(node, map, seconds)
   local now = core.now
   while not node:leader() or node:is_leader() do -- somebody else is to die
-    node:transfer("bench-2")
+    if node:is_leader() then
+      node:transfer("bench-2")
+    end
     core.sleep(0.01)
   end
   assert(map:set("key", VALUE))
@@ -142,29 +144,56 @@ local function lead(node)
   assert(node:ready(20))
 end
 
----What a child does: be a member; with `workload` drive it as well.
----@return integer? exit Nothing: stay.
-function M.be_member(values)
-  local node = new_member(values)
-  tell { listening = node:status().listen[1] }
-  if not values.workload then
-    return nil
-  end
+---@param node holt.Node
+---@param values table The flags.
+---@param prepare fun(node: holt.Node) Runs before each workload but the failover.
+---@return integer exit
+local function drive_all(node, values, prepare)
   local map = node:map("bench")
   for name in values.workload:gmatch("[^,]+") do
     if name == "cluster_failover" then
       assert(node:ready(20))
       through_a_failover(node, map, values.seconds)
     elseif name:find("^queue_") then
-      lead(node)
+      prepare(node)
       bench_queue.drive(node, name, values.seconds)
     else
-      lead(node)
+      prepare(node)
       local drive = CALLERS[name] and concurrent or name == "cluster_local_read" and local_reads or sequential
       drive(map, name, values.seconds)
     end
   end
   return 0
+end
+
+---What a child does: be a member; with `workload` drive it as well; with `callers` lead for a client.
+---@return integer? exit Nothing: stay.
+function M.be_member(values)
+  local node = new_member(values)
+  tell { listening = node:status().listen[1] }
+  if values.workload then
+    return drive_all(node, values, lead)
+  elseif values.callers then
+    lead(node)
+    tell { leading = true }
+  end
+  return nil
+end
+
+---What the fourth child does.
+---@param values table The flags.
+---@return integer exit
+function M.be_client(values)
+  local node = require("holt").node {
+    name = "bench-client",
+    channel = "holt-bench",
+    connect = values.connect,
+    request_timeout = 30,
+    cluster = { name = "bench", client = true },
+  }
+  return drive_all(node, values, function()
+    assert(node:ready(20))
+  end)
 end
 
 -- --- The parent -------------------------------------------------------------------------------------------------
@@ -176,28 +205,27 @@ local function scratch_directory()
   return path
 end
 
-local function command_of(number, workloads, options)
-  local command = {
-    core.executable(), "bench", "cluster", "--role=member", "--member=bench-" .. number,
-    "--seconds=" .. options.seconds,
-  }
-  if workloads then
-    table.insert(command, "--workload=" .. table.concat(workloads, ","))
-  end
+local function command_of(options, ...)
+  local command = { core.executable(), "bench", "cluster", "--seconds=" .. options.seconds, ... }
   if options.address then
     table.insert(command, "--connect=" .. options.address)
   end
+  return command
+end
+
+local function member_command(number, options, ...)
+  local command = command_of(options, "--role=member", "--member=bench-" .. number, ...)
   if options.directory then
     table.insert(command, ("--directory=%s/%d"):format(options.directory, number))
   end
   return command
 end
 
----Three members, the first of which drives the workloads, until that one has ended.
+---Three members, until the first of them, or their client, has driven the workloads.
 ---@param on_result fun(result: table, group: holt.Children)
 ---@return boolean ok
 local function run_group(workloads, options, on_result)
-  local group, listening = children.new(), core.gate()
+  local group, listening, leading = children.new(), core.gate(), core.gate()
   local function on_line(_, line, which)
     local result = which == "stdout" and json.decode(line)
     if type(result) ~= "table" then
@@ -206,42 +234,53 @@ local function run_group(workloads, options, on_result)
     elseif result.listening then
       options.address = options.address or result.listening
       listening:open()
+    elseif result.leading then
+      leading:open()
     else
       on_result(result, group)
     end
   end
   local function on_end()
     listening:open()
+    leading:open()
   end
   core.on_signal("SIGINT", function()
     group:kill()
     core.exit(1)
   end)
   options.address = nil
-  local driver, err = group:start("bench-1", command_of(1, workloads, options), on_line, on_end)
+  local driving = "--workload=" .. table.concat(workloads, ",")
+  local first = member_command(1, options, options.has_client and "--callers=client" or driving)
+  local driver, err = group:start("bench-1", first, on_line, on_end)
   if not driver then
     term.say("%s", tostring(err))
     return false
   end
   listening:wait()
   for number = 2, 3 do
-    group:start("bench-" .. number, command_of(number, nil, options), on_line, on_end)
+    group:start("bench-" .. number, member_command(number, options), on_line, on_end)
+  end
+  if options.has_client then
+    leading:wait()
+    if driver.is_running then
+      driver = assert(group:start("bench-client", command_of(options, "--role=client", driving), on_line, on_end))
+    end
   end
   driver.ended:wait()
   group:kill()
   group:wait()
   if driver.code ~= 0 or driver.signal then
-    term.say("the member that drives the bench %s; what it said is above", children.describe_end(driver))
+    term.say("the node that drives the bench %s; what it said is above", children.describe_end(driver))
     return false
   end
   return true
 end
 
 -- Kills leaders under load and tells the median and the worst of the longest pauses.
-local function run_failovers(count, show)
+local function run_failovers(count, has_client, show)
   local outages = {}
   for _ = 1, count do
-    local ok = run_group({ "cluster_failover" }, { seconds = 4 }, function(result, group)
+    local ok = run_group({ "cluster_failover" }, { seconds = 4, has_client = has_client }, function(result, group)
       if result.outage then
         table.insert(outages, result.outage)
         return
@@ -279,15 +318,18 @@ function M.run(values, show, workloads)
     end
     return list
   end
-  local seconds = values.seconds or 3
+  local seconds, has_client = values.seconds or 3, values.callers == "client"
   local function on_result(result)
     progress_bar("", nil)
+    if has_client then -- which reads at its member
+      result.workload = result.workload:gsub("_", "_client_", 1):gsub("local_", "")
+    end
     show(result)
   end
   for _, is_durable in ipairs { false, true } do
     local list = chosen(is_durable)
     local directory = is_durable and #list > 0 and scratch_directory() or nil
-    local ok = #list == 0 or run_group(list, { seconds = seconds, directory = directory }, on_result)
+    local ok = #list == 0 or run_group(list, { seconds = seconds, directory = directory, has_client = has_client }, on_result)
     if directory then
       os.execute("rm -rf '" .. directory .. "'")
     end
@@ -296,7 +338,7 @@ function M.run(values, show, workloads)
     end
   end
   if workloads == M.WORKLOADS and (not values.only or values.only == "cluster_failover") then
-    return run_failovers(values.failovers or M.FAILOVERS, on_result)
+    return run_failovers(values.failovers or M.FAILOVERS, has_client, on_result)
   end
   return 0
 end

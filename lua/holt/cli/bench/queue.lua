@@ -1,5 +1,5 @@
 --- holt bench queue: measures how jobs are put, leased and acknowledged, in memory, in the three processes of bench_cluster.
--- The callers are Lua tasks on the leader.
+-- The callers are Lua tasks in the leader, or in a client.
 local core = require("holt.core")
 local json = require("holt.json")
 
@@ -81,13 +81,14 @@ end
 
 -- There are as many producers as workers.
 local function with_workers(queue, name, seconds)
-  local state = { done = 0 }
+  local state = { done = 0, put = 0 }
   local workers = queue:work({ workers = CALLERS }, function()
     state.done = state.done + 1
   end)
   local tasks = start(state, function()
     assert(queue:put(BODY))
-    while queue:size() > 16 * CALLERS and not state.is_over do -- keeps the queue short
+    state.put = state.put + 1
+    while state.put - state.done > 16 * CALLERS and not state.is_over do -- keeps the queue short
       core.sleep(0.001)
     end
   end)
@@ -96,7 +97,7 @@ local function with_workers(queue, name, seconds)
   workers:close()
 end
 
----@param node holt.Node The leader.
+---@param node holt.Node The leader, or a client.
 ---@param name string One of M.WORKLOADS.
 ---@param seconds number
 function M.drive(node, name, seconds)

@@ -1,0 +1,89 @@
+// Jobs of one Node.js process that both puts and does them, for scripts/bench.
+//
+//   node jobs.js SECONDS http|bullmq PORT BATCH...
+//
+// Both systems have 64 jobs being put and 64 being done at a time. A put carries BATCH jobs. Over HTTP a reserve and an ack do too; a worker
+// of BullMQ takes its next job in the command that finishes the last. A job counts when the server has confirmed its end.
+const http = require("node:http");
+const { setTimeout: sleep } = require("node:timers/promises");
+
+const [seconds, system, port, ...batches] = process.argv.slice(2);
+const AT_ONCE = 64;
+const BACKLOG = 16 * AT_ONCE; // producers wait while more jobs than these are not done
+const WARM_UP = 1; // seconds, for the compiler of V8
+const BODY = "x".repeat(64);
+
+const several = (count, f) => Promise.all(Array.from({ length: count }, f));
+
+async function handle(body) {
+  if (body !== BODY) throw new Error(`a job has the body ${body}`);
+}
+
+function overHttp(batch, run) {
+  const agent = new http.Agent({ keepAlive: true });
+  const post = (verb, fields) => new Promise((resolve, reject) => {
+    http.request({ host: "127.0.0.1", port, method: "POST", path: `/v1/queues/jobs/${verb}`, agent }, (response) => {
+      let text = "";
+      response.setEncoding("utf8").on("data", (piece) => (text += piece)).on("end", () => {
+        if (response.statusCode === 200) resolve(JSON.parse(text));
+        else reject(new Error(text));
+      });
+    }).on("error", reject).end(JSON.stringify(fields));
+  });
+  const workers = several(Math.ceil(AT_ONCE / batch), async () => {
+    while (!run.isDrained) {
+      const { jobs } = await post("reserve", { count: batch, wait: 0.2 });
+      if (jobs.length === 0) continue;
+      await Promise.all(jobs.map((job) => handle(job.body)));
+      const { lost } = await post("ack", { leases: jobs.map((job) => job.lease) });
+      run.done += jobs.length - lost.length;
+    }
+  });
+  return {
+    put: () => post("jobs", { jobs: Array.from({ length: batch }, () => ({ body: BODY })) }),
+    close: () => workers.then(() => agent.destroy()),
+  };
+}
+
+function withBullmq(batch, run) {
+  const { Queue, Worker } = require("bullmq");
+  const connection = { host: "127.0.0.1", port: Number(port) };
+  const queue = new Queue("jobs", { connection, defaultJobOptions: { removeOnComplete: true } });
+  const worker = new Worker("jobs", (job) => handle(job.data), { connection, concurrency: AT_ONCE });
+  worker.on("completed", () => run.done++).on("failed", (_, error) => { throw error; });
+  return {
+    put: () => (batch === 1 ? queue.add("job", BODY) : queue.addBulk(Array.from({ length: batch }, () => ({ name: "job", data: BODY })))),
+    close: () => Promise.all([worker.close(), queue.close()]),
+  };
+}
+
+async function measure(batch) {
+  const run = { put: 0, done: 0, isOver: false, isDrained: false };
+  const client = (system === "http" ? overHttp : withBullmq)(batch, run);
+  const producers = several(Math.ceil(AT_ONCE / batch), async () => {
+    while (!run.isOver) {
+      run.put += batch;
+      await client.put();
+      while (run.put - run.done > BACKLOG) await sleep(5);
+    }
+  });
+  await sleep(WARM_UP * 1000);
+  const [before, began] = [run.done, performance.now()];
+  await sleep(seconds * 1000);
+  const value = Math.round((run.done - before) / (performance.now() - began) * 1000);
+  run.isOver = true;
+  const watchdog = setTimeout(() => { throw new Error(`${run.put} jobs were put, and ${run.done} done`); }, 20000);
+  await producers;
+  while (run.done !== run.put) await sleep(5);
+  run.isDrained = true;
+  await client.close();
+  clearTimeout(watchdog);
+  console.log(JSON.stringify({ workload: `node_${system}_by_${batch}`, metric: "jobs", value, unit: "jobs/s" }));
+}
+
+(async () => {
+  for (const batch of batches) {
+    if (!/^[1-9]\d*$/.test(batch)) throw new Error(`BATCH is a whole number above 0, not '${batch}'`);
+    await measure(Number(batch));
+  }
+})();
