@@ -149,6 +149,45 @@ describe("the HTTP API", function()
       assert.same({ z = 1 }, nodes.c:eval("node:queue('mail.dead'):peek()")) -- the script's `attempts` holds
     end)
 
+    local function put_and_reserve(queue, count)
+      local jobs, leases = {}, {}
+      for i = 1, count do
+        jobs[i] = { body = i }
+      end
+      ok("a", "POST", queue .. "/jobs", { jobs = jobs })
+      for i, job in ipairs(ok("a", "POST", queue .. "/reserve", { count = count, visibility = 600 }).jobs) do
+        leases[i] = job.lease
+      end
+      assert.equal(count, #leases)
+      return leases
+    end
+
+    it("finds the ended leases of a large batch with an Idempotency-Key in a few round trips", function()
+      local leases, ended = put_and_reserve("/queues/late", 1000), {}
+      for i = 2, 1000, 2 do
+        ended[i // 2] = leases[i]
+      end
+      ok("a", "POST", "/queues/late/nack", { leases = ended, delay = 0 })
+      assert.equal(500, #ok("a", "POST", "/queues/late/reserve", { count = 1000, visibility = 600 }).jobs)
+      nodes.b:delay(0.05) -- a round trip for each ended lease would outlast handler_timeout
+      finally(function() nodes.b:delay(0) end)
+      for _, member in ipairs { "b", "c" } do
+        assert.same(ended, ok(member, "POST", "/queues/late/ack", { leases = leases }, { ["Idempotency-Key"] = "late" }).lost)
+      end
+      assert.equal(500, nodes.c:eval("node:queue('late'):counts().leased"))
+    end)
+
+    it("keeps the answer of a reserve below 1 MiB, also when the errors of its jobs are long", function()
+      local queue, seen = "/queues/wordy", 0
+      ok("a", "POST", queue .. "/nack", { leases = put_and_reserve(queue, 400), delay = 0, error = ("e"):rep(4000) })
+      repeat
+        local _, answer, response = ask("a", "POST", queue .. "/reserve", { count = 1000, visibility = 600 })
+        assert.is_true(#response.body < 1 << 20, #response.body)
+        seen = seen + #answer.jobs
+      until #answer.jobs == 0
+      assert.equal(400, seen)
+    end)
+
     it("gives no job to a client that has gone, and answers the next request of one that stays", function()
       local gone = send("a", "POST /v1/queues/mail/reserve", nil, '{"wait":20}')
       wait_for_polls("a", "mail", 1)

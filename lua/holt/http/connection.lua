@@ -166,16 +166,22 @@ end
 ---The status for an error, by its code.
 Connection.STATUSES = STATUSES
 
+-- Until the client has closed its end, or has sent too much.
+local function read_ahead(self)
+  repeat
+    local bytes = self.stream:read()
+    self.bytes, self.at = self.bytes:sub(self.at) .. (bytes or ""), 1
+  until not bytes or #self.bytes > PIECE
+end
+
 ---Call `f` when the client closes its end, until the returned task is canceled. What it sends meanwhile is kept for its next request.
 ---@param f function
 ---@return holt.Task
 function Connection:watch_departure(f)
   self.watcher = core.go_quiet(function()
-    repeat
-      local bytes = self.stream:read()
-      self.bytes, self.at = self.bytes:sub(self.at) .. (bytes or ""), 1
-    until not bytes or #self.bytes > PIECE
-    f()
+    if pcall(read_ahead, self) then -- a task that ends by its cancellation pays for a traceback, which costs more than a request
+      f()
+    end
   end)
   return self.watcher
 end
@@ -243,10 +249,7 @@ end
 -- While a streamed body waits, only reading shows that the client has left.
 local function watch(self)
   core.sleep(self.server.settings.handler_timeout)
-  repeat
-    local bytes = self.stream:read()
-    self.bytes, self.at = self.bytes:sub(self.at) .. (bytes or ""), 1
-  until not bytes or #self.bytes > PIECE
+  read_ahead(self)
   self:cancel_when_stuck(self, "burst")
 end
 

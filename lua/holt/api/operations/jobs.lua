@@ -15,7 +15,7 @@ local uuid = require("holt.uuid")
 local fail, must, ms = calls.fail, calls.must, job_class.ms
 local OP = object.ops("queue")
 local BATCH_MAX = 1000
-local BATCH_BYTES = 512 * 1024 -- of the bodies that one reserve adds to its first; the log keeps an answer of up to 1 MiB
+local BATCH_BYTES = 512 * 1024 -- of the jobs that one reserve adds to its first; the log keeps an answer of up to 1 MiB
 local BY_BACKOFF = 1 -- enum holt_nack
 
 local NAME = schema.text("The name of the queue.", 255)
@@ -43,7 +43,7 @@ local function put(call, request)
   return { ids = ids }
 end
 
----How many more jobs to ask for: those that are ready here, as far as their bodies fit into an answer.
+---How many more jobs to ask for: those that are ready here, as far as they fit into an answer.
 ---@param queue any
 ---@param most integer
 ---@return integer
@@ -51,7 +51,7 @@ local function count_ready(queue, most)
   local counts, ready = core.object_jobs(queue[1], most)
   local bytes = 0
   for i, job in ipairs(counts and ready or {}) do
-    bytes = bytes + #job.bytes
+    bytes = bytes + #job.bytes + #(job.key or "") + #(job.id or "") + #(job.from or "") + #(job.error or "") + #(job.traceback or "")
     if bytes > BATCH_BYTES then
       return i - 1
     end
@@ -84,6 +84,34 @@ local function reserve(call, request)
   return answer
 end
 
+---@param lease { [1]: integer, [2]: integer } The job and its fence.
+---@return any[] condition
+local function is_leased(lease)
+  return { 1, object.IF.leased, string.pack("<I8", lease[1]), false, lease[2] }
+end
+
+---A command names only its first condition that fails. Ask the log about each later lease, all at once.
+---@param call holt.api.Call
+---@param queue any
+---@param held table[]
+---@param failed integer
+---@param lost string[] Gets the leases that have ended.
+---@return table[] others
+local function sift(call, queue, held, failed, lost)
+  local others, questions, deadline = table.move(held, 1, failed - 1, 1, {}), {}, core.now() + queue.timeout
+  for i = failed + 1, #held do
+    questions[i] = core.go_quiet(function()
+      held[i].has_ended = object.submit(call.node, deadline, false, { queue[1] }, is_leased(held[i]), {}) == false
+    end)
+  end
+  lost[#lost + 1] = held[failed].text
+  for i = failed + 1, #held do
+    questions[i]:join()
+    table.insert(held[i].has_ended and lost or others, held[i].has_ended and held[i].text or held[i])
+  end
+  return others
+end
+
 ---Do one operation with each lease. A record of the request must have the answer, so with one the leases are conditions.
 ---@param call holt.api.Call
 ---@param request table
@@ -101,7 +129,7 @@ local function finish(call, request, op, arguments)
     for _, lease in ipairs(held) do
       table.move({ 1, op, false, false, { lease[1], lease[2], table.unpack(more) } }, 1, 5, #ops + 1, ops)
       if call.caller.key then
-        table.move({ 1, object.IF.leased, string.pack("<I8", lease[1]), false, lease[2] }, 1, 5, #conditions + 1, conditions)
+        table.move(is_leased(lease), 1, 5, #conditions + 1, conditions)
       end
     end
     local done, failed = once.commit(call, queue, conditions, ops, { lost = lost })
@@ -111,7 +139,7 @@ local function finish(call, request, op, arguments)
       end
       break
     end
-    lost[#lost + 1] = table.remove(held, failed).text
+    held = sift(call, queue, held, failed, lost)
   end
   if #lost == #request.leases then
     fail("fenced", "%s: the lease has ended: it has expired, or the job was finished or canceled. Another worker may have the job", what)
