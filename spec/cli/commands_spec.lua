@@ -258,6 +258,16 @@ describe("the command line", function()
     assert.matches('"workload":"bus_tls_rtt_64B","metric":"p50","value":%d', out)
   end)
 
+  it("measures a cluster and its jobs from a client in a fourth process", function()
+    for workload, row in pairs { cluster_durable_c64 = 'cluster_client_durable_c64","metric":"sets',
+      queue_work_c64 = 'queue_client_work_c64","metric":"jobs' } do
+      local code, out = output_of("bench", workload:match("%l+"), "--json", "--seconds", "0.2", "--callers", "client", "--only", workload)
+      assert.same(0, code)
+      assert.matches(row .. '","value":%d', out)
+    end
+    assert.same(2, (output_of("bench", "bus", "--callers", "client")))
+  end)
+
   it("measures a cluster of three processes, in memory and on disk", function()
     local json = require("holt.json")
     local got = {}

@@ -26,6 +26,17 @@ describe("README.md", function()
     end
     assert.is_true(count >= 3)
   end)
+
+  it("quotes its comparisons", function()
+    local page, count = read(PAGE), 0
+    local rows = read("README.md"):match("<!%-%- comparisons: readme %-%->\n.-\n[|-]+\n(.-)<!%-%- end %-%->")
+    for ours, theirs in rows:gmatch("(| [^|]+ | %d[^|]+ |)( [^|]+ | %d[^|]+ |)\n") do
+      local at = assert(select(2, page:find("\n" .. ours, 1, true)), ours)
+      assert.equal(theirs, page:match("^[^|]+|([^|]+|[^|]+|)", at + 1))
+      count = count + 1
+    end
+    assert.equal(3, count)
+  end)
 end)
 
 describe("scripts/bench", function()
@@ -110,6 +121,18 @@ tell "${1:-apples}" "${HOLT##*/}_$BENCH_SECONDS" "${values[$(wc -l <"$work/runs"
       run("scripts/bench manual --write")
       assert.equal((OLD:format("one"):gsub("stale", "holt 9: 1,230,000 ops/s, 1,000 to 9,000,000")), read(copy .. "/" .. PAGE))
       assert.equal((OLD:format("two"):gsub("stale", "500,000 µs, 2.47")), read(copy .. "/README.md"))
+    end)
+
+    it("leaves the comparisons to compare --write, which leaves the rest and prints its rows", function()
+      local compared = "<!-- comparisons: one -->\n%s\n<!-- end -->\n"
+      write(copy .. "/" .. PAGE, OLD:format("one") .. compared:format("old"))
+      write(copy .. "/scripts/measures/manual/comparisons.md", "## one\n\n| {b m} |\n")
+      write(copy .. "/build/comparisons.txt", line("b", 42, "jobs/s") .. "build: holt 9\n")
+      assert.matches("\n| 42.0 jobs/s |", run("scripts/bench compare --write"), 1, true)
+      assert.equal(OLD:format("one") .. compared:format("| 42.0 jobs/s |"), read(copy .. "/" .. PAGE))
+      write(copy .. "/build/figures.txt", FIGURES .. "build: holt 9\n")
+      run("scripts/bench manual --write")
+      assert.matches(compared:format("| 42.0 jobs/s |"), read(copy .. "/" .. PAGE), 1, true)
     end)
 
     for what, case in pairs {

@@ -138,11 +138,13 @@ function M.problem(value, schema, place)
     if problem then
       return ("'%s' must have %s items"):format(place, problem)
     end
+    local items = schema.items or {}
     for i, item in ipairs(value) do
-      problem = problem or M.problem(item, schema.items or {}, ("%s[%d]"):format(place, i - 1))
+      if M.problem(item, items) then -- only a faulty item gets its place written out
+        return M.problem(item, items, ("%s[%d]"):format(place, i - 1))
+      end
     end
   end
-  return problem
 end
 
 ---The value for a text from a URL or a header. A text that does not fit stays, so that `problem` names it.

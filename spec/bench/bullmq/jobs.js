@@ -1,13 +1,13 @@
 // Jobs of one Node.js process that both puts and does them, for scripts/bench.
 //
-//   node jobs.js SECONDS http|bullmq PORT BATCH...
+//   node jobs.js SECONDS http|bullmq PORT PUT[xTAKE]...
 //
-// Both systems have 64 jobs being put and 64 being done at a time. A put carries BATCH jobs. Over HTTP a reserve and an ack do too; a worker
-// of BullMQ takes its next job in the command that finishes the last. A job counts when the server has confirmed its end.
+// Both systems have 64 jobs being put and 64 being done at a time. A put carries PUT jobs. Over HTTP a reserve and an ack carry up to
+// TAKE (64); BullMQ takes its next job in the command that finishes the last. A job counts when the server has confirmed its end.
 const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
 
-const [seconds, system, port, ...batches] = process.argv.slice(2);
+const [seconds, system, port, ...sizes] = process.argv.slice(2);
 const AT_ONCE = 64;
 const BACKLOG = 16 * AT_ONCE; // producers wait while more jobs than these are not done
 const WARM_UP = 1; // seconds, for the compiler of V8
@@ -19,7 +19,7 @@ async function handle(body) {
   if (body !== BODY) throw new Error(`a job has the body ${body}`);
 }
 
-function overHttp(batch, run) {
+function overHttp(batch, run, take) {
   const agent = new http.Agent({ keepAlive: true });
   const post = (verb, fields) => new Promise((resolve, reject) => {
     http.request({ host: "127.0.0.1", port, method: "POST", path: `/v1/queues/jobs/${verb}`, agent }, (response) => {
@@ -30,9 +30,9 @@ function overHttp(batch, run) {
       });
     }).on("error", reject).end(JSON.stringify(fields));
   });
-  const workers = several(Math.ceil(AT_ONCE / batch), async () => {
+  const workers = several(Math.ceil(AT_ONCE / take), async () => {
     while (!run.isDrained) {
-      const { jobs } = await post("reserve", { count: batch, wait: 0.2 });
+      const { jobs } = await post("reserve", { count: take, wait: 0.2 });
       if (jobs.length === 0) continue;
       await Promise.all(jobs.map((job) => handle(job.body)));
       const { lost } = await post("ack", { leases: jobs.map((job) => job.lease) });
@@ -57,9 +57,10 @@ function withBullmq(batch, run) {
   };
 }
 
-async function measure(batch) {
+async function measure(size) {
+  const [batch, take = AT_ONCE] = size.split("x").map(Number);
   const run = { put: 0, done: 0, isOver: false, isDrained: false };
-  const client = (system === "http" ? overHttp : withBullmq)(batch, run);
+  const client = (system === "http" ? overHttp : withBullmq)(batch, run, take);
   const producers = several(Math.ceil(AT_ONCE / batch), async () => {
     while (!run.isOver) {
       run.put += batch;
@@ -78,12 +79,12 @@ async function measure(batch) {
   run.isDrained = true;
   await client.close();
   clearTimeout(watchdog);
-  console.log(JSON.stringify({ workload: `node_${system}_by_${batch}`, metric: "jobs", value, unit: "jobs/s" }));
+  console.log(JSON.stringify({ workload: `node_${system}_by_${size}`, metric: "jobs", value, unit: "jobs/s" }));
 }
 
 (async () => {
-  for (const batch of batches) {
-    if (!/^[1-9]\d*$/.test(batch)) throw new Error(`BATCH is a whole number above 0, not '${batch}'`);
-    await measure(Number(batch));
+  for (const size of sizes) {
+    if (!/^[1-9]\d*(x[1-9]\d*)?$/.test(size)) throw new Error(`a size is PUT or PUTxTAKE, such as 64 or 1x1, not '${size}'`);
+    if (system === "http" || !size.includes("x")) await measure(size);
   }
 })();

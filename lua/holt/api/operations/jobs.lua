@@ -12,7 +12,7 @@ local once = require("holt.api.once")
 local schema = require("holt.api.schema")
 local uuid = require("holt.uuid")
 
-local fail, must, ms = calls.fail, calls.must, job_class.ms
+local fail, must, ms, as_json = calls.fail, calls.must, job_class.ms, jsonable.value
 local OP = object.ops("queue")
 local BATCH_MAX = 1000
 local BATCH_BYTES = 512 * 1024 -- of the jobs that one reserve adds to its first; the log keeps an answer of up to 1 MiB
@@ -31,10 +31,9 @@ local function put(call, request)
   local queue, ops, ids = call:open("queue", request.name), {}, {}
   for i, job in ipairs(request.jobs) do
     ids[i] = job.id or call.caller.key and uuid.v7() or false -- a repeat cannot learn a job's number
-    local args = jobs.put_args(queue, "put", job.body,
-      { id = ids[i] or nil, key = job.key, delay = job.delay, priority = job.priority, remember = not job.id and 0 or nil }, 1)
-    table.move({ 1, OP.put, false, must(core.object_encode(queue[1], job.body)), table.move(args.texts, 1, 2, 4, args.numbers) },
-      1, 5, #ops + 1, ops)
+    local args = { ms(job.delay or 0), job.priority or 0, job.id and ms(queue.policy.remember) or 0, job.key or "", ids[i] or "" }
+    local at = #ops
+    ops[at + 1], ops[at + 2], ops[at + 3], ops[at + 4], ops[at + 5] = 1, OP.put, false, must(core.object_encode(queue[1], job.body)), args
   end
   local _, bytes = once.commit(call, queue, {}, ops, { ids = ids })
   for i, id in ipairs(ids) do
@@ -77,8 +76,8 @@ local function reserve(call, request)
       job_class.give_back(job)
     else
       queue.leases[job] = nil -- a stop of this member does not give it back
-      answer.jobs[i] = jsonable.value({ lease = leases.write(seal, job.number, job.fence), id = job.id, key = job.key, body = job.body,
-        attempts = job.attempts, fence = job.fence, error = job.error })
+      answer.jobs[i] = { lease = leases.write(seal, job.number, job.fence), id = as_json(job.id), key = job.key and as_json(job.key),
+        body = as_json(job.body), attempts = job.attempts, fence = job.fence, error = job.error and as_json(job.error) }
     end
   end
   return answer
@@ -127,7 +126,8 @@ local function finish(call, request, op, arguments)
   while held[1] do
     local conditions, ops, more = {}, {}, arguments(queue)
     for _, lease in ipairs(held) do
-      table.move({ 1, op, false, false, { lease[1], lease[2], table.unpack(more) } }, 1, 5, #ops + 1, ops)
+      local at = #ops
+      ops[at + 1], ops[at + 2], ops[at + 3], ops[at + 4], ops[at + 5] = 1, op, false, false, { lease[1], lease[2], table.unpack(more) }
       if call.caller.key then
         table.move(is_leased(lease), 1, 5, #conditions + 1, conditions)
       end
