@@ -120,21 +120,21 @@ end
 ---@param place? string
 ---@return string|nil
 function M.problem(value, schema, place)
-  local kind, problem = schema.type, nil
+  local kind = schema.type
   place = place or ""
   if kind and not has_type(value, kind) then
     return ("'%s' must be %s"):format(place, WORDS[kind])
   elseif kind == "object" then
     return object_problem(value, schema, place)
   elseif kind == "string" then
-    problem = range_problem(#value, schema.minLength, schema.maxLength)
+    local problem = range_problem(#value, schema.minLength, schema.maxLength)
     return problem and ("'%s' must have %s bytes"):format(place, problem)
       or (value:find("\0", 1, true) or not utf8.len(value)) and ("'%s' has a zero byte, or is not UTF-8"):format(place) or nil
   elseif kind == "integer" or kind == "number" then
-    problem = range_problem(value, schema.minimum, schema.maximum)
+    local problem = range_problem(value, schema.minimum, schema.maximum)
     return problem and ("'%s' must be %s"):format(place, problem)
   elseif kind == "array" then
-    problem = range_problem(#value, schema.minItems, schema.maxItems)
+    local problem = range_problem(#value, schema.minItems, schema.maxItems)
     if problem then
       return ("'%s' must have %s items"):format(place, problem)
     end

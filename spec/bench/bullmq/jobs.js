@@ -9,7 +9,7 @@ const { setTimeout: sleep } = require("node:timers/promises");
 
 const [seconds, system, port, ...sizes] = process.argv.slice(2);
 const AT_ONCE = 64;
-const BACKLOG = 16 * AT_ONCE; // producers wait while more jobs than these are not done
+const BACKLOG = 4 * AT_ONCE; // producers wait while more jobs than these are not done
 const WARM_UP = 1; // seconds, for the compiler of V8
 const BODY = "x".repeat(64);
 
