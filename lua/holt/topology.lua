@@ -206,7 +206,7 @@ local function rotated(list, steps)
   return result
 end
 
--- The nodes of a file, one table each; or nil and what is wrong.
+-- The nodes of a file, one table each; or nil and what is wrong. `turn` says with which address a client begins.
 local function expanded(items)
   local nodes = {}
   for i, item in ipairs(items) do
@@ -216,8 +216,6 @@ local function expanded(items)
       return nil, ("node %d: %s"):format(i, problem or "it has no name; add name = \"n" .. i .. "\"")
     elseif node.name == "" or node.name:find("[%s%c]") then
       return nil, ("the node name '%s' is empty, or has a space or a control character; use letters, digits, - and _"):format(node.name)
-    elseif node.listen and is_client(node) then
-      return nil, ("'%s' is a client, which does not listen; leave out its `listen`"):format(node.name)
     elseif node.listen and (node.count or 1) > 1 then
       return nil, ("%d nodes '%s' cannot listen at one address; leave out `listen`, and base_port gives each a port"):format(node.count,
         node.name)
@@ -265,6 +263,8 @@ function M.resolve(file, path)
     local needs_port = not (node.listen or is_leaf)
     if not script then
       return fail("node '%s' has no script; add script = \"node.lua\" to the file", node.name)
+    elseif is_leaf and node.listen then
+      return fail("'%s' is a client, which does not listen; leave out its `listen`", node.name)
     elseif needs_port and not file.base_port then
       return fail("base_port is missing; say for example: base_port = 7001")
     elseif needs_port and file.base_port + #listeners > 65535 then

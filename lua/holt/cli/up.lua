@@ -171,6 +171,14 @@ local function conclude(display, keepers, is_stopping)
   return 0
 end
 
+local function clients_last(list)
+  local others, clients = {}, {}
+  for _, node in ipairs(list) do
+    table.insert(node.is_client and clients or others, node)
+  end
+  return table.move(clients, 1, #clients, #others + 1, others)
+end
+
 -- Until each node that is no client is ready, or has ended.
 local function wait_for_members(keepers)
   for _, kept in ipairs(keepers) do
@@ -241,15 +249,13 @@ function verb.run(values, arguments)
     group:kill()
   end)
 
-  for _, is_client in ipairs({ false, true }) do -- clients start when the others listen
-    for _, node in ipairs(list) do
-      if node.is_client == is_client then
-        wait_for_members(is_client and keepers or {})
-        if not group.is_stopping and not add(node) then
-          stop(5)
-          return 1
-        end
-      end
+  for _, node in ipairs(clients_last(list)) do
+    if node.is_client then
+      wait_for_members(keepers)
+    end
+    if not group.is_stopping and not add(node) then
+      stop(5)
+      return 1
     end
   end
   if values.watch then

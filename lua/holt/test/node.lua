@@ -14,6 +14,7 @@ local PAUSE = 0.005 -- seconds between two attempts to reach a new node
 ---@class holt.test.Node: holt.test.Program
 ---@field script string Path of its Lua file.
 ---@field listen string[] Where it listens.
+---@field is_client? boolean It was started as a client of a cluster.
 ---@field client holt.ControlClient|nil While it runs.
 ---@field cut fun(self: holt.test.Node, other?: holt.test.Others, how?: { silent?: boolean })
 ---@field heal fun(self: holt.test.Node, other?: holt.test.Others)
