@@ -131,14 +131,15 @@ void holt__topics_free(struct holt_bus *bus) {
 
 /* --- Wants ---------------------------------------------------------------------------------------- */
 
-static void weigh_pool(struct holt_bus *bus, const struct holt_topic *topic) {
-  bool has_one = !holt_list_is_empty(&topic->wants) && topic->wants.next == topic->wants.prev;
-  const struct holt_want *sole = has_one ? HOLT_CONTAINER(topic->wants.next, struct holt_want, node) : NULL;
-  for (const struct holt_list *at = topic->wants.next; sole == NULL && topic->staying == 1; at = at->next)
-    if (!HOLT_CONTAINER(at, struct holt_want, node)->is_leaving)
-      sole = HOLT_CONTAINER(at, struct holt_want, node);
-  holt__groups_weigh_pool(bus, topic->pool, topic->staying,
-                          sole != NULL ? holt_link_boot(sole->bl->link) : 0);
+/* The boot of the only client that the pool can choose; 0: it has none, or several. */
+static uint64_t sole_of(const struct holt_topic *topic) {
+  bool has_one = topic->wants.next == topic->wants.prev;
+  if (!has_one && topic->staying != 1) return 0;
+  HOLT_LIST_EACH(&topic->wants, node, next) {
+    const struct holt_want *want = HOLT_CONTAINER(node, struct holt_want, node);
+    if (has_one || !want->is_leaving) return holt_link_boot(want->bl->link);
+  }
+  return 0;
 }
 
 static void end_want(struct holt_bus *bus, struct holt_want *want, uint64_t linger_ms) {
@@ -158,7 +159,7 @@ static void end_want(struct holt_bus *bus, struct holt_want *want, uint64_t ling
     return;
   }
   set_idle(bus, topic, is_empty);
-  if (topic->pool != NULL) weigh_pool(bus, topic);
+  if (topic->pool != NULL) holt__groups_weigh_pool(bus, topic->pool, topic->staying, sole_of(topic));
 }
 
 static void end_wants(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t linger_ms) {
@@ -213,7 +214,7 @@ static struct holt_want *want_new(struct holt_bus *bus, struct holt_bus_link *bl
   topic->staying += !want->is_leaving;
   set_idle(bus, topic, false);
   set_told(bus, topic, true);
-  if (topic->pool != NULL) weigh_pool(bus, topic);
+  if (topic->pool != NULL) holt__groups_weigh_pool(bus, topic->pool, topic->staying, sole_of(topic));
   return want;
 }
 
