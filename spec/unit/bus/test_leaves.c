@@ -26,7 +26,6 @@ static struct holt_node *start(const char *name, const char *cluster, bool is_cl
   struct holt_peer *peer;
   config.link.name = name;
   config.link.buffer_timeout_ms = 20000;
-  config.link.max_peers = 2000;
   config.insecure = true;
   config.cluster.name = cluster;
   config.cluster.is_client = is_client;
@@ -93,9 +92,9 @@ static void short_lived_clients_cause_no_gossip_and_leave_nothing(void **state) 
   end();
 }
 
-static void the_clients_of_a_group_get_equal_shares(void **state) {
+static void a_thousand_clients_of_a_group_get_equal_shares(void **state) {
   (void)state;
-  enum { COUNT = 100, EACH = 3 };
+  enum { COUNT = 1000, EACH = 3 };
   static struct holt_node *clients[COUNT];
   static unsigned shares[COUNT];
   begin(2);
@@ -175,7 +174,7 @@ static void arbitrary_messages_harm_no_node(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(short_lived_clients_cause_no_gossip_and_leave_nothing),
-      cmocka_unit_test(the_clients_of_a_group_get_equal_shares),
+      cmocka_unit_test(a_thousand_clients_of_a_group_get_equal_shares),
       cmocka_unit_test(arbitrary_messages_harm_no_node),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
