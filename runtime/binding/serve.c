@@ -362,14 +362,15 @@ static void gather_subject(void *arg, const char *subject) {
   gathered->at += size;
 }
 
-static void each_subject(const struct lua_node *node, void (*cb)(void *arg, const char *subject), void *arg) {
+static void each_subject(const struct lua_node *node, bool only_served,
+                         void (*cb)(void *arg, const char *subject), void *arg) {
   HOLT_LIST_EACH(&node->subs, at, next) {
-    cb(arg, HOLT_CONTAINER(at, struct lua_sub, node_list)->pattern);
+    if (!only_served) cb(arg, HOLT_CONTAINER(at, struct lua_sub, node_list)->pattern);
   }
   HOLT_LIST_EACH(&node->serves, at, next) {
     cb(arg, HOLT_CONTAINER(at, struct lua_serve, node_list)->subject);
   }
-  for (int i = 0; i < HOLT_KNOWN_SUBJECTS; i++) {
+  for (int i = 0; i < HOLT_KNOWN_SUBJECTS && !only_served; i++) {
     char text[sizeof node->known[i].text + 1];
     snprintf(text, sizeof text, "%.*s", (int)node->known[i].len, node->known[i].text);
     if (text[0] != '\0') cb(arg, text);
@@ -377,15 +378,17 @@ static void each_subject(const struct lua_node *node, void (*cb)(void *arg, cons
   if (node->node != NULL) holt_bus_served(holt_node_bus(node->node), cb, arg);
 }
 
-/* subjects(node) -> { pattern or subject … }, some more than once: what this node listens to and serves, what
- * it emitted lately, what others serve. It looks twice, so that no memory is held while Lua may raise. */
+/* subjects(node, only_served) -> { pattern or subject … }, some more than once: what this node listens to and
+ * serves, what it emitted lately, what others serve. It looks twice, so that no memory is held while Lua may
+ * raise. */
 int holt__l_subjects(lua_State *L) {
   const struct lua_node *node = holt__check_node(L, 1);
+  bool only_served = lua_toboolean(L, 2);
   size_t room = 1;
-  each_subject(node, count_subject, &room);
+  each_subject(node, only_served, count_subject, &room);
   char *texts = lua_newuserdatauv(L, room, 0);
   struct gathered gathered = {.at = texts, .end = texts + room};
-  each_subject(node, gather_subject, &gathered);
+  each_subject(node, only_served, gather_subject, &gathered);
   lua_newtable(L);
   lua_Integer count = 0;
   for (const char *at = texts; at < gathered.at; at += strlen(at) + 1) {

@@ -139,7 +139,8 @@ void holt_bus_withdraw(struct holt_bus *bus);
 /* Every subject that other nodes serve, as far as this one knows; `subject` is borrowed until return. */
 void holt_bus_served(const struct holt_bus *bus, void (*cb)(void *arg, const char *subject), void *arg);
 
-/* Whether a client has calls or requests under way, which a move to another member would cut off. */
+/* Whether a move to another member may cut off calls or requests of a client: some are under way, or its
+ * member has not said that it closes. */
 bool holt_bus_needs_member(const struct holt_bus *bus);
 
 /* Milliseconds until the caller gives up; 0: it has, so running the handler is in vain. */

@@ -303,7 +303,10 @@ static bool awaits_move(struct holt_call *call, bool is_turned_away) {
   bool is_moving = bus->is_client
                        ? bus->relay.member == NULL && now < bus->relay.alone_ms + HOLT_MOVE_MS
                        : holt__routes_have_lost_annex(bus, (const char *)call->bytes, call->subject_len);
-  if (is_for_annex(call) || !(is_turned_away || (is_moving && call->tried_count == 0))) return false;
+  if (call->tried_count > 0)
+    is_moving =
+        is_moving && call->is_indirect && holt__routes_to(bus, call->tried[call->tried_count - 1]) == NULL;
+  if (is_for_annex(call) || !(is_turned_away || is_moving)) return false;
   if (call->move_until_ms == 0) call->move_until_ms = now + HOLT_MOVE_MS;
   return now < call->move_until_ms;
 }
@@ -476,8 +479,7 @@ static void try_again(struct holt_call *call, struct holt_buf why, bool is_turne
   free(call->refusal);
   call->refusal = NULL;
   note_refusal(call, why);
-  if (is_turned_away) holt__relay_member_closes(call->bus);
-  if (call->is_patient || !try_next(call, is_turned_away)) wait_in_line(call);
+  if (call->is_patient || call->bus->is_closed || !try_next(call, is_turned_away)) wait_in_line(call);
 }
 
 /* Only a client is told `denied` by this status: see refuse_call. */
@@ -488,6 +490,9 @@ static bool is_passed_back(const struct holt_call *call, enum holt_reply_status 
 
 static void on_reply(struct holt_bus *bus, const struct holt_wire_reply *reply) {
   struct holt_call *call = holt_map_get(&bus->calls.open, reply->id);
+  bool is_turned_away =
+      reply->status == HOLT_REPLY_UNREACHABLE && !reply->may_have_run && reply->payload.len > 0;
+  if (is_turned_away && (reply->id == 0 || call != NULL)) holt__relay_member_closes(bus);
   if (call == NULL || call->tried_count == 0 || call->tried[call->tried_count - 1] != reply->responder)
     return;
   if (is_passed_back(call, reply->status)) {
@@ -511,7 +516,7 @@ static void on_reply(struct holt_bus *bus, const struct holt_wire_reply *reply) 
     if (reply->may_have_run)
       holt__call_lose(call);
     else
-      try_again(call, (struct holt_buf){0}, call->is_indirect && reply->payload.len > 0);
+      try_again(call, (struct holt_buf){0}, call->is_indirect && is_turned_away);
     break;
   case HOLT_REPLY_NO_RESPONDER:
     try_again(call, reply->payload, false);
@@ -831,6 +836,7 @@ void holt__calls_close(struct holt_bus *bus) {
       holt__relay_turn_away(call);
   }
   free(ids);
+  holt__relay_close(bus);
 }
 
 /* Somebody elsewhere still waits for the answer. */

@@ -63,7 +63,9 @@ void holt__relay_fail(struct holt_call *call, int code, bool may_have_run, const
 void holt__relay_turn_away(struct holt_call *call);
 /* Its call is being freed. */
 void holt__relayed_free(struct holt_bus *bus, struct holt_relayed *relayed);
-/* A client's member has turned a call away. */
+/* A member tells its clients that it closes. */
+void holt__relay_close(struct holt_bus *bus);
+/* A client's member takes no further calls. Harmless at other nodes. */
 void holt__relay_member_closes(struct holt_bus *bus);
 /* Whether a caller that is still there waits for a relayed call. */
 bool holt__relay_is_awaited(const struct holt_bus *bus);

@@ -6,8 +6,8 @@
  * - The link between client and member is down for ABSENT_MS, or begins a new session: what was sent over it
  *   ends as "unreachable, may have run". So does a call that is relayed or for an annex, when its target has
  *   been out of reach for as long.
- * - The member closes: calls under way may end. It turns the others away, and their callers wait for the
- *   client to move.
+ * - The member closes: it tells its clients, and stops naming its annexes, so that no further calls come.
+ *   Calls under way may end. It turns the others away, and their callers wait for the client to move.
  * - Relayed calls take too much memory: a further one is refused with `limit`. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -56,10 +56,31 @@ void holt__relay_fail(struct holt_call *call, int code, bool may_have_run, const
   holt_writer_free(&why);
 }
 
+static struct holt_wire_reply closing_reply(const struct holt_bus *bus) {
+  return (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE,
+                                  .name = holt_buf_text(bus->name),
+                                  .payload = holt_buf_text("the member closes")};
+}
+
 void holt__relay_turn_away(struct holt_call *call) {
-  holt__relay_pass(call, &(struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE,
-                                                   .name = holt_buf_text(call->bus->name),
-                                                   .payload = holt_buf_text("the member closes")});
+  struct holt_wire_reply reply = closing_reply(call->bus);
+  holt__relay_pass(call, &reply);
+}
+
+/* A reply to no call. It follows the last request to this client. */
+static void tell_closing(const struct holt_relay_link *client) {
+  struct holt_wire_reply reply = closing_reply(client->bus);
+  reply.origin = client->boot;
+  if (client->bus->is_client || !holt_link_is_up(client->link)) return;
+  struct holt_msg *msg = holt__bus_quiet_msg(client->bus, HOLT_WIRE_REPLY, holt_wire_reply_size(&reply));
+  holt_wire_reply_write(msg->data, &reply);
+  holt_link_send(client->link, HOLT_LANE_CALL, msg);
+  holt_msg_release(msg);
+}
+
+void holt__relay_close(struct holt_bus *bus) {
+  HOLT_LIST_EACH(&bus->relay.links, node, next)
+  tell_closing(HOLT_CONTAINER(node, struct holt_relay_link, node));
 }
 
 void holt__relay_call(struct holt_bus *bus, struct holt_relay_link *client,
@@ -130,6 +151,8 @@ static void on_watch(void *arg) {
   HOLT_LIST_EACH(&bus->relay.watched, node, next) {
     const struct holt_call *call = HOLT_CONTAINER(node, struct holt_call, sent);
     const struct holt_route *route = holt_map_get(&bus->routes.by_boot, call->tried[call->tried_count - 1]);
+    if (route != NULL && holt__route_is_annex(route)) /* its member may close, and still answer */
+      route = holt_map_get(&bus->routes.by_boot, route->neighbours[0]);
     if (route != NULL && route->distance > 0) continue;
     if (route != NULL && holt_env_now_ms(bus->env) < route->lost_ms + ABSENT_MS) {
       holt__relay_ways_changed(bus);
@@ -156,7 +179,7 @@ void holt__relay_member_closes(struct holt_bus *bus) {
 
 bool holt_bus_needs_member(const struct holt_bus *bus) {
   const struct holt_list *links = &bus->relay.links;
-  return !holt_list_is_empty(&bus->calls.requests) ||
+  return bus->relay.member != NULL || !holt_list_is_empty(&bus->calls.requests) ||
          (!holt_list_is_empty(links) &&
           !holt_list_is_empty(&HOLT_CONTAINER(links->next, struct holt_relay_link, node)->asked));
 }
@@ -192,6 +215,7 @@ void holt__relay_link_up(struct holt_bus *bus, struct holt_bus_link *bl) {
   holt_timer_stop(&bl->relay->absence);
   if (!holt_link_is_resumed(bl->link)) lose_all(&bl->relay->asked);
   if (bus->is_client) bus->relay.member = bl->relay;
+  if (bus->is_closed) tell_closing(bl->relay);
 }
 
 void holt__relay_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {

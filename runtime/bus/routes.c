@@ -92,7 +92,8 @@ static void write_own(struct holt_bus *bus, struct holt_writer *out) {
     holt_write_u64(&neighbours, holt_link_boot(l));
     wire.neighbour_count++;
   }
-  for (size_t i = 0; i < bus->relay.annexes.count && wire.neighbour_count < HOLT_WIRE_NEIGHBOURS_MAX; i++) {
+  size_t annexes = bus->is_closed ? 0 : bus->relay.annexes.count;
+  for (size_t i = 0; i < annexes && wire.neighbour_count < HOLT_WIRE_NEIGHBOURS_MAX; i++) {
     holt_write_u64(&neighbours, holt__annex_boot(bus->boot, i));
     wire.neighbour_count++;
   }

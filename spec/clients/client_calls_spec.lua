@@ -167,6 +167,23 @@ describe("requests at clients", function()
     end)
   end
 
+  fleet("do not wait for ever for a responder while clients come and go", 1, function(s)
+    s:eval("m1", "holt.go(function() holt.sleep(0.5) failure, took = fails 'nothing' end)")
+    for _ = 1, 10 do
+      s:restart("w1")
+      s:run(0.2)
+    end
+    assert.same({ "no_responder", true }, { s:eval("m1", "failure and failure.code, took and took < 0.6") })
+  end, { seeds = 1 })
+
+  fleet("have their subjects completed in the shell", 2, function(s)
+    s:eval("m1", "serve 'price.net' node:on('price.changed', print)")
+    s:eval("w2", "serve 'price.gross' serve 'stock'")
+    s:run(0.5)
+    local words = s:eval("w1", [[require("holt.control.complete").words(_G, {}, node, 'node:call("pri').words]])
+    assert.same({ 'price.gross"', 'price.net"' }, words)
+  end, { seeds = 1 })
+
   fleet("fail when no member can be reached", 1, function(s)
     for _, member in ipairs({ "m1", "m2", "m3" }) do
       s:crash(member)

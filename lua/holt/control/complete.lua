@@ -82,6 +82,13 @@ local function journals(node)
 end
 
 -- The names of the events that an object has: node.events and its like.
+-- A client asks its member what other nodes serve.
+local function subjects_of(node, prefix)
+  local list = core.node_subjects(node)
+  local served = node.cluster_settings.is_client and require("holt.collections.client.ask").call(node, 1, "subjects.served", prefix) or {}
+  return table.move(served, 1, #served, #list + 1, list)
+end
+
 local function events_of(object)
   return type(object) == "table" and rawget(object, "handlers") and rawget(object, "names")
 end
@@ -104,7 +111,7 @@ local function quoted_words(node, object, method, partial, quote)
       offer(name)
     end
   elseif OF_SUBJECTS[method] then
-    for _, subject in ipairs(core.node_subjects(node)) do
+    for _, subject in ipairs(subjects_of(node, partial)) do
       if method:sub(1, 2) == "on" or method == "off" or not subject:find("[*>]") then
         offer(subject)
       end

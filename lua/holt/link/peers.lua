@@ -42,6 +42,8 @@ local KEY = {}
 M.KEY = KEY
 ---The field of a node with the time at which its newest link came up.
 M.LINKED = {}
+---The same for the links of a member's clients.
+M.CLIENT_LINKED = {}
 ---The field of a node with the addresses that it gave up before they were ever linked, each with the reason.
 M.GIVEN_UP = {}
 
@@ -194,7 +196,7 @@ function M.tells.initialized(node, peer)
     log_link(node, peer, status and status.encrypted and "%s: linked to %s at %s with TLS" or "%s: linked to %s at %s")
   end
   peer.is_up = true
-  peer.node[M.LINKED] = core.now()
+  peer.node[peer.is_client and M.CLIENT_LINKED or M.LINKED] = core.now()
   if peer.wanted and not node.cluster_settings.is_client then
     notify("connected", node, peer.wanted)
   end

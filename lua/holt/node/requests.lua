@@ -77,9 +77,10 @@ local function has_untold_link(node)
   return false
 end
 
--- Whether a route to a service may still appear.
-local function may_find_way(node)
-  return core.now() < (node[peers.LINKED] or -math.huge) + WAYS_KNOWN or is_dialling(node) or has_untold_link(node)
+-- Whether a route to a service may still appear. Clients come all the time, so those that came after the call began do not count.
+local function may_find_way(node, began)
+  local linked = math.max(node[peers.LINKED] or -math.huge, math.min(node[peers.CLIENT_LINKED] or -math.huge, began))
+  return core.now() < linked + WAYS_KNOWN or is_dialling(node) or has_untold_link(node)
 end
 
 local function ask(node, subject, count, request, deadline)
@@ -91,17 +92,17 @@ local function ask(node, subject, count, request, deadline)
 end
 
 -- The result of a call. A call without a route is repeated while a route may still appear.
-local function conclude(node, subject, count, request, deadline, ...)
+local function conclude(node, subject, count, request, began, deadline, ...)
   local result, err = ...
   local has_no_way = result == nil and type(err) == "table" and err.code == "no_responder" and err.may_have_run == false
   if result == nil and type(err) == "table" and type(err.remote) == "table" and err.remote.code == "no_responder_outside" then
     err.code, err.message, err.may_have_run, err.remote = "no_responder", err.remote.message, false, nil -- a bridge has found none
   end
-  if not has_no_way or core.now() >= deadline or not may_find_way(node) then
+  if not has_no_way or core.now() >= deadline or not may_find_way(node, began) then
     return ...
   end
   core.sleep(0.01)
-  return conclude(node, subject, count, request, deadline, ask(node, subject, count, request, deadline))
+  return conclude(node, subject, count, request, began, deadline, ask(node, subject, count, request, deadline))
 end
 
 ---Ask the nearest node that serves the subject, and wait for what its handler returns.
@@ -112,8 +113,9 @@ function Node:call(subject, ...)
   local timeout = opts ~= nil and options.check("node:call", opts, CALL_RULES).timeout
     or self[SETTINGS].request_timeout
     or REQUEST_TIMEOUT
-  local deadline = core.now() + timeout
-  return conclude(self, subject, count, request, deadline, ask(self, subject, count, request, deadline))
+  local began = core.now()
+  local deadline = began + timeout
+  return conclude(self, subject, count, request, began, deadline, ask(self, subject, count, request, deadline))
 end
 
 return M

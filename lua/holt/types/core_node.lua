@@ -122,8 +122,9 @@ function core.patience(seconds) end
 
 ---Subjects and patterns that this node listens to, serves or emitted lately, and what others serve; some more than once.
 ---@param node table
+---@param only_served? boolean
 ---@return string[]
-function core.node_subjects(node) end
+function core.node_subjects(node, only_served) end
 
 ---Give a served subject another handler, without a gap.
 ---@param node table

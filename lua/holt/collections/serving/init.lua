@@ -18,6 +18,7 @@ local PARTS = {
   locks = true,
   queues = true,
   schedules = true,
+  subjects = true,
 }
 local PAUSE = 0.005 -- seconds between two checks of a client that is behind
 
