@@ -18,6 +18,7 @@ local MEMBER = [[
 local HOST = [[
   local holt = require("holt")
   node = holt.node {} -- takes the flags
+  require("holt.node").on_new = nil -- the clients get no control sockets
   local addresses, keys, clients, made = { ADDRESSES }, KEYS, {}, 0
 
   -- It knows one member, and learns the others.
