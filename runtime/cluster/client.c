@@ -69,12 +69,12 @@ static uint64_t election_ms(const struct holt_cluster *c) {
   return told_ms > c->config.election_ms ? told_ms : c->config.election_ms;
 }
 
-/* A dial gets an election time-out, and silence two. Both double after each round in which all members were
- * too slow, as they are far away. */
+/* Silence gets two election time-outs, and a dial one. That doubles with each further dial that times out:
+ * the members are far away, or busy with the handshakes of a crowd. */
 static void pace(struct holt_cluster *c, struct holt_link *link) {
-  size_t choices = holt_links_choices(c->links), rounds = choices > 0 ? c->remote->slow_dials / choices : 0;
-  uint64_t limit_ms = election_ms(c) << (rounds < DOUBLINGS_MAX ? rounds : DOUBLINGS_MAX);
-  holt_link_pace(link, limit_ms, 2 * limit_ms);
+  uint32_t doublings = c->remote->slow_dials > 0 ? c->remote->slow_dials - 1 : 0;
+  holt_link_pace(link, election_ms(c) << (doublings < DOUBLINGS_MAX ? doublings : DOUBLINGS_MAX),
+                 2 * election_ms(c));
 }
 
 /* `c->leader` is not 0 while operations can be sent. */
@@ -167,7 +167,7 @@ static bool on_welcome(struct holt_cluster *c, struct holt_reader *in) {
   c->cluster_id = remote->view.cluster_id;
   remote->is_served = true;
   remote->refusal[0] = '\0';
-  if (holt__cluster_now(c) < remote->greeted_ms + election_ms(c) / 4) remote->slow_dials = 0;
+  remote->slow_dials = 0;
   pace(c, remote->channel.link);
   if (!c->is_joined) {
     c->is_joined = c->has_quorum = true;
@@ -232,7 +232,6 @@ void holt__client_message(struct holt_cluster *c, struct holt_buf body) {
 void holt__client_link_up(struct holt_cluster *c, struct holt_link *link) {
   struct holt__remote *remote = c->remote;
   remote->channel.link = link;
-  remote->greeted_ms = holt__cluster_now(c);
   remote->unready_ms = holt__cluster_now(c) | 1;
   pace(c, link);
   struct holt_writer *out = holt__client_record(c, HOLT__C_HELLO);

@@ -64,9 +64,8 @@ struct holt__remote {
   uint64_t seen;       /* the highest index that a member has told */
   uint64_t unready_ms; /* since when this member is of no use; 0: it is ready */
   uint32_t moves;      /* since a member was ready */
-  uint32_t slow_dials; /* that have timed out since a member answered HELLO quickly */
-  uint64_t greeted_ms;
-  char refusal[380]; /* of the last member that refused, or could not be reached */
+  uint32_t slow_dials; /* that have timed out since a member said WELCOME */
+  char refusal[380];   /* of the last member that refused, or could not be reached */
   /* client_write.c */
   uint64_t session;         /* 0: none */
   bool is_opening;          /* this member was asked for one */

@@ -4,7 +4,8 @@
  *   full nothing is taken from the lanes.
  * - in: frames are handled straight from the bytes read; one that has come in part is put together first.
  * - silence: no byte for `timeout` closes it; when we have said nothing for a quarter of the limit (ours or
- *   theirs, the smaller) we ping.
+ *   theirs, the smaller) we ping. A client pings whatever else it says: its member has a longer limit, and
+ *   would not speak by itself in time.
  * - malformed bytes: a refusal with the reason goes out, and the connection is closed. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -294,6 +295,10 @@ static uint64_t quarter_ms(const struct holt_conn *conn) {
   return limit < 4 ? 1 : limit / 4;
 }
 
+static uint64_t ping_due_ms(const struct holt_conn *conn) {
+  return (conn->links->config.is_client ? conn->pinged_ms : conn->said_ms) + quarter_ms(conn);
+}
+
 /* When the handshake of a connection that came in has to be finished; UINT64_MAX: it is, or it went out. */
 static uint64_t shaken_by_ms(const struct holt_conn *conn) {
   if (conn->state == HOLT_CONN_UP || conn->peer != NULL) return UINT64_MAX;
@@ -302,10 +307,9 @@ static uint64_t shaken_by_ms(const struct holt_conn *conn) {
 
 void holt__conn_watch(struct holt_conn *conn) {
   uint64_t now = holt_env_now_ms(conn->links->env);
-  uint64_t due = conn->heard_ms + holt__conn_limit_ms(conn);
+  uint64_t due = conn->heard_ms + holt__conn_limit_ms(conn) + conn->grace_ms;
   if (shaken_by_ms(conn) < due) due = shaken_by_ms(conn);
-  if (conn->state == HOLT_CONN_UP && conn->said_ms + quarter_ms(conn) < due)
-    due = conn->said_ms + quarter_ms(conn);
+  if (conn->state == HOLT_CONN_UP && ping_due_ms(conn) < due) due = ping_due_ms(conn);
   conn->watch_ms = due > now ? due : now;
   holt_timer_start(&conn->timer, conn->watch_ms - now);
 }
@@ -332,7 +336,7 @@ static void end_handshake(struct holt_conn *conn) {
 static void on_timer(void *arg) {
   struct holt_conn *conn = arg;
   uint64_t now = holt_env_now_ms(conn->links->env);
-  uint64_t timeout_ms = holt__conn_limit_ms(conn);
+  uint64_t timeout_ms = holt__conn_limit_ms(conn) + conn->grace_ms;
   if (conn->state == HOLT_CONN_JUDGING) {
     holt__conn_probe_over(conn);
     return;
@@ -351,8 +355,8 @@ static void on_timer(void *arg) {
     end_handshake(conn);
     return;
   }
-  if (conn->state == HOLT_CONN_UP && now - conn->said_ms >= quarter_ms(conn)) {
-    conn->said_ms = now;
+  if (conn->state == HOLT_CONN_UP && now >= ping_due_ms(conn)) {
+    conn->said_ms = conn->pinged_ms = now;
     if (conn->control.len < HOLT_CONTROL_MAX / 8) holt__conn_ping(conn);
   }
   holt__conn_watch(conn);
@@ -369,7 +373,7 @@ struct holt_conn *holt__conn_new(struct holt_links *links, struct holt_stream *s
   holt_list_init(&conn->dirty);
   holt_list_init(&conn->judged);
   holt_list_push(&links->conns, &conn->node);
-  conn->began_ms = conn->heard_ms = conn->said_ms = holt_env_now_ms(links->env);
+  conn->began_ms = conn->heard_ms = conn->said_ms = conn->pinged_ms = holt_env_now_ms(links->env);
   holt_timer_init(&conn->timer, links->env, on_timer, conn);
   holt_post_init(&conn->linger, holt__bulk_linger, conn);
   holt__throttle_init(conn);

@@ -72,6 +72,8 @@ void holt__conn_refuse(struct holt_conn *conn, const struct holt_err *err) {
 
 static void finish(struct holt_conn *conn) {
   conn->state = HOLT_CONN_UP;
+  if (conn->links->config.is_client) /* the handshake has shown how far the member is */
+    conn->grace_ms = 2 * (holt_env_now_ms(conn->links->env) - conn->began_ms);
   holt__door_greeted(&conn->links->door, &conn->pass);
   holt__link_up(conn->link);
   if (conn->state == HOLT_CONN_UP) holt__conn_watch(conn);
@@ -375,6 +377,7 @@ void holt__conn_on_control(struct holt_conn *conn, const struct holt_frame *fram
       holt__conn_refuse(conn, &err);
     break;
   case HOLT_WIRE_PONG:
+    conn->grace_ms = 0;
     holt__throttle_answered(conn, 0); /* against silence, any byte is an answer */
     break;
   case HOLT_WIRE_MARK:

@@ -90,8 +90,10 @@ struct holt_conn {
   struct holt_bulk bulk;
   struct holt_throttle throttle;
   uint64_t began_ms, heard_ms, said_ms;
-  uint64_t watch_ms; /* when the timer is due */
-  uint64_t probe_ms; /* when the present connection was pinged for a newcomer, 0: not */
+  uint64_t pinged_ms; /* by the timer */
+  uint64_t grace_ms;  /* a client bears so much more silence until its first pong */
+  uint64_t watch_ms;  /* when the timer is due */
+  uint64_t probe_ms;  /* when the present connection was pinged for a newcomer, 0: not */
 };
 
 struct holt_link {

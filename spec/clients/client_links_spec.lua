@@ -141,6 +141,17 @@ describe("the link of a client", function()
     assert.same({ numbers(count), numbers(count) }, { up, down })
   end)
 
+  it("stays up while the client only emits, and its member has nothing to say", function()
+    lone_member({ ack_interval = 60 }):on("tick", function() end)
+    local client = dialler("links-m")
+    assert(client:ready(5))
+    for _ = 1, 40 do -- twice as long as the client bears silence
+      assert(client:emit("tick"))
+      holt.sleep(0.02)
+    end
+    assert.equal(1, client:peers()[1]:status().connects)
+  end)
+
   it("carries a journal on through a move", function()
     local folder = test.folder()
     local members = cluster.start(3, nil, folder)

@@ -38,12 +38,16 @@ local HOST = [[
 
   -- Each has a session, listens to events, and waits for a job.
   function open(count)
-    in_tasks(count, function(i)
-      clients[i] = client(("%s-%d"):format(node.name, i))
-      clients[i]:on("news", function() end)
-      clients[i]:queue("jobs"):work(function() end)
-      assert(clients[i]:counter("opened"):add(1))
-      assert(clients[i]:emit("hello"))
+    in_tasks(30, function()
+      while count > 0 do
+        count = count - 1
+        local worker = client(("%s-%d"):format(node.name, count))
+        clients[#clients + 1] = worker
+        worker:on("news", function() end)
+        worker:queue("jobs"):work(function() end)
+        assert(worker:counter("opened"):add(1))
+        assert(worker:emit("hello"))
+      end
     end)
   end
 
@@ -121,7 +125,7 @@ local function at_all(hosts, code)
   end
 end
 
----Start clients that stay, all at once, a third at each member.
+---Start clients that stay, a third at each member.
 ---@param count integer
 function Fleet:open(count)
   local host_count = math.ceil(count / PER_HOST)
