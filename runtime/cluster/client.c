@@ -69,12 +69,12 @@ static uint64_t election_ms(const struct holt_cluster *c) {
   return told_ms > c->config.election_ms ? told_ms : c->config.election_ms;
 }
 
-/* Silence gets two election time-outs, and a dial one. That doubles with each further dial that times out:
- * the members are far away, or busy with the handshakes of a crowd. */
+/* Silence and a dial get two election time-outs. From the second time-out in a row a dial gets twice as long,
+ * then four times: the members are far away, or busy with the handshakes of a crowd. */
 static void pace(struct holt_cluster *c, struct holt_link *link) {
-  uint32_t doublings = c->remote->slow_dials > 0 ? c->remote->slow_dials - 1 : 0;
-  holt_link_pace(link, election_ms(c) << (doublings < DOUBLINGS_MAX ? doublings : DOUBLINGS_MAX),
-                 2 * election_ms(c));
+  uint32_t slow_dials = c->remote->slow_dials;
+  uint64_t silence_ms = 2 * election_ms(c);
+  holt_link_pace(link, silence_ms * (slow_dials < 2 ? 1 : slow_dials == 2 ? 2 : 4), silence_ms);
 }
 
 /* `c->leader` is not 0 while operations can be sent. */

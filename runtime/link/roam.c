@@ -17,8 +17,9 @@
 
 enum { LASTED_MS = 1000 };
 
-/* What an address has answered in this round, as the ceiling of the wait in units of the link's pace. */
-enum outcome { UNTRIED = 0, DOWN = 2, BUSY = 8, REFUSING = 20 };
+/* What an address has answered in this round, as the ceiling of the wait in units of the link's limit
+ * for silence. */
+enum outcome { UNTRIED = 0, DOWN = 1, BUSY = 4, REFUSING = 10 };
 
 struct holt_roam_address {
   char *text;
@@ -108,7 +109,7 @@ static uint64_t draw_pause_ms(const struct holt_peer *peer) {
   enum outcome best = REFUSING;
   for (size_t i = 0; i < roam->count; i++)
     if (roam->addresses[i].outcome < best) best = roam->addresses[i].outcome;
-  uint64_t cap = links->config.backoff_max_ms, paced = peer->link->redial_ms * best;
+  uint64_t cap = links->config.backoff_max_ms, paced = peer->link->silence_ms * best;
   uint64_t draw = holt_env_random(links->env);
   if (paced != 0 && paced < cap) cap = paced;
   if (best == REFUSING) return cap / 2 + draw % (cap - cap / 2 + 1);

@@ -102,7 +102,7 @@ static struct holt_tls *tls_new(struct holt_env *env, struct holt_tls_keys *keys
   tls->tcp = holt_transport_tcp(env);
   tls->keys = keys;
   tls->method = holt__tls_bio_method();
-  holt_list_init(&tls->streams);
+  holt__tls_streams_init(tls, env);
   return tls;
 }
 

@@ -71,8 +71,11 @@ struct holt_tls {
   bool accept_plain, is_web;
   bool is_for_sockets; /* the other side is any program, not a node or a browser */
   struct holt_list streams;
-  uint64_t partings_since_ms; /* see tls_stream.c */
-  unsigned partings;          /* since then */
+  struct holt_list queue;       /* of streams whose handshake waits for its next step: see tls_stream.c */
+  struct holt_timer next_steps; /* runs while `steps` is not 0 */
+  unsigned steps;               /* of handshakes, in this turn */
+  uint64_t partings_since_ms;   /* see tls_stream.c */
+  unsigned partings;            /* since then */
   BIO_METHOD *method;
   struct holt_writer out; /* what OpenSSL wants sent; empty between calls */
   bool is_reading;        /* `plain` is in use */
@@ -84,6 +87,7 @@ BIO_METHOD *holt__tls_bio_method(void);
  * caller hands the stream over at once. */
 struct holt_stream *holt__tls_stream_new(struct holt_tls *tls, struct holt_stream *inner,
                                          const char *address);
+void holt__tls_streams_init(struct holt_tls *tls, struct holt_env *env);
 /* End those without an owner; there must be no others. */
 void holt__tls_streams_free(struct holt_tls *tls);
 /* After new keys: end the streams that they do not vouch for, and with `has_new_rules` the others too: the

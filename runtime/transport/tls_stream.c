@@ -12,6 +12,8 @@
  * - closed politely before the other side has said anything, with words in `early` (too many connections):
  * the stream goes on without its owner until TLS has taken them to the other side. At most PARTINGS_A_SECOND
  * do, for PARTING_MS: the limit that turns nodes away also saves their handshakes.
+ * - a crowd of nodes dials at once: only STEPS_A_TURN steps of their handshakes run in one turn of the loop,
+ * so that the links that are up stay alive. The others queue, those that have begun first.
  * - a socket of a script: plain bytes are an error, and on_writable tells the end of the handshake.
  * - on_end and put-off on_writable are told on a later turn. */
 #include <openssl/err.h>
@@ -29,6 +31,7 @@
 #define HEAD_BYTES        3
 #define PARTING_MS        1000
 #define PARTINGS_A_SECOND 10
+#define STEPS_A_TURN      8 /* each takes up to some milliseconds */
 
 /*  LOOKING ──TLS──> SHAKING ──> UP        any state ──error──> BROKEN
  *     ├──plain, accepted──> PLAIN
@@ -39,7 +42,10 @@ enum state { LOOKING, SHAKING, UP, DIALLING, PLAIN, BROKEN };
 struct tls_stream {
   struct holt_stream stream;
   struct holt_tls *tls;
-  struct holt_list node; /* in tls->streams */
+  struct holt_list node;     /* in tls->streams */
+  struct holt_list of_queue; /* in tls->queue, or alone */
+  struct holt_writer queued; /* what has come meanwhile */
+  bool has_stepped;
   struct holt_stream *inner;
   SSL *ssl;
   enum state state;
@@ -187,6 +193,8 @@ static void release(struct tls_stream *s) {
   holt_post_cancel(&s->post);
   if (s->is_parting) holt_timer_stop(&s->timer);
   holt_list_remove(&s->node);
+  holt_list_remove(&s->of_queue);
+  holt_writer_free(&s->queued);
   holt_writer_free(&s->early);
   holt_writer_free(&s->held);
   holt__tls_verdict_clear(&s->verdict);
@@ -245,6 +253,7 @@ static void stream_close(struct holt_stream *stream, bool abort) {
 }
 
 void holt__tls_streams_free(struct holt_tls *tls) {
+  holt_timer_stop(&tls->next_steps);
   HOLT_LIST_EACH(&tls->streams, node, next) {
     struct tls_stream *s = HOLT_CONTAINER(node, struct tls_stream, node);
     HOLT_ASSERT(s->is_parting); /* others have an owner, who has closed them */
@@ -446,6 +455,45 @@ static bool take_tls(struct tls_stream *s, const uint8_t *data, size_t len) {
   return true;
 }
 
+/* --- Crowds --------------------------------------------------------------------------------------- */
+
+/* Go on with the handshake, with all that has come for it. */
+static void step(struct tls_stream *s) {
+  struct holt_tls *tls = s->tls;
+  struct holt_writer queued = s->queued; /* the owner may close the stream */
+  s->queued = (struct holt_writer){0};
+  s->has_stepped = true;
+  holt_list_remove(&s->of_queue);
+  if (s->end_status == 0) {
+    if (tls->steps++ == 0) holt_timer_start(&tls->next_steps, 1);
+    (void)take_tls(s, queued.data, queued.len);
+  }
+  holt_writer_free(&queued);
+}
+
+static void on_next_steps(void *arg) {
+  struct holt_tls *tls = arg;
+  tls->steps = 0;
+  for (struct holt_list *first; tls->steps < STEPS_A_TURN && (first = holt_list_shift(&tls->queue)) != NULL;)
+    step(HOLT_CONTAINER(first, struct tls_stream, of_queue));
+}
+
+static void step_in_turn(struct tls_stream *s, const uint8_t *data, size_t len) {
+  struct holt_tls *tls = s->tls;
+  if (len == 0) return;
+  holt_write_bytes(&s->queued, data, len);
+  if (tls->steps < STEPS_A_TURN || s->queued.len > HELD_BYTES)
+    step(s);
+  else if (holt_list_is_empty(&s->of_queue))
+    holt_list_push(s->has_stepped ? tls->queue.next : &tls->queue, &s->of_queue); /* first, or last */
+}
+
+void holt__tls_streams_init(struct holt_tls *tls, struct holt_env *env) {
+  holt_list_init(&tls->streams);
+  holt_list_init(&tls->queue);
+  holt_timer_init(&tls->next_steps, env, on_next_steps, tls);
+}
+
 /* --- The first bytes ------------------------------------------------------------------------------ */
 
 /* A TLS record begins with its type, and a version from 3.1 to 3.4. In a frame of holt the third byte is zero
@@ -541,7 +589,11 @@ static void on_inner_data(void *arg, const uint8_t *data, size_t len) {
     }
     if (!take_tls(s, s->head, s->head_len)) return;
   }
-  if (s->state == SHAKING || s->state == UP) (void)take_tls(s, data, len);
+  bool is_from_node = s->address == NULL && !s->tls->is_web && !s->tls->is_for_sockets;
+  if (s->state == SHAKING && is_from_node)
+    step_in_turn(s, data, len);
+  else if (s->state == SHAKING || s->state == UP)
+    (void)take_tls(s, data, len);
 }
 
 static void on_inner_end(void *arg, int status) {
@@ -640,6 +692,7 @@ struct holt_stream *holt__tls_stream_new(struct holt_tls *tls, struct holt_strea
   s->owes_writable = tls->is_for_sockets;
   holt_post_init(&s->post, on_turn, s);
   holt_list_push(&tls->streams, &s->node);
+  holt_list_init(&s->of_queue);
   adopt(s, inner);
   if (address != NULL) {
     start_tls(s);

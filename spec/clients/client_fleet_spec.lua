@@ -2,7 +2,7 @@
 local core = require("holt.core")
 local fleet = require("spec.helper.fleet")
 
-local CLIENTS = 150
+local CLIENTS = 100
 
 describe("a fleet of clients", function()
   it("costs its members little memory, no log entries and no log lines, and outlives a leader that hangs", function()

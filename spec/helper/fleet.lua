@@ -1,4 +1,4 @@
---- Three real members and many clients, of which hundreds share a process. For spec/clients/client_fleet_spec.lua and
+--- Three real members and many clients, of which many share a process. For spec/clients/client_fleet_spec.lua and
 -- `scripts/bench fleet`. The processes end with `test.stop_all`.
 local core = require("holt.core")
 local keys = require("spec.helper.keys")
@@ -6,7 +6,7 @@ local test = require("holt.test")
 
 local M = {}
 
-local PER_HOST = 500 -- clients in one process
+local HOSTS_MAX, PER_HOST = 20, 100 -- processes for clients, and the clients of each while that suffices
 local PATIENCE = 120
 
 local MEMBER = [[
@@ -115,10 +115,10 @@ function Fleet:host()
   return test.start({ name = "h" .. self.host_count, script = script, listen = false, flags = { "--log-level=error" } })
 end
 
-local function at_all(hosts, code)
+local function at_all(hosts, code_of)
   local tasks = {}
   for i, host in ipairs(hosts) do
-    tasks[i] = core.go(host.eval, host, code, PATIENCE)
+    tasks[i] = core.go(host.eval, host, code_of(i), PATIENCE)
   end
   for _, task in ipairs(tasks) do
     assert(task:join())
@@ -128,11 +128,13 @@ end
 ---Start clients that stay, a third at each member.
 ---@param count integer
 function Fleet:open(count)
-  local host_count = math.ceil(count / PER_HOST)
+  local host_count = math.min(HOSTS_MAX, math.ceil(count / PER_HOST))
   for i = 1, host_count do
     self.hosts[i] = self:host()
   end
-  at_all(self.hosts, ("open(%d)"):format(count // host_count))
+  at_all(self.hosts, function(i)
+    return ("open(%d)"):format((count + i - 1) // host_count)
+  end)
 end
 
 ---Kill the processes of the clients.
@@ -147,7 +149,9 @@ end
 ---@return number seconds Until the last one has its answer.
 function Fleet:write()
   local began = core.now()
-  at_all(self.hosts, "write()")
+  at_all(self.hosts, function()
+    return "write()"
+  end)
   return core.now() - began
 end
 
