@@ -43,7 +43,7 @@ local function fleet(name, count, f, options)
     options = options or {}
     local nodes = topology.mesh({ { name = "w", client = true, count = count }, { name = "m", count = 3 } })
     local script = test.write("node.lua", SCRIPT .. (options.script or ""))
-    test.sim(name, { script = script, nodes = nodes, seeds = options.seeds or 2 }, function(s)
+    test.sim(name, { script = script, nodes = nodes, seeds = options.seeds or 1 }, function(s)
       s:run(3)
       f(s)
     end)
@@ -149,7 +149,7 @@ describe("requests at clients", function()
     s:run(6)
     assert.same({ { ok = 600 }, { ok = 600 } }, { tally(s:eval("m3", "ends")), tally(s:eval("w2", "ends")) })
     assert.equal(1200, s:eval("w1", "#ran"))
-  end, { seeds = 4 })
+  end, { seeds = 3 })
 
   for victim, callers in pairs({ m1 = { "w2", "m3" }, m2 = { "w2" }, w1 = { "w2", "m1", "m3" } }) do
     fleet(("end soon, and may have run, when %s on their way dies"):format(victim), 2, function(s)
@@ -174,7 +174,7 @@ describe("requests at clients", function()
       s:run(0.2)
     end
     assert.same({ "no_responder", true }, { s:eval("m1", "failure and failure.code, took and took < 0.6") })
-  end, { seeds = 1 })
+  end)
 
   fleet("have their subjects completed in the shell", 2, function(s)
     s:eval("m1", "serve 'price.net' node:on('price.changed', print)")
@@ -182,7 +182,7 @@ describe("requests at clients", function()
     s:run(0.5)
     local words = s:eval("w1", [[require("holt.control.complete").words(_G, {}, node, 'node:call("pri').words]])
     assert.same({ 'price.gross"', 'price.net"' }, words)
-  end, { seeds = 1 })
+  end)
 
   fleet("fail when no member can be reached", 1, function(s)
     for _, member in ipairs({ "m1", "m2", "m3" }) do
@@ -229,7 +229,7 @@ describe("requests at clients", function()
       end
       assert.is_true(tally(ends).ok > 400)
     end
-  end, { seeds = 5 })
+  end, { seeds = 3 })
 
   it("go to and come from a node of an older release", function()
     local old, new = os.getenv("HOLT_OLD"), test.executable

@@ -208,6 +208,10 @@ describe("a journal handler with a group", function()
     ]]))
     assert.matches("not both", s:eval("n1", "select(2, pcall(log.on, log, 'Order', print, { group = 'a', cursor = 'a' }))"))
     assert.matches("1 to 255 bytes", s:eval("n1", "select(2, pcall(log.on, log, 'Order', print, { group = '' }))"))
+    assert.matches("has only its own", s:eval("n1", [[
+      local own = node:journal("own", { fetch = false })
+      return select(2, pcall(own.on, own, "Order", print, { group = "a" }))
+    ]]))
   end)
 
   test.sim("needs a cluster", { script = SCRIPT, args = { "none" }, nodes = 1, seeds = 1 }, function(s)

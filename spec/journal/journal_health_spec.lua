@@ -75,3 +75,24 @@ describe("a node with a journal", function()
     assert_recovers()
   end)
 end)
+
+describe("a member whose journal cannot write", function()
+  it("leaves its group to another", function()
+    local script = [[
+      node = require("holt").node { cluster = { members = 2 } }
+      log, billed = assert(node:journal("shop", { codec = "raw" })), {}
+      function bill() log:on("Sold", function(item) billed[#billed + 1] = item end, { group = "billing" }) end
+    ]]
+    local folder = nodes.folder() .. "/stuck"
+    local a = nodes.start({ name = "a", script = script, flags = { "--data", folder } })
+    local b = nodes.start({ name = "b", script = script, connect = { a } })
+    a:eval("bill() assert(log:emit('Sold', 'fig'))")
+    a:wait_for("#billed == 1")
+    local tool <close> = assert(holt.process.spawn({ "sqlite3", "-cmd", ".timeout 20000", folder .. "/journal/journal.db" }))
+    tool.stdin:write("BEGIN IMMEDIATE; SELECT 1;\n")
+    assert.equal("1", tool.stdout:read_line())
+    b:eval("bill() assert(log:emit('Sold', 'pear'))")
+    b:wait_for("#billed == 1", 20)
+    assert.same({ { "fig" }, { "pear" } }, { a:eval("return billed"), b:eval("return billed") })
+  end)
+end)

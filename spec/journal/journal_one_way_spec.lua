@@ -99,6 +99,12 @@ describe("a journal with fetch = false", function()
     assert(busy < quiet + 1000, ("%d and %d bytes"):format(quiet, busy)) -- the tips of the others alone have 7,227
   end)
 
+  it("refuses at a client to wait for two nodes", function()
+    local client = require("holt").node({ transport = "memory", connect = "nobody", cluster = { name = "shop", client = true } })
+    finally(function() client:close() end)
+    assert.error_matches(function() client:journal("readings", { keep = { confirmed_by = { "m1", "m2" } } }) end, "a client has one link")
+  end)
+
   it("refuses options that cannot work", function()
     run({ holder("a") }, function(s)
       for options, message in pairs {

@@ -8,6 +8,7 @@
 --
 -- - The lock is lost: the entry under way is canceled, and the member waits for its next turn.
 -- - A save fails: it is repeated while the lock is held.
+-- - Its journal cannot write, so new entries reach only the others: it handles what it has, and leaves the lock to them.
 -- - The member dies: its lease ends, and the successor repeats the entries since the last save.
 -- @module holt.journal.group
 local core = require("holt.core")
@@ -22,6 +23,7 @@ local SAVE_ENTRIES, SAVE_AFTER = 100, 0.1 -- a save is due after so many entries
 local PASS_AFTER = 5 -- seconds until the place also covers the entries that the handler does not want
 local WINDOW = 4096 -- positions that are read before other tasks run
 local AGAIN = 0.25 -- seconds after a failure
+local LOOK, REST = 1, 5 -- seconds between two checks that the journal can write; between the turns of a member whose journal cannot
 local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 -- Failures that an election, a lost lock or a stop explains.
 local PASSING = { timeout = true, no_quorum = true, unknown = true, canceled = true, closed = true, fenced = true }
@@ -52,6 +54,7 @@ local PASSING = { timeout = true, no_quorum = true, unknown = true, canceled = t
 ---@field unsaved integer Entries since the last save.
 ---@field save_at number
 ---@field pass_at number
+---@field is_stuck? boolean Its last turn has ended because its journal could not write.
 ---@field problem? string The code of the failure that was reported last.
 
 ---Raises misuse of the option `group`.
@@ -64,6 +67,8 @@ function M.check(log, given, what, level)
     error(what .. ": option 'group' needs a cluster: holt.node { cluster = { … } }; on a single node use option 'cursor'", level + 1)
   elseif given.cursor then
     error(what .. ": give option 'group' or option 'cursor', not both: a group keeps its place in the cluster", level + 1)
+  elseif log.given.fetch == false then
+    error(what .. ": option 'group' needs all entries, and with fetch = false this node has only its own; use option 'cursor'", level + 1)
   elseif given.group == "" or #given.group > GROUP_MAX then
     error(("%s: the name of a group has 1 to %d bytes"):format(what, GROUP_MAX), level + 1)
   end
@@ -180,20 +185,34 @@ local function handle_window(self, lock)
   end
 end
 
+-- Whether the member has handled all that it has, and its journal takes no more.
+---@param self holt.GroupMember
+---@return boolean
+local function is_stuck(self)
+  local status = core.journal_status(self.handler.log[1])
+  return status ~= nil and not status.writable and self.position >= status.next
+end
+
 ---@param self holt.GroupMember
 ---@param lock holt.Lock
 local function follow(self, lock)
-  local handler = self.handler
+  local handler, look_at = self.handler, core.now() + LOOK
   while is_active(handler) do
     handle_window(self, lock)
     if is_active(handler) then
       save_due(self, lock)
     end
+    if core.now() >= look_at then
+      look_at, self.is_stuck = core.now() + LOOK, is_stuck(self)
+      if self.is_stuck then
+        return
+      end
+    end
     if is_active(handler) then
-      local due = math.min(self.save_at, self.position > self.passed and self.pass_at or math.huge)
+      local due = math.min(look_at, self.save_at, self.position > self.passed and self.pass_at or math.huge)
       handler.is_waiting = true
       core.sleep(0)
-      core.journal_wait(handler.log[1], self.position, due < math.huge and math.max(due - core.now(), 0.001) or nil)
+      core.journal_wait(handler.log[1], self.position, math.max(due - core.now(), 0.001))
       handler.is_waiting = false
     end
   end
@@ -247,8 +266,11 @@ function M.serve(handler, handle, report)
     handler.lock = nil
     if not ok and not handler.is_off then
       complain(self, raised)
+    end
+    if (not ok or self.is_stuck) and not handler.is_off then
       handler.is_waiting = true
-      pcall(core.sleep, AGAIN)
+      pcall(core.sleep, self.is_stuck and REST or AGAIN)
+      self.is_stuck = false
     end
   end
 end

@@ -296,6 +296,8 @@ end
 local function check_confirmers(names, node)
   if #names == 0 then
     return "'confirmed_by' needs the name of at least one node"
+  elseif #names > 1 and node.cluster_settings.is_client then
+    return "'confirmed_by' needs a link to each of its nodes at the same time, and a client has one link; name one, or run no client"
   end
   for _, name in ipairs(names) do
     if name == "" or #name > 64 or name:find("%c") then
