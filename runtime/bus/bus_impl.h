@@ -323,13 +323,13 @@ struct holt_place {
 /* Requests of one subject that wait, oldest first. */
 struct holt_line {
   struct holt_list node; /* in lines->all */
+  struct holt_trie_item item;
   struct holt_list places;
-  size_t len;
-  char subject[];
 };
 
 struct holt_lines {
   struct holt_list all;
+  struct holt_trie by_subject;
   struct holt_timer timer; /* runs while anybody waits */
   /* Send what waits at `place` (out of its line by then) if there is room now. False: it goes back. */
   bool (*try_one)(struct holt_place *place);

@@ -5,20 +5,17 @@
  * HOLT_LINE_RETRY_MS, for the way may be another one by then.
  * - An empty line goes when the lines are tried next. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 
 static struct holt_line *find(const struct holt_lines *lines, const char *subject, size_t len) {
-  HOLT_LIST_EACH(&lines->all, node, next) {
-    struct holt_line *line = HOLT_CONTAINER(node, struct holt_line, node);
-    if (line->len == len && memcmp(line->subject, subject, len) == 0) return line;
-  }
-  return NULL;
+  struct holt_trie_item *item = holt_trie_exact(&lines->by_subject, subject, len);
+  return item == NULL ? NULL : HOLT_CONTAINER(item, struct holt_line, item);
 }
 
-static void free_line(struct holt_line *line) {
+static void free_line(struct holt_lines *lines, struct holt_line *line) {
+  holt_trie_remove(&lines->by_subject, &line->item);
   holt_list_remove(&line->node);
   free(line);
 }
@@ -30,6 +27,7 @@ static void on_timer(void *arg) {
 void holt__lines_init(struct holt_lines *lines, struct holt_env *env,
                       bool (*try_one)(struct holt_place *place)) {
   holt_list_init(&lines->all);
+  lines->by_subject.is_flat = true;
   holt_timer_init(&lines->timer, env, on_timer, lines);
   lines->try_one = try_one;
 }
@@ -42,9 +40,8 @@ bool holt__lines_are_busy(const struct holt_lines *lines, const char *subject, s
 void holt__line_wait(struct holt_lines *lines, const char *subject, size_t len, struct holt_place *place) {
   struct holt_line *line = find(lines, subject, len);
   if (line == NULL) {
-    line = holt_alloc(sizeof *line + len);
-    memcpy(line->subject, subject, len);
-    line->len = len;
+    line = holt_alloc(sizeof *line);
+    holt_trie_add(&lines->by_subject, subject, len, &line->item);
     holt_list_init(&line->places);
     holt_list_push(&lines->all, &line->node);
   }
@@ -73,7 +70,7 @@ void holt__lines_try(struct holt_lines *lines) {
         break;
       }
     }
-    if (holt_list_is_empty(&line->places)) free_line(line);
+    if (holt_list_is_empty(&line->places)) free_line(lines, line);
   }
   if (!holt_list_is_empty(&lines->all) && !holt_timer_is_active(&lines->timer))
     holt_timer_start(&lines->timer, HOLT_LINE_RETRY_MS);
@@ -84,6 +81,6 @@ void holt__lines_free(struct holt_lines *lines) {
   HOLT_LIST_EACH(&lines->all, node, next) {
     struct holt_line *line = HOLT_CONTAINER(node, struct holt_line, node);
     while (!holt_list_is_empty(&line->places)) holt_list_remove(line->places.next);
-    free_line(line);
+    free_line(lines, line);
   }
 }

@@ -241,7 +241,8 @@ describe("requests at clients", function()
       return ("holt = require 'holt' node = holt.node { %s } %s serve(node.name)"):format(options, HELPERS)
     end
     local member = test.start({ name = "m", script = script("cluster = { name = 'shop', members = 1 }") })
-    local client = test.start({ name = "w", script = script("cluster = { name = 'shop', client = true }"), listen = false, connect = { member:address() } })
+    local client = test.start({ name = "w", script = script("cluster = { name = 'shop', client = true }"),
+      listen = false, connect = { member:address() } })
     test.executable = old
     local hub = test.start({ name = "hub", script = script(""), connect = { member } })
     local far = test.start({ name = "far", script = script(""), connect = { hub } })
