@@ -136,7 +136,9 @@ static bool includes(enum holt_right right, enum holt_right part) {
          (right == HOLT_MAY_JOIN && part == HOLT_MAY_USE);
 }
 
-static bool is_about(const struct rule *rule, enum holt_right right) {
+/* Rules that only deny keep a node from the objects with "deny join", so that covers its use as a client. */
+static bool is_about(const struct holt_rules *rules, const struct rule *rule, enum holt_right right) {
+  if (!rules->is_closed && rule->right == HOLT_MAY_JOIN && right == HOLT_MAY_USE) return true;
   return rule->is_deny ? includes(right, rule->right) : includes(rule->right, right);
 }
 
@@ -146,7 +148,7 @@ bool holt_rules_allow(const struct holt_rules *rules, enum holt_right right, con
   for (size_t i = 0; i < rules->count; i++) {
     const struct rule *rule = &rules->list[i];
     if (right == HOLT_MAY_JOIN && rule->is_deny && rule->right == HOLT_MAY_READ) return false;
-    if (!is_about(rule, right) || (is_allowed && !rule->is_deny)) continue;
+    if (!is_about(rules, rule, right) || (is_allowed && !rule->is_deny)) continue;
     if (!holt_subject_match(rule->pattern, rule->len, name, len)) continue;
     if (rule->is_deny) return false;
     is_allowed = true;
@@ -159,7 +161,7 @@ bool holt_rules_allow_all(const struct holt_rules *rules, enum holt_right right)
   bool is_allowed = !rules->is_closed;
   for (size_t i = 0; i < rules->count; i++) {
     const struct rule *rule = &rules->list[i];
-    if (!is_about(rule, right)) continue;
+    if (!is_about(rules, rule, right)) continue;
     if (rule->is_deny) return false;
     if (rule->len == 1 && rule->pattern[0] == '>') is_allowed = true;
   }
@@ -171,7 +173,7 @@ bool holt_rules_allow_any(const struct holt_rules *rules, enum holt_right right)
   bool is_allowed = !rules->is_closed;
   for (size_t i = 0; i < rules->count; i++) {
     const struct rule *rule = &rules->list[i];
-    if (!is_about(rule, right)) continue;
+    if (!is_about(rules, rule, right)) continue;
     if (rule->is_deny && rule->len == 1 && rule->pattern[0] == '>') return false;
     if (!rule->is_deny) is_allowed = true;
   }

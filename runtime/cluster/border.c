@@ -1,12 +1,14 @@
 /* border.c - what a node may do to the cluster whose certificate has rules.
  *
- * - It may not join this cluster: its hellos are refused, and to this node it does not exist.
+ * - It may not join this cluster, or is an instance: its hellos are refused, and to this node it does not
+ * exist.
  * - It may not write every object: it takes part without a vote, since a member that leads decides for itself
  *   what is written. Over its link come answers, questions, and proposals that are looked at one by one; it
  *   neither removes members nor hands leadership over.
  * - All members hold a copy of all objects: reading is not narrowed. */
 #include <stdlib.h>
 
+#include "access/instance.h"
 #include "cluster/cluster_impl.h"
 #include "link/rights.h"
 
@@ -17,15 +19,21 @@ bool holt__border_is_free(const struct holt__neighbour *next) {
   return holt_link_may_all(next->link, HOLT_MAY_WRITE);
 }
 
-bool holt__border_may_join(struct holt_cluster *c, struct holt__neighbour *next) {
+/* The handshake has refused an instance only if it said there that it is a member. */
+static int check_joiner(const struct holt_cluster *c, struct holt_link *link, struct holt_err *err) {
   size_t len = strlen(c->name);
-  if (holt_link_may(next->link, HOLT_MAY_JOIN, c->name, len)) return true;
-  holt_link_deny(next->link, HOLT_MAY_JOIN, c->name, len);
+  if (holt_link_may(link, HOLT_MAY_JOIN, c->name, len))
+    return holt_instance_check_member(holt_link_identity(link), holt_link_name(link), err);
+  holt_link_deny(link, HOLT_MAY_JOIN, c->name, len);
+  return holt_link_denied_err(link, HOLT_MAY_JOIN, c->name, len, err);
+}
+
+bool holt__border_may_join(struct holt_cluster *c, struct holt__neighbour *next) {
+  struct holt_err err;
+  if (check_joiner(c, next->link, &err) == 0) return true;
   next->has_hello = false;
   if (next->is_told) return false;
-  struct holt_err err;
   next->is_told = true;
-  holt_link_denied_err(next->link, HOLT_MAY_JOIN, c->name, len, &err);
   holt__form_refuse(next, &err);
   return false;
 }

@@ -10,6 +10,7 @@
  * - a refusal carries a word and a sentence, and is told on both sides. */
 #include <stdio.h>
 
+#include "access/instance.h"
 #include "base/assert.h"
 #include "link/link_impl.h"
 
@@ -216,6 +217,8 @@ static int check_hello(const struct holt_conn *conn, struct holt_err *err) {
         err, HOLT_EWRONGNAME,
         "node '%s' came with the certificate of '%s'; each node needs a certificate of its own", hello->name,
         identity->names);
+  if (conn->takes_clients && holt_instance_check_member(identity, hello->name, err) != 0)
+    return HOLT_EWRONGNAME;
   if (hello->boot == config->boot)
     return holt_err_set(err, HOLT_ESELF,
                         "node '%s' would be linked to itself; take its own address out of 'connect'",

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "access/instance.h"
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -348,6 +349,8 @@ int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
   node->boot = link.boot != 0 ? link.boot : holt_env_random(env) | 1;
   rc = choose_transport(node, config, err);
   if (rc == 0) rc = choose_name(node, link.name, err);
+  if (rc == 0 && holt_node_is_member(config))
+    rc = holt_instance_check_member(holt_node_identity(node), node->name, err);
   if (rc != 0) {
     if (node->transport != config->custom) holt_transport_free(node->transport);
     free(node);

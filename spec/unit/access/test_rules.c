@@ -46,6 +46,13 @@ static void write_includes_read_and_join_includes_use(void **state) {
   assert_false(may("deny read stock", HOLT_MAY_JOIN, "shop"));
 }
 
+static void a_node_that_may_not_join_is_no_client_unless_a_rule_allows_it(void **state) {
+  (void)state;
+  assert_false(may("deny join shop", HOLT_MAY_USE, "shop"));
+  assert_true(may("deny join shop", HOLT_MAY_USE, "lab"));
+  assert_true(may("deny join >; allow use shop", HOLT_MAY_USE, "shop"));
+}
+
 static void rules_that_only_deny_leave_the_rest_allowed(void **state) {
   (void)state;
   const char *text = "deny write prices; deny emit admin.>";
@@ -142,6 +149,7 @@ int main(void) {
       cmocka_unit_test(one_allow_denies_all_that_none_covers),
       cmocka_unit_test(write_includes_read_and_join_includes_use),
       cmocka_unit_test(rules_that_only_deny_leave_the_rest_allowed),
+      cmocka_unit_test(a_node_that_may_not_join_is_no_client_unless_a_rule_allows_it),
       cmocka_unit_test(a_deny_wins_wherever_it_stands),
       cmocka_unit_test(a_name_without_dots_is_one_word_whatever_its_bytes),
       cmocka_unit_test(allow_all_needs_the_pattern_of_all_names),

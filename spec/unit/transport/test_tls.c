@@ -6,6 +6,7 @@
 #include "access/authority.h"
 #include "access/certificate.h"
 #include "access/pem.h"
+#include "link/link_impl.h"
 #include "link/stations.h"
 #include "transport/tls.h"
 
@@ -244,6 +245,26 @@ static void the_certificate_of_another_node_is_refused(void **state) {
   assert_string_equal(holt_node_name(node), "n2");
   holt_node_free(node);
   holt_env_free(env);
+  holt_writer_free(&keys);
+}
+
+static void an_instance_of_a_certificate_cannot_be_a_member(void **state) {
+  (void)state;
+  struct holt_writer keys = keys_of(&ours, "n1", 100, START_S);
+  struct holt_node_config config = with_tls("n1#2", &keys);
+  struct holt_err err;
+  struct holt_node *node;
+  struct holt_env *env = holt_sim_host(room, "x");
+  config.cluster.name = "shop";
+  assert_int_equal(holt_node_new(env, &config, &ops, NULL, &node, &err), HOLT_EWRONGNAME);
+  assert_non_null(strstr(err.message, "member 'n1#2' has the certificate of 'n1'"));
+  holt_env_free(env);
+
+  config = with_tls("n1#2", &keys);
+  start_secure(&n0, "n0", &ours);
+  start(&n1, "n1", &config);
+  holt_node_links(n1.node)->config.takes_clients = true; /* as a member without that check says */
+  assert_refused(HOLT_EWRONGNAME, "a certificate for its exact name", "a certificate for its exact name");
   holt_writer_free(&keys);
 }
 
@@ -547,6 +568,7 @@ int main(void) {
       T(an_expired_certificate_is_refused),
       T(a_certificate_of_the_future_is_refused),
       T(the_certificate_of_another_node_is_refused),
+      T(an_instance_of_a_certificate_cannot_be_a_member),
       T(plain_text_to_a_port_with_tls_is_refused),
       T(tls_to_a_plain_port_is_refused),
       T(a_node_that_is_turned_away_at_the_door_reads_why),
