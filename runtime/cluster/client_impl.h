@@ -70,6 +70,7 @@ struct holt__remote {
   uint64_t session;         /* 0: none */
   bool is_opening;          /* this member was asked for one */
   uint64_t paused_ms;       /* no operation is sent until then */
+  uint32_t pauses;          /* in a row, without an answer between them */
   struct holt_list opening; /* requests of holt_cluster_await_session */
   struct holt_object about; /* see holt_cluster_describe; its options are ours */
   /* client_ask.c */
@@ -113,10 +114,11 @@ struct holt__leaf {
   uint64_t connection;
   bool has_hello, has_state, is_served, is_broken, has_asked, has_said_bye;
   uint64_t cluster_id, seen; /* as its hello says */
+  bool is_held_up;           /* the last flush has left something */
   uint64_t told_index;
   uint64_t session; /* 0: none */
   struct holt_list relays;
-  size_t relay_count;
+  size_t relay_count, relayed_bytes;
   struct holt_map questions; /* the tags without a reply */
   struct holt_map feeds;     /* by their topic */
 };
@@ -130,6 +132,7 @@ struct holt__leaves {
   uint64_t connections, index_told_ms;
   uint64_t free_ms;              /* when a tick last found the loop not held by the script */
   uint64_t relayed_bytes;        /* of the operations under way */
+  uint64_t backlog_bytes;        /* that the last flush has left, for all clients */
   struct holt_map topics;        /* by the hash of their names: see leaf_feed.c */
   struct holt_list live, behind; /* feeds */
   /* leaf_expiry.c */
@@ -140,6 +143,8 @@ struct holt__leaves {
 
 /* leaves.c. The writer of a record for the client, which is sent at the end of the turn. */
 struct holt_writer *holt__leaf_record(struct holt__leaf *leaf, uint8_t kind);
+/* Whether more than `bytes` wait for the client. While much waits for all clients together, less suffices. */
+bool holt__leaf_is_behind(const struct holt__leaf *leaf, size_t bytes);
 bool holt__leaf_is_choked(const struct holt__leaf *leaf);
 /* What a member has for its clients; made when it is first needed. */
 struct holt__leaves *holt__leaves_of(struct holt_cluster *c);

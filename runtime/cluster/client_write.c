@@ -11,7 +11,7 @@
 
 #include "cluster/client_impl.h"
 
-enum { PAUSE_MS = 20, LATE_TRY_MS = 5000 };
+enum { PAUSE_MS = 20, DOUBLINGS_MAX = 4, LATE_TRY_MS = 5000 };
 
 /* --- The session --------------------------------------------------------------------------------------- */
 
@@ -34,13 +34,16 @@ static void lose_session(struct holt_cluster *c) {
 
 void holt__writes_welcome(struct holt_cluster *c, bool has_session) {
   c->remote->is_opening = false;
-  c->remote->paused_ms = 0;
+  c->remote->paused_ms = c->remote->pauses = 0;
   if (!has_session) lose_session(c);
   holt__requests_retry(c);
 }
 
+/* The pause doubles while the member takes nothing. */
 static void pause_sending(struct holt_cluster *c) {
-  c->remote->paused_ms = holt__cluster_now(c) + PAUSE_MS;
+  struct holt__remote *remote = c->remote;
+  if (remote->paused_ms == 0 && remote->pauses <= DOUBLINGS_MAX) remote->pauses++;
+  remote->paused_ms = holt__cluster_now(c) + ((uint64_t)PAUSE_MS << remote->pauses) / 2;
 }
 
 /* The cluster gives no session: nothing that waits for one can be done. */
@@ -127,6 +130,7 @@ static bool on_answer(struct holt_cluster *c, struct holt_reader *in) {
   int code = -(int)holt_read_u8(in);
   bool is_applied = holt_read_u8(in) != 0;
   if (in->failed || !op) return !in->failed;
+  c->remote->pauses = 0;
   if (is_applied || op->tries_open == 1)
     holt__requests_end(c, op, code, holt__read_rest(in));
   else

@@ -115,7 +115,7 @@ static void send_change(void *arg, struct holt_object *object, enum holt_change_
 
 static bool has_room(const struct feed *feed, const struct holt_object *object) {
   if (holt_kind_form(object->kind) == HOLT_FORM_ENTRIES) return !holt__leaf_is_choked(feed->leaf);
-  return holt__channel_backlog(&feed->leaf->channel) <= HELD_BYTES;
+  return !holt__leaf_is_behind(feed->leaf, HELD_BYTES);
 }
 
 void holt__feeds_on_change(void *arg, struct holt_object *object, enum holt_change_type type,

@@ -14,8 +14,13 @@
 #include "cluster/quota.h"
 #include "link/rights.h"
 
-enum { RELAYS_MAX = 65536, RELAYED_BYTES_MAX = 64 << 20 }; /* of one client; of all */
-enum { PATIENCE_MS = 5000 };                               /* for a session or a barrier */
+enum { RELAYS_MAX = 65536 }; /* of one client */
+enum {
+  RELAYED_BYTES_MAX = 64 << 20, /* of all clients; the member's own operations wait behind them */
+  SHARE_BYTES = 8 << 10,        /* that one client may always have under way */
+  RELAY_BYTES = 1 << 10,        /* what a relay counts beside its command, which bounds their number */
+};
+enum { PATIENCE_MS = 5000 }; /* for a session or a barrier */
 
 struct relay {
   struct holt_list node;
@@ -33,16 +38,18 @@ static struct relay *relay_new(struct holt__leaf *leaf, holt_cluster_request_cb 
   relay->request.arg = relay;
   relay->leaf = leaf;
   relay->number = number;
-  relay->bytes = sizeof *relay + bytes;
+  relay->bytes = RELAY_BYTES + bytes;
   if (name.len > 0) memcpy(relay->name, name.data, name.len);
   holt_list_push(&leaf->relays, &relay->node);
   leaf->relay_count++;
+  leaf->relayed_bytes += relay->bytes;
   leaf->cluster->leaves->relayed_bytes += relay->bytes;
   return relay;
 }
 
 static void relay_free(struct relay *relay) {
   relay->leaf->relay_count--;
+  relay->leaf->relayed_bytes -= relay->bytes;
   relay->leaf->cluster->leaves->relayed_bytes -= relay->bytes;
   holt_list_remove(&relay->node);
   free(relay);
@@ -141,8 +148,8 @@ static void on_applied(void *arg, int code, struct holt_buf answer, uint64_t num
   struct relay *relay = arg;
   if (code == 0)
     pass_answer(relay, answer);
-  else if (code == HOLT_ETOOLARGE)
-    send_answer(relay->leaf, relay->number, code, true, answer);
+  else if (code == HOLT_ETOOLARGE) /* an earlier try was applied, and its answer was too long to keep */
+    send_answer(relay->leaf, relay->number, HOLT_EUNKNOWN, true, answer);
   else
     send_again(relay->leaf, relay->number, code != HOLT_EBUSY && code != HOLT_ENOLEADER);
   relay_free(relay);
@@ -189,6 +196,11 @@ static int check_command(struct check *check, struct holt_buf command) {
   return check->code;
 }
 
+static bool has_room(const struct holt__leaf *leaf, size_t bytes) {
+  if (leaf->relayed_bytes + bytes <= SHARE_BYTES) return true;
+  return leaf->relay_count < RELAYS_MAX && leaf->cluster->leaves->relayed_bytes < RELAYED_BYTES_MAX;
+}
+
 /* Whether a session is the client's own was checked when the leaf got it. */
 static bool on_operation(struct holt__leaf *leaf, struct holt_reader *in) {
   struct holt_cluster *c = leaf->cluster;
@@ -202,8 +214,7 @@ static bool on_operation(struct holt__leaf *leaf, struct holt_reader *in) {
   uint64_t session = holt_get_u64(head + 1), seq = holt_get_u64(head + 9);
   struct holt_err err;
   struct check check = {.leaf = leaf, .err = &err};
-  bool is_full = leaf->relay_count >= RELAYS_MAX || c->leaves->relayed_bytes >= RELAYED_BYTES_MAX;
-  if (session == 0 || session != leaf->session || is_full) {
+  if (session == 0 || session != leaf->session || !has_room(leaf, command.len)) {
     send_again(leaf, seq, false);
   } else if (check_command(&check, command) != 0) {
     send_answer(leaf, seq, err.code, false, holt_buf_text(err.message));

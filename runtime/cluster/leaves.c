@@ -12,6 +12,7 @@
 #include "link/rights.h"
 
 enum { FIRST_VERSION = 3, INDEX_EVERY_MS = 1000 };
+enum { BACKLOGS_BYTES = 64 << 20, CROWDED_BYTES = 64 << 10 }; /* of all clients; beyond that, of one */
 enum { CHOKED_BYTES = 1 << 20, BATCH_MAX = HOLT_CLUSTER_ENTRY_MAX + (2 << 20) };
 
 void holt_cluster_serve_clients(struct holt_cluster *c, const struct holt_client_ops *ops, void *arg,
@@ -41,8 +42,13 @@ struct holt_writer *holt__leaf_record(struct holt__leaf *leaf, uint8_t kind) {
   return holt__record_begin(&leaf->channel, kind);
 }
 
+bool holt__leaf_is_behind(const struct holt__leaf *leaf, size_t bytes) {
+  bool is_crowded = leaf->is_held_up && leaf->cluster->leaves->backlog_bytes > BACKLOGS_BYTES;
+  return holt__channel_backlog(&leaf->channel) > (is_crowded ? CROWDED_BYTES : bytes);
+}
+
 bool holt__leaf_is_choked(const struct holt__leaf *leaf) {
-  return holt__channel_backlog(&leaf->channel) > CHOKED_BYTES;
+  return holt__leaf_is_behind(leaf, CHOKED_BYTES);
 }
 
 static void flush(void *arg) {
@@ -50,6 +56,7 @@ static void flush(void *arg) {
   struct holt_list turn;
   holt_list_init(&turn);
   holt_list_move(&turn, &c->leaves->dirty);
+  c->leaves->backlog_bytes = 0;
   for (struct holt_list *at; (at = holt_list_shift(&turn)) != NULL;) {
     struct holt__leaf *leaf = HOLT_CONTAINER(at, struct holt__leaf, dirty);
     if (leaf->is_broken) {
@@ -58,7 +65,9 @@ static void flush(void *arg) {
     }
     leaf->told_index = leaf->is_served ? c->machine.applied : 0;
     enum holt__flow flow = holt__channel_flush(&leaf->channel, leaf->told_index);
-    if (flow != HOLT__FLOW_DONE) holt_list_push(&c->leaves->dirty, at);
+    c->leaves->backlog_bytes += holt__channel_backlog(&leaf->channel);
+    leaf->is_held_up = flow != HOLT__FLOW_DONE;
+    if (leaf->is_held_up) holt_list_push(&c->leaves->dirty, at);
     if (flow == HOLT__FLOW_MOVING) holt_timer_start(&c->leaves->pump, 1);
   }
 }
@@ -128,10 +137,12 @@ static void tell_state(struct holt__leaf *leaf) {
   holt__record_end(&leaf->channel);
 }
 
+/* A client of another cluster needs a leader here: else this one may be what a recovery has left behind. */
 static void welcome(struct holt__leaf *leaf) {
   struct holt_cluster *c = leaf->cluster;
   bool is_ours = leaf->cluster_id == c->cluster_id;
   if (is_ours && c->machine.applied < leaf->seen) return;
+  if (!is_ours && leaf->cluster_id != 0 && !holt__cluster_is_ready(c)) return;
   const struct holt__enrolled *client = holt_map_get(&c->machine.roster.by_session, leaf->session);
   if (!is_ours || !client || strcmp(client->name, holt_link_name(leaf->channel.link)) != 0) leaf->session = 0;
   leaf->is_served = true;

@@ -101,12 +101,12 @@ void holt__requests_drop(struct holt_cluster *c, struct holt_cluster_request *re
   if (op && !is_wanted && op->tries_open == 0) op_free(c, op);
 }
 
-/* Tell the caller, if there still is one; with `is_kept` the answer stays for who asks later. */
+/* Tell the caller. Without one, a known outcome stays for holt_cluster_outcome. */
 static void op_end(struct holt_cluster *c, struct holt__op *op, int code, struct holt_buf answer) {
   struct holt_cluster_request *request = op->request;
   uint64_t seq = op->seq;
   op->request = NULL;
-  if (!request && !op->is_relayed) {
+  if (!request && !op->is_relayed && code != HOLT_EUNKNOWN) {
     op->is_answered = true;
     op->code = code;
     uint8_t *copy = holt_alloc(answer.len + 1);
@@ -370,13 +370,14 @@ void holt__requests_done(struct holt_cluster *c, const struct holt_raft_done *do
     op_end(c, op, HOLT_EDENIED, holt_buf(NULL, 0));
 }
 
-/* End the requests of a closed session that may have been applied. */
+/* End the requests of a closed session that may have been applied, and all those for clients: in another
+ * cluster the numbers of their sessions name other clients. */
 static void end_sent(struct holt_cluster *c) {
   struct holt_list *at = c->ops_open.next;
   while (at != &c->ops_open) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
     at = at->next;
-    if (op->is_answered || op->tries_open == 0) continue;
+    if (op->is_answered || (op->tries_open == 0 && !op->is_relayed)) continue;
     struct holt_cluster_request *request = op->request;
     uint64_t seq = op->seq;
     op_free(c, op);
@@ -407,7 +408,9 @@ void holt__requests_applied(struct holt_cluster *c, const struct holt_raft_entry
   }
   struct holt__op *op = holt_map_get(&c->op_by_seq, entry->seq);
   if (!op || op->is_answered) return;
-  op_end(c, op, applied->code, applied->answer);
+  bool is_lost =
+      applied->code == HOLT_ETOOLARGE && !op->is_relayed; /* done; its answer was too long to keep */
+  op_end(c, op, is_lost ? HOLT_EUNKNOWN : applied->code, applied->answer);
 }
 
 void holt__requests_retry(struct holt_cluster *c) {

@@ -181,6 +181,23 @@ static void a_member_that_lags_does_not_serve_a_client_that_has_seen_more(void *
   room_free(room);
 }
 
+static void a_client_changes_over_only_to_a_cluster_with_a_leader(void **state) {
+  (void)state;
+  struct room *room = start_all(12, 1);
+  struct holt_cluster *client = cluster_of(room, FIRST);
+  for (int i = 1; i < MEMBERS; i++) pause_one(room, i, true);
+  holt_sim_run(room->sim, 3000);
+  client->cluster_id += 2; /* it was at the cluster that a recovery has made of this one */
+  holt_links_move(client->links);
+  for (int i = 0; i < 200; i++) {
+    holt_sim_run(room->sim, 50);
+    assert_int_equal(member_of(room, FIRST), -1);
+  }
+  heal(room);
+  ready(room, FIRST, 20000);
+  room_free(room);
+}
+
 static void set_many(struct room *room, int i, int count, size_t bytes) {
   char *value = calloc(1, bytes + 1);
   memset(value, 'x', bytes);
@@ -238,6 +255,75 @@ static void a_client_keeps_a_member_that_is_far_or_behind_a_narrow_link(void **s
   holt_link_status(holt_links_first(cluster_of(room, FIRST)->links), &link);
   assert_int_equal(link.connects, 1);
   free(value);
+  room_free(room);
+}
+
+static void a_write_whose_long_answer_is_lost_is_not_called_failed(void **state) {
+  (void)state;
+  struct room *room = start_all(8, 1);
+  struct waiting w = {0};
+  set_many(room, FIRST, 1, HOLT_SESSION_RESULT_MAX + 100);
+  holt_sim_cut(room->sim, "n1", "n4", true); /* the answer, with the old value, does not arrive */
+  begin_set(room, FIRST, &w, "k", "short", 20000);
+  assert_true(wait(room, &w, 10000));
+  assert_string_equal(get(room, 1, "k"), "short");
+  assert_int_equal(w.code, HOLT_EUNKNOWN);
+  holt_writer_free(&w.answer);
+  room_free(room);
+}
+
+static void a_member_that_rejoins_drops_what_it_holds_for_clients(void **state) {
+  (void)state;
+  struct room *room = start_all(9, 1);
+  struct holt_cluster *member = cluster_of(room, 0);
+  assert_int_equal(set(room, FIRST, "k", "v", 3000), 0);
+  holt__expiry_close(member, cluster_of(room, FIRST)->remote->session);
+  holt__expiry_turn(member);
+  assert_int_equal(status_of(room, 0).pending, 1);
+  holt__requests_carry_over(member);
+  assert_int_equal(status_of(room, 0).pending, 0);
+  room_free(room);
+}
+
+/* Without a majority nothing is applied, and for an election time-out the clients do not know it. */
+static void a_flood_of_some_clients_is_bounded_and_leaves_room_for_another(void **state) {
+  (void)state;
+  enum { FLOOD = 24000, FLOODERS = 3, QUIET = FIRST + FLOODERS };
+  struct room *room = start_all(10, FLOODERS + 1);
+  struct waiting *calls = calloc((size_t)FLOODERS * FLOOD + 1, sizeof *calls), *call = calls;
+  for (int i = FIRST; i <= QUIET; i++) assert_int_equal(set(room, i, "k", "v", 3000), 0);
+  for (int i = 1; i < MEMBERS; i++) pause_one(room, i, true);
+  for (int k = 0; k < FLOODERS * FLOOD; k++) begin_set(room, FIRST + k / FLOOD, call++, "k", "v", 5000);
+  holt_sim_run(room->sim, 120);
+  size_t pending = status_of(room, 0).pending;
+  assert_in_range(pending, 50000, 65536);
+  begin_set(room, QUIET, call, "k", "quiet", 5000);
+  holt_sim_run(room->sim, 20);
+  assert_int_equal(status_of(room, 0).pending, pending + 1);
+  room_free(room);
+  free(calls);
+}
+
+static void what_waits_for_stalled_clients_is_bounded_for_all_together(void **state) {
+  (void)state;
+  struct room *room = start_all(11, 2);
+  struct holt__leaves *leaves = cluster_of(room, 0)->leaves;
+  struct holt__leaf *stalled = HOLT_CONTAINER(leaves->served.next, struct holt__leaf, node);
+  struct holt__leaf *hoarder = HOLT_CONTAINER(leaves->served.prev, struct holt__leaf, node);
+  for (int i = 0; i < 2; i++) pause_one(room, FIRST + i, true);
+  while (holt__channel_backlog(&stalled->channel) == 0) {
+    memset(holt_writer_grow(holt__leaf_record(stalled, 255), 200000), 0, 200000);
+    holt__record_end(&stalled->channel);
+    holt_sim_run(room->sim, 30);
+  }
+  memset(holt_writer_grow(holt__leaf_record(stalled, 255), 200000), 0, 200000);
+  holt__record_end(&stalled->channel);
+  assert_false(holt__leaf_is_choked(stalled));
+  memset(holt_writer_grow(holt__leaf_record(hoarder, 255), 80 << 20), 0,
+         80 << 20); /* as many of them would */
+  holt__record_end(&hoarder->channel);
+  holt_sim_run(room->sim, 30);
+  assert_true(holt__leaf_is_choked(stalled));
   room_free(room);
 }
 
@@ -327,8 +413,13 @@ int main(void) {
       cmocka_unit_test(each_item_is_pushed_once_and_taken_once_under_faults),
       cmocka_unit_test(a_session_lasts_without_entries_and_ends_after_silence),
       cmocka_unit_test(a_member_that_lags_does_not_serve_a_client_that_has_seen_more),
+      cmocka_unit_test(a_client_changes_over_only_to_a_cluster_with_a_leader),
       cmocka_unit_test(a_client_that_was_stalled_gets_all_changes_or_is_told),
       cmocka_unit_test(a_client_keeps_a_member_that_is_far_or_behind_a_narrow_link),
+      cmocka_unit_test(a_write_whose_long_answer_is_lost_is_not_called_failed),
+      cmocka_unit_test(a_member_that_rejoins_drops_what_it_holds_for_clients),
+      cmocka_unit_test(a_flood_of_some_clients_is_bounded_and_leaves_room_for_another),
+      cmocka_unit_test(what_waits_for_stalled_clients_is_bounded_for_all_together),
       cmocka_unit_test(a_client_cannot_take_the_session_of_another_name),
       cmocka_unit_test(damaged_records_do_no_harm_at_either_end),
       cmocka_unit_test(a_damaged_roster_is_refused_or_whole),
