@@ -8,9 +8,9 @@
  * - All members hold a copy of all objects: reading is not narrowed. */
 #include <stdlib.h>
 
-#include "access/instance.h"
 #include "cluster/cluster_impl.h"
 #include "link/rights.h"
+#include "link/role.h"
 
 #define EVERY_OBJECT ">"
 #define HEAD_BYTES   34 /* of a message of the raft: type u8, flags u8, cluster, from, to, term */
@@ -22,8 +22,7 @@ bool holt__border_is_free(const struct holt__neighbour *next) {
 /* The handshake has refused an instance only if it said there that it is a member. */
 static int check_joiner(const struct holt_cluster *c, struct holt_link *link, struct holt_err *err) {
   size_t len = strlen(c->name);
-  if (holt_link_may(link, HOLT_MAY_JOIN, c->name, len))
-    return holt_instance_check_member(holt_link_identity(link), holt_link_name(link), err);
+  if (holt_link_may(link, HOLT_MAY_JOIN, c->name, len)) return holt_link_check_member(link, err);
   holt_link_deny(link, HOLT_MAY_JOIN, c->name, len);
   return holt_link_denied_err(link, HOLT_MAY_JOIN, c->name, len, err);
 }

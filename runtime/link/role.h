@@ -8,5 +8,7 @@
 bool holt_links_is_member(const struct holt_links *links);
 /* Whether the link is up, and both its ends take clients. */
 bool holt_link_joins_members(const struct holt_link *link);
+/* HOLT_EWRONGNAME: the other end cannot be a member, since it is an instance of its certificate. */
+int holt_link_check_member(const struct holt_link *link, struct holt_err *err);
 
 #endif /* HOLT_LINK_ROLE_H */
