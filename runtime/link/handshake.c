@@ -84,7 +84,11 @@ static void accept(struct holt_conn *conn) {
   struct holt_links *links = conn->links;
   struct holt_link *link = holt__links_find(links, conn->hello.name);
   holt_list_remove(&conn->judged);
-  if (links->config.is_client) link = conn->peer->link;
+  if (links->config.is_client) {
+    HOLT_ASSERT(conn->peer != NULL); /* a client does not listen */
+    link = conn->peer->link;
+    HOLT_ASSERT(link != NULL);
+  }
   if (link != NULL && link->is_client != conn->is_client) { /* a node of the other kind had the name */
     holt__link_drop_all(link, HOLT_ENAMEINUSE);
     holt__link_tell_drops(link);

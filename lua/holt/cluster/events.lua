@@ -96,7 +96,7 @@ end
 function M.tells.rejoining(node)
   node.has_joined = false
   if node.cluster_settings.is_client then
-    log(node, "warn", "the cluster '%s' has ended the session of this client, which was away for too long; it begins a new one")
+    log(node, "warn", "this client was away for too long, or the cluster '%s' is new: its session has ended, and it begins another")
   else
     log(node, "info", "was taken out of the cluster '%s', and joins anew")
   end
