@@ -108,8 +108,9 @@ struct lua_task {
   bool has_ended;
   bool is_ok;
   bool is_cancel_asked;
-  bool is_quiet; /* somebody will join: a failure is not reported */
-  int count;     /* results on the stack of `task` */
+  bool is_quiet;   /* somebody will join: a failure is not reported */
+  bool is_counted; /* against max_tasks */
+  int count;       /* results on the stack of `task` */
   char where[80];
 };
 
@@ -129,7 +130,7 @@ static void task_ended(void *arg, struct holt_task *task, lua_State *co, bool ok
   struct lua_task *self = arg;
   self->is_ok = ok;
   self->count = count;
-  holt_limit_give(holt_script_tasks(self->script));
+  if (self->is_counted) holt_limit_give(holt_script_tasks(self->script));
   if (!ok && !self->is_cancel_asked && !self->is_quiet && holt_list_is_empty(&self->joiners))
     holt_script_report(self->script, co, self->where, LUA_NOREF); /* the handle may be collected meanwhile */
   self->has_ended = true;
@@ -162,7 +163,9 @@ static void set_where(lua_State *L, struct lua_task *self, const char *kind, int
   snprintf(self->where, sizeof self->where, "%s at %s:%d", kind, debug.short_src, debug.linedefined);
 }
 
-static int start(lua_State *L, bool is_quiet) {
+enum manner { LOUD, QUIET, UNCOUNTED /* and quiet */ };
+
+static int start(lua_State *L, enum manner manner) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
   int count = lua_gettop(L);
   struct holt_script *script = holt_script_of(L);
@@ -175,14 +178,15 @@ static int start(lua_State *L, bool is_quiet) {
   *box = self;
   self->script = script;
   self->has_handle = true;
-  self->is_quiet = is_quiet;
+  self->is_quiet = manner != LOUD;
+  self->is_counted = manner != UNCOUNTED;
   self->has_ended = true; /* until it has a coroutine */
   holt_list_init(&self->joiners);
   set_where(L, self, "task", 2);
   self->task = holt_task_new(script, &task_job, self);
   if (self->task == NULL) return luaL_error(L, "not enough memory for one more task");
   self->has_ended = false;
-  holt_script_tasks(script)->used++;
+  if (self->is_counted) holt_script_tasks(script)->used++;
   lua_State *co = holt_task_stack(self->task);
   if (!lua_checkstack(co, count + 4)) {
     self->is_cancel_asked = true;
@@ -225,14 +229,17 @@ static int l_task_room(lua_State *L) {
 static int l_go_within(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
   check_room(L, "holt.go", 1);
-  return start(L, false);
+  return start(L, LOUD);
 }
 
 static int l_go(lua_State *L) {
-  return start(L, false);
+  return start(L, LOUD);
 }
 static int l_go_quiet(lua_State *L) {
-  return start(L, true);
+  return start(L, QUIET);
+}
+static int l_go_uncounted(lua_State *L) {
+  return start(L, UNCOUNTED);
 }
 
 /* Push the error table of a failed task. */
@@ -507,14 +514,23 @@ static void new_type(lua_State *L, const char *name, const luaL_Reg *methods, lu
 }
 
 void holt_binding_tasks(lua_State *L) {
-  static const luaL_Reg functions[] = {{"sleep", l_sleep},           {"now", l_now},
-                                       {"chore", l_chore},           {"go", l_go},
-                                       {"go_quiet", l_go_quiet},     {"go_within", l_go_within},
-                                       {"task_room", l_task_room},   {"name_task", l_name_task},
-                                       {"current", l_current},       {"canceler", l_canceler},
-                                       {"lifetime", l_lifetime},     {"gate", l_gate},
-                                       {"gate_wake", l_gate_wake},   {"error_text", l_error_text},
-                                       {"task_count", l_task_count}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"sleep", l_sleep},
+                                       {"now", l_now},
+                                       {"chore", l_chore},
+                                       {"go", l_go},
+                                       {"go_quiet", l_go_quiet},
+                                       {"go_within", l_go_within},
+                                       {"task_room", l_task_room},
+                                       {"name_task", l_name_task},
+                                       {"current", l_current},
+                                       {"canceler", l_canceler},
+                                       {"lifetime", l_lifetime},
+                                       {"gate", l_gate},
+                                       {"gate_wake", l_gate_wake},
+                                       {"error_text", l_error_text},
+                                       {"task_count", l_task_count},
+                                       {"go_uncounted", l_go_uncounted},
+                                       {NULL, NULL}};
   new_type(L, TASK_TYPE, task_methods, l_task_gc, l_task_tostring);
   new_type(L, GATE_TYPE, gate_methods, l_gate_gc, NULL);
   luaL_setfuncs(L, functions, 0);

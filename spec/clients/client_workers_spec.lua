@@ -108,6 +108,29 @@ describe("a client in a process", function()
     end
   end)
 
+  it("takes none of its member's max_tasks while it waits", function()
+    local member = test.start({ name = "m", script = [[
+      holt = require "holt"
+      node = holt.node { max_tasks = 20, cluster = { name = "shop", members = 1 } }
+      asked = 0
+      local serving = require "holt.collections.serving"
+      local question = serving.question
+      function serving.question(...)
+        asked = asked + 1
+        question(...)
+      end
+    ]] })
+    test.start({ name = "c", listen = false, args = { member:address() }, script = [[
+      local holt = require "holt"
+      node = holt.node { connect = arg[1], cluster = { name = "shop", client = true } }
+      for i = 1, 40 do
+        holt.go(function() node:queue("q" .. i):pop({ wait = 600 }) end)
+      end
+    ]] })
+    member:wait_for("asked >= 40")
+    assert.equal(3, member:eval("return select(2, holt.go(function() return 3 end):join())"))
+  end)
+
   it("serves jobs and locks over HTTP", function()
     start_hub()
     local token = "all-0123456789abcdef"

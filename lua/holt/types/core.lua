@@ -39,6 +39,12 @@ function core.go(f, ...) end
 ---@return holt.Task
 function core.go_quiet(f, ...) end
 
+---Like go_quiet, for what a member does for its clients: the task does not count against `max_tasks`.
+---@param f function
+---@param ... any
+---@return holt.Task
+function core.go_uncounted(f, ...) end
+
 ---The same as go, for scripts (holt.go): raises `limit` when there are `max_tasks` already.
 ---@param f function
 ---@param ... any

@@ -217,7 +217,7 @@ function M.open(asker, rules, name, key, about)
     grants = waiters.new(), by_id = {}, turns = 0, spare = 0, gate = core.gate() }, Desk)
   desks[node] = desks[node] or {}
   desks[node][whole_key] = desk
-  core.go_quiet(run, desk, whole_key)
+  core.go_uncounted(run, desk, whole_key)
   return desk
 end
 

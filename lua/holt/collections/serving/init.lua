@@ -3,10 +3,11 @@
 -- - A function of the part's table `now` runs at once, and must not wait. One of `later` runs in a task, which is canceled when the
 --   client withdraws its question or goes.
 -- - Each gets the asker, then the client's arguments, which may be anything. It returns values, or nil and an error table.
--- - The client is behind with taking its replies: its further questions wait.
+-- - The client is behind with taking its replies: its further questions wait, in their order.
 -- @module holt.collections.serving
 local core = require("holt.core")
 local errors = require("holt.errors")
+local waiters = require("holt.collections.waiters")
 
 local M = {}
 
@@ -30,6 +31,7 @@ local encode, decode = core.msgpack_encode, core.msgpack_decode
 ---@field connection integer
 ---@field kept table<any, { close: fun(self: any) }> What the parts keep for it, under keys of their choice; closed when it goes.
 ---@field package tasks table<integer, holt.Task>
+---@field package held holt.Waiters The questions that wait for room.
 local Asker = {}
 Asker.__index = Asker
 
@@ -42,6 +44,37 @@ function Asker:may_read(name, is_quiet)
   return core.client_may_read(self.node, self.connection, name, is_quiet)
 end
 
+---@param asker holt.Asker
+---@return boolean
+local function is_behind(asker)
+  return asker.held.first ~= nil or core.client_is_choked(asker.node, asker.connection)
+end
+
+local Held = {}
+
+function Held:__close()
+  local held = self.list
+  held:remove(self)
+  if held.first then
+    held.first.gate:open()
+  end
+end
+
+---Wait until the client has room for a reply. Of all questions that wait for that, only the first checks.
+function Asker:await_room()
+  if not is_behind(self) then
+    return
+  end
+  local own <close> = setmetatable({ gate = core.gate() }, Held)
+  self.held:push(own)
+  if self.held.first ~= own then
+    own.gate:wait()
+  end
+  while core.client_is_choked(self.node, self.connection) do
+    core.sleep(PAUSE)
+  end
+end
+
 ---@type table<holt.Node, table<integer, holt.Asker>>
 local askers = setmetatable({}, { __mode = "k" })
 
@@ -51,7 +84,8 @@ local askers = setmetatable({}, { __mode = "k" })
 local function asker_of(node, connection)
   local all = askers[node] or {}
   askers[node] = all
-  all[connection] = all[connection] or setmetatable({ node = node, connection = connection, kept = {}, tasks = {} }, Asker)
+  all[connection] = all[connection]
+    or setmetatable({ node = node, connection = connection, kept = {}, tasks = {}, held = waiters.new() }, Asker)
   return all[connection]
 end
 
@@ -93,9 +127,7 @@ end
 ---@param tag integer
 ---@param f function
 local function answer_in_turn(asker, tag, f, ...)
-  while core.client_is_choked(asker.node, asker.connection) do
-    core.sleep(PAUSE)
-  end
+  asker:await_room()
   answer(asker, tag, f, ...)
   asker.tasks[tag] = nil
 end
@@ -113,10 +145,10 @@ end
 ---@param name any
 local function begin(asker, tag, is_decoded, name, ...)
   local f, may_wait = find(is_decoded and name or "")
-  if tag == 0 or not (may_wait or core.client_is_choked(asker.node, asker.connection)) then
+  if tag == 0 or not (may_wait or is_behind(asker)) then
     answer(asker, tag, f or unknown, ...)
   else
-    asker.tasks[tag] = core.go_quiet(answer_in_turn, asker, tag, f or unknown, ...)
+    asker.tasks[tag] = core.go_uncounted(answer_in_turn, asker, tag, f or unknown, ...)
   end
 end
 

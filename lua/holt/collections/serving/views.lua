@@ -73,7 +73,7 @@ function Shelf:put(id, view, pages)
   end
   self.views[id], self.count = { view = view, pages = pages, used = core.now() }, self.count + 1
   if self.count == 1 then
-    self.sweeper = core.go_quiet(self.sweep, self)
+    self.sweeper = core.go_uncounted(self.sweep, self)
   end
 end
 

@@ -132,6 +132,7 @@ function M.later.poll(asker, text, since, prefix, seconds)
   local list, upto = read_on(target, since, prefix)
   if list and #list == 0 and seconds > 0 then
     local quiet = await(target, present, prefix, math.min(seconds, WAIT_MAX))
+    asker:await_room()
     must(asker:may_read(target.name))
     return read_on(target, math.max(since, present, quiet), prefix)
   end
