@@ -70,6 +70,8 @@ local function look_up(node, name)
   if view then
     view:close()
     return about
+  elseif about then
+    error(about, 0)
   end
 end
 

@@ -21,7 +21,7 @@ local PAUSE, LOOK = 0.1, 0.5 -- seconds after a failure; between two checks of t
 
 ---@class holt.Initial
 ---@field set fun(): boolean|nil, holt.Error? One attempt.
----@field is_due fun(): boolean Whether the object is a new one, which has not got its initial values.
+---@field is_due fun(): boolean, holt.Error? Whether the object is a new one, which has not got its initial values.
 
 ---@class holt.Object
 ---@field initial? holt.Initial
@@ -138,7 +138,11 @@ function M.entries(self, entries, level)
       return set_entries(self, entries, keys)
     end,
     is_due = function()
-      return core.cluster_has_state(self.node) and core.object_marks(self[1]) == 0
+      if not core.cluster_has_state(self.node) then
+        return false
+      end
+      local marks, err = core.object_marks(self[1])
+      return marks == 0, marks == nil and err or nil
     end,
   }
   start(self)
@@ -156,7 +160,8 @@ function M.number(self, number)
       return done ~= nil, err
     end,
     is_due = function()
-      return select(2, core.object_size(self[1], not self.node.cluster_settings.is_client)) == 0
+      local size, revision = core.object_size(self[1], not self.node.cluster_settings.is_client)
+      return revision == 0, not size and revision or nil
     end,
   }
   start(self)
@@ -169,10 +174,11 @@ function M.again(self)
     return
   elseif self.node.cluster_settings.is_client then -- only its member knows, and the caller does not wait
     start(self, function()
-      if self.initial.is_due() then
+      local is_due, err = self.initial.is_due()
+      if is_due then
         return self.initial.set()
       end
-      return true
+      return not err, err
     end)
   elseif self.initial.is_due() then
     start(self)

@@ -204,7 +204,7 @@ end
 ---Remove all items, also those that are leased, delayed or wait for their key, and forget the accepted ids;
 ---true also when it was empty.
 function Queue:clear(opts)
-  if has_nothing(self) and not object.fence(opts) then
+  if (self.is_at_client or has_nothing(self)) and not object.fence(opts) then -- a client asks only once it has a member
     local timeout = object.timeout(self, "clear", opts)
     local ok, err = core.cluster_wait(self.node, "barrier", timeout)
     if not ok then

@@ -127,8 +127,8 @@ local function is_foreign(self)
   if not self.is_ahead or not self.map.node:barrier(CATCH_UP) then
     return false
   end
-  self.is_since_checked = true
   local _, present = core.object_past(self.map[1])
+  self.is_since_checked = type(present) == "number"
   if type(present) ~= "number" or present >= self.next then
     return false
   elseif not self.is_resyncing then

@@ -89,8 +89,9 @@ local function write(call, request)
   elseif request.fence and result == 1 then
     fail("fenced", "map '%s': " .. object.FENCED, map.name, request.fence)
   end
-  local revision = core.object_item(map[1], request.key)
-  local text = ("map '%s': the key %q %s"):format(map.name, request.key, revision and "has the revision " .. revision or "has no entry")
+  local revision, unread = core.object_item(map[1], request.key)
+  local state = revision and "has the revision " .. revision or unread and "does not meet the condition" or "has no entry"
+  local text = ("map '%s': the key %q %s"):format(map.name, request.key, state)
   error(errors.new(request.if_match and "contended" or "exists", text, { http_status = 412 }), 0)
 end
 

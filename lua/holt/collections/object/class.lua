@@ -179,8 +179,8 @@ local function export(self)
   local ok, err = pcall(self.internal.export_into, self, result)
   if ok then
     return result
-  elseif errors.is(err) then
-    return nil, err -- one of the values cannot be decoded
+  elseif errors.is(err) and err.code ~= "canceled" and err.code ~= "cannot_block" then
+    return nil, err -- one of the values cannot be decoded, or a client's read has failed
   end
   error(err, 0)
 end
