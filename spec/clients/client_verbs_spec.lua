@@ -79,7 +79,8 @@ describe("a verb with --connect", function()
   it("runs many times at once with one file of keys, whose rules hold", function()
     local folder = nodes.folder() .. "/keys"
     for _, words in ipairs({ { "init" }, { "issue", "m" },
-      { "issue", "cron", "--deny", "write stock", "--deny", "read stock", "--deny", "emit order.>" } }) do
+      { "issue", "cron", "--deny", "write stock", "--deny", "read stock", "--deny", "emit order.>",
+        "--deny", "hear order.*" } }) do
       assert.equal(0, nodes.holt("keys", words[1], "--dir", folder, table.unpack(words, 2)):wait())
     end
     local m, keys = start(nil, { flags = { "--keys", folder .. "/m.keys" } }), folder .. "/cron.keys"
@@ -98,6 +99,11 @@ describe("a verb with --connect", function()
     fails(1, "may not write 'stock'.*%[denied%]", run({ "set", "stock", "a", "1", env = env }))
     fails(1, "may not read 'stock'.*%[denied%]", run({ "get", "stock", "a", env = env }))
     fails(1, "emit order.new.*%[denied%]", run({ "emit", "order.new", env = env }))
+    fails(1, "hear order.%*.*%[denied%]", run({ "watch", "order.*", env = env }))
+    local watch = nodes.holt({ "watch", "order.>", "--count", "1", env = env }) -- it may hear a part of these
+    watch:wait_output("watching")
+    m:emit("order.new.big", 1)
+    assert.equal("order.new.big from m: 1", outcome(watch)[2])
     fails(1, "%-%-keys", run("get", "stock", "--connect", m:address()))
     fails(2, "cannot read the keys", run("get", "stock", "--connect", m:address(), "--keys", folder .. "/none.keys"))
     fails(1, "is for 'cron'", run("run", nodes.write("other.lua", "require('holt').node {}"), "--keys", keys, "--name", "crony"))
@@ -147,6 +153,28 @@ describe("a verb with --connect", function()
     n2:wait_for("not node:status().cluster.quorum")
     fails(3, "no_quorum", run("set", "stock", "apple", "3", "--timeout", "1.5", "--connect", n2:address()))
     assert.same({ 0, "2", "" }, run("get", "stock", "apple", "--local", "--connect", n2:address()))
+  end)
+end)
+
+describe("the rules of a certificate", function()
+  it("allow some subject of a pattern, or none", function()
+    for _, row in ipairs({
+      { true, "order.*", "allow order.new" },
+      { true, "*.new", "allow order.>", "deny order.old" },
+      { true, ">", "allow a.b.c.d" },
+      { true, "a.>", "deny a.*", "deny a.*.*" },
+      { true, "a.*", "deny a.b" },
+      { false, "a.b", "allow a.c" },
+      { false, "a.*", "allow a.b.>" },
+      { false, "a.>", "deny *.*", "deny a.*.>" },
+      { false, "*.b", "allow a.*", "deny a.b" },
+    }) do
+      local token = { rules = {}, has_allow = row[3]:find("^allow") ~= nil }
+      for i = 3, #row do
+        token.rules[i - 2] = { is_allowed = row[i]:find("^allow") ~= nil, right = "hear", pattern = row[i]:match("%S+$") }
+      end
+      assert.equal(row[1], require("holt.api.tokens").allows_some(token, "hear", row[2]), table.concat(row, " ", 2))
+    end
   end)
 end)
 

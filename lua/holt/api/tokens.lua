@@ -79,6 +79,44 @@ function M.allows(token, right, name)
   return is_allowed
 end
 
+---The words of a pattern for subjects of `count` words, with `*` where any word fits.
+---@param pattern string
+---@param count integer
+---@return string[]
+local function words_of(pattern, count)
+  local words = {}
+  for word in pattern:gmatch("[^.]+") do
+    repeat
+      words[#words + 1] = word == ">" and "*" or word
+    until word ~= ">" or #words >= count
+  end
+  return words
+end
+
+---Whether the rules allow any subject of a pattern. It tries the most general subjects that the pattern shares with each rule.
+---@param token holt.api.Token
+---@param right string
+---@param pattern string
+---@return boolean
+function M.allows_some(token, right, pattern)
+  local others, longest = { ">" }, #words_of(pattern, 0)
+  for i, rule in ipairs(token.rules) do
+    others[i + 1], longest = rule.pattern, math.max(longest, #words_of(rule.pattern, 0))
+  end
+  for _, other in ipairs(others) do
+    for count = 1, longest + 1 do
+      local words, others_words = words_of(pattern, count), words_of(other, count)
+      for i, word in ipairs(words) do
+        words[i] = word == "*" and others_words[i] or word
+      end
+      if M.allows(token, right, table.concat(words, ".")) then
+        return true
+      end
+    end
+  end
+  return false
+end
+
 ---@param path string
 ---@return string|nil text
 ---@return string? problem

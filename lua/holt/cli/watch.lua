@@ -88,7 +88,10 @@ function verb.run(values, arguments)
   local request = { name = arguments[1], only = values.events and "events" or nil, form = { is_json = values.json } }
   request.flush = client.path == "" and 1 or nil -- with --connect, no node knows this one yet
   local about, err = session:ask("watch", request)
-  if not about then
+  if about and about.what == "events" and client.deafness then
+    err = client.deafness(about.name)
+  end
+  if not about or err then
     term.say("watch: %s", tostring(err))
     session:close()
     return asking.EXIT[err.code] or 1

@@ -263,6 +263,7 @@ end
 ---@field private stream table
 ---@field private last_id integer
 ---@field path string Empty for one of `over`.
+---@field deafness? fun(pattern: string): holt.Error|nil With --connect: why no event of the pattern can reach the verb.
 local Client = {}
 Client.__index = Client
 

@@ -207,23 +207,29 @@ function Loopback:close(seconds)
   return core.node_close(self.node, true, seconds or is_linked(self.node) and GOODBYE or 0)
 end
 
----The other end acknowledges an event that it drops for the rules, so the verb checks them itself.
----@param keys { certificates: table[] }
----@param name string Of the node.
----@param subject string
----@return boolean
-local function may_emit(keys, name, subject)
-  for _, certificate in ipairs(keys.certificates) do
-    if certificate.rules and (certificate.name == name or certificate.name == name:match("^(.*)#")) then
-      local token = { name = name, rules = {}, has_allow = false }
+---The rules of the node's certificate, if it has any. The other end drops what they deny without a word, so the verb checks them itself.
+---@param node holt.Node
+---@return holt.api.Token|nil
+local function rules_of(node)
+  local keys = node[KEYS] and core.keys_read(node[KEYS])
+  for _, certificate in ipairs(keys and keys.certificates or {}) do
+    if certificate.rules and (certificate.name == node.name or certificate.name == node.name:match("^(.*)#")) then
+      local token = { name = node.name, rules = {}, has_allow = false }
       for word, right, pattern in certificate.rules:gmatch("(%l+)%s+(%l+)%s+([^%s;]+)") do
         table.insert(token.rules, { is_allowed = word == "allow", right = right, pattern = pattern })
         token.has_allow = token.has_allow or word == "allow"
       end
-      return require("holt.api.tokens").allows(token, "emit", subject)
+      return token
     end
   end
-  return true
+end
+
+---@param right string
+---@param subject string
+---@return holt.Error
+local function denied(right, subject)
+  local text = "the rules of this certificate do not allow '%s %s'; holt keys renew gives it other rules"
+  return errors.new("denied", text:format(right, subject))
 end
 
 ---Emit, and wait for the acknowledgement. The node is closed afterwards.
@@ -236,10 +242,9 @@ end
 ---@return boolean? has_answered
 local function emit(client, stream, request, timeout)
   local node, seconds = stream.node, request.timeout or TIMEOUT
-  local deadline, keys = core.now() + seconds, node[KEYS] and core.keys_read(node[KEYS])
-  if keys and not may_emit(keys, node.name, request.subject) then
-    local text = "the rules of this certificate do not allow 'emit %s'; holt keys renew gives it other rules"
-    return nil, errors.new("denied", text:format(request.subject)), true
+  local deadline, rules = core.now() + seconds, rules_of(node)
+  if rules and not require("holt.api.tokens").allows(rules, "emit", request.subject) then
+    return nil, denied("emit", request.subject), true
   end
   node:flush(math.min(GOODBYE, seconds / 4)) -- so that it knows all who listen; a silent node far away does not stop it
   local answer, err, has_answered = getmetatable(client).request(client, request, timeout)
@@ -262,6 +267,10 @@ local function client_of(node)
       return emit(client, stream, request, timeout)
     end
     return getmetatable(client).request(client, request, timeout)
+  end
+  function client.deafness(pattern)
+    local rules = rules_of(node)
+    return rules and not require("holt.api.tokens").allows_some(rules, "hear", pattern) and denied("hear", pattern) or nil
   end
   node.events:on("gap", function(origin, count)
     term.say("%d events of %s were missed", count, origin)
