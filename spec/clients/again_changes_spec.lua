@@ -3,7 +3,7 @@ local again = require("spec.helper.again")
 
 again(_ENV, "changes", { ["within a snapshot"] = "only members load snapshots" })
 again(_ENV, "destroy", {
-  [": remote_map"] = "the members need the store",
+  ["stays gone under the next leader"] = "it closes the leader",
   ["holt destroy"] = "it starts a member of its own",
 })
 again(_ENV, "jobs", {}, "a watch of a map")

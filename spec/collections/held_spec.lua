@@ -1,7 +1,8 @@
+local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
 
 -- Three members with folders, each behind a door that can be cut (spec/helper/wires.lua); jobs, a lock and a watch on all of
--- them (spec/helper/holders.lua). One seed decides who is hit.
+-- them (spec/helper/holders.lua). One seed decides who is hit. Through clients, three clients hold these things and are hit.
 local SCRIPT = [[
   holt, holders = require "holt", dofile("spec/helper/holders.lua")
   node = holt.node { connect = CONNECT, request_timeout = 2,
@@ -10,6 +11,7 @@ local SCRIPT = [[
 
 describe("what members hold while they are killed, paused and cut off", function()
   local members, wires, files
+  local hosts -- for each of `members` the process that is a member: itself, or the member of that client
 
   local function work(member)
     files[#files + 1] = ("%s/seen.%d"):format(nodes.folder(), #files + 1)
@@ -19,11 +21,12 @@ describe("what members hold while they are killed, paused and cut off", function
 
   local function start()
     local port, doors = nodes.free_ports(6), {}
-    members, files = {}, {}
+    local prefix = cluster.is_through_clients and "m" or "n"
+    members, files, hosts = {}, {}, {}
     wires = nodes.start({ name = "wires", script = "wires = dofile('spec/helper/wires.lua')() node = require('holt').node {}" })
     for i = 1, 3 do
       doors[i] = ("127.0.0.1:%d"):format(port + i - 1)
-      wires:eval(("wires:door('n%d', %q, '127.0.0.1:%d') return true"):format(i, doors[i], port + 2 + i))
+      wires:eval(("wires:door('%s%d', %q, '127.0.0.1:%d') return true"):format(prefix, i, doors[i], port + 2 + i))
     end
     for i = 1, 3 do
       local others = {}
@@ -31,14 +34,20 @@ describe("what members hold while they are killed, paused and cut off", function
         others[#others + 1] = j ~= i and ("%q"):format(doors[j]) or nil
       end
       members[i] = nodes.start({
-        name = "n" .. i,
+        name = prefix .. i,
         listen = ("127.0.0.1:%d"):format(port + 2 + i),
         script = SCRIPT:gsub("CONNECT", "{ " .. table.concat(others, ", ") .. " }"),
         flags = { "--advertise=" .. doors[i], "--data=" .. nodes.folder() .. "/n" .. i },
       })
     end
-    for _, member in ipairs(members) do
-      work(member)
+    for i, member in ipairs(members) do
+      if cluster.is_through_clients then
+        member:eval("assert(node:ready(20))", 30)
+        local script = SCRIPT:gsub("CONNECT", ("%q"):format(doors[i])):gsub("members = 3.-}", "client = true, election_timeout = 1 }")
+        members[i] = nodes.start({ name = "n" .. i, listen = false, script = script })
+      end
+      hosts[members[i]] = member
+      work(members[i])
     end
   end
 
@@ -68,7 +77,7 @@ describe("what members hold while they are killed, paused and cut off", function
       work(victim)
     end,
     cut = function(victim)
-      wires:eval(("wires:cut({ %q }, { 'n1', 'n2', 'n3' }) return true"):format(victim.name))
+      wires:eval(("wires:cut({ %q }, { 'n1', 'n2', 'n3', 'm1', 'm2', 'm3' }) return true"):format(victim.name))
       outlive(victim)
       wires:eval("wires:heal() return true")
     end,
@@ -100,7 +109,7 @@ describe("what members hold while they are killed, paused and cut off", function
       member:eval([[last = node:counter("last"):add(1) assert(node:map("numbers"):set(last, 0)) return true]])
     end
     local hash
-    for _, member in ipairs(members) do
+    for _, member in pairs(hosts) do
       hash = hash or member:eval("assert(node:barrier(5)) return node:status().cluster.state_hash")
       assert.equal(hash, member:eval("assert(node:barrier(5)) return node:status().cluster.state_hash"))
     end
@@ -193,7 +202,7 @@ describe("what members hold while they are killed, paused and cut off", function
       local leader = members[1]:wait_for("node:leader()")
       local victim = members[math.random(3)]
       for _, member in ipairs(members) do
-        victim = fault ~= "kill" and member.name == leader and math.random(2) == 1 and member or victim
+        victim = fault ~= "kill" and hosts[member].name == leader and math.random(2) == 1 and member or victim
       end
       FAULTS[fault](victim)
     end
@@ -212,8 +221,8 @@ describe("what members hold while they are killed, paused and cut off", function
     for _, member in ipairs(members) do
       member:eval("work.is_over = true work.workers:close() return true")
       member:wait_for("work.running == 0", 20)
-      others[#others + 1] = member.name ~= leader and member or nil
-      leader = member.name == leader and member or leader
+      others[#others + 1] = hosts[member].name ~= leader and member or nil
+      leader = hosts[member].name == leader and member or leader
     end
     return leader, others
   end
@@ -234,11 +243,11 @@ describe("what members hold while they are killed, paused and cut off", function
     local leader, others = start_idle()
     leader:eval("queue = node:queue('later') return queue:put('a')")
     for _, ask in ipairs({ "queue:reserve({ timeout = 0.05 })", "node:lock('later', { timeout = 0.05 })" }) do
-      others[1]:pause()
-      others[2]:pause()
+      hosts[others[1]]:pause()
+      hosts[others[2]]:pause()
       local code = leader:eval("held, err = " .. ask .. " return err.code")
-      others[1]:resume()
-      others[2]:resume()
+      hosts[others[1]]:resume()
+      hosts[others[2]]:resume()
       assert.equal("unknown", code)
       assert.is_true(leader:eval("held = assert(err:outcome(10)) return held:is_held()"))
       assert.is_true(leader:eval("return held.body == 'a' and held:ack() or held:close()"))

@@ -19,6 +19,11 @@ local function waits_during(f)
   return count
 end
 
+-- Through clients, each wait of a task comes with waits of its question and its desk.
+local function most_waits(count)
+  return cluster.is_through_clients and 3 * count or count
+end
+
 describe("of many that wait", function()
   local node
   cluster.guard(before_each, after_each)
@@ -43,7 +48,13 @@ describe("of many that wait", function()
     follow(map, "7", heard)
     follow(map, nil, heard)
     core.sleep(0.01)
-    assert.is_true(waits_during(function() assert(map:set("7/a", 1) and map:set(7, 1)) end) <= 4)
+    assert(node:barrier(5))
+    core.sleep(0.01)
+    local waits = waits_during(function()
+      assert(map:set("7/a", 1) and map:set(7, 1))
+      eventually("the changes", function() return #heard >= 4 end)
+    end)
+    assert.is_true(waits <= most_waits(4), waits)
     table.sort(heard)
     assert.same({ "7 insert 7/a", "7/ insert 7/a", "nil insert 7", "nil insert 7/a" }, heard)
     assert(map:clear())
@@ -124,6 +135,9 @@ describe("of many that wait", function()
     it("an item wakes one of the " .. name, function()
       local queue, done = node:queue("q"), 0
       start(queue, 300, function() done = done + 1 end)
+      eventually("the first claims of a client to end", function()
+        return not cluster.is_through_clients or queue.pop_line.waiters.count + queue.job_line.waiters.count == 300
+      end)
       core.sleep(0.01)
       assert(node:barrier(5))
       core.sleep(0.01)
@@ -133,7 +147,7 @@ describe("of many that wait", function()
           eventually("the item", function() return done == i end)
         end
       end)
-      assert.is_true(waits <= 20, waits)
+      assert.is_true(waits <= most_waits(20), waits)
       assert(queue:push(table.unpack({ ("x"):rep(200):byte(1, -1) })))
       eventually("all items", function() return done == 210 end)
     end)

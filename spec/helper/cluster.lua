@@ -33,6 +33,19 @@ local function settings(cluster, extra)
   return cluster
 end
 
+-- Only members run the store of a remote map: the client's member gets a handle with it, and the client one without.
+local function pass_stores_on(client, member)
+  local remote_map = client.remote_map
+  rawset(client, "remote_map", function(_, name, given)
+    local own = settings({}, given)
+    if own.store then
+      member:remote_map(name, given)
+    end
+    own.store = nil
+    return remote_map(client, name, own)
+  end)
+end
+
 ---A cluster of `count` nodes n1, n2, … that are ready.
 ---@param count integer
 ---@param extra? table More settings of the cluster.
@@ -62,6 +75,7 @@ function M.start(count, extra, folder)
   local clients = {}
   for i = 1, count do
     clients[i] = M.client("n" .. i, i)
+    pass_stores_on(clients[i], made[i])
   end
   return clients
 end

@@ -50,7 +50,9 @@ end
 ---Start it again on the same port, after kill().
 function Redis:restart()
   begin(self)
-  assert.equal("PONG", self.client:call("PING"))
+  nodes.wait_until(function() -- it refuses commands while it loads its data
+    return self.client:call("PING") == "PONG"
+  end)
 end
 
 function Redis:pause()
