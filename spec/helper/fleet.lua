@@ -7,7 +7,7 @@ local test = require("holt.test")
 local M = {}
 
 local HOSTS_MAX, PER_HOST = 20, 100 -- processes for clients, and the clients of each while that suffices
-local PATIENCE = 120
+local PATIENCE = 60
 
 local MEMBER = [[
   node = require("holt").node { cluster = { name = "fleet", members = 3, client_timeout = CLIENT_TIMEOUT } }
