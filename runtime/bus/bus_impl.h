@@ -112,7 +112,7 @@ struct holt_origin {
   struct holt_list holed;   /* in origins->holed, or alone */
   uint64_t change;          /* number of its last change */
   uint64_t boot;
-  char name[HOLT_NAME_MAX + 1];
+  char *name; /* owned; "" while unknown */
   uint64_t highest;
   uint64_t resumed; /* at a client: `highest` when its connection began */
   uint64_t first_ms, last_ms;

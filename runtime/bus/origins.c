@@ -27,6 +27,7 @@ static void free_origin(struct holt_origins *origins, struct holt_origin *origin
   holt_list_remove(&origin->node);
   holt_list_remove(&origin->changed);
   holt_list_remove(&origin->holed);
+  free(origin->name);
   free(origin->holes);
   free(origin->taken);
   free(origin);
@@ -69,8 +70,12 @@ struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boo
     holt_list_init(&origin->holed);
     holt_map_set(&origins->by_boot, boot, origin);
   }
-  if (origin->name[0] == '\0')
-    snprintf(origin->name, sizeof origin->name, "%.*s", (int)name.len, (const char *)name.data);
+  if (origin->name == NULL || (origin->name[0] == '\0' && name.len > 0)) {
+    size_t len = name.len < HOLT_NAME_MAX ? name.len : HOLT_NAME_MAX;
+    origin->name = holt_realloc(origin->name, len + 1);
+    if (len > 0) memcpy(origin->name, name.data, len);
+    origin->name[len] = '\0';
+  }
   if (origins->latest != origin) {
     holt_list_remove(&origin->node);
     holt_list_push(&origins->used, &origin->node);

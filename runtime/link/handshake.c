@@ -80,24 +80,25 @@ static void finish(struct holt_conn *conn) {
   if (conn->state == HOLT_CONN_UP) holt__conn_watch(conn);
 }
 
+/* The link that this connection is for. */
+static struct holt_link *link_for(struct holt_conn *conn) {
+  struct holt_links *links = conn->links;
+  struct holt_link *known = holt__links_find(links, conn->hello.name);
+  struct holt_link *dialled = conn->peer != NULL ? conn->peer->link : NULL;
+  if (dialled != NULL && links->config.is_client) return dialled;
+  if (known != NULL && known->is_client == conn->is_client) return known;
+  if (known != NULL) { /* a node of the other kind had the name */
+    holt__link_drop_all(known, HOLT_ENAMEINUSE);
+    holt__link_tell_drops(known);
+    holt__link_doom(known);
+  }
+  return dialled != NULL && dialled->name[0] == '\0' ? dialled : holt__link_new(links, conn->is_client);
+}
+
 static void accept(struct holt_conn *conn) {
   struct holt_links *links = conn->links;
-  struct holt_link *link = holt__links_find(links, conn->hello.name);
+  struct holt_link *link = link_for(conn);
   holt_list_remove(&conn->judged);
-  if (links->config.is_client) {
-    HOLT_ASSERT(conn->peer != NULL); /* a client does not listen */
-    link = conn->peer->link;
-    HOLT_ASSERT(link != NULL);
-  }
-  if (link != NULL && link->is_client != conn->is_client) { /* a node of the other kind had the name */
-    holt__link_drop_all(link, HOLT_ENAMEINUSE);
-    holt__link_tell_drops(link);
-    holt__link_doom(link);
-    link = NULL;
-  }
-  if (link == NULL)
-    link = conn->peer != NULL && conn->peer->link->name[0] == '\0' ? conn->peer->link
-                                                                   : holt__link_new(links, conn->is_client);
   if (conn->peer != NULL) attach(conn->peer, link);
   HOLT_ASSERT(link->conn == NULL);
   holt__link_set_name(link, conn->hello.name);

@@ -233,6 +233,20 @@ describe("a member", function()
     assert.same({}, dropped)
   end)
 
+  it("takes a client under the name of a peer that has gone, and the other way round", function()
+    local member = lone_member({})
+    for i, is_client in ipairs({ false, true, false }) do
+      local node = is_client and dialler("links-m", "x") or cluster.node({ name = "x", connect = "links-m" })
+      local heard = cluster.record(node, { "news" })
+      assert(node:ready(5))
+      assert(node:flush())
+      assert(member:emit("news", i))
+      cluster.expect({ "news " .. i }, heard)
+      assert.same({ 1, is_client }, { #member:peers(), member:peers()[1].is_client })
+      node:close()
+    end
+  end)
+
   it("refuses a client with the name of a node that it dials", function()
     local member, node = lone_member({}), cluster.node({ name = "x", listen = "links-x" })
     member.events:on("error", function() end)

@@ -10,7 +10,8 @@ local HOSTS_MAX, PER_HOST = 20, 100 -- processes for clients, and the clients of
 local PATIENCE = 60
 
 local MEMBER = [[
-  node = require("holt").node { cluster = { name = "fleet", members = 3, client_timeout = CLIENT_TIMEOUT } }
+  local cluster = { name = "fleet", members = 3, client_timeout = CLIENT_TIMEOUT }
+  node = require("holt").node { cluster = cluster, buffer_timeout = BUFFER_TIMEOUT }
   visits = 0
   node:on("visit", function() visits = visits + 1 end)
 ]]
@@ -77,7 +78,7 @@ local Fleet = {}
 Fleet.__index = Fleet
 
 ---Start the members.
----@param given? { tls?: boolean, client_timeout?: number }
+---@param given? { tls?: boolean, client_timeout?: number, buffer_timeout?: number }
 ---@return spec.Fleet
 function M.start(given)
   given = given or {}
@@ -87,7 +88,7 @@ function M.start(given)
     local name = "m" .. i
     self.members[i] = test.start({
       name = name,
-      script = MEMBER:gsub("CLIENT_TIMEOUT", given.client_timeout or 30),
+      script = MEMBER:gsub("[%u_]+", { CLIENT_TIMEOUT = given.client_timeout or 30, BUFFER_TIMEOUT = given.buffer_timeout or 900 }),
       connect = { table.unpack(self.members) },
       flags = { "--log-level=info", ("--data=%s/%s"):format(test.folder(), name), authority and "--keys=" .. authority:issue(name) },
     })

@@ -144,6 +144,28 @@ static void nodes_of_one_authority_link_and_know_each_other(void **state) {
   assert_true(holt_identity_is(identity, "n1"));
 }
 
+static void a_crowd_that_dials_at_once_is_let_in_a_few_at_a_time(void **state) {
+  (void)state;
+  enum { CROWD = 60, A_TURN = 8 };
+  static struct station crowd[CROWD];
+  struct holt_limit links = {0};
+  start_secure(&n0, "n0", &ours);
+  for (int i = 0; i < CROWD; i++) {
+    char name[16];
+    snprintf(name, sizeof name, "c%d", i);
+    start_secure(&crowd[i], name, &ours);
+    dial(&crowd[i], "n0:7000");
+  }
+  for (int ms = 0; ms < 100; ms++) {
+    uint64_t before = links.used;
+    holt_sim_run(room, 1);
+    holt_links_limit(holt_node_links(n0.node), HOLT_LIMIT_PEERS, &links);
+    assert_in_range(links.used - before, 0, 2 * A_TURN); /* a millisecond touches two turns at most */
+  }
+  assert_int_equal(links.used, CROWD);
+  for (int i = 0; i < CROWD; i++) kill_station(&crowd[i]);
+}
+
 static void large_events_pass_whole(void **state) {
   (void)state;
   start_secure(&n0, "n0", &ours);
@@ -560,6 +582,7 @@ int main(void) {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
   const struct CMUnitTest tests[] = {
       T(nodes_of_one_authority_link_and_know_each_other),
+      T(a_crowd_that_dials_at_once_is_let_in_a_few_at_a_time),
       T(large_events_pass_whole),
       T(nothing_is_lost_when_links_break),
       cmocka_unit_test_setup_teardown(a_slow_connection_holds_the_writer_and_loses_nothing, setup_narrow,
