@@ -6,7 +6,6 @@
  * holes: the oldest closes early.
  *
  * All this is about flooding. What a tree has brought ahead of it is kept beside, and is never a gap. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
