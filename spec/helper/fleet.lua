@@ -10,7 +10,7 @@ local HOSTS_MAX, PER_HOST = 20, 100 -- processes for clients, and the clients of
 local PATIENCE = 60
 
 local MEMBER = [[
-  local cluster = { name = "fleet", members = 3, client_timeout = CLIENT_TIMEOUT }
+  local cluster = { name = "fleet", members = 3, client_timeout = CLIENT_TIMEOUT, snapshot_threshold = SNAPSHOT_THRESHOLD }
   node = require("holt").node { cluster = cluster, buffer_timeout = BUFFER_TIMEOUT }
   visits = 0
   node:on("visit", function() visits = visits + 1 end)
@@ -78,17 +78,20 @@ local Fleet = {}
 Fleet.__index = Fleet
 
 ---Start the members.
----@param given? { tls?: boolean, client_timeout?: number, buffer_timeout?: number }
+---@param given? { tls?: boolean, client_timeout?: number, buffer_timeout?: number, snapshot_threshold?: integer }
 ---@return spec.Fleet
 function M.start(given)
   given = given or {}
   local authority = given.tls and keys.authority() or nil
   local self = setmetatable({ members = {}, hosts = {}, host_count = 0, keys = authority and authority:issue("client") }, Fleet)
+  local script = MEMBER:gsub("%u+_%u+", function(word)
+    return tostring(given[word:lower()])
+  end)
   for i = 1, 3 do
     local name = "m" .. i
     self.members[i] = test.start({
       name = name,
-      script = MEMBER:gsub("[%u_]+", { CLIENT_TIMEOUT = given.client_timeout or 30, BUFFER_TIMEOUT = given.buffer_timeout or 900 }),
+      script = script,
       connect = { table.unpack(self.members) },
       flags = { "--log-level=info", ("--data=%s/%s"):format(test.folder(), name), authority and "--keys=" .. authority:issue(name) },
     })
