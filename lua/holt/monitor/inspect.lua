@@ -10,7 +10,7 @@ local peers_of = require("holt.monitor.peers")
 local M = {}
 
 local PREFIX = "_holt.inspect."
-local STEPS_MAX, RECENT = 4096, 20
+local STEPS_MAX, RECENT, CLIENTS_MAX = 4096, 20, 32
 
 local tracing = setmetatable({}, { __mode = "k" })
 
@@ -32,9 +32,32 @@ local function steps_of(node, most, ...)
   return steps
 end
 
+-- The nodes to ask next, by name: a boot, or false for one out of reach. Only its member knows a client.
+local function leads_of(node, steps, id, is_wide)
+  local leads, takers, count = {}, {}, 0
+  local others, clients = peers_of(node)
+  for name, vertex in pairs(is_wide and M.graph(node) or {}) do
+    leads[name] = vertex.is_reachable and vertex.boot
+  end
+  if is_wide and node.cluster_settings.is_client and others[1] and others[1].boot then
+    leads[others[1].name] = tonumber(others[1].boot, 16)
+  end
+  for _, step in ipairs(steps) do
+    takers[step.detail] = takers[step.detail] or step.step == "forwarded"
+  end
+  for _, client in ipairs(clients) do
+    local boot = tonumber(client.boot or "0", 16)
+    if boot == parse(id) or takers[client.name] and count < CLIENTS_MAX then
+      leads[client.name], count = boot, count + 1
+    end
+  end
+  return leads
+end
+
 local function answer(node, request)
   if request.id then
-    return { steps = parse(request.id) and steps_of(node, STEPS_MAX, parse(request.id)) or {}, now = core.wall() }
+    local steps = parse(request.id) and steps_of(node, STEPS_MAX, parse(request.id)) or {}
+    return { steps = steps, now = core.wall(), leads = leads_of(node, steps, request.id, request.is_wide) }
   end
   return jsonable.value(node.cluster_settings.has_cluster and core.cluster_status(node) or {})
 end
@@ -55,7 +78,7 @@ end
 ---Ask another node.
 ---@param node holt.Node
 ---@param boot integer
----@param request { id?: string }
+---@param request { id?: string, is_wide?: boolean }
 ---@param timeout number
 ---@return table|nil, holt.Error?
 function M.ask(node, boot, request, timeout)
@@ -63,9 +86,9 @@ function M.ask(node, boot, request, timeout)
 end
 
 -- The steps at another node, by our clock where theirs is provably off.
-local function steps_at(node, boot, id, timeout)
+local function steps_at(node, boot, request, timeout)
   local asked = core.wall()
-  local reply, err = M.ask(node, boot, { id = id }, timeout)
+  local reply, err = M.ask(node, boot, request, timeout)
   if not reply then
     error(err, 0)
   end
@@ -74,7 +97,7 @@ local function steps_at(node, boot, id, timeout)
   for _, step in ipairs(reply.steps) do
     step.at = step.at - skew
   end
-  return reply.steps
+  return reply
 end
 
 -- In the order of time; a handler that has ended is not shown as waiting.
@@ -107,17 +130,25 @@ function M.why(node, id, timeout)
   elseif not parse(id) then
     error(errors.new("invalid", ("'%s' is no id of an event; holt.event().id gives one, such as %s-1"):format(id, node.boot)), 0)
   end
-  local steps, tasks = steps_of(node, STEPS_MAX, parse(id)), {}
-  for name, vertex in pairs(M.graph(node)) do
-    tasks[name] = vertex.is_reachable and core.go_quiet(steps_at, node, vertex.boot, id, timeout)
+  local steps, asked, tasks = steps_of(node, STEPS_MAX, parse(id)), { [node.name] = true }, {}
+  local function follow(leads, is_wide)
+    for name, boot in pairs(leads) do
+      if not asked[name] then
+        asked[name] = true
+        tasks[#tasks + 1] = { name, boot and core.go_quiet(steps_at, node, boot, { id = id, is_wide = is_wide }, timeout) }
+      end
+    end
   end
-  for name, task in pairs(tasks) do
+  follow(leads_of(node, steps, id, true), node.cluster_settings.is_client) -- a client learns the graph from its member
+  for _, asking in ipairs(tasks) do
+    local name, task = asking[1], asking[2]
     local ok, found = false, { message = "no link leads there" }
     if task then
       ok, found = task:join()
     end
     if ok then
-      table.move(found, 1, #found, #steps + 1, steps)
+      table.move(found.steps, 1, #found.steps, #steps + 1, steps)
+      follow(found.leads or {})
     else
       missing[#missing + 1] = { node = name, reason = found.code == "no_responder" and UNTRACED or "did not answer: " .. found.message }
     end
