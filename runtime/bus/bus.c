@@ -116,7 +116,7 @@ static void unblock(struct holt_bus_link *bl) {
 }
 
 static void forget_link(struct holt_bus *bus, struct holt_bus_link *bl) {
-  if (bus->uplink.bl == bl) bus->uplink.bl = NULL;
+  if (bus->uplink.bl == bl) holt__uplink_down(bus);
   if (bl->is_leaf) {
     holt__fanout_link_down(bus, bl);
   } else {
@@ -159,6 +159,7 @@ static void greet_peer(struct holt_bus *bus, struct holt_bus_link *bl) {
   holt__backlog_link_up(bus, bl);
   holt__border_open(bus, bl);
   holt__topics_greet(bus, bl);
+  holt__recent_greet(bus, bl);
   holt__bus_start_ticking(bus);
 }
 
@@ -184,7 +185,7 @@ void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link) {
   struct holt_bus_link *bl = holt__bus_link(bus, link);
   bl->gossip.told = bus->adverts.changes;
   if (bus->is_client) {
-    bus->uplink.bl = NULL;
+    holt__uplink_down(bus);
     bl->gossip.state = HOLT_PARTNER_NEW;
   }
   if (bl->is_leaf) {
@@ -413,6 +414,8 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
   if (seen == HOLT_SEEN_DUPLICATE) {
     trace_link(bus, HOLT_STEP_DUPLICATE, wire.boot, wire.sequence, link);
     bus->stats.duplicates++;
+    if (bus->is_client && wire.choices.len > 0 && wire.sequence > origin->resumed)
+      holt__handover_lose(bus, &wire); /* its hole has closed, or a copy without choices was first */
     return false;
   }
   const struct holt_match *match = holt__subs_match(&bus->subs, subject, wire.subject.len);
@@ -425,7 +428,7 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
     if (seen == HOLT_SEEN_DUPLICATE) match = &none; /* it is still new to the other links */
   }
   bool is_passed_on = bus->link_count > (bl->is_leaf ? 0 : 1);
-  bool has_topics = bus->leaves.topic_count > 0 && seen != HOLT_SEEN_DUPLICATE;
+  bool has_topics = holt__fanout_is_needed(bus, &wire) && seen != HOLT_SEEN_DUPLICATE;
   if (match->count == 0 && !is_passed_on && !has_topics) return false;
   struct holt_link_message taken = *message;
   struct holt_writer chosen = {0};

@@ -2,6 +2,7 @@
  *
  * - An event goes to each client with a matching subscription, and to one client of each pool that its origin
  *   has chosen: the one whose turn is oldest. That client gets a copy whose choices name it.
+ * - An event that was chosen for a pool, and finds no client, is a gap of the member.
  * - A client without credit holds events up as a peer does. Once it is stalled they are dropped, and counted.
  * - Events that have not reached the member: its clients are told, and report them if they know the origin.
  * - Flushes share a roll call, one round trip to all clients. It waits ROLL_MS for a silent one, and later
@@ -89,6 +90,10 @@ static void consider(void *arg, struct holt_trie_item *item) {
   }
 }
 
+bool holt__fanout_is_needed(const struct holt_bus *bus, const struct holt_wire_event *wire) {
+  return bus->leaves.topic_count > 0 || (wire->choices.len > 0 && holt_links_is_member(bus->node_links));
+}
+
 void holt__fanout_match(struct holt_bus *bus, const struct holt_wire_event *wire) {
   struct holt_leaves *leaves = &bus->leaves;
   leaves->matches++;
@@ -139,13 +144,24 @@ static void send_orphans(struct holt_bus *bus, struct holt_wire_event wire, uint
     holt_put_u64(choice, topic->pool->group);
     holt_put_u64(choice + 8, topic->heir_id);
     struct holt_msg *msg = holt__bus_event_msg(&wire, born_ms);
-    if (msg != NULL) holt__handover_send(bus, topic->heir, msg);
+    if (msg != NULL) holt__handover_send(bus, topic->heir, msg, topic->has_heir_moved);
     holt_msg_release(msg);
   }
 }
 
+/* Whether a choice names a pool that has ended, perhaps with an earlier start of this member. */
+static bool is_stranded(const struct holt_bus *bus, const struct holt_wire_event *wire) {
+  uint64_t pool = holt__groups_id(bus->name) + 1;
+  for (size_t at = 0; at < wire->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
+    if (holt_get_u64(wire->choices.data + at + 8) == pool &&
+        !is_served(&bus->leaves, bus->leaves.orphans.count, holt_get_u64(wire->choices.data + at)))
+      return true;
+  return false;
+}
+
 void holt__fanout_send(struct holt_bus *bus, const struct holt_wire_event *wire, struct holt_bus_event *e) {
   struct holt_leaves *leaves = &bus->leaves;
+  if (wire->choices.len > 0 && is_stranded(bus, wire)) holt__handover_lose(bus, wire);
   if (leaves->takers.count == 0 && leaves->matched.count == 0 && leaves->orphans.count == 0) return;
   uint64_t born_ms = e != NULL ? e->msg->born_ms : holt_env_now_ms(bus->env);
   struct holt_wire_event plain = *wire;
@@ -247,12 +263,16 @@ static void on_resume(struct holt_bus *bus, struct holt_bus_link *bl, struct hol
   bool has_groups = false;
   bl->leaf.connection = holt_read_u64(in);
   bl->leaf.repeated = holt_read_u64(in);
+  struct holt_absence absence = {.ms = holt_read_u64(in)};
+  absence.former = holt_read_u64(in);
   if (in->failed) return;
+  struct holt_reader positions = *in;
   bl->leaf.is_live = true;
   for (size_t cursor = 0; holt_map_next(&bl->leaf.wants, &cursor, &number, &want);)
     has_groups = has_groups || ((struct holt_want *)want)->topic->pool != NULL;
   if (has_groups && bl->leaf.connection > 1) holt__handover_moved(bus, bl);
   holt__recent_replay(bus, bl, in);
+  holt__doubt_tell(bus, bl, &absence, positions);
 }
 
 void holt__fanout_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
@@ -273,19 +293,22 @@ static bool take_out(void *chosen, const struct holt_msg *msg) {
   if (msg->type == HOLT_WIRE_EVENT && holt_wire_event_read(holt_buf(msg->data, msg->len), &wire, NULL) == 0 &&
       wire.choices.len > 0)
     holt__pointers_add(chosen, holt_msg_retain((struct holt_msg *)msg));
-  return msg->type == HOLT_WIRE_EVENT || msg->type == HOLT_WIRE_DROPPED;
+  return msg->type == HOLT_WIRE_EVENT || msg->type == HOLT_WIRE_DROPPED || msg->type == HOLT_WIRE_LAST;
 }
 
 void holt__fanout_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
   struct holt_pointers chosen = {0};
   bool was_live = bl->leaf.is_live;
-  bl->leaf.repeated = 0;
+  bl->leaf.repeated = bl->leaf.handed_by = 0;
   holt__topics_link_lost(bus, bl);
   excuse(&bus->leaves, bl);
   holt_link_withhold(bl->link, take_out, &chosen);
   holt_summaries_free(&bl->drops);
   for (size_t i = 0; i < chosen.count; i++) {
-    if (was_live) holt__handover_send(bus, holt_link_boot(bl->link), chosen.items[i]);
+    if (was_live)
+      holt__handover_send(bus, holt_link_boot(bl->link), chosen.items[i], false);
+    else
+      holt__handover_lose_msg(bus, chosen.items[i]);
     holt_msg_release(chosen.items[i]);
   }
   free(chosen.items);

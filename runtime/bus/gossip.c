@@ -192,6 +192,7 @@ static void on_message(struct holt_bus *bus, struct holt_bus_link *bl, struct ho
   if (kind == HOLT_GOSSIP_HANDOVER || kind == HOLT_GOSSIP_MOVED)
     holt__handover_hear(bus, bl, (enum holt_gossip_kind)kind, &in);
   if (kind == HOLT_GOSSIP_GAP && bus->is_client) holt__uplink_hear_gap(bus, &in);
+  if (kind == HOLT_GOSSIP_DOUBT && bus->is_client) holt__doubt_hear(bus);
   if (kind == HOLT_GOSSIP_HELLO) on_hello(bus, bl, &in);
   if (bl->gossip.state < HOLT_PARTNER_GREETED) return; /* it was meant for an earlier boot */
   if (kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT)

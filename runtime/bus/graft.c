@@ -281,7 +281,7 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *from,
     if (is_for_us) {
       e->graft = graft;
       holt_list_push(&graft->open, &e->open);
-      if (bus->leaves.topic_count > 0) {
+      if (holt__fanout_is_needed(bus, &wire)) {
         holt__fanout_match(bus, &wire);
         holt__fanout_send(bus, &wire, e);
       }

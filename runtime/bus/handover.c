@@ -7,15 +7,20 @@
  * - An event comes for a pool whose last client has just been lost: the same, for that client.
  * - A client with groups arrives from another member: MOVED tells that one, which may still see a silent
  * link.
- * - A member that dies hands nothing over. */
+ * - The link between two members was down: it gets those events now, and the first is answered with MOVED.
+ * - No MOVED comes before the events expire: they are a gap of the member that has handed them over.
+ * - A member that dies hands nothing over (doubt.c). */
 #include "bus/bus_impl.h"
 #include "link/role.h"
+
+static bool may_tell(const struct holt_bus_link *bl) {
+  return holt_link_joins_members(bl->link) && holt_link_may_all(bl->link, HOLT_MAY_HEAR);
+}
 
 static void tell_members(struct holt_bus *bus, const struct holt_writer *body) {
   HOLT_LIST_EACH(&bus->links, node, next) {
     struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
-    if (holt_link_joins_members(bl->link) && holt_link_may_all(bl->link, HOLT_MAY_HEAR))
-      holt__gossip_send(bus, bl, holt_buf(body->data, body->len));
+    if (may_tell(bl)) holt__gossip_send(bus, bl, holt_buf(body->data, body->len));
   }
 }
 
@@ -27,23 +32,49 @@ static struct holt_bus_link *find_client(const struct holt_bus *bus, uint64_t bo
   return NULL;
 }
 
-static void place(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg) {
+static void place(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg, bool is_owed) {
   struct holt_bus_link *bl = find_client(bus, boot);
   if (bl == NULL)
-    holt__recent_park(bus, boot, msg);
+    holt__recent_park(bus, boot, msg, is_owed);
   else if (holt__fanout_may_hear(bl, msg))
     holt__bus_send(bus, bl, msg);
 }
 
-void holt__handover_send(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg) {
+static struct holt_writer write_event(const struct holt_bus *bus, uint64_t boot, const struct holt_msg *msg) {
   struct holt_writer body = {0};
   holt_write_u8(&body, HOLT_GOSSIP_HANDOVER);
   holt_write_u64(&body, boot);
   holt_write_u64(&body, holt_env_now_ms(bus->env) - msg->born_ms);
   holt_write_bytes(&body, msg->data, msg->len);
+  return body;
+}
+
+void holt__handover_repeat(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t boot,
+                           const struct holt_msg *msg) {
+  if (!may_tell(bl)) return;
+  struct holt_writer body = write_event(bus, boot, msg);
+  holt__gossip_send(bus, bl, holt_buf(body.data, body.len));
+  holt_writer_free(&body);
+}
+
+void holt__handover_send(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg, bool has_moved) {
+  struct holt_writer body = write_event(bus, boot, msg);
   tell_members(bus, &body);
   holt_writer_free(&body);
-  place(bus, boot, msg);
+  place(bus, boot, msg, !has_moved);
+}
+
+void holt__handover_lose(struct holt_bus *bus, const struct holt_wire_event *wire) {
+  struct holt_origin origin = {.boot = wire->boot};
+  if (bus->is_closed) return;
+  memcpy(origin.name, wire->origin.data, wire->origin.len < HOLT_NAME_MAX ? wire->origin.len : HOLT_NAME_MAX);
+  holt__bus_note_gap(bus, &origin, 1);
+  holt__bus_start_ticking(bus);
+}
+
+void holt__handover_lose_msg(struct holt_bus *bus, const struct holt_msg *msg) {
+  struct holt_wire_event wire;
+  if (holt_wire_event_read(holt_buf(msg->data, msg->len), &wire, NULL) == 0) holt__handover_lose(bus, &wire);
 }
 
 void holt__handover_moved(struct holt_bus *bus, const struct holt_bus_link *bl) {
@@ -60,8 +91,18 @@ static void on_event(struct holt_bus *bus, uint64_t boot, uint64_t age_ms, struc
   uint64_t now = holt_env_now_ms(bus->env);
   if (!holt__bus_read_event(bus, body, &wire)) return;
   struct holt_msg *msg = holt__bus_event_msg(&wire, now > age_ms ? now - age_ms : 0);
-  if (msg != NULL) place(bus, boot, msg);
+  if (msg != NULL) place(bus, boot, msg, false);
   holt_msg_release(msg);
+}
+
+static void on_moved(struct holt_bus *bus, uint64_t boot, uint64_t connection) {
+  struct holt_bus_link *bl = find_client(bus, boot);
+  if (bl != NULL && bl->leaf.connection < connection) holt__fanout_link_down(bus, bl);
+  holt__recent_acquit(bus, boot);
+  HOLT_LIST_EACH(&bus->leaves.idle, node, next) {
+    struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, idle);
+    if (topic->heir == boot) topic->has_heir_moved = true;
+  }
 }
 
 void holt__handover_hear(struct holt_bus *bus, struct holt_bus_link *from, enum holt_gossip_kind kind,
@@ -69,10 +110,13 @@ void holt__handover_hear(struct holt_bus *bus, struct holt_bus_link *from, enum 
   uint64_t boot = holt_read_u64(in), number = holt_read_u64(in);
   if (in->failed || !holt_link_joins_members(from->link) || !holt_link_may_all(from->link, HOLT_MAY_EMIT))
     return;
-  if (kind == HOLT_GOSSIP_HANDOVER) {
-    on_event(bus, boot, number, holt_read_bytes(in, holt_reader_left(in)));
+  if (kind == HOLT_GOSSIP_MOVED) {
+    on_moved(bus, boot, number);
     return;
   }
+  on_event(bus, boot, number, holt_read_bytes(in, holt_reader_left(in)));
   struct holt_bus_link *bl = find_client(bus, boot);
-  if (bl != NULL && bl->leaf.connection < number) holt__fanout_link_down(bus, bl);
+  if (bl == NULL || bl->leaf.handed_by == from->gossip.boot) return;
+  bl->leaf.handed_by = from->gossip.boot;
+  holt__handover_moved(bus, bl);
 }

@@ -5,6 +5,7 @@
  *   fanout.c    a member: which clients get an event; the roll call of a flush
  *   recent.c    a member: the latest events of each topic, for clients that return
  *   handover.c  a member: events of a group follow their client to the next member
+ *   doubt.c     a client returns, and may lack events that no member has counted
  *
  * A link to a client is not in bus->links. It has no advert, branch, summaries, last numbers or trees. To the
  * graph the member is one listener, which hands each event to its clients as it does to its handlers.
@@ -32,13 +33,14 @@ struct holt_topic {
   struct holt_list idle;      /* in leaves->idle, or alone */
   struct holt_list wants;     /* of clients; in a group, the one chosen last is at the end */
   size_t standbys, staying;   /* wants of other members; wants of clients that do not leave */
-  uint64_t number;
+  uint64_t number, made_ms;
   uint64_t until_ms;            /* it outlives its wants until then */
   uint64_t replay;              /* the last one that has taken its events */
   bool is_told;                 /* other members stand by for it */
   struct holt_membership *pool; /* NULL: it is in no group */
   struct holt_list recent;      /* oldest first */
   uint64_t heir, heir_id;       /* of a pool: boot and id of the client that was lost last; 0: none */
+  bool has_heir_moved;          /* another member serves that client */
   struct holt_evicted *evicted;
   size_t evicted_count;
 };
@@ -61,6 +63,7 @@ struct holt_leaf {
   bool is_live;          /* it has said RESUME on this connection */
   uint64_t connection;   /* how many the client has had, this one included */
   uint64_t repeated;     /* another member has acknowledged its events up to this number */
+  uint64_t handed_by;    /* the boot of the member that last handed events over to it, on this connection */
   uint64_t roll;         /* the roll call that it has not answered; 0: none */
 };
 
@@ -129,6 +132,8 @@ void holt__fanout_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt
                        struct holt_reader *in);
 /* Find the clients of an event: leaves->takers. */
 void holt__fanout_match(struct holt_bus *bus, const struct holt_wire_event *wire);
+/* Whether an event may concern clients. */
+bool holt__fanout_is_needed(const struct holt_bus *bus, const struct holt_wire_event *wire);
 /* Send the event that was matched last. `e` is NULL for an own event. */
 void holt__fanout_send(struct holt_bus *bus, const struct holt_wire_event *wire, struct holt_bus_event *e);
 /* The member closes: hand over what its clients have not acknowledged. Returns whether it has any clients. */
@@ -148,8 +153,12 @@ uint64_t holt__fanout_call_roll(struct holt_bus *bus);
 
 /* Keep an event (retained) for a topic; at a client `topic` is NULL. */
 void holt__recent_add(struct holt_bus *bus, struct holt_topic *topic, struct holt_msg *msg);
-/* Keep an event (retained) for the client of this boot alone. */
-void holt__recent_park(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg);
+/* Keep an event (retained) for the client of this boot alone. If it `is_owed`, its expiry is a gap here. */
+void holt__recent_park(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg, bool is_owed);
+/* The link is up: hand over what is owed. */
+void holt__recent_greet(struct holt_bus *bus, struct holt_bus_link *bl);
+/* Another member serves this client: nothing is owed to it here. */
+void holt__recent_acquit(struct holt_bus *bus, uint64_t boot);
 void holt__recent_trim(struct holt_bus *bus);
 /* Forget the events of one topic, or with NULL all. */
 void holt__recent_clear(struct holt_bus *bus, struct holt_topic *topic);
@@ -161,12 +170,31 @@ uint64_t holt__recent_resend(struct holt_bus *bus, struct holt_bus_link *bl);
 /* --- handover.c ----------------------------------------------------------------------------------- */
 
 /* An event (borrowed) whose choices name the client of this boot goes to that client, wherever it is. */
-void holt__handover_send(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg);
+void holt__handover_send(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg, bool has_moved);
+/* The same for one member. */
+void holt__handover_repeat(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t boot,
+                           const struct holt_msg *msg);
+/* An event was chosen for a group here, and no handler gets it: a gap of this node. */
+void holt__handover_lose(struct holt_bus *bus, const struct holt_wire_event *wire);
+void holt__handover_lose_msg(struct holt_bus *bus, const struct holt_msg *msg);
 /* The client has come here from another connection. */
 void holt__handover_moved(struct holt_bus *bus, const struct holt_bus_link *bl);
 /* HANDOVER or MOVED. */
 void holt__handover_hear(struct holt_bus *bus, struct holt_bus_link *from, enum holt_gossip_kind kind,
                          struct holt_reader *in);
+
+/* --- doubt.c -------------------------------------------------------------------------------------- */
+
+/* Of a client, before its present connection. */
+struct holt_absence {
+  uint64_t ms;
+  uint64_t former; /* the boot of its member; 0: it had none, or that one has closed in order */
+};
+
+/* Behind the events that the client is sent again. `positions` are those of its RESUME. */
+void holt__doubt_tell(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_absence *absence,
+                      struct holt_reader positions);
+void holt__doubt_hear(struct holt_bus *bus);
 
 /* --- uplink.c ------------------------------------------------------------------------------------- */
 
@@ -174,10 +202,12 @@ struct holt_uplink {
   struct holt_bus_link *bl; /* NULL: there is no member now */
   uint64_t told;            /* the member knows the subscriptions up to this number */
   uint64_t connections;
-  uint64_t first_ms; /* when it first met a member */
+  uint64_t first_ms;        /* when it first met a member */
+  uint64_t lost_ms, former; /* when it lost the last one, and that one's boot: see holt_absence */
 };
 
 void holt__uplink_up(struct holt_bus *bus, struct holt_bus_link *bl);
+void holt__uplink_down(struct holt_bus *bus);
 /* Tell the subscriptions that were made since the last call. */
 void holt__uplink_tell(struct holt_bus *bus);
 /* A subscription has joined a group or leaves it; it ends. Both are harmless at other nodes than clients. */

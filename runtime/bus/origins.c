@@ -205,10 +205,19 @@ static void raise_highest(struct holt_origins *origins, struct holt_origin *orig
   holt_list_push(&origins->changed, &origin->changed);
 }
 
+static void skip_first(struct holt_origins *origins, struct holt_origin *origin, uint64_t number) {
+  struct holt_span span = {origin->highest + 1, number - 1};
+  if (origin->is_doubted)
+    origins->on_gap(origins->arg, origin, span, number - span.from);
+  else
+    origin->skipped = number - span.from;
+}
+
 /* Numbers above the highest and below `number` are missing. */
 static void miss_below(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
                        uint64_t now_ms) {
   if (number <= origin->highest + 1) return;
+  if (origin->resumed != 0 && origin->resumed == origin->highest) skip_first(origins, origin, number);
   insert_hole(origins, origin, origin->hole_count,
               (struct holt_hole){.from = origin->highest + 1,
                                  .to = number - 1,

@@ -24,6 +24,7 @@ struct recent {
   struct holt_msg *msg;
   uint64_t order, kept_ms;
   uint64_t client; /* the boot that a parked one is for */
+  bool is_owed;
 };
 
 /* Events of one origin that a topic has let go. */
@@ -77,6 +78,7 @@ void holt__recent_trim(struct holt_bus *bus) {
     struct recent *recent = HOLT_CONTAINER(node, struct recent, node);
     bool is_old = holt_env_now_ms(bus->env) >= recent->kept_ms + HOLT_RECENT_MS;
     if (!is_old && leaves->recent_count <= COUNT_MAX && leaves->recent_bytes <= bytes_max) return;
+    if (recent->is_owed) holt__handover_lose_msg(bus, recent->msg);
     evict(leaves, recent);
   }
 }
@@ -102,11 +104,26 @@ void holt__recent_add(struct holt_bus *bus, struct holt_topic *topic, struct hol
   holt__recent_trim(bus);
 }
 
-void holt__recent_park(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg) {
+void holt__recent_park(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg, bool is_owed) {
   struct recent *recent = keep(bus, NULL, msg);
   recent->client = boot;
+  recent->is_owed = is_owed;
   holt_list_push(&bus->leaves.parked, &recent->of_topic);
   holt__recent_trim(bus);
+}
+
+void holt__recent_greet(struct holt_bus *bus, struct holt_bus_link *bl) {
+  HOLT_LIST_EACH(&bus->leaves.parked, node, next) {
+    const struct recent *recent = HOLT_CONTAINER(node, struct recent, of_topic);
+    if (recent->is_owed) holt__handover_repeat(bus, bl, recent->client, recent->msg);
+  }
+}
+
+void holt__recent_acquit(struct holt_bus *bus, uint64_t boot) {
+  HOLT_LIST_EACH(&bus->leaves.parked, node, next) {
+    struct recent *recent = HOLT_CONTAINER(node, struct recent, of_topic);
+    if (recent->client == boot) recent->is_owed = false;
+  }
 }
 
 void holt__recent_clear(struct holt_bus *bus, struct holt_topic *topic) {

@@ -78,6 +78,7 @@ static struct holt_topic *topic_for(struct holt_bus *bus, const struct holt_want
   }
   struct holt_topic *topic = holt_alloc(sizeof *topic);
   topic->number = ++leaves->made;
+  topic->made_ms = holt_env_now_ms(bus->env);
   holt_list_init(&topic->idle);
   holt_list_init(&topic->wants);
   holt_list_init(&topic->recent);
@@ -178,6 +179,7 @@ void holt__topics_link_lost(struct holt_bus *bus, struct holt_bus_link *bl) {
     struct holt_topic *topic = ((struct holt_want *)want)->topic;
     if (topic->pool == NULL) continue;
     topic->heir = holt_link_boot(bl->link);
+    topic->has_heir_moved = false;
     topic->heir_id = holt__groups_id(holt_link_name(bl->link));
     topic->until_ms = holt_env_now_ms(bus->env) + ORPHAN_MS;
   }

@@ -43,12 +43,17 @@ void holt__uplink_ended(struct holt_bus *bus, const struct holt_sub *sub) {
 static void resume(struct holt_bus *bus, uint64_t repeated) {
   struct holt_writer body = {0};
   size_t count = 0;
+  uint64_t away_ms = holt_env_now_ms(bus->env) - bus->uplink.lost_ms;
   holt_write_u8(&body, HOLT_GOSSIP_RESUME);
   holt_write_u64(&body, bus->uplink.connections);
   holt_write_u64(&body, repeated);
+  holt_write_u64(&body, away_ms < bus->buffer_timeout_ms ? away_ms : bus->buffer_timeout_ms);
+  holt_write_u64(&body, bus->uplink.former);
   for (struct holt_list *at = bus->origins.used.prev; at != &bus->origins.used; at = at->prev) {
     struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
+    if (origin->resumed != origin->highest) origin->is_doubted = false;
     origin->resumed = origin->highest;
+    origin->skipped = 0;
     if (count++ >= HOLT_POSITIONS_MAX) continue;
     holt_write_u64(&body, origin->boot);
     holt_write_u64(&body, origin->highest);
@@ -61,7 +66,7 @@ void holt__uplink_up(struct holt_bus *bus, struct holt_bus_link *bl) {
   struct holt_uplink *uplink = &bus->uplink;
   uint64_t repeated = 0;
   if (uplink->connections++ == 0)
-    uplink->first_ms = holt_env_now_ms(bus->env);
+    uplink->first_ms = uplink->lost_ms = holt_env_now_ms(bus->env);
   else if (!holt_link_is_resumed(bl->link))
     repeated = holt__recent_resend(bus, bl);
   uplink->bl = bl;
@@ -69,6 +74,14 @@ void holt__uplink_up(struct holt_bus *bus, struct holt_bus_link *bl) {
   holt__fanout_say(bus, bl, HOLT_GOSSIP_RESET, 0);
   holt__uplink_tell(bus);
   resume(bus, repeated);
+  uplink->former = holt_link_boot(bl->link);
+}
+
+void holt__uplink_down(struct holt_bus *bus) {
+  if (bus->uplink.bl == NULL) return;
+  bus->uplink.bl = NULL;
+  bus->uplink.lost_ms = holt_env_now_ms(bus->env);
+  if (bus->relay.member == NULL) bus->uplink.former = 0; /* it has said that it closes */
 }
 
 /* --- Losses --------------------------------------------------------------------------------------- */

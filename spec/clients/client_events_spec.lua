@@ -51,6 +51,12 @@ local function assert_whole(s, count, ...)
   end
 end
 
+local function assert_no_gap(s, ...)
+  for _, name in pairs({ ... }) do
+    assert.same({ name, 0 }, { name, (s:eval(name, "missed")) })
+  end
+end
+
 -- All events that these nodes have handled, and how many each.
 local function shares(s, names)
   local all, counts = {}, {}
@@ -168,6 +174,39 @@ describe("events at clients", function()
     assert_whole(s, 0, "w4")
   end, 1)
 
+  fleet("that passed during a long absence are a gap", 1, function(s)
+    s:eval("w1", "hear 'order.*' assert(node:flush())")
+    s:eval("m3", "send(5)")
+    s:run(1)
+    s:cut("w1")
+    s:run(380)
+    s:eval("m3", "for n = 6, 25 do node:emit('order.new', n) end")
+    s:run(3)
+    s:heal()
+    s:run(15)
+    s:eval("m3", "node:emit('order.new', 26)")
+    s:run(1)
+    assert.same({ { 1, 2, 3, 4, 5, 26 }, 20 }, { s:eval("w1", "heard, missed") })
+  end, 1)
+
+  fleet("that passed before its next member started are a gap", 1, function(s)
+    s:eval("w1", "hear 'order.*' assert(node:flush())")
+    s:eval("m3", "send(5)")
+    s:run(1)
+    s:cut("w1")
+    s:eval("m3", "for n = 6, 25 do node:emit('order.new', n) end sent = 25")
+    s:run(2)
+    s:restart("m2")
+    s:run(3)
+    s:heal()
+    s:cut("w1", "m1")
+    s:cut("w1", "m3")
+    s:run(10)
+    s:eval("m3", "send(2)")
+    s:run(1)
+    assert.same({ "m2", { 1, 2, 3, 4, 5, 26, 27 }, 20 }, { s:eval("w1", "via(), heard, missed") })
+  end, 1)
+
   fleet("go on beside a stalled client, which learns what it has missed", 4, function(s)
     s:eval("w1", "hear 'order.*' require('holt.core').node_hold(node, true)")
     s:eval("w4", "hear 'order.*' assert(node:flush())")
@@ -268,6 +307,53 @@ describe("a group of clients", function()
     end
     s:run(8)
     assert.same(range(1, 500), (shares(s, { "m2" })))
+    assert_no_gap(s, "m1", "m2", "m3", "w4")
+  end)
+
+  local function work(s)
+    for _, worker in ipairs({ "w1", "w2" }) do
+      s:eval(worker, "hear('order.*', 'billing') function NOTE(n) node:emit('done', n) end")
+    end
+    s:eval("m2", "hear 'done' assert(node:flush())")
+    s:go("m3", "send(300, 0.01)")
+    s:run(1)
+  end
+
+  fleet("loses the share of a client that dies, and its member reports that", 2, function(s)
+    work(s)
+    s:pause("w1")
+    s:run(0.5)
+    s:crash("w1")
+    s:run(40)
+    local lost = 300 - s:eval("m2", "#heard")
+    assert.is_true(lost > 10)
+    assert.near(lost, s:eval("m1", "missed"), 3) -- the last ones may be handled, and not acknowledged
+    assert_no_gap(s, "m2", "m3", "w2")
+  end, 1)
+
+  fleet("loses the share of a member that dies, which its clients and its next start report", 2, function(s)
+    work(s)
+    s:pause("m1")
+    s:run(0.5)
+    s:crash("m1")
+    s:run(5)
+    assert.is_true(s:eval("w1", "missed > 0"))
+    s:restart("m1")
+    s:run(10)
+    local lost = 300 - s:eval("m2", "#heard")
+    assert.is_true(lost > 10)
+    assert.is_true(s:eval("m1", "missed") >= lost - 3)
+    assert_no_gap(s, "m2", "m3", "w2")
+  end, 1)
+
+  fleet("handles each event once when its member hangs, and goes on", 2, function(s)
+    work(s)
+    s:pause("m1")
+    s:run(4)
+    s:resume("m1")
+    s:run(40)
+    assert.same(range(1, 300), (shares(s, { "w1", "w2" })))
+    assert_no_gap(s, "m1", "m2", "m3", "w2")
   end)
 
   for name, fault in pairs({
@@ -283,8 +369,9 @@ describe("a group of clients", function()
       s:go("m3", "send(500, 0.01)")
       s:run(1)
       fault(s)
-      s:run(20)
+      s:run(40)
       assert.same(range(1, 500), (shares(s, { "w1", "w2", "w4" })))
+      assert_no_gap(s, "w1", "w2", "w4", "m2", "m3", name ~= "its member stops" and "m1" or nil)
     end)
   end
 end)
