@@ -65,10 +65,9 @@ void holt__handover_send(struct holt_bus *bus, uint64_t boot, struct holt_msg *m
 }
 
 void holt__handover_lose(struct holt_bus *bus, const struct holt_wire_event *wire) {
-  struct holt_origin origin = {.boot = wire->boot};
   if (bus->is_closed) return;
-  memcpy(origin.name, wire->origin.data, wire->origin.len < HOLT_NAME_MAX ? wire->origin.len : HOLT_NAME_MAX);
-  holt__bus_note_gap(bus, &origin, 1);
+  struct holt_wire_range range = holt__bus_range(wire->boot, wire->origin, wire->sequence);
+  holt__bus_note_gap(bus, &(struct holt_origin){.boot = range.boot, .name = range.origin}, 1);
   holt__bus_start_ticking(bus);
 }
 
