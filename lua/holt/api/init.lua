@@ -43,7 +43,8 @@ end
 
 for method in pairs(shell.methods) do
   local name = "object_" .. method
-  M.by_name[name] = { name = name, run = run_method } --[[@as holt.api.Operation]]
+  local operation = { name = name, run = run_method } ---@type table
+  M.by_name[name] = operation
 end
 
 ---Run an operation for the shell, which checks its own requests and is not bound to the limits of HTTP. Raises error tables.

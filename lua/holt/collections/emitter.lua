@@ -32,6 +32,8 @@ local ROOM_REST = 256 -- what an event on its way costs beside its own bytes
 ---@class holt.SharedEmitter: holt.Object
 ---@field subscriptions holt.Subscriptions
 ---@field at_client table|false At a client, the module holt.collections.client.emitter.
+---@field agreement string
+---@field internal table
 ---@field sentry holt.Task|false A task of that module.
 local Emitter = object.class()
 

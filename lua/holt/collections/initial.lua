@@ -161,7 +161,7 @@ function M.number(self, number)
     end,
     is_due = function()
       local size, revision = core.object_size(self[1], not self.node.cluster_settings.is_client)
-      return revision == 0, not size and revision or nil
+      return revision == 0, (not size and revision or nil) --[[@as holt.Error?]]
     end,
   }
   start(self)

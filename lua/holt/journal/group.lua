@@ -67,7 +67,7 @@ function M.check(log, given, what, level)
     error(what .. ": option 'group' needs a cluster: holt.node { cluster = { … } }; on a single node use option 'cursor'", level + 1)
   elseif given.cursor then
     error(what .. ": give option 'group' or option 'cursor', not both: a group keeps its place in the cluster", level + 1)
-  elseif log.given.fetch == false then
+  elseif (log --[[@as table]]).given.fetch == false then
     error(what .. ": option 'group' needs all entries, and with fetch = false this node has only its own; use option 'cursor'", level + 1)
   elseif given.group == "" or #given.group > GROUP_MAX then
     error(("%s: the name of a group has 1 to %d bytes"):format(what, GROUP_MAX), level + 1)

@@ -36,6 +36,7 @@ local SIGNALS = { SIGINT = 130, SIGTERM = 143 }
 ---@return table|nil settings
 ---@return string? problem
 local function settings_of(values, addresses)
+  ---@type table<string, any>
   local settings = { connect = addresses, handler_warning = 0, request_timeout = values.timeout }
   for _, name in ipairs({ "keys", "channel", "transport", "cluster_name" }) do
     local variable = "HOLT_" .. name:upper()
@@ -169,7 +170,8 @@ Loopback.__index = Loopback
 ---@return true
 function Loopback:write(line)
   core.go_quiet(function()
-    local answer = control.answer({ nodes = { self.node } }, line, { control = self, client = 1, node = self.node })
+    local peer = { control = self, client = 1, node = self.node, answer = function(other) self:write(other) end }
+    local answer = control.answer({ nodes = { self.node } }, line, peer)
     self.lines[#self.lines + 1] = answer
     self.gate:open()
   end)
@@ -294,7 +296,7 @@ function M.client(values, addresses, is_for_subjects)
   local level = os.getenv("HOLT_LOG_LEVEL")
   local settings, problem = settings_of(values, addresses)
   if not settings then
-    return errors.fail("invalid", problem)
+    return errors.fail("invalid", problem --[[@as string]])
   end
   core.log_level(level ~= "" and level or "error")
   config.take()

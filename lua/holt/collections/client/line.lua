@@ -71,7 +71,7 @@ local function ask_for_turns(self, asking)
     end
     local grant = setmetatable({ line = self, id = asking.id, left = math.min(count or 0, self.waiters.count), held_back = 0 }, Grant)
     for _ = 1, grant.left do
-      local waiter = self.waiters.first
+      local waiter = assert(self.waiters.first)
       self.waiters:remove(waiter)
       waiter.grant = grant
       waiter.gate:open()

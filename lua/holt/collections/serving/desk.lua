@@ -83,7 +83,7 @@ end
 local function dispense(self, room)
   self.spare = room > 0 and self.spare or 0
   while self.waiters.first do
-    local waiter = self.waiters.first
+    local waiter = assert(self.waiters.first)
     local count = math.min(waiter.wanted, room + self.spare // 2 - self.turns)
     count = count > 0 and self.rules.give and self.rules.give(self, count) or count
     if count <= 0 then

@@ -94,7 +94,7 @@ local function revision_of(target, key)
     return must(core.object_item(target.box, key)) or 0
   end
   local size, revision = core.object_size(target.box) -- a reader by name takes another kind for no object
-  return size and revision or 0
+  return (size and revision or 0) --[[@as integer]]
 end
 
 ---Whether the retained changes show that an absent entry was absent at revision `at`, too.
