@@ -216,7 +216,7 @@ function M.direct(given)
   if given.connect ~= nil and (type(given.connect) ~= "table" or getmetatable(given.connect) == node.Node) then
     waiting.fail("test.start: connect is a list of nodes or addresses, such as connect = { b }")
   end
-  local listen = given.listen == nil and "127.0.0.1:0" or given.listen
+  local listen = (given.listen == nil or given.listen == true) and "127.0.0.1:0" or given.listen
   local command = setmetatable({ -- a spec may change `given` before a restart
     script = given.file or folder.write(given.name .. ".lua", given.script or BARE_SCRIPT),
     listen = listen and { listen } or {},
