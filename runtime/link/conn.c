@@ -235,6 +235,8 @@ static void reassure(struct holt_conn *conn) {
 static void on_data(void *arg, const uint8_t *data, size_t len) {
   struct holt_conn *conn = arg;
   conn->heard_ms = holt_env_now_ms(conn->links->env);
+  conn->has_answered = true;
+  if (len == 0) return; /* TLS is shaking hands */
   if (conn->probe_ms != 0 && conn->link != NULL) {
     conn->probe_ms = 0;
     holt__link_judge_again(conn->link, true);

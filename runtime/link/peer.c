@@ -19,8 +19,9 @@
 #include "base/mem.h"
 #include "link/link_impl.h"
 
-#define SILENT_MS  5000
-#define KEYS_PACES 20 /* a paced link waits so many times longer for other keys */
+#define SILENT_MS      5000
+#define ANSWERED_PACES 4  /* a client waits so many times longer for a member that has answered */
+#define KEYS_PACES     20 /* a paced link waits so many times longer for other keys */
 
 /* The remaining time of the present dial: its limit starts once all addresses were looked up and tried. */
 static uint64_t time_left_ms(const struct holt_peer *peer) {
@@ -30,10 +31,21 @@ static uint64_t time_left_ms(const struct holt_peer *peer) {
   return tried_ms < limit_ms ? limit_ms - tried_ms : 0;
 }
 
+/* A client's handshake is slow in a crowd, and to begin anew would make the crowd larger. So it goes on if
+ * the member has answered lately, or if the client's own loop is late and may not have read the answer. */
+static uint64_t patience_left_ms(const struct holt_peer *peer) {
+  const struct holt_conn *conn = peer->conn;
+  uint64_t now = holt_env_now_ms(peer->links->env), limit_ms = peer->link->silence_ms;
+  if (!peer->links->config.is_client || conn == NULL) return 0;
+  uint64_t until_ms = conn->heard_ms + ANSWERED_PACES * limit_ms;
+  if (conn->has_answered && now < until_ms) return until_ms - now;
+  return now > peer->timer.node.key + limit_ms / 8 ? limit_ms / 4 : 0;
+}
+
 /* The attempt, or its handshake, took too long. */
 static void give_up(struct holt_peer *peer) {
   struct holt_err err;
-  uint64_t left_ms = time_left_ms(peer);
+  uint64_t left_ms = peer->state == HOLT_PEER_SHAKING ? patience_left_ms(peer) : time_left_ms(peer);
   if (left_ms > 0) {
     holt_timer_start(&peer->timer, left_ms);
     return;

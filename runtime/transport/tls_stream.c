@@ -14,6 +14,7 @@
  * do, for PARTING_MS: the limit that turns nodes away also saves their handshakes.
  * - a crowd of nodes dials at once: only STEPS_A_TURN steps of their handshakes run in one turn of the loop,
  * so that the links that are up stay alive. The others queue, those that have begun first.
+ * - a node that was dialled answers the handshake: on_data tells that sign of life, with no bytes.
  * - a socket of a script: plain bytes are an error, and on_writable tells the end of the handshake.
  * - on_end and put-off on_writable are told on a later turn. */
 #include <openssl/err.h>
@@ -590,6 +591,9 @@ static void on_inner_data(void *arg, const uint8_t *data, size_t len) {
     if (!take_tls(s, s->head, s->head_len)) return;
   }
   bool is_from_node = s->address == NULL && !s->tls->is_web && !s->tls->is_for_sockets;
+  bool is_to_node = s->address != NULL && !s->tls->is_for_sockets;
+  if (s->state == SHAKING && is_to_node && s->stream.on_data != NULL)
+    s->stream.on_data(s->stream.arg, data, 0);
   if (s->state == SHAKING && is_from_node)
     step_in_turn(s, data, len);
   else if (s->state == SHAKING || s->state == UP)
