@@ -22,7 +22,7 @@ local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_ma
 local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" } }
 local HAS_RULES = { own = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local EVENTS = { "dropped", "close" }
-local SUBJECT = "_holt.emitter.%016x"
+local SUBJECT = subscriptions.SUBJECT
 local FRAME_REST = 512 -- bytes of a frame beside the event and the names
 local RUNNING_MAX = 1000 -- listeners of a handle that run at once before events of notify wait
 local ROOM_REST = 256 -- what an event on its way costs beside its own bytes
@@ -84,7 +84,7 @@ local function own(self, op, event, meta, expected, timeout)
   if self.at_client and op == OP.set and core.cluster_self(self.node) ~= id and self.node:is_open() then
     core.go_quiet(self.at_client.withdraw, self, id) -- it was written in the next session, whose end would not remove it
   elseif self.at_client and op == OP.set and ok then
-    self.at_client.subscribed(self, SUBJECT)
+    self.at_client.subscribed(self)
   end
   if not ok then
     return nil, done
@@ -212,6 +212,7 @@ local function subscribe(self, event, listener, opts)
     note(self, 1)
     return true
   end
+  M.serve(self.node)
   list = { listener, asked = core.gate() }
   listen(self, event, list)
   self.metas[event] = opts.meta
@@ -695,7 +696,7 @@ end
 --- Serving -----------------------------------------------------------------------------------------------------------
 
 local function handle(node, request)
-  local name, event, bytes, wants_answer = table.unpack(request, 1, 4)
+  local name, event, bytes, wants_answer = table.unpack(request or {}, 1, 4) -- a probe may have no request
   for _, self in ipairs(registry.open_objects(node, "emitter", name)) do
     if self.listeners[event] then
       local values = table.pack((self.payloads[event] or codec.msgpack).decode(bytes))
@@ -775,7 +776,9 @@ function M.new(node, name, given, level)
   self.at_client, self.sentry = node.cluster_settings.is_client and require("holt.collections.client.emitter") or false, false
   self.subscriptions = subscriptions.new(self)
   object.bound(self, self.subscriptions.handlers)
-  M.serve(node)
+  if not self.at_client then -- a client that only publishes needs no right to serve
+    M.serve(node)
+  end
   return self
 end
 

@@ -7,6 +7,8 @@ local object = require("holt.collections.object")
 
 local M = {}
 
+M.SUBJECT = "_holt.emitter.%016x" -- a subscriber serves it, with its id
+
 local EVENTS = { "added", "updated", "removed", "resync" }
 
 ---@class holt.Subscriptions

@@ -10,7 +10,8 @@ local targets = require("holt.collections.client.target")
 local M = {}
 
 local PATIENCE = 3600 -- seconds until a question is asked anew
-local PROBE = 1 -- seconds in which a namesake must answer
+local PROBE = 15 -- seconds in which the member must tell whether a namesake is gone
+local AGAIN = 1 -- seconds after a failure
 local IS_TRANSIENT = { unknown = true, no_quorum = true, timeout = true, busy = true }
 
 ---The subscriptions, as `list` of holt.collections.serving.emitters gives them.
@@ -35,20 +36,19 @@ function M.withdraw(self, id)
     if ok or not IS_TRANSIENT[err.code] then
       return
     end
-    core.sleep(PROBE)
+    core.sleep(AGAIN)
   end
 end
 
 -- A process that was killed keeps its session for a while, and publishers would wait for it under the name of its successor.
 ---@param self holt.SharedEmitter
----@param subject string With a place for the id.
-local function withdraw_namesakes(self, subject)
+local function withdraw_namesakes(self)
   local list, seen = M.list(self, { node = self.node.name }) or {}, {}
   for i = 2, #list, 4 do
     local id = list[i]
     if not seen[id] and id % 2 == 0 and id ~= core.cluster_self(self.node) then
       seen[id] = true
-      if core.node_call_patiently(self.node, subject:format(id), PROBE, { self.name, "", "", false }) == nil and not self.closed then
+      if ask.call(self.node, PROBE, "emitters.is_gone", self.name, id) and not self.closed then
         M.withdraw(self, id)
       end
     end
@@ -57,18 +57,17 @@ end
 
 ---The handle has subscribed: tidy up after a former process, and tell the handle when the emitter is destroyed.
 ---@param self holt.SharedEmitter
----@param subject string
-function M.subscribed(self, subject)
+function M.subscribed(self)
   self.sentry = self.sentry or core.go_quiet(function()
     local ending <close> = setmetatable({}, { __close = function() self.sentry = false end }) -- luacheck: ignore 211
-    withdraw_namesakes(self, subject)
+    withdraw_namesakes(self)
     while next(self.listeners) and not self.closed do
       local has_ended, err = ask.call(self.node, PATIENCE, "emitters.await_end", self.name)
       if has_ended then
         self.internal.destroyed(self)
       end
       if not (err and err.code == "timeout") then
-        core.sleep(PROBE)
+        core.sleep(AGAIN)
       end
     end
   end)

@@ -2,8 +2,11 @@
 -- @module holt.collections.serving.emitters
 local core = require("holt.core")
 local desks = require("holt.collections.serving.desk")
+local subscriptions = require("holt.collections.subscriptions")
 
 local M = { later = {} }
+
+local ROUTE, ANSWER = 1, 5 -- seconds until a route to a new subscriber is known; until a subscriber that moves has answered
 
 ---@type holt.DeskRules
 local RULES = {
@@ -44,6 +47,28 @@ function M.later.list(asker, name, agreement, only)
     end
   end
   return list
+end
+
+---Whether it is certain that no node answers for the subscriptions under this id. The member calls, so the client needs no right to.
+---@param asker holt.Asker
+---@param name string
+---@param id integer
+---@return boolean|nil
+---@return holt.Error? err
+function M.later.is_gone(asker, name, id)
+  local ok, err = asker:may_read(name)
+  if not ok then
+    return nil, err
+  end
+  local node, subject = asker.node, subscriptions.SUBJECT:format(id)
+  if core.node_call_patiently(node, subject, ROUTE, { name, "", "", false }) ~= nil then
+    return false
+  end
+  local _, problem = core.node_call(node, subject, ANSWER)
+  if not problem or problem.code ~= "no_responder" then
+    return false
+  end
+  return core.cluster_wait(node, "barrier", ANSWER) -- a member that is cut off has no routes
 end
 
 ---Wait until the emitter does not exist, so that a subscriber need not follow the subscriptions of all others.
