@@ -9,6 +9,7 @@
 -- - The lock is lost: the entry under way is canceled, and the member waits for its next turn.
 -- - A save fails: it is repeated while the lock is held.
 -- - Its journal cannot write, so new entries reach only the others: it handles what it has, and leaves the lock to them.
+-- - It is a client whose member does not hold the journal: the same, and its next turn needs a holder or an entry of its own.
 -- - The member dies: its lease ends, and the successor repeats the entries since the last save.
 -- @module holt.journal.group
 local core = require("holt.core")
@@ -24,6 +25,7 @@ local PASS_AFTER = 5 -- seconds until the place also covers the entries that the
 local WINDOW = 4096 -- positions that are read before other tasks run
 local AGAIN = 0.25 -- seconds after a failure
 local LOOK, REST = 1, 5 -- seconds between two checks that the journal can write; between the turns of a member whose journal cannot
+local ALONE = 2 -- seconds that a client may lack a linked holder, as in a move
 local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 -- Failures that an election, a lost lock or a stop explains.
 local PASSING = { timeout = true, no_quorum = true, unknown = true, canceled = true, closed = true, fenced = true }
@@ -55,6 +57,8 @@ local PASSING = { timeout = true, no_quorum = true, unknown = true, canceled = t
 ---@field save_at number
 ---@field pass_at number
 ---@field is_stuck? boolean Its last turn has ended because its journal could not write.
+---@field alone_since? number A client: its member has served it since then, and no holder of the journal was linked.
+---@field has_warned? boolean Of that.
 ---@field problem? string The code of the failure that was reported last.
 
 ---Raises misuse of the option `group`.
@@ -193,6 +197,27 @@ local function is_stuck(self)
   return status ~= nil and not status.writable and self.position >= status.next
 end
 
+-- How long a client has handled all that it has, and gets no entries of others; nil if it does, and at a member.
+---@param self holt.GroupMember
+---@return number|nil seconds
+local function idle_alone(self)
+  local log = self.handler.log
+  local status = log.node.cluster_settings.is_client and core.journal_status(log[1])
+  if not status or status.holders > 0 then
+    self.alone_since, self.has_warned = nil, false
+    return nil
+  end
+  local member = (core.cluster_status(log.node) or {}).via
+  self.alone_since = member and (self.alone_since or core.now()) or nil
+  local seconds = core.now() - (self.alone_since or core.now())
+  if seconds >= ALONE and not self.has_warned then
+    self.has_warned = true
+    core.log("warn", ("%s: journal '%s': group '%s' gets no entries of other nodes, since member '%s' does not share the journal with "
+      .. "this client; open the journal at every member"):format(log.node.name, log.name, self.handler.group, member))
+  end
+  return (status.entries == 0 or self.position >= status.next) and seconds or nil
+end
+
 ---@param self holt.GroupMember
 ---@param lock holt.Lock
 local function follow(self, lock)
@@ -204,7 +229,7 @@ local function follow(self, lock)
     end
     if core.now() >= look_at then
       look_at, self.is_stuck = core.now() + LOOK, is_stuck(self)
-      if self.is_stuck then
+      if self.is_stuck or (idle_alone(self) or 0) >= ALONE then
         return
       end
     end
@@ -222,6 +247,9 @@ end
 local function take_turn(self)
   local handler, log, place = self.handler, self.handler.log, self.place
   handler.is_waiting = true
+  while idle_alone(self) do
+    core.sleep(AGAIN)
+  end
   local lock <close>, err = log.node:lock("holt.group." .. self.id, LOCK)
   if not lock then
     error(err, 0)
