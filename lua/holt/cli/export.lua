@@ -14,13 +14,17 @@ local ELSEWHERE = {
 }
 
 -- The chosen objects, in order of their names.
-local function choose(list, names)
-  local by_name, chosen = {}, {}
+local function choose(carrier, names)
+  local list, by_name, chosen = carrier:ask("list", {}), {}, {}
   for _, found in ipairs(list) do
     by_name[found.name] = found
   end
   for _, name in ipairs(names) do
-    chosen[#chosen + 1] = by_name[name] or transfer.fail("there is no object '%s'; holt keys lists them", name)
+    if not by_name[name] then
+      carrier:ask("list", { name = name }) -- raises `denied` if the list leaves it out for that reason
+      transfer.fail("there is no object '%s'; holt keys lists them", name)
+    end
+    chosen[#chosen + 1] = by_name[name]
   end
   if #names == 0 then
     chosen = list
@@ -101,7 +105,7 @@ local function to_stdout(text)
 end
 
 local function run(carrier, names, path)
-  local chosen = choose(carrier:ask("list", {}), names)
+  local chosen = choose(carrier, names)
   local file <close> = path and transfer.must(aside.new(path)) or nil
   local write = file and function(text)
     transfer.must(file:write(text))

@@ -90,6 +90,10 @@ function verb.run(values, arguments)
   local about, err = session:ask("watch", request)
   if about and about.what == "events" and client.deafness then
     err = client.deafness(about.name)
+    if err and not values.events and not about.name:find("[*>]") then -- it may be an object that the certificate may not read
+      local _, refusal = session:ask("watch", { name = about.name, only = "object", form = request.form })
+      err = refusal and refusal.code == "denied" and refusal or err
+    end
   end
   if not about or err then
     term.say("watch: %s", tostring(err))

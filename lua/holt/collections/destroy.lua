@@ -11,7 +11,7 @@ local registry = require("holt.collections.registry")
 ---@return string|nil kind
 ---@return holt.Error? err
 local function kind_of(node, name)
-  local list, err = core.cluster_objects(node)
+  local list, err = core.cluster_objects(node, tostring(name), true)
   for _, found in ipairs(list or {}) do
     if found.name == name then
       return found.kind

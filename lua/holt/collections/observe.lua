@@ -98,12 +98,12 @@ local function watch_events(node, pattern, tell)
   end, { what = "events", name = pattern }
 end
 
--- The object of this name, as node:objects lists it.
-local function find(node, name)
+-- The object of this name, as node:objects lists it. A client that may not read it does not find it; with `is_needed` it is told so.
+local function find(node, name, is_needed)
   if not node.cluster_settings.has_cluster then
     return nil
   end
-  local list, err = core.cluster_objects(node, name)
+  local list, err = core.cluster_objects(node, name, is_needed)
   for _, found in ipairs(list or error(err, 0)) do
     if found.name == name then
       return found
@@ -113,7 +113,8 @@ end
 
 local function watch_object(node, found, tell)
   if not KINDS[found.kind] then
-    error(errors.new("unsupported", ("%s '%s' has no changes to watch; subscribe to it in a script"):format(found.kind, found.name)), 0)
+    local hint = found.kind == "emitter" and "subscribe to it in a script" or "node:holders lists its holders"
+    error(errors.new("unsupported", ("%s '%s' has no changes to watch; %s"):format(found.kind, found.name, hint)), 0)
   end
   local request = { name = found.name, is_local = true, opened = {} }
   local handle = require("holt.collections.shell").open(node, request)
@@ -148,7 +149,7 @@ function M.start(node, request, tell)
   if type(name) ~= "string" then
     error(errors.new("invalid", "watch needs \"name\", a pattern or an object"), 0)
   end
-  local found = request.only ~= "events" and find(node, name)
+  local found = request.only ~= "events" and find(node, name, request.only == "object")
   if not found and request.only == "object" then
     error(errors.new("not_found", ("there is no object '%s'"):format(name)), 0)
   end

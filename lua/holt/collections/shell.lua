@@ -29,7 +29,7 @@ end
 -- The options that an object was made with, so that this handle agrees.
 local function options_of(found)
   local options, place = found.options, 3
-  if #options == 0 then
+  if #options == 0 or found.kind == "counter" or found.kind == "semaphore" then
     return nil
   end
   local function codec(id)
@@ -39,7 +39,7 @@ local function options_of(found)
     return CODECS[id]
   end
   local given = {}
-  if found.kind == "map" then
+  if found.kind == "map" or found.kind == "remote_map" then
     given.key_codec, given.value_codec = codec(options:byte(1)), codec(options:byte(2))
   elseif found.kind ~= "emitter" then
     given.codec = codec(options:byte(2))
@@ -65,10 +65,22 @@ local function handle_of(node, request, kind, options)
   return handle
 end
 
+local function check_kind(found, kinds)
+  local names = {}
+  for i, kind in ipairs(kinds) do
+    if found.kind == kind then
+      return
+    end
+    names[i] = object.a(kind)
+  end
+  fail("wrong_kind", "'%s' is %s, not %s", found.name, object.a(found.kind), table.concat(names, " or "))
+end
+
 -- A client that may not read an object does not find it; with `is_needed` it is told so.
-local function find(node, request, is_needed)
+local function find(node, request, kinds, is_needed)
   for _, found in ipairs(must(core.cluster_objects(node, request.name, is_needed))) do
     if found.name == request.name then
+      check_kind(found, kinds or { found.kind })
       return handle_of(node, request, found.kind, options_of(found))
     end
   end
@@ -83,39 +95,26 @@ local function confirm(node, request)
   end
 end
 
--- A handle of the object, whatever its kind; of `default` when there is none yet.
-local function open(node, request, default)
+-- A handle of the object, which must be of one of the `kinds` if they are given; of `default` when there is none yet.
+local function open(node, request, kinds, default)
   local name = request.name
   if type(name) ~= "string" or name == "" then
     fail("invalid", "which object? give its name")
   elseif #name > 255 or name:find("\0", 1, true) then
     fail("invalid", "the name of an object has 1 to 255 bytes and no zero byte")
   end
-  local handle = find(node, request)
+  local handle = find(node, request, kinds)
   if handle then
     return handle
   end
   confirm(node, request)
-  handle = find(node, request, not default)
+  handle = find(node, request, kinds, not default)
   if handle then
     return handle
   elseif not default then
     fail("not_found", "there is no object '%s'%s", name, request.is_local and " here" or "")
   end
   return handle_of(node, request, default)
-end
-
-local function check_kind(handle, ...)
-  for _, kind in ipairs({ ... }) do
-    if handle.kind == kind then
-      return handle
-    end
-  end
-  local kinds = {}
-  for i, kind in ipairs({ ... }) do
-    kinds[i] = object.a(kind)
-  end
-  fail("wrong_kind", "'%s' is %s, not %s", handle.name, object.a(handle.kind), table.concat(kinds, " or "))
 end
 
 local function read_options(request)
@@ -134,18 +133,25 @@ local function check_is_member(node, what)
   end
 end
 
-local KEYED, HOLDING = object.kinds_of("entries"), object.kinds_of("entries", "items")
+local KEYED, QUEUE, READABLE = object.kinds_of("entries"), { "queue" }, object.kinds_of("entries", "items")
+table.insert(READABLE, "counter")
+
 local methods = {}
 M.methods = methods
 
----The value of a key or field, or the first item of a queue; without a key all entries. Gives `found` and `value`.
+---The value of a key or field, the first item of a queue, or the number of a counter; without a key all entries. Gives `found` and `value`.
 ---@param request { name: string, key?: any }
 function methods.get(node, request)
-  local handle = check_kind(open(node, request), table.unpack(HOLDING))
+  local handle = open(node, request, READABLE)
   local options = read_options(request)
   local value
   if handle.kind == "queue" then
     value = must(handle:peek(options))
+  elseif handle.kind == "counter" then
+    if request.key ~= nil then
+      fail("invalid", "counter '%s' has no keys; leave the key out", handle.name)
+    end
+    value = must(handle:get(options))
   elseif request.key == nil then
     must(handle:size(options))
     value = must(handle:export()).entries
@@ -164,7 +170,7 @@ end
 ---Set the value of a key or field. Gives `found` and the `value` before.
 ---@param request { name: string, key: any, value: any }
 function methods.set(node, request)
-  local handle = check_kind(open(node, request, "map"), table.unpack(KEYED))
+  local handle = open(node, request, KEYED, "map")
   if request.key == nil or request.value == nil then
     fail("invalid", "set needs a key and a value")
   elseif handle.kind == "map" then
@@ -178,7 +184,7 @@ end
 ---Remove a key or field. Gives `found` and the `value` before.
 ---@param request { name: string, key: any }
 function methods.remove(node, request)
-  local handle = check_kind(open(node, request), table.unpack(KEYED))
+  local handle = open(node, request, KEYED)
   if request.key == nil then
     fail("invalid", "remove needs a key")
   elseif handle.kind == "map" then
@@ -196,7 +202,7 @@ function methods.push(node, request)
   if type(values) ~= "table" or (next(values) ~= nil and #values == 0) then
     fail("invalid", "push needs \"values\", a list")
   end
-  local handle = check_kind(open(node, request, "queue"), "queue")
+  local handle = open(node, request, QUEUE, "queue")
   local jobs = {}
   for i, value in ipairs(values) do
     jobs[i] = { body = value }
@@ -210,7 +216,7 @@ function methods.pop(node, request)
   if request.wait ~= nil and type(request.wait) ~= "number" then
     fail("invalid", "pop may have \"wait\", a number of seconds")
   end
-  local handle = check_kind(open(node, request, (request.wait or 0) > 0 and "queue" or nil), "queue")
+  local handle = open(node, request, QUEUE, (request.wait or 0) > 0 and "queue" or nil)
   local value = must(handle:pop({ wait = request.wait, timeout = request.timeout }))
   return { found = value ~= nil, value = value }
 end
@@ -236,10 +242,8 @@ end
 -- the codec and the bytes fit it, else the bytes.
 local function open_jobs(node, request)
   confirm(node, request)
-  local ok, handle = pcall(open, node, request)
-  if ok then
-    check_kind(handle, "queue")
-  elseif not errors.is(handle) or handle.code ~= "unsupported" then
+  local ok, handle = pcall(open, node, request, QUEUE)
+  if not ok and (not errors.is(handle) or handle.code ~= "unsupported") then
     error(handle, 0)
   end
   return function(job, bytes)
@@ -351,7 +355,7 @@ end
 ---Put dead letters back: those from this queue, in any queue, and those that are in it. Gives how many.
 ---@param request { name: string }
 function methods.queue_retry(node, request)
-  check_kind(open(node, request), "queue")
+  open(node, request, QUEUE)
   local count, figures = 0, {}
   for _, queue in ipairs(core.queue_figures(node, math.maxinteger)) do
     figures[queue.name] = queue
@@ -370,7 +374,7 @@ end
 ---Remove everything from a queue. Gives how many items it held, with leased ones.
 ---@param request { name: string }
 function methods.queue_purge(node, request)
-  local handle = check_kind(open(node, request), "queue")
+  local handle = open(node, request, QUEUE)
   confirm(node, request)
   local counts = must(core.object_jobs(handle[1]))
   must(handle:clear({ timeout = request.timeout }))
@@ -380,7 +384,7 @@ end
 ---Pause a queue: no job can be reserved. With `is_over` resume it.
 ---@param request { name: string, is_over?: boolean }
 function methods.queue_pause(node, request)
-  local handle = check_kind(open(node, request), "queue")
+  local handle = open(node, request, QUEUE)
   return must(handle[request.is_over and "resume" or "pause"](handle, { timeout = request.timeout }))
 end
 
@@ -391,7 +395,7 @@ function methods.keys(node, request)
     confirm(node, request)
     return must(node:objects())
   end
-  local handle = check_kind(open(node, request), "map", "record", "emitter")
+  local handle = open(node, request, { "map", "record", "emitter" })
   if handle.kind == "emitter" then
     return handle.subscriptions:events()
   end
@@ -406,7 +410,7 @@ end
 ---The keys of a map that begin with `prefix` and follow the key `after`, in ascending order; at most `limit`.
 ---@param request { name: string, prefix?: string, after?: any, limit?: integer }
 function methods.key_range(node, request)
-  local handle = check_kind(open(node, request), "map")
+  local handle = open(node, request, { "map" })
   must(handle:size(read_options(request)))
   local range = { prefix = request.prefix, after = request.after, limit = request.limit or math.maxinteger }
   local is_valid, keys, state, first = pcall(handle.keys, handle, range)

@@ -66,10 +66,13 @@ end
 
 local actions = {}
 
----The list of objects, confirmed by the other members unless `is_local`.
+---The list of objects, confirmed by the other members unless `is_local`. It fails at a client that may not read the object `name`.
 function actions.list(node, request)
   if not request.is_local then
     must(node:barrier(request.timeout))
+  end
+  if request.name then
+    must(core.cluster_objects(node, request.name, true))
   end
   return must(node:objects())
 end

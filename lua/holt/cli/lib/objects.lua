@@ -70,7 +70,7 @@ local JSON = { "json", help = "print texts as JSON too" }
 M.get = {
   name = "get",
   usage = "holt get OBJECT [KEY] [options]",
-  summary = "Print a value of a map, a field of a record, or the first item of a queue.",
+  summary = "Print a value of a map, a field of a record, the first item of a queue, or the number of a counter.",
   examples = {
     { "holt get stock apple --node n1", "the value under a key" },
     { "holt get stock apple --connect 192.0.2.1:7001 --keys cron.keys", "the same from another machine" },
