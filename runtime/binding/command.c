@@ -97,16 +97,18 @@ struct blame {
   struct holt_buf words;           /* of a client's member; empty: none */
 };
 
-/* Why there is no quorum: what keeps this node out, or the members that are not linked; and a full disk. */
-static void say_more(struct holt_cluster *cluster, int code, char *out, size_t cap) {
+/* Why there is no quorum: what keeps this node out, or the members that are not linked; and a full disk.
+ * Returns whether this node is a client that no member serves. */
+static bool say_more(struct holt_cluster *cluster, int code, char *out, size_t cap) {
   struct holt_cluster_status *status = holt_alloc(sizeof *status);
   holt_cluster_status(cluster, status);
+  bool is_unserved = strcmp(status->state, "connecting") == 0;
   size_t len = 0;
   out[0] = '\0';
   if (strcmp(status->disk, "full") == 0) len += (size_t)snprintf(out, cap, "; the disk of this node is full");
   if (strcmp(status->state, "left") == 0)
     snprintf(out + len, cap - len, "; this node has left the cluster: node:join takes it back");
-  else if (strcmp(status->state, "connecting") == 0)
+  else if (is_unserved)
     snprintf(out + len, cap - len, "; no member serves this client: %s", status->problem);
   else if (code != HOLT_EUNKNOWN && status->via[0] == '\0' &&
            (status->member_count == 0 || strcmp(status->state, "member") != 0))
@@ -124,6 +126,7 @@ static void say_more(struct holt_cluster *cluster, int code, char *out, size_t c
   }
   if (!is_first && len < cap) snprintf(out + len, cap - len, "; start them, or mend the network between");
   free(status);
+  return is_unserved;
 }
 
 static int fail(lua_State *L, struct lua_node *node, const struct blame *blame, int code) {
@@ -135,7 +138,7 @@ static int fail(lua_State *L, struct lua_node *node, const struct blame *blame, 
     snprintf(subject, sizeof subject, "%s", blame->what);
   struct holt_cluster *cluster = holt__open_cluster(node, NULL);
   bool is_waiting = code == HOLT_ENOLEADER || code == HOLT_EUNKNOWN || code == HOLT_ETIMEOUT;
-  if (is_waiting && cluster != NULL) say_more(cluster, code, more, sizeof more);
+  bool is_unserved = is_waiting && cluster != NULL && say_more(cluster, code, more, sizeof more);
   const char *then = "";
   if (code == HOLT_EUNKNOWN)
     then = ": it may have been done, or may yet be; err:outcome(timeout) waits for the answer";
@@ -150,6 +153,8 @@ static int fail(lua_State *L, struct lua_node *node, const struct blame *blame, 
     holt__object_blame(blame->object, code, &err);
   else if (code == HOLT_EQUOTA)
     holt__quota_refusal(node, blame->object, &err);
+  else if (code == HOLT_ENOLEADER && is_unserved)
+    holt_err_set(&err, code, "%s: %s", subject, more + strlen("; "));
   else
     holt_err_set(&err, code, "%s: %s%s%s", subject, holt_err_text(code), then, more);
   return holt_lua_fail(L, &err);
@@ -273,6 +278,8 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
   if (code == 0) return push_answer(L, node, &blame, shape, answer);
   if (code == HOLT_EUNKNOWN && number != 0) return fail_unknown(L, node, &blame, shape, number);
   blame.words = answer;
+  if (code == HOLT_ENOTFOUND && strcmp(blame.what, "outcome") == 0)
+    blame.words = holt_buf_text("the outcome is not known any more; it may have been done");
   return fail(L, node, &blame, code);
 }
 

@@ -33,6 +33,7 @@ local function since(seconds)
 end
 
 function verb.run(values)
+  values.timeout = values.timeout or asking.TIMEOUT
   local list = launched.list(values)
   if values.json then
     term.print(assert(json.encode(json.array(list))))

@@ -163,8 +163,9 @@ local function links_of(status)
   return list
 end
 
-local function link_line(peer)
-  local line = ("link     %s %s %s"):format(peer.name or "?", peer.address, peer.up and "up" or "down")
+-- A client without a link tries the addresses of all members, so the name of its last member does not fit the address.
+local function link_line(peer, is_client)
+  local line = ("link     %s %s %s"):format((peer.up or not is_client) and peer.name or "?", peer.address, peer.up and "up" or "down")
   if peer.up and peer.encrypted then
     return line .. os.date("!, TLS, certificate until %Y-%m-%d", peer.certificate_until)
   end
@@ -177,7 +178,7 @@ local function print_status(status)
     term.print("listens  " .. address)
   end
   for _, peer in ipairs(links_of(status)) do
-    term.print(link_line(peer))
+    term.print(link_line(peer, status.role == "client"))
   end
   for _, slow in ipairs(status.slow or {}) do
     term.print(("slow     %s is %.1f s behind, and holds up events"):format(slow.name, slow.lag))
@@ -210,6 +211,7 @@ local function node_line(status)
 end
 
 local function run_for_all(values)
+  values.timeout = values.timeout or asking.TIMEOUT
   local list = asking.ask_all(values, { op = "status" })
   table.sort(list, function(a, b)
     return (a.name or "") < (b.name or "")

@@ -96,7 +96,8 @@ end
 function M.tells.rejoining(node)
   node.has_joined = false
   if node.cluster_settings.is_client then
-    log(node, "warn", "this client was away for too long, or the cluster '%s' is new: its session has ended, and it begins another")
+    log(node, "warn", "the cluster '%s' has no session of this client, which opens a new one; a session ends with a restore, "
+      .. "or after cluster.client_timeout without a link")
   else
     log(node, "info", "was taken out of the cluster '%s', and joins anew")
   end

@@ -29,7 +29,7 @@ local TOLD_EVERY = 60 -- seconds between two lines in the log about failures at 
 local PLACES_MAX = 10 -- so many places within that time
 
 ---@class holt.Workers
----@field private list table[] One record a worker: task, current, cancel, job, is_inside, is_canceled, due.
+---@field private list table[] One record a worker: task, current, cancel, job, is_inside, is_canceled, due, lost_fence.
 local Workers = {}
 Workers.__index = Workers
 
@@ -45,9 +45,11 @@ end
 
 -- Another worker may have this job: cancel the function.
 local function lose(worker, job)
-  local how = job.is_lost and ", or the job was canceled" or ""
-  core.log("warn", ("%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it%s"):format(
-    job.queue.node.name, job.queue.name, job.id, how))
+  if worker.lost_fence ~= job.fence then -- once for each lease
+    worker.lost_fence = job.fence
+    core.log("warn", ("%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it%s"):format(
+      job.queue.node.name, job.queue.name, job.id, job.is_lost and ", or the job was canceled" or ""))
+  end
   interrupt(worker)
 end
 

@@ -9,6 +9,7 @@ local M = {}
 
 local EXIT = { no_quorum = 3, timeout = 4, unknown = 6, no_responder = 7 }
 M.EXIT = EXIT
+M.TIMEOUT = 5 -- seconds, where the user gave none
 local PATIENCE = 10 -- seconds in addition to the time-out of the operation, where the user gave none
 local GRACE = 1 -- the same, where the user gave one and the node has shown that it is not busy
 local CALL = 5 -- seconds until a node has taken a call
@@ -294,7 +295,7 @@ function M.request(client, values, request, grace)
     request.timeout = math.max(0.001, values.timeout - (core.now() - before))
     patience = grace or GRACE
   end
-  local answer, err, has_answered = client:request(request, (request.timeout or 5) + (request.wait or 0) + patience)
+  local answer, err, has_answered = client:request(request, (request.timeout or M.TIMEOUT) + (request.wait or 0) + patience)
   return answer, err, has_answered, true
 end
 
