@@ -191,6 +191,7 @@ void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link) {
   if (bl->is_leaf) {
     holt__fanout_link_down(bus, bl);
     unblock(bl);
+    if (bus->is_closed) holt__unsent_tell_all(bus); /* its next member is to know which events were here */
   } else {
     holt__topics_link_lost(bus, bl);
     holt__tree_link_down(bus, bl);
@@ -373,14 +374,25 @@ bool holt__bus_read_event(struct holt_bus *bus, struct holt_buf body, struct hol
 }
 
 /* A client knows no other members of groups: its member chooses, and writes the event anew into `out`. */
-static void choose_for_client(struct holt_bus *bus, struct holt_wire_event *wire, struct holt_buf *body,
-                              struct holt_writer *out) {
+static void choose_for_client(struct holt_bus *bus, const struct holt_leaf *leaf,
+                              struct holt_wire_event *wire, struct holt_buf *body, struct holt_writer *out) {
   holt__groups_choose(bus, wire);
+  if (leaf->has_parted && wire->sequence <= leaf->repeated) holt__groups_choose_none(bus);
   size_t size = holt_wire_event_size(wire);
   holt_wire_event_write(holt_writer_grow(out, size), wire);
   *body = holt_buf(out->data, size);
   int rc = holt_wire_event_read(*body, wire, NULL);
   HOLT_ASSERT(rc == 0);
+}
+
+/* Of a duplicate that a client is chosen for: its hole may have closed, or a copy without choices was first.
+ * Otherwise it was handed over twice. */
+static bool is_missed(struct holt_bus *bus, const struct holt_origin *origin,
+                      const struct holt_wire_event *wire) {
+  if (wire->sequence <= origin->resumed) return false;
+  const struct holt_match *match =
+      holt__subs_match(&bus->subs, (const char *)wire->subject.data, wire->subject.len);
+  return wire->sequence <= origin->given_up || match->count > 1;
 }
 
 /* Takes the event over, or says that it is none of ours (any more). */
@@ -409,13 +421,13 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
   }
   struct holt_origin *origin = holt__bus_origin_over(bus, bl, wire.boot, wire.origin);
   enum holt_seen seen = holt__origin_see(&bus->origins, origin, wire.sequence, now);
-  if (wire.sequence <= bl->leaf.repeated && message->age_ms > now - bus->started_ms)
+  if (wire.sequence <= bl->leaf.offered && message->age_ms > now - bus->started_ms)
     seen = HOLT_SEEN_DUPLICATE; /* an earlier start of this member may have handled it */
   if (seen == HOLT_SEEN_DUPLICATE) {
     trace_link(bus, HOLT_STEP_DUPLICATE, wire.boot, wire.sequence, link);
     bus->stats.duplicates++;
-    if (bus->is_client && wire.choices.len > 0 && wire.sequence > origin->resumed)
-      holt__handover_lose(bus, &wire); /* its hole has closed, or a copy without choices was first */
+    if (bus->is_client && wire.choices.len > 0 && is_missed(bus, origin, &wire))
+      holt__handover_lose(bus, &wire);
     return false;
   }
   const struct holt_match *match = holt__subs_match(&bus->subs, subject, wire.subject.len);
@@ -432,7 +444,7 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
   if (match->count == 0 && !is_passed_on && !has_topics) return false;
   struct holt_link_message taken = *message;
   struct holt_writer chosen = {0};
-  if (bl->is_leaf && bus->groups.count > 0) choose_for_client(bus, &wire, &taken.body, &chosen);
+  if (bl->is_leaf && bus->groups.count > 0) choose_for_client(bus, &bl->leaf, &wire, &taken.body, &chosen);
   struct holt_bus_event *e = holt__event_new(bus, bl, &taken, &wire);
   if (e != NULL) { /* else memory is out: as if it had been dropped; the next event shows the hole */
     e->event.late = seen == HOLT_SEEN_LATE;

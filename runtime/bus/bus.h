@@ -238,6 +238,8 @@ void holt_bus_close(struct holt_bus *bus);
 bool holt_bus_owes_answers(const struct holt_bus *bus);
 /* Tell these callers HOLT_EREMOTE, "may have run"; what their handlers still answer is thrown away. */
 void holt_bus_give_up_answers(struct holt_bus *bus);
+/* Whether a closed member may still get events for the groups of its clients. */
+bool holt_bus_is_handing_over(const struct holt_bus *bus);
 /* Just before the links close: tell the neighbours what was passed over, which would count as lost, and
  * confirm what trees have brought, which would come again. */
 void holt_bus_part(struct holt_bus *bus);

@@ -114,9 +114,10 @@ struct holt_origin {
   uint64_t boot;
   char *name; /* owned; "" while unknown */
   uint64_t highest;
-  uint64_t resumed; /* at a client: `highest` when its connection began … */
-  uint64_t skipped; /* … and the missing numbers right above that, unless they are reported */
-  bool is_doubted;  /* they are a gap (doubt.c) */
+  uint64_t given_up; /* no hole above this number has closed */
+  uint64_t resumed;  /* at a client: `highest` when its connection began … */
+  uint64_t skipped;  /* … and the missing numbers right above that, unless they are reported */
+  bool is_doubted;   /* they are a gap (doubt.c) */
   uint64_t first_ms, last_ms;
   bool knows_us;           /* a summary of its events had this node in its audience */
   bool is_expected;        /* this node was there at its first event */

@@ -1,7 +1,8 @@
 /* doubt.c - a client returns, and may lack events that no member has kept or counted.
  *
  * - Its new member has not listened to one of its patterns for all of its absence.
- * - It is in a group, and its former member is gone without a handover.
+ * - It is in a group, and its former member is gone without a handover, or its new one has started
+ *   meanwhile.
  *
  * The subjects of these events are unknown. So the client reports as a gap, for each origin that it knows,
  * all numbers that it skips first. The member adds its last numbers, since an origin may stay silent. */
@@ -19,8 +20,9 @@ static bool is_in_reach(const struct holt_bus *bus, uint64_t boot) {
 
 static bool is_doubtful(const struct holt_bus *bus, const struct holt_bus_link *bl,
                         const struct holt_absence *absence) {
-  bool is_unhanded = absence->former != 0 && !is_in_reach(bus, absence->former);
   uint64_t now = holt_env_now_ms(bus->env), number;
+  bool is_unhanded =
+      now - bus->started_ms <= absence->ms || (absence->former != 0 && !is_in_reach(bus, absence->former));
   void *value;
   for (size_t cursor = 0; holt_map_next(&bl->leaf.wants, &cursor, &number, &value);) {
     const struct holt_want *want = value;

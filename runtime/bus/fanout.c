@@ -263,11 +263,13 @@ static void on_resume(struct holt_bus *bus, struct holt_bus_link *bl, struct hol
   bool has_groups = false;
   bl->leaf.connection = holt_read_u64(in);
   bl->leaf.repeated = holt_read_u64(in);
+  bl->leaf.offered = holt_read_u64(in);
   struct holt_absence absence = {.ms = holt_read_u64(in)};
   absence.former = holt_read_u64(in);
   if (in->failed) return;
   struct holt_reader positions = *in;
   bl->leaf.is_live = true;
+  bl->leaf.has_parted = absence.former == 0;
   for (size_t cursor = 0; holt_map_next(&bl->leaf.wants, &cursor, &number, &want);)
     has_groups = has_groups || ((struct holt_want *)want)->topic->pool != NULL;
   if (has_groups && bl->leaf.connection > 1) holt__handover_moved(bus, bl);
@@ -299,7 +301,7 @@ static bool take_out(void *chosen, const struct holt_msg *msg) {
 void holt__fanout_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
   struct holt_pointers chosen = {0};
   bool was_live = bl->leaf.is_live;
-  bl->leaf.repeated = bl->leaf.handed_by = 0;
+  bl->leaf.repeated = bl->leaf.offered = bl->leaf.handed_by = 0;
   holt__topics_link_lost(bus, bl);
   excuse(&bus->leaves, bl);
   holt_link_withhold(bl->link, take_out, &chosen);
@@ -350,6 +352,7 @@ void holt__fanout_init(struct holt_bus *bus) {
 }
 
 void holt__fanout_close(struct holt_bus *bus) {
+  bus->leaves.closed_ms = bus->leaves.stirred_ms = holt_env_now_ms(bus->env);
   holt_timer_stop(&bus->leaves.sweep);
 }
 

@@ -9,9 +9,13 @@
  * link.
  * - The link between two members was down: it gets those events now, and the first is answered with MOVED.
  * - No MOVED comes before the events expire: they are a gap of the member that has handed them over.
+ * - Origins choose the pool of a member that closes until they know a better one. So it stays until its
+ *   clients have moved and no event has come for QUIET_MS, and for LINGER_MS at most.
  * - A member that dies hands nothing over (doubt.c). */
 #include "bus/bus_impl.h"
 #include "link/role.h"
+
+enum { QUIET_MS = 250, LINGER_MS = 3000 };
 
 static bool may_tell(const struct holt_bus_link *bl) {
   return holt_link_joins_members(bl->link) && holt_link_may_all(bl->link, HOLT_MAY_HEAR);
@@ -62,6 +66,18 @@ void holt__handover_send(struct holt_bus *bus, uint64_t boot, struct holt_msg *m
   tell_members(bus, &body);
   holt_writer_free(&body);
   place(bus, boot, msg, !has_moved);
+  bus->leaves.stirred_ms = holt_env_now_ms(bus->env);
+}
+
+bool holt_bus_is_handing_over(const struct holt_bus *bus) {
+  const struct holt_leaves *leaves = &bus->leaves;
+  uint64_t now = holt_env_now_ms(bus->env);
+  if (bus->groups.pool_count == 0 || now >= leaves->closed_ms + LINGER_MS) return false;
+  HOLT_LIST_EACH(&leaves->topics, node, next) {
+    const struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
+    if (topic->pool != NULL && !(holt_list_is_empty(&topic->wants) && topic->has_heir_moved)) return true;
+  }
+  return now < leaves->stirred_ms + QUIET_MS;
 }
 
 void holt__handover_lose(struct holt_bus *bus, const struct holt_wire_event *wire) {
@@ -100,7 +116,9 @@ static void on_moved(struct holt_bus *bus, uint64_t boot, uint64_t connection) {
   holt__recent_acquit(bus, boot);
   HOLT_LIST_EACH(&bus->leaves.idle, node, next) {
     struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, idle);
-    if (topic->heir == boot) topic->has_heir_moved = true;
+    if (topic->heir != boot) continue;
+    topic->has_heir_moved = true;
+    bus->leaves.stirred_ms = holt_env_now_ms(bus->env);
   }
 }
 

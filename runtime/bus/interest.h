@@ -235,6 +235,8 @@ struct holt_run *holt__unsent_begin(struct holt_bus *bus, uint64_t boot, struct 
 void holt__unsent_except(struct holt_bus *bus, struct holt_run *run, struct holt_bus_link *bl, uint64_t from);
 /* End all runs: what they have passed over becomes summaries. */
 void holt__unsent_settle(struct holt_bus *bus);
+/* Settle, and tell all links. Returns whether there was anything. */
+bool holt__unsent_tell_all(struct holt_bus *bus);
 /* Put the summaries of a link into its buffer. */
 void holt__unsent_tell(struct holt_bus *bus, struct holt_bus_link *bl);
 void holt__unsent_dropped(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_msg *msg);

@@ -63,6 +63,8 @@ struct holt_leaf {
   bool is_live;          /* it has said RESUME on this connection */
   uint64_t connection;   /* how many the client has had, this one included */
   uint64_t repeated;     /* another member has acknowledged its events up to this number */
+  uint64_t offered;      /* … and may have had them up to this one */
+  bool has_parted;       /* that member has closed in order, so its choices for them stand */
   uint64_t handed_by;    /* the boot of the member that last handed events over to it, on this connection */
   uint64_t roll;         /* the roll call that it has not answered; 0: none */
 };
@@ -87,6 +89,7 @@ struct holt_leaves {
   struct holt_list parked; /* those of them that were handed over */
   size_t recent_count, recent_bytes;
   uint64_t recent_made;
+  uint64_t closed_ms, stirred_ms; /* of a member that closes: when it began; its last handover or MOVED */
   struct holt_timer sweep;
   uint64_t roll; /* number of the last roll call … */
   size_t silent; /* … and the clients that owe their answer to it */
@@ -202,6 +205,8 @@ struct holt_uplink {
   struct holt_bus_link *bl; /* NULL: there is no member now */
   uint64_t told;            /* the member knows the subscriptions up to this number */
   uint64_t connections;
+  uint64_t left;            /* its last number when it last moved away from a member that closes */
+  uint64_t acknowledged;    /* members have taken its events up to this number */
   uint64_t first_ms;        /* when it first met a member */
   uint64_t lost_ms, former; /* when it lost the last one, and that one's boot: see holt_absence */
 };

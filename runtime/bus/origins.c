@@ -144,6 +144,7 @@ static void remove_hole(struct holt_origins *origins, struct holt_origin *origin
 static void close_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at) {
   struct holt_hole hole = origin->holes[at];
   remove_hole(origins, origin, at);
+  if (hole.to > origin->given_up) origin->given_up = hole.to;
   uint64_t missing = hole.to - hole.from + 1 - count_taken(origin, hole.from, hole.to);
   uint64_t lost = hole.lost_max < missing ? hole.lost_max : missing;
   if (!hole.is_silent && lost > 0)
@@ -176,6 +177,8 @@ static void close_unwanted(struct holt_origins *origins, struct holt_origin *ori
   for (size_t i = 0; i < origin->hole_count; i++)
     if (i >= origin->hole_count / 2 || origin->holes[i].lost_max > 0)
       origin->holes[kept++] = origin->holes[i];
+    else if (origin->holes[i].to > origin->given_up)
+      origin->given_up = origin->holes[i].to;
   origins->hole_count -= origin->hole_count - kept;
   origin->hole_count = kept;
 }

@@ -14,8 +14,10 @@
 
 #include "base/mem.h"
 #include "bus/call_impl.h"
+#include "link/outage.h"
 
 #define ABSENT_MS        500
+#define SETTLE_MS        200
 #define WATCH_MS         250
 #define BYTES_MAX        (256ull * 1024 * 1024)
 #define CLIENT_BYTES_MAX (64ull * 1024 * 1024)
@@ -177,9 +179,16 @@ void holt__relay_member_closes(struct holt_bus *bus) {
   bus->relay.alone_ms = holt_env_now_ms(bus->env);
 }
 
+/* The next member would take an event without acknowledgement for a new one. */
+static bool awaits_acknowledgement(const struct holt_bus *bus) {
+  return bus->uplink.bl != NULL && holt_link_has_events(bus->uplink.bl->link) &&
+         holt_env_now_ms(bus->env) < bus->relay.alone_ms + SETTLE_MS;
+}
+
 bool holt_bus_needs_member(const struct holt_bus *bus) {
   const struct holt_list *links = &bus->relay.links;
   return bus->relay.member != NULL || !holt_list_is_empty(&bus->calls.requests) ||
+         awaits_acknowledgement(bus) ||
          (!holt_list_is_empty(links) &&
           !holt_list_is_empty(&HOLT_CONTAINER(links->next, struct holt_relay_link, node)->asked));
 }

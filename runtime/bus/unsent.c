@@ -75,17 +75,22 @@ void holt__unsent_settle(struct holt_bus *bus) {
   holt_map_free(&bus->runs.by_boot);
 }
 
-void holt_bus_part(struct holt_bus *bus) {
-  bool has_told = holt__grafts_confirm(bus) || bus->uplink.bl != NULL;
-  has_told = holt__fanout_part(bus) || has_told;
-  if (bus->uplink.bl != NULL) holt__fanout_say(bus, bus->uplink.bl, HOLT_GOSSIP_RESET, 0);
+bool holt__unsent_tell_all(struct holt_bus *bus) {
+  bool has_told = false;
   holt__unsent_settle(bus);
   HOLT_LIST_EACH(&bus->links, node, next) {
     struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
     has_told = has_told || bl->passed.count > 0;
     holt__unsent_tell(bus, bl);
   }
-  if (has_told) holt_links_flush(bus->node_links);
+  return has_told;
+}
+
+void holt_bus_part(struct holt_bus *bus) {
+  bool has_told = holt__grafts_confirm(bus) || bus->uplink.bl != NULL;
+  has_told = holt__fanout_part(bus) || has_told;
+  if (bus->uplink.bl != NULL) holt__fanout_say(bus, bus->uplink.bl, HOLT_GOSSIP_RESET, 0);
+  if (holt__unsent_tell_all(bus) || has_told) holt_links_flush(bus->node_links);
 }
 
 static struct holt_run *run_new(struct holt_bus *bus, uint64_t boot, struct holt_buf origin, uint64_t from) {

@@ -5,6 +5,7 @@
  * - The client gets only events that it wants, so a missing number means nothing. It reports as a gap what
  *   its member says was lost. */
 #include "bus/bus_impl.h"
+#include "link/role.h"
 
 static void tell(struct holt_bus *bus, const struct holt_sub *sub) {
   char room[HOLT_SUBJECT_MAX + 1];
@@ -40,13 +41,15 @@ void holt__uplink_ended(struct holt_bus *bus, const struct holt_sub *sub) {
 }
 
 /* The positions only spare traffic: the client drops what it has seen in any case. */
-static void resume(struct holt_bus *bus, uint64_t repeated) {
+static void resume(struct holt_bus *bus) {
   struct holt_writer body = {0};
   size_t count = 0;
   uint64_t away_ms = holt_env_now_ms(bus->env) - bus->uplink.lost_ms;
   holt_write_u8(&body, HOLT_GOSSIP_RESUME);
   holt_write_u64(&body, bus->uplink.connections);
-  holt_write_u64(&body, repeated);
+  holt_write_u64(&body, bus->uplink.acknowledged);
+  holt_write_u64(&body,
+                 bus->uplink.left > bus->uplink.acknowledged ? bus->uplink.left : bus->uplink.acknowledged);
   holt_write_u64(&body, away_ms < bus->buffer_timeout_ms ? away_ms : bus->buffer_timeout_ms);
   holt_write_u64(&body, bus->uplink.former);
   for (struct holt_list *at = bus->origins.used.prev; at != &bus->origins.used; at = at->prev) {
@@ -64,16 +67,17 @@ static void resume(struct holt_bus *bus, uint64_t repeated) {
 
 void holt__uplink_up(struct holt_bus *bus, struct holt_bus_link *bl) {
   struct holt_uplink *uplink = &bus->uplink;
-  uint64_t repeated = 0;
-  if (uplink->connections++ == 0)
+  if (uplink->connections++ == 0) {
     uplink->first_ms = uplink->lost_ms = holt_env_now_ms(bus->env);
-  else if (!holt_link_is_resumed(bl->link))
-    repeated = holt__recent_resend(bus, bl);
+  } else if (!holt_link_is_resumed(bl->link)) {
+    uint64_t before = holt__recent_resend(bus, bl); /* the buffer may begin with those of the last resend */
+    if (before > uplink->acknowledged) uplink->acknowledged = before;
+  }
   uplink->bl = bl;
   uplink->told = 0;
   holt__fanout_say(bus, bl, HOLT_GOSSIP_RESET, 0);
   holt__uplink_tell(bus);
-  resume(bus, repeated);
+  resume(bus);
   uplink->former = holt_link_boot(bl->link);
 }
 
@@ -81,7 +85,9 @@ void holt__uplink_down(struct holt_bus *bus) {
   if (bus->uplink.bl == NULL) return;
   bus->uplink.bl = NULL;
   bus->uplink.lost_ms = holt_env_now_ms(bus->env);
-  if (bus->relay.member == NULL) bus->uplink.former = 0; /* it has said that it closes */
+  if (bus->relay.member != NULL) return;
+  bus->uplink.former = 0; /* it has said that it closes */
+  if (holt_links_has_moved(bus->node_links)) bus->uplink.left = bus->sequence;
 }
 
 /* --- Losses --------------------------------------------------------------------------------------- */

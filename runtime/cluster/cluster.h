@@ -181,6 +181,8 @@ void holt_cluster_remove(struct holt_cluster *cluster, struct holt_cluster_reque
  * other members or no majority of them, or when each of the two has taken two election time-outs. The first
  * call starts it, and it cannot be undone. */
 bool holt_cluster_hand_over(struct holt_cluster *cluster);
+/* Whether this member is linked to another that is not closing. */
+bool holt_cluster_goes_on(struct holt_cluster *cluster);
 /* The same without waiting: what closing does when its time is over. */
 void holt_cluster_step_down(struct holt_cluster *cluster);
 

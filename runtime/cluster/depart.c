@@ -208,6 +208,13 @@ bool holt_cluster_hand_over(struct holt_cluster *c) {
   return others.heirs > 0 ? hand_over(c) : keep_time(c);
 }
 
+bool holt_cluster_goes_on(struct holt_cluster *c) {
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (holt__form_is_ours(c, next) && next->state == STATE_MEMBER && !next->is_closing) return true;
+  }
+  return false;
+}
+
 /* The node has waited for the full time. A node that is closed twice, by two signals in a row, has not. */
 static bool is_cut_short(struct holt_cluster *c) {
   bool was_leaving = c->closing_ms && !c->has_departed && !c->dir && c->raft && c->state == STATE_MEMBER;

@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "link/link_impl.h"
+#include "link/outage.h"
 
 #define HURRY_MS 200 /* a closing node dials at least this often */
 
@@ -98,6 +99,10 @@ static uint64_t events_left(const struct holt_link *link, uint64_t max) {
   const struct holt_lane_out *out = &link->out[HOLT_LANE_BUS];
   uint64_t count = count_events(&out->unacked, max);
   return count < max ? count + count_events(&out->pending, max - count) : count;
+}
+
+bool holt_link_has_events(const struct holt_link *link) {
+  return events_left(link, 1) > 0;
 }
 
 bool holt_link_is_for_us(const struct holt_link *link) {

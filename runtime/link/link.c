@@ -362,6 +362,7 @@ void holt__link_up(struct holt_link *link) {
       links->config.window_bytes < conn->hello.window ? links->config.window_bytes : conn->hello.window;
   link->connects++;
   links->roam.up_ms = holt_env_now_ms(links->env) | 1;
+  links->roam.has_moved = false;
   note_joined(link);
   link->has_parted = link->is_left = false;
   link->refused_why = 0;

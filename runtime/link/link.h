@@ -221,6 +221,8 @@ void holt_links_learn(struct holt_links *links, const char *const *addresses, si
 size_t holt_links_choices(const struct holt_links *links);
 /* A client ends its connection, and dials another member. Not from a callback of the links. */
 void holt_links_move(struct holt_links *links);
+/* Whether that has ended the last connection. */
+bool holt_links_has_moved(const struct holt_links *links);
 bool holt_links_is_client(const struct holt_links *links);
 
 /* The peer with this holt_peer_number, or NULL. */

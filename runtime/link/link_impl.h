@@ -191,6 +191,7 @@ struct holt_roam {
   size_t count;
   uint32_t rounds; /* through all addresses, since the last link that lasted */
   uint64_t up_ms;  /* when the present link came up; 0: there is none */
+  bool has_moved;  /* the client has ended its last connection itself */
 };
 
 struct holt_links {

@@ -21,4 +21,7 @@ void holt_link_end_outage(struct holt_link *link);
 /* Each DROPPED that the link holds. It is in no other link: `each` may change its bytes. */
 void holt_link_each_notice(struct holt_link *link, void (*each)(uint8_t *body, size_t len));
 
+/* Whether the remote has not acknowledged all events. */
+bool holt_link_has_events(const struct holt_link *link);
+
 #endif /* HOLT_LINK_OUTAGE_H */

@@ -150,12 +150,17 @@ void holt__roam_next(struct holt_peer *peer) {
   peer->address = holt_strdup(chosen);
 }
 
+bool holt_links_has_moved(const struct holt_links *links) {
+  return links->roam.has_moved;
+}
+
 void holt_links_move(struct holt_links *links) {
   struct holt_link *link = holt_links_first(links);
   struct holt_err err;
   HOLT_ASSERT(links->config.is_client);
   if (link == NULL || link->conn == NULL) return;
   holt_err_set(&err, HOLT_ECLOSED, "the member is closing, or cannot serve this client");
+  links->roam.has_moved = true;
   holt__conn_say_bye(link->conn, "closed", "the client moves on to another member");
   holt__conn_close(link->conn, &err, true);
 }

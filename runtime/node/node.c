@@ -303,7 +303,8 @@ static void end(struct holt_node *node) {
 static void look_drained(void *arg) {
   struct holt_node *node = arg;
   bool leads_on = node->cluster != NULL && holt_cluster_hand_over(node->cluster);
-  bool is_drained = !leads_on && holt_links_unacknowledged(node->links) == 0 &&
+  bool serves_on = holt_bus_is_handing_over(node->bus) && holt_cluster_goes_on(node->cluster);
+  bool is_drained = !leads_on && !serves_on && holt_links_unacknowledged(node->links) == 0 &&
                     !holt_links_await(node->links, node->drain_timeout_ms) &&
                     !holt_bus_owes_answers(node->bus) && holt_journals_are_idle(node->journals);
   if (is_drained || holt_env_now_ms(node->env) >= node->drain_until_ms)

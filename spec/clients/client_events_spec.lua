@@ -374,4 +374,63 @@ describe("a group of clients", function()
       assert_no_gap(s, "w1", "w2", "w4", "m2", "m3", name ~= "its member stops" and "m1" or nil)
     end)
   end
+
+  local WORKERS = { "w1", "w2", "w3" }
+
+  local function employ(s)
+    for _, worker in ipairs(WORKERS) do
+      s:eval(worker, "hear('order.*', 'billing') assert(node:flush())")
+    end
+  end
+
+  fleet("handles each event once in a rolling restart", 4, function(s)
+    employ(s)
+    for _, worker in ipairs(WORKERS) do
+      s:delay(0.03, worker)
+    end
+    s:go("w4", "send(900, 0.02)")
+    for round = 0, 5 do
+      local member = "m" .. round % 3 + 1
+      s:run(2)
+      s:stop(member)
+      s:restart(member)
+    end
+    s:run(15)
+    assert.same(range(1, 900), (shares(s, WORKERS)))
+  end, 3)
+
+  fleet("gets the events that come while its only client moves", 2, function(s)
+    s:eval("w1", "hear('order.*', 'billing') assert(node:flush())")
+    s:delay(0.05, "w1")
+    s:go("w2", "send(60, 0.07)")
+    s:run(1)
+    s:restart("m1")
+    s:run(10)
+    assert_whole(s, 60, "w1")
+  end, 3)
+
+  fleet("handles no event twice when all members stop, and reports what it lacks", 5, function(s)
+    employ(s)
+    s:eval("w5", "hear 'order.*' assert(node:flush())")
+    s:delay(0.02, "w4")
+    s:go("w4", "send(300, 0.05)")
+    s:run(3)
+    for i = 1, 3 do
+      s:go("m" .. i, "holt.sleep(math.random() * 0.4) node:close()")
+    end
+    s:run(4)
+    for i = 1, 3 do
+      s:restart("m" .. i)
+    end
+    s:run(20)
+    local all, missed = shares(s, WORKERS), 0
+    for i = 2, #all do
+      assert.not_equal(all[i - 1], all[i])
+    end
+    for _, worker in ipairs(WORKERS) do
+      missed = missed + s:eval(worker, "missed")
+    end
+    assert.is_true(#all + missed >= 300)
+    assert.is_true(s:eval("w5", "#heard + missed >= 300"))
+  end, 8)
 end)
