@@ -259,6 +259,12 @@ end
 ---Freeze it (SIGSTOP), until `resume`.
 function Program:pause()
   assert(self.process:kill("STOP"))
+  for _ = 1, 20000 do -- the signal takes effect a moment later
+    local stat <close> = io.open(("/proc/%d/stat"):format(self.process:pid()))
+    if not (stat and (stat:read("a") or ""):find("^.*%) [RSD] ")) then
+      break
+    end
+  end
   self.is_paused = true
 end
 
