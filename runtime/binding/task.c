@@ -108,7 +108,7 @@ struct lua_task {
   bool has_ended;
   bool is_ok;
   bool is_cancel_asked;
-  bool is_quiet;   /* somebody will join: a failure is not reported */
+  bool is_quiet;   /* a caller joins it: a failure is not reported */
   bool is_counted; /* against max_tasks */
   int count;       /* results on the stack of `task` */
   char where[80];

@@ -277,7 +277,7 @@ static void send_by(struct holt_call *call, const struct way *way) {
   if (way->sent != NULL) holt_list_push(way->sent, &call->sent);
   if (!holt_link_is_client(way->link))
     bus->calls.turn++;     /* the next call asks the next of equally near ones */
-  holt__routes_hurry(bus); /* whoever answers shall know the way back */
+  holt__routes_hurry(bus); /* the responder shall know the way back */
   if (call->relayed != NULL && !call->is_patient) {
     holt__held_send(bus, way->boot, msg, call->deadline_ms);
     return;

@@ -13,7 +13,7 @@ local SCRIPT = [[
       if NOTE then NOTE(n) end
     end, { group = group }))
   end
-  -- Each event has one before it that nobody wants.
+  -- Each event has one before it that no client wants.
   function send(count, pause, padding)
     for _ = 1, count do
       sent = sent + 1
