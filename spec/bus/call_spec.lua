@@ -1,5 +1,5 @@
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local wire = require("spec.helper.wire")
 
@@ -25,7 +25,7 @@ describe("a call", function()
       list[i] = make(own)
       where = "call-" .. serial
       if i > 1 then
-        eventually("the link of " .. name, function()
+        test.wait_until("the link of " .. name, function()
           return list[i]:peers()[1]:status().up
         end)
       end
@@ -37,7 +37,7 @@ describe("a call", function()
   local function until_known(node, subject, ...)
     local arguments = table.pack(...)
     local results
-    eventually("a responder of " .. subject, function()
+    test.wait_until("a responder of " .. subject, function()
       results = table.pack(node:call(subject, table.unpack(arguments, 1, arguments.n)))
       return not (results[1] == nil and results[2] and results[2].code == "no_responder")
     end)
@@ -49,7 +49,7 @@ describe("a call", function()
       node:close()
     end
     nodes = {}
-    eventually("the end of all tasks", function()
+    test.wait_until("the end of all tasks", function()
       return core.task_count() == 0
     end)
   end)
@@ -102,12 +102,12 @@ describe("a call", function()
       running = running - 1
       return i
     end, { concurrency = 2 })
-    eventually("the way", function()
+    test.wait_until("the way", function()
       local _, err = b:call("job", 0, { timeout = 0.01 })
       return err.code == "timeout"
     end)
     gate:open()
-    eventually("quiet", function()
+    test.wait_until("quiet", function()
       return running == 0
     end)
     gate:shut()
@@ -116,7 +116,7 @@ describe("a call", function()
     for i = 1, 6 do
       calls[i] = holt.go(b.call, b, "job", i)
     end
-    eventually("two that run", function()
+    test.wait_until("two that run", function()
       return running == 2
     end)
     gate:open()
@@ -173,7 +173,7 @@ describe("a call", function()
     assert.equal("a", err.node)
     assert.is_true(err.may_have_run)
     assert.matches("call_spec.lua:%d+: this handler is broken", err.message)
-    eventually("the error event", function()
+    test.wait_until("the error event", function()
       return told
     end)
     assert.matches("this handler is broken", told.message)
@@ -242,7 +242,7 @@ describe("a call", function()
       a:serve("work", function()
         return name
       end)
-      eventually("the responder " .. name, function()
+      test.wait_until("the responder " .. name, function()
         local answer = b:call("work")
         return answer == name
       end)
@@ -288,11 +288,11 @@ describe("a call", function()
     until_known(b, "slow")
     gate:shut()
     local caller = holt.go(b.call, b, "slow")
-    eventually("its handler", function()
+    test.wait_until("its handler", function()
       return runs == 2
     end)
     world.cut()
-    eventually("the loss", function()
+    test.wait_until("the loss", function()
       return not b:peers()[1]:status().up
     end)
     gate:open()
@@ -317,7 +317,7 @@ describe("a call", function()
     until_known(b, "pay")
     gate:shut()
     local caller = holt.go(b.call, b, "pay", nil, { timeout = 3 })
-    eventually("its handler", function()
+    test.wait_until("its handler", function()
       return runs == 2
     end)
     world.cut()
@@ -387,7 +387,7 @@ describe("a call", function()
     until_known(b, "one", "warm")
     gate:shut()
     local first = holt.go(b.call, b, "one", "first")
-    eventually("the first", function()
+    test.wait_until("the first", function()
       return begun[2] == "first"
     end)
     local _, err = b:call("one", "late", { timeout = 0.02 })
@@ -411,7 +411,7 @@ describe("a call", function()
     holt.sleep(0.005)
     assert.is_true(service:close())
     assert.is_false(service:close())
-    eventually("the closed shop", function()
+    test.wait_until("the closed shop", function()
       local _, err = b:call("shop", nil, { timeout = 0.05 })
       return err.code == "no_responder"
     end)

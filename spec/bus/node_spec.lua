@@ -1,5 +1,5 @@
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 
 -- Two linked nodes of one state, over `transport`; closed after each test.
@@ -26,7 +26,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       options_b.name, options_b.connect = options_b.name or "b", a:status().listen[1]
       local b = make(options_b)
       local peer = b:peers()[1]
-      eventually("the link of a and b", function()
+      test.wait_until("the link of a and b", function()
         local there = a:peers()[1]
         return peer:status().up and there and there:status().up
       end)
@@ -48,7 +48,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
         got = table.pack(...)
       end)
       assert.is_true(b:emit("order.new", "apple", nil, { qty = 3, tags = {} }, 9.0, nil))
-      eventually("the event", function()
+      test.wait_until("the event", function()
         return got
       end)
       assert.same({ "apple", nil, { qty = 3, tags = {} }, 9.0, nil, n = 5 }, got)
@@ -66,7 +66,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       b:emit("order.new")
       b:emit("order.new.big")
       b:emit("stop")
-      eventually("the last event", function()
+      test.wait_until("the last event", function()
         return got[#got] == ">=stop"
       end)
       assert.same({
@@ -90,7 +90,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       for i = 1, 5000 do
         assert(b:emit("n", i))
       end
-      eventually("all of them", function()
+      test.wait_until("all of them", function()
         return #got == 5000
       end)
       for i = 1, 5000 do
@@ -113,7 +113,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
         is_done = true
       end)
       b:emit("x")
-      eventually("the answer", function()
+      test.wait_until("the answer", function()
         return is_done
       end)
       assert.same({ "a" }, got)
@@ -128,7 +128,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
         after = holt.event()
       end)
       b:emit("x.y")
-      eventually("the handler's end", function()
+      test.wait_until("the handler's end", function()
         return after
       end)
       assert.equal("x.y", before.subject)
@@ -154,7 +154,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       b:emit("x", 1)
       b:emit("x", 2)
       b:emit("end")
-      eventually("the end", function()
+      test.wait_until("the end", function()
         return is_done
       end)
       assert.same({ 1 }, got)
@@ -177,7 +177,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       assert.is_false(a:off("x", first))
       b:emit("x")
       b:emit("end")
-      eventually("the end", function()
+      test.wait_until("the end", function()
         return is_done
       end)
       assert.same({ "second" }, got)
@@ -185,7 +185,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       is_done = false
       b:emit("x")
       b:emit("end")
-      eventually("the end", function()
+      test.wait_until("the end", function()
         return is_done
       end)
       assert.same({ "second" }, got)
@@ -194,7 +194,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
     it("let a handler that waits hold up only its own origin", function()
       local a, b = pair()
       local c = make({ name = "c", connect = a:status().listen[1] })
-      eventually("the link of c", function()
+      test.wait_until("the link of c", function()
         return c:peers()[1]:status().up
       end)
       local gate, steps = core.gate(), {}
@@ -208,17 +208,17 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       end)
       b:emit("x", 1)
       b:emit("x", 2)
-      eventually("b's first", function()
+      test.wait_until("b's first", function()
         return #steps == 1
       end)
       c:emit("x", 1)
       c:emit("x", 2)
-      eventually("c's events", function()
+      test.wait_until("c's events", function()
         return #steps == 5
       end)
       assert.same({ "b1 begins", "c1 begins", "c1 ends", "c2 begins", "c2 ends" }, steps)
       gate:open()
-      eventually("b's second", function()
+      test.wait_until("b's second", function()
         return #steps == 8
       end)
       assert.same({ "b1 ends", "b2 begins", "b2 ends" }, { table.unpack(steps, 6) })
@@ -237,13 +237,13 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       for _ = 1, 8 do
         b:emit("x")
       end
-      eventually("three that run", function()
+      test.wait_until("three that run", function()
         return running == 3
       end)
       holt.sleep(0.005)
       assert.equal(3, most)
       gate:open()
-      eventually("all eight", function()
+      test.wait_until("all eight", function()
         return done == 8
       end)
     end)
@@ -262,7 +262,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       end)
       b:emit("bad")
       b:emit("good", 7)
-      eventually("the good one", function()
+      test.wait_until("the good one", function()
         return got == 7 and #errors == 1
       end)
       assert.equal("script_error", errors[1].code)
@@ -281,7 +281,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       end)
       a:on("bad", error)
       b:emit("bad", "first")
-      eventually("the error event", function()
+      test.wait_until("the error event", function()
         return calls > 0
       end)
       holt.sleep(0.005)
@@ -302,7 +302,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       assert.equal(a.id, peer.id)
       assert.equal(b.id, a:peers()[1].id)
       assert.is_true(peer:close())
-      eventually("both sides", function()
+      test.wait_until("both sides", function()
         return #told == 2
       end)
       table.sort(told)
@@ -323,7 +323,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
           told[#told + 1] = table.concat({ name, ... }, " ")
         end)
       end
-      eventually("the handshake", function()
+      test.wait_until("the handshake", function()
         return #told == 3
       end)
       assert.same({ "connect", "peerid a " .. a.id, "initialized" }, told)
@@ -342,7 +342,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
           holt.sleep(0.002)
         end
       end
-      eventually("all of them", function()
+      test.wait_until("all of them", function()
         return #got >= 300
       end)
       assert.equal(300, #got)
@@ -365,7 +365,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
           reason = reason or select(select("#", ...), ...)
         end)
       end
-      eventually("the refusal on both sides", function()
+      test.wait_until("the refusal on both sides", function()
         return reason and #errors > 0
       end)
       assert.equal("wrong_channel", reason.code)
@@ -391,7 +391,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       assert.has_error(function()
         b:emit("raw.bytes", 1)
       end)
-      eventually("all three", function()
+      test.wait_until("all three", function()
         return #got == 3
       end)
       assert.same({ "plain", 1, nil, { list = {}, big = math.maxinteger }, n = 4 }, got[1])
@@ -407,7 +407,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       end)
       a:on("x", function() end)
       b:emit("x", "text")
-      eventually("the report", function()
+      test.wait_until("the report", function()
         return problem
       end)
       assert.equal("codec", problem.code)
@@ -444,7 +444,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
         gate:open()
       end)
       assert(sender:join(10))
-      eventually("all of them", function()
+      test.wait_until("all of them", function()
         return got == 400
       end)
     end)
@@ -471,7 +471,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       for i = 1, 50 do
         assert.is_true(b:emit("n", i))
       end
-      eventually("all of them", function()
+      test.wait_until("all of them", function()
         return #got == 50
       end)
       for i = 1, 50 do
@@ -489,7 +489,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       peer:on("close", function()
         is_closed = true
       end)
-      eventually("the end of it", function()
+      test.wait_until("the end of it", function()
         return is_closed
       end)
       assert.same({ 1, 2, 3 }, attempts)
@@ -533,7 +533,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       end)
       b:emit("stop")
       b:emit("stop")
-      eventually("the close", function()
+      test.wait_until("the close", function()
         return closed
       end)
       assert.is_false(a:is_open())
@@ -559,7 +559,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       local ok, err = b:on("x", print)
       assert.is_nil(ok)
       assert.equal("closed", err.code)
-      eventually("a to notice", function()
+      test.wait_until("a to notice", function()
         return not a:peers()[1] or not a:peers()[1]:status().up
       end)
     end)
@@ -574,7 +574,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
         b:emit("x", "last words")
       end
       b:close()
-      eventually("all of them", function()
+      test.wait_until("all of them", function()
         return got == 1000
       end)
     end)
@@ -588,12 +588,12 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       end)
       b:emit("x")
       b:emit("x")
-      eventually("the handler", function()
+      test.wait_until("the handler", function()
         return core.task_count() == 1
       end)
       a:close()
       gate:open()
-      eventually("its end", function()
+      test.wait_until("its end", function()
         return ended
       end)
     end)

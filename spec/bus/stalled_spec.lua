@@ -1,5 +1,5 @@
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 
 describe("a peer whose handler never ends", function()
@@ -17,7 +17,7 @@ describe("a peer whose handler never ends", function()
     live:on("n", function(i)
       got[#got + 1] = i
     end)
-    eventually("both links", function()
+    test.wait_until("both links", function()
       return #hub:peers() == 2 and hub:peers()[1]:status().up and hub:peers()[2]:status().up
     end)
     local payload, outcomes, stalled = ("x"):rep(1024 * 1024), {}, nil
@@ -31,7 +31,7 @@ describe("a peer whose handler never ends", function()
     assert.matches("stuck", stalled.message)
     assert.equal(true, outcomes[1])
     assert.equal("stalled", outcomes[12])
-    eventually("all events at the live one", function()
+    test.wait_until("all events at the live one", function()
       return #got == 12
     end)
     assert.same({ 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12 }, got)
@@ -40,10 +40,10 @@ describe("a peer whose handler never ends", function()
     for _, outcome in ipairs(outcomes) do
       missed = missed + (outcome == "stalled" and 1 or 0)
     end
-    eventually("credit", function()
+    test.wait_until("credit", function()
       return hub:emit("n", 13, "small")
     end)
-    eventually("the gap of what was dropped", function()
+    test.wait_until("the gap of what was dropped", function()
       return gaps == missed
     end, 10)
     for _, node in ipairs({ stuck, live, hub }) do

@@ -1,5 +1,5 @@
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local memory_transport = require("spec.helper.wire")
 
@@ -12,7 +12,7 @@ local function make(options)
 end
 
 local function link_up(node)
-  eventually("the link of " .. node.name, function()
+  test.wait_until("the link of " .. node.name, function()
     local peer = node:peers()[1]
     return peer and peer:status().up
   end)
@@ -23,7 +23,7 @@ local function close_all()
     node:close()
   end
   nodes = {}
-  eventually("the end of all tasks", function()
+  test.wait_until("the end of all tasks", function()
     return core.task_count() == 0
   end)
 end
@@ -49,7 +49,7 @@ describe("the transport unix", function()
     end)
     link_up(b)
     b:emit("x", "over a socket")
-    eventually("the event", function()
+    test.wait_until("the event", function()
       return got
     end)
     assert.equal("over a socket", got)
@@ -122,7 +122,7 @@ describe("a transport written in Lua", function()
     for i = 1, 2000 do
       assert(b:emit("n", i))
     end
-    eventually("all answers", function()
+    test.wait_until("all answers", function()
       return answers == 2000
     end)
     for i = 1, 2000 do
@@ -134,7 +134,7 @@ describe("a transport written in Lua", function()
   it("closes its streams once, and its listener, when the nodes close", function()
     pair()
     close_all()
-    eventually("two closed ends", function()
+    test.wait_until("two closed ends", function()
       return world.streams[1].closed + world.streams[2].closed == 2
     end)
     assert.same({}, world.listeners)
@@ -161,7 +161,7 @@ describe("a transport written in Lua", function()
     world.hold:open()
     world.hold = nil
     assert.same({ true, "sent" }, { sender:join(10) })
-    eventually("all events", function()
+    test.wait_until("all events", function()
       return got == 100
     end)
   end)
@@ -177,13 +177,13 @@ describe("a transport written in Lua", function()
     end)
     assert(b:emit("n", 1))
     world.streams[1]:over(holt.errors.new("connection_reset", "the pigeon was eaten"))
-    eventually("the loss", function()
+    test.wait_until("the loss", function()
       return told
     end)
     assert.equal("connection_reset", told.code)
     assert.equal("the pigeon was eaten", told.message)
     assert(b:emit("n", 2))
-    eventually("both events", function()
+    test.wait_until("both events", function()
       return #got == 2
     end)
     assert.same({ 1, 2 }, got)
@@ -197,7 +197,7 @@ describe("a transport written in Lua", function()
     end)
     world.write_problem = "the pen is dry"
     b:emit("x")
-    eventually("the loss", function()
+    test.wait_until("the loss", function()
       return told
     end)
     world.write_problem = nil
@@ -228,7 +228,7 @@ describe("a transport written in Lua", function()
       b:connect("here"):on("backoff", function(_, _, err)
         told = told or err
       end)
-      eventually("the failure", function()
+      test.wait_until("the failure", function()
         return told
       end)
       assert.equal(case[2], told.code)
@@ -247,7 +247,7 @@ describe("a transport written in Lua", function()
     local peer = b:connect("here")
     holt.sleep(0.002)
     peer:close()
-    eventually("the end of connect", function()
+    test.wait_until("the end of connect", function()
       return outcome
     end)
     assert.equal("canceled", outcome)

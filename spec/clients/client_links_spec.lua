@@ -1,7 +1,6 @@
 -- The link of a client: its one peer, refusals and back-off; and what a member keeps of it.
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
 local holt = require("holt")
 local test = require("holt.test")
 
@@ -72,7 +71,7 @@ describe("the link of a client", function()
       local members = cluster.start(3)
       local client = cluster.client("c", 1)
       stop(client)
-      eventually("the member to forget it", function()
+      test.wait_until("the member to forget it", function()
         return #clients_at(members[1]) == 0
       end, 2) -- sooner than without a goodbye
       assert.matches("knows no member", select(2, client:ready(0.1)).message)
@@ -107,7 +106,7 @@ describe("the link of a client", function()
     client:peers()[1]:on("backoff", function(_, delay)
       waits[#waits + 1] = delay > 0 and delay or nil
     end)
-    eventually("two rounds", function()
+    test.wait_until("two rounds", function()
       return #waits >= 2
     end)
     assert.matches("^node 'plain' takes no clients: [^;]*; connect the client 'c' to a member$", told.unsupported)
@@ -135,7 +134,7 @@ describe("the link of a client", function()
       holt.sleep(0.001)
     end
     assert.same({ true, true }, { closing:join() })
-    eventually("all events", function()
+    test.wait_until("all events", function()
       return #up >= count and #down >= count
     end)
     assert.same({ numbers(count), numbers(count) }, { up, down })
@@ -171,13 +170,13 @@ describe("the link of a client", function()
       assert(log:emit("up", tostring(i)))
       assert(logs[3]:emit("down", tostring(i)))
       if i == 10 then
-        eventually("the first half", function()
+        test.wait_until("the first half", function()
           return #at_member == 10 and #at_client == 10
         end)
         members[1]:close()
       end
     end
-    eventually("all entries", function()
+    test.wait_until("all entries", function()
       return #at_member >= 20 and #at_client >= 20
     end)
     assert.same({ numbers(20), numbers(20) }, { at_member, at_client })
@@ -195,7 +194,7 @@ describe("a member", function()
     assert(first:ready(5))
     assert(dialler("links-m"):ready(5))
     local third = dialler("links-m")
-    eventually("the refusal", function()
+    test.wait_until("the refusal", function()
       return select(2, third:ready(0.05)).message:find("member 'm' has all the 2 clients it may have; raise its max_clients")
     end)
     local limits = member:status().limits
@@ -222,7 +221,7 @@ describe("a member", function()
     client:connect("links-m", { attempts = 1 })
     assert(member:emit("news", 0))
     core.node_peer_reset(client, client:peers()[1].number)
-    eventually("the loss of the link", function()
+    test.wait_until("the loss of the link", function()
       return member:status().limits.clients.used == 0
     end)
     assert.same({ "c" }, clients_at(member))
@@ -255,7 +254,7 @@ describe("a member", function()
     node:close()
     local client = dialler("links-m", "x")
     client.events:on("error", function() end)
-    eventually("the refusal", function()
+    test.wait_until("the refusal", function()
       return select(2, client:ready(0.05)).message:find("give the client a name of its own")
     end)
   end)

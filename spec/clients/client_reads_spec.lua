@@ -2,7 +2,6 @@
 local ask = require("holt.collections.client.ask")
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
 local holt = require("holt")
 local served_views = require("holt.collections.serving.views")
 local targets = require("holt.collections.client.target")
@@ -56,7 +55,7 @@ describe("a client", function()
   end
 
   local function await_tasks(count)
-    eventually("the member to let go", function()
+    test.wait_until("the member to let go", function()
       collectgarbage()
       return client:map("m"):size() and core.task_count() == count
     end)
@@ -125,7 +124,7 @@ describe("a client", function()
       served_views.IDLE = idle
       local open = map:pairs()
       client:close()
-      eventually("the end of the view", function() return open and core.task_count() <= before end)
+      test.wait_until("the end of the view", function() return open and core.task_count() <= before end)
     end)
 
     it("loses its oldest loop when it has too many", function()
@@ -147,7 +146,7 @@ describe("a client", function()
           assert(theirs:set(i, true, { ttl = 100 }))
         end
       end)
-      eventually("a write", function() return theirs:get(1) end)
+      test.wait_until("a write", function() return theirs:get(1) end)
       local exported = assert(map:export())
       writer:cancel()
       assert.equal(#exported.entries - 5000, #exported.ttls)
@@ -201,7 +200,7 @@ describe("a client", function()
       local before = core.task_count()
       assert.is_true(#questions_during(function() watch = map:watch({ resync = true }) end) < 10)
       local keys = follow(watch)
-      eventually("the poll at the member", function() return #keys == 5000 and core.task_count() == before + 3 end)
+      test.wait_until("the poll at the member", function() return #keys == 5000 and core.task_count() == before + 3 end)
       watch:close()
       await_tasks(before)
     end)
@@ -342,7 +341,7 @@ describe("a client", function()
     local brief = { request_timeout = 0.02 }
     local map, queue, record = client:map("m", brief), client:queue("q", brief), client:record("r", brief)
     members[1]:close()
-    eventually("the loss", function() return not core.cluster_status(client).via end)
+    test.wait_until("the loss", function() return not core.cluster_status(client).via end)
     for i, read in ipairs({
       function() return map:get("a") end,
       function() return map:get_all({ "a" }) end,
@@ -392,7 +391,7 @@ describe("a client", function()
     end
     assert.same(numbered(2000), collect({}, map:pairs()))
     client:close()
-    eventually("the end of all that it has left", function() return core.task_count() <= before end)
+    test.wait_until("the end of all that it has left", function() return core.task_count() <= before end)
   end)
 end)
 

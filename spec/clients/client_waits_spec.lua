@@ -1,7 +1,7 @@
 -- Clients wait for jobs and locks at their member. Costs are counted in entries of the log and in questions.
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local serving = require("holt.collections.serving")
 
@@ -10,7 +10,7 @@ local function entries(members)
 end
 
 local function member_of(members, client)
-  local name = eventually("a member", function()
+  local name = test.wait_until("a member", function()
     return core.cluster_status(client).via
   end)
   return members[tonumber(name:sub(2))]
@@ -50,7 +50,7 @@ describe("clients that wait", function()
   end)
 
   local function await_questions(name, count)
-    eventually(name, function()
+    test.wait_until(name, function()
       return asked[name] >= count
     end, 20)
   end
@@ -67,7 +67,7 @@ describe("clients that wait", function()
       end
       for i = 1, 4 do
         assert(members[2]:queue("q"):push(i))
-        eventually("the item", function()
+        test.wait_until("the item", function()
           return got[i]
         end)
       end
@@ -94,7 +94,7 @@ describe("clients that wait", function()
         await_questions("queues.wait", i)
       end
       assert(members[1]:queue("q"):put(1))
-      assert.equal("awake", eventually("the job", function() return by end))
+      assert.equal("awake", test.wait_until("the job", function() return by end))
     end)
 
     it("ask nothing while they are busy, and share a backlog with the workers of a member", function()
@@ -110,7 +110,7 @@ describe("clients that wait", function()
           holt.sleep(0.002)
         end)
       end
-      eventually("all jobs", function() return counts.n1 + counts.c == 200 end)
+      test.wait_until("all jobs", function() return counts.n1 + counts.c == 200 end)
       assert.is_true(counts.n1 >= 40 and counts.c >= 40, counts.c)
       assert.is_true(asked["queues.wait"] <= 3, asked["queues.wait"])
     end)
@@ -133,7 +133,7 @@ describe("clients that wait", function()
       holt.sleep(0.3)
       assert.same({ 0, before }, { done, entries(members) })
       assert(queue:resume())
-      eventually("some jobs", function() return done >= 12 end)
+      test.wait_until("some jobs", function() return done >= 12 end)
       assert.is_true(entries(members) - before <= 6 * done, entries(members) - before)
     end)
 
@@ -150,11 +150,11 @@ describe("clients that wait", function()
         expected[i] = 1
         assert(producer:queue("q"):put(i, { timeout = 10 }))
         if i == 50 then
-          eventually("a first job", function() return count > 0 end)
+          test.wait_until("a first job", function() return count > 0 end)
           holt.go(function() member_of(members, worker):close() end)
         end
       end
-      eventually("all jobs", function() return count >= 100 end)
+      test.wait_until("all jobs", function() return count >= 100 end)
       assert.same(expected, seen)
     end)
   end)
@@ -222,10 +222,10 @@ describe("clients that wait", function()
         end)
         await_questions("locks.wait", i)
       end
-      eventually("four holders", function() return #locks == 4 end)
+      test.wait_until("four holders", function() return #locks == 4 end)
       assert.equal(4, #clients[1]:holders("pool"))
       locks[1]:close()
-      eventually("the next holder", function() return #locks == 5 end)
+      test.wait_until("the next holder", function() return #locks == 5 end)
     end)
   end)
 
@@ -240,7 +240,7 @@ describe("clients that wait", function()
         end)
       end
     end
-    eventually("two runs of each", function() return count >= 4 end)
+    test.wait_until("two runs of each", function() return count >= 4 end)
     for _, times in pairs(runs) do
       assert.equal(1, times)
     end
@@ -258,7 +258,7 @@ describe("clients that wait", function()
         end)
       end
       hired = count
-      eventually("all sessions", function()
+      test.wait_until("all sessions", function()
         return core.cluster_status(cluster.leader(members)).client_sessions == count
       end, 20)
       await_questions("queues.wait", count)

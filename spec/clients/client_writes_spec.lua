@@ -1,6 +1,6 @@
 -- Clients and their members: sessions, writes that count once, changes, and moving on.
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local nodes = require("holt.test")
 
@@ -37,7 +37,7 @@ describe("a client", function()
     assert(client:counter("visits"):add(1))
     assert.equal(1, status(leader).client_sessions)
     client:close()
-    eventually("the end of the session", function()
+    test.wait_until("the end of the session", function()
       return status(leader).client_sessions == 0 and status(members[1]).clients == 0
     end)
   end)
@@ -55,13 +55,13 @@ describe("a client", function()
       end
     end)
     for _, at in ipairs({ 50, 200 }) do
-      eventually("some writes", function()
+      test.wait_until("some writes", function()
         return #sums >= at and status(client).via
       end)
       by_name(members, status(client).via):close()
     end
     assert(writer:join())
-    eventually("all changes", function()
+    test.wait_until("all changes", function()
       return #told >= count
     end)
     local expected = {}

@@ -1,6 +1,6 @@
 -- Who leads, what members tell of it, and work that only the leader does.
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local nodes = require("holt.test")
 local three = require("spec.helper.three")
@@ -201,20 +201,20 @@ describe("odd use of on_leader", function()
       pcall(holt.sleep, 3600)
       holt.sleep(3600)
     end)
-    eventually("it runs", function()
+    test.wait_until("it runs", function()
       return running == 1
     end)
     for _ = 1, 2 do -- the second time, what waits for the first is ended too
       assert(leader:transfer(other.name, { timeout = 10 }))
-      eventually("the other leads", function()
+      test.wait_until("the other leads", function()
         return other:is_leader()
       end)
       assert(other:transfer(leader.name, { timeout = 10 }))
-      eventually("this one leads", function()
+      test.wait_until("this one leads", function()
         return leader:is_leader()
       end)
     end
-    eventually("it runs anew", function()
+    test.wait_until("it runs anew", function()
       return runs == 2 and running == 1
     end, 20)
     assert.equal(1, most)

@@ -1,6 +1,5 @@
 local cluster = require("spec.helper.cluster")
 local cuttable = require("spec.helper.cuttable")
-local eventually = require("spec.helper.eventually")
 local holt = require("holt")
 local proxies = require("spec.helper.proxy")
 local test = require("holt.test")
@@ -76,7 +75,7 @@ describe("five members, cut into two and three,", function()
         assert.equal(done or nil, nodes[3]:map("m"):get("small" .. i, { linearizable = true }))
       end
     end
-    eventually("equal states", function()
+    test.wait_until("equal states", function()
       local hash = nodes[1]:status().cluster.state_hash
       for _, node in ipairs(nodes) do
         if node:status().cluster.state_hash ~= hash then
@@ -121,7 +120,7 @@ describe("five members, cut into two and three,", function()
     net.cut(names(small), names(large))
     holt.sleep(1) -- five election time-outs
     net.heal()
-    eventually("all in touch", function()
+    test.wait_until("all in touch", function()
       for _, node in ipairs(nodes) do
         if node:leader() ~= cluster.leader(nodes).name then
           return false
@@ -158,7 +157,7 @@ describe("a member that is removed in the middle of its calls", function()
         end
       end)
     end
-    eventually("some writes", function()
+    test.wait_until("some writes", function()
       return leader:map("m"):size() > 200
     end)
     assert(leader:remove_member(victim.name))

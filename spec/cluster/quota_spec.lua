@@ -1,7 +1,6 @@
 -- The quota of the state: what it refuses, what goes on, and how the members agree on it.
 local carry = require("spec.helper.carry")
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
 local holt = require("holt")
 local test = require("holt.test")
 
@@ -43,7 +42,7 @@ end
 
 local function await_quota(list, bytes)
   for _, node in ipairs(list) do
-    eventually("a quota of " .. bytes, function() return status(node).max_state_bytes == bytes end)
+    test.wait_until("a quota of " .. bytes, function() return status(node).max_state_bytes == bytes end)
   end
 end
 
@@ -100,7 +99,7 @@ describe("a cluster at its quota", function()
     assert.equal(7, conf:get("a"))
     local has_run
     node:every({ interval = 1, id = "sweep" }, function() has_run = queue:clear() end)
-    eventually("the schedule", function() return has_run end)
+    test.wait_until("the schedule", function() return has_run end)
     assert(queue:put(LETTER))
   end)
 
@@ -113,7 +112,7 @@ describe("a cluster at its quota", function()
       assert(results:set(job.id, true))
       done = done + 1
     end)
-    eventually("all jobs", function() return done == count end, 20)
+    test.wait_until("all jobs", function() return done == count end, 20)
   end)
 
   it("takes a transaction that acknowledges a job and adds more than the job frees", function()
@@ -143,7 +142,7 @@ describe("a cluster at its quota", function()
       end
       return ok, err
     end)
-    eventually("the result", function() return results:get("result") end)
+    test.wait_until("the result", function() return results:get("result") end)
     assert.same({ 1, 1 }, attempts)
   end)
 
@@ -160,7 +159,7 @@ describe("a cluster at its quota", function()
       end
       return results:set(job.id, true)
     end)
-    eventually("all results", function() return results:size() == count end, 20)
+    test.wait_until("all results", function() return results:size() == count end, 20)
   end)
 
   it("does not let a job that fails again and again raise the reserve", function()
@@ -172,7 +171,7 @@ describe("a cluster at its quota", function()
       last = code_of(notes:set(-job.attempts, ("x"):rep(300)))
       return nil, "it fails"
     end)
-    eventually("the end of the reserve", function() return last == "full" end, 20)
+    test.wait_until("the end of the reserve", function() return last == "full" end, 20)
     assert.is_true(status(node).state_bytes < 74 * KIB)
   end)
 
@@ -181,7 +180,7 @@ describe("a cluster at its quota", function()
     local queue = node:queue("q", { attempts = 1 })
     assert(queue:put("job"))
     queue:work(function() return nil, holt.errors.new("full", "the mailbox is full") end)
-    eventually("the dead letter", function() return queue:counts().dead == 1 end)
+    test.wait_until("the dead letter", function() return queue:counts().dead == 1 end)
   end)
 
   it("makes dead letters with short errors, and retries them", function()
@@ -244,7 +243,7 @@ describe("the quota", function()
       node:queue("q"):work(function()
         done = done + (assert(node:map("results"):set(done, true)) and 1)
       end)
-      eventually("all jobs", function() return done == count end, 20)
+      test.wait_until("all jobs", function() return done == count end, 20)
     end)
   end
 end)

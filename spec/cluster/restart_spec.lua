@@ -1,6 +1,6 @@
 -- A member that starts again in its folder.
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local nodes = require("holt.test")
 
 describe("odd use of a restart", function()
@@ -31,7 +31,7 @@ describe("odd use of a restart", function()
       told[#told + 1] = "late " .. key
     end)
     assert(mail:set("new", 1))
-    eventually("all is told", function()
+    test.wait_until("all is told", function()
       return #told >= 3
     end)
     table.sort(told)
@@ -67,7 +67,7 @@ describe("odd use of a restart", function()
       told = err
     end)
     assert(second:ready(10))
-    eventually("it is told", function()
+    test.wait_until("it is told", function()
       return told
     end)
     assert.equal("invalid", told.code)

@@ -1,5 +1,4 @@
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
 local holt = require("holt")
 local test = require("holt.test")
 
@@ -140,11 +139,11 @@ describe("a member that was taken out", function()
     end
     nodes[1]:emitter("e"):subscribe("fire", function() end)
     cluster.expect({ "insert k 1", "update k 1 2", "update k 2 3" }, told)
-    eventually("the subscription", function()
+    test.wait_until("the subscription", function()
       return #subscriptions == 1
     end)
     assert.is_true(nodes[1]:remove_member("n3"))
-    eventually("that it joins anew", function()
+    test.wait_until("that it joins anew", function()
       return #members >= 4
     end)
     assert.equal(3, map:get("k"))
@@ -263,12 +262,12 @@ describe("a member that closes", function()
     })
     assert.is_true(again:emitter("e"):subscribe("smoke", function() end))
     local from = nodes[1]:emitter("e")
-    eventually("that nobody listens to 'fire'", function()
+    test.wait_until("that nobody listens to 'fire'", function()
       return from:has_subscribers("fire") == false
     end)
     assert.same({ { "n3" }, {} }, { from:publish("smoke") })
     again:emitter("e"):close() -- the handle: nothing here listens any more
-    eventually("that nobody listens to 'smoke'", function()
+    test.wait_until("that nobody listens to 'smoke'", function()
       return from:has_subscribers("smoke") == false
     end)
   end)

@@ -1,6 +1,6 @@
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 
 -- A listener that parks until it is let go; `seen` has what it was told, in order.
 local function parking()
@@ -33,12 +33,12 @@ describe("changes that listeners are too slow for", function()
     for i = 1, 20 do
       assert(map:set(("k%02d"):format(i), i))
     end
-    eventually("five listeners", function()
+    test.wait_until("five listeners", function()
       return #seen == 5
     end)
     assert.same({}, resyncs)
     gate:open()
-    eventually("a resync", function()
+    test.wait_until("a resync", function()
       return #resyncs > 0
     end)
     assert.same({ { 10, 20, 10 } }, resyncs) -- five ran, five waited; who reads now sees all twenty
@@ -46,7 +46,7 @@ describe("changes that listeners are too slow for", function()
     assert.same({ { "m", 10 } }, noted)
     assert.equal(10, node:stats().missed_changes)
     assert(map:set("after", 21))
-    eventually("the next change", function()
+    test.wait_until("the next change", function()
       return seen[11] == 21
     end)
     assert.equal(1, #resyncs)
@@ -75,12 +75,12 @@ describe("changes that listeners are too slow for", function()
     end
     assert(taker:join(10))
     assert.same({ 1, 2, 3, 4, 5, 6, 7, 8, 9, 10 }, popped)
-    eventually("all of the other map", function()
+    test.wait_until("all of the other map", function()
       return #told == 10
     end)
     assert.equal(6, #seen)
     gate:open()
-    eventually("what waited", function()
+    test.wait_until("what waited", function()
       return #seen == 12
     end)
     assert.equal(8, node:stats().missed_changes)
@@ -101,12 +101,12 @@ describe("changes that listeners are too slow for", function()
       entries[i] = i
     end
     assert(map:set_all(entries))
-    eventually("a resync", function()
+    test.wait_until("a resync", function()
       return missed
     end)
     assert.same({ 100, 900 }, { count, missed })
     assert(map:set("one", 1))
-    eventually("the next change", function()
+    test.wait_until("the next change", function()
       return count == 101
     end)
   end)
@@ -133,7 +133,7 @@ describe("changes that listeners are too slow for", function()
     for _, task in ipairs(entries) do
       assert(task:join(10))
     end
-    eventually("all", function()
+    test.wait_until("all", function()
       return #seen == 3000 and errors == 3000
     end)
     for i = 1, 3000 do
@@ -164,7 +164,7 @@ describe("changes that listeners are too slow for", function()
     end)
     assert(late:ready(10))
     assert(map:set("new", 1))
-    eventually("the next change", function()
+    test.wait_until("the next change", function()
       return keys[#keys] == "new"
     end)
     assert.equal(COUNT, resyncs[#resyncs].size)
@@ -185,7 +185,7 @@ describe("changes that listeners are too slow for", function()
       assert(alerts:subscribe("e" .. i, function() end))
     end
     gate:open()
-    eventually("a resync", function()
+    test.wait_until("a resync", function()
       return missed
     end)
     assert.same({ 2, 4 }, { missed, #seen })

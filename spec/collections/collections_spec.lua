@@ -1,5 +1,5 @@
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 
 -- One member alone holds objects like three do: what is shown here is their meaning.
@@ -450,7 +450,7 @@ describe("a shared", function()
       assert.same({ {}, {} }, { alerts:publish("flood") })
       assert.is_true(alerts:notify("fire", "attic"))
       assert.is_false(alerts:notify("flood"))
-      eventually("the notice", function()
+      test.wait_until("the notice", function()
         return #got == 2
       end)
       assert.same({ subscriptions = 1, received = 2, sent = 2, dropped = 0 }, alerts:stats())
@@ -544,7 +544,7 @@ describe("a shared", function()
         error("ouch")
       end)
       assert.same({ { "n1" }, {} }, { alerts:publish("fire") })
-      assert.matches("ouch", eventually("the error", function()
+      assert.matches("ouch", test.wait_until("the error", function()
         return heard
       end).message)
     end)
@@ -613,7 +613,7 @@ describe("a shared", function()
         t:set(stock, "apple", 7)
         assert(alerts:notify("seen"))
       end))
-      eventually("both are heard", function()
+      test.wait_until("both are heard", function()
         return heard == 2
       end)
       assert.equal(7, stock:get("apple"))

@@ -1,7 +1,7 @@
 --- Objects end: idle locks, `destroy`, and `holt destroy`.
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local nodes = require("holt.test")
 
@@ -185,7 +185,7 @@ describe("an object that is destroyed", function()
     end
     listen("old")
     assert(list[2]:emitter("bell"):destroy())
-    eventually("its listeners are dropped", function()
+    test.wait_until("its listeners are dropped", function()
       return list[1]:emitter("bell"):stats().subscriptions == 0
     end)
     listen("new")

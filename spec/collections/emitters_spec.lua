@@ -1,7 +1,7 @@
 -- Shared emitters: who listens, who answers, and listeners that are slow.
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local three = require("spec.helper.three")
 
 local start, start_with = three.start, three.start_with
@@ -168,7 +168,7 @@ describe("odd use of emitters", function()
     assert.equal(1000, begun)
     hang:open()
     assert.is_true(alerts:notify("x"))
-    eventually("told of the one that was left out", function()
+    test.wait_until("told of the one that was left out", function()
       return dropped == 1
     end)
   end)
@@ -190,13 +190,13 @@ describe("odd use of emitters", function()
     for i = 1, 1010 do
       assert(alerts:notify("x", i))
     end
-    eventually("ten are told to be lost", function()
+    test.wait_until("ten are told to be lost", function()
       return dropped == 10
     end)
     assert.equal(1000, begun)
     hang:open()
     assert.is_true(alerts:notify("x", "later"))
-    eventually("the next is heard", function()
+    test.wait_until("the next is heard", function()
       return last == "later"
     end)
   end)

@@ -1,5 +1,5 @@
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local misuse = require("spec.helper.misuse")
 local nodes = require("holt.test")
 
@@ -33,7 +33,7 @@ describe("the option initial", function()
       assert.same({ spring = 10, summer = 5, own = 1 }, content(vouchers))
       assert(vouchers:clear())
       local cleared_at = vouchers:export().revision
-      eventually("a snapshot", function()
+      test.wait_until("a snapshot", function()
         return node:counter("filler"):add() and node:status().cluster.snapshot > cleared_at
       end)
       vouchers = start(later)
@@ -47,7 +47,7 @@ describe("the option initial", function()
     local list, given = cluster.start(3), { initial = { code = 1 }, ttl = 0.05 }
     local codes = list[1]:map("codes", given)
     assert(codes:ready(5))
-    eventually("it expires", function()
+    test.wait_until("it expires", function()
       return codes:size() == 0
     end)
     local told = cluster.record(codes, { "insert" })

@@ -2,7 +2,7 @@
 local carry = require("spec.helper.carry")
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local nodes = require("holt.test")
 
@@ -88,7 +88,7 @@ describe("a script", function()
       local _ <close> = queue:work(function(_, job)
         return case[2](job)
       end)
-      eventually("the warning of " .. name, function()
+      test.wait_until("the warning of " .. name, function()
         return table.concat(lines, "\n"):find(("queue '%s' is finished and is not tried again[^\n]*%s"):format(name, case[1]))
       end)
     end

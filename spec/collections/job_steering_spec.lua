@@ -1,5 +1,5 @@
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 
 local function ids(queue, state)
@@ -103,9 +103,9 @@ describe("the jobs of a queue", function()
       ended = false
       ended = select(2, pcall(holt.sleep, 20))
     end)
-    eventually("its start", function() return ended == false end)
+    test.wait_until("its start", function() return ended == false end)
     assert.is_true(queue:cancel("x"))
-    assert.equal("canceled", eventually("its end", function() return ended end).code)
+    assert.equal("canceled", test.wait_until("its end", function() return ended end).code)
     assert.same({ 0, 0, 0, 0, 0, failing = 0 }, by_state(queue))
   end)
 
@@ -233,7 +233,7 @@ describe("t:ack", function()
       errors[job.attempts] = job.error or "none"
       pay(job, job.attempts == 1 and { fence = 1 } or nil)
     end)
-    eventually("the job's end", function() return not queue:get("p") end)
+    test.wait_until("the job's end", function() return not queue:get("p") end)
     assert.same({ 5, 2 }, { sums:get("ada"), #errors })
     assert.matches("fence 1 is too old", errors[2])
   end)

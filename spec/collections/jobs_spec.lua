@@ -1,6 +1,6 @@
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local nodes = require("holt.test")
 local object = require("holt.collections.object")
@@ -96,7 +96,7 @@ describe("jobs of a queue", function()
         local workers = queue:work(f)
         assert(queue:put({ a = 1 }))
         assert(queue:put({ a = 1 }))
-        eventually("the dead letters", function()
+        test.wait_until("the dead letters", function()
           return node:queue("mail.dead"):size() == 2
         end)
         assert.is_true(workers:close())
@@ -142,7 +142,7 @@ describe("jobs of a queue", function()
         assert(queue:put(i))
       end
       local workers = { queue:work(f, { workers = 2 }), queue:work({ workers = 2 }, f) }
-      eventually("four at once", function()
+      test.wait_until("four at once", function()
         return inside == 4
       end)
       go_on:open()
@@ -163,7 +163,7 @@ describe("jobs of a queue", function()
         return nil, "no"
       end)
       local dead = node:queue("mail.dead")
-      eventually("the dead letters", function()
+      test.wait_until("the dead letters", function()
         return dead:size() == 50
       end)
       local change, passes = object.change, 0
@@ -177,7 +177,7 @@ describe("jobs of a queue", function()
         passes = passes + 1
         assert.is_true(passes < 3, "it goes on for ever")
         local count = change(self, method, ...)
-        eventually("the same dead letters", function()
+        test.wait_until("the same dead letters", function()
           return dead:size() == 50
         end)
         return count
@@ -210,7 +210,7 @@ describe("jobs of a queue", function()
         end
         seen[#seen + 1] = i
       end)
-      eventually("all jobs", function()
+      test.wait_until("all jobs", function()
         return #seen == 20
       end)
       local last = { [0] = 0, 0 }
@@ -228,7 +228,7 @@ describe("jobs of a queue", function()
         is_done = true
       end)
       assert(queue:put("x"))
-      eventually("the end of the job", function()
+      test.wait_until("the end of the job", function()
         return is_done and next(queue.leases) == nil
       end)
       assert.equal(1, runs)
@@ -254,11 +254,11 @@ describe("jobs of a queue", function()
       local workers <close> = queue:work({ workers = 10 }, function() -- luacheck: ignore 211
         count = count + 1
       end)
-      eventually("the job", function()
+      test.wait_until("the job", function()
         return count == 1 and next(queue.leases) == nil
       end)
       assert(queue:put("b"))
-      eventually("the other job", function()
+      test.wait_until("the other job", function()
         return count == 2 and next(queue.leases) == nil
       end)
       local before = node:status().cluster.commit
@@ -345,7 +345,7 @@ describe("jobs of a queue", function()
       is_canceled = not ok and err.code == "canceled"
       error(err, 0)
     end)
-    eventually("the worker", function()
+    test.wait_until("the worker", function()
       return here:size() == 0 and next(here.leases, next(here.leases))
     end)
     assert.is_true(list[2]:close())
@@ -406,7 +406,7 @@ describe("a lock", function()
       end)
       holt.sleep(30)
     end)
-    eventually("the lock", function()
+    test.wait_until("the lock", function()
       return lock
     end)
     holt.sleep(0.4)
@@ -415,7 +415,7 @@ describe("a lock", function()
     list[3]:close()
     local ok, err = task:join(5)
     assert.same({ nil, "canceled" }, { ok, err.code })
-    eventually("the event", function()
+    test.wait_until("the event", function()
       return lost
     end)
     assert.is_false(lock:is_held())
@@ -441,7 +441,7 @@ describe("a lock", function()
       end):join()
       local _, err = node:lock("door", { wait = 0.01 })
       assert.same({ "timeout", "'door' is held by this node (n1); waited 0.01 s" }, { err.code, err.message })
-      eventually("the end of the dropped lock", function()
+      test.wait_until("the end of the dropped lock", function()
         collectgarbage()
         return #node:holders("door") == 0
       end)
@@ -487,7 +487,7 @@ describe("a lock", function()
     local node = cluster.start(1)[1]
     local before = core.task_count()
     assert(node:lock("door", { ttl = 60 })):close()
-    eventually("the end of its tasks", function()
+    test.wait_until("the end of its tasks", function()
       return core.task_count() <= before
     end)
     assert.is_nil(next(node.doors))
@@ -520,7 +520,7 @@ describe("entries of a map that end", function()
     assert(here:set("kept", 6))
     assert.is_true(here:touch("kept", 60))
     assert.is_false(here:touch("absent"))
-    eventually("three expired entries", function()
+    test.wait_until("three expired entries", function()
       return #told >= 3
     end)
     table.sort(told)

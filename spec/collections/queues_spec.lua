@@ -1,6 +1,6 @@
 -- Shared queues: between processes, and with many tasks that wait. Jobs have specs of their own.
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local three = require("spec.helper.three")
 
@@ -55,7 +55,7 @@ describe("odd use of queues", function()
     for i = 1, 100 do
       assert(jobs:push(i))
     end
-    eventually("every task has its item", function()
+    test.wait_until("every task has its item", function()
       return got == 100
     end)
     assert.is_true(node:status().commit - before < 400, node:status().commit - before)
@@ -75,11 +75,11 @@ describe("odd use of queues", function()
       tasks[2]:cancel()
     end)
     assert(jobs:push("a"))
-    eventually("it was popped", function()
+    test.wait_until("it was popped", function()
       return jobs:is_empty()
     end)
     assert(jobs:push("b"))
-    eventually("the third has one", function()
+    test.wait_until("the third has one", function()
       return tasks[3]:status() == "done"
     end)
   end)

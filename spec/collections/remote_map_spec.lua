@@ -1,5 +1,5 @@
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local redis = require("spec.helper.redis")
 
@@ -319,7 +319,7 @@ describe("a remote map", function()
     end
     assert.same({ unknown = 1000, busy = 100 }, codes)
     server:restart() -- nothing was in it
-    eventually("all that waited", function()
+    test.wait_until("all that waited", function()
       return users:size() == 1000
     end)
   end)
@@ -352,7 +352,7 @@ describe("a remote map", function()
     node:map("users"):set(1, 1)
     local _, err = node:remote_map("users", { store = redis.start().client }):get(1)
     assert.equal("wrong_kind", err.code)
-    eventually("the node", function()
+    test.wait_until("the node", function()
       return node:is_open()
     end)
   end)

@@ -1,7 +1,6 @@
 -- Many watches, workers and members that wait: a change or a job costs the same beside them.
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
 local holt = require("holt")
 local test = require("holt.test")
 
@@ -52,13 +51,13 @@ describe("of many that wait", function()
     core.sleep(0.01)
     local waits = waits_during(function()
       assert(map:set("7/a", 1) and map:set(7, 1))
-      eventually("the changes", function() return #heard >= 4 end)
+      test.wait_until("the changes", function() return #heard >= 4 end)
     end)
     assert.is_true(waits <= most_waits(4), waits)
     table.sort(heard)
     assert.same({ "7 insert 7/a", "7/ insert 7/a", "nil insert 7", "nil insert 7/a" }, heard)
     assert(map:clear())
-    eventually("all to hear of it", function() return #heard == 4 + 502 end)
+    test.wait_until("all to hear of it", function() return #heard == 4 + 502 end)
   end)
 
   it("each watch decodes only its own part of a write of many keys", function()
@@ -73,7 +72,7 @@ describe("of many that wait", function()
     end
     core.sleep(0.01)
     assert(map:set_all(all))
-    eventually("each to hear of its key", function() return #heard == 200 end)
+    test.wait_until("each to hear of its key", function() return #heard == 200 end)
     assert.is_true(decoded <= 3 * 200, decoded)
   end)
 
@@ -91,7 +90,7 @@ describe("of many that wait", function()
     task:join()
     assert(map:set("a/1", "new"))
     assert.equal("a/1", other().key)
-    eventually("the change", function() return heard[1] == "a/ insert a/1" end)
+    test.wait_until("the change", function() return heard[1] == "a/ insert a/1" end)
   end)
 
   it("a watch of a quiet map misses nothing beside a busy map", function()
@@ -102,7 +101,7 @@ describe("of many that wait", function()
       assert(busy:set("b", large))
     end
     assert(quiet:set("a", 1))
-    eventually("the change", function() return heard[1] == "nil insert a" end)
+    test.wait_until("the change", function() return heard[1] == "nil insert a" end)
     assert.equal("compacted", select(2, pcall(behind)).code)
   end)
 
@@ -112,7 +111,7 @@ describe("of many that wait", function()
     queue:work({ workers = 2 }, function() done = done + 1 end)
     core.sleep(0.01)
     assert(queue:import({ kind = "queue", items = { 1, 2, 3 } }))
-    eventually("all items", function() return done == 3 end)
+    test.wait_until("all items", function() return done == 3 end)
     assert.same({}, told)
   end)
 
@@ -135,7 +134,7 @@ describe("of many that wait", function()
     it("an item wakes one of the " .. name, function()
       local queue, done = node:queue("q"), 0
       start(queue, 300, function() done = done + 1 end)
-      eventually("the first claims of a client to end", function()
+      test.wait_until("the first claims of a client to end", function()
         return not cluster.is_through_clients or queue.pop_line.waiters.count + queue.job_line.waiters.count == 300
       end)
       core.sleep(0.01)
@@ -144,12 +143,12 @@ describe("of many that wait", function()
       local waits = waits_during(function()
         for i = 1, 10 do
           assert(queue:put(i))
-          eventually("the item", function() return done == i end)
+          test.wait_until("the item", function() return done == i end)
         end
       end)
       assert.is_true(waits <= most_waits(20), waits)
       assert(queue:push(table.unpack({ ("x"):rep(200):byte(1, -1) })))
-      eventually("all items", function() return done == 210 end)
+      test.wait_until("all items", function() return done == 210 end)
     end)
   end
 
@@ -170,7 +169,7 @@ describe("of many that wait", function()
     end
     for i = 1, 3 do
       assert(queue:push(i))
-      eventually("the item", function() return #got == i end)
+      test.wait_until("the item", function() return #got == i end)
     end
     assert.same({ 2, 3, 4 }, got)
   end)

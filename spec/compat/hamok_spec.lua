@@ -1,5 +1,5 @@
 local cluster = require("spec.helper.cluster")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 
 -- What the examples of Hamok show, by their names.
@@ -25,7 +25,7 @@ describe("as Hamok's examples show:", function()
       assert.is_true(oldest:leave(5))
       oldest:close()
       nodes[3] = fresh
-      eventually("all agree after round " .. i, function()
+      test.wait_until("all agree after round " .. i, function()
         return is_settled(nodes)
       end)
       assert.is_true(nodes[1 + i % 3]:map("m"):set("round", i))
@@ -40,12 +40,12 @@ describe("as Hamok's examples show:", function()
     local address = nodes[2]:status().listen[1]
     assert.is_true(nodes[1]:leave(5))
     nodes[1]:close()
-    eventually("the leaving", function()
+    test.wait_until("the leaving", function()
       return told[1] and told[1]:find("^member_left n1 ")
     end)
     local back = cluster.join("n1", { join = { address } })
     assert.is_true(back:ready(10))
-    eventually("the joining", function()
+    test.wait_until("the joining", function()
       return told[2] and told[2]:find("^member_joined n1 ")
     end)
     assert.equal(1, back:map("m"):get("a", { linearizable = true }))
@@ -89,7 +89,7 @@ describe("as Hamok's examples show:", function()
       assert.is_true(fresh:ready(10))
       client = fresh -- the call under way ends at the old one, which only then leaves
       local before = done
-      eventually("a call at the new one", function()
+      test.wait_until("a call at the new one", function()
         return done > before + 1
       end)
       assert.is_true(nodes[i]:leave(5))
@@ -143,7 +143,7 @@ describe("as Hamok's examples show:", function()
     for _, task in ipairs(tasks) do
       assert(task:join(20))
     end
-    eventually("a log without its beginning", function()
+    test.wait_until("a log without its beginning", function()
       return cluster.leader(nodes):status().cluster.first > 5
     end)
     local late = cluster.join("late", { snapshot_threshold = 300 })
@@ -155,7 +155,7 @@ describe("as Hamok's examples show:", function()
     assert.equal("one", late:queue("q"):pop())
     assert.same({ { "n1" }, {} }, { late:emitter("e"):publish("fire") })
     nodes[1]:map("m"):set("early", "worm")
-    eventually("an event of after the snapshot", function()
+    test.wait_until("an event of after the snapshot", function()
       return told[#told] and told[#told]:find("worm")
     end)
   end)
@@ -189,7 +189,7 @@ describe("as Hamok's examples show:", function()
     for i = 1, 40 do
       assert.equal(i, all[i])
     end
-    eventually("the last empty", function()
+    test.wait_until("the last empty", function()
       return told[#told] == "empty"
     end)
     for i, line in ipairs(told) do

@@ -1,5 +1,5 @@
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local wire = require("spec.helper.wire")
 
@@ -22,7 +22,7 @@ end
 
 local function linked(...)
   for _, node in ipairs({ ... }) do
-    eventually("the link of " .. node.name, function()
+    test.wait_until("the link of " .. node.name, function()
       return is_up(node)
     end)
   end
@@ -48,13 +48,13 @@ local function gather(node, subject)
 end
 
 local function wait_count(what, list, count)
-  eventually(("%d %s"):format(count, what), function()
+  test.wait_until(("%d %s"):format(count, what), function()
     return #list >= count
   end)
 end
 
 local function acknowledged(peer)
-  eventually("the acknowledgement", function()
+  test.wait_until("the acknowledgement", function()
     return peer:status().buffered == 0
   end)
 end
@@ -63,7 +63,7 @@ end
 local function cut(...)
   world.cut()
   for _, node in ipairs({ ... }) do
-    eventually("the loss at " .. node.name, function()
+    test.wait_until("the loss at " .. node.name, function()
       return not is_up(node)
     end)
   end
@@ -78,7 +78,7 @@ local function finish()
   for _, node in ipairs(nodes) do
     node:close()
   end
-  eventually("the end of all tasks", function()
+  test.wait_until("the end of all tasks", function()
     return core.task_count() == 0
   end)
 end
@@ -105,7 +105,7 @@ describe("making a node:", function()
     b:connect("a"):on("backoff", function(_, seconds, why)
       delay, err = delay or seconds, err or why
     end)
-    eventually("the refusal", function()
+    test.wait_until("the refusal", function()
       return delay
     end)
     assert.equal("wrong_channel", err.code)
@@ -124,7 +124,7 @@ describe("making a node:", function()
       lost = lost or { gone, err }
     end)
     world.is_mute = true
-    eventually("the end of patience", function()
+    test.wait_until("the end of patience", function()
       return told and lost
     end)
     assert.equal("timeout", told.code)
@@ -139,7 +139,7 @@ describe("making a node:", function()
     b:peers()[1]:on("backoff", function(_, _, err)
       told = told or err
     end)
-    eventually("the end of patience", function()
+    test.wait_until("the end of patience", function()
       return told
     end)
     listener:close()
@@ -164,7 +164,7 @@ describe("making a node:", function()
     cut(a, b)
     b:emit("n", 2)
     b:emit("n", 3)
-    eventually("their end", function()
+    test.wait_until("their end", function()
       return dropped and dropped.count == 2
     end)
     assert.equal("timeout", dropped.err.code)
@@ -172,7 +172,7 @@ describe("making a node:", function()
     world.heal()
     linked(a, b)
     b:emit("n", 4)
-    eventually("the gap", function()
+    test.wait_until("the gap", function()
       return gap and gap[2] == 2 and of_peer == 2
     end, 8)
     assert.equal("b", gap[1])
@@ -230,10 +230,10 @@ describe("making a node:", function()
       assert(peer.node:emit("n", i))
     end
     wait_count("events", got, 600)
-    eventually("an acknowledgement", function()
+    test.wait_until("an acknowledgement", function()
       return peer:status().acknowledged >= 512
     end)
-    eventually("the events of it", function()
+    test.wait_until("the events of it", function()
       return #acks > 0 and acks[#acks] >= 512
     end)
     assert.is_true(peer:status().buffered <= 88)
@@ -249,7 +249,7 @@ describe("making a node:", function()
     b:emit("n")
     b:emit("n")
     assert.equal(2, peer:status().buffered)
-    eventually("the acknowledgement", function()
+    test.wait_until("the acknowledgement", function()
       return last == 2
     end)
     assert.equal(0, peer:status().buffered)
@@ -270,7 +270,7 @@ describe("making a node:", function()
     c:connect("a"):on("disconnect", function(err)
       refused = refused or err
     end)
-    eventually("the refusal", function()
+    test.wait_until("the refusal", function()
       return at_a and at_c
     end)
     assert.equal("max_peers", at_a.code)
@@ -286,7 +286,7 @@ describe("making a node:", function()
     assert.same({ "a", "also" }, a:status().listen)
     assert.same({ "shop.example:7000" }, a:status().advertise)
     assert.same({}, b:status().advertise)
-    eventually("both peers", function()
+    test.wait_until("both peers", function()
       return #a:peers() == 2
     end)
   end)
@@ -306,7 +306,7 @@ describe("a node", function()
     assert.is_true(ok)
     assert.matches("^127.0.0.1:%d+$", address)
     assert.not_matches(":0$", address)
-    eventually("the word of it", function()
+    test.wait_until("the word of it", function()
       return told
     end)
     assert.equal(address, told)
@@ -360,7 +360,7 @@ describe("a node", function()
     end)
     assert.is_true(b:disconnect())
     assert.same({}, b:peers())
-    eventually("the end at both sides", function()
+    test.wait_until("the end at both sides", function()
       return closed == 1 and not is_up(a)
     end)
     holt.sleep(0.03) -- several times backoff_max
@@ -402,7 +402,7 @@ describe("a node", function()
       ended = true
     end)
     a:close()
-    eventually("the end of the stream", function()
+    test.wait_until("the end of the stream", function()
       return ended
     end)
   end)
@@ -456,7 +456,7 @@ describe("a node", function()
       client:connect(name)
       linked(server)
     end
-    eventually("three links", function()
+    test.wait_until("three links", function()
       local count = 0
       for _, peer in ipairs(client:peers()) do
         count = count + (peer:status().up and 1 or 0)
@@ -493,7 +493,7 @@ describe("a peer", function()
     world.heal()
     linked(a, b)
     peer:close()
-    eventually("the end", function()
+    test.wait_until("the end", function()
       return told[#told] == "close"
     end)
     assert.equal("disconnect connection_reset", told[1])
@@ -547,7 +547,7 @@ describe("a peer", function()
     end)
     assert.is_true(peer:close())
     assert.is_false(peer:close())
-    eventually("the end", function()
+    test.wait_until("the end", function()
       return closed > 0
     end)
     holt.sleep(0.005)
@@ -610,7 +610,7 @@ describe("a peer", function()
     wait_count("event", seen, 1)
     local name = b.name
     b:close()
-    eventually("its end at the other side", function()
+    test.wait_until("its end at the other side", function()
       return not is_up(a)
     end)
     a:emit("n", 2)
@@ -624,7 +624,7 @@ describe("a peer", function()
     local a, b, peer = pair({ timeout = 60 }, { timeout = 60 })
     local got = gather(a, "n")
     world.streams[1]:over(holt.errors.new("connection_reset", "only this side noticed"))
-    eventually("the new link", function()
+    test.wait_until("the new link", function()
       return peer:status().connects == 2 and is_up(a)
     end)
     b:emit("n", "over the new link")

@@ -1,7 +1,7 @@
 --- Clusters within one process, over the memory transport: `cluster.guard(before_each, after_each)`, then
 -- `cluster.start(3)`; every node is closed after each spec.
 local core = require("holt.core")
-local eventually = require("spec.helper.eventually")
+local test = require("holt.test")
 local holt = require("holt")
 local assert = require("luassert")
 
@@ -121,7 +121,7 @@ end
 
 ---The node that leads; through clients, the one whose member leads.
 function M.leader(list)
-  return eventually("a leader", function()
+  return test.wait_until("a leader", function()
     for _, node in ipairs(list) do
       local status = M.is_through_clients and node:is_open() and core.cluster_status(node) or {}
       if node:is_open() and (node:is_leader() or (status.via and status.via == status.leader)) then
@@ -148,7 +148,7 @@ end
 
 ---Wait until `told` has as many lines as `expected`, and compare.
 function M.expect(expected, told)
-  pcall(eventually, "events", function()
+  pcall(test.wait_until, "events", function()
     return #told >= #expected
   end, 5)
   assert.same(expected, told)
@@ -170,7 +170,7 @@ function M.guard(before_each, after_each)
       node:close()
     end
     nodes = {}
-    eventually("the end of all tasks", function()
+    test.wait_until("the end of all tasks", function()
       return core.task_count() == 0
     end)
   end)
