@@ -10,8 +10,8 @@
 #include "base/crc32c.h"
 #include "cluster/cluster_impl.h"
 
-/* 2: the snapshot has version 3 of the collections, or a later one. */
-enum { VERSION = 2, HEAD_MAX = 64 << 10 };
+/* 2: the snapshot has version 3 of the collections. 3: it has version 4, or a later one. */
+enum { VERSION = 3, HEAD_MAX = 64 << 10 };
 static const char MAGIC[8] = {'h', 'o', 'l', 't', 'c', 'o', 'p', 'y'};
 
 struct holt_cluster_copy {
@@ -26,7 +26,8 @@ struct holt_cluster_copy {
 static void write_copy_head(struct holt_writer *out, const struct holt_cluster *c,
                             const struct holt_raft_snapshot *meta, uint64_t wall_s) {
   holt_write_bytes(out, MAGIC, sizeof MAGIC);
-  holt_write_u32(out, holt_collections_version(c->machine.collections) >= 3 ? VERSION : 1);
+  uint8_t agreed = holt_collections_version(c->machine.collections);
+  holt_write_u32(out, agreed >= 4 ? VERSION : agreed == 3 ? 2 : 1);
   holt_write_u32(out, 0);
   holt_write_text8(out, c->name);
   holt_write_u64(out, c->cluster_id);

@@ -15,6 +15,7 @@
 enum { HOLT__JOBS, HOLT__KEYS, HOLT__IDS };           /* places in sides */
 enum { HOLT__PAUSED, HOLT__NEXT_US };                 /* places in numbers */
 enum { HOLT__RANK = 0x80, HOLT__PRIORITY_MAX = 100 }; /* the rank of priority 0; a lower rank goes first */
+enum { HOLT__REQUEUED_BYTES = 40 };                   /* what the place of a requeued job adds to its items */
 #define HOLT__FAR_MS UINT64_C(1000000000000000)       /* 31,000 years: the limit of every time */
 
 struct holt__job {
@@ -27,6 +28,9 @@ struct holt__job {
   /* When it was first ready, plus HOLT__FAR_MS: an imported job can be older than the cluster. 0: never. */
   uint64_t since_ms;
   uint64_t at_ms; /* the time of day that it waits for; 0: none */
+  /* The place of a ready job that was requeued: behind the job with the number `behind`, and among the
+   * others there by `requeued_at`, a revision. `requeued_at` 0: its place is its number. */
+  uint64_t behind, requeued_at;
   struct holt_buf key, id, dead, error, traceback, from;
   struct holt_buf body;
 };
@@ -51,9 +55,15 @@ uint8_t holt__rank_of(int64_t priority);
 bool holt__job_read(const struct holt_item *record, struct holt__job *job);
 bool holt__job_read_ready(const struct holt_tree *records, const struct holt_item *ready,
                           struct holt__job *job);
+/* Stand before the ready item that follows `ready`, which may have left the tree. */
+void holt__job_seek_after(struct holt_cursor *cursor, const struct holt_tree *tree,
+                          const struct holt_item *ready);
 /* Stand before the first ready item of the lowest rank from `*rank` on; that becomes `*rank`. False: none. */
 bool holt__job_seek_rank(struct holt_cursor *cursor, const struct holt_tree *tree, int *rank);
-uint64_t holt__job_item_number(const struct holt_item *item); /* of a ready item or a record */
+/* What orders the records, and the ready items of one rank: a job's number, or if requeued its `behind`. */
+uint64_t holt__job_item_place(const struct holt_item *item);
+/* The ready item of a requeued job in `tree`; NULL: it has none. */
+struct holt_item *holt__job_requeued_item(const struct holt_tree *tree, const struct holt__job *job);
 /* These three hold the job's items until holt__job_close, which is also allowed after false. A ready job has
  * its body only from the last two. holt__job_find is the search of holt_queue_find. */
 bool holt__job_load(const struct holt_object *queue, uint64_t number, struct holt__job *job);

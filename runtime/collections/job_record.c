@@ -2,21 +2,25 @@
  *
  * A ready job is an item of the queue's tree, so that pop, peek and pairs see it. Its value is the body. Its
  * key is the rank u8 and the number (seven bytes, big-endian); from version 3 on since_ms u64 follows. Items
- * written by clusters of version 1 have rank 0, and are taken first.
+ * written by clusters of version 1 have rank 0, and are taken first. A requeued job (version 4) has `behind`
+ * in place of its number, then eight bytes 0xff, which sort after every since_ms, then requeued_at and its
+ * number (big-endian), and since_ms.
  *
  * sides[HOLT__JOBS] maps a job's number (big-endian) to its record; a plain ready job has none. A record:
  * state u8, rank u8, attempts, attempts_max u32; due_ms, fence, holder, backoff_min_ms, backoff_max_ms u64;
- * with the flag HAS_TIMES in the state (version 3) since_ms, at_ms u64; key, id, dead, error, traceback,
- * from, each u16 + bytes; then the body, unless the job is ready.
+ * with the flag HAS_TIMES in the state (version 3) since_ms, at_ms u64; with IS_REQUEUED (version 4) behind,
+ * requeued_at u64; key, id, dead, error, traceback, from, each u16 + bytes; then the body, unless the job is
+ * ready.
  *
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
 
 #include "collections/job_impl.h"
 
-enum { HAS_TIMES = 0x80, TEXTS = 6, PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, ID_BYTES = 16 };
+enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, TEXTS = 6, ID_BYTES = 16 };
+enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
 
-/* The offsets of a record's fields. Its texts begin at AT_SINCE, or with HAS_TIMES at AT_END. */
+/* The offsets of a record's fields. Its texts begin at AT_SINCE, AT_BEHIND or AT_END, by its flags. */
 enum {
   AT_STATE = 0,
   AT_RANK = 1,
@@ -29,8 +33,16 @@ enum {
   AT_BACKOFF_MAX = 42,
   AT_SINCE = 50,
   AT_TIME_OF_DAY = 58,
-  AT_END = 66
+  AT_BEHIND = 66,
+  AT_REQUEUED_AT = 74,
+  AT_END = 82
 };
+_Static_assert(REQUEUED_PLACE_BYTES - TIMED_PLACE_BYTES + AT_END - AT_BEHIND == HOLT__REQUEUED_BYTES,
+               "the quota knows what a requeued job adds");
+
+static size_t head_bytes_of(uint8_t flags) {
+  return flags & IS_REQUEUED ? AT_END : flags & HAS_TIMES ? AT_BEHIND : AT_SINCE;
+}
 
 uint64_t holt__position_of(const uint8_t bytes[8]) {
   uint64_t value = 0;
@@ -49,11 +61,11 @@ uint8_t holt__rank_of(int64_t priority) {
 bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   const uint8_t *at = holt_item_value(record).data, *end = at + record->value_len;
   if (record->key_len != PLACE_BYTES || record->value_len < AT_SINCE) return false;
-  bool has_times = at[AT_STATE] & HAS_TIMES;
-  if (has_times && record->value_len < AT_END) return false;
+  bool has_times = at[AT_STATE] & HAS_TIMES, is_requeued = at[AT_STATE] & IS_REQUEUED;
+  if (record->value_len < head_bytes_of(at[AT_STATE])) return false;
   job->record = job->ready = NULL;
   job->number = holt__position_of(record->bytes);
-  job->state = at[AT_STATE] & (HAS_TIMES - 1);
+  job->state = at[AT_STATE] & (IS_REQUEUED - 1);
   job->rank = at[AT_RANK];
   job->attempts = holt_get_u32(at + AT_ATTEMPTS);
   job->attempts_max = holt_get_u32(at + AT_ATTEMPTS_MAX);
@@ -64,7 +76,9 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   job->backoff_max_ms = holt_get_u64(at + AT_BACKOFF_MAX);
   job->since_ms = has_times ? holt_get_u64(at + AT_SINCE) : 0;
   job->at_ms = has_times ? holt_get_u64(at + AT_TIME_OF_DAY) : 0;
-  at += has_times ? AT_END : AT_SINCE;
+  job->behind = is_requeued ? holt_get_u64(at + AT_BEHIND) : 0;
+  job->requeued_at = is_requeued ? holt_get_u64(at + AT_REQUEUED_AT) : 0;
+  at += head_bytes_of(at[AT_STATE]);
   struct holt_buf *texts[TEXTS] = {&job->key, &job->id, &job->dead, &job->error, &job->traceback, &job->from};
   for (int i = 0; i < TEXTS; i++) {
     if (end - at < 2 || end - at - 2 < holt_get_u16(at)) return false;
@@ -81,8 +95,27 @@ static struct holt_item *record_of(const struct holt_tree *records, uint64_t num
   return holt_tree_get(records, holt_buf(place, sizeof place));
 }
 
-uint64_t holt__job_item_number(const struct holt_item *item) {
+uint64_t holt__job_item_place(const struct holt_item *item) {
   return holt__position_of(item->bytes) << 8 >> 8;
+}
+
+static uint64_t number_of(const struct holt_item *ready) {
+  return ready->key_len == REQUEUED_PLACE_BYTES ? holt__position_of(ready->bytes + REQUEUED_NUMBER_AT)
+                                                : holt__job_item_place(ready);
+}
+
+static struct holt_buf ready_key(uint8_t out[REQUEUED_PLACE_BYTES], const struct holt__job *job) {
+  bool is_requeued = job->requeued_at != 0;
+  size_t len = is_requeued ? REQUEUED_PLACE_BYTES : job->since_ms != 0 ? TIMED_PLACE_BYTES : PLACE_BYTES;
+  holt__position_key(out, is_requeued ? job->behind : job->number);
+  out[0] = job->rank;
+  if (is_requeued) {
+    memset(out + PLACE_BYTES, 0xff, 8);
+    holt__position_key(out + TIMED_PLACE_BYTES, job->requeued_at);
+    holt__position_key(out + REQUEUED_NUMBER_AT, job->number);
+  }
+  if (len > PLACE_BYTES) holt_put_u64(out + len - 8, job->since_ms);
+  return holt_buf(out, len);
 }
 
 /* Complete a job by what its ready item has. */
@@ -90,13 +123,13 @@ static void add_ready(const struct holt_item *ready, struct holt__job *job) {
   job->state = HOLT_JOB_READY;
   job->rank = ready->bytes[0];
   job->body = holt_item_value(ready);
-  if (ready->key_len == TIMED_PLACE_BYTES) job->since_ms = holt_get_u64(ready->bytes + PLACE_BYTES);
+  if (ready->key_len >= TIMED_PLACE_BYTES) job->since_ms = holt_get_u64(ready->bytes + ready->key_len - 8);
 }
 
 bool holt__job_read_ready(const struct holt_tree *records, const struct holt_item *ready,
                           struct holt__job *job) {
   if (ready->key_len < PLACE_BYTES) return false;
-  *job = (struct holt__job){.number = holt__job_item_number(ready)};
+  *job = (struct holt__job){.number = number_of(ready)};
   const struct holt_item *record = record_of(records, job->number);
   if (record && !holt__job_read(record, job)) return false;
   add_ready(ready, job);
@@ -114,7 +147,7 @@ bool holt__job_load(const struct holt_object *queue, uint64_t number, struct hol
 }
 
 void holt__job_load_ready(const struct holt_object *queue, struct holt_item *ready, struct holt__job *job) {
-  holt__job_load(queue, holt__job_item_number(ready), job);
+  holt__job_load(queue, number_of(ready), job);
   add_ready(ready, job);
   job->ready = holt_item_hold(ready);
 }
@@ -134,6 +167,19 @@ static void seek(struct holt_cursor *cursor, const struct holt_tree *tree, int r
   holt_cursor_seek(cursor, tree, holt_buf(place, sizeof place));
 }
 
+void holt__job_seek_after(struct holt_cursor *cursor, const struct holt_tree *tree,
+                          const struct holt_item *ready) {
+  uint8_t next[REQUEUED_PLACE_BYTES + 1] = {0};
+  size_t len = ready->key_len < REQUEUED_PLACE_BYTES ? ready->key_len : REQUEUED_PLACE_BYTES;
+  memcpy(next, ready->bytes, len);
+  holt_cursor_seek(cursor, tree, holt_buf(next, len + 1));
+}
+
+struct holt_item *holt__job_requeued_item(const struct holt_tree *tree, const struct holt__job *job) {
+  uint8_t key[REQUEUED_PLACE_BYTES];
+  return job->requeued_at != 0 ? holt_tree_get(tree, ready_key(key, job)) : NULL;
+}
+
 bool holt__job_seek_rank(struct holt_cursor *cursor, const struct holt_tree *tree, int *rank) {
   if (*rank > UINT8_MAX) return false;
   seek(cursor, tree, *rank, 0);
@@ -145,11 +191,15 @@ bool holt__job_seek_rank(struct holt_cursor *cursor, const struct holt_tree *tre
 
 /* A plain job has no record that names its rank: look in each rank that has jobs. */
 static struct holt_item *find_ready(const struct holt_object *queue, uint64_t number) {
+  struct holt__job job;
+  const struct holt_item *record = record_of(&queue->sides[HOLT__JOBS], number);
+  if (record && holt__job_read(record, &job) && job.requeued_at != 0)
+    return holt__job_requeued_item(&queue->tree, &job);
   struct holt_cursor cursor;
   for (int rank = 0; holt__job_seek_rank(&cursor, &queue->tree, &rank); rank++) {
     seek(&cursor, &queue->tree, rank, number);
     struct holt_item *ready = holt_cursor_next(&cursor);
-    if (ready && holt__job_item_number(ready) == number) return ready;
+    if (ready && number_of(ready) == number) return ready;
   }
   return NULL;
 }
@@ -183,13 +233,14 @@ uint8_t *holt__job_put_text(uint8_t *at, struct holt_buf text) {
 }
 
 static void write_record(struct holt_writer *out, const struct holt__job *job) {
-  bool has_times = job->since_ms != 0 || job->at_ms != 0;
+  bool is_requeued = job->requeued_at != 0, has_times = is_requeued || job->since_ms != 0 || job->at_ms != 0;
+  uint8_t flags = (has_times ? HAS_TIMES : 0) | (is_requeued ? IS_REQUEUED : 0);
   struct holt_buf texts[TEXTS] = {job->key, job->id, job->dead, job->error, job->traceback, job->from};
-  size_t head_bytes = has_times ? AT_END : AT_SINCE, text_bytes = 0;
+  size_t head_bytes = head_bytes_of(flags), text_bytes = 0;
   size_t body_bytes = job->state != HOLT_JOB_READY ? job->body.len : 0;
   for (int i = 0; i < TEXTS; i++) text_bytes += 2 + texts[i].len;
   uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
-  at[AT_STATE] = has_times ? job->state | HAS_TIMES : job->state;
+  at[AT_STATE] = job->state | flags;
   at[AT_RANK] = job->rank;
   holt_put_u32(at + AT_ATTEMPTS, job->attempts);
   holt_put_u32(at + AT_ATTEMPTS_MAX, job->attempts_max);
@@ -202,6 +253,10 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
     holt_put_u64(at + AT_SINCE, job->since_ms);
     holt_put_u64(at + AT_TIME_OF_DAY, job->at_ms);
   }
+  if (is_requeued) {
+    holt_put_u64(at + AT_BEHIND, job->behind);
+    holt_put_u64(at + AT_REQUEUED_AT, job->requeued_at);
+  }
   at += head_bytes;
   for (int i = 0; i < TEXTS; i++) at = holt__job_put_text(at, texts[i]);
   if (body_bytes > 0) memcpy(at, job->body.data, body_bytes);
@@ -209,6 +264,7 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
 
 void holt__job_store(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   HOLT_ASSERT(run->c->version >= 3 || (job->since_ms == 0 && job->at_ms == 0));
+  HOLT_ASSERT(job->requeued_at == 0 || job->state == HOLT_JOB_READY);
   struct holt_writer out = {0};
   uint8_t place[PLACE_BYTES];
   holt__position_key(place, job->number);
@@ -226,11 +282,10 @@ void holt__job_erase(struct holt__run *run, struct holt_object *queue, const str
 }
 
 void holt__job_offer(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  uint8_t place[TIMED_PLACE_BYTES];
-  holt__position_key(place, job->number);
-  if (run->c->version > 1) place[0] = job->rank;
-  holt_put_u64(place + PLACE_BYTES, job->since_ms);
-  holt__run_put(run, queue, holt_buf(place, job->since_ms != 0 ? TIMED_PLACE_BYTES : PLACE_BYTES), job->body);
+  uint8_t room[REQUEUED_PLACE_BYTES];
+  struct holt_buf key = ready_key(room, job);
+  if (run->c->version == 1) room[0] = 0;
+  holt__run_put(run, queue, key, job->body);
 }
 
 /* --- Ids ----------------------------------------------------------------------------------------------- */

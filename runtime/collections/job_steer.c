@@ -42,22 +42,19 @@ static bool send_back(struct holt__run *run, struct holt_object *queue, const st
 static void retry(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   uint64_t count = 0, left = op->numbers[0] < RETRIES_MAX ? op->numbers[0] : RETRIES_MAX;
   struct holt_buf from = op->texts[0];
-  uint8_t at[8] = {0};
-  while (count < left) {
-    struct holt_cursor cursor;
-    holt_cursor_seek(&cursor, &queue->tree, holt_buf(at, 8));
-    struct holt_item *item = holt_cursor_next(&cursor);
-    if (!item) break;
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, &queue->tree, holt_buf(NULL, 0));
+  for (struct holt_item *item; count < left && (item = holt_cursor_next(&cursor)) != NULL;) {
     struct holt__job letter;
     holt__job_load_ready(queue, item, &letter);
     bool is_meant = letter.from.len > 0 &&
                     (from.len == 0 ||
                      (from.len == letter.from.len && memcmp(from.data, letter.from.data, from.len) == 0));
-    holt__position_key(at, holt__position_of(item->bytes) + 1);
     if (is_meant && send_back(run, queue, &letter)) {
       holt__job_finish(run, queue, &letter);
       count++;
     }
+    holt__job_seek_after(&cursor, &queue->tree, item);
     holt__job_close(&letter);
   }
   holt__job_answer(run, count > 0, count);

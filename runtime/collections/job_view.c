@@ -1,7 +1,8 @@
 /* job_view.c - reading jobs: one of them, or all as they were at one moment.
  *
  * A view in the order of numbers merges lanes, each of which is in that order: the records, and the ready
- * items of each rank. */
+ * items of each rank. A requeued job is out of that order among the ready items, so its record stands for it.
+ */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -109,17 +110,27 @@ void holt_queue_view_free(struct holt_queue_view *view) {
 static struct lane *first_lane(struct holt_queue_view *view) {
   struct lane *first = NULL;
   for (struct lane *lane = view->lanes; lane < view->lanes + view->lane_count; lane++)
-    if (lane->next && (!first || holt__job_item_number(lane->next) < holt__job_item_number(first->next)))
+    if (lane->next && (!first || holt__job_item_place(lane->next) < holt__job_item_place(first->next)))
       first = lane;
   return first;
+}
+
+/* Read the lane's next job. False: it is damaged, or another lane has it. */
+static bool read_next(const struct holt_queue_view *view, const struct lane *lane, struct holt__job *job) {
+  if (lane->rank != RECORDS)
+    return holt__job_read_ready(&view->records, lane->next, job) &&
+           (lane->rank == ALL_RANKS || job->requeued_at == 0);
+  if (!holt__job_read(lane->next, job)) return false;
+  const struct holt_item *ready = holt__job_requeued_item(&view->ready, job);
+  if (ready) job->body = holt_item_value(ready);
+  return ready || job->state != HOLT_JOB_READY;
 }
 
 enum holt_view_step holt_queue_view_job(struct holt_queue_view *view, struct holt_job_info *out) {
   struct lane *lane = first_lane(view);
   if (!lane) return HOLT_VIEW_END;
   struct holt__job job;
-  bool is_wanted = lane->rank == RECORDS ? holt__job_read(lane->next, &job) && job.state != HOLT_JOB_READY
-                                         : holt__job_read_ready(&view->records, lane->next, &job);
+  bool is_wanted = read_next(view, lane, &job);
   advance(lane);
   if (!is_wanted || (view->state != 0 && job.state != view->state)) return HOLT_VIEW_SKIPPED;
   describe(&job, view->now_ms, out);

@@ -67,6 +67,7 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
   job.state = HOLT_JOB_LEASED;
+  job.requeued_at = 0;
   job.attempts++;
   job.fence = holt__fence_next(run);
   job.due_ms = holt__job_after(run, op->numbers[0]);

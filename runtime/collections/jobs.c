@@ -6,6 +6,10 @@
  *                                                             └── nack, or the lease ends; after the last
  *                                                                 attempt: into the queue of dead letters
  *
+ * Ready jobs of one priority are in the order of their numbers. From version 4 on, a job that comes again
+ * after a failed attempt or a delay is requeued: it goes behind all jobs that are there. Otherwise a few jobs
+ * that keep failing would occupy every worker.
+ *
  * A cancel removes a job in any state. sides[HOLT__KEYS] has the key, a zero byte and the number of each job
  * with a key: only the first job of a key may run. The policy of a lease (attempts, back-off, dead letter
  * queue) is part of the reserve operation.
@@ -128,7 +132,8 @@ void holt__job_enter(struct holt__run *run, struct holt_object *queue, struct ho
     holt__index_age(queue, job->since_ms, 1);
   }
   size_t text_bytes = job->key.len + job->id.len + job->error.len + job->from.len;
-  if (is_ready && job->attempts == 0 && text_bytes == 0)
+  if (!is_ready) job->requeued_at = 0;
+  if (is_ready && job->attempts == 0 && text_bytes == 0 && job->requeued_at == 0)
     holt__job_erase(run, queue, job); /* a plain job */
   else
     holt__job_store(run, queue, job);
@@ -136,6 +141,15 @@ void holt__job_enter(struct holt__run *run, struct holt_object *queue, struct ho
     holt__job_offer(run, queue, job);
   else
     holt__job_arm(run->c, queue, job);
+}
+
+/* Like holt__job_enter, but a job that is ready now goes behind the others. */
+static void requeue(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
+  if (run->c->version >= 4) {
+    job->behind = queue->tail - 1;
+    job->requeued_at = run->revision;
+  }
+  holt__job_enter(run, queue, job);
 }
 
 uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue) {
@@ -224,7 +238,7 @@ void holt__job_come_again(struct holt__run *run, struct holt_object *queue, stru
   job->due_ms = holt__job_after(run, delay_ms);
   job->holder = 0;
   if (run->c->version < 3) job->fence = 0; /* else it stays the newest fence of this job: fence.c */
-  holt__job_enter(run, queue, job);
+  (was_tried ? requeue : holt__job_enter)(run, queue, job);
 }
 
 /* --- Kind ---------------------------------------------------------------------------------------------- */
@@ -252,7 +266,8 @@ void holt__job_due(struct holt__run *run, struct holt_object *queue, struct holt
     job.traceback = holt_buf(NULL, 0);
     holt__job_come_again(run, queue, &job, true, 0);
   } else {
-    holt__job_enter(run, queue, &job);
+    bool was_leased = job.attempts > 0 || job.fence != 0;
+    (was_leased ? requeue : holt__job_enter)(run, queue, &job);
   }
   holt__job_close(&job);
 }

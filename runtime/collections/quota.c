@@ -298,7 +298,7 @@ void holt__quota_trim(const struct holt_collections *c, struct holt__op *op) {
 void holt__quota_note_first_failure(struct holt_collections *c) {
   struct holt_quota *quota = &c->quota;
   if (quota->max_bytes == 0 || c->bytes <= quota->max_bytes || c->bytes <= quota->found_bytes) return;
-  uint64_t raised = reserve_begin(*quota) + FAILURE_BYTES;
+  uint64_t raised = reserve_begin(*quota) + FAILURE_BYTES + (c->version >= 4 ? HOLT__REQUEUED_BYTES : 0);
   quota->found_bytes = raised < c->bytes ? raised : c->bytes;
 }
 

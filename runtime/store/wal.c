@@ -337,7 +337,7 @@ static bool has_room(const struct holt_wal *wal) {
   return wal->number != 0 && wal->tail + draft_size(&wal->filling) + WAL_SEAL_BYTES <= wal->capacity;
 }
 
-/* Version 1 has no field for the commit index. Version 2 would admit releases that skip newer commands. */
+/* Version 1 has no field for the commit index. The others admit releases that apply entries wrongly. */
 static bool is_outdated(const struct holt_wal *wal) {
   return wal->version < WAL_VERSION && !wal->keeps_version && (wal->version > 1 || has_news(wal));
 }

@@ -3,7 +3,7 @@ local holt = require("holt")
 local nodes = require("holt.test")
 
 describe("a data folder of format", function()
-  for _, format in ipairs({ 1, 2, 3, 4 }) do
+  for _, format in ipairs({ 1, 2, 3, 4, 5 }) do
     describe(tostring(format), function()
       local node
       before_each(function()
@@ -54,6 +54,17 @@ describe("a data folder of format", function()
         local lock <close> = assert(node:lock("door"))
         assert.equal("fenced", select(2, node:map("stock"):set("fenced", 1, { fence = 1 })).code)
         assert.is_true(node:map("stock"):set("fenced", 1, { fence = lock.fence }))
+      end)
+
+      it("puts a job that failed behind the others, as its log says or from now on", function()
+        local hooks = node:queue("hooks")
+        if format < 5 then
+          nodes.wait_until("the member has raised the version", function()
+            assert(hooks:clear() ~= nil and hooks:put("down") and hooks:put("up") and hooks:reserve():nack({ delay = 0 }))
+            return hooks:peek() == "up"
+          end)
+        end
+        assert.same({ "up", "down" }, hooks:export().items)
       end)
 
       it("keeps no idle lock, no destroyed object, and no removed initial key", function()

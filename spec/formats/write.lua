@@ -1,4 +1,4 @@
--- How spec/formats/N.tar.xz was made, by a program that writes format N (docs/run/store.md): holt run write.lua
+-- How spec/formats/N.tar.xz was made, by a program that writes format N (docs/run/store.md): holt run write.lua -- N
 local holt = require "holt"
 local node = holt.node { name = "keeper", data = "d", cluster = { name = "shop", members = 1, snapshot_threshold = 40 } }
 assert(node:ready(20))
@@ -35,6 +35,12 @@ if stock.destroy then -- from format 4 on
   assert(vouchers:remove("welcome"))
   assert(node:map("scratch"):set("a", 1))
   assert(node:map("scratch"):destroy())
+end
+if arg[1] == "5" then
+  local hooks = node:queue("hooks")
+  assert(hooks:put("down"))
+  assert(hooks:put("up"))
+  assert(hooks:reserve()):nack({ delay = 0 })
 end
 local log = assert(node:journal("orders", { codec = "json" }))
 for i = 1, 20 do

@@ -27,6 +27,7 @@ static void check_figures(struct holt_collections *c, const char *name, uint64_t
       assert_true(holt_collections_alarm_ms(c) <= job.at_ms);
     assert_true(holt_queue_find(queue, holt_buf(NULL, 0), job.number, now_ms, &found));
     assert_int_equal(found.state, job.state);
+    assert_int_equal(job.body.len, strlen("body"));
   }
   holt_queue_view_free(view);
   struct holt_queue_summary summary;
@@ -89,6 +90,7 @@ static void figures_agree_with_the_jobs_and_a_restored_member_with_the_others(vo
     for (int step = 0; step < 2000; step++) {
       for (int i = 0; i < 2; i++) {
         if (step == 100) holt_collections_set_version(members[i].c, 3);
+        if (step == 100 * (int)seed) holt_collections_set_version(members[i].c, 4);
         draw(&members[i], &rands[i]);
         check_figures(members[i].c, "jobs", members[i].now_ms);
         check_figures(members[i].c, "dead", members[i].now_ms);

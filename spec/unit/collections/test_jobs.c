@@ -268,6 +268,64 @@ static void whatever_happens_no_job_is_lost_or_held_twice_and_keys_keep_their_or
   }
 }
 
+/* The first letters of the bodies, as workers get them; each job is acknowledged. */
+static const char *drain(struct replica *r) {
+  static char order[16];
+  size_t count = 0;
+  for (struct taken job; reserve(r, &job); end(r, HOLT_OP_ACK, &job, 0, 0)) order[count++] = job.body[0];
+  order[count] = 0;
+  return order;
+}
+
+static void a_job_that_comes_again_goes_behind_the_ready_ones_from_version_4_on(void **state) {
+  (void)state;
+  for (uint8_t version = 3; version <= 4; version++) {
+    struct replica r = replica_new(version);
+    struct taken a, b, c, d;
+    for (const char *body = "abcde"; *body; body++) put(&r, (char[]){*body, 0}, 0, 0, "", "");
+    put(&r, "low", 0, -1, "", "");
+    assert_true(reserve(&r, &a) && reserve(&r, &b) && reserve(&r, &c) && reserve(&r, &d));
+    assert_true(end(&r, HOLT_OP_NACK, &c, 0, 0));
+    assert_true(end(&r, HOLT_OP_NACK, &b, 0, HOLT_NACK_BACKOFF));
+    assert_true(end(&r, HOLT_OP_NACK, &d, 0, HOLT_NACK_UNTRIED)); /* it keeps its place */
+    replica_pass(&r, 10);                                         /* the back-off of b */
+    put(&r, "f", 0, 0, "", "");
+    replica_pass(&r, LEASE_MS); /* the lease of a */
+    put(&r, "g", 0, 0, "", "");
+    struct holt_collections *copy = replica_copy(r.c);
+    holt_collections_free(r.c);
+    r.c = copy;
+    assert_string_equal(drain(&r), version == 3 ? "abcdefgl" : "decbfagl");
+    replica_free(&r);
+  }
+}
+
+static void a_job_that_comes_again_stays_ahead_of_its_key(void **state) {
+  (void)state;
+  struct replica r = replica_new(4);
+  struct taken job;
+  put(&r, "a", 0, 0, "key", "");
+  put(&r, "b", 0, 0, "key", "");
+  put(&r, "c", 0, 0, "", "");
+  assert_true(reserve(&r, &job) && end(&r, HOLT_OP_NACK, &job, 0, 0));
+  assert_string_equal(drain(&r), "cab");
+  replica_free(&r);
+}
+
+static void retry_finds_dead_letters_that_have_failed_again(void **state) {
+  (void)state;
+  struct replica r = replica_new(4);
+  struct taken job;
+  for (int i = 0; i < 3; i++) {
+    put(&r, "wash", 0, 0, "", "");
+    assert_true(reserve_from(&r, "jobs", 1, &job) && end(&r, HOLT_OP_NACK, &job, 0, 0));
+  }
+  for (int i = 0; i < 3; i++) assert_true(reserve_from(&r, "dead", 0, &job));
+  replica_pass(&r, LEASE_MS);
+  assert_int_equal(retry(&r, ""), 3);
+  replica_free(&r);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_job_is_leased_to_one_and_comes_again_when_the_lease_ends),
@@ -276,6 +334,9 @@ int main(void) {
       cmocka_unit_test(what_was_not_tried_is_never_dead),
       cmocka_unit_test(higher_priority_goes_first_and_delayed_ones_later),
       cmocka_unit_test(an_id_is_accepted_once),
+      cmocka_unit_test(a_job_that_comes_again_goes_behind_the_ready_ones_from_version_4_on),
+      cmocka_unit_test(a_job_that_comes_again_stays_ahead_of_its_key),
+      cmocka_unit_test(retry_finds_dead_letters_that_have_failed_again),
       cmocka_unit_test(whatever_happens_no_job_is_lost_or_held_twice_and_keys_keep_their_order),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
