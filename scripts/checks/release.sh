@@ -1,26 +1,29 @@
-# shellcheck shell=bash
-# The last release, which upgrades start from and linters compare with. The file `released` names its commit.
-released=$(<scripts/checks/released)
+# shellcheck shell=bash disable=SC2034 # for the callers
+# The earlier commits that upgrades start from and linters compare with. The file `released` has the last two releases, the newer first.
+{ read -r released && read -r released_before; } <scripts/checks/released
+untyped=e1a928dd97da301c63092f44efd172aa484027aa # its Lua files are older than the type checker; no release moves this
 
-# has_release WHAT: whether this clone has that commit; if not, it names WHAT as skipped.
-has_release() {
-  git cat-file -e "$released^{commit}" 2>/dev/null && return 0
-  echo "skipped: $1: THIS CLONE LACKS THE RELEASED COMMIT ${released:0:7}; get it with: git fetch --unshallow"
+# has_commit COMMIT WHAT: whether this clone has that commit; if not, it names WHAT as skipped.
+has_commit() {
+  git cat-file -e "$1^{commit}" 2>/dev/null && return 0
+  echo "skipped: $2: THIS CLONE LACKS THE COMMIT ${1:0:7}; get it with: git fetch --unshallow"
   return 1
 }
 
-# build_release: the program of that commit as $released_program, without optimisation and without its tests.
-released_folder=build/released/${released:0:7}
-released_program=$released_folder/build/holt
-build_release() {
-  [ -x "$released_program" ] && return 0
-  rm -rf build/released && mkdir -p "$released_folder" || return 1
-  git archive "$released" | tar -x -C "$released_folder" || return 1
-  local log=$released_folder/log
-  cmake -S "$released_folder" -B "$released_folder/build" -G Ninja -DCMAKE_BUILD_TYPE=None -DHOLT_DEVELOP=OFF \
-    -DCMAKE_COMPILE_WARNING_AS_ERROR=OFF >"$log" 2>&1 &&
-    cmake --build "$released_folder/build" -j "$(nproc)" --target holt >>"$log" 2>&1 && return 0
-  tail -n 50 "$log"
-  echo "The released commit ${released:0:7} does not build here."
+# provide_release VARIABLE COMMIT: exports the path of that commit's program, built without optimisation, unless the variable is set.
+provide_release() {
+  local folder=build/released/${2:0:7}
+  [ -z "${!1:-}" ] && has_commit "$2" "the specs with $1" || return 0
+  export "$1=$PWD/$folder/build/holt"
+  [ ! -x "${!1}" ] || return 0
+  echo "Building the release ${2:0:7} for the upgrade specs ..." >&2
+  rm -rf "$folder" && mkdir -p "$folder" && git archive "$2" | tar -x -C "$folder" || return 1
+  cmake -S "$folder" -B "$folder/build" -G Ninja -DCMAKE_BUILD_TYPE=None -DHOLT_DEVELOP=OFF -DHOLT_SCHEMAS=OFF \
+    -DCMAKE_COMPILE_WARNING_AS_ERROR=OFF >"$folder/log" 2>&1 &&
+    cmake --build "$folder/build" -j "$(nproc)" --target holt >>"$folder/log" 2>&1 && return 0
+  tail -n 50 "$folder/log"
+  echo "The release ${2:0:7} does not build here."
   return 1
 }
+
+provide_releases() { provide_release HOLT_OLD "$released" && provide_release HOLT_OLDER "$released_before"; }

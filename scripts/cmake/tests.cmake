@@ -10,6 +10,9 @@ if(CMOCKA)
     target_compile_definitions(${name} PRIVATE HOLT_SPEC_FOLDER="${CMAKE_SOURCE_DIR}/spec")
     target_link_libraries(${name} PRIVATE holt_simulators holt_binding holt_lua_sources PkgConfig::LUA ${CMOCKA} m dl)
     add_dependencies(${name} holt_parts)
+    if(HOLT_LTO) # a test spends its time in the libraries, and compiles in a third of the time so
+      target_compile_options(${name} PRIVATE -O1 -fno-lto)
+    endif()
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/unit)
   endforeach()
   # The search brings its own build of the core, in which seeded bugs are a switch at run time.

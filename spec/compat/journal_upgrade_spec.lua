@@ -1,7 +1,7 @@
--- Journals with holders of an older release. HOLT_OLD names the program of that release.
+-- Journals with holders of an older release.
 local nodes = require("holt.test")
+local releases = require("spec.helper.releases")
 
-local OLD, NEW = os.getenv("HOLT_OLD"), nodes.executable
 
 describe("a journal's holder of the older release", function()
   local SCRIPT = [[
@@ -15,16 +15,11 @@ describe("a journal's holder of the older release", function()
     end]]
 
   local function start(program, name, connect)
-    nodes.executable = program
-    local node = nodes.start({ name = name, script = SCRIPT, connect = connect, flags = { "--data", nodes.folder() .. "/" .. name } })
-    nodes.executable = NEW
-    return node
+    local flags = { "--data", nodes.folder() .. "/" .. name }
+    return nodes.start({ name = name, program = program, script = SCRIPT, connect = connect, flags = flags })
   end
 
-  it("handles and passes on entries with keys, and finds them by key after its upgrade", function()
-    if not OLD then
-      return pending("HOLT_OLD names no program")
-    end
+  releases.each("handles and passes on entries with keys, and finds them by key after its upgrade", function(OLD, NEW, is_last)
     local a = start(NEW, "a")
     local old = start(OLD, "old", { a })
     local c = start(NEW, "c", { old })
@@ -38,13 +33,10 @@ describe("a journal's holder of the older release", function()
     assert.same({ 7, 17, 27 }, upgraded:eval("return numbers('order-7')"))
     upgraded:stop()
     local back = assert(require("holt").process.run({ OLD, "journal", "stats", "--db", nodes.folder() .. "/old", "--name", "orders" }))
-    assert.matches("written by a newer holt", back.stderr)
+    assert.equal(not is_last, back.stderr:find("written by a newer holt") ~= nil, back.stderr) -- the last one has the same layout
   end)
 
-  it("is the centre of a gateway that only sends, and confirms what the gateway drops", function()
-    if not OLD then
-      return pending("HOLT_OLD names no program")
-    end
+  releases.each("is the centre of a gateway that only sends, and confirms what the gateway drops", function(OLD)
     local WATCH = "refused = 0 log.events:on('refused', function() refused = refused + 1 end)"
     local centre = start(OLD, "centre")
     centre:eval(WATCH)

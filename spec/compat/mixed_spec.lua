@@ -1,10 +1,10 @@
 -- Real nodes of the older release and of this one in one graph and cluster, on narrow links, under faults that a seed draws.
--- HOLT_OLD names the older program. HOLT_SEED is the first seed, and HOLT_SEEDS says how many run.
+-- HOLT_SEED is the first seed, and HOLT_SEEDS says how many run.
 local core = require("holt.core")
 local histories = require("spec.helper.histories")
 local test = require("holt.test")
+local releases = require("spec.helper.releases")
 
-local OLD, NEW = os.getenv("HOLT_OLD"), test.executable
 local SEED, SEEDS = tonumber(os.getenv("HOLT_SEED")) or 1, tonumber(os.getenv("HOLT_SEEDS")) or 1
 local FAULTS = 3 -- in each seed
 
@@ -43,7 +43,7 @@ local SCRIPT = [[
   end)
 ]]
 
-local function run(seed)
+local function run(seed, OLD, NEW)
   math.randomseed(seed)
   local script, members, programs, files = test.write("member.lua", SCRIPT), {}, { OLD, NEW }, {}
   table.insert(programs, math.random(3), math.random(2) == 1 and OLD or NEW)
@@ -116,16 +116,9 @@ local function run(seed)
 end
 
 describe("nodes of two releases on narrow links", function()
-  after_each(function()
-    test.executable = NEW
-  end)
-
   for seed = SEED, SEED + SEEDS - 1 do
-    it("keep shared objects linearizable, and events once and in order, with seed " .. seed, function()
-      if not OLD then
-        return pending("HOLT_OLD names no program")
-      end
-      run(seed)
+    releases.each("keep shared objects linearizable, and events once and in order, with seed " .. seed, function(OLD, NEW)
+      run(seed, OLD, NEW)
     end)
   end
 end)

@@ -1,23 +1,19 @@
 local nodes = require("holt.test")
+local releases = require("spec.helper.releases")
 
--- Members of an older release are replaced one by one, under load. HOLT_OLD names the program of that release; without it there is
--- nothing to upgrade from.
-local OLD, NEW = os.getenv("HOLT_OLD"), nodes.executable
+-- Members of an older release are replaced one by one, under load.
 local SCRIPT = [[
   holt, workload = require "holt", dofile("spec/helper/workload.lua")
   node = holt.node { connect = CONNECT, request_timeout = 5,
     cluster = { name = "upgrade", members = 3, election_timeout = 0.3, heartbeat = 0.03 } }
 ]]
+local NEXT_AFTER_FAILURE = [[
+  local queue = node:queue("hooks")
+  assert(queue:clear() ~= nil and queue:put("failed") and queue:put("healthy") and queue:reserve():nack({ delay = 0 }))
+  return (queue:pop())]]
 
 describe("members of an older release that are started again with this one", function()
-  after_each(function()
-    nodes.executable = NEW
-  end)
-
-  it("elect a leader together with new members when theirs is killed", function()
-    if not OLD then
-      return pending("HOLT_OLD names no program")
-    end
+  releases.each("elect a leader together with new members when theirs is killed", function(OLD, NEW)
     local list = {}
     for i, program in ipairs { NEW, OLD, NEW } do
       nodes.executable = program
@@ -36,10 +32,7 @@ describe("members of an older release that are started again with this one", fun
     assert.is_true(list[2]:eval("assert(node:ready(20)) return node:map('stock'):get(2, { linearizable = true })", 30))
   end)
 
-  it("share a slow network with new members: large values cause no election, and a snapshot reaches them", function()
-    if not OLD then
-      return pending("HOLT_OLD names no program")
-    end
+  releases.each("share a slow network with new members: large values cause no election, and a snapshot reaches them", function(OLD, NEW)
     local list, script = {}, nodes.write("member.lua", [[
       node = require("holt").node { cluster = { members = 3, snapshot_threshold = 1500 } }
       files = node:map("files")
@@ -63,10 +56,7 @@ describe("members of an older release that are started again with this one", fun
     list[3]:wait_for("files:get('small') == 3100 and #files:get('n1') == 3000000", 30)
   end)
 
-  it("answer every call meanwhile, and refuse in words what not all of them know yet", function()
-    if not OLD then
-      return pending("HOLT_OLD names no program")
-    end
+  releases.each("answer every call meanwhile, and refuse in words what not all of them know yet", function(OLD, NEW, is_last)
     nodes.executable = OLD
     local port, list = nodes.free_ports(3), {}
     for i = 1, 3 do
@@ -82,7 +72,6 @@ describe("members of an older release that are started again with this one", fun
       })
     end
     list[1]:eval("assert(node:ready(20)) assert(workload.open_bank(node))", 30)
-    local has_jobs = list[1]:eval("return node.lock ~= nil")
     local vouchers = "local map = node:map('vouchers', { initial = { welcome = 50, spring = 10 } }) assert(map:ready(20)) "
     list[1]:eval(vouchers .. "assert(map:remove('welcome'))", 30)
     local origin = 0
@@ -110,21 +99,21 @@ describe("members of an older release that are started again with this one", fun
       work(node)
       assert.is_nil(node:eval(vouchers .. "return map:get('welcome')", 30))
       if i < 3 then
-        local call = has_jobs and "node:map('vouchers'):destroy()" or "node:queue('jobs'):put(1)"
-        local code, text = node:eval(("local done, err = %s return err.code, err.message"):format(call))
+        assert.is_true(node:eval("local lock <close> = node:lock('early') return lock ~= nil"))
+        assert.is_true(node:eval("return node:queue('jobs'):push('old')"))
+        assert.equal("failed", node:eval(NEXT_AFTER_FAILURE)) -- the rule of the older members
+      end
+      if i < 3 and not is_last then
+        local code, text = node:eval("local done, err = node:map('vouchers'):destroy() return err.code, err.message")
         assert.equal("wrong_version", code)
         assert.matches("update", text)
-        assert.equal(has_jobs, node:eval("local lock <close> = node:lock('early') return lock ~= nil"))
-        assert.is_true(node:eval("return node:queue('jobs'):push('old')"))
-        if has_jobs then
-          assert.same({ true, true, "wrong_version", "wrong_version" }, { node:eval([[
-            local queue, at = node:queue("timed " .. node.name), os.time() + 500
-            assert(queue:put(0, { at = at }))
-            assert(node:txn(function(t) t:put(queue, 1, { at = at }) t:put(queue, 2) end))
-            local job = assert(queue:reserve())
-            return queue:get(0).delay > 400, queue:get(1).delay > 400, select(2, queue:cancel(0)).code,
-              select(2, node:txn(function(t) t:ack(job) end)).code]]) })
-        end
+        assert.same({ true, true, "wrong_version", "wrong_version" }, { node:eval([[
+          local queue, at = node:queue("timed " .. node.name), os.time() + 500
+          assert(queue:put(0, { at = at }))
+          assert(node:txn(function(t) t:put(queue, 1, { at = at }) t:put(queue, 2) end))
+          local job = assert(queue:reserve())
+          return queue:get(0).delay > 400, queue:get(1).delay > 400, select(2, queue:cancel(0)).code,
+            select(2, node:txn(function(t) t:ack(job) end)).code]]) })
       end
     end
     for _, node in ipairs(list) do
@@ -134,6 +123,7 @@ describe("members of an older release that are started again with this one", fun
     for _, node in ipairs(list) do
       rest(node)
     end
+    nodes.wait_until("the new rule holds", function() return list[1]:eval(NEXT_AFTER_FAILURE) == "healthy" end)
     assert.is_true(list[1]:eval("return node:map('vouchers'):destroy()"))
     for _, object in ipairs(list[1]:eval("return node:objects()")) do
       assert.is_nil(object.name:find("^lock:"))
@@ -141,10 +131,7 @@ describe("members of an older release that are started again with this one", fun
     assert.same({ "old", "old", "new", "new", "new" }, list[2]:eval("return node:queue('jobs'):export().items"))
   end)
 
-  it("refuse their own writes at their quota, and agree on one once the last member is updated", function()
-    if not OLD then
-      return pending("HOLT_OLD names no program")
-    end
+  releases.one("HOLT_OLDER", "refuse their own writes at their quota, and agree on one once the last member is updated", function(OLD, NEW)
     local script = [[
       local holt = require "holt"
       node = holt.node { cluster = { members = 2, max_state_bytes = QUOTA } }
@@ -168,5 +155,15 @@ describe("members of an older release that are started again with this one", fun
     old:wait_for("node:status().cluster.quota_source == 'voters'", 20)
     assert.equal("full", old:eval("return put()"))
     assert.equal(old:eval(hash), new:eval(hash))
+  end)
+
+  releases.each("refuse a folder that this one has written", function(OLD)
+    local script = nodes.write("one.lua", "node = require('holt').node { cluster = { members = 1 } } assert(node:ready(20)) node:close()")
+    local function run(program)
+      return assert(require("holt").process.run({ program, "run", script, "--name=n", "--data=" .. nodes.folder() .. "/n" }))
+    end
+    assert.is_true(run(OLD).ok)
+    assert.is_true(run(nodes.executable).ok)
+    assert.matches("newer holt", run(OLD).stderr)
   end)
 end)
