@@ -16,14 +16,14 @@ install(FILES ${TEXTS}/holt.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 install(FILES ${TEXTS}/holt.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions RENAME holt)
 install(FILES ${TEXTS}/_holt DESTINATION ${HOLT_ZSHDIR})
 install(FILES ${TEXTS}/holt.fish DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d)
-install(FILES packaging/holt@.service DESTINATION lib/systemd/system)
+install(FILES scripts/packaging/holt@.service DESTINATION lib/systemd/system)
 install(FILES README.md CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*_spec.lua" EXCLUDE)
 
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr") # it may write to /etc, but not over settings that are there
   install(CODE "
     if(NOT EXISTS \"\$ENV{DESTDIR}${CMAKE_INSTALL_FULL_SYSCONFDIR}/holt/environment\")
-      file(INSTALL DESTINATION \"${CMAKE_INSTALL_FULL_SYSCONFDIR}/holt\" TYPE FILE FILES \"${CMAKE_SOURCE_DIR}/packaging/environment\")
+      file(INSTALL DESTINATION \"${CMAKE_INSTALL_FULL_SYSCONFDIR}/holt\" TYPE FILE FILES \"${CMAKE_SOURCE_DIR}/scripts/packaging/environment\")
     endif()" COMPONENT settings)
 endif()
-include(packaging/debian.cmake)
+include(scripts/packaging/debian.cmake)

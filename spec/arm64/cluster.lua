@@ -1,7 +1,7 @@
--- packaging/arm64 runs this file. HOLT_ARM64 names the program for arm64, under its emulator.
+-- scripts/packaging/arm64 runs this file. HOLT_ARM64 names the program for arm64, under its emulator.
 local nodes = require("holt.test")
 
-local ARM64, NATIVE = assert(os.getenv("HOLT_ARM64"), "run packaging/arm64"), nodes.executable
+local ARM64, NATIVE = assert(os.getenv("HOLT_ARM64"), "run scripts/packaging/arm64"), nodes.executable
 local SCRIPT = [[
   holt = require "holt"
   node = holt.node { connect = { %s }, request_timeout = 30, cluster = { name = "mixed", members = 3 } }

@@ -127,8 +127,8 @@ WORDS["docs/HACKING.md"] = {
   end,
 }
 
--- Pages without blocks that run here, and what looks after them. packaging/try installs holt in the ways of docs/start/install.md, with
--- commands of its own; below, those of the page are looked up.
+-- Pages without blocks that run here, and what looks after them. scripts/packaging/try installs holt in the ways of
+-- docs/start/install.md, with commands of its own; below, those of the page are looked up.
 local ELSEWHERE = {
   ["docs/start/guide.md"] = "spec/project/guide_spec.lua",
   ["docs/start/install.md"] = "below",
@@ -215,7 +215,7 @@ describe("the documentation", function()
   end)
 
   it("has the pages that sources and messages name", function()
-    local sources = "lua runtime scripts packaging examples docs Containerfile"
+    local sources = "lua runtime scripts examples docs Containerfile"
     local found = shell("grep -rIoE '(^|[^/a-z])docs/[A-Za-z/_-]+[.]md(#[a-z0-9_-]+)?' " .. sources)
     local count, missing = 0, {}
     for source, link in found:gmatch("([^\n:]+):[^\n]-(docs/[^\n]+)") do
@@ -324,7 +324,7 @@ describe("docs/start/install.md", function()
     for path in text:gmatch("%f[%w]holt%-[%w-]+%.rockspec") do
       read(path)
     end
-    read("packaging/" .. text:match("holt@%.service"))
+    read("scripts/packaging/" .. text:match("holt@%.service"))
     read("Containerfile")
   end)
 

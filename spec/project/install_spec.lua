@@ -33,7 +33,7 @@ describe("holt, installed into a folder that was moved since,", function()
     it("runs, and has schemas, Redis and nodes in plain Lua, from any folder and for an ordinary user", function()
       local user = output_of("id -u") == "0" and "setpriv --reuid 65534 --regid 65534 --clear-groups" or ""
       local smoke = folder .. "/smoke" -- the checkout may be closed to others
-      os.execute(("cp packaging/smoke %s && chmod 755 %s"):format(smoke, smoke))
+      os.execute(("cp scripts/packaging/smoke %s && chmod 755 %s"):format(smoke, smoke))
       local said = output_of(([[cd / && env -i PATH=@/bin:/usr/bin:/bin LUA_CPATH='@/lib/lua/5.4/?.so;;' \
         LUA_PATH='@/share/lua/5.4/?.lua;@/share/lua/5.4/?/init.lua;;' %s @/smoke]]):gsub("@", folder):format(user))
       assert.matches("^holt %d+%.%d+%.%d+.*\nok    holt run\nok    lua5.4\nok    busted$", said)
@@ -103,7 +103,7 @@ describe("the settings of services in /etc", function()
     said = said .. output_of(install)
     local settings = root .. "/etc/holt/environment"
     assert(io.open(settings), said):close()
-    assert.equal(read("packaging/environment"), read(settings))
+    assert.equal(read("scripts/packaging/environment"), read(settings))
     os.execute("echo HOLT_LOG_LEVEL=debug > " .. settings)
     output_of(install)
     assert.equal("HOLT_LOG_LEVEL=debug\n", read(settings))
@@ -112,7 +112,7 @@ end)
 
 describe("the service", function()
   local unit = {}
-  for key, value in read("packaging/holt@.service"):gmatch("\n(%a+)=([^\n]*)") do
+  for key, value in read("scripts/packaging/holt@.service"):gmatch("\n(%a+)=([^\n]*)") do
     unit[key] = value
   end
 
@@ -162,7 +162,7 @@ end)
 
 describe("the Debian package", function()
   it("depends on what holt reads at run time, and on no service", function()
-    assert.equal("adduser, ca-certificates, lua-cjson, tzdata", read("packaging/debian.cmake"):match('PACKAGE_DEPENDS "(.-)"'))
+    assert.equal("adduser, ca-certificates, lua-cjson, tzdata", read("scripts/packaging/debian.cmake"):match('PACKAGE_DEPENDS "(.-)"'))
   end)
 end)
 
@@ -213,7 +213,7 @@ describe("the commit that --version tells", function()
   local root
   before_each(function()
     root = output_of("mktemp -d")
-    os.execute(("mkdir %s/packaging && cp packaging/commit %s/packaging"):format(root, root))
+    os.execute(("mkdir -p %s/scripts/packaging && cp scripts/packaging/commit %s/scripts/packaging"):format(root, root))
   end)
   after_each(function()
     os.execute("rm -rf " .. root)
@@ -227,7 +227,7 @@ describe("the commit that --version tells", function()
 
   it("is empty in a folder without git, and in an archive that of the archive", function()
     assert.equal("", told())
-    local file <close> = assert(io.open(root .. "/packaging/commit", "w"))
+    local file <close> = assert(io.open(root .. "/scripts/packaging/commit", "w"))
     file:write("15b98a3\n")
     file:close()
     assert.equal("15b98a3", told())
@@ -235,13 +235,13 @@ describe("the commit that --version tells", function()
 
   it("is that of the rock's repository, if the files are those of its head", function()
     local git = ("git -C %s/origin -c user.name=otter -c user.email=otter@localhost "):format(root)
-    output_of(("mkdir %s/origin && cp -r %s/packaging .gitignore %s/origin"):format(root, root, root))
+    output_of(("mkdir %s/origin && cp -r %s/scripts .gitignore %s/origin"):format(root, root, root))
     output_of(git .. "init -q && " .. git .. "add . && " .. git .. "commit -m first && " .. git .. "tag first")
     local first, rockspec = output_of(git .. "rev-parse --short HEAD"), {}
     assert(load(read("holt-scm-1.rockspec"):gsub("/path/to/holt", root .. "/origin"), "rockspec", "t", rockspec))()
     local origin = rockspec.build.variables.HOLT_ORIGIN
     assert.equal(first, told(origin))
-    output_of(("echo >> %s/origin/packaging/commit && %s commit -am second"):format(root, git))
+    output_of(("echo >> %s/origin/scripts/packaging/commit && %s commit -am second"):format(root, git))
     assert.equal("", told(origin))
     assert.equal(first, told(origin .. "first"))
     assert.equal("", told("git+file://" .. root .. "/nowhere#"))
@@ -249,13 +249,13 @@ describe("the commit that --version tells", function()
 
   it("is that of the checkout, and tells that files were modified", function()
     local git = ("git -C %s -c user.name=otter -c user.email=otter@localhost "):format(root)
-    output_of(git .. "init -q && " .. git .. "add packaging && " .. git .. "commit -m first")
+    output_of(git .. "init -q && " .. git .. "add scripts && " .. git .. "commit -m first")
     local hash = output_of(git .. "rev-parse --short HEAD")
     assert.equal(hash, told())
     local before = output_of("stat -c %y " .. root .. "/commit.c")
     assert.equal(hash, told())
     assert.equal(before, output_of("stat -c %y " .. root .. "/commit.c")) -- so nothing is built anew
-    os.execute(("echo >> %s/packaging/commit"):format(root))
+    os.execute(("echo >> %s/scripts/packaging/commit"):format(root))
     assert.equal(hash .. ", modified", told())
   end)
 end)

@@ -1,4 +1,4 @@
---- What only the archive has to show; packaging/try runs it with the archive's program.
+--- What only the archive has to show; scripts/packaging/try runs it with the archive's program.
 -- holt run check.lua -- TOP OLD_DATA: the archive's folder, and a data folder of format 2 (spec/formats).
 local holt = require("holt")
 

@@ -6,7 +6,7 @@ if(NOT version)
   set(version ${CPACK_PACKAGE_VERSION})
 endif()
 
-file(READ ${CMAKE_CURRENT_LIST_DIR}/../../LICENSE license)
+file(READ ${CMAKE_CURRENT_LIST_DIR}/../../../LICENSE license)
 string(REGEX REPLACE "^[^\n]*\n\n[^\n]*\n\n" "" license "${license}") # the title, and who holds the rights
 string(REGEX REPLACE "\n+$" "" license "${license}")
 string(REGEX REPLACE "\n\n" "\n.\n" license "${license}")
