@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <linux/limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
@@ -42,14 +43,18 @@ static int open_file(struct holt_fs_call *call, int flags) {
 
 static int read_some(struct holt_fs_call *call) {
   uint8_t *into = holt_writer_grow(&call->bytes, call->size);
-  ssize_t count = TEMP_FAILURE_RETRY(pread(call->fd, into, call->size, (off_t)call->offset));
+  ssize_t count;
+  do {
+    count = pread(call->fd, into, call->size, (off_t)call->offset);
+  } while (count < 0 && errno == EINTR);
   call->bytes.len = count < 0 ? 0 : (size_t)count;
   return count < 0 ? errno : 0;
 }
 
 static int write_all(int fd, const struct holt_writer *bytes) {
   for (size_t at = 0; at < bytes->len;) {
-    ssize_t count = TEMP_FAILURE_RETRY(write(fd, bytes->data + at, bytes->len - at));
+    ssize_t count = write(fd, bytes->data + at, bytes->len - at);
+    if (count < 0 && errno == EINTR) continue;
     if (count < 0) return errno;
     at += (size_t)count;
   }
