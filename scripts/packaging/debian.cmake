@@ -1,4 +1,4 @@
-# The Debian package; scripts/package makes it. The version can be given to cpack: -D CPACK_DEBIAN_PACKAGE_VERSION=…
+# The Debian package; scripts/package makes it, and gives cpack the version, the release and the contact.
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME holt)
 set(CPACK_PACKAGE_VERSION ${PROJECT_VERSION})
