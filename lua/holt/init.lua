@@ -1,5 +1,9 @@
 --- holt: event nodes scripted in Lua.
 -- @module holt
+if _VERSION ~= "Lua 5.4" then -- for this message, the whole file keeps to the syntax of Lua 5.1
+  error("holt needs Lua 5.4, and this is " .. _VERSION .. ". Run scripts with lua5.4, and specs with: busted --lua=lua5.4", 0)
+end
+
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local reload = require("holt.script.reload")

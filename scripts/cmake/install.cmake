@@ -12,18 +12,24 @@ set_property(SOURCE runtime/base/part.c PROPERTY COMPILE_DEFINITIONS HOLT_LIBRAR
 install(TARGETS holt RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(TARGETS holt_core LIBRARY DESTINATION ${LUA_CMOD}/holt)
 install(DIRECTORY lua/holt DESTINATION ${LUA_LMOD})
+if(LUA_LMOD MATCHES "^(.*/lua)/5\\.4$") # Debian's busted runs Lua 5.1; with this link, `require "holt"` tells its user to take 5.4
+  file(CREATE_LINK ../5.4/holt ${CMAKE_BINARY_DIR}/lua51-link SYMBOLIC)
+  install(FILES ${CMAKE_BINARY_DIR}/lua51-link DESTINATION ${CMAKE_MATCH_1}/5.1 RENAME holt)
+endif()
 install(FILES ${TEXTS}/holt.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 install(FILES ${TEXTS}/holt.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions RENAME holt)
 install(FILES ${TEXTS}/_holt DESTINATION ${HOLT_ZSHDIR})
 install(FILES ${TEXTS}/holt.fish DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d)
 install(FILES scripts/packaging/holt@.service DESTINATION lib/systemd/system)
 install(FILES README.md CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR})
-install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*_spec.lua" EXCLUDE)
+install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*_spec.lua" EXCLUDE
+        PATTERN "*.sh" PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr") # it may write to /etc, but not over settings that are there
   install(CODE "
     if(NOT EXISTS \"\$ENV{DESTDIR}${CMAKE_INSTALL_FULL_SYSCONFDIR}/holt/environment\")
-      file(INSTALL DESTINATION \"${CMAKE_INSTALL_FULL_SYSCONFDIR}/holt\" TYPE FILE FILES \"${CMAKE_SOURCE_DIR}/scripts/packaging/environment\")
+      file(INSTALL DESTINATION \"${CMAKE_INSTALL_FULL_SYSCONFDIR}/holt\" TYPE FILE
+           FILES \"${CMAKE_SOURCE_DIR}/scripts/packaging/environment\")
     endif()" COMPONENT settings)
 endif()
 include(scripts/packaging/debian.cmake)

@@ -27,6 +27,58 @@ describe("holt, installed into a folder that was moved since,", function()
     os.execute("rm -r " .. folder:match("^(.*)/"))
   end)
 
+  -- Runs a command in the spec's folder, with nothing but the paths that docs/start/install.md sets.
+  local function as_documented(command)
+    local paths = assert(read("docs/start/install.md"):match("\n    prefix=[^\n]+\n(.-)\n\n"))
+    return output_of(("cd %s && env -i PATH=/usr/bin:/bin prefix=%s sh -e %s"):format(nodes.folder(), folder,
+      nodes.write("steps.sh", paths .. "\n" .. command)))
+  end
+
+  it("names its manual in --help and in explanations", function()
+    local docs = output_of("realpath " .. folder) .. "/share/doc/holt/docs/"
+    assert.equal("Manual: " .. docs .. "README.md", as_documented("holt --help | tail -n 1"))
+    assert.equal("Manual: " .. docs .. "reference/errors.md", as_documented("holt explain >/dev/null"))
+    local explained = as_documented("holt explain insecure")
+    assert.matches("(" .. docs .. "run/security.md)", explained, 1, true)
+    assert.matches("\nManual: " .. docs .. "reference/errors.md", explained, 1, true)
+  end)
+
+  it("finds its manual where LuaRocks puts it, and says where else it is when there is none", function()
+    local rockspec = {}
+    assert(loadfile("holt-scm-1.rockspec", "t", rockspec))()
+    local rock = ("lib/luarocks/rocks-5.4/%s/%s"):format(rockspec.package, rockspec.version)
+    assert.equal("Manual: docs/README.md in holt's sources",
+      as_documented("mkdir bin; cp $prefix/bin/holt bin; bin/holt --help | tail -n 1"))
+    assert.equal(("Manual: %s/%s/share/doc/holt/docs/README.md"):format(as_documented("pwd -P"), rock),
+      as_documented(("mkdir -p %s; cp -r $prefix/share %s; bin/holt --help | tail -n 1"):format(rock, rock)))
+    assert.matches('MANPATH="$prefix/' .. rock .. "/share/man:", read("docs/start/install.md"), 1, true)
+  end)
+
+  it("is found by man", function()
+    if not os.execute("man -w sh >/dev/null 2>&1") then
+      return pending("man is missing")
+    end
+    assert.equal(folder .. "/share/man/man1/holt.1", as_documented("man -w holt"))
+  end)
+
+  it("has examples that run as the page says, and whose programs are executable", function()
+    local steps = assert(read("docs/start/install.md"):match("\n    (cp %-r .-)\n\n"))
+    assert.matches("\ndone$", as_documented(steps .. "\necho done"))
+    local programs = "find examples -type f -perm -u+x | sort"
+    assert.matches("send.sh", output_of(programs), 1, true)
+    assert.equal(output_of(programs), as_documented(programs))
+  end)
+
+  it("tells Lua 5.1 that it needs 5.4, and leaves that Lua's C modules alone", function()
+    if not os.execute("command -v lua5.1 >/dev/null") then
+      return pending("lua5.1 is missing")
+    end
+    local load = [[lua5.1 -e 'require "holt"']]
+    assert.matches("holt needs Lua 5.4, and this is Lua 5.1", as_documented(load), 1, true)
+    assert.matches("holt needs Lua 5.4", as_documented("LUA_PATH=$prefix/share/lua/5.1/?/init.lua " .. load), 1, true) -- as under /usr
+    assert.equal(as_documented("env -i lua5.1 -e 'print(package.cpath)'"), as_documented("lua5.1 -e 'print(package.cpath)'"))
+  end)
+
   if os.getenv("LD_PRELOAD") then
     print("skipped: the installed module in plain lua5.4, for sanitizers would have to be in its environment")
   else
@@ -34,8 +86,7 @@ describe("holt, installed into a folder that was moved since,", function()
       local user = output_of("id -u") == "0" and "setpriv --reuid 65534 --regid 65534 --clear-groups" or ""
       local smoke = folder .. "/smoke" -- the checkout may be closed to others
       os.execute(("cp scripts/packaging/smoke %s && chmod 755 %s"):format(smoke, smoke))
-      local said = output_of(([[cd / && env -i PATH=@/bin:/usr/bin:/bin LUA_CPATH='@/lib/lua/5.4/?.so;;' \
-        LUA_PATH='@/share/lua/5.4/?.lua;@/share/lua/5.4/?/init.lua;;' %s @/smoke]]):gsub("@", folder):format(user))
+      local said = as_documented(("cd /; %s %s"):format(user, smoke))
       assert.matches("^holt %d+%.%d+%.%d+.*\nok    holt run\nok    lua5.4\nok    busted$", said)
     end)
   end
@@ -228,7 +279,7 @@ describe("the commit that --version tells", function()
   it("is empty in a folder without git, and in an archive that of the archive", function()
     assert.equal("", told())
     local file <close> = assert(io.open(root .. "/scripts/packaging/commit", "w"))
-    file:write("15b98a3\n")
+    file:write("15b98a3\n1798191000\n")
     file:close()
     assert.equal("15b98a3", told())
   end)

@@ -1,8 +1,11 @@
 --- holt explain CODE: what an error code means and what to do.
 local WAY_OUT = require("holt.util.advice")
 local core = require("holt.core")
+local manual = require("holt.cli.lib.manual")
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
+
+local PAGE = "Manual: docs/reference/errors.md"
 
 local verb = {
   name = "explain",
@@ -27,12 +30,14 @@ function verb.run(_, arguments)
     elseif code == arguments[1] then
       term.print(("%s: %s."):format(code, text))
       if WAY_OUT[code] then
-        term.print(WAY_OUT[code])
+        term.print(manual.locate(WAY_OUT[code]))
       end
+      term.print(manual.locate(PAGE))
       return 0
     end
   end
   if not arguments[1] then
+    io.stderr:write(manual.locate(PAGE), "\n") -- stdout has one line for each code
     return 0
   end
   local near = options.nearest(arguments[1], known)

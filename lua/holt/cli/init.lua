@@ -4,6 +4,7 @@
 -- @module holt.cli
 local args = require("holt.cli.lib.args")
 local core = require("holt.core")
+local manual = require("holt.cli.lib.manual")
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
 
@@ -81,6 +82,7 @@ local function general_help()
   end
   lines[#lines + 1] = ""
   lines[#lines + 1] = "holt VERB --help says more about one; holt --version tells the version."
+  lines[#lines + 1] = manual.locate("Manual: docs/README.md")
   return table.concat(lines, "\n") .. "\n"
 end
 

@@ -79,7 +79,14 @@ a schema does not fit
 .TP
 6
 the outcome is not known
+.TP
+7
+no node serves the call
 .SH SEE ALSO
+The last line of
+.B holt \-\-help
+has the path of the whole manual.
+.PP
 .BR lua5.4 (1),
 .BR systemd.service (5)
 ]]
