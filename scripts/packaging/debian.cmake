@@ -1,14 +1,14 @@
-# The Debian package; scripts/package makes it. The version can be given to cpack: -D CPACK_DEBIAN_PACKAGE_VERSION=…
+# The Debian package; scripts/package makes it, and gives cpack the version, the release and the contact.
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME holt)
 set(CPACK_PACKAGE_VERSION ${PROJECT_VERSION})
 set(CPACK_PACKAGE_CONTACT "the holt authors <holt@localhost>")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "event nodes scripted in Lua")
-set(CPACK_PACKAGE_DESCRIPTION_FILE ${CMAKE_SOURCE_DIR}/packaging/debian/description)
+set(CPACK_PACKAGE_DESCRIPTION_FILE ${CMAKE_SOURCE_DIR}/scripts/packaging/debian/description)
 set(CPACK_SET_DESTDIR ON) # /etc lies outside the prefix
 set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
-set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_SOURCE_DIR}/packaging/debian/documents.cmake)
+set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_SOURCE_DIR}/scripts/packaging/debian/documents.cmake)
 
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_RELEASE 1)
@@ -19,6 +19,6 @@ set(CPACK_DEBIAN_PACKAGE_DEPENDS "adduser, ca-certificates, lua-cjson, tzdata")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "lua5.4, redis-server")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 foreach(name conffiles postinst prerm postrm)
-  list(APPEND CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/packaging/debian/${name})
+  list(APPEND CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/scripts/packaging/debian/${name})
 endforeach()
 include(CPack)
