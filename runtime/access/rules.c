@@ -142,12 +142,17 @@ static bool is_about(const struct holt_rules *rules, const struct rule *rule, en
   return rule->is_deny ? includes(right, rule->right) : includes(rule->right, right);
 }
 
+/* A member holds all objects, so a node that may not read one of them joins no cluster. */
+static bool bars_joining(const struct rule *rule, enum holt_right right) {
+  return right == HOLT_MAY_JOIN && rule->is_deny && rule->right == HOLT_MAY_READ;
+}
+
 bool holt_rules_allow(const struct holt_rules *rules, enum holt_right right, const char *name, size_t len) {
   if (rules == NULL) return true;
   bool is_allowed = !rules->is_closed;
   for (size_t i = 0; i < rules->count; i++) {
     const struct rule *rule = &rules->list[i];
-    if (right == HOLT_MAY_JOIN && rule->is_deny && rule->right == HOLT_MAY_READ) return false;
+    if (bars_joining(rule, right)) return false;
     if (!is_about(rules, rule, right) || (is_allowed && !rule->is_deny)) continue;
     if (!holt_subject_match(rule->pattern, rule->len, name, len)) continue;
     if (rule->is_deny) return false;
@@ -161,6 +166,7 @@ bool holt_rules_allow_all(const struct holt_rules *rules, enum holt_right right)
   bool is_allowed = !rules->is_closed;
   for (size_t i = 0; i < rules->count; i++) {
     const struct rule *rule = &rules->list[i];
+    if (bars_joining(rule, right)) return false;
     if (!is_about(rules, rule, right)) continue;
     if (rule->is_deny) return false;
     if (rule->len == 1 && rule->pattern[0] == '>') is_allowed = true;

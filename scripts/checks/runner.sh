@@ -10,37 +10,16 @@
 # shellcheck disable=SC2034 # for the caller
 ALONE='/(commands|crowd|docs|faults|guide|install|readme|rolling|watchdog)_spec'
 
-test_jobs=${HOLT_TEST_JOBS:-2}
-test_limit=400 # seconds
+test_jobs=${HOLT_TEST_JOBS:-$((3 * $(nproc)))} # most specs mostly wait
+test_limit=900 # seconds
 passed=0
 failed=0
 skips=()
 declare -A running=() # kinds by label
 
-# Whether the processors have most of a core to spare, over a moment. Work of low priority gives way, and counts as spare.
-has_spare_core() {
-  local nice idle before
-  read -r _ _ nice _ idle _ </proc/stat
-  before=$((nice + idle))
-  sleep 0.4
-  read -r _ _ nice _ idle _ </proc/stat
-  [ $((nice + idle - before)) -ge 28 ] # hundredths of a second
-}
-
-# Many specs mostly wait. So up to twice $test_jobs run, but those beyond $test_jobs start only while a core is spare.
-await_turn() {
-  while collect && [ ${#running[@]} -ge "$test_jobs" ]; do
-    if [ "$test_jobs" -eq 1 ] || [ ${#running[@]} -ge $((2 * test_jobs)) ]; then
-      sleep 0.1
-    elif has_spare_core; then
-      return
-    fi
-  done
-}
-
 start() {
   local files=$work/${2//\//_}
-  await_turn
+  await_fewer "$test_jobs"
   running[$2]=$1
   {
     local started=$SECONDS
@@ -49,7 +28,9 @@ start() {
   } &
 }
 
-finish() { while collect && [ ${#running[@]} -gt 0 ]; do sleep 0.1; done; }
+await_fewer() { while collect && [ ${#running[@]} -ge "$1" ]; do sleep 0.1; done; }
+
+finish() { await_fewer 1; }
 
 collect() {
   local label

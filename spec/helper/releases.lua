@@ -6,7 +6,7 @@ local M = {}
 
 ---Define the spec `f(old, new)` for the release in one variable. It gets both programs, and may set `test.executable` to either.
 function M.one(variable, name, f)
-  busted.it(("%s (%s)"):format(name, variable), function()
+  busted.it(("%s (%s) #slow"):format(name, variable), function()
     local old, new = os.getenv(variable), test.executable
     if not old then
       return busted.pending(variable .. " names no program")

@@ -478,7 +478,7 @@ static void all_holders_end_up_with_the_same(void **state) {
                 (unsigned long long)sum.penned, (unsigned long long)sum.wants,
                 (unsigned long long)sum.refused, (unsigned long long)sum.evicted,
                 (unsigned long long)sum.cuts);
-  if (one) return;
+  if (one || count < 10) return;
   assert_true(sum.entries > count * 100); /* each of these did happen */
   assert_true(sum.forks > 0);
   assert_true(sum.penned > 0);

@@ -940,7 +940,7 @@ static void test_a_damaged_file_never_says_anything_wrong(void **state) {
     assert_int_equal(pwrite(fd, &byte, 1, at), 1);
   }
   close(fd);
-  assert_true(noticed > (rounds < 60 ? 0 : rounds / 2)); /* the rest fell on free room */
+  assert_true(rounds < 10 || noticed > (rounds < 60 ? 0 : rounds / 2)); /* the rest fell on free room */
   open_book(&m);
   end(&m);
 }

@@ -1,0 +1,37 @@
+# shellcheck shell=bash
+# Which test is in which tier. A new file is quick until it is listed here.
+
+# These need a server, a browser, npm or clang, or take long on real processes.
+slow=(
+  'scripts/checks/raft-bugs' 'spec/fuzz/.*'
+  'examples/(bugs|cache|gateway|orders)/[a-z]+_spec.lua'
+  'spec/bus/(crowd|delivery|graphs|links)_spec.lua'
+  'spec/cli/(bad_input|commands|import|repl|shell|up)_spec.lua'
+  'spec/clients/(again_remote|client_(fleet|histories|kit|verbs|workers))_spec.lua'
+  'spec/cluster/(deploys|disk|faults|formation|joiner|log_memory|members|old_copy|rolling|snapshot_rate|survival|synced)_spec.lua'
+  'spec/collections/(carry|redis|remote_map|remote_map_leader)_spec.lua'
+  'spec/compat/(journal_upgrade|mixed|upgrade)_spec.lua'
+  'spec/http/(generated|monitor)_spec.lua'
+  'spec/journal/journal_(beside|cli|damage|disk|health|key|store|tool)_spec.lua'
+  'spec/kit/(bench|sim)_spec.lua'
+  'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua'
+  'spec/project/(docs|examples_faults|guide|install|layers|package)_spec.lua'
+  'spec/script/(lifecycle|watchdog|wrong_values)_spec.lua'
+)
+SLOW=$(IFS='|' && echo "^(${slow[*]})$")
+
+# The quick tier shortens a file that has one of these words: to one seed, and by the specs with the tag #slow. The slow tier runs it whole.
+SHORTENED='HOLT_SEEDS|seeds_or|\.sim\b|\bsim\(|#slow|helper\.releases'
+
+all_tests() {
+  echo scripts/check-includes
+  echo scripts/checks/raft-bugs
+  find spec examples -name '*_spec.lua' -o -path 'spec/unit/*' -name 'test_*.c' -o -path 'spec/fuzz/*' -name 'fuzz_*.c'
+}
+
+quick_tests() { all_tests | grep -vE "$SLOW"; }
+
+slow_tests() {
+  all_tests | grep -E "$SLOW"
+  quick_tests | xargs grep -lE "$SHORTENED"
+}
