@@ -10,10 +10,14 @@ local children = require("holt.cli.lib.children")
 local core = require("holt.core")
 local json = require("holt.json")
 local progress_bar = require("holt.util.progress")
+local report = require("holt.cli.bench.report")
 local term = require("holt.cli.lib.term")
 
+local SINGLE = { "bus_raw_64B", "bus_raw_1KiB", "bus_msgpack_5f", "bus_rtt_64B", "bus_call_64B" } -- workloads of one round
+
 local function workloads()
-  local list = { "bus_raw_64B", "bus_raw_1KiB", "bus_msgpack_5f", "bus_rtt_64B", "bus_call_64B", "bus_subjects" }
+  local list = { table.unpack(SINGLE) }
+  list[#list + 1] = "bus_subjects"
   table.move(bench_fanout.WORKLOADS, 1, #bench_fanout.WORKLOADS, #list + 1, list)
   table.move(bench_cluster.WORKLOADS, 1, #bench_cluster.WORKLOADS, #list + 1, list)
   table.move(bench_queue.WORKLOADS, 1, #bench_queue.WORKLOADS, #list + 1, list)
@@ -54,16 +58,10 @@ local verb = {
   arguments = { min = 1, max = 1, names = "what to measure (bus, cluster, queue, journal)" },
 }
 
-local FLOWS = { "bus_raw_64B", "bus_raw_1KiB", "bus_msgpack_5f" }
 local SUBJECTS = { bus_raw_64B = "flow.raw.a", bus_raw_1KiB = "flow.raw.b", bus_msgpack_5f = "flow.fields" }
 local ROUNDS = { bus_subjects = 4, bus_uninterested_100 = 2 }
 local PATTERN_OF_RAW = "raw.>"
 local WARM_UP = 0.3 -- seconds not counted
-
-local function tell(result)
-  io.stdout:write(json.encode(result), "\n")
-  io.stdout:flush()
-end
 
 local function new_node(values, name)
   local holt = require("holt")
@@ -108,7 +106,7 @@ local function be_sink(values)
     local counted = count // 256 * 256
     node:emit("control.result", counted, first and last and (counted - 1) / (last - first) or 0)
   end)
-  tell { listening = node:status().listen[1] }
+  report.tell { listening = node:status().listen[1] }
   return nil
 end
 
@@ -135,35 +133,30 @@ local function flow(node, name, seconds, metric, subjects)
     end
   end
   burst(now() + WARM_UP)
-  node:emit("control.begin")
+  assert(node:emit("control.begin"))
   burst(now() + seconds)
   local gate, rate = core.gate(), nil
   node:once("control.result", function(_, value)
     rate = value
     gate:open()
   end)
-  node:emit("control.end")
+  assert(node:emit("control.end"))
   gate:wait()
-  tell { workload = name, metric = metric or "received", value = math.floor(rate + 0.5), unit = "events/s" }
-end
-
--- Percentiles of durations in seconds, told in microseconds.
-local function tell_percentiles(name, times)
-  table.sort(times)
-  for _, wanted in ipairs { { "p50", 0.50 }, { "p99", 0.99 } } do
-    local time = times[math.max(1, math.ceil(#times * wanted[2]))] or 0
-    tell { workload = name, metric = wanted[1], value = math.floor(time * 1e7 + 0.5) / 10, unit = "us" }
-  end
+  report.result(name, metric or "received", math.floor(rate + 0.5), "events/s")
 end
 
 local function round_trips(node, name, seconds)
   local payload, now = ("x"):rep(64), core.now
   local times, count = {}, 0
-  local gate = core.gate()
+  local gate, failure = core.gate(), nil
   local began, started, warm = now(), 0, false
   local function ping()
     started = now()
-    assert(node:emit("raw.ping", payload))
+    local ok, err = node:emit("raw.ping", payload)
+    if not ok then
+      failure = err
+      gate:open()
+    end
   end
   node:on("raw.pong", function()
     local ended = now()
@@ -181,7 +174,8 @@ local function round_trips(node, name, seconds)
   end)
   ping()
   gate:wait()
-  tell_percentiles(name, times)
+  assert(not failure, failure)
+  report.percentiles(name, times)
 end
 
 -- One call after the other; the first ones, until the sink is known as the responder, are not counted.
@@ -204,7 +198,7 @@ local function calls(node, name, seconds)
     times[count] = ended - started
     started = ended
   end
-  tell_percentiles(name, times)
+  report.percentiles(name, times)
 end
 
 local function be_source(values)
@@ -215,22 +209,21 @@ local function be_source(values)
   end)
   linked:wait()
   local seconds = values.seconds or 3
-  for _, name in ipairs(FLOWS) do
+  local function measure(name, drive, ...)
+    report.attempt(name, seconds, drive, node, name, seconds, ...)
+  end
+  for _, name in ipairs(SINGLE) do
     if not values.only or values.only == name then
-      flow(node, name, seconds)
+      measure(name, name == "bus_rtt_64B" and round_trips or name == "bus_call_64B" and calls or flow)
     end
   end
-  if not values.only or values.only == "bus_rtt_64B" then
-    round_trips(node, "bus_rtt_64B", seconds)
-  end
-  if not values.only or values.only == "bus_call_64B" then
-    calls(node, "bus_call_64B", seconds)
-  end
   if not values.keys then
-    bench_fanout.be_source(node, values.only, function(name, metric) flow(node, name, seconds, metric) end)
+    report.attempt(values.only or "bus_fanout_100", nil, bench_fanout.be_source, node, values.only, function(name, metric)
+      measure(name, flow, metric)
+    end)
   end
   if not values.only or values.only == "bus_subjects" then
-    bench_subjects.be_source(node, function(...) flow(node, "bus_subjects", seconds, ...) end)
+    report.attempt("bus_subjects", nil, bench_subjects.be_source, node, function(...) measure("bus_subjects", flow, ...) end)
   end
   return 0
 end
@@ -311,7 +304,7 @@ function verb.run(values, arguments)
   local group, address, listening = children.new(), nil, core.gate()
   local folder = values.transport == "tls" and make_keys() or nil
   local seconds = values.seconds or 3
-  local total = (ROUNDS[values.only] or values.only and 1 or #FLOWS + (folder and 6 or 9)) * (seconds + WARM_UP)
+  local total = (ROUNDS[values.only] or values.only and 1 or #SINGLE + (folder and 4 or 7)) * (seconds + WARM_UP)
   local began
   local function on_line(_, line, which)
     local result = which == "stdout" and json.decode(line)

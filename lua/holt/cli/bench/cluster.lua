@@ -5,6 +5,7 @@ local children = require("holt.cli.lib.children")
 local core = require("holt.core")
 local json = require("holt.json")
 local progress_bar = require("holt.util.progress")
+local report = require("holt.cli.bench.report")
 local term = require("holt.cli.lib.term")
 
 local M = {}
@@ -18,11 +19,6 @@ M.FAILOVERS = 5 -- leaders killed for cluster_failover, unless told otherwise
 local WARM_UP = 0.3
 local VALUE = ("x"):rep(64)
 local CALLERS = { cluster_mem_c64 = 64, cluster_mem_c4096 = 4096, cluster_durable_c64 = 64 }
-
-local function tell(result)
-  io.stdout:write(json.encode(result), "\n")
-  io.stdout:flush()
-end
 
 ---Whether a workload needs members with directories.
 function M.is_durable(name)
@@ -58,11 +54,7 @@ local function sequential(map, name, seconds)
     times[count] = ended - started
     started = ended
   end
-  table.sort(times)
-  for _, wanted in ipairs { { "p50", 0.50 }, { "p99", 0.99 } } do
-    local time = times[math.max(1, math.ceil(count * wanted[2]))]
-    tell { workload = name, metric = wanted[1], value = math.floor(time * 1e7 + 0.5) / 10, unit = "us" }
-  end
+  report.percentiles(name, times)
 end
 
 -- Many callers at once, each with one set under way.
@@ -70,7 +62,7 @@ local function concurrent(map, name, seconds)
   local now, count, is_counting, is_over = core.now, 0, false, false
   local tasks = {}
   for caller = 1, CALLERS[name] do
-    tasks[caller] = core.go(function()
+    tasks[caller] = core.go_quiet(function()
       local key = "key" .. caller
       while not is_over do
         assert(map:set(key, VALUE))
@@ -86,10 +78,8 @@ local function concurrent(map, name, seconds)
   core.sleep(seconds)
   is_counting, is_over = false, true
   local rate = count / (now() - began)
-  for _, task in ipairs(tasks) do
-    task:join()
-  end
-  tell { workload = name, metric = "sets", value = math.floor(rate + 0.5), unit = "ops/s" }
+  report.join(tasks)
+  report.result(name, "sets", math.floor(rate + 0.5), "ops/s")
 end
 
 local function local_reads(map, name, seconds)
@@ -107,7 +97,7 @@ local function local_reads(map, name, seconds)
     end
     count = count + 1000
   until now() >= ends
-  tell { workload = name, metric = "reads", value = math.floor(count / (now() - began) + 0.5), unit = "ops/s" }
+  report.result(name, "reads", math.floor(count / (now() - began) + 0.5), "ops/s")
 end
 
 -- Writes without pause while somebody kills the leader; the longest time without a success is told.
@@ -120,7 +110,7 @@ local function through_a_failover(node, map, seconds)
     core.sleep(0.01)
   end
   assert(map:set("key", VALUE))
-  tell { writing = true, leader = node:leader() }
+  report.tell { writing = true, leader = node:leader() }
   local last, longest = now(), 0
   local ends = last + seconds
   while last < ends do
@@ -130,7 +120,7 @@ local function through_a_failover(node, map, seconds)
       last = at
     end
   end
-  tell { outage = longest }
+  report.tell { outage = longest }
 end
 
 local function lead(node)
@@ -150,7 +140,7 @@ end
 ---@return integer exit
 local function drive_all(node, values, prepare)
   local map = node:map("bench")
-  for name in values.workload:gmatch("[^,]+") do
+  local function drive_one(name)
     if name == "cluster_failover" then
       assert(node:ready(20))
       through_a_failover(node, map, values.seconds)
@@ -163,6 +153,9 @@ local function drive_all(node, values, prepare)
       drive(map, name, values.seconds)
     end
   end
+  for name in values.workload:gmatch("[^,]+") do
+    report.attempt(name, nil, drive_one, name)
+  end
   return 0
 end
 
@@ -170,12 +163,12 @@ end
 ---@return integer? exit Nothing: stay.
 function M.be_member(values)
   local node = new_member(values)
-  tell { listening = node:status().listen[1] }
+  report.tell { listening = node:status().listen[1] }
   if values.workload then
     return drive_all(node, values, lead)
   elseif values.callers then
     lead(node)
-    tell { leading = true }
+    report.tell { leading = true }
   end
   return nil
 end
@@ -284,6 +277,8 @@ local function run_failovers(count, has_client, show)
       if result.outage then
         table.insert(outages, result.outage)
         return
+      elseif result.metric then -- it has stalled
+        return show(result)
       end
       for _, child in ipairs(group.list) do
         if child.name == result.leader then
@@ -295,8 +290,11 @@ local function run_failovers(count, has_client, show)
       return 1
     end
   end
+  if #outages == 0 then
+    return 0
+  end
   table.sort(outages)
-  for _, told in ipairs({ { "first_write", math.ceil(count / 2) }, { "first_write_worst", count } }) do
+  for _, told in ipairs({ { "first_write", math.ceil(#outages / 2) }, { "first_write_worst", #outages } }) do
     local milliseconds = math.floor(outages[told[2]] * 1000 + 0.5)
     show { workload = "cluster_failover", metric = told[1], value = milliseconds, unit = "ms" }
   end

@@ -4,6 +4,7 @@ local children = require("holt.cli.lib.children")
 local core = require("holt.core")
 local json = require("holt.json")
 local progress_bar = require("holt.util.progress")
+local report = require("holt.cli.bench.report")
 local term = require("holt.cli.lib.term")
 
 local M = {}
@@ -16,15 +17,6 @@ local WARM_UP = 0.3
 local PAYLOAD = ("x"):rep(64)
 local CALLERS = { journal_durable_c64 = 64, journal_replicated = 512, journal_catchup = 512, journal_catchup_single = 1 }
 local CATCHUP_ENTRIES = 500000 -- for journal_catchup; as many as fit into the time for journal_catchup_single
-
-local function tell(result)
-  io.stdout:write(json.encode(result), "\n")
-  io.stdout:flush()
-end
-
-local function report(workload, metric, value, unit)
-  tell({ workload = workload, metric = metric, value = value, unit = unit })
-end
 
 local function open(values)
   local holt = require("holt")
@@ -55,11 +47,7 @@ local function sequential(log, name, seconds)
     times[count] = ended - started
     started = ended
   end
-  table.sort(times)
-  for _, wanted in ipairs({ { "p50", 0.50 }, { "p99", 0.99 } }) do
-    local time = times[math.max(1, math.ceil(count * wanted[2]))]
-    report(name, wanted[1], math.floor(time * 1e7 + 0.5) / 10, "us")
-  end
+  report.percentiles(name, times)
 end
 
 -- Callers with one emit under way each, until `is_over()`.
@@ -93,15 +81,15 @@ local function concurrent(log, name, seconds)
   local rate = (state.emitted - before) / (core.now() - began)
   is_over = true
   join(tasks)
-  report(name, "emits", math.floor(rate + 0.5), "ops/s")
+  report.result(name, "emits", math.floor(rate + 0.5), "ops/s")
   local stats = log:stats()
-  report(name, "bytes_per_entry", math.floor(stats.bytes / math.max(stats.entries, 1) * 10 + 0.5) / 10, "bytes")
+  report.result(name, "bytes_per_entry", math.floor(stats.bytes / math.max(stats.entries, 1) * 10 + 0.5) / 10, "bytes")
 end
 
 -- Write until somebody ends us; or so much that a newcomer has something to catch up with.
 local function feed(node, log, name, seconds)
   if name == "journal_replicated" then
-    tell({ listening = node:status().listen[1] })
+    report.tell({ listening = node:status().listen[1] })
     start_callers(log, CALLERS[name], function()
       return false
     end)
@@ -113,7 +101,7 @@ local function feed(node, log, name, seconds)
     return is_single and core.now() >= ends or state.emitted >= CATCHUP_ENTRIES
   end)
   join(tasks)
-  tell({ listening = node:status().listen[1], next = log:stats().next })
+  report.tell({ listening = node:status().listen[1], next = log:stats().next })
 end
 
 ---@param values table
@@ -135,29 +123,33 @@ end
 
 --- The holder ------------------------------------------------------------------------------------------------------------
 
----@param values table
----@return integer
-function M.be_holder(values)
-  local node, log = open(values)
+local function hold(node, log, values)
   local name = values.workload
   local began = core.now()
   assert(node:connect(values.connect))
   if name == "journal_replicated" then
     while log:stats().entries == 0 do
-      core.sleep(0.01)
+      assert(core.journal_wait(log[1], log:stats().next, report.PATIENCE))
     end
     core.sleep(WARM_UP)
     local before
     before, began = log:stats().entries, core.now()
     core.sleep(values.seconds)
-    report(name, "entries", math.floor((log:stats().entries - before) / (core.now() - began) + 0.5), "ops/s")
+    report.result(name, "entries", math.floor((log:stats().entries - before) / (core.now() - began) + 0.5), "ops/s")
   else
     local wanted = values.entries
     while log:stats().next < wanted do
-      assert(core.journal_wait(log[1], log:stats().next, 60))
+      assert(core.journal_wait(log[1], log:stats().next, report.PATIENCE))
     end
-    report(name, "entries", math.floor(log:stats().entries / (core.now() - began) + 0.5), "ops/s")
+    report.result(name, "entries", math.floor(log:stats().entries / (core.now() - began) + 0.5), "ops/s")
   end
+end
+
+---@param values table
+---@return integer
+function M.be_holder(values)
+  local node, log = open(values)
+  report.attempt(values.workload, nil, hold, node, log, values)
   node:close()
   return 0
 end

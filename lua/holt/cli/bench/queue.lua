@@ -1,7 +1,7 @@
 --- holt bench queue: measures how jobs are put, leased and acknowledged, in memory, in the three processes of bench_cluster.
 -- The callers are Lua tasks in the leader, or in a client.
 local core = require("holt.core")
-local json = require("holt.json")
+local report = require("holt.cli.bench.report")
 
 local M = {}
 
@@ -10,11 +10,6 @@ M.WORKLOADS = { "queue_mem_seq", "queue_mem_c64", "queue_work_c64" }
 local WARM_UP = 0.3
 local CALLERS = 64
 local BODY = ("x"):rep(64)
-
-local function tell(workload, metric, value, unit)
-  io.stdout:write(json.encode { workload = workload, metric = metric, value = value, unit = unit }, "\n")
-  io.stdout:flush()
-end
 
 -- One job from its put to its acknowledgement.
 local function pass(queue)
@@ -34,10 +29,7 @@ local function sequential(queue, name, seconds)
     pass(queue)
     times[#times + 1] = core.now() - began
   until core.now() >= ends
-  table.sort(times)
-  for _, wanted in ipairs { { "p50", 0.50 }, { "p99", 0.99 } } do
-    tell(name, wanted[1], math.floor(times[math.ceil(#times * wanted[2])] * 1e7 + 0.5) / 10, "us")
-  end
+  report.percentiles(name, times)
 end
 
 -- Jobs a second while `callers` run; `state.done` counts them.
@@ -53,19 +45,13 @@ end
 local function start(state, f)
   local tasks = {}
   for i = 1, CALLERS do
-    tasks[i] = core.go(function()
+    tasks[i] = core.go_quiet(function()
       while not state.is_over do
         f()
       end
     end)
   end
   return tasks
-end
-
-local function join(tasks)
-  for _, task in ipairs(tasks) do
-    task:join()
-  end
 end
 
 -- Each caller puts, leases and acknowledges.
@@ -75,8 +61,9 @@ local function concurrent(queue, name, seconds)
     pass(queue)
     state.done = state.done + 1
   end)
-  tell(name, "jobs", rate(state, seconds), "jobs/s")
-  join(tasks)
+  local jobs = rate(state, seconds)
+  report.join(tasks)
+  report.result(name, "jobs", jobs, "jobs/s")
 end
 
 -- There are as many producers as workers.
@@ -92,8 +79,9 @@ local function with_workers(queue, name, seconds)
       core.sleep(0.001)
     end
   end)
-  tell(name, "jobs", rate(state, seconds), "jobs/s")
-  join(tasks)
+  local jobs = rate(state, seconds)
+  report.join(tasks)
+  report.result(name, "jobs", jobs, "jobs/s")
   workers:close()
 end
 

@@ -1,6 +1,7 @@
 --- `holt bench bus --only bus_subjects`: events beside few and many subscriptions, under one subject and under many.
 -- Each event has one handler. With many subjects and many subscriptions, each subject has another.
 local core = require("holt.core")
+local report = require("holt.cli.bench.report")
 
 local M = {}
 
@@ -26,8 +27,8 @@ function M.be_source(node, measure)
   for _, subscriptions in ipairs(SUBSCRIPTIONS) do
     local subscribed = core.gate()
     node:once("control.subscribed", function() subscribed:open() end)
-    node:emit("control.subscribe", subscriptions)
-    subscribed:wait()
+    assert(node:emit("control.subscribe", subscriptions))
+    assert(subscribed:wait(report.PATIENCE))
     for _, count in ipairs(SUBJECTS) do
       local subjects = {}
       for i = 1, count do
