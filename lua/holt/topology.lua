@@ -357,11 +357,26 @@ function M.clash(nodes)
   end
 end
 
+-- pcall(chunk), during which os.getenv finds `env` in front of the environment.
+local function call_with(env, chunk)
+  local getenv = os.getenv
+  function os.getenv(name) -- luacheck: ignore 122
+    if env[name] == nil then
+      return getenv(name)
+    end
+    return env[name] and tostring(env[name]) or nil
+  end
+  local ok, result = pcall(chunk)
+  os.getenv = getenv -- luacheck: ignore 122
+  return ok, result
+end
+
 ---Read a topology file.
 ---@param path string
+---@param env? table<string, string|false> Variables that the file sees besides those of the process; false hides one.
 ---@return table|nil topology
 ---@return holt.Error?
-function M.load(path)
+function M.load(path, env)
   local source, err = text.read_lua(path)
   if not source and err.code == "not_found" then
     return errors.fail("not_found", ("cannot read the topology file %s; give the path of a Lua file that returns one"):format(err.message))
@@ -375,7 +390,7 @@ function M.load(path)
   local nodes = require("holt.node") -- a script is no topology file, and must not begin its work here
   local refusal = nodes.refusal
   nodes.refusal = ("this is a script, not a topology file; start it with: holt run %s"):format(path)
-  local ok, result = pcall(chunk)
+  local ok, result = call_with(env or {}, chunk)
   nodes.refusal = refusal
   if not ok then
     local message = errors.text(result)

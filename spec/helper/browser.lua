@@ -1,6 +1,7 @@
 --- Headless Chromium, driven over WebDriver. With HOLT_SPEC_SHOTS=FOLDER, `shot` saves pictures there.
 local holt = require("holt")
 local nodes = require("holt.test")
+local waiting = require("holt.test.waiting")
 local webs = require("spec.helper.web")
 
 ---@class spec.Browser
@@ -8,7 +9,7 @@ local Browser = {}
 Browser.__index = Browser
 
 function Browser:send(path, body, method)
-  local response = assert(webs.request(self.url .. path, { body = body, method = method, timeout = 90 }))
+  local response = assert(webs.request(self.url .. path, { body = body, method = method, timeout = waiting.scaled(90) }))
   assert(response.ok, response.body)
   local value = response:json().value
   return value ~= holt.null and value or nil

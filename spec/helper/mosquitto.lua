@@ -3,6 +3,7 @@ local assert = require("luassert")
 local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
+local waiting = require("holt.test.waiting")
 
 local M = {}
 
@@ -23,7 +24,7 @@ function Broker:restart()
   test.wait_until("mosquitto listens", function()
     local socket = core.connect("127.0.0.1:" .. self.port)
     return socket and (socket:close() or true)
-  end, 20)
+  end)
 end
 
 ---@param more? string Lines of its configuration, for the listener.
@@ -44,8 +45,8 @@ end
 ---@param ... string
 ---@return string
 function Broker:run(program, ...)
-  local result = assert(holt.process.run({ "mosquitto_" .. program, "-h", "127.0.0.1", "-p", tostring(self.port), ... }, { timeout = 20 }))
-  return result.stdout
+  local command = { "mosquitto_" .. program, "-h", "127.0.0.1", "-p", tostring(self.port), ... }
+  return assert(holt.process.run(command, { timeout = waiting.scaled(20) })).stdout
 end
 
 ---Make a session that collects the messages of a filter. The function returns so many of them, as "topic payload".
@@ -55,8 +56,8 @@ function Broker:collect(filter)
   local id = "collector " .. filter
   self:run("sub", "-c", "-i", id, "-q", "1", "-t", filter, "-E")
   return function(count)
-    local lines = {}
-    for line in self:run("sub", "-c", "-i", id, "-q", "1", "-t", filter, "-v", "-C", tostring(count), "-W", "15"):gmatch("[^\n]+") do
+    local lines, patience = {}, tostring(math.ceil(waiting.scaled(15)))
+    for line in self:run("sub", "-c", "-i", id, "-q", "1", "-t", filter, "-v", "-C", tostring(count), "-W", patience):gmatch("[^\n]+") do
       lines[#lines + 1] = line
     end
     return lines
@@ -66,7 +67,7 @@ end
 ---@param signal? string Default "KILL". With "TERM" it saves its sessions, if it has `persistence true`.
 function Broker:kill(signal)
   self.process:kill(signal or "KILL")
-  assert(self.process:wait(10))
+  assert(self.process:wait(waiting.timeout))
   running[self] = false
 end
 

@@ -6,7 +6,7 @@ local test = require("holt.test")
 
 local M = {}
 
-local PATIENCE = 30
+local PATIENCE = require("holt.test.waiting").timeout
 local running, witnesses = {}, {}
 
 --- The witness ---------------------------------------------------------------------------------------------------------
@@ -119,7 +119,7 @@ function Server:restart(config)
   local path = test.write(("nats-%d.conf"):format(self.port), (self.config:gsub("FOLDER", test.folder() .. "/nats-" .. self.port)))
   self.program = test.program({ "nats-server", "-a", "127.0.0.1", "-p", tostring(self.port), "-c", path })
   running[self] = true
-  self.program:wait_output("Server is ready", PATIENCE)
+  self.program:wait_output("Server is ready")
 end
 
 ---SIGKILL, and wait.

@@ -4,10 +4,11 @@ local assert = require("luassert")
 local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
+local waiting = require("holt.test.waiting")
 
 local M = { PASSWORD = "open sesame" }
 
-local PATIENCE = 60
+local PATIENCE = waiting.scaled(60)
 local running = {}
 
 local function shell(code, ...)
@@ -70,7 +71,11 @@ end
 function Postgres:restart()
   local command = ('cd "$0" && unset LD_PRELOAD && exec %s bin/postgres -D data -p %d >>log 2>&1'):format(AS_USER, self.port)
   self.process = assert(core.spawn({ "bash", "-c", command, self.folder }))
-  shell([[for _ in {1..1000}; do "$1/bin/pg_isready" -q -d "$2" && exit; sleep 0.03; done; cat "$1/log" >&2; false]], self.folder, self.url)
+  test.wait_until(function()
+    return shell('"$1/pg_isready" -q -d "$2" && echo ready || true', self.bin, self.url) == "ready"
+  end, PATIENCE, function()
+    return "PostgreSQL has not started:\n" .. shell('cat "$1/log"', self.folder)
+  end)
 end
 
 -- Each process of the server is a session of its own. The first signal keeps it from starting more.

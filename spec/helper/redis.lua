@@ -2,7 +2,7 @@
 local core = require("holt.core")
 local holt = require("holt")
 local nodes = require("holt.test")
-local assert = require("luassert")
+local waiting = require("holt.test.waiting")
 
 local M = {}
 
@@ -21,6 +21,9 @@ local function begin(self)
   command.die_with_parent = true
   self.process = assert(core.spawn(command))
   running[self] = true
+  nodes.wait_until("redis-server answers", function() -- it refuses commands while it loads its data
+    return self.client:call("PING") == "PONG"
+  end)
 end
 
 ---@param ... string More of its settings: "--appendonly", "yes".
@@ -31,7 +34,6 @@ function M.start(...)
   os.execute("mkdir -p " .. self.folder)
   self.client = holt.redis({ port = self.port })
   begin(self)
-  assert.equal("PONG", self.client:call("PING"))
   return self
 end
 
@@ -43,16 +45,13 @@ end
 ---SIGKILL, and wait.
 function Redis:kill()
   self.process:kill("KILL")
-  assert(self.process:wait(10))
+  assert(self.process:wait(waiting.timeout))
   running[self] = nil
 end
 
 ---Start it again on the same port, after kill().
 function Redis:restart()
   begin(self)
-  nodes.wait_until(function() -- it refuses commands while it loads its data
-    return self.client:call("PING") == "PONG"
-  end)
 end
 
 function Redis:pause()

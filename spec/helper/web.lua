@@ -1,6 +1,7 @@
 --- For specs of HTTP: nodes with servers in this process, and clients of all kinds.
 local core = require("holt.core")
 local holt = require("holt")
+local waiting = require("holt.test.waiting")
 
 local M = {}
 
@@ -50,7 +51,7 @@ end
 ---@param input? string
 ---@return string
 function M.output(command, input)
-  local exit = assert(holt.process.run(command, { input = input, timeout = 60, env = { LD_PRELOAD = false } }))
+  local exit = assert(holt.process.run(command, { input = input, timeout = waiting.scaled(60), env = { LD_PRELOAD = false } }))
   assert(exit.ok, exit.stdout .. exit.stderr)
   return exit.stdout
 end
@@ -76,7 +77,7 @@ end
 ---@param bytes string
 ---@return holt.Stream
 function M.connect(web, bytes)
-  local stream = M.keep(assert(core.connect(web.address, 10)))
+  local stream = M.keep(assert(core.connect(web.address, waiting.timeout)))
   assert(stream:write(bytes))
   return stream
 end
@@ -88,7 +89,7 @@ end
 function M.read(stream, pattern)
   local text = ""
   repeat
-    local piece, err = stream:read(nil, 20)
+    local piece, err = stream:read(nil, waiting.timeout)
     assert(piece or err.code ~= "timeout", "nothing more came after: " .. text:sub(-200))
     text = text .. (piece or "")
   until not piece or pattern and text:find(pattern)

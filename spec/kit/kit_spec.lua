@@ -1,5 +1,6 @@
 local holt = require "holt"
 local test = require "holt.test"
+local waiting = require "holt.test.waiting"
 
 local GREETER = [[
 local holt = require "holt"
@@ -37,12 +38,13 @@ describe("nodes of a spec", function()
 
   it("get after a cut what was emitted meanwhile", function()
     local nodes = start()
+    nodes.bob:eval("assert(node:serve('ping', tostring)) assert(node:flush())")
     for _, how in ipairs { {}, { silent = true } } do
       nodes.ada:cut(nodes.bob, how)
       nodes.ada:emit("greet", "hello")
       nodes:settle() -- what is cut off is not waited for
-      holt.sleep(0.05)
-      assert.equal(0, nodes.bob:eval("#greeted"))
+      local asked = nodes.ada:eval("select(2, node:call('ping', 1, { timeout = 0.05 })) ~= nil") -- a later message does not pass either
+      assert.same({ true, 0 }, { asked, nodes.bob:eval("#greeted") })
       nodes.ada:heal(nodes.bob)
       nodes:settle()
       assert.equal(1, nodes.bob:eval("#greeted"))
@@ -131,12 +133,12 @@ describe("a program that leaves a process behind", function()
   it("is not waited for as long as that one holds its output, and the log names it", function()
     local core, said = require "holt.core", nil
     local log = core.log
-    finally(function() core.log = log end)
     core.log = function(_, text) said = text end
-    local program = test.program { "sh", "-c", "echo one; sleep 3 & echo two" }
+    local program = test.program { "sh", "-c", "echo one; exec 3<&0; cat <&3 & echo two", input = true }
+    finally(function() core.log = log program:close_input() end)
     assert.equal(0, (program:wait()))
     assert.equal("one\ntwo", program:output())
-    assert.matches("^sh has ended, and process %d+ %(sleep 3%) still holds its output", said)
+    assert.matches("^sh has ended, and process %d+ %(cat%) still holds its output", said)
   end)
 end)
 
@@ -173,7 +175,7 @@ describe("a link that is encrypted", function()
     local say = ([[
       stream = assert(require("holt.core").connect(%q, 5))
       assert(stream:write("\22\3\1, then what only the other end can read"))
-      return stream:read(100, 0.5) ~= nil]]):format(ada:address())
+      return stream:read(100, %g) ~= nil]]):format(ada:address(), waiting.timeout)
     assert.is_true(bob:eval(say)) -- holt answers with its hello
     bob:cut(ada)
     assert.is_false(bob:eval(say))
@@ -195,7 +197,7 @@ describe("a failure of a spec", function()
         %s
       end)]]):format(test.write("greeter.lua", GREETER), text))
     local program = test.holt("test", path, "--output=plainTerminal", ...)
-    return program:wait(30), program:output()
+    return program:wait(waiting.scaled(30)), program:output()
   end
 
   it("shows what its nodes have printed, and a spec that passes does not", function()
@@ -304,7 +306,7 @@ describe("holt new", function()
     assert.equal(0, (program:wait()), program:output())
     local folder = test.folder() .. "/shop"
     program = test.holt { "test", directory = folder }
-    assert.equal(0, (program:wait(30)), program:output())
+    assert.equal(0, (program:wait(waiting.scaled(30))), program:output())
     assert.matches("1 success / 0 failures / 0 errors", program:output())
     test.write("shop/node.lua", "-- mine")
     os.remove(folder .. "/README.md")
@@ -364,6 +366,20 @@ describe("a program", function()
     assert.matches("typed, it's so", shell:output(), 1, true)
   end)
 
+  it("takes numbers as arguments and variables", function()
+    assert.equal("7 8", test.program { "sh", "-c", 'echo "$0 $N"', 7, env = { N = 8 } }:wait_output("%d %d"))
+  end)
+
+  describe("that `setup` has started", function()
+    local wrapper
+    setup(function() wrapper = test.program { "sh", "-c", "read -r _; exec cat", input = true } end)
+
+    it("is no leftover of the spec during which it calls exec", function()
+      wrapper:write("go\nechoed\n")
+      wrapper:wait_output("echoed")
+    end)
+  end)
+
   it("in plain Lua finds holt", function()
     local path = package.path
     finally(function() package.path = path end)
@@ -420,7 +436,7 @@ describe("docs/use/testing.md", function()
     local own <close> = assert(io.open(folder .. "/spec/node_spec.lua"))
     assert.equal(own:read("a"), first)
     local program = test.holt { "test", directory = folder }
-    assert.equal(0, (program:wait(60)))
+    assert.equal(0, (program:wait(waiting.scaled(60))))
     assert.matches(count + 1 .. " successes", program:output())
   end)
 end)

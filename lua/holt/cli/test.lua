@@ -118,7 +118,7 @@ function verb.run(values, paths, rest)
   end
   local command = command_of(lua, values, paths, rest)
   command.die_with_parent = true
-  command.env = { HOLT_PROGRAM = core.executable(), HOLT_SIM_STRICT = values.strict and "1" or nil,
+  command.env = { HOLT_PROGRAM = core.executable(), HOLT_DATA = false, HOLT_SIM_STRICT = values.strict and "1" or nil,
     HOLT_SIM_SEED = values.seed and not values.shuffle and tostring(values.seed) or nil }
   local process, err = core.spawn(command)
   if not process then

@@ -1,7 +1,5 @@
---- The folder of the running spec, which is gone at its end, and free ports.
+--- The folder of the running spec, which is gone at its end.
 -- @module holt.test.folder
-local core = require("holt.core")
-
 local M = {}
 
 local folder
@@ -72,40 +70,6 @@ function M.remove()
     os.execute("rm -rf " .. M.quote(folder))
     folder, has_sockets = nil, false
   end
-end
-
----A port of 127.0.0.1 that is free now.
----@return integer
-function M.free_port()
-  local listener = assert(core.listen("127.0.0.1:0"))
-  local port = math.tointeger(tonumber(listener:address():match(":(%d+)$")))
-  listener:close()
-  return port
-end
-
----The first of several ports in a row that are free now. They lie below the range from which the system takes ports for outgoing
----connections.
----@param count integer
----@return integer
-function M.free_ports(count)
-  for _ = 1, 100 do
-    local first = 10000 + core.random() % (22000 - count)
-    local listeners = {}
-    for i = 1, count do
-      listeners[i] = core.listen("127.0.0.1:" .. first + i - 1)
-    end
-    local found = 0
-    for i = 1, count do
-      if listeners[i] then
-        found = found + 1
-        listeners[i]:close()
-      end
-    end
-    if found == count then
-      return first
-    end
-  end
-  error("there are no " .. count .. " free ports in a row", 2)
 end
 
 return M

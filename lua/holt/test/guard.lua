@@ -2,8 +2,10 @@
 -- what nodes have printed where a spec fails.
 -- @module holt.test.guard
 local core = require("holt.core")
+local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local leftovers = require("holt.test.leftovers")
+local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 
 local M = {}
@@ -21,12 +23,12 @@ local function enter()
   for _, node in ipairs(require("holt.node").all()) do
     own[node] = true
   end
-  scopes[#scopes + 1] = { programs = #program.all(), has_folder = folder.exists(), nodes = own }
+  scopes[#scopes + 1] = { programs = #program.all(), ports = ports.count(), has_folder = folder.exists(), nodes = own }
 end
 
 -- Nodes that were made with holt.node are closed as those of the kit are ended: at once.
 local function leave()
-  local scope = table.remove(scopes) or { programs = 0, nodes = {} }
+  local scope = table.remove(scopes) or { programs = 0, ports = 0, nodes = {} }
   for _, node in ipairs(require("holt.node").all()) do
     if not scope.nodes[node] then
       core.node_close(node, false)
@@ -40,6 +42,8 @@ local function leave()
     require("holt.postgres.library").release()
   end
   program.stop_after(scope.programs)
+  ports.release_after(scope.ports)
+  data.forget()
   if not scope.has_folder then
     folder.remove()
   end

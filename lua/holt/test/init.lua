@@ -1,10 +1,12 @@
 --- holt.test: specs for busted that run nodes. See docs/use/testing.md.
 -- Requiring it guards every spec of the file: what a spec started is ended, and a spec that leaves something behind fails.
 -- @module holt.test
+local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local group = require("holt.test.group")
 local guard = require("holt.test.guard")
 local leftovers = require("holt.test.leftovers")
+local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 local sim = require("holt.test.sim")
 local start = require("holt.test.start")
@@ -21,9 +23,14 @@ local M = {
   group = group.new,
   folder = folder.path,
   write = folder.write,
-  free_port = folder.free_port,
-  free_ports = folder.free_ports,
+  free_ports = ports.reserve,
 }
+
+---A port of 127.0.0.1 that stays the spec's own.
+---@return integer
+function M.free_port()
+  return ports.reserve(1)
+end
 
 ---Start a program, such as a server that the nodes need, and go on at once.
 ---@param command holt.test.Words
@@ -56,6 +63,10 @@ end
 ---End all programs and nodes that the kit has started, and remove the folder.
 function M.stop_all()
   program.stop_after(0)
+  if not guard.is_in_spec() then
+    ports.release_after(0)
+  end
+  data.forget()
   folder.remove()
 end
 

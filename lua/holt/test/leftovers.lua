@@ -2,10 +2,11 @@
 -- @module holt.test.leftovers
 local core = require("holt.core")
 local folder = require("holt.test.folder")
+local waiting = require("holt.test.waiting")
 
 local M = {}
 
-local PATIENCE = 2 -- seconds; closing takes a few turns of the loop
+local PATIENCE = waiting.scaled(2) -- seconds; closing takes a few turns of the loop
 
 -- --- Tasks and timers -------------------------------------------------------------------------------------------
 
@@ -74,11 +75,12 @@ local function own_pid()
   return core.pid()
 end
 
+-- By number, since a process changes its command when it calls exec.
 local function processes(pid)
   local list = {}
   for child in read(("/proc/%d/task/%d/children"):format(pid, pid)):gmatch("%d+") do
     local command = read(("/proc/%s/cmdline"):format(child)):gsub("\0", " ")
-    list[("the process %s: %s"):format(child, command)] = true
+    list[child] = ("the process %s: %s"):format(child, command)
   end
   return list
 end
@@ -133,7 +135,7 @@ end
 ---@class holt.test.Snapshot
 ---@field counts table<string, integer>
 ---@field files table<string, string>
----@field processes table<string, boolean>
+---@field processes table<string, string>
 ---@field tasks table<string, table>
 
 ---@return holt.test.Snapshot
@@ -149,8 +151,8 @@ end
 ---@return string[]
 local function compare(before)
   local now, lines, is_named = M.snapshot(), {}, {}
-  for name in pairs(now.processes) do
-    if not before.processes[name] then
+  for pid, name in pairs(now.processes) do
+    if not before.processes[pid] then
       lines[#lines + 1], is_named.processes = name, true
     end
   end
@@ -194,7 +196,7 @@ do
   child:wait()
   child.stdout:close()
   local listener = assert(core.listen("127.0.0.1:0"))
-  assert(core.connect(listener:address(), 5)):close(true)
+  assert(core.connect(listener:address(), waiting.timeout)):close(true)
   listener:close()
 end
 

@@ -4,6 +4,7 @@
 local folder = require("holt.test.folder")
 local literal = require("holt.test.literal")
 local node = require("holt.test.node")
+local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 local waiting = require("holt.test.waiting")
 
@@ -40,7 +41,7 @@ function M.door(name)
     network.is_hidden = true
     network:wait_start()
   end
-  return setmetatable({ name = name, address = ask("door", name) }, Door)
+  return setmetatable({ name = name, address = ask("door", name, ports.address()) }, Door)
 end
 
 ---The node listens at `target` now.

@@ -4,6 +4,7 @@
 -- does not hold up the nodes; lua/holt/test/links.lua is its other half.
 -- @module holt.test.network
 local core = require("holt.core")
+local waiting = require("holt.test.waiting")
 
 local M = {}
 
@@ -194,7 +195,7 @@ local function serve(self, near, door)
   while is_open and door.is_expected do
     door.changed:wait()
   end
-  local far = is_open and door.target and core.connect(door.target, 5)
+  local far = is_open and door.target and core.connect(door.target, waiting.timeout)
   if not far then
     near:close(true)
     return

@@ -78,8 +78,8 @@ end
 function Node:wait_start()
   local deadline = core.now() + waiting.timeout
   while true do
-    local client = control.connect(self.control, 1)
-    local status = client and client:request({ op = "status" }, 5)
+    local client = control.connect(self.control, waiting.scaled(1))
+    local status = client and client:request({ op = "status" }, waiting.scaled(5))
     if type(status) == "table" and status.name == self.name then
       self.client = client
       self.listen = #status.listen > 0 and status.listen or self.listen -- a restart takes the same port
@@ -125,7 +125,7 @@ end
 ---The first half of `restart`: the process is there, the node does not answer yet.
 function Node:relaunch()
   if self.door then
-    self.listen = self.given.listen or {} -- any port will do, for others dial the door
+    self.listen = self.given.listen or {} -- without the addresses that the script has added
     self.door:expect()
   end
   self.listen = self.listen or self.given.listen or {}
@@ -145,7 +145,7 @@ end
 
 -- A node that does not answer: why.
 local function silence(self, err)
-  if self.process:wait(getmetatable(err) and err.code == "end_of_stream" and 2 or 0) then
+  if self.process:wait(getmetatable(err) and err.code == "end_of_stream" and waiting.scaled(2) or 0) then
     self:wait()
     return ("node %s %s"):format(self.name, self:describe_end())
   elseif self.is_paused then
@@ -218,14 +218,14 @@ end
 ---@return table|nil
 ---@return string? problem
 function Node:status()
-  local list, problem = self:request({ op = "eval", code = "node:status()" }, 2)
+  local list, problem = self:request({ op = "eval", code = "node:status()" }, self.is_paused and 2 or waiting.scaled(2))
   return list and list[1], problem
 end
 
 -- What the left side of "count == 3" is now, where it is a mere name.
 local function left_side(self, condition)
   local name = condition:match("^%s*return%s+([#%w_.%[%]\"']+)%s*[=~<>]=?") or condition:match("^%s*([#%w_.%[%]\"']+)%s*[=~<>]=?")
-  local list = name and self:request({ op = "eval", code = name }, 1)
+  local list = name and self:request({ op = "eval", code = name }, waiting.scaled(1))
   if not list then
     return ""
   end

@@ -8,10 +8,10 @@ local M = {}
 
 ---Variables for every program besides those of this process; false removes one.
 ---@type table<string, string|false>
-M.environment = { HOLT_LAUNCHED = false, HOLT_CONTROL = false, HOLT_TOPOLOGY = false }
+M.environment = { HOLT_LAUNCHED = false, HOLT_CONTROL = false, HOLT_TOPOLOGY = false, HOLT_DATA = false }
 
 -- Processes that a program has started may hold its output after its end: so many seconds their lines are waited for.
-local LAST_LINES_MAX = 1
+local LAST_LINES_MAX = waiting.scaled(1)
 
 -- What a sanitizer has put into this process is not for others; and what a spec starts looks for leaks as it ends.
 if (os.getenv("LD_PRELOAD") or ""):find("clang_rt", 1, true) then
@@ -67,7 +67,7 @@ local function gather(self, stream, which)
 end
 
 ---@class holt.test.Words
----@field [integer] string The program and its arguments.
+---@field [integer] string|number The program and its arguments.
 ---@field env? table<string, string|false> Variables for its environment; false removes one.
 ---@field directory? string Where it runs.
 ---@field input? boolean Whether the spec writes to its standard input, with `write`.
@@ -96,10 +96,13 @@ end
 function M.launch(self, command)
   command.stdout, command.stderr, command.die_with_parent = "pipe", "pipe", true
   command.stdin = command.input and "pipe" or command.stdin
+  for i, word in ipairs(command) do
+    command[i] = type(word) == "number" and tostring(word) or word
+  end
   local env = {}
   for _, layer in ipairs({ M.environment, command.env or {} }) do
     for name, value in pairs(layer) do
-      env[name] = value
+      env[name] = type(value) == "number" and tostring(value) or value
     end
   end
   if env.HOLT_SOCKETS == nil then -- verbs find the nodes of this spec, and no others
@@ -259,7 +262,8 @@ end
 ---Freeze it (SIGSTOP), until `resume`.
 function Program:pause()
   assert(self.process:kill("STOP"))
-  for _ = 1, 20000 do -- the signal takes effect a moment later
+  local deadline = core.now() + waiting.timeout
+  while core.now() < deadline do -- the signal takes effect a moment later; no task of the spec runs meanwhile
     local stat <close> = io.open(("/proc/%d/stat"):format(self.process:pid()))
     if not (stat and (stat:read("a") or ""):find("^.*%) [RSD] ")) then
       break
@@ -312,7 +316,7 @@ function M.stop_after(count)
       program.process:kill("KILL")
     end
     program.is_listed = false
-    program:wait(30)
+    program:wait(waiting.scaled(30))
   end
 end
 

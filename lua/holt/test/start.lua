@@ -1,6 +1,7 @@
 --- Starts nodes for a spec: one, or those of a topology.
 -- @module holt.test.start
 local config = require("holt.node.config")
+local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local group = require("holt.test.group")
 local links = require("holt.test.links")
@@ -8,6 +9,7 @@ local literal = require("holt.test.literal")
 local merged = require("holt.util.tables").merged
 local node = require("holt.test.node")
 local options = require("holt.util.options")
+local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 local settle = require("holt.test.settle")
 local topology = require("holt.topology")
@@ -130,7 +132,7 @@ local function start(plans)
     list[i] = node.launch({
       name = plan.name,
       script = plan.script,
-      listen = listens and { "127.0.0.1:0" },
+      listen = listens and { ports.address() },
       connect = connect,
       flags = flags,
       args = plan.args,
@@ -205,6 +207,16 @@ function M.run(script, given)
 end
 
 local BARE_SCRIPT = 'node = require("holt").node {}\n'
+local IS_ANY_PORT = { [true] = true, [":0"] = true, ["127.0.0.1:0"] = true }
+
+-- The substitute for the data folder of a node whose flags name a topology file. `holt run` reports a file that is wrong.
+local function substitute_for_flags(given)
+  local words, env = "\0" .. table.concat(given.flags or {}, "\0"), given.env or {}
+  local path = words:match("\0%-%-topology[=\0]([^\0]+)") or words:match("\0%-t\0([^\0]+)")
+  local plan = path and not env.HOLT_DATA and topology.load(path, merged(program.environment, env))
+  local own = plan and plan.by_name[given.name]
+  return own and data.substitute(own, env) or nil
+end
 
 ---Start one node as `holt run` does, without the network and the quick options of the kit, and wait until it answers.
 ---@param given holt.TestStartOptions
@@ -216,11 +228,13 @@ function M.direct(given)
   if given.connect ~= nil and (type(given.connect) ~= "table" or getmetatable(given.connect) == node.Node) then
     waiting.fail("test.start: connect is a list of nodes or addresses, such as connect = { b }")
   end
-  local listen = (given.listen == nil or given.listen == true) and "127.0.0.1:0" or given.listen
+  local listen = IS_ANY_PORT[given.listen == nil or given.listen] and ports.address() or given.listen
+  local substitute = substitute_for_flags(given)
   local command = setmetatable({ -- a spec may change `given` before a restart
     script = given.file or folder.write(given.name .. ".lua", given.script or BARE_SCRIPT),
     listen = listen and { listen } or {},
     control = given.control and folder.path() .. "/" .. given.control .. ".sock",
+    env = substitute and merged(given.env, { HOLT_DATA = substitute }),
   }, { __index = given, __newindex = given })
   local one = node.launch(command)
   one._is_direct = true
@@ -232,10 +246,10 @@ end
 
 -- A topology as holt.topology gives it, from a path or a table, and the path of a file with the options of its nodes. In a table the
 -- ports may be left out.
-local function resolve(what)
+local function resolve(what, env)
   local plan, err
   if type(what) == "string" then
-    plan, err = topology.load(what)
+    plan, err = topology.load(what, merged(program.environment, env))
   elseif type(what) == "table" then
     plan, err = topology.resolve(merged({ base_port = 1 }, what), "the topology")
   else
@@ -265,7 +279,8 @@ end
 ---@return holt.test.Group
 function M.up(what, given)
   given = options.check("test.up", given, UP_RULES)
-  local plan, path = resolve(what)
+  local env = merged(variables(given.options or {}), given.env)
+  local plan, path = resolve(what, env)
   local by_address, plans = {}, {}
   for _, one in ipairs(plan.nodes) do
     if not one.is_client then
@@ -277,6 +292,7 @@ function M.up(what, given)
     for _, address in ipairs(one.connect) do
       table.insert(by_address[address] and wants or addresses, by_address[address] or address)
     end
+    local place = env.HOLT_DATA or data.substitute(one, given.env or {}, type(what) == "table")
     plans[i] = {
       name = one.name,
       script = one.script,
@@ -285,7 +301,7 @@ function M.up(what, given)
       listen = true,
       is_client = one.is_client,
       args = given.args or one.args,
-      env = merged(one.env, given.env),
+      env = merged(one.env, given.env, { HOLT_DATA = place }),
       options = given.options,
       own_options = one.options,
       topology = path,

@@ -5,10 +5,18 @@ local core = require("holt.core")
 local M = {}
 
 local PAUSE = 0.005 -- seconds between two looks
+local DEFAULT = 10 -- seconds
 
 ---Seconds until something that should happen counts as missed. HOLT_TEST_TIMEOUT sets it, for slow machines.
 ---@type number
-M.timeout = tonumber(os.getenv("HOLT_TEST_TIMEOUT") or "") or 10
+M.timeout = tonumber(os.getenv("HOLT_TEST_TIMEOUT") or "") or DEFAULT
+
+---A time limit other than `timeout`, which grows with it.
+---@param seconds number On a machine for which the default is enough.
+---@return number
+function M.scaled(seconds)
+  return seconds * math.max(1, M.timeout / DEFAULT)
+end
 
 ---Seconds as text: "10 s".
 ---@param seconds? number Default `timeout`.

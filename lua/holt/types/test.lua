@@ -8,6 +8,7 @@
 local test = {}
 
 ---Start the nodes of a topology on free ports, each in a process of its own. Wait until all links are up and each cluster has a leader.
+---Each data folder of the topology is replaced by an empty one, unless the spec has chosen it. The whole topology file sees `env`.
 ---@param topology string|holt.TopologyFile Path of a topology file, or what such a file returns. A table needs no `base_port`.
 ---@param options? { args?: string[], env?: table<string, string>, options?: holt.NodeOptions } For all nodes; wins over the topology.
 ---@return holt.TestGroup
@@ -58,11 +59,11 @@ function test.folder() end
 ---@return string path
 function test.write(name, text) end
 
----A free port of 127.0.0.1.
+---A free port of 127.0.0.1. Until the spec ends, neither another spec nor the system takes it, also while nothing listens there.
 ---@return integer port
 function test.free_port() end
 
----Several free ports in a row.
+---Several ports in a row, each as from `test.free_port`.
 ---@param count integer
 ---@return integer first
 function test.free_ports(count) end
@@ -121,7 +122,7 @@ function test.wait_until(what, check, timeout) end
 
 ---A program with its arguments: `{ "redis-server", "--port", port }`.
 ---@class holt.TestCommand
----@field [integer] string The program and its arguments.
+---@field [integer] string|number The program and its arguments.
 ---@field env? table<string, string|false> Environment variables; `false` removes one.
 ---@field directory? string Where it runs.
 ---@field input? boolean Whether the spec writes to its standard input.

@@ -66,6 +66,8 @@ local function watch_nodes(plan)
     local settings, origins = resolve(given)
     if plan.data and not first_node then
       settings.data, origins.data = plan.data, "flags"
+    elseif plan.is_real and settings.data and settings.data:find(plan.folder:match("^.*/"), 1, true) ~= 1 then -- outside the spec's folder
+      settings.data = ("%s.other/%s"):format(plan.folder, settings.data:gsub("%.%.", "__"))
     end
     return settings, origins
   end

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local folder = require("holt.test.folder")
 local links = require("holt.test.links")
 local parcel = require("holt.test.sim.parcel")
+local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 local waiting = require("holt.test.waiting")
 
@@ -71,7 +72,7 @@ end
 
 function Machines:start(name, _, env)
   local listener = assert(core.listen("127.0.0.1:0"))
-  local options = { listen = "127.0.0.1:" .. folder.free_port(), advertise = self:address(name) }
+  local options = { listen = ports.address(), advertise = self:address(name) }
   local process = { logged = 0, answered = core.gate(), program = program.start {
     program.holt, "run", self.agent, "--control=none", "--", listener:address(), name = name, env = folder.environment(env) } }
   local is_there, stream = core.go_quiet(listener.accept, listener):join(waiting.timeout)

@@ -111,7 +111,7 @@ function Run:start(node)
   machines:send(node.name, parcel.to_node("start", {
     script = node.script, source = node.source, args = node.args, env = node.env, options = given, data = settings.data ~= false and data,
     setup = node ~= self.outside and settings.setup, allowed = settings.allowed, histories = histories, stand_ins = stand_ins,
-    starts = node.starts, hosts = self.hosts, is_real = settings.is_real,
+    starts = node.starts, hosts = self.hosts, is_real = settings.is_real, folder = data,
   }))
 end
 

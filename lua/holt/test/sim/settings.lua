@@ -146,7 +146,7 @@ function M.new(given)
     refuse("a topology file names the clients, as in { name = \"c\", client = true, count = 3 }; leave out 'clients'")
   end
   local self = merged(given, { faults = profile_of(given.faults), allowed = {} })
-  self.plans = given.topology and plans_of(given, topology.load(given.topology))
+  self.plans = given.topology and plans_of(given, topology.load(given.topology, given.env))
     or resolve(given, with_clients(nodes_of(given.nodes or 3), given.clients), given.script)
   for _, word in ipairs(given.allow or {}) do
     self.allowed[word] = true
