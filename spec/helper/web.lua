@@ -82,6 +82,21 @@ function M.connect(web, bytes)
   return stream
 end
 
+---Run a scenario on the virtual clock, for what depends on short times. The script has `holt`, `node`, and `connect(web, bytes)`.
+---@param script string
+---@param f fun(s: holt.Scenario)
+function M.simulate(script, f)
+  local test = require("holt.test")
+  test.sim("HTTP", { nodes = 1, seeds = 1, script = test.write("simulated.lua", [[
+    holt = require "holt"
+    node = holt.node {}
+    function connect(web, bytes)
+      local connection = assert(holt.net.connect(web.address))
+      assert(connection:write(bytes))
+      return connection
+    end ]] .. script) }, f)
+end
+
 ---Read until the text so far matches, or to the end.
 ---@param stream holt.Stream
 ---@param pattern? string

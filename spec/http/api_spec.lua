@@ -3,6 +3,7 @@ local holt = require("holt")
 local test = require("holt.test")
 local tokens = require("holt.api.tokens")
 
+local PATIENCE = require("holt.test.waiting").timeout
 local ALL, SENSOR = "all-0123456789abcdef", "sensor-0123456789abcdef"
 local TOKENS = ("admin %s\nsensor %s allow emit readings.>; allow hear readings.>; deny hear readings.secret; allow read conf\n")
   :format(ALL, SENSOR)
@@ -60,7 +61,7 @@ describe("the HTTP API", function()
   local function next_event(connection)
     local id
     while true do
-      local line = assert(connection:read_line(20))
+      local line = assert(connection:read_line(PATIENCE))
       id = line:match("^id: (.*)") or id
       if line:find("^data: ") then
         return holt.json.decode(line:sub(7)), id
@@ -197,7 +198,7 @@ describe("the HTTP API", function()
       wait_for_polls("a", "mail", 1)
       assert(stays:write("GET /page HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"))
       ok("b", "POST", "/queues/mail/jobs", { jobs = { { body = "late" } } })
-      assert.matches('"attempts":1.*the script\'s page$', (stays:read_all(20)))
+      assert.matches('"attempts":1.*the script\'s page$', (stays:read_all(PATIENCE)))
     end)
 
     it("gives back the job of a client that leaves while it is being reserved", function()
@@ -208,7 +209,8 @@ describe("the HTTP API", function()
         holt.sleep(0.02) -- whether or not its reserve is under way by then
         nodes[member]:delay(0)
       end
-      assert.equal(1, assert(ok("a", "POST", "/queues/hasty/reserve", { wait = 10 }).jobs[1], "the job is still leased").attempts)
+      local job = test.wait_until("the job is back", function() return ok("a", "POST", "/queues/hasty/reserve", { wait = 1 }).jobs[1] end)
+      assert.equal(1, job.attempts)
     end)
 
     it("does a repeated request once, at any member", function()

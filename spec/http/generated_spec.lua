@@ -31,7 +31,7 @@ describe("a client that is generated from the OpenAPI document", function()
     local urls = nodes:wait_for("web and node:ready(0) and web.url")
     local folder = test.write("openapi.json", assert(holt.http.request(urls.a .. "/v1/openapi.json")).body):match("(.*)/")
     local client = program.start { "bash", "-c", RUN, "bash", folder, TOOLS, TOKEN, urls.a, urls.b }
-    assert.equal(0, client:wait(120), client:output())
+    assert.equal(0, client:wait(require("holt.test.waiting").scaled(120)), client:output())
     local got = holt.json.decode(files.read(folder .. "/answers.json"))
 
     assert.same({ read = { sizes = { 1, 2 } }, rises = true, outdated = 412, listed = { { "app/é ?#%", "second" } }, changed = "update" },

@@ -4,6 +4,8 @@ local keys = require("spec.helper.keys")
 local nodes = require("holt.test")
 local webs = require("spec.helper.web")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local request = webs.request
 
 local function mirror()
@@ -126,7 +128,7 @@ describe("holt.http.request", function()
     for name, value in pairs({ ["Content-Length"] = 3, ["Transfer-Encoding"] = "chunked" }) do
       assert.equal("fig", request(url, { body = "fig", headers = { [name] = value } }):json().body)
       assert.equal("fig", request(url, { body = ("fig"):gmatch("."), headers = { [name] = value } }):json().body)
-      local seen = assert(request(url .. "/go/303?to=/", { body = "fig", headers = { [name] = value }, timeout = 5 })):json()
+      local seen = assert(request(url .. "/go/303?to=/", { body = "fig", headers = { [name] = value }, timeout = PATIENCE })):json()
       assert.same({ "GET", "" }, { seen.method, seen.body })
     end
   end)
@@ -196,7 +198,7 @@ describe("holt.http.request", function()
     web:any("/", function() return 404, setmetatable({}, { __index = { read = never, close = function() gone:open() end } }) end)
     assert.equal("timeout", code_of(web.url, { body = never, timeout = 0.1 }))
     assert(request(web.url, { stream = true })):close()
-    assert.is_true(gone:wait(20))
+    assert.is_true(gone:wait(PATIENCE))
   end)
 
   it("goes through a proxy", function()

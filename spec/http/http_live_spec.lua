@@ -2,6 +2,7 @@ local holt = require("holt")
 local nodes = require("holt.test")
 local webs = require("spec.helper.web")
 
+local PATIENCE = require("holt.test.waiting").timeout
 local UPGRADE = "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
   .. "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
 
@@ -51,25 +52,28 @@ describe("a WebSocket", function()
   end
 
   it("keeps messages past the close, and cancels a handler that outstays it", function()
-    local web, heard, is_over = webs.serve({ handler_timeout = 0.3 }), 0, false
-    web:websocket("/", function(socket)
-      nodes.wait_until(function() return socket.code end)
-      for _ in socket:messages() do heard = heard + 1 end
-      is_over = not pcall(holt.sleep, 1000)
+    webs.simulate([[
+      heard, web = 0, node:http { listen = ":0", handler_timeout = 0.3 }
+      web:websocket("/", function(socket)
+        holt.sleep(0.1)
+        code = socket.code
+        for _ in socket:messages() do heard = heard + 1 end
+        is_over = not pcall(holt.sleep, 1000)
+      end)]], function(s)
+      s:eval(1, [[local connection = connect(web, ...)
+        for _ = 1, 5 do
+          assert(connection:write("\x81\x81\0\0\0\0m\x89\x81\0\0\0\0a") and connection:read_until("\x8A\1a"))
+        end
+        connection:close()]], UPGRADE .. "\r\n")
+      s:run(1)
+      assert.same({ true, 5, true }, { s:eval(1, "code ~= nil, heard, is_over") })
     end)
-    local stream = webs.connect(web, UPGRADE .. "\r\n")
-    for _ = 1, 5 do
-      stream:write("\x81\x81\0\0\0\0m\x89\x81\0\0\0\0a")
-      webs.read(stream, "\x8A\1a")
-    end
-    stream:close()
-    nodes.wait_until(function() return is_over end)
-    assert.equal(5, heard)
   end)
 
   it("answers pings, pings a silent client, and cuts it", function()
-    local web = webs.serve({ idle_timeout = 0.4 }):websocket("/", echo)
-    assert.matches("\r\n\r\n\x8A\1a\x89\0$", webs.read(webs.connect(web, UPGRADE .. "\r\n\x89\x81\0\0\0\0a")))
+    webs.simulate('web = node:http { listen = ":0", idle_timeout = 0.4 }:websocket("/", function(socket) socket:receive() end)', function(s)
+      assert.matches("\r\n\r\n\x8A\1a\x89\0$", (s:eval(1, "connect(web, ...):read_all()", UPGRADE .. "\r\n\x89\x81\0\0\0\0a")))
+    end)
   end)
 
   it("is for pages of its own site and of named ones, and says goodbye when the server closes", function()
@@ -171,7 +175,7 @@ describe("server-sent events", function()
     end
     local last, missed = 0, 0
     while last < 2000 do
-      local data = assert(stream:read_line(20)):match("^data: (.*)")
+      local data = assert(stream:read_line(PATIENCE)):match("^data: (.*)")
       local message = data and holt.json.decode(data) or { gap = 0 }
       last, missed = last + (message.gap or 1), missed + (message.gap or 0)
       assert.is_true(message.gap ~= nil or message.values[1] == last)

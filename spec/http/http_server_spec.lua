@@ -1,4 +1,3 @@
-local core = require("holt.core")
 local holt = require("holt")
 local keys = require("spec.helper.keys")
 local nodes = require("holt.test")
@@ -77,32 +76,40 @@ describe("an HTTP server", function()
     ["noise"] = { 400, "\22\3\1\0\0" },
   }) do
     it(("refuses %s with %d, and goes on"):format(name, case[1]), function()
-      local web = webs.serve({ max_body_bytes = 1000, read_timeout = case[1] == 408 and 0.1 or 60 }):post("/", echo)
+      local web = webs.serve({ max_body_bytes = 1000, read_timeout = case[1] == 408 and 0.1 or 3600 }):post("/", echo)
       assert.matches("^HTTP/1.1 " .. case[1] .. '.*Connection: close.*"error"', webs.read(webs.connect(web, case[2]), "}$"))
-      assert.equal(1000, #request(web.url, { body = ("x"):rep(1000) }).body)
+      local answer = nodes.wait_until("a request is quicker than read_timeout", function()
+        local response = request(web.url, { body = ("x"):rep(1000) })
+        return response.status ~= 408 and response
+      end)
+      assert.equal(1000, #answer.body)
     end)
   end
 
   it("gives a sender of single bytes no more time, and closes idle connections", function()
-    local web = webs.serve({ read_timeout = 0.2, idle_timeout = 0.3 })
-    local stream, answer = webs.connect(web, "GET /"), nil
-    while not answer and stream:write("x") do
-      answer = stream:read(nil, 0.02)
-    end
-    assert.matches("^HTTP/1.1 408", answer)
-    assert.equal("", webs.read(webs.connect(web, "")))
+    webs.simulate('web = node:http { listen = ":0", read_timeout = 0.2, idle_timeout = 0.3 }', function(s)
+      assert.matches("^HTTP/1.1 408", (s:eval(1, [[local stream, answer = connect(web, "GET /"), nil
+        while not answer and stream:write("x") do answer = stream:read(nil, 0.02) end
+        return answer]])))
+      assert.equal("", (s:eval(1, "connect(web, ''):read_all()")))
+    end)
   end)
 
   it("waits for a body that comes slowly but steadily, and not for one that drips", function()
-    local web = webs.serve({ read_timeout = 0.5 }):post("/", function(r) return { #r.body } end)
-    for piece, pattern in pairs({ [("x"):rep(300)] = "^HTTP/1.1 200.*%[4500%]", x = "^HTTP/1.1 408" }) do
-      local stream, answer = webs.connect(web, POST .. "Content-Length: 4500\r\n\r\n"), nil
-      for _ = 1, 15 do
-        answer = answer or stream:read(nil, 0.05)
-        stream:write(piece)
-      end
-      assert.matches(pattern, answer or webs.read(stream, "[%]}]$"))
-    end
+    webs.simulate([[
+      web = node:http { listen = ":0", read_timeout = 0.5 }:post("/", function(r) return { #r.body } end)
+      function send(head, piece)
+        local stream = connect(web, head)
+        for _ = 1, 15 do
+          holt.sleep(0.05)
+          stream:write(piece)
+        end
+        return stream:read_all()
+      end]], function(s)
+      local head = POST .. "Connection: close\r\nContent-Length: 4500\r\n\r\n"
+      assert.matches("^HTTP/1.1 200.*%[4500%]", (s:eval(1, "send(...)", head, ("x"):rep(300))))
+      assert.matches("^HTTP/1.1 408", (s:eval(1, "send(...)", head, "x")))
+    end)
   end)
 
   it("reads the name of an upload as each kind of client writes it", function()
@@ -116,7 +123,7 @@ describe("an HTTP server", function()
 
   it("gives an empty list back as a list after it was stored", function()
     local web, node = webs.serve({}, { cluster = { members = 1 } })
-    local orders, text = assert(node:ready(20)) and node:map("orders"), '{"items":[[],{}]}'
+    local orders, text = assert(node:ready()) and node:map("orders"), '{"items":[[],{}]}'
     web:put("/", function(r) return orders:set("7", r:json()) end):get("/", function() return 200, orders:get("7") end)
     assert.is_true(request(web.url, { method = "PUT", body = text }).ok)
     assert.equal(text, request(web.url).body)
@@ -125,34 +132,42 @@ describe("an HTTP server", function()
   end)
 
   it("lets slow senders make room at its limit, and says 503 when all connections are at work", function()
-    local web, gate, inside = webs.serve({ max_connections = 2 }), core.gate(), 0
-    web:get("/", function()
-      inside = inside + 1
-      gate:wait()
+    webs.simulate([[
+      gate, inside, web = require("holt.core").gate(), 0, node:http { listen = ":0", max_connections = 2 }
+      web:get("/", function()
+        inside = inside + 1
+        gate:wait()
+      end)
+      function ask() return connect(web, "GET / HTTP/1.0\r\n\r\n") end
+      function rest(stream) -- what comes before the end, which may be a reset
+        local bytes, err = stream:read(nil, 1)
+        return bytes or err and err.code == "timeout" and "no end" or ""
+      end
+      function status(stream) return tonumber(stream:read_line():match(" (%d+)")) end]], function(s)
+      s:eval(1, "slow = { connect(web, 'GET'), connect(web, 'GET') }")
+      s:run(0.3) -- they have had their time
+      s:eval(1, "good = { ask(), ask() }")
+      s:run(0.3)
+      assert.same({ "", "", 2 }, { s:eval(1, "rest(slow[1]), rest(slow[2]), inside") })
+      assert.equal(503, s:eval(1, "status(ask())"))
+      assert.same({ 204, 204 }, { s:eval(1, "gate:open() return status(good[1]), status(good[2])") })
     end)
-    local slow = { webs.connect(web, "GET"), webs.connect(web, "GET") }
-    holt.sleep(0.3) -- they have had their time
-    local good = { holt.go(request, web.url), holt.go(request, web.url) }
-    assert.same({ "", "" }, { webs.read(slow[1]), webs.read(slow[2]) })
-    nodes.wait_until(function() return inside == 2 end)
-    assert.equal(503, request(web.url).status)
-    gate:open()
-    assert.same({ 204, 204 }, { select(2, good[1]:join()).status, select(2, good[2]:join()).status })
   end)
 
   it("tells the node what a handler raised, and the client only that it did", function()
-    local web, node, raised = webs.serve({ handler_timeout = 0.2 })
+    local web, node, raised = webs.serve()
+    local hasty = node:http({ listen = ":0", handler_timeout = 0.05 })
     web:get("/raises", function() error("the secret") end)
     web:get("/splits", function() return 200, "", { A = "b\r\nSet-Cookie: c" } end)
-    web:get("/waits", function() holt.sleep(60) end)
+    hasty:get("/waits", function() holt.sleep(3600) end)
     web:get("/fails", function() return node:call("absent") end)
     web:get("/fails/:code", function(asked) return holt.errors.fail(asked.params.code, "try later") end)
     for _, code in ipairs({ "full", "again", "wrong_version" }) do
       assert.equal(503, request(web.url .. "/fails/" .. code).status)
     end
     assert.not_matches("secret", request(web.url .. "/raises").body)
-    for _, case in ipairs({ { "/splits", 500 }, { "/waits", 504 }, { "/fails", 503 } }) do
-      assert.equal(case[2], request(web.url .. case[1]).status)
+    for _, case in ipairs({ { web.url .. "/splits", 500 }, { hasty.url .. "/waits", 504 }, { web.url .. "/fails", 503 } }) do
+      assert.equal(case[2], request(case[1]).status)
     end
     assert.same({ 3, "handler of GET /raises", "timeout" }, { #raised, raised[1].handler, raised[3].code })
   end)
@@ -247,7 +262,7 @@ describe("an HTTP server", function()
   end)
 
   it("answers requests under way when its node closes", function()
-    local web, node = webs.serve()
+    local web, node = webs.serve({ listen = ":" .. nodes.free_port() }, { drain_timeout = 3600 })
     local closing
     web:get("/", function()
       closing = holt.go(node.close, node)

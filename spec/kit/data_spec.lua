@@ -4,7 +4,7 @@ local holt = require "holt"
 local test = require "holt.test"
 
 local SCRIPT = [[
-  node = require("holt").node { cluster = { members = 1 } }
+  node = require("holt").node { cluster = { members = 1, election_timeout = 0.05, heartbeat = 0.01 } }
   assert(node:ready()) assert(node:journal("log"):emit("Started", ""))
   word, stock = arg[1], node:map "stock"]]
 

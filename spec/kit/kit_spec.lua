@@ -110,14 +110,14 @@ describe("nodes of a spec", function()
   end)
 
   it("agree when a cluster of theirs has settled, whichever of them dies", function()
-    local member = test.write("member.lua", [[
-      node = require("holt").node { cluster = { name = "c", members = 3, election_timeout = 0.2, heartbeat = 0.02 } }
-    ]])
+    local member = test.write("member.lua", ([[
+      node = require("holt").node { cluster = { name = "c", members = 3, election_timeout = %g, heartbeat = 0.02 } }
+    ]]):format(waiting.scaled(0.2)))
     local nodes = test.up { script = member, nodes = require("holt.topology").mesh { "a", "b", "c" } }
     nodes.a:eval("assert(node:map('stock'):set('apple', 1))")
     nodes:settle()
     assert.same({ a = 1, b = 1, c = 1 }, nodes:eval("node:map('stock'):get('apple')"))
-    local leader = nodes[nodes.a:eval("node:leader()")]
+    local leader = nodes[nodes.a:wait_for("node:leader()")]
     leader:cut()
     nodes:settle()
     local other = leader == nodes.a and nodes.b or nodes.a

@@ -18,7 +18,8 @@ for _, kind in ipairs { "sim", "real" } do
 
   scenario("a webhook reaches a node, which calls an API that loses requests and answers", [[
     node:http { listen = "127.0.0.1:0" }:post("/hook", function(request)
-      local response, err = holt.http.request("https://pay.example/charge", { body = request:json(), query = { v = 2 }, timeout = 0.5 })
+      local order = request:json()
+      local response, err = holt.http.request("https://pay.example/charge", { body = order, query = { v = 2 }, timeout = order.timeout })
       return 200, response and response:json() or { code = err.code }
     end)]], function(s)
     local sum = 0
@@ -27,19 +28,20 @@ for _, kind in ipairs { "sim", "real" } do
       sum = sum + request:json().amount
       return 201, { sum = sum }
     end)
-    local function pay(amount)
-      return assert(s:request("n1", "/hook", { body = { amount = amount } })):json()
+    local short = kind == "real" and require("holt.test.waiting").scaled(0.5) or 0.5
+    local function pay(amount, timeout)
+      return assert(s:request("n1", "/hook", { body = { amount = amount, timeout = timeout } })):json()
     end
     assert.same({ sum = 1 }, pay(1))
     api:lose("request")
-    assert.same({ code = "unknown" }, pay(10))
+    assert.same({ code = "unknown" }, pay(10, short))
     api:lose("answer", "^POST /charge")
-    assert.same({ code = "unknown" }, pay(100))
+    assert.same({ code = "unknown" }, pay(100, short))
     api:stop()
-    assert.same({ code = "connection_refused" }, pay(1000))
+    assert.same({ code = "connection_refused" }, pay(1000, short))
     api:start()
     s:cut("n1", api)
-    assert.same({ code = "timeout" }, pay(10000))
+    assert.same({ code = "timeout" }, pay(10000, short))
     s:heal()
     assert.same({ sum = 103 }, pay(2))
     s:crash("n1")
@@ -127,7 +129,7 @@ for _, kind in ipairs { "sim", "real" } do
     assert.equal(require("holt").null, orders[3].body)
     assert.equal("145", s:eval(1, "select(-1, ids())"))
     db:notify("news", "hello")
-    s:wait_output(1, "heard hello", 10)
+    s:wait_output(1, "heard hello")
   end)
 
   scenario("a stand-in for NATS carries messages and requests both ways", [[
@@ -136,7 +138,7 @@ for _, kind in ipairs { "sim", "real" } do
     nats:flush()
     print("subscribed")]], function(s)
     local broker = s:stand_in("nats://broker", function(message) return message.topic == "time" and "noon" or nil end)
-    s:wait_output(1, "subscribed", 10)
+    s:wait_output(1, "subscribed")
     assert.equal("hi!", broker:request("ask.me", "hi").payload)
     assert.equal("no_responder", code_of(broker:request("ask.me.too", "hi")))
     assert.equal("noon", s:eval(1, "nats:request('time', '')"))
@@ -154,17 +156,17 @@ for _, kind in ipairs { "sim", "real" } do
     local last = {}
     local broker = s:stand_in("mqtt://broker", function(message) last[message.topic] = message.payload end)
     broker:publish("sensors/a", { n = 1 }, { retain = true })
-    s:wait_until("the retained message is summed", function() return last["sums/all"] == "1" end, 10)
+    s:wait_until("the retained message is summed", function() return last["sums/all"] == "1" end)
     assert.is_false(broker:publish("sensors/a/b", { n = 0 }))
     s:crash("n1")
     assert.is_true(broker:publish("sensors/b", { n = 2 }))
-    s:wait_until("the will is published", function() return last.gone == "gate" end, 10)
+    s:wait_until("the will is published", function() return last.gone == "gate" end)
     s:restart("n1")
-    s:wait_output("n1", "got 2", 10)
+    s:wait_output("n1", "got 2")
     s:run(0.2)
     broker:lose("request", "^PUBACK")
     broker:publish("sensors/b", { n = 3 })
-    s:wait_output("n1", "got 3.*got 3", 10)
+    s:wait_output("n1", "got 3.*got 3")
   end)
 end
 

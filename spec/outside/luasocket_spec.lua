@@ -3,6 +3,8 @@ local test = require("holt.test")
 
 local socket = require("holt.net.socket")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 -- Debian's lua-socket. Client and server share one process: a client that stalls it gets no answer.
 local MAIL = [[
   local holt = require "holt"
@@ -35,7 +37,7 @@ describe("holt.net.socket", function()
       return pending("lua-socket is not installed")
     end
     local program = os.getenv("HOLT_PROGRAM") or "build/release/holt"
-    local result = assert(holt.process.run({ program, "run", test.write("mail.lua", MAIL) }, { timeout = 20 }))
+    local result = assert(holt.process.run({ program, "run", test.write("mail.lua", MAIL) }, { timeout = PATIENCE }))
     assert.equal(0, result.code, result.stderr)
     assert.matches("^EHLO shop\nMAIL FROM:<shop@example.org>\nRCPT TO:<ada@example.org>\nDATA\n", result.stdout)
     assert.matches("Subject: Order 7\r\n.*\r\nPaid%.\r\n%.%.dot\nQUIT\nresult\t1\n.*result\tnil\t550 unknown user\n$", result.stdout)

@@ -4,6 +4,8 @@ local mapping = require("holt.connector.mapping")
 local mosquitto = require("spec.helper.mosquitto")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("a mapping", function()
   it("puts what its wildcards cover into the other pattern", function()
     local made = assert(mapping.new("plant/+/x/#", "p.*.>", mapping.MQTT, mapping.SUBJECTS))
@@ -110,10 +112,10 @@ describe("a bridge", function()
       end
     end)
     for _ = 1, 3 do
-      assert.equal(0, (a:holt("reload"):wait(20)))
+      assert.equal(0, (a:holt("reload"):wait()))
     end
     is_over = true
-    assert(task:join(20))
+    assert(task:join(PATIENCE))
     a:wait_for("#got >= " .. #sent)
     assert.same(sent, a:eval("got"))
     assert.equal(0, (a:stop()))

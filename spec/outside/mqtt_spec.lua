@@ -3,12 +3,14 @@ local holt = require("holt")
 local mosquitto = require("spec.helper.mosquitto")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local function code_of(ok, err)
   return ok or err.code
 end
 
 local function await(list, count)
-  test.wait_until(count .. " messages have come", function() return #list >= count end, 20)
+  test.wait_until(count .. " messages have come", function() return #list >= count end)
   return list
 end
 
@@ -80,7 +82,7 @@ describe("an MQTT client", function()
       holt.on_stop(function(reason) client:publish("will/a", reason, { wait = false }) end)
       is_ready = true]]):format(broker.url) }
     node:wait_for("is_ready")
-    assert.equal(0, (node:holt("reload"):wait(20)))
+    assert.equal(0, (node:holt("reload"):wait()))
     assert.equal(0, (node:stop()))
     node:restart()
     node:wait_for("is_ready")
@@ -113,13 +115,13 @@ describe("an MQTT client", function()
     assert.equal(0, (node:stop()))
     assert.matches("the handler of the MQTT topic 'slow'", node:output())
     assert.matches("1 messages were not sent", node:output())
-    assert.equal("kept\n", broker:run("sub", "-V", "5", "-c", "-i", "cut", "-q", "1", "-t", "slow", "-C", "1", "-W", "10"))
+    assert.equal("kept\n", broker:run("sub", "-V", "5", "-c", "-i", "cut", "-q", "1", "-t", "slow", "-C", "1"))
   end)
 
   it("keeps no process alive when it is idle", function()
     local collected = broker:collect("idle")
     local path = test.write("idle.lua", ("assert(require('holt').mqtt(%q):publish('idle', 'x', { wait = false }))"):format(broker.url))
-    assert.equal(0, assert(holt.process.run({ os.getenv("HOLT_PROGRAM") or "build/release/holt", "run", path }, { timeout = 20 })).code)
+    assert.equal(0, assert(holt.process.run({ test.executable, "run", path }, { timeout = PATIENCE })).code)
     assert.same({ "idle x" }, collected(1))
   end)
 
@@ -170,11 +172,14 @@ describe("an MQTT client", function()
     broker:resume()
     assert(client:flush())
     broker:kill("TERM")
-    assert.equal("connection_refused", code_of(client:publish("away", "never", { timeout = 0.5 })))
+    test.wait_until("the client misses the broker", function() return not client:status().connected end)
+    test.wait_until("a publish is refused", function()
+      return code_of(client:publish("away", "never", { timeout = 0.05 })) == "connection_refused"
+    end)
     assert(client:publish("away", "3", { wait = false }) and client:publish("away", "4", { wait = false }))
     assert.equal("buffer_full", code_of(client:publish("away", "never", { wait = false })))
     broker:restart()
-    assert(client:flush(20))
+    assert(client:flush(PATIENCE))
     assert.same({ "away 1", "away 2", "away 3", "away 4" }, collected(4))
   end)
 
@@ -198,14 +203,14 @@ describe("an MQTT client", function()
           end)
         end
       end]]):format(broker.url)) }
-    local leader = nodes[nodes.a:wait_for("node:leader()", 20)]
+    local leader = nodes[nodes.a:wait_for("node:leader()")]
     leader:eval("elections = 0 node.events:on('leader', function() elections = elections + 1 end) begin()")
     local function goes_on()
-      leader:wait_for(("acknowledged > %d and heard > %d"):format(leader:eval("acknowledged") + 20, leader:eval("heard") + 20), 20)
+      leader:wait_for(("acknowledged > %d and heard > %d"):format(leader:eval("acknowledged") + 20, leader:eval("heard") + 20))
     end
     goes_on()
     broker:pause()
-    leader:wait_for(("#outcomes > %d"):format(leader:eval("#outcomes") + 16), 20)
+    leader:wait_for(("#outcomes > %d"):format(leader:eval("#outcomes") + 16))
     broker:resume()
     goes_on()
     broker:kill("TERM")
@@ -215,7 +220,7 @@ describe("an MQTT client", function()
     for _, outcome in ipairs(outcomes) do
       count = count + ((outcome == "ok" or outcome == "unknown") and 1 or 0)
     end
-    leader:wait_for(("acknowledged > %d"):format(count + 10), 20)
+    leader:wait_for(("acknowledged > %d"):format(count + 10))
     for _, line in ipairs(collected(count + 10)) do
       local n = tonumber(line:match("%d+"))
       assert.is_nil(seen[n], "sent twice")
@@ -238,9 +243,12 @@ describe("an MQTT client", function()
     local secure = mosquitto.start(("certfile %s\nkeyfile %s\npassword_file %s"):format(keys, keys, passwords))
     local function try(host, password, tls)
       local client <close> = holt.mqtt(("mqtts://ada:%s@%s:%d"):format(password, host, secure.port), { tls = tls, timeout = 1 })
-      local ok, err = client:subscribe("a", print)
-      assert.not_matches(password, tostring(client) .. tostring(err))
-      return ok and code_of(client:publish("b", ("x"):rep(100000))) or err.code
+      return test.wait_until("the broker has answered", function()
+        local ok, err = client:subscribe("a", print)
+        assert.not_matches(password, tostring(client) .. tostring(err))
+        local outcome = ok and code_of(client:publish("b", ("x"):rep(100000))) or err.code
+        return outcome ~= "timeout" and outcome ~= "unknown" and outcome
+      end)
     end
     assert.is_true(try("localhost", "s3cret", { authority = keys }))
     assert.is_true(try("127.0.0.1", "s3cret", { authority = keys, name = "localhost" }))

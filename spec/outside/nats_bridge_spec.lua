@@ -2,8 +2,6 @@
 local nats = require("spec.helper.nats")
 local test = require("holt.test")
 
-local PATIENCE = 30
-
 local function start(server, name, code, peers)
   local node = test.start { name = name, connect = peers, script = ([[
     holt = require "holt"
@@ -11,7 +9,7 @@ local function start(server, name, code, peers)
     %s
     assert(nats:flush())
     is_ready = true]]):format(server.url, code) }
-  node:wait_for("is_ready", PATIENCE)
+  node:wait_for("is_ready")
   return node
 end
 
@@ -34,7 +32,7 @@ describe("a bridge to NATS", function()
     test.wait_until("all have come back or in", function()
       local first, second = a:eval("bridge:status()"), b:eval("bridge:status()")
       return first.echoes + second.echoes == 20 and first.imported + second.imported == 20
-    end, 10)
+    end)
     b:wait_for("#got >= 40")
     test.settle()
     a:eval("assert(nats:flush())")
@@ -79,7 +77,7 @@ describe("a bridge to NATS", function()
     local b = start(server, "b", 'bridge = node:bridge(nats, { import_requests = "x", group = "b" })', { a })
     b:wait_links(1)
     local responder = server:witness():subscribe("x")
-    b:eval("holt.go(function() got[1] = node:call('x', 1, { timeout = 30 }) end)")
+    b:eval("holt.go(function() got[1] = node:call('x', 1, { timeout = 3600 }) end)")
     responder:await(1)
     a:wait_for("bridge:status().echoes == 1")
     b:wait_for("bridge:status().echoes == 1")

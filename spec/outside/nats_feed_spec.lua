@@ -1,15 +1,15 @@
 -- A journal feeds a JetStream stream of a real nats-server. A witness with the text protocol reads the stream.
 local nats = require("spec.helper.nats")
 local test = require("holt.test")
+local waiting = require("holt.test.waiting")
 
-local PATIENCE = 30
 local JETSTREAM = "jetstream { store_dir: FOLDER }"
 
 local SCRIPT = [[
   holt = require "holt"
   node, told = holt.node { data = %q }, {}
   log = assert(node:journal("orders", { codec = "json" }))
-  nats = holt.nats(%q, { timeout = 2 })
+  nats = holt.nats(%q, { timeout = %g })
   nats.events:on("error", function(err) told[#told + 1] = err.code end)
   feed = assert(nats:feed(log, { stream = "ORDERS", subject = "orders.%s" }))
   function write(first, last)
@@ -19,8 +19,8 @@ local SCRIPT = [[
   end]]
 
 local function start(server, name)
-  local node = test.start { name = name, script = SCRIPT:format(test.folder() .. "/" .. name, server.url, name) }
-  node:wait_for("write ~= nil", PATIENCE)
+  local node = test.start { name = name, script = SCRIPT:format(test.folder() .. "/" .. name, server.url, waiting.scaled(2), name) }
+  node:wait_for("write ~= nil")
   return node
 end
 
@@ -31,7 +31,7 @@ local function configure(server, verb, more)
 end
 
 local function await_fed(node)
-  node:wait_for("feed:status().behind == 0", PATIENCE)
+  node:wait_for("feed:status().behind == 0")
 end
 
 -- The messages of the stream under this subject.
@@ -61,7 +61,9 @@ describe("a journal that feeds a stream", function()
     local node = start(server, "a")
     local hash = node:eval("log:emit('Paid', { sum = 3 }, { key = 'order 7\\n' })")
     assert.equal("not_found", node:wait_for("told[1]"))
+    node:pause() -- nats-server 2.9 crashes when it is asked for a message of a stream that it is creating
     configure(server, "CREATE")
+    node:resume()
     await_fed(node)
     local messages = read_stream(server, "orders.>")
     assert.same({ 1, "orders.a.Paid", '{"sum":3}' }, { #messages, messages[1].subject, messages[1].payload })
@@ -74,21 +76,24 @@ describe("a journal that feeds a stream", function()
     local server = nats.start(JETSTREAM)
     configure(server, "CREATE", { duplicate_window = 100000000 })
     local node, witness = start(server, "a"), server:witness():subscribe("orders.>")
-    node:eval("feed:close() write(1, 1500) feed = nats:feed(log, { stream = 'ORDERS', subject = 'orders.a' })", PATIENCE)
+    node:eval("feed:close() write(1, 1500) feed = nats:feed(log, { stream = 'ORDERS', subject = 'orders.a' })")
     witness:await(300)
     server:kill()
     server:restart()
     witness = server:witness():subscribe("orders.>")
-    node:eval("holt.go(write, 1501, 2000):join()", PATIENCE)
+    node:eval("holt.go(write, 1501, 2000):join()")
     witness:await(1)
     node:kill()
     node:restart()
     await_fed(node)
     node:eval("feed:close() log:cursor('nats.ORDERS', 'start')") -- as after a crash that lost the moves of the cursor
-    require("holt").sleep(0.3) -- the stream forgets the ids
-    assert.equal(0, (node:holt("reload"):wait(PATIENCE)))
+    local prober, last_id = server:witness(), table.remove(read_stream(server, "orders.>")).headers:match("Nats%-Msg%-Id: %x+")
+    test.wait_until("the stream has forgotten the last id", function() -- the wrong expectation keeps the probe out of the stream
+      return prober:request("orders.probe", "", last_id .. "\r\nNats-Expected-Last-Sequence: 1\r\n").payload:find("wrong last sequence")
+    end)
+    assert.equal(0, (node:holt("reload"):wait()))
     node:eval("write(2001, 2100)")
-    assert.equal(0, (node:holt("reload"):wait(PATIENCE)))
+    assert.equal(0, (node:holt("reload"):wait()))
     node:eval("write(2101, 2200)")
     await_fed(node)
     assert_holds(server, "orders.>", 2200)
@@ -119,9 +124,9 @@ describe("a journal that feeds a stream", function()
         while not may_go_on do holt.sleep(0.01) end
         return 'orders.short'
       end })]])
-    node:wait_for("is_sending", PATIENCE)
+    node:wait_for("is_sending")
     node:eval("write(901, 1600)")
-    node:wait_for("log:read({ from = 'start' }):next().position > 500", PATIENCE)
+    node:wait_for("log:read({ from = 'start' }):next().position > 500")
     node:eval("may_go_on = true")
     await_fed(node)
     assert.same({ "compacted" }, node:eval("told"))
@@ -130,8 +135,8 @@ describe("a journal that feeds a stream", function()
 
   it("shares the stream with another writer", function()
     local server = nats.start(JETSTREAM)
-    local a, b = start(server, "a"), start(server, "b")
     configure(server, "CREATE")
+    local a, b = start(server, "a"), start(server, "b")
     await_fed(a)
     await_fed(b)
     server:pause()

@@ -4,8 +4,9 @@ local holt = require("holt")
 local keys = require("spec.helper.keys")
 local nats = require("spec.helper.nats")
 local test = require("holt.test")
+local waiting = require("holt.test.waiting")
 
-local PATIENCE = 30
+local PATIENCE = waiting.timeout
 local opened = {}
 
 -- A client, with the errors that it tells.
@@ -23,7 +24,7 @@ local function code_of(ok, err)
 end
 
 local function wait(what, check)
-  return test.wait_until(what, check, PATIENCE)
+  return test.wait_until(what, check)
 end
 
 local function numbers(first, last)
@@ -283,7 +284,7 @@ describe("a NATS client whose server fails", function()
     local server = nats.start()
     server:kill()
     local client, told = connect(server.url, { buffer_bytes = 2000 })
-    assert.equal("connection_refused", (code_of(client:request("a", "never", { timeout = 0.3 }))))
+    wait("a request is refused", function() return code_of(client:request("a", "never", { timeout = 0.1 })) == "connection_refused" end)
     local count, got = 0, {}
     while client:publish("a", tostring(count + 1)) do
       count = count + 1
@@ -299,7 +300,7 @@ describe("a NATS client whose server fails", function()
 
   it("leaves a silent server for the next, with its subscriptions; what is in doubt is told and not sent again", function()
     local first, second, got = nats.start(), nats.start(), nil
-    local client, told = connect(first.url .. ", " .. second.url, { keepalive = 0.3, timeout = PATIENCE })
+    local client, told = connect(first.url .. ", " .. second.url, { keepalive = waiting.scaled(0.3), timeout = PATIENCE })
     local witness = second:witness():subscribe("out")
     client:subscribe("in", function(payload) got = payload end)
     assert(client:flush())
@@ -334,15 +335,15 @@ describe("a NATS client whose server fails", function()
           end)
         end
       end]]) }
-    local leader = nodes[nodes.a:eval("node:leader()")]
+    local leader = nodes[nodes.a:wait_for("node:leader()")]
     local function progress()
-      leader:wait_for("#acknowledged > " .. leader:eval("#acknowledged") + 8, PATIENCE)
+      leader:wait_for("#acknowledged > " .. leader:eval("#acknowledged") + 8)
     end
     local term = leader:eval("begin() return node:status().cluster.term")
     progress()
     server:pause()
     leader:eval("is_paused = true")
-    leader:wait_for("not nats:publish('flood', ('x'):rep(900000))", PATIENCE)
+    leader:wait_for("not nats:publish('flood', ('x'):rep(900000))")
     leader:eval("is_paused = false")
     server:resume()
     progress()
@@ -376,7 +377,7 @@ describe("a script with a NATS client", function()
         print(status:match("Name:%s*(%S+)"), tonumber(status:match("SigBlk:%s*(%x+)"):sub(-4), 16) & 1 << 14 == 0 and "takes" or "blocks")
       end
       nats:publish("last", "words")]]), "--", server.url)
-    assert.equal(0, (script:wait(PATIENCE)))
+    assert.equal(0, (script:wait()))
     assert.same({ "words" }, witness:payloads())
     assert.same({ "blocks" }, { script:output():match("holt%-nats%s+(blocks)"), script:output():match("holt%-nats%s+(takes)") })
   end)

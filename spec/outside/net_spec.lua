@@ -2,6 +2,7 @@ local holt = require("holt")
 local net = require("holt.net")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
 local PROGRAM = os.getenv("HOLT_PROGRAM") or "build/release/holt"
 
 local function code_of(result, err)
@@ -18,7 +19,7 @@ end
 -- Both ends of a new connection.
 local function pair(options, address)
   local server <close> = net.listen(address or ":0")
-  return assert(net.connect(server.address, options)), assert(server:accept(20))
+  return assert(net.connect(server.address, options)), assert(server:accept(PATIENCE))
 end
 
 describe("a connection", function()
@@ -44,9 +45,9 @@ describe("a connection", function()
     assert(b:write("1234"))
     assert.equal("timeout", code_of(a:read_line()))
     assert(b:write("5678\n123456789\n"))
-    assert.equal("12345678", a:read_line(20))
+    assert.equal("12345678", a:read_line(PATIENCE))
     assert.same({ "too_large", "too_large", "too_large" },
-      { code_of(a:read_line(20)), code_of(a:read_all(20)), code_of(a:read_exactly(9)) })
+      { code_of(a:read_line(PATIENCE)), code_of(a:read_all(PATIENCE)), code_of(a:read_exactly(9)) })
     assert.equal("123", a:read(3))
     a:close()
     b:close()
@@ -59,7 +60,7 @@ describe("a connection", function()
       local delimiter, text = ("ab"):rep(math.random(0, 2)) .. "c", ("."):rep(math.random(0, 20)):gsub(".", function()
         return math.random(2) == 1 and "a" or "b"
       end)
-      local reader, bytes = holt.go(b.read_until, b, delimiter, 20), text .. delimiter
+      local reader, bytes = holt.go(b.read_until, b, delimiter, PATIENCE), text .. delimiter
       repeat
         local count = math.random(5)
         assert(a:write(bytes:sub(1, count)))
@@ -95,7 +96,7 @@ describe("a connection", function()
       holt.go(a.write, a, letter:rep(size))
     end
     for i = 1, 12 do
-      assert(b:read_exactly(1 << 20, 20) == (i <= 6 and "a" or "b"):rep(1 << 20))
+      assert(b:read_exactly(1 << 20, PATIENCE) == (i <= 6 and "a" or "b"):rep(1 << 20))
     end
     a:close()
     b:close()
@@ -104,7 +105,7 @@ describe("a connection", function()
   it("keeps no process alive while it is idle", function()
     local server <close> = net.listen(":0", echo)
     local script = test.write("idle.lua", 'c = require("holt.net").connect(...) c:write("hi\\n") print(c:read_line())')
-    local result = assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = 20 }))
+    local result = assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = PATIENCE }))
     assert.equal("hi\n", result.stdout)
   end)
 
@@ -115,7 +116,7 @@ describe("a connection", function()
       c = holt.net.connect(...)
       local task = holt.go(c.read, c)
       holt.go(task.cancel, task)]])
-    assert.equal(0, assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = 20 })).code)
+    assert.equal(0, assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = PATIENCE })).code)
   end)
 
   it("delivers what was written before close, also if the other side goes on talking", function()
@@ -125,7 +126,7 @@ describe("a connection", function()
       local _ <close> = a
       assert(a:write(("x"):rep(size)))
     end)
-    for bytes in function() return b:read(nil, 20) end do
+    for bytes in function() return b:read(nil, PATIENCE) end do
       count = count + #bytes
       b:write("ok\n")
       holt.sleep(0.001)
@@ -155,7 +156,7 @@ end)
 describe("a server", function()
   it("refuses to be open to other machines, and a taken address", function()
     assert.equal("insecure", code_of(net.listen("0.0.0.0:0", echo)))
-    local server <close> = net.listen(":0", echo)
+    local server <close> = net.listen(":" .. test.free_port(), echo)
     assert.equal("address_in_use", code_of(net.listen(server.address, echo)))
     assert.error_matches(function() net.listen(":0", { max_conections = 1 }, echo) end, "did you mean 'max_connections'")
     server:close()
@@ -167,7 +168,7 @@ describe("a server", function()
     local first <close> = assert(net.connect(server.address))
     assert(first:write("a") and first:read())
     local second, err = net.connect(server.address)
-    assert.equal("connection_reset", second and code_of(second:read(1, 20)) or err.code)
+    assert.equal("connection_reset", second and code_of(second:read(1, PATIENCE)) or err.code)
     assert.equal(1, server:connections())
   end)
 end)
@@ -201,10 +202,10 @@ describe("TLS", function()
       local child <close> = assert(holt.process.spawn({ "openssl", "s_server", "-unix", address:sub(6), option, "-rev",
         "-cert", file("client"), "-servername", "localhost", "-cert2", file("localhost"), "-Verify", "1", "-CAfile", file("ca") },
         { stderr = "pipe" }))
-      repeat until assert(child.stdout:read_line(20)):find("ACCEPT")
+      repeat until assert(child.stdout:read_line(PATIENCE)):find("ACCEPT")
       local connection <close> = assert(net.connect(address, { tls = { authority = file("ca"), keys = file("client") } }))
       assert(connection:write("hello\n"))
-      assert.same({ "olleh", version }, { connection:read_line(20), connection:tls().version })
+      assert.same({ "olleh", version }, { connection:read_line(PATIENCE), connection:tls().version })
     end)
 
     it(version .. " serves openssl s_client, and names its certificate", function()
@@ -212,7 +213,7 @@ describe("TLS", function()
         connection:write(("%s %s\n"):format(connection:tls().version, connection:tls().names[1]))
       end)
       local result = assert(holt.process.run({ "openssl", "s_client", "-connect", server.address, option, "-quiet",
-        "-cert", file("client"), "-CAfile", file("ca"), "-verify_hostname", "localhost", "-verify_return_error" }, { timeout = 20 }))
+        "-cert", file("client"), "-CAfile", file("ca"), "-verify_hostname", "localhost", "-verify_return_error" }, { timeout = PATIENCE }))
       assert.same({ 0, version .. " client\n" }, { result.code, result.stdout })
     end)
   end
@@ -221,7 +222,7 @@ describe("TLS", function()
     local server <close> = net.listen(":0", { tls = file("localhost") }, echo)
     local function try(tls, address)
       local connection <close>, err = net.connect(address or server.address, { tls = tls })
-      return err and err.code or connection:write("a") and connection:read(1, 20) or code_of(connection:read(1, 20))
+      return err and err.code or connection:write("a") and connection:read(1, PATIENCE) or code_of(connection:read(1, PATIENCE))
     end
     assert.equal("a", try({ authority = file("ca"), name = "localhost" }))
     assert.equal("a", try({ verify = false }))
@@ -238,7 +239,7 @@ describe("TLS", function()
   end)
 
   it("accept is not held up by a client that begins no handshake", function()
-    local server <close> = net.listen(":0", { tls = file("localhost"), timeout = 60 })
+    local server <close> = net.listen(":0", { tls = file("localhost"), timeout = 3600 })
     local silent <close> = assert(net.connect(server.address))
     assert.equal("timeout", code_of(server:accept(0.05)))
     local accepting = holt.go(server.accept, server)
@@ -249,7 +250,7 @@ describe("TLS", function()
     holt.sleep(0)
     server:close()
     assert.equal("closed", code_of(select(2, accepting:join())))
-    assert.not_equal("timeout", code_of(silent:read(1, 20)))
+    assert.not_equal("timeout", code_of(silent:read(1, PATIENCE)))
   end)
 
   it("trusts the authorities of the system", function()
@@ -257,7 +258,7 @@ describe("TLS", function()
     local script = test.write("trust.lua",
       'print(assert(require("holt.net").connect(..., { tls = { name = "localhost" } })):tls().version)')
     local result = assert(holt.process.run({ "env", "SSL_CERT_FILE=" .. file("ca"), PROGRAM, "run", script, "--", server.address },
-      { timeout = 20 }))
+      { timeout = PATIENCE }))
     assert.equal("TLSv1.3\n", result.stdout)
   end)
 
@@ -271,7 +272,7 @@ describe("TLS", function()
     end)
     assert(a:write("STARTTLS\n") and a:start_tls({ authority = file("ca"), name = "localhost" }))
     assert(a:write("secret") and a:shutdown())
-    assert(a:read_all(20) == "secret" .. text)
+    assert(a:read_all(PATIENCE) == "secret" .. text)
     a:close()
   end)
 

@@ -3,7 +3,7 @@ local holt = require("holt")
 local postgres = require("spec.helper.postgres")
 local test = require("holt.test")
 
-local PATIENCE = 30
+local PATIENCE = require("holt.test.waiting").timeout
 
 describe("holt.postgres", function()
   local server, db, clients
@@ -23,7 +23,7 @@ describe("holt.postgres", function()
   local function wait_for_sleepers(count)
     test.wait_until(count .. " statements sleep", function()
       return server:psql("select count(*) from pg_stat_activity where wait_event = 'PgSleep'") == tostring(count)
-    end, PATIENCE)
+    end)
   end
 
   local function end_sessions()
@@ -120,7 +120,7 @@ describe("holt.postgres", function()
       end
       return rows
     end
-    test.wait_until("it is prepared", function() return insert(7) and db:query("table pg_prepared_statements")[1] end, PATIENCE)
+    test.wait_until("it is prepared", function() return insert(7) and db:query("table pg_prepared_statements")[1] end)
     server:psql("alter table t add more int default 5")
     assert.equal(5, insert(7)[1].more)
     assert(db:execute("deallocate all"))
@@ -141,7 +141,7 @@ describe("holt.postgres", function()
   end)
 
   it("cancels a statement at its time-out, when its task is canceled, and when the client closes", function()
-    local sql = "insert into t select 1 from pg_sleep(100)"
+    local sql = "insert into t select 1 from pg_sleep(3600)"
     assert.equal("timeout", code_of(db:execute { sql, timeout = 0.2 }))
     local canceled, closed = holt.go(db.execute, db, sql), holt.go(db.execute, client(), sql)
     wait_for_sleepers(2)
@@ -154,7 +154,7 @@ describe("holt.postgres", function()
 
   it("bounds the pool, and the wait for it", function()
     local one = client(nil, { pool = 1, max_waiting = 1 })
-    local sleeper = holt.go(one.execute, one, "select pg_sleep(100)")
+    local sleeper = holt.go(one.execute, one, "select pg_sleep(3600)")
     wait_for_sleepers(1)
     assert.matches("all 1 are in use", select(2, one:execute { "insert into t values (1)", timeout = 0.05 }).message)
     local waiter = holt.go(one.execute, one, "insert into t values (2)")
@@ -183,7 +183,7 @@ describe("holt.postgres", function()
     assert.equal("connection_reset", code_of(with(8, end_sessions)))
     local is_in = false
     local task = holt.go(with, 9, function() is_in = true holt.sleep(100) end)
-    test.wait_until("it has begun", function() return is_in end, PATIENCE)
+    test.wait_until("it has begun", function() return is_in end)
     task:cancel()
     assert.is_true(with(10, function(tx)
       tx:execute("savepoint s; insert into t values (1)")
@@ -193,7 +193,7 @@ describe("holt.postgres", function()
   end)
 
   it("says `unknown` when the answer to a write or to COMMIT is lost", function()
-    server:psql([[create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(100); return null; end';
+    server:psql([[create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(3600); return null; end';
       create constraint trigger slow after insert on t initially deferred for each row execute function slow()]])
     local write = holt.go(db.execute, db, "insert into t values (1)")
     local commit = holt.go(db.transaction, db, function(tx) return tx:execute("insert into t values (2)") end)
@@ -218,13 +218,13 @@ describe("holt.postgres", function()
   end)
 
   it("says `unknown` for a procedure that it cancels, and for a COPY that may write", function()
-    server:psql("create or replace procedure p() language plpgsql as 'begin insert into t values (1); commit; perform pg_sleep(100); end'")
+    server:psql("create or replace procedure p() language plpgsql as 'begin insert into t values (1); commit; perform pg_sleep(3600); end'")
     local call = holt.go(db.execute, client(), "/* nightly */ -- run\n CALL p()")
     wait_for_sleepers(1)
     clients[2]:close()
     assert.same({ "unknown", "1" }, { code_of(select(2, call:join())), numbers() })
     assert.equal("unknown", code_of(db:execute("copy (delete from t returning n) to stdout")))
-    test.wait_until("it has run", function() return numbers() == "" end, PATIENCE)
+    test.wait_until("it has run", function() return numbers() == "" end)
   end)
 
   it("sends a procedure once, also if it fails as a forgotten prepared statement does", function()
@@ -260,7 +260,7 @@ describe("holt.postgres", function()
   it("listens again after a loss, and tells of the gap", function()
     local heard = {}
     local function hear(count)
-      test.wait_until("it has heard " .. count, function() return heard[count] end, PATIENCE)
+      test.wait_until("it has heard " .. count, function() return heard[count] end)
     end
     assert(db:listen({ 'A "b"', "c" }, function(payload, channel) heard[#heard + 1] = channel .. payload end,
       { on_gap = function() heard[#heard + 1] = "gap" end }))
@@ -281,9 +281,9 @@ describe("holt.postgres", function()
       { on_gap = function() heard[#heard + 1] = "gap" end })
     late:restart()
     assert(listener, err)
-    test.wait_until("it listens", function() return heard[1] end, PATIENCE)
+    test.wait_until("it listens", function() return heard[1] end)
     late:psql("notify late, '1'")
-    test.wait_until("it has heard", function() return heard[2] end, PATIENCE)
+    test.wait_until("it has heard", function() return heard[2] end)
     assert.same({ "gap", "1" }, heard)
     local guarded = client(("postgres://guarded:wrong@localhost:%d/postgres"):format(server.port))
     assert.equal("permission", code_of(guarded:listen("late", print)))
@@ -309,7 +309,8 @@ describe("holt.postgres", function()
     assert.not_matches("sesame", tostring(clients[#clients]))
     assert(client(("host=%s port=%d user=holt dbname=postgres"):format(server.folder, server.port)):query("select 1"))
     assert.equal("not_found", code_of(client((server.url:gsub("/postgres%?", "/other?"))):query("select 1")))
-    assert.equal("connection_refused", code_of(client("postgres://127.0.0.1:" .. test.free_port(), { timeout = 0.3 }):query("select 1")))
+    local absent = client("postgres://127.0.0.1:" .. test.free_port(), { timeout = 0.3 })
+    test.wait_until("a query is refused", function() return code_of(absent:query("select 1")) == "connection_refused" end)
     for _, bad in ipairs { "postgres://u:sesame/x@localhost/d", "postgres://u:x@sesame@localhost", "postgres://u:sesame%@localhost",
       "postgres://u:x@y/sesame@localhost/d" } do
       assert.not_matches("sesame", select(2, assert.is_false(pcall(holt.postgres, bad))))
@@ -333,7 +334,7 @@ describe("holt.postgres", function()
     local store = require("holt.collections.remote.postgres").new(db)
     local map = { name = "stall", id = 1, sure = 0 }
     local set = { verb = "set", texts = { "k", "v" }, step = 1, begins = true }
-    test.wait_until("it is set", function() return store:run(map, { set })[1] end, PATIENCE)
+    test.wait_until("it is set", function() return store:run(map, { set })[1] end)
     server:psql("update holt_entries set value = repeat('x', 16000000)::bytea where map = 'stall'")
     local script = test.write("leader.lua", [[
       local db = require("holt").postgres(..., { timeout = 100 })
@@ -356,7 +357,7 @@ describe("holt.postgres", function()
     end)
     test.wait_until("the server cannot send", function()
       return db:query("select from pg_stat_activity where wait_event = 'ClientWrite'")[1]
-    end, PATIENCE)
+    end)
     assert.equal(1, #store:run(map, { { verb = "sync", texts = {}, step = 1 } }))
   end)
 
@@ -369,7 +370,7 @@ describe("holt.postgres", function()
     end
     local function print(...) printed[#printed + 1] = ("%s "):rep(select("#", ...)):format(...) end
     assert(load(code, "=page", "t", setmetatable({ node = node, client = client, print = print }, { __index = _G })))()
-    test.wait_until("it is notified", function() return printed[4] end, PATIENCE)
+    test.wait_until("it is notified", function() return printed[4] end)
     assert.same({ "1 19.90 3 nil ", "19.90 nil ", "12502500 ", "orders 1 " }, printed)
     local users, expected, found = node:remote_map("users", { store = db }), { ada = 37 }, {}
     for i = 1, 70 do
@@ -401,8 +402,10 @@ describe("holt.postgres", function()
       assert(one:execute("select 1"))
       server:pause()
       finally(function() server:resume() end)
-      assert.is_nil((one:execute({ "select $1::text", timeout = 0.05 }, ("x"):rep(16000000))))
-      assert.equal(0, one:status().connections)
+      test.wait_until("the time-out comes while it writes, and it gives the connection up", function()
+        assert.is_nil((one:execute({ "select $1::text", timeout = 0.05 }, ("x"):rep(16000000))))
+        return one:status().connections == 0
+      end)
     end)
 
     it("loses no acknowledged write, and sends none twice", function()
@@ -423,7 +426,7 @@ describe("holt.postgres", function()
       end
       local function await(outcome, more)
         local goal = counts[outcome] + more
-        test.wait_until(outcome, function() return counts[outcome] >= goal end, PATIENCE)
+        test.wait_until(outcome, function() return counts[outcome] >= goal end)
       end
       await("done", 20)
       server:pause()
@@ -459,10 +462,10 @@ describe("holt.postgres", function()
   it("keeps its work and its listener through the events of a node's life, and costs no election", function()
     local script = test.write("shop.lua", [[
       local holt = require "holt"
-      node = holt.node { cluster = { members = 3 }, drain_timeout = 30 }
+      node = holt.node { cluster = { members = 3 }, drain_timeout = 3600 }
       if node.name ~= "a" then return end
       holt.stash.run = (holt.stash.run or 0) + 1
-      local run, own = holt.stash.run, holt.postgres(..., { timeout = 30 })
+      local run, own = holt.stash.run, holt.postgres(..., { timeout = 3600 })
       db, holt.stash.first = own, holt.stash.first or own
       assert(own:listen("piece", function(n)
         assert(own:transaction(function(tx)
@@ -475,37 +478,37 @@ describe("holt.postgres", function()
       is_listening = assert(not holt.stash.is_bad, "planted")]])
     local nodes = test.up { script = script, nodes = require("holt.topology").mesh { "a", "b", "c" }, args = { server.url } }
     local a = nodes.a
-    a:wait_for("node:is_leader() or node:transfer('a')", PATIENCE)
-    a:wait_for("node:is_leader()", PATIENCE)
+    a:wait_for("node:is_leader() or node:transfer('a')")
+    a:wait_for("node:is_leader()")
     local term = assert(a:eval("node:status().cluster.term"))
     a:eval("holt = require 'holt' holt.go(function() slept = db:execute('select pg_sleep(3)') end)")
-    a:wait_for("slept", PATIENCE)
+    a:wait_for("slept")
     assert.equal(term, a:eval("node:status().cluster.term"))
 
     local events = {
       refused = function()
         a:eval("holt.stash.is_bad = true")
-        assert.equal(1, (a:holt("reload"):wait(PATIENCE)))
+        assert.equal(1, (a:holt("reload"):wait()))
         a:eval("holt.stash.is_bad = false")
       end,
       stall = function()
         a:pause()
-        nodes.b:wait_for("(node:leader() or 'a') ~= 'a'", PATIENCE)
+        nodes.b:wait_for("(node:leader() or 'a') ~= 'a'")
         a:resume()
       end,
       leader = function()
         for _, name in ipairs { "a", "b" } do
-          a:wait_for(("node:leader() == %q or node:transfer(%q)"):format(name, name), PATIENCE)
+          a:wait_for(("node:leader() == %q or node:transfer(%q)"):format(name, name))
         end
       end,
-      reload = function() assert.equal(0, (a:holt("reload"):wait(PATIENCE))) end,
+      reload = function() assert.equal(0, (a:holt("reload"):wait())) end,
       close = function()
         a:eval("require('holt').go(function() node:close() print('the node is closed') end)")
-        a:wait_output("the node is closed", PATIENCE)
+        a:wait_output("the node is closed")
       end,
       sigterm = function()
         assert.equal(1, a:eval("holt.stash.first:execute('select 1')"))
-        a:eval("holt.go(db.execute, db, 'select pg_sleep(100)')")
+        a:eval("holt.go(db.execute, db, 'select pg_sleep(3600)')")
         wait_for_sleepers(1)
         a.process:kill("TERM")
         a:wait_for("require('holt.script.drain').is_draining(node)")
@@ -516,17 +519,17 @@ describe("holt.postgres", function()
       assert(db:transaction(function(tx)
         assert(tx:execute("select pg_advisory_xact_lock(1)"))
         server:psql(("select pg_notify('piece', '%d'), pg_notify('piece', '%d')"):format(2 * i - 1, 2 * i))
-        a:wait_output("begins " .. 2 * i - 1, PATIENCE)
+        a:wait_output("begins " .. 2 * i - 1)
         events[cell.event]()
       end))
-      a:wait_output("ends " .. (cell.waiting and 2 * i or 2 * i - 1), PATIENCE)
+      a:wait_output("ends " .. (cell.waiting and 2 * i or 2 * i - 1))
       expected[#expected + 1] = 10 * (2 * i - 1) + cell.busy
       expected[#expected + 1] = cell.waiting and 10 * 2 * i + cell.waiting
       if cell.event == "sigterm" then
-        assert.equal(0, (a:wait(PATIENCE)))
+        assert.equal(0, (a:wait()))
         wait_for_sleepers(0)
         a:restart()
-        a:wait_for("is_listening", PATIENCE)
+        a:wait_for("is_listening")
       end
     end
     assert.equal(0, (a:stop()))

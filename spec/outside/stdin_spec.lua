@@ -2,7 +2,7 @@ local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
 
-local PATIENCE = 20
+local PATIENCE = require("holt.test.waiting").timeout
 
 local function script(text)
   return test.write("reader.lua", 'local holt = require "holt" io.stdout:setvbuf("line")\n' .. text)
@@ -55,7 +55,7 @@ describe("holt.stdin", function()
 
   it("gives the next run what the former has not read, and does not delay a stop", function()
     local child <close> = start([[
-      holt.node { drain_timeout = 60 }
+      holt.node { drain_timeout = 3600 }
       local run = (holt.stash.run or 0) + 1
       holt.stash.run = run
       holt.on_stop(print)

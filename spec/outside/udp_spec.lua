@@ -4,7 +4,7 @@ local test = require("holt.test")
 
 local udp = require("holt.net.udp")
 
-local PATIENCE = 20
+local PATIENCE = require("holt.test.waiting").timeout
 
 local function code_of(result, err)
   assert.is_nil(result)
@@ -46,7 +46,7 @@ describe("UDP", function()
   end)
 
   it("tells a client of a time-out and of a refusal, and takes nothing from a third socket", function()
-    local server, third <close> = assert(udp.listen(":0")), assert(udp.listen(":0"))
+    local server, third <close> = assert(udp.listen(":" .. test.free_port())), assert(udp.listen(":0"))
     local client <close> = assert(udp.connect(server.address))
     assert(third:send("stray", client.address))
     assert.equal("timeout", code_of(client:receive(0.02)))
@@ -79,7 +79,7 @@ describe("UDP", function()
       for i = 1, 5 do
         assert(client:send(i .. ("x"):rep(20000)))
       end
-      test.wait_until("two are dropped", function() return server:status().dropped == 2 end, PATIENCE)
+      test.wait_until("two are dropped", function() return server:status().dropped == 2 end)
       local lines = {}
       require("holt.connector.stats").put_all(lines)
       assert.matches(('holt_connector_dropped_total{kind="udp",name="%s"} 2'):format(name), table.concat(lines), 1, true)
@@ -95,7 +95,7 @@ describe("UDP", function()
     for _ = 1, 300 do
       assert(client:send(("x"):rep(60000)))
     end
-    test.wait_until("all are counted", function() return server:status().received + server:status().dropped == 300 end, PATIENCE)
+    test.wait_until("all are counted", function() return server:status().received + server:status().dropped == 300 end)
     assert.is_true(server:status().dropped > 0)
   end)
 
@@ -114,7 +114,7 @@ describe("UDP", function()
       holt.race { function() client:receive() end, function() holt.sleep(0.01) end }
       udp.listen(":0", function(data, _, socket) print(data) socket:close() end):close()
       server:send("last", udp.listen(":0", function(data, _, socket) print(data) socket:close() end).address)]]))
-    assert.same({ 0, "last" }, { child:wait(PATIENCE), (child:output():gsub("%s+$", "")) })
+    assert.same({ 0, "last" }, { child:wait(), (child:output():gsub("%s+$", "")) })
   end)
 end)
 

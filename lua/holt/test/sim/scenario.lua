@@ -16,6 +16,11 @@ local M = {}
 
 local PATIENCE = 120 -- seconds for an eval, or a condition without a time of its own
 
+-- A virtual clock gives the same result on every machine; real processes obey HOLT_TEST_TIMEOUT.
+local function patience(run)
+  return run.settings.is_real and math.max(PATIENCE, math.ceil(waiting.timeout)) or PATIENCE
+end
+
 -- Each gets the run in place of `s`.
 local methods = {}
 
@@ -125,13 +130,13 @@ function methods.eval(run, name, code, ...)
     return unreachable(node)
   end
   local starts, arguments = node.starts, table.pack(...)
-  local result = run:ask(node, microseconds(PATIENCE), function(id)
+  local result = run:ask(node, microseconds(patience(run)), function(id)
     return request(code, "eval", id, code, table.unpack(arguments, 1, arguments.n))
   end)
   if result then
     return returned(node, table.unpack(result, 1, result.n))
   elseif node.state ~= "down" and node.starts == starts then
-    refuse("%s, which is %s, has not returned from s:eval within %d s; s:go does not wait", node.name, node.state, PATIENCE)
+    refuse("%s, which is %s, has not returned from s:eval within %d s; s:go does not wait", node.name, node.state, patience(run))
   end
   return unreachable(node, "has ended before it answered")
 end
@@ -190,11 +195,11 @@ function methods.always(run, name, predicate)
 end
 
 function methods.eventually(run, name, predicate, within)
-  add_check(run, name, predicate, within or PATIENCE)
+  add_check(run, name, predicate, within or patience(run))
 end
 
 function methods.wait_until(run, name, predicate, within)
-  local check = add_check(run, name, predicate, within or PATIENCE)
+  local check = add_check(run, name, predicate, within or patience(run))
   run:wait(math.maxinteger, function() return check.value end)
   return check.value
 end
@@ -210,7 +215,7 @@ function methods.wait_output(run, name, pattern, within)
 end
 
 function methods.ready(run)
-  methods.each(run, "if node then assert(node:ready(...)) node:flush() end", PATIENCE - 10)
+  methods.each(run, "if node then assert(node:ready(...)) node:flush() end", patience(run) - 10)
 end
 
 function methods.history(run, name, given)
@@ -444,7 +449,7 @@ local LIST_JOBS = "require('holt.test.sim.recorder').list_jobs(...)"
 -- Whether a job is lost shows only beside what its queue still holds.
 local function take_stock(run, one)
   run.is_calm = true
-  local deadline, asked, left = after(run, PATIENCE), nil, nil
+  local deadline, asked, left = after(run, patience(run)), nil, nil
   while not left and run.machines.now < deadline do
     for _, node in ipairs(run.nodes) do
       if not left and node.state == "running" then
