@@ -65,7 +65,7 @@ function M.reserve(count)
       end
     end
   end
-  return waiting.fail(("there are no %d free ports in a row: %s"):format(count, err.message))
+  error(("there are no %d free ports in a row: %s"):format(count, tostring(err)), 2)
 end
 
 ---Reserve a port.
