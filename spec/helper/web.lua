@@ -1,6 +1,7 @@
 --- For specs of HTTP: nodes with servers in this process, and clients of all kinds.
 local core = require("holt.core")
 local holt = require("holt")
+local waiting = require("holt.test.waiting")
 
 local M = {}
 
@@ -50,7 +51,7 @@ end
 ---@param input? string
 ---@return string
 function M.output(command, input)
-  local exit = assert(holt.process.run(command, { input = input, timeout = 60, env = { LD_PRELOAD = false } }))
+  local exit = assert(holt.process.run(command, { input = input, timeout = waiting.scaled(60), env = { LD_PRELOAD = false } }))
   assert(exit.ok, exit.stdout .. exit.stderr)
   return exit.stdout
 end
@@ -76,9 +77,24 @@ end
 ---@param bytes string
 ---@return holt.Stream
 function M.connect(web, bytes)
-  local stream = M.keep(assert(core.connect(web.address, 10)))
+  local stream = M.keep(assert(core.connect(web.address, waiting.timeout)))
   assert(stream:write(bytes))
   return stream
+end
+
+---Run a scenario on the virtual clock, for what depends on short times. The script has `holt`, `node`, and `connect(web, bytes)`.
+---@param script string
+---@param f fun(s: holt.Scenario)
+function M.simulate(script, f)
+  local test = require("holt.test")
+  test.sim("HTTP", { nodes = 1, seeds = 1, script = test.write("simulated.lua", [[
+    holt = require "holt"
+    node = holt.node {}
+    function connect(web, bytes)
+      local connection = assert(holt.net.connect(web.address))
+      assert(connection:write(bytes))
+      return connection
+    end ]] .. script) }, f)
 end
 
 ---Read until the text so far matches, or to the end.
@@ -88,7 +104,7 @@ end
 function M.read(stream, pattern)
   local text = ""
   repeat
-    local piece, err = stream:read(nil, 20)
+    local piece, err = stream:read(nil, waiting.timeout)
     assert(piece or err.code ~= "timeout", "nothing more came after: " .. text:sub(-200))
     text = text .. (piece or "")
   until not piece or pattern and text:find(pattern)
