@@ -44,6 +44,7 @@ local VARIABLES = {
   HOLT_LOG_FORMAT = "Log lines as `text`, or as `json`: an object a line.",
   HOLT_PROGRAM = "The program `holt` that specs with `holt.test` start.",
   HOLT_SIM_SEED = "The one seed that `test.sim` runs, as with `holt test --seed`.",
+  HOLT_TEST_DATA = "Set by `test.up`: a data folder that the script names is replaced by one whose path begins with this.",
   HOLT_SIM_STRICT = "1: `test.sim` runs every seed twice, as with `holt test --strict`.",
   HOLT_SOCKETS = "The one folder in which nodes put their control sockets, and in which verbs look for nodes.",
   HOLT_TOPOLOGY = "Verbs find only the nodes that were started from this topology file.",

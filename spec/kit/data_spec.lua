@@ -9,8 +9,8 @@ local SCRIPT = [[
   word, stock = arg[1], node:map "stock"]]
 
 -- A project outside the folder of the specs that it runs. Returns what is in the project afterwards.
-local function files_after(topology, specs, env)
-  test.write("project/node.lua", SCRIPT)
+local function files_after(topology, specs, env, script)
+  test.write("project/node.lua", script or SCRIPT)
   test.write("project/topology.lua", ("return { script = 'node.lua', base_port = 1, nodes = { 'a' }, %s }"):format(topology))
   test.write("project/a_spec.lua", 'local test = require "holt.test"\n' .. specs)
   local project = test.folder() .. "/project"
@@ -36,6 +36,10 @@ describe("the data folder of a topology", function()
         a:wait_for("stock and stock:get('apple') == 1")
       end)
     end]]
+
+  it("is left alone if only the script names it", function()
+    assert.equal(UNTOUCHED, files_after("", TWICE, nil, (SCRIPT:gsub("node {", "node { data = 'data/a',"))))
+  end)
 
   for kind, topology in pairs {
     ["a relative path"] = "options = { data = 'data/{name}' }",

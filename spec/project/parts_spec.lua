@@ -96,8 +96,30 @@ describe("scripts/setup", function()
   end)
 
   it("installs the program of Redis without its service", function()
-    local _, asked = setup("", BARE_DEBIAN)
+    local _, asked = setup("--test", BARE_DEBIAN)
     assert.matches(" redis-tools ", asked, 1, true)
     assert.is_nil(asked:find("redis-server", 1, true))
+  end)
+
+  -- As apt does, it installs nothing if one name is unknown.
+  local function lacking(names)
+    return { id = "echo 0", ["dpkg-query"] = "exit 1", ["apt-get"] = ([[
+      for word; do case " %s " in *" $word "*) echo "E: Unable to locate package $word"; failed=100 ;; esac; done
+      case "$failed $*" in " "*" -y "*) echo "$* " >>asked ;; esac
+      exit ${failed:-0}]]):format(names) }
+  end
+
+  it("installs the packages that exist, and names the part that will be missing", function()
+    local result, installed = setup("--program", lacking("libllhttp-dev libnats-dev"))
+    assert.is_true(result.ok, result.stderr)
+    assert.matches(" libpq%-dev .* node%-llhttp ", installed)
+    assert.matches("no package libnats-dev, so the NATS client will be missing", result.stderr, 1, true)
+    assert.not_matches("HTTP", result.stderr)
+  end)
+
+  it("fails if the core lacks a package", function()
+    local result, installed = setup("--demo", lacking("libmsgpack-dev"))
+    assert.is_false(result.ok)
+    assert.matches(" libuv1-dev ", installed, 1, true)
   end)
 end)

@@ -3,6 +3,7 @@
 -- script's alone.
 -- @module holt.node.config
 local options = require("holt.util.options")
+local paths = require("holt.util.paths")
 local secret = require("holt.util.secret")
 
 local M = {}
@@ -127,6 +128,15 @@ local function from_environment()
   return values
 end
 
+-- Under `test.up`, a data folder that the script names is replaced by one in the folder of the spec, unless it is temporary.
+local function set_aside(path)
+  local aside = os.getenv("HOLT_TEST_DATA")
+  if not aside or type(path) ~= "string" or path == "" or paths.is_temporary(path) then
+    return path
+  end
+  return aside .. "-" .. path:gsub("%W", function(sign) return ("_%02x"):format(sign:byte()) end)
+end
+
 ---Merge all layers over what the script says, until a node has taken them.
 ---@param script table<string, any>
 ---@return table<string, any> values
@@ -136,6 +146,7 @@ function M.resolve(script)
   for name, value in pairs(script) do
     values[name], origins[name] = value, "script"
   end
+  values.data = set_aside(values.data)
   if is_taken then
     return values, origins
   end

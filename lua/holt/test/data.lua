@@ -1,20 +1,14 @@
 --- Keeps the nodes of a spec out of the data folders of a topology: each such folder gets an empty substitute in the folder of the spec.
 -- @module holt.test.data
-local exists = require("holt.util.paths").exists
 local folder = require("holt.test.folder")
+local paths = require("holt.util.paths")
 
 local M = {}
 
+local exists, is_temporary, is_within = paths.exists, paths.is_temporary, paths.is_within
+
 local places = {} -- where the nodes of this spec keep their data, by the path that the topology has
-local serial = 0
-
-local function is_within(path, parent)
-  return parent ~= "" and (path .. "/"):find(parent:gsub("/$", "") .. "/", 1, true) == 1 and not path:find("..", #parent + 1, true)
-end
-
-local function is_temporary(path)
-  return is_within(path, "/tmp") or is_within(path, os.getenv("TMPDIR") or "")
-end
+local serial, spec_count = 0, 0
 
 -- Whether the spec has chosen this folder. A variable may also happen to name a real one, which exists and is not temporary.
 local function is_chosen(path, env, is_from_table)
@@ -45,9 +39,15 @@ function M.substitute(node, env, is_from_table)
   return places[path] ~= path and places[path] or nil
 end
 
+---The value of HOLT_TEST_DATA for the nodes of this spec: how the substitutes for folders that a script names begin.
+---@return string
+function M.prefix()
+  return ("%s/.script%d"):format(folder.path(), spec_count)
+end
+
 ---A spec has ended: the next one begins with empty folders.
 function M.forget()
-  places = {}
+  places, spec_count = {}, spec_count + 1
 end
 
 return M

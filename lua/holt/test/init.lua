@@ -1,6 +1,10 @@
 --- holt.test: specs for busted that run nodes. See docs/use/testing.md.
 -- Requiring it guards every spec of the file: what a spec started is ended, and a spec that leaves something behind fails.
 -- @module holt.test
+if _VERSION ~= "Lua 5.4" then
+  require("holt") -- it says which Lua is needed
+end
+
 local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local group = require("holt.test.group")

@@ -301,7 +301,7 @@ function M.up(what, given)
       listen = true,
       is_client = one.is_client,
       args = given.args or one.args,
-      env = merged(one.env, given.env, { HOLT_DATA = place }),
+      env = merged(one.env, given.env, { HOLT_DATA = place, HOLT_TEST_DATA = data.prefix() }),
       options = given.options,
       own_options = one.options,
       topology = path,

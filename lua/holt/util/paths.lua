@@ -10,4 +10,18 @@ function M.exists(path)
   return file ~= nil
 end
 
+---Whether `path` is the folder `parent` or lies in it, by its text alone.
+---@param path string
+---@param parent string
+---@return boolean
+function M.is_within(path, parent)
+  return parent ~= "" and (path .. "/"):find(parent:gsub("/$", "") .. "/", 1, true) == 1 and not path:find("..", #parent + 1, true)
+end
+
+---@param path string
+---@return boolean
+function M.is_temporary(path)
+  return M.is_within(path, "/tmp") or M.is_within(path, os.getenv("TMPDIR") or "")
+end
+
 return M

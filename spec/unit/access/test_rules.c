@@ -44,6 +44,10 @@ static void write_includes_read_and_join_includes_use(void **state) {
   assert_false(may("allow use shop", HOLT_MAY_JOIN, "shop"));
   assert_true(may("deny read stock", HOLT_MAY_USE, "shop"));
   assert_false(may("deny read stock", HOLT_MAY_JOIN, "shop"));
+  struct holt_rules *rules;
+  assert_int_equal(holt_rules_read(holt_buf_text("deny read stock"), &rules, NULL), 0);
+  assert_false(holt_rules_allow_all(rules, HOLT_MAY_JOIN));
+  holt_rules_free(rules);
 }
 
 static void a_node_that_may_not_join_is_no_client_unless_a_rule_allows_it(void **state) {
