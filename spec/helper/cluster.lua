@@ -1,9 +1,11 @@
 --- Clusters within one process, over the memory transport: `cluster.guard(before_each, after_each)`, then
 -- `cluster.start(3)`; every node is closed after each spec.
 local core = require("holt.core")
-local test = require("holt.test")
 local holt = require("holt")
+local test = require("holt.test")
 local assert = require("luassert")
+
+local PATIENCE = require("holt.test.waiting").timeout
 
 local M = {}
 
@@ -66,7 +68,7 @@ function M.start(count, extra, folder)
     })
   end
   for _, node in ipairs(made) do
-    assert(node:ready(10))
+    assert(node:ready(PATIENCE))
   end
   M.members = made
   if not M.is_through_clients then
@@ -115,7 +117,7 @@ end
 ---The same, when it is ready.
 function M.client(name, at, extra)
   local node = M.new_client(name, at, extra)
-  assert(node:ready(10))
+  assert(node:ready(PATIENCE))
   return node
 end
 
@@ -150,7 +152,7 @@ end
 function M.expect(expected, told)
   pcall(test.wait_until, "events", function()
     return #told >= #expected
-  end, 5)
+  end)
   assert.same(expected, told)
 end
 
