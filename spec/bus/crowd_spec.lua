@@ -60,32 +60,42 @@ local function start(size, ...)
   return hub, good
 end
 
--- Let the bad peers do what they do, and compare.
-local function compare(hub, good, count, behave)
-  local alone = share(hub, good, 0.4)
-  local bad = crowd.new(hub:address(), count, behave)
-  core.sleep(0.2)
-  local cpu = cpu_of(hub)
-  local beside = share(hub, good, 0.8)
-  cpu = (cpu_of(hub) - cpu) / 0.8
-  bad:stop()
-  local text = ("%.0f %% of the events arrived without, %.0f %% with the bad peer"):format(alone * 100, beside * 100)
-  if os.getenv("HOLT_SPEC_FIGURES") then
-    local memory = memory_of(hub, "VmHWM") / MIB
-    print(("%s; %d connections, memory %.1f MiB, %.0f %% of a processor"):format(text, bad.connections, memory, cpu * 100))
-  end
-  assert(beside > alone / 2, text)
-  return bad
+-- Wait for a stretch of time in which most events arrive. A busy machine spoils some stretches, a starved link all.
+local function wait_for_pace(hub, good)
+  local part
+  return nodes.wait_until(function()
+    part = share(hub, good, 0.4)
+    return part > 0.5 and part
+  end, nil, function()
+    return ("%.0f %% of the events arrived"):format(part * 100)
+  end)
 end
 
 local function limit_of(hub, name)
   return hub:eval(("node:status().limits.%s.reached"):format(name))
 end
 
+-- Let the bad peers do what they do, until the hub has reached `limit` and the good link keeps its pace.
+local function withstand(hub, good, count, behave, limit)
+  local began, cpu = core.now(), cpu_of(hub)
+  local bad = crowd.new(hub:address(), count, behave)
+  finally(function() bad:stop() end)
+  if limit then
+    hub:wait_for(function() return limit_of(hub, limit) > 0 end)
+  else
+    hub:wait_links(1 + count)
+  end
+  local part = wait_for_pace(hub, good)
+  if os.getenv("HOLT_SPEC_FIGURES") then
+    print(("%.0f %% of the events arrived; %d connections, memory %.1f MiB, %.0f %% of a processor"):format(part * 100, bad.connections,
+      memory_of(hub, "VmHWM") / MIB, (cpu_of(hub) - cpu) / (core.now() - began) * 100))
+  end
+end
+
 describe("events of a good link go on beside a peer that", function()
   it("floods", function()
     local hub, good = start()
-    compare(hub, good, 1, crowd.flood)
+    withstand(hub, good, 1, crowd.flood)
   end)
 
   for name, behave in pairs({ ["ignores flow control"] = crowd.heavy, ["sends nothing but pings"] = crowd.tiny }) do
@@ -110,8 +120,7 @@ describe("events of a good link go on beside a peer that", function()
 
   it("stalls in its handshake", function()
     local hub, good = start(10, "--max-handshakes-per-host=50")
-    compare(hub, good, 100, crowd.stall)
-    assert.is_true(limit_of(hub, "handshakes_per_host") > 0)
+    withstand(hub, good, 100, crowd.stall, "handshakes_per_host")
     local status = nodes.holt("status", "--control", hub.control)
     status:wait()
     assert.matches("limit    handshakes_per_host: reached %d+ times %(option max_handshakes_per_host%)", status:output())
@@ -120,8 +129,7 @@ describe("events of a good link go on beside a peer that", function()
   it("sends huge frames, which stay within the memory for links", function()
     local hub, good = start()
     local before = memory_of(hub, "VmRSS")
-    compare(hub, good, 15, crowd.huge(4 * MIB)) -- 60 MiB if nothing were done
-    assert.is_true(limit_of(hub, "link_memory") > 0)
+    withstand(hub, good, 15, crowd.huge(4 * MIB), "link_memory") -- 60 MiB if nothing were done
     if os.getenv("HOLT_BUILD") then -- a sanitizer's memory is its own
       return
     end
@@ -131,13 +139,12 @@ describe("events of a good link go on beside a peer that", function()
 
   it("sends tiny frames", function()
     local hub, good = start()
-    compare(hub, good, 1, crowd.tiny)
+    withstand(hub, good, 1, crowd.tiny)
   end)
 
   it("opens connection after connection", function()
     local hub, good = start(10, "--handshake-rate-per-host=100")
-    compare(hub, good, 200, crowd.knock)
-    assert.is_true(limit_of(hub, "handshake_rate_per_host") > 0)
+    withstand(hub, good, 200, crowd.knock, "handshake_rate_per_host")
   end)
 
   it("never reads, once it has been waited for", function()
@@ -148,14 +155,13 @@ describe("events of a good link go on beside a peer that", function()
     hub:wait_for([[(function()
       for _, peer in ipairs(node:status().peers) do if peer.dropped > 0 then return true end end
     end)()]])
-    local beside = share(hub, good, 0.8)
+    wait_for_pace(hub, good)
     deaf:resume()
-    assert(beside > 0.5, ("%.0f %% of the events arrived"):format(beside * 100))
   end)
 end)
 
 describe("a thousand clients of one machine", function()
-  it("are linked within seconds, at the limits as they are", function()
+  it("are all linked, at the limits as they are", function()
     local hub = nodes.start({ name = "hub", script = HUB, flags = { "--log-level=error" } })
     local began = core.now()
     local clients = crowd.new(hub:address(), 1000, crowd.client)

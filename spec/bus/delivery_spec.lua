@@ -1,6 +1,5 @@
-local holt = require("holt")
+local networks = require("holt.test.network")
 local nodes = require("holt.test")
-local proxies = require("spec.helper.proxy")
 local scale = require("spec.helper.scale")
 
 -- Keeps the numbers it handles: how many, in order or not, twice or not.
@@ -32,32 +31,37 @@ describe("events between two nodes", function()
   it("are each handled exactly once and in order while the connection is reset a thousand times", function()
     local count, resets = math.floor(1000000 * scale), math.floor(1000 * scale)
     local b = nodes.start { name = "b", script = RECEIVER }
-    local proxy = proxies.start { target = b:address(), seed = 7, cuts = resets, bytes_max = 60000 }
-    local a = nodes.start { name = "a", script = SENDER, connect = { proxy:address() } }
+    local network <close> = networks.new()
+    network:reset_after(resets, 60000, 7)
+    local a = nodes.start { name = "a", script = SENDER, connect = { network:door("b", nil, b:address()) } }
     a:eval(("send(%d)"):format(count))
     b:wait_for(("handled >= %d"):format(count), 240)
-    holt.sleep(0.2) -- nothing may follow
-    proxy:stop()
-    assert.same({ count, 0, count }, { b:eval("handled, wrong, last") })
-    assert.same(resets, proxy.cuts)
+    a:eval(("assert(node:emit('number', %d))"):format(count + 1)) -- a second copy would come before this one
+    b:wait_for("last > " .. count)
+    assert.same({ count + 1, 0, count + 1 }, { b:eval("handled, wrong, last") })
+    assert.same(resets, network.resets)
   end)
 
   it("reach a receiver that was killed and started again: none is missing, over both its lives", function()
     local count = 30000
-    local b = nodes.start { name = "b", script = [[
+    local b = nodes.start { name = "b", env = { DIES_AT = "3000" }, script = [[
       node = require("holt").node { channel = "spec" }
       most = 0
-      node:on("number", function(n) most = math.max(most, n) print(n) end) -- printed before it is acknowledged
+      node:on("number", function(n)
+        most = math.max(most, n)
+        print(n) -- before it is acknowledged
+        if tostring(n) == os.getenv("DIES_AT") then os.execute("kill -KILL $PPID") end
+      end)
     ]] }
     local a = nodes.start { name = "a", script = SENDER, connect = { b } }
     a:wait_links(1)
     a:eval(("send(%d)"):format(count))
-    b:wait_for("most > 1000")
-    b:kill()
+    b:wait()
     local first_life = #b.lines
-    assert.is_true(first_life < count, "the receiver was killed too late")
+    assert.equal(3000, first_life)
+    b.given.env = nil
     b:restart()
-    b:wait_for("most == " .. count, 60)
+    b:wait_for("most == " .. count)
     b:stop()
     local seen, again, distinct = {}, 0, 0
     for _, line in ipairs(b.lines) do
@@ -103,7 +107,7 @@ describe("an event on a graph with several ways", function()
         end
       end
     end
-    holt.sleep(0.1) -- a second copy would come now
+    nodes.settle() -- a second copy has come by then
     for name, node in pairs(all) do
       for origin in pairs(all) do
         local want = origin == name and 0 or count

@@ -2,6 +2,14 @@ local core = require("holt.core")
 local test = require("holt.test")
 local holt = require("holt")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
+local function until_waiting(task)
+  test.wait_until("the task waits", function()
+    return task:status() == "waiting"
+  end)
+end
+
 -- Two linked nodes of one state, over `transport`; closed after each test.
 for _, transport in ipairs({ "memory", "tcp" }) do
   describe("nodes over " .. transport, function()
@@ -238,14 +246,13 @@ for _, transport in ipairs({ "memory", "tcp" }) do
         b:emit("x")
       end
       test.wait_until("three that run", function()
-        return running == 3
+        return running >= 3 and a:stats().received == 8
       end)
-      holt.sleep(0.005)
-      assert.equal(3, most)
       gate:open()
       test.wait_until("all eight", function()
         return done == 8
       end)
+      assert.equal(3, most)
     end)
 
     it("turn a handler that raises into an error event, and live on", function()
@@ -284,7 +291,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       test.wait_until("the error event", function()
         return calls > 0
       end)
-      holt.sleep(0.005)
+      test.settle()
       holt.log.level(before)
       assert.equal(1, calls)
     end)
@@ -443,16 +450,14 @@ for _, transport in ipairs({ "memory", "tcp" }) do
         end
         gate:open()
       end)
-      assert(sender:join(10))
+      assert(sender:join(PATIENCE))
       test.wait_until("all of them", function()
         return got == 400
       end)
     end)
 
     it("make emit wait for an absent peer under overflow = wait, on the main thread too", function()
-      local a = make({ name = "a", listen = address() })
-      local where = a:status().listen[1]
-      a:close()
+      local where = transport == "tcp" and "127.0.0.1:" .. test.free_port() or address()
       local b = make({
         name = "b",
         connect = where,
@@ -505,21 +510,20 @@ for _, transport in ipairs({ "memory", "tcp" }) do
         assert(b:emit("n", i))
       end
       local waiting = core.go_quiet(b.emit, b, "n", "canceled")
-      holt.sleep(0.002)
-      assert.equal("waiting", waiting:status())
+      until_waiting(waiting)
       waiting:cancel()
-      assert.equal("canceled", select(2, waiting:join(5)).code)
+      assert.equal("canceled", select(2, waiting:join(PATIENCE)).code)
       local sorting = core.go_quiet(function()
         table.sort({ 2, 1 }, function()
           return b:emit("n", "in sort")
         end)
       end)
-      assert.equal("cannot_block", select(2, sorting:join(5)).code)
+      assert.equal("cannot_block", select(2, sorting:join(PATIENCE)).code)
       assert.equal(3, b:stats().emitted)
       local closing = core.go_quiet(b.emit, b, "n", "closed")
-      holt.sleep(0.002)
+      until_waiting(closing)
       b:close()
-      local ok, sent, err = closing:join(5)
+      local ok, sent, err = closing:join(PATIENCE)
       assert.is_true(ok)
       assert.is_nil(sent)
       assert.equal("closed", err.code)
@@ -548,8 +552,6 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       assert.is_true(b:is_open())
       assert.is_true(b:close())
       assert.is_true(b:close())
-      holt.sleep(0.002)
-      assert.equal(1, closed)
       assert.is_false(b:is_open())
       for _, method in ipairs({ "emit", "listen", "connect", "disconnect", "stats" }) do
         local ok, err = b[method](b, "x.y:1")
@@ -562,6 +564,10 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       test.wait_until("a to notice", function()
         return not a:peers()[1] or not a:peers()[1]:status().up
       end)
+      test.wait_until("the event", function()
+        return closed > 0
+      end)
+      assert.equal(1, closed)
     end)
 
     it("deliver what was emitted just before close", function()

@@ -1,6 +1,7 @@
-local test = require("holt.test")
 local holt = require("holt")
-local nodes = require("holt.test")
+local test = require("holt.test")
+
+local PATIENCE = require("holt.test.waiting").timeout
 
 -- Nodes of this state over memory, closed after each spec; `serial` makes each address a new one.
 local made, serial = {}, 0
@@ -75,7 +76,7 @@ describe("node:ready outside a cluster", function()
     local one, two = address(), address()
     make({ name = "one", listen = one })
     local node = make({ name = "n", connect = { one, two }, backoff_max = 0.1 })
-    local waiting = holt.go(node.ready, node, 10)
+    local waiting = holt.go(node.ready, node, PATIENCE)
     make({ name = "two", listen = two })
     assert.is_true(waiting:join())
     assert.equal(2, #node:peers())
@@ -85,7 +86,11 @@ describe("node:ready outside a cluster", function()
     local one, two = address(), address()
     make({ name = "one", listen = one })
     local node = make({ name = "n", connect = { one, two } })
-    local ok, err = node:ready(0.2)
+    test.wait_until("one link is up, and the other has failed", function()
+      local peers = node:status().peers
+      return (peers[1].up or peers[2].up) and (peers[1].problem or peers[2].problem)
+    end)
+    local ok, err = node:ready(0.01)
     assert.is_nil(ok)
     assert.equal("timeout", err.code)
     assert.is_nil(err.message:find(one, 1, true))
@@ -96,9 +101,9 @@ describe("node:ready outside a cluster", function()
     local here, nowhere = address(), address()
     local one = make({ name = "one", listen = here })
     local node = make({ name = "n", connect = here, backoff_min = 0.001, backoff_max = 0.01 })
-    assert.is_true(node:ready(10))
+    assert.is_true(node:ready(PATIENCE))
     local peer = node:connect(nowhere, { attempts = 2 })
-    local ok, err = node:ready(10)
+    local ok, err = node:ready(PATIENCE)
     assert.is_nil(ok)
     assert.equal("unreachable", err.code)
     assert.is_truthy(err.message:find(nowhere .. " (", 1, true), err.message)
@@ -106,10 +111,10 @@ describe("node:ready outside a cluster", function()
     peer:close() -- it goes on without it
     assert.is_true(node:ready(0))
     node:connect(nowhere, { attempts = 1 })
-    assert.equal("unreachable", select(2, node:ready(10)).code)
+    assert.equal("unreachable", select(2, node:ready(PATIENCE)).code)
     make({ name = "two", listen = nowhere })
     node:connect(nowhere) -- a new try counts anew
-    assert.is_true(node:ready(10))
+    assert.is_true(node:ready(PATIENCE))
     local is_closed = false
     node:connect(here, { attempts = 1 }):on("close", function()
       is_closed = true
@@ -188,8 +193,8 @@ describe("an emitter's event", function()
       return make(options)
     end
     local a, b = member({ name = "a", listen = where }), member({ name = "b", connect = where })
-    assert.is_true(a:ready(10))
-    assert.is_true(b:ready(10))
+    assert.is_true(a:ready(PATIENCE))
+    assert.is_true(b:ready(PATIENCE))
     b:emitter("alerts"):subscribe("fire", function(room)
       got = room
     end)
@@ -204,11 +209,11 @@ end)
 
 describe("in programs of their own,", function()
   it("a node that SIGTERM ends delivers to a peer that it still dials", function()
-    local port = nodes.free_port()
-    local a = nodes.start { name = "a", connect = { "127.0.0.1:" .. port }, listen = false }
+    local port = test.free_port()
+    local a = test.start { name = "a", connect = { "127.0.0.1:" .. port }, listen = false, flags = { "--drain-timeout=600" } }
     a:eval("node:emit('job.done', 'backup')")
     a.process:kill("TERM")
-    local b = nodes.start { name = "b", listen = "127.0.0.1:" .. port, script = [[
+    local b = test.start { name = "b", listen = "127.0.0.1:" .. port, script = [[
       node = require("holt").node {}
       node:on("job.*", function(what) got = what end)
     ]] }
@@ -217,7 +222,7 @@ describe("in programs of their own,", function()
   end)
 
   it("events that went nowhere are logged once a minute, not each", function()
-    local node = nodes.start { name = "n" }
+    local node = test.start { name = "n" }
     for i = 1, 5 do
       node:eval("node:emit('n')")
       node:wait_for("node:stats().no_peer == " .. i)
@@ -231,13 +236,13 @@ describe("in programs of their own,", function()
     if not os.execute("unshare -rn true 2> /dev/null") then
       return pending("no network of its own can be made here: unshare -rn")
     end
-    local script = nodes.write("open.lua", [[
+    local script = test.write("open.lua", [[
       local holt = require "holt"
       local cluster = { name = "c", members = 2 }
       local a = holt.node { name = "a", listen = "0.0.0.0:7001", insecure = true, cluster = cluster }
       print("before", table.concat(a:status().advertise, " "))
       local b = holt.node { name = "b", listen = "[::]:7002", connect = "127.0.0.1:7001", insecure = true, cluster = cluster }
-      assert(a:ready(10) and b:ready(10))
+      assert(a:ready(60) and b:ready(60))
       local function tell(when)
         local members = {}
         for _, member in ipairs(a:members()) do members[#members + 1] = member.address end
@@ -246,13 +251,13 @@ describe("in programs of their own,", function()
       end
       tell "local"
       local c = holt.node { name = "c", connect = "10.1.2.3:7001" }
-      assert(c:ready(10))
+      assert(c:ready(60))
       while a:members()[1].address ~= "10.1.2.3:7001" and a:members()[2].address ~= "10.1.2.3:7001" do holt.sleep(0.01) end
       tell "other"
       holt.exit(0)
     ]])
     local command = "ip link set lo up; ip address add 10.1.2.3/32 dev lo; exec %s run %s --control none --log-level error"
-    local pipe = assert(io.popen(("unshare -rn sh -c '%s' 2>&1"):format(command:format(nodes.executable, script))))
+    local pipe = assert(io.popen(("unshare -rn sh -c '%s' 2>&1"):format(command:format(test.executable, script))))
     local output = pipe:read("a")
     pipe:close()
     assert.same({
@@ -266,19 +271,19 @@ describe("in programs of their own,", function()
     if not os.execute("unshare -rnm mount --bind /etc/hosts /etc/hosts 2> /dev/null") then
       return pending("no network and hosts file of its own can be had here: unshare -rnm")
     end
-    local hosts = nodes.write("hosts", ":: both\n0.0.0.0 both\n")
-    local script = nodes.write("both.lua", [[
+    local hosts = test.write("hosts", ":: both\n0.0.0.0 both\n")
+    local script = test.write("both.lua", [[
       local holt = require "holt"
       local a = holt.node { name = "a", listen = { "[::]:7001", "both:7002" }, insecure = true }
       for i, address in ipairs { "127.0.0.1:7001", "[::1]:7001", "127.0.0.1:7002", "[::1]:7002" } do
-        print(address, holt.node({ name = "b" .. i, connect = address }):ready(5))
+        print(address, holt.node({ name = "b" .. i, connect = address }):ready(60))
       end
       holt.exit(0)
     ]])
     for default = 0, 1 do
       local command = "ip link set lo up; mount --bind %s /etc/hosts; echo %d > /proc/sys/net/ipv6/bindv6only; "
         .. "exec %s run %s --control none"
-      command = command:format(hosts, default, nodes.executable, script)
+      command = command:format(hosts, default, test.executable, script)
       local pipe = assert(io.popen(("unshare -rnm sh -c '%s' 2>&1"):format(command)))
       local output = pipe:read("a")
       pipe:close()

@@ -45,7 +45,7 @@ describe("a peer whose handler never ends", function()
     end)
     test.wait_until("the gap of what was dropped", function()
       return gaps == missed
-    end, 10)
+    end)
     for _, node in ipairs({ stuck, live, hub }) do
       node:close()
     end

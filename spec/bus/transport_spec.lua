@@ -1,7 +1,8 @@
 local core = require("holt.core")
 local test = require("holt.test")
 local holt = require("holt")
-local memory_transport = require("spec.helper.wire")
+
+local PATIENCE = require("holt.test.waiting").timeout
 
 local nodes = {}
 
@@ -89,6 +90,78 @@ describe("the transport unix", function()
   end)
 end)
 
+-- Streams in memory, made of gates. Fields of `world` show them (streams, listeners, holding) and steer them: hold (a gate that writes
+-- wait for), connect, listen_problem, write_problem.
+local function memory_transport(world)
+  world.listeners, world.streams = {}, {}
+  local function end_of(name)
+    local stream = { peer = name, inbox = {}, gate = core.gate(), closed = 0 }
+    function stream:read()
+      while #self.inbox == 0 and not self.is_over do
+        self.gate:shut()
+        self.gate:wait()
+      end
+      if #self.inbox > 0 then
+        return table.remove(self.inbox, 1)
+      end
+      return nil, self.problem
+    end
+    function stream:write(bytes)
+      if world.hold then
+        world.holding = (world.holding or 0) + #bytes
+        world.hold:wait()
+      end
+      if world.write_problem then
+        error(world.write_problem, 0)
+      end
+      table.insert(self.other.inbox, bytes)
+      self.other.gate:open()
+      return true
+    end
+    function stream:over(problem)
+      self.is_over, self.problem = true, problem
+      self.gate:open()
+    end
+    function stream:close()
+      self.closed = self.closed + 1
+      self:over()
+      self.other:over()
+    end
+    world.streams[#world.streams + 1] = stream
+    return stream
+  end
+  return {
+    listen = function(address, on_stream)
+      if world.listen_problem then
+        return nil, world.listen_problem
+      end
+      world.listeners[address] = on_stream
+      return {
+        close = function()
+          world.listeners[address] = nil
+        end,
+      }
+    end,
+    connect = function(address)
+      if world.connect then
+        local stream, err = world.connect(address)
+        if stream == nil then
+          return nil, err
+        end
+      end
+      local on_stream = world.listeners[address]
+      if not on_stream then
+        return nil, holt.errors.new("connection_refused", "nobody is at " .. address)
+      end
+      local here, there = end_of("here"), end_of("there")
+      here.other, there.other = there, here
+      holt.sleep(0)
+      on_stream(there)
+      return here
+    end,
+  }
+end
+
 describe("a transport written in Lua", function()
   local world, transport
   before_each(function()
@@ -154,13 +227,15 @@ describe("a transport written in Lua", function()
       end
       return "sent"
     end)
-    assert.equal("timeout", select(2, sender:join(0.3)).code)
+    test.wait_until("the sender waits behind a full window", function()
+      return world.holding and sender:status() == "waiting" and b:peers()[1]:status().buffered_bytes > 4000000
+    end)
     assert.is_true(world.holding < 1024 * 1024, "the write was given " .. world.holding .. " bytes at once")
     local buffered = b:peers()[1]:status().buffered_bytes
     assert.is_true(buffered < 6 * 1024 * 1024, buffered .. " bytes were buffered")
     world.hold:open()
     world.hold = nil
-    assert.same({ true, "sent" }, { sender:join(10) })
+    assert.same({ true, "sent" }, { sender:join(PATIENCE) })
     test.wait_until("all events", function()
       return got == 100
     end)
@@ -237,15 +312,18 @@ describe("a transport written in Lua", function()
   end
 
   it("gives up a connect that waits when the peer is closed", function()
-    local gate, outcome = core.gate(), nil
+    local gate, has_begun, outcome = core.gate(), false, nil
     world.connect = function()
+      has_begun = true
       local ok, err = pcall(gate.wait, gate)
       outcome = not ok and err.code
       error(err, 0)
     end
     local b = make({ name = "b", transport = transport })
     local peer = b:connect("here")
-    holt.sleep(0.002)
+    test.wait_until("connect begins", function()
+      return has_begun
+    end)
     peer:close()
     test.wait_until("the end of connect", function()
       return outcome

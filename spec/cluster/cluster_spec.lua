@@ -3,6 +3,8 @@ local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("three nodes of one cluster", function()
   local nodes
   cluster.guard(before_each, after_each)
@@ -53,7 +55,7 @@ describe("three nodes of one cluster", function()
       end)
       results[i] = task
     end
-    local a, b = select(2, results[1]:join(5)), select(2, results[2]:join(5))
+    local a, b = select(2, results[1]:join(PATIENCE)), select(2, results[2]:join(PATIENCE))
     a, b = a or results[1]:join(), b or results[2]:join()
     assert.is_true(a[1] ~= b[1])
     local winner = a[1] and 1 or 2
@@ -72,7 +74,7 @@ describe("three nodes of one cluster", function()
       end)
     end
     for _, task in ipairs(tasks) do
-      task:join(5)
+      task:join(PATIENCE)
     end
     assert.equal(1, won)
   end)
@@ -104,7 +106,7 @@ describe("three nodes of one cluster", function()
       end)
     end
     for _, task in ipairs(tasks) do
-      task:join(10)
+      task:join(PATIENCE)
     end
     assert.equal(30, count)
     for i = 1, 30 do
@@ -139,15 +141,21 @@ describe("three nodes of one cluster", function()
   end)
 
   it("name those that did not answer a publish", function()
-    nodes[1]:emitter("e", { request_timeout = 0.3 }):subscribe("fire", function()
-      holt.sleep(2)
+    local gate = core.gate()
+    nodes[1]:emitter("e"):subscribe("fire", function()
+      gate:wait()
     end)
     nodes[3]:emitter("e"):subscribe("fire", function() end)
     local from = nodes[2]:emitter("e", { request_timeout = 0.3 })
     test.wait_until("both subscriptions", function()
       return from.subscriptions:size() == 2
     end)
-    local handled, silent, why = from:publish("fire")
+    local handled, silent, why
+    test.wait_until("one answers in time", function()
+      handled, silent, why = from:publish("fire")
+      return #handled > 0
+    end)
+    gate:open()
     assert.same({ { "n3" }, { "n1" } }, { handled, silent })
     assert.same({ "timeout", true }, { why.n1.code, why.n1.may_have_run })
   end)
@@ -197,8 +205,8 @@ describe("three nodes of one cluster", function()
     end
     rest[1]:map("m"):set("a", 1)
     leader:close()
-    assert.is_true(rest[1]:map("m"):set("a", 2, { timeout = 5 }))
-    assert.equal(2, rest[2]:map("m"):get("a", { linearizable = true, timeout = 5 }))
+    assert.is_true(rest[1]:map("m"):set("a", 2, { timeout = PATIENCE }))
+    assert.equal(2, rest[2]:map("m"):get("a", { linearizable = true, timeout = PATIENCE }))
   end)
 
   it("without a majority answer no_quorum, in words, and read on", function()
@@ -247,7 +255,7 @@ describe("three nodes of one cluster", function()
     assert.equal("no_quorum", select(2, nodes[3]:map("m"):set("a", 1, { timeout = 0.1 })).code)
     nodes[1]:map("m"):set("a", 2)
     assert.is_true(nodes[3]:join(nodes[1]:status().listen))
-    assert.is_true(nodes[3]:ready(10))
+    assert.is_true(nodes[3]:ready(PATIENCE))
     assert.equal(2, nodes[3]:map("m"):get("a", { linearizable = true }))
     assert.is_true(before ~= nodes[3]:status().cluster.member)
     test.wait_until("its subscription", function()
@@ -261,7 +269,7 @@ describe("three nodes of one cluster", function()
     nodes[2]:queue("one"):push("only")
     nodes[3]:emitter("e"):subscribe("fire", function() end, { meta = "m" })
     local late = cluster.join("n4")
-    assert.is_true(late:ready(10))
+    assert.is_true(late:ready(PATIENCE))
     assert.equal(1, late:map("m"):get("a", { linearizable = true }))
     assert.same({ n3 = "m" }, late:emitter("e").subscriptions:get("fire"))
     assert.same({ { "n3" }, {} }, { late:emitter("e"):publish("fire") })
@@ -297,11 +305,11 @@ describe("three nodes of one cluster", function()
       tasks[i] = holt.go(function()
         return node:txn(function(t)
           t:set(map, "n", (t:get(map, "n") or 0) + 1)
-        end, { timeout = 20 })
+        end, { timeout = PATIENCE })
       end)
     end
     for _, task in ipairs(tasks) do
-      assert.is_true(task:join(20))
+      assert.is_true(task:join(PATIENCE))
     end
     assert.equal(12, nodes[1]:map("m"):get("n", { linearizable = true }))
   end)
@@ -313,37 +321,41 @@ describe("three nodes of one cluster", function()
 end)
 
 describe("the handler of a request", function()
-  cluster.guard(before_each, after_each)
-
   it("ends what waits for a majority in time for the caller to hear why, unless that has a time-out of its own", function()
-    local list = cluster.start(3, nil, test.folder()) -- with folders, so that those that close stay members
-    local node, lasted = list[1], core.gate()
-    local map, queue = node:map("m"), node:queue("q")
-    list[2]:close()
-    list[3]:close()
-    for name, f in pairs {
-      set = function() return map:set("a", 1) end,
-      clear = function() return map:clear() end,
-      put = function() return queue:put("a") end,
-      push = function() return queue:push("a", "b") end,
-      read = function() return map:get("a", { linearizable = true }) end,
-      txn = function() return node:txn(function(t) t:set(map, "a", 1) end) end,
-      lock = function() return node:lock("l") end,
-    } do
-      node:serve(name, function()
-        local _, err = f()
-        return err.code
-      end)
-      local code, err = node:call(name, nil, { timeout = 0.5 })
-      assert.is_true(code == "no_quorum" or code == "unknown", name .. ": " .. tostring(code or err))
-    end
-    node:serve("patient", function()
-      local _, err = map:set("a", 1, { timeout = 0.6 })
-      lasted:open()
-      return err.code
+    local script = test.write("member.lua", [[
+      node = require("holt").node { cluster = { members = 3 } }
+      local map, queue = node:map("m"), node:queue("q")
+      for name, f in pairs {
+        set = function() return map:set("a", 1) end,
+        clear = function() return map:clear() end,
+        put = function() return queue:put("a") end,
+        push = function() return queue:push("a", "b") end,
+        read = function() return map:get("a", { linearizable = true }) end,
+        txn = function() return node:txn(function(t) t:set(map, "a", 1) end) end,
+        lock = function() return node:lock("l") end,
+        patient = function() return map:set("a", 1, { timeout = 0.6 }) end,
+      } do
+        node:serve(name, function()
+          local _, err = f()
+          ended = name
+          return err.code
+        end)
+      end
+    ]])
+    test.sim("a lone member", { script = script, seeds = 1 }, function(s)
+      s:ready()
+      s:run(1)
+      s:crash("n2")
+      s:crash("n3")
+      local CALL = "local name, timeout = ... local code, err = node:call(name, nil, { timeout = timeout }) return code or err.code"
+      for _, name in ipairs { "set", "clear", "put", "push", "read", "txn", "lock" } do
+        local code = s:eval("n1", CALL, name, 0.5)
+        assert.is_true(code == "no_quorum" or code == "unknown", name .. ": " .. code)
+      end
+      assert.equal("timeout", s:eval("n1", CALL, "patient", 0.3))
+      s:run(0.5)
+      assert.equal("patient", s:eval("n1", "ended"))
     end)
-    assert.equal("timeout", select(2, node:call("patient", nil, { timeout = 0.3 })).code)
-    assert.is_true(lasted:wait(5))
   end)
 end)
 
@@ -355,8 +367,8 @@ describe("members of another sort", function()
     node:map("m"):set("a", 1)
     local learner = cluster.join("learner", { voter = false })
     local follower = cluster.join("follower", { can_lead = false })
-    assert.is_true(learner:ready(10))
-    assert.is_true(follower:ready(10))
+    assert.is_true(learner:ready(PATIENCE))
+    assert.is_true(follower:ready(PATIENCE))
     assert.equal("learner", learner:role())
     assert.equal("follower", follower:role())
     assert.equal(1, learner:map("m"):get("a", { linearizable = true }))
@@ -374,7 +386,7 @@ describe("members of another sort", function()
   it("are refused in words when their settings, or their folder, cannot be", function()
     local folder = test.folder()
     local first = cluster.node({ name = "first", listen = "folder-1", data = folder .. "/d", cluster = { members = 1 } })
-    assert.is_true(first:ready(10))
+    assert.is_true(first:ready(PATIENCE))
     for what, options in pairs({
       ["heartbeat must be"] = { cluster = { members = 1, heartbeat = 1, election_timeout = 0.5 } },
       ["is in use by another"] = { cluster = { members = 1 }, data = folder .. "/d" },
@@ -390,7 +402,10 @@ describe("members of another sort", function()
   it("of a cluster of another name do not mix, and say whom they wait for", function()
     cluster.start(1)
     local other = cluster.join("other", { name = "another" })
-    local _, err = other:ready(0.3)
+    test.wait_until("it has met the other", function()
+      return other:status().cluster.problem
+    end)
+    local _, err = other:ready(0.01)
     assert.equal("no_quorum", err.code)
     assert.matches("in no cluster yet (empty): node 'n1' is of the cluster 'spec', this one of 'another'", err.message, 1, true)
   end)

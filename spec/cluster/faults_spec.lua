@@ -4,7 +4,7 @@ local nodes = require("holt.test")
 local scale = require("spec.helper.scale")
 
 -- Three voters with folders, two learners in memory; forty clients on all five, so that clients die and are cut off as well.
--- Every link goes through a process of its own that can cut it (spec/helper/wires.lua). One seed decides the faults.
+-- Every link goes through a process of its own that can cut it (holt.test.network). One seed decides the faults.
 local ELECTION = 0.3
 local SCRIPT = [[
   holt, workload = require "holt", dofile("spec/helper/workload.lua")
@@ -33,7 +33,7 @@ describe("members that are killed, paused, cut off and started again", function(
   local function start()
     local port, doors = nodes.free_ports(10), {}
     files, members, origin = {}, {}, 0
-    wires = nodes.start({ name = "wires", script = "wires = dofile('spec/helper/wires.lua')() node = require('holt').node {}" })
+    wires = nodes.start({ name = "wires", script = "wires = require('holt.test.network').new() node = require('holt').node {}" })
     for i, name in ipairs(NAMES) do
       doors[i] = ("127.0.0.1:%d"):format(port + i - 1)
       wires:eval(("wires:door(%q, %q, '127.0.0.1:%d') return true"):format(name, doors[i], port + 4 + i))

@@ -65,8 +65,8 @@ describe("nodes that begin a cluster", function()
       for place, i in ipairs(order) do
         list[place] = start(i, everybody, { data = round % 2 == 0 })
         if place < 3 then -- as long as one is missing there is no cluster, and it says so
-          local text = list[place]:eval(("return tostring(select(2, node:ready(%s)))"):format(round == 1 and 1 or 0.1))
-          assert.matches(place .. " of the 3 nodes that begin the cluster 'formation' are here: n" .. i, text, 1, true)
+          local words = place .. " of the 3 nodes that begin the cluster 'formation' are here: n" .. i
+          list[place]:wait_for(("tostring(select(2, node:ready(%s))):find(%q, 1, true)"):format(round == 1 and 1 or 0.1, words))
           assert.equal("empty", cluster_of(list[place]).state)
         end
       end

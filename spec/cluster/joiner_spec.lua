@@ -1,10 +1,12 @@
 local nodes = require("holt.test")
 local scale = require("spec.helper.scale")
 
--- A node joins a cluster with tens of megabytes of state while others write. The election time-out is the default: nobody's runs out.
+-- A node joins a cluster with tens of megabytes of state while others write. Nobody's election time-out runs out.
+local ELECTION = 2 -- seconds; a busy machine does not hold up a process for so long
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { connect = CONNECT, cluster = { name = "large", CLUSTER, snapshot_threshold = 2000 } }
+  node = holt.node { connect = CONNECT, request_timeout = 60,
+    cluster = { name = "large", CLUSTER, heartbeat = 0.05, snapshot_threshold = 2000 } }
   stock = node:map("stock")
   leaders = {}
   node.events:on("leader_changed", function(new) leaders[#leaders + 1] = new or "none" end)
@@ -37,6 +39,7 @@ describe("a node that joins a large state", function()
   local members, doors
 
   local function launch(name, cluster)
+    cluster = cluster .. ", election_timeout = " .. ELECTION
     return nodes.start({
       name = name,
       script = SCRIPT:gsub("CONNECT", "{ " .. table.concat(doors, ", ") .. " }"):gsub("CLUSTER", cluster):gsub("ENTRIES", ENTRIES),
@@ -90,9 +93,9 @@ describe("a node that joins a large state", function()
     local late = launch("late", "join = { " .. doors[1] .. " }")
     members[1]:wait_for("(function() for _, m in ipairs(node:members()) do if m.name == 'late' then return true end end end)()")
     late:pause()
-    local before = members[2]:eval("return work.calls")
+    local before, paused_at = members[2]:eval("return work.calls, holt.now()")
     members[2]:wait_for(("work.calls > %d"):format(before + 5000))
-    members[2]:eval("holt.sleep(2) return true") -- four election time-outs
+    members[2]:wait_for(("holt.now() > %f"):format(paused_at + 2 * ELECTION)) -- the longest that a member waits for its leader
     late:resume()
     late:eval("assert(node:ready(60))", 70)
     late:wait_for("node:role() == 'follower'")

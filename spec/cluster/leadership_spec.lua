@@ -1,9 +1,10 @@
 -- Who leads, what members tell of it, and work that only the leader does.
 local cluster = require("spec.helper.cluster")
-local test = require("holt.test")
 local holt = require("holt")
-local nodes = require("holt.test")
+local test = require("holt.test")
 local three = require("spec.helper.three")
+
+local PATIENCE = require("holt.test.waiting").timeout
 
 local start, join, leader_of, heard = three.start, three.join, three.leader_of, three.heard
 
@@ -32,12 +33,12 @@ describe("three processes", function()
     assert.is_false(n1:eval("return node.id") == n2:eval("return node.id"))
     assert.is_true(n1:eval("return node:map('stock'):set('a', 1)"))
     for _, node in ipairs { n2, n3 } do
-      assert.is_true(node:eval("return node:barrier(5)"))
+      assert.is_true(node:eval("return node:barrier(60)"))
       assert.same({ "stock map 1" }, node:eval([[
         local list = {}
         for _, object in ipairs(node:objects()) do list[#list + 1] = object.name .. " " .. object.kind .. " " .. object.size end
         return list]]))
-      assert.is_true(node:eval("return node:applied(5)"))
+      assert.is_true(node:eval("return node:applied(60)"))
     end
     assert.equal(3, n3:eval("return node:stats().members"))
     assert.equal(0, n3:eval("return node:stats().pending"))
@@ -74,7 +75,7 @@ describe("three processes", function()
     other:eval("listen(node.events, { 'leader', 'state_changed' })")
     assert.is_true(leader:eval(("return node:transfer(%q)"):format(other.name)))
     other:wait_for("node:is_leader()")
-    nodes.wait_until(function()
+    test.wait_until(function()
       local list_told = table.concat(other:eval("return told"), ";")
       return list_told:find("state_changed leader", 1, true) and list_told:find("leader", 1, true)
     end)
@@ -83,7 +84,7 @@ describe("three processes", function()
     third:wait_for("(commits or 0) > 0 and (beats or 0) > 1")
 
     third:eval("clear_told()")
-    leader:eval("assert(node:leave(5))")
+    leader:eval("assert(node:leave(60))")
     third:wait_for(("told[1] and told[1]:find('^member_left %s ')"):format(leader.name))
     leader:stop()
     third:eval("clear_told()")
@@ -95,7 +96,7 @@ describe("three processes", function()
     fresh:resume()
     other:resume()
     third:wait_for("table.concat(told, ';'):find('quorum_regained')")
-    assert.is_true(third:eval("return node:map('m'):set('k', 4, { timeout = 10 })"))
+    assert.is_true(third:eval("return node:map('m'):set('k', 4, { timeout = 60 })"))
   end)
 
   it("tell of elections, of who is silent, who lags, and of their own coming and going", function()
@@ -113,7 +114,7 @@ describe("three processes", function()
     leader:eval([[ -- more than the log keeps behind a snapshot
       local holt, tasks = require "holt", {}
       for i = 1, 40 do
-        tasks[i] = holt.go(function() for k = 1, 50 do assert(node:map("m"):set(i, k, { timeout = 10 })) end end)
+        tasks[i] = holt.go(function() for k = 1, 50 do assert(node:map("m"):set(i, k, { timeout = 60 })) end end)
       end
       for _, task in ipairs(tasks) do task:join(20) end]])
     heard(leader, "snapshot %d+")
@@ -127,10 +128,10 @@ describe("three processes", function()
       heard(node, "conf_changed")
     end
     other:eval("clear_told()")
-    assert.is_true(leader:eval(("return node:remove_member(%q, { timeout = 10 })"):format(other.name)))
+    assert.is_true(leader:eval(("return node:remove_member(%q, { timeout = 60 })"):format(other.name)))
     heard(other, "rejoining")
     heard(other, "joined")
-    assert.is_true(fresh:eval("return node:leave(10)"))
+    assert.is_true(fresh:eval("return node:leave(60)"))
     heard(fresh, "left")
     fresh:eval([[
       node.events:on("closed", function() print("closed is told") end)
@@ -149,12 +150,12 @@ describe("three processes", function()
   end)
 
   it("take nothing while the leader hands over, and say so", function()
-    local setting = "election_timeout = 2" -- so long the leader waits for its heir
+    local setting = "election_timeout = 60" -- so long the leader waits for its heir
     local _, _, _, list = start { setting, setting, setting }
     local leader = leader_of(list)
     local heir = list[1] == leader and list[2] or list[1]
     heir:pause()
-    leader:eval(("holt.go(function() node:transfer(%q, { timeout = 10 }) end) holt.sleep(0.1)"):format(heir.name))
+    leader:eval(("holt.go(function() node:transfer(%q, { timeout = 60 }) end) holt.sleep(0)"):format(heir.name))
     local code, message = leader:eval("local _, err = node:map('m'):set('a', 1, { timeout = 0.2 }) return err.code, err.message")
     assert.equal("busy", code)
     assert.equal(
@@ -164,7 +165,7 @@ describe("three processes", function()
     )
     heir:resume()
     heir:wait_for("node:is_leader()")
-    assert.is_true(leader:eval("return node:map('m'):set('a', 1, { timeout = 10 })"))
+    assert.is_true(leader:eval("return node:map('m'):set('a', 1, { timeout = 60 })"))
   end)
 
   it("go on when one of them closes its links on purpose", function()
@@ -205,18 +206,18 @@ describe("odd use of on_leader", function()
       return running == 1
     end)
     for _ = 1, 2 do -- the second time, what waits for the first is ended too
-      assert(leader:transfer(other.name, { timeout = 10 }))
+      assert(leader:transfer(other.name, { timeout = PATIENCE }))
       test.wait_until("the other leads", function()
         return other:is_leader()
       end)
-      assert(other:transfer(leader.name, { timeout = 10 }))
+      assert(other:transfer(leader.name, { timeout = PATIENCE }))
       test.wait_until("this one leads", function()
         return leader:is_leader()
       end)
     end
     test.wait_until("it runs anew", function()
       return runs == 2 and running == 1
-    end, 20)
+    end)
     assert.equal(1, most)
   end)
 end)

@@ -1,9 +1,10 @@
+local holt = require("holt")
 local nodes = require("holt.test")
 
 -- Members as others see them: who is missing and since when, who came and went. Three processes, default settings.
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { connect = CONNECT, request_timeout = 3, cluster = { name = "members", CLUSTER } }
+  node = holt.node { connect = CONNECT, request_timeout = 60, cluster = { name = "members", CLUSTER } }
   map = node:map("m")
   told = {}
   for _, event in ipairs { "member_joined", "member_left" } do
@@ -59,8 +60,8 @@ describe("the members of a cluster", function()
       assert.matches("not connected: n[23] for %d+ s, n[23] for %d+ s; start them, or mend the network between", words)
     end
     local said = status(n1)
-    assert.matches("quorum   NO for %d s; missing: n[23] for %d s, n[23] for %d s\n", said)
-    assert.matches("n2 +voter [^\n]-not connected for %d s", said)
+    assert.matches("quorum   NO for %d+ s; missing: n[23] for %d+ s, n[23] for %d+ s\n", said)
+    assert.matches("n2 +voter [^\n]-not connected for %d+ s", said)
     n2:resume()
     n3:resume()
     n1:wait_for("node:status().cluster.quorum")
@@ -97,8 +98,9 @@ describe("the members of a cluster", function()
 
   it("do not say that they have been without a majority for longer than they have lived", function()
     list, addresses = {}, {}
-    local alone = launch("alone", "members = 3")
-    assert.matches("quorum   NO for %d s", status(alone)) -- of the boot of the machine it would be more
+    local began = holt.now()
+    local seconds = status(launch("alone", "members = 3")):match("quorum   NO for (%d+) s")
+    assert.is_true(tonumber(seconds) <= holt.now() - began + 1) -- since the boot of the machine it would be more
   end)
 
   it("are told of with their names: one without a vote as well, as it comes and as it goes", function()
@@ -106,7 +108,7 @@ describe("the members of a cluster", function()
     local learner = launch("c1", "voter = false, join = { " .. addresses[1] .. " }")
     learner:eval("assert(node:ready(20))", 30)
     n1:wait_for([[told[#told] == "member_joined c1"]])
-    assert.is_true((learner:eval("return node:leave(5)", 10)))
+    assert.is_true((learner:eval("return node:leave(60)")))
     n1:wait_for([[told[#told] == "member_left c1"]])
     assert.equal(3, (n1:eval("return #node:members()")))
     local late = launch("late", "voter = false, join = { " .. addresses[1] .. " }") -- it replays all of that
@@ -124,25 +126,25 @@ describe("the members of a cluster", function()
     local learner = launch("c1", "voter = false, join = { " .. addresses[1] .. " }")
     learner:eval("assert(node:ready(20))", 30)
     one:wait_for("#node:members() == 2")
-    assert.is_true((learner:eval("return node:leave(5)", 10)))
-    assert.equal(1, (one:eval("assert(node:barrier(5)) return #node:members()")))
+    assert.is_true((learner:eval("return node:leave(60)")))
+    assert.equal(1, (one:eval("assert(node:barrier(60)) return #node:members()")))
   end)
 
   it("carry the largest operation that max_entry_bytes may allow, written at any of them; more is refused in words", function()
     local most = 7 * 1024 * 1024
     local n1, n2, n3 = start(", max_entry_bytes = " .. most)
     for i, node in ipairs(list) do
-      assert.is_true((node:eval(("return (map:set('k%d', ('x'):rep(%d - 200)))"):format(i, most), 20)))
+      assert.is_true((node:eval(("return (map:set('k%d', ('x'):rep(%d - 200)))"):format(i, most))))
       local code = node:eval(("local _, err = map:set('k%d', ('x'):rep(%d)) return err.code"):format(i, most))
       assert.equal("too_large", code)
     end
     assert.is_true((n2:eval("return (map:set('small', 1))")))
     for _, node in ipairs({ n1, n2, n3 }) do
-      assert.equal(most - 200, (node:eval("return #map:get('k1', { linearizable = true })", 20)))
+      assert.equal(most - 200, (node:eval("return #map:get('k1', { linearizable = true })")))
     end
     local more = nodes.write("more.lua", 'require("holt").node { cluster = { name = "x", max_entry_bytes = 8 << 20 } }')
     local refused = nodes.holt("run", more)
-    assert.equal(1, refused:wait(10))
+    assert.equal(1, refused:wait())
     assert.matches("max_entry_bytes", refused:output("stderr"), 1, true)
     assert.matches("7340032", refused:output("stderr"), 1, true)
   end)

@@ -112,7 +112,7 @@ describe("a cluster at its quota", function()
       assert(results:set(job.id, true))
       done = done + 1
     end)
-    test.wait_until("all jobs", function() return done == count end, 20)
+    test.wait_until("all jobs", function() return done == count end)
   end)
 
   it("takes a transaction that acknowledges a job and adds more than the job frees", function()
@@ -171,7 +171,7 @@ describe("a cluster at its quota", function()
       last = code_of(notes:set(-job.attempts, ("x"):rep(300)))
       return nil, "it fails"
     end)
-    test.wait_until("the end of the reserve", function() return last == "full" end, 20)
+    test.wait_until("the end of the reserve", function() return last == "full" end)
     assert.is_true(status(node).state_bytes < 74 * KIB)
   end)
 
@@ -243,7 +243,7 @@ describe("the quota", function()
       node:queue("q"):work(function()
         done = done + (assert(node:map("results"):set(done, true)) and 1)
       end)
-      test.wait_until("all jobs", function() return done == count end, 20)
+      test.wait_until("all jobs", function() return done == count end)
     end)
   end
 end)

@@ -1,7 +1,8 @@
 -- A member that starts again in its folder.
 local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
-local nodes = require("holt.test")
+
+local PATIENCE = require("holt.test.waiting").timeout
 
 describe("odd use of a restart", function()
   cluster.guard(before_each, after_each)
@@ -16,9 +17,9 @@ describe("odd use of a restart", function()
   end
 
   it("tells listeners that were there before `ready` what it catches up with, later ones only what is new", function()
-    local folder, told = nodes.folder() .. "/d", {}
+    local folder, told = test.folder() .. "/d", {}
     local first = start(folder)
-    assert(first:ready(10))
+    assert(first:ready(PATIENCE))
     assert(first:map("mail"):set("old", 1))
     first:close()
     local second = start(folder)
@@ -26,7 +27,7 @@ describe("odd use of a restart", function()
     mail:on("insert", function(key)
       told[#told + 1] = "early " .. key
     end)
-    assert(mail:ready(10))
+    assert(mail:ready(PATIENCE))
     mail:on("insert", function(key)
       told[#told + 1] = "late " .. key
     end)
@@ -39,12 +40,12 @@ describe("odd use of a restart", function()
   end)
 
   it("in the same folder may follow a close at once", function()
-    local folder = nodes.folder() .. "/d"
+    local folder = test.folder() .. "/d"
     for i = 1, 8 do
       local again = start(folder)
       local log = assert(again:journal("log"))
       assert(log:emit("said", tostring(i)))
-      assert(again:ready(10))
+      assert(again:ready(PATIENCE))
       assert(again:map("mail"):set("last", i))
       if i == 8 then
         local count = 0
@@ -58,15 +59,15 @@ describe("odd use of a restart", function()
   end)
 
   it("with voter = false of a member that votes says that this has no effect, and what to do", function()
-    local folder, told = nodes.folder() .. "/d", nil
+    local folder, told = test.folder() .. "/d", nil
     local first = start(folder)
-    assert(first:ready(10))
+    assert(first:ready(PATIENCE))
     first:close()
     local second = start(folder, { voter = false })
     second.events:on("error", function(err)
       told = err
     end)
-    assert(second:ready(10))
+    assert(second:ready(PATIENCE))
     test.wait_until("it is told", function()
       return told
     end)

@@ -32,7 +32,7 @@ describe("members that are replaced under load", function()
     return nodes.start({
       name = name,
       listen = given.listen,
-      script = SCRIPT:gsub("CONNECT", connect):gsub("PATIENCE", given.patience or 5):gsub("CLUSTER", cluster .. (given.settings or "")),
+      script = SCRIPT:gsub("CONNECT", connect):gsub("PATIENCE", given.patience or 30):gsub("CLUSTER", cluster .. (given.settings or "")),
       flags = given.is_durable and { "--data=" .. nodes.folder() .. "/" .. name } or nil,
     })
   end
@@ -60,7 +60,7 @@ describe("members that are replaced under load", function()
     for i, client in ipairs(clients) do
       files[i] = nodes.folder() .. "/clients" .. i
       local code = "work = workload.start { node = node, path = %q, origin = %d, clients = %d, timeout = %s } return true"
-      client:eval(code:format(files[i], i, CLIENTS, given.patience or 5))
+      client:eval(code:format(files[i], i, CLIENTS, given.patience or 30))
     end
   end
 
@@ -180,7 +180,7 @@ describe("members that are replaced under load", function()
 
   -- An election takes longer here than a call may: so the one that goes has handed over before.
   it("by themselves, started again after SIGTERM: three with folders, none of which is missed as a leader", function()
-    start(3, { is_durable = true, patience = 5.5, settings = ", election_timeout = 6" })
+    start(3, { is_durable = true, patience = 20, settings = ", election_timeout = 21, heartbeat = 0.1" })
     for _ = 1, 3 do
       for _, member in ipairs(leader_first()) do
         member.lines = {}

@@ -2,6 +2,7 @@ local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
 local LONG = 1000 -- seconds: who waits for so long hangs
 
 -- Every way to ask for what is there, on objects that `fill` has made elsewhere.
@@ -54,7 +55,7 @@ local function read_all(node, timeout)
   end
   ask(node, "node", "objects")
   for _, task in ipairs(tasks) do
-    assert(task:join(10))
+    assert(task:join(PATIENCE))
   end
   return results
 end
@@ -174,8 +175,8 @@ describe("a member that was taken out", function()
     local write = holt.go(function()
       return again:map("m"):set("k", 2)
     end)
-    assert.is_true(again:ready(10))
-    assert.same({ true, true, 1 }, { write:join(5) })
+    assert.is_true(again:ready(PATIENCE))
+    assert.same({ true, true, 1 }, { write:join(PATIENCE) })
     assert.equal(2, again:map("m"):get("k"))
   end)
 end)

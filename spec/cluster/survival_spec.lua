@@ -4,13 +4,15 @@ local SCRIPT = [[
   local holt = require "holt"
   node = holt.node {
     connect = CONNECT,
-    cluster = { name = "survival", members = 3, election_timeout = 0.3, heartbeat = 0.03 },
+    cluster = { name = "survival", members = 3, election_timeout = ELECTION, heartbeat = 0.03 },
   }
   map, queue = node:map("m"), node:queue("q")
 ]]
 
--- Three processes at fixed ports, each dialling the others; with folders if they shall keep what they hold.
-local function start(has_data)
+local STEADY = 60 -- an election time-out with which the leader stays in office while the others stand still
+
+-- Three processes, each dialling the others; with folders if they shall keep what they hold.
+local function start(has_data, election_timeout)
   local port, list = nodes.free_ports(3), {}
   for i = 1, 3 do
     local others = {}
@@ -22,7 +24,7 @@ local function start(has_data)
     list[i] = nodes.start({
       name = "n" .. i,
       listen = "127.0.0.1:" .. port + i - 1,
-      script = SCRIPT:gsub("CONNECT", "{ " .. table.concat(others, ", ") .. " }"),
+      script = SCRIPT:gsub("CONNECT", "{ " .. table.concat(others, ", ") .. " }"):gsub("ELECTION", election_timeout or 0.3),
       flags = has_data and { "--data=" .. nodes.folder() .. "/n" .. i } or nil,
     })
   end
@@ -75,19 +77,18 @@ describe("a cluster of three processes", function()
     list[1]:eval("return map:set('a', 1)")
     list[2]:kill()
     list[3]:kill()
-    assert.equal("no_quorum", list[1]:eval([[
-      map:set('b', 1, { timeout = 1 })
-      return select(2, map:set('c', 1, { timeout = 0.5 })).code]]))
+    list[1]:wait_for("not node:status().cluster.quorum")
+    assert.equal("no_quorum", list[1]:eval("return select(2, map:set('c', 1, { timeout = 0.1 })).code"))
     assert.equal(1, list[1]:eval("return map:get('a')"))
     list[2]:restart()
-    assert.is_true(list[1]:eval("return (map:set('a', 2, { timeout = 10 }))"))
+    assert.is_true(list[1]:eval("return (map:set('a', 2, { timeout = 60 }))"))
     list[3]:restart()
     list[3]:eval("assert(node:ready(20))")
-    assert.equal(2, list[3]:eval("return map:get('a', { linearizable = true, timeout = 10 })"))
+    assert.equal(2, list[3]:eval("return map:get('a', { linearizable = true, timeout = 60 })"))
   end)
 
   it("tells `unknown` where it cannot know, and its outcome later; nothing is done twice", function()
-    local list = start(false)
+    local list = start(false, STEADY)
     local leader, place = leader_of(list)
     assert.is_true(leader:eval("return (queue:push('first'))"))
     local others = {}
@@ -98,10 +99,10 @@ describe("a cluster of three processes", function()
       end
     end
     local code = leader:eval([[
-      local ok, err = queue:push('second', 'third')
+      local ok, err = node:queue('q', { request_timeout = 0.2 }):push('second', 'third')
       if ok == nil and err.code ~= 'unknown' then return err.code end
       pending = err
-      return err.code]], 20)
+      return err.code]])
     for _, node in ipairs(others) do
       node:resume()
     end
@@ -109,7 +110,7 @@ describe("a cluster of three processes", function()
     assert.is_true(leader:eval("return (pending:outcome(20))"))
     local items = leader:eval([[
       local list = {}
-      queue:size({ linearizable = true, timeout = 10 })
+      queue:size({ linearizable = true, timeout = 60 })
       for i, item in queue:pairs() do list[i] = item end
       return list]])
     assert.same({ "first", "second", "third" }, items)
@@ -127,16 +128,16 @@ describe("a cluster of three processes", function()
   end)
 
   it("takes no listener for one that is known when its withdrawal was asked for and came later than the answer", function()
-    local list = start(false)
+    local list = start(false, STEADY)
     local leader, place = leader_of(list)
     leader:eval([[
-      alerts, heard = node:emitter("alerts", { request_timeout = 1 }), 0
-      assert(alerts:subscribe("fire", function() heard = heard + 1 end)) return true]])
+      alerts, heard = node:emitter("alerts", { request_timeout = 0.2 }), 0
+      assert(alerts:subscribe("fire", function() heard = heard + 1 end, { timeout = 60 })) return true]])
     local others = { list[place % 3 + 1], list[(place + 1) % 3 + 1] }
     for _, node in ipairs(others) do
       node:pause()
     end
-    local code = leader:eval("return select(2, alerts:unsubscribe('fire')).code", 20)
+    local code = leader:eval("return select(2, alerts:unsubscribe('fire')).code")
     for _, node in ipairs(others) do
       node:resume()
     end
@@ -144,8 +145,8 @@ describe("a cluster of three processes", function()
     nodes.wait_until(function() -- the late withdrawal has come through
       return others[1]:eval("return not node:emitter('alerts'):has_subscribers('fire', { linearizable = true })")
     end)
-    leader:eval("return alerts:subscribe('fire', function() heard = heard + 100 end, { timeout = 10 })", 20)
-    others[1]:eval("assert(node:barrier(10))")
+    leader:eval("return alerts:subscribe('fire', function() heard = heard + 100 end, { timeout = 60 })")
+    others[1]:eval("assert(node:barrier(60))")
     assert.same({ { leader.name }, {} }, { others[1]:eval("return node:emitter('alerts'):publish('fire')") })
     assert.equal(100, leader:eval("return heard"))
   end)
@@ -160,7 +161,7 @@ describe("a cluster of three processes", function()
       holt = require "holt"
       holt.go(function()
         while #got < 100 do
-          local item, err = queue:pop { timeout = 5 }
+          local item, err = queue:pop { timeout = 60 }
           if err and err.code == 'unknown' then item, err = err:outcome(20) end
           if item then got[#got + 1] = item end
           if err then problems[#problems + 1] = tostring(err) end

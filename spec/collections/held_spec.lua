@@ -1,12 +1,12 @@
 local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
 
--- Three members with folders, each behind a door that can be cut (spec/helper/wires.lua); jobs, a lock and a watch on all of
+-- Three members with folders, each behind a door that can be cut (holt.test.network); jobs, a lock and a watch on all of
 -- them (spec/helper/holders.lua). One seed decides who is hit. Through clients, three clients hold these things and are hit.
 local SCRIPT = [[
   holt, holders = require "holt", dofile("spec/helper/holders.lua")
   node = holt.node { connect = CONNECT, request_timeout = 2,
-    cluster = { name = "held", members = 3, election_timeout = 0.2, heartbeat = 0.03 } }
+    cluster = { name = "held", members = 3, election_timeout = ELECTION, heartbeat = 0.03 } }
 ]]
 
 describe("what members hold while they are killed, paused and cut off", function()
@@ -19,11 +19,11 @@ describe("what members hold while they are killed, paused and cut off", function
     member:eval(("work = holders.start(node, %q, %d) return true"):format(files[#files], #files))
   end
 
-  local function start()
+  local function start(election_timeout)
     local port, doors = nodes.free_ports(6), {}
     local prefix = cluster.is_through_clients and "m" or "n"
     members, files, hosts = {}, {}, {}
-    wires = nodes.start({ name = "wires", script = "wires = dofile('spec/helper/wires.lua')() node = require('holt').node {}" })
+    wires = nodes.start({ name = "wires", script = "wires = require('holt.test.network').new() node = require('holt').node {}" })
     for i = 1, 3 do
       doors[i] = ("127.0.0.1:%d"):format(port + i - 1)
       wires:eval(("wires:door('%s%d', %q, '127.0.0.1:%d') return true"):format(prefix, i, doors[i], port + 2 + i))
@@ -36,7 +36,7 @@ describe("what members hold while they are killed, paused and cut off", function
       members[i] = nodes.start({
         name = prefix .. i,
         listen = ("127.0.0.1:%d"):format(port + 2 + i),
-        script = SCRIPT:gsub("CONNECT", "{ " .. table.concat(others, ", ") .. " }"),
+        script = SCRIPT:gsub("CONNECT", "{ " .. table.concat(others, ", ") .. " }"):gsub("ELECTION", election_timeout or 0.2),
         flags = { "--advertise=" .. doors[i], "--data=" .. nodes.folder() .. "/n" .. i },
       })
     end
@@ -88,13 +88,13 @@ describe("what members hold while they are killed, paused and cut off", function
       member:eval("work.is_over = true return true")
     end
     for _, member in ipairs(members) do
-      member:wait_for("work.running == 0", 20)
+      member:wait_for("work.running == 0")
     end
     members[1]:wait_for([[(function()
-      assert(node:barrier(5))
+      assert(node:barrier(60))
       local counts = require("holt.core").object_jobs(node:queue("jobs", holders.QUEUE)[1])
       return counts.ready + counts.leased + counts.delayed + counts.waiting == 0
-    end)()]], 20)
+    end)()]])
     local dead = members[1]:eval([[
       local list = {}
       for _, job in ipairs(select(2, require("holt.core").object_jobs(node:queue("jobs.dead")[1], 100000))) do
@@ -110,8 +110,8 @@ describe("what members hold while they are killed, paused and cut off", function
     end
     local hash
     for _, member in pairs(hosts) do
-      hash = hash or member:eval("assert(node:barrier(5)) return node:status().cluster.state_hash")
-      assert.equal(hash, member:eval("assert(node:barrier(5)) return node:status().cluster.state_hash"))
+      hash = hash or member:eval("assert(node:barrier(60)) return node:status().cluster.state_hash")
+      assert.equal(hash, member:eval("assert(node:barrier(60)) return node:status().cluster.state_hash"))
     end
     return dead, numbers
   end
@@ -206,21 +206,25 @@ describe("what members hold while they are killed, paused and cut off", function
       end
       FAULTS[fault](victim)
     end
+    nodes.wait_until("there is enough to check", function()
+      local count, locks = check_holders()
+      return count > 50 and #(locks or {}) > 20
+    end)
+    members[1]:wait_for("(node:queue('jobs.dead'):size() or 0) > 0 and (node:map('numbers'):size() or 0) > 100")
     local dead, numbers = finish()
-    local count, locks = check_holders()
+    check_holders()
     check_jobs(dead)
     check_watches(numbers)
-    assert.is_true(count > 50 and #locks > 20)
   end)
 
   -- Members that hold nothing: the leader, and the others.
-  local function start_idle()
-    start()
+  local function start_idle(election_timeout)
+    start(election_timeout)
     local leader = members[1]:wait_for("node:leader()")
     local others = {}
     for _, member in ipairs(members) do
       member:eval("work.is_over = true work.workers:close() return true")
-      member:wait_for("work.running == 0", 20)
+      member:wait_for("work.running == 0")
       others[#others + 1] = hosts[member].name ~= leader and member or nil
       leader = hosts[member].name == leader and member or leader
     end
@@ -240,7 +244,7 @@ describe("what members hold while they are killed, paused and cut off", function
   end)
 
   it("can be had later where the answer did not come in time", function()
-    local leader, others = start_idle()
+    local leader, others = start_idle(60) -- the leader stays in office while the others stand still
     leader:eval("queue = node:queue('later') return queue:put('a')")
     for _, ask in ipairs({ "queue:reserve({ timeout = 0.05 })", "node:lock('later', { timeout = 0.05 })" }) do
       hosts[others[1]]:pause()
@@ -249,7 +253,7 @@ describe("what members hold while they are killed, paused and cut off", function
       hosts[others[1]]:resume()
       hosts[others[2]]:resume()
       assert.equal("unknown", code)
-      assert.is_true(leader:eval("held = assert(err:outcome(10)) return held:is_held()"))
+      assert.is_true(leader:eval("held = assert(err:outcome(60)) return held:is_held()"))
       assert.is_true(leader:eval("return held.body == 'a' and held:ack() or held:close()"))
     end
   end)

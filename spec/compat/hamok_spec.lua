@@ -2,6 +2,8 @@ local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
 local holt = require("holt")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 -- What the examples of Hamok show, by their names.
 describe("as Hamok's examples show:", function()
   cluster.guard(before_each, after_each)
@@ -20,9 +22,9 @@ describe("as Hamok's examples show:", function()
     local nodes = cluster.start(3)
     for i = 4, 8 do
       local fresh = cluster.join("n" .. i, { join = { nodes[2]:status().listen[1] } })
-      assert.is_true(fresh:ready(10))
+      assert.is_true(fresh:ready(PATIENCE))
       local oldest = table.remove(nodes, 1)
-      assert.is_true(oldest:leave(5))
+      assert.is_true(oldest:leave(PATIENCE))
       oldest:close()
       nodes[3] = fresh
       test.wait_until("all agree after round " .. i, function()
@@ -38,13 +40,13 @@ describe("as Hamok's examples show:", function()
     local told = cluster.record(nodes[2].events, { "member_left", "member_joined" })
     nodes[2]:map("m"):set("a", 1)
     local address = nodes[2]:status().listen[1]
-    assert.is_true(nodes[1]:leave(5))
+    assert.is_true(nodes[1]:leave(PATIENCE))
     nodes[1]:close()
     test.wait_until("the leaving", function()
       return told[1] and told[1]:find("^member_left n1 ")
     end)
     local back = cluster.join("n1", { join = { address } })
-    assert.is_true(back:ready(10))
+    assert.is_true(back:ready(PATIENCE))
     test.wait_until("the joining", function()
       return told[2] and told[2]:find("^member_joined n1 ")
     end)
@@ -60,12 +62,12 @@ describe("as Hamok's examples show:", function()
         place = node == leader and i or place
       end
       table.remove(nodes, place)
-      assert.is_true(leader:leave(5))
+      assert.is_true(leader:leave(PATIENCE))
       leader:close()
       local other = cluster.leader(nodes)
       assert.is_true(other:map("m"):set("round", round))
       local back = cluster.join(leader.name, { join = { other:status().listen[1] } })
-      assert.is_true(back:ready(10))
+      assert.is_true(back:ready(PATIENCE))
       nodes[3] = back
     end
     assert.equal(4, nodes[3]:map("m"):get("round", { linearizable = true }))
@@ -77,7 +79,7 @@ describe("as Hamok's examples show:", function()
     local task = holt.go(function()
       while not is_over do
         done = done + 1
-        local ok, err = client:map("m"):set("n", done, { timeout = 5 })
+        local ok, err = client:map("m"):set("n", done, { timeout = PATIENCE })
         if not ok then
           failed[#failed + 1] = tostring(err)
         end
@@ -86,17 +88,17 @@ describe("as Hamok's examples show:", function()
     end)
     for i = 1, 3 do
       local fresh = cluster.join("fresh" .. i, { join = { client:status().listen[1] } })
-      assert.is_true(fresh:ready(10))
+      assert.is_true(fresh:ready(PATIENCE))
       client = fresh -- the call under way ends at the old one, which only then leaves
       local before = done
       test.wait_until("a call at the new one", function()
         return done > before + 1
       end)
-      assert.is_true(nodes[i]:leave(5))
+      assert.is_true(nodes[i]:leave(PATIENCE))
       nodes[i]:close()
     end
     is_over = true
-    task:join(10)
+    task:join(PATIENCE)
     assert.same({}, failed)
     assert.is_true(done > 10)
     assert.equal(done, client:map("m"):get("n", { linearizable = true }))
@@ -122,8 +124,8 @@ describe("as Hamok's examples show:", function()
       connect = "waiting-1",
       cluster = { name = "waiting", members = 2, election_timeout = 0.2, heartbeat = 0.02 },
     })
-    assert.is_true(first:ready(5))
-    assert.is_true(second:ready(5))
+    assert.is_true(first:ready(PATIENCE))
+    assert.is_true(second:ready(PATIENCE))
     assert.is_true(first:emitter("f"):subscribe("x", print))
   end)
 
@@ -141,7 +143,7 @@ describe("as Hamok's examples show:", function()
       end)
     end
     for _, task in ipairs(tasks) do
-      assert(task:join(20))
+      assert(task:join(PATIENCE))
     end
     test.wait_until("a log without its beginning", function()
       return cluster.leader(nodes):status().cluster.first > 5
@@ -149,7 +151,7 @@ describe("as Hamok's examples show:", function()
     local late = cluster.join("late", { snapshot_threshold = 300 })
     local map = late:map("m")
     local told = cluster.record(map, { "update" })
-    assert.is_true(late:ready(10))
+    assert.is_true(late:ready(PATIENCE))
     assert.same({ "bird" }, map:get("early", { linearizable = true }))
     assert.same({ n1 = { early = true } }, late:emitter("e").subscriptions:get("fire"))
     assert.equal("one", late:queue("q"):pop())
@@ -168,7 +170,7 @@ describe("as Hamok's examples show:", function()
     for i = 1, 2 do
       consumers[i] = holt.go(function()
         while true do
-          local item = nodes[i]:queue("q"):pop({ wait = 5 })
+          local item = nodes[i]:queue("q"):pop({ wait = PATIENCE })
           if item == "end" then
             return
           end
@@ -181,7 +183,7 @@ describe("as Hamok's examples show:", function()
     end
     nodes[3]:queue("q"):push("end", "end")
     for _, consumer in ipairs(consumers) do
-      consumer:join(10)
+      consumer:join(PATIENCE)
     end
     local all = table.move(got[2], 1, #got[2], #got[1] + 1, { table.unpack(got[1]) })
     table.sort(all)
@@ -208,7 +210,7 @@ describe("as Hamok's examples show:", function()
         end)
       end
       for _, task in ipairs(tasks) do
-        task:join(5)
+        task:join(PATIENCE)
       end
       return won
     end
@@ -233,7 +235,7 @@ describe("as Hamok's examples show:", function()
       connect = { address },
       cluster = { name = "spec", members = 3, election_timeout = 0.2, heartbeat = 0.02 },
     })
-    assert.is_true(again:ready(15))
+    assert.is_true(again:ready(PATIENCE))
     assert.equal(1, again:map("m"):get("a", { linearizable = true }))
     assert.equal(3, #again:members())
     assert.same({}, again:emitter("e").subscriptions:nodes())

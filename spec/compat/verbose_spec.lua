@@ -1,14 +1,14 @@
 local core = require("holt.core")
-local test = require("holt.test")
 local holt = require("holt")
-local wire = require("spec.helper.wire")
+local networks = require("holt.test.network")
+local test = require("holt.test")
 
 -- The rows of docs/start/coming-from.md that no other spec shows; spec/compat/ancestors.md says which spec shows each.
 
-local nodes, world, transport
+local nodes, network
 
 local function make(options)
-  options.transport = options.transport or transport
+  options.transport = options.transport or "memory"
   options.backoff_min, options.backoff_max = options.backoff_min or 0.001, options.backoff_max or 0.01
   local node = holt.node(options)
   nodes[#nodes + 1] = node
@@ -38,6 +38,17 @@ local function pair(options_a, options_b)
   return a, b, b:peers()[1]
 end
 
+-- The same over TCP, through the network that can be cut.
+local function tcp_pair(options_a, options_b)
+  options_a, options_b = options_a or {}, options_b or {}
+  options_a.name, options_a.transport, options_a.listen = "a", "tcp", "127.0.0.1:0"
+  local a = make(options_a)
+  options_b.name, options_b.transport, options_b.connect = "b", "tcp", network:door("a", nil, a:status().listen[1])
+  local b = make(options_b)
+  linked(a, b)
+  return a, b, b:peers()[1]
+end
+
 -- The arguments of every event of `subject`, as a list.
 local function gather(node, subject)
   local got = {}
@@ -59,9 +70,9 @@ local function acknowledged(peer)
   end)
 end
 
--- Cut the wire and wait until both sides have noticed.
+-- Cut the link and wait until both sides have noticed.
 local function cut(...)
-  world.cut()
+  network:cut({ "a" }, { "b" }, { is_hard = true })
   for _, node in ipairs({ ... }) do
     test.wait_until("the loss at " .. node.name, function()
       return not is_up(node)
@@ -70,14 +81,15 @@ local function cut(...)
 end
 
 local function begin()
-  nodes, world = {}, {}
-  transport = wire(world)
+  nodes, network = {}, networks.new()
 end
 
 local function finish()
+  network:heal()
   for _, node in ipairs(nodes) do
     node:close()
   end
+  network:close()
   test.wait_until("the end of all tasks", function()
     return core.task_count() == 0
   end)
@@ -115,7 +127,7 @@ describe("making a node:", function()
   end)
 
   it("a link that falls silent is given up after timeout, with that code", function()
-    local _, b, peer = pair({}, { timeout = 0.2 }) -- one limit only: whose runs out first is not by chance
+    local _, b, peer = tcp_pair({}, { timeout = 0.2 }) -- one limit only: whose runs out first is not by chance
     local told, lost
     peer:on("disconnect", function(err)
       told = told or err
@@ -123,7 +135,7 @@ describe("making a node:", function()
     b.events:on("peer_disconnected", function(gone, err)
       lost = lost or { gone, err }
     end)
-    world.is_mute = true
+    network:cut({ "a" }, { "b" })
     test.wait_until("the end of patience", function()
       return told and lost
     end)
@@ -148,7 +160,7 @@ describe("making a node:", function()
   end)
 
   it("what is older than buffer_timeout is dropped here, and a gap there", function()
-    local a, b, peer = pair({ ack_interval = 0.01 }, { buffer_timeout = 0.1 })
+    local a, b, peer = tcp_pair({ ack_interval = 0.01 }, { buffer_timeout = 0.1 })
     local got, dropped, gap, of_peer = gather(a, "n"), nil, nil, 0
     b:emit("n", 1)
     acknowledged(peer)
@@ -169,19 +181,19 @@ describe("making a node:", function()
     end)
     assert.equal("timeout", dropped.err.code)
     assert.equal(0, b:peers()[1]:status().buffered)
-    world.heal()
+    network:heal()
     linked(a, b)
     b:emit("n", 4)
     test.wait_until("the gap", function()
       return gap and gap[2] == 2 and of_peer == 2
-    end, 8)
+    end)
     assert.equal("b", gap[1])
     wait_count("events", got, 2)
     assert.same({ 1, 4 }, got)
   end)
 
   it("buffer_max keeps the newest for a peer that is away, and tells what it dropped", function()
-    local a, b, peer = pair({ ack_interval = 0.01 }, { buffer_max = 2 })
+    local a, b, peer = tcp_pair({ ack_interval = 0.01 }, { buffer_max = 2 })
     local got, dropped, at_node = gather(a, "n"), 0, 0
     b:emit("n", 0)
     acknowledged(peer)
@@ -197,7 +209,7 @@ describe("making a node:", function()
       assert.is_true(b:emit("n", i))
     end
     assert.equal(2, peer:status().buffered)
-    world.heal()
+    network:heal()
     wait_count("events", got, 3)
     assert.same({ 0, 4, 5 }, got)
     assert.equal(3, dropped)
@@ -206,7 +218,7 @@ describe("making a node:", function()
   end)
 
   it("overflow = error makes emit fail when the buffer of an absent peer is full", function()
-    local a, b = pair({}, { buffer_max = 2, overflow = "error" })
+    local a, b = tcp_pair({}, { buffer_max = 2, overflow = "error" })
     local got = gather(a, "n")
     cut(a, b)
     assert(b:emit("n", 1))
@@ -215,7 +227,7 @@ describe("making a node:", function()
     assert.is_nil(ok)
     assert.equal("buffer_full", err.code)
     assert.equal("a", err.node)
-    world.heal()
+    network:heal()
     wait_count("events", got, 2)
     assert.same({ 1, 2 }, got)
   end)
@@ -363,7 +375,10 @@ describe("a node", function()
     test.wait_until("the end at both sides", function()
       return closed == 1 and not is_up(a)
     end)
-    holt.sleep(0.03) -- several times backoff_max
+    local other = make({ name = "other" }):connect("nobody")
+    test.wait_until("a node with the same back-off has dialled again and again", function()
+      return other:status().attempts > 5
+    end)
     assert.same({}, b:peers())
     assert.equal(0, reconnects)
     local again = assert(b:connect("a"))
@@ -475,7 +490,7 @@ describe("a peer", function()
   after_each(finish)
 
   it("tells of its connection's life in this order, with attempts, delays and errors", function()
-    local a, b, peer = pair()
+    local a, b, peer = tcp_pair()
     local told = {}
     for _, name in ipairs({ "connect", "peerid", "initialized", "disconnect", "backoff", "reconnect", "close" }) do
       peer:on(name, function(...)
@@ -490,7 +505,7 @@ describe("a peer", function()
       end)
     end
     cut(a, b)
-    world.heal()
+    network:heal()
     linked(a, b)
     peer:close()
     test.wait_until("the end", function()
@@ -503,7 +518,7 @@ describe("a peer", function()
   end)
 
   it("counts attempts from 1 and never waits longer than backoff_max; a finished handshake starts anew", function()
-    local a, b, peer = pair({}, { backoff_min = 0.001, backoff_max = 0.004 })
+    local a, b, peer = tcp_pair({}, { backoff_min = 0.001, backoff_max = 0.004 })
     local attempts, longest = {}, 0
     peer:on("backoff", function(attempt, delay)
       attempts[#attempts + 1] = attempt
@@ -516,7 +531,7 @@ describe("a peer", function()
       for i = 1, 5 do
         assert.equal(i, attempts[first + i])
       end
-      world.heal()
+      network:heal()
       linked(a, b)
       assert.equal(0, peer:status().attempts)
     end
@@ -550,7 +565,15 @@ describe("a peer", function()
     test.wait_until("the end", function()
       return closed > 0
     end)
-    holt.sleep(0.005)
+    local is_marked = false
+    local marker = b:connect("elsewhere")
+    marker:on("close", function()
+      is_marked = true
+    end)
+    marker:close()
+    test.wait_until("the end of a later peer", function()
+      return is_marked
+    end)
     assert.equal(1, closed)
     assert.is_true(b:emit("n")) -- nothing is written to it
     assert.equal("closed", select(2, peer:status()).code)
@@ -573,7 +596,7 @@ describe("a peer", function()
   end)
 
   it("that comes back gets exactly what it has not seen, once and in order", function()
-    local a, b = pair()
+    local a, b = tcp_pair()
     local got = gather(a, "n")
     for i = 1, 3 do
       b:emit("n", i)
@@ -583,7 +606,7 @@ describe("a peer", function()
     for i = 4, 6 do
       b:emit("n", i)
     end
-    world.heal()
+    network:heal()
     wait_count("events", got, 6)
     b:emit("n", 7)
     wait_count("events", got, 7)
@@ -591,14 +614,14 @@ describe("a peer", function()
   end)
 
   it("that dialled us gets what was emitted while it was away", function()
-    local a, b = pair()
+    local a, b = tcp_pair()
     local got = gather(b, "n")
     a:emit("n", 1)
     wait_count("event", got, 1)
     cut(a, b)
     a:emit("n", 2)
     a:emit("n", 3)
-    world.heal()
+    network:heal()
     wait_count("events", got, 3)
     assert.same({ 1, 2, 3 }, got)
   end)
@@ -621,9 +644,14 @@ describe("a peer", function()
   end)
 
   it("of the same boot that connects anew takes the place of its older link", function()
-    local a, b, peer = pair({ timeout = 60 }, { timeout = 60 })
+    local a, b, peer = tcp_pair({ timeout = 60 }, { timeout = 60 })
     local got = gather(a, "n")
-    world.streams[1]:over(holt.errors.new("connection_reset", "only this side noticed"))
+    network:cut({ "a" }, { "b" })
+    core.node_peer_reset(b, peer.number) -- only this side notices
+    test.wait_until("the second connection", function()
+      return network.connections == 2
+    end)
+    network:heal()
     test.wait_until("the new link", function()
       return peer:status().connects == 2 and is_up(a)
     end)

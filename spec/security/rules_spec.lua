@@ -3,7 +3,7 @@ local nodes = require("holt.test")
 
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { request_timeout = 5, CLUSTER }
+  node = holt.node { request_timeout = 60, CLUSTER }
   heard, gaps = {}, 0
   node:on(">", function() heard[#heard + 1] = holt.event().subject end)
   node:on("gap", function() gaps = gaps + 1 end)
@@ -102,8 +102,8 @@ describe("a node whose certificate has rules", function()
     })
     clerk:eval("assert(node:ready(20)) assert(node:queue('mail'):push('letter'))", 30)
     hub:eval("assert(node:queue('secrets'):push('word'))")
-    assert.equal("letter", clerk:eval("return node:queue('mail'):pop { wait = 5 }"))
-    assert.equal("denied", clerk:eval("return (fails(node:queue('secrets'):pop { wait = 5 }))"))
+    assert.equal("letter", clerk:eval("return node:queue('mail'):pop { wait = 60 }"))
+    assert.equal("denied", clerk:eval("return (fails(node:queue('secrets'):pop { wait = 60 }))"))
     assert.equal(1, hub:eval("return node:queue('secrets'):size()"))
   end)
 

@@ -1,8 +1,9 @@
 local core = require("holt.core")
 local keys = require("spec.helper.keys")
+local networks = require("holt.test.network")
 local nodes = require("holt.test")
-local proxy = require("spec.helper.proxy")
 
+local PATIENCE = require("holt.test.waiting").timeout
 local FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1"
 
 -- Counts what comes, and looks at its keys often.
@@ -61,13 +62,13 @@ describe("nodes with keys", function()
 
   it("lose nothing when their links are cut", function()
     local a = start("a", { keys = authority:issue("a") })
-    local between = proxy.start { target = a:address(), seed = 4, cuts = 15, bytes_max = 40000 }
-    local b = start("b", { keys = authority:issue("b"), connect = { between:address() } })
+    local network <close> = networks.new()
+    network:reset_after(15, 40000, 4)
+    local b = start("b", { keys = authority:issue("b"), connect = { network:door("a", nil, a:address()) } })
     b:eval([[for i = 1, 20000 do assert(node:emit("n", i)) if i % 100 == 0 then holt.sleep(0) end end]], 60)
     a:wait_for("last == 20000")
     assert.equal(20000, a:eval("return heard"))
-    assert.is_true(between.cuts > 0)
-    between:stop()
+    assert.is_true(network.resets > 0)
   end)
 
   it("refuse another authority, and both tell why", function()
@@ -99,7 +100,7 @@ describe("nodes with keys", function()
       said, more = said .. more, client.stderr:read(4096)
     end
     client.stdin:close()
-    client:wait(10)
+    client:wait(PATIENCE)
     client.stdout:close()
     client.stderr:close()
     assert.matches("certificate required", said)
@@ -146,7 +147,7 @@ describe("nodes with keys", function()
       node:peers()[1]:close()
     ]]):format(path, nodes.free_port())
     local program = nodes.holt("run", nodes.write("short.lua", script), "--control", "none")
-    assert.equal(0, program:wait(5))
+    assert.equal(0, program:wait())
   end)
 
   it("are made, renewed and revoked by holt keys", function()
@@ -234,11 +235,11 @@ describe("a cluster", function()
       begin(i, { "--data=" .. nodes.folder() .. "/n" .. i, "--keys=" .. authority.folder .. "/n" .. i .. ".pem", ... })
       list[i]:eval("assert(node:ready(20))", 30)
       list[i]:wait_for("linked() == 2")
+      worker:wait_for("done > 0")
       worker:eval("stopped = true")
       worker:wait_for("ended")
       assert.same({}, worker:eval("return failed"))
       local done = worker:eval("local n = done done = 0 return n")
-      assert.is_true(done > 0)
       total = total + done
     end
     for i = 1, 3 do

@@ -1,7 +1,7 @@
 --- The network between the nodes of a spec: TCP proxies that can be cut, healed and slowed down, pair by pair and way by way.
 -- Each node listens behind a door and tells others the door's address. Who dials is read from the hello of the link; where it is
--- encrypted, the system tells which process has the other end. This module runs in a process of its own, so that a spec that is busy
--- does not hold up the nodes; lua/holt/test/links.lua is its other half.
+-- encrypted, the system tells which process has the other end. The kit runs this module in a process of its own, so that a spec that
+-- is busy does not hold up the nodes; lua/holt/test/links.lua is its other half.
 -- @module holt.test.network
 local core = require("holt.core")
 
@@ -15,6 +15,9 @@ local SEGMENT = 0.005 -- seconds that one read takes on a link with limited band
 
 ---@class holt.test.Network
 ---@field connections integer Accepted so far.
+---@field resets integer Connections that `reset_after` has ended.
+---@field private allowances integer[] Bytes that each of the next connections may carry.
+---@field private is_closed? boolean
 ---@field private cuts table<string, "hard"|"silent"|false> By "from to"; names have no spaces.
 ---@field private delays table<string, number|false> Seconds, by "from to".
 ---@field private rates table<string, integer|false> Bytes a second, by "from to".
@@ -29,7 +32,7 @@ Network.__index = Network
 ---@return holt.test.Network
 function M.new()
   return setmetatable({ cuts = {}, delays = {}, rates = {}, uplinks = {}, free_at = {}, counts = {}, doors = {}, pids = {}, pairs = {},
-    healed = core.gate(), connections = 0 }, Network)
+    healed = core.gate(), connections = 0, resets = 0, allowances = {} }, Network)
 end
 
 -- --- Rules for pairs of nodes -----------------------------------------------------------------------------------
@@ -100,10 +103,10 @@ end
 local function pass(self, from, to)
   while true do
     local cut = find(self.cuts, from, to)
-    if not cut then
-      return true
-    elseif cut == "hard" then
+    if cut == "hard" or self.is_closed then
       return false
+    elseif not cut then
+      return true
     end
     self.healed:wait()
   end
@@ -112,6 +115,19 @@ end
 local function close(pair)
   pair.near:close(true)
   pair.far:close(true)
+end
+
+-- Write as much as the allowance of the connection admits; false when the connection has to end.
+local function write(self, pair, target, data)
+  local left = pair.allowance
+  pair.allowance = left - #data
+  if #data < left then
+    return target:write(data) and true or false
+  elseif left > 0 then
+    self.resets = self.resets + 1
+    target:write(data:sub(1, left))
+  end
+  return false
 end
 
 -- Write the chunks of `queue` when they are due.
@@ -128,7 +144,7 @@ local function deliver(self, pair, queue, target, from, to)
     if chunk.due > core.now() then
       core.sleep(chunk.due - core.now())
     end
-    if not pass(self, from, to) or not target:write(chunk.data) then
+    if not pass(self, from, to) or not write(self, pair, target, chunk.data) then
       queue.is_over = true
       queue.drained:open()
       close(pair)
@@ -199,9 +215,11 @@ local function serve(self, near, door)
     near:close(true)
     return
   end
-  local pair = { near = near, far = far, names = { dialer, door.name } }
+  local pair = { near = near, far = far, names = { dialer, door.name }, allowance = table.remove(self.allowances, 1) or math.maxinteger }
   self.pairs[pair] = true
-  far:write(first)
+  if not write(self, pair, far, first) then
+    close(pair)
+  end
   core.go(pump, self, pair, near, far, dialer, door.name)
   core.go(pump, self, pair, far, near, door.name, dialer)
 end
@@ -253,6 +271,20 @@ function Network:know(name, pid)
   self.pids[pid] = name
 end
 
+---Close all doors and end all connections.
+function Network:close()
+  self.is_closed = true
+  for name, door in pairs(self.doors) do
+    door.listener:close()
+    self:aim(name)
+  end
+  for pair in pairs(self.pairs) do
+    close(pair)
+  end
+  self:wake()
+end
+Network.__close = Network.close
+
 -- --- Faults -----------------------------------------------------------------------------------------------------
 
 -- Run f(from, to) for each way between two lists, in both directions unless told.
@@ -286,6 +318,17 @@ function Network:cut(from, to, given)
     end
   end
   self:wake()
+end
+
+---Reset each of the next `count` connections when it has carried 1 to `bytes_max` bytes, in both directions together.
+---@param count integer
+---@param bytes_max integer
+---@param seed integer The same seed draws the same numbers of bytes.
+function Network:reset_after(count, bytes_max, seed)
+  for i = 1, count do
+    seed = (seed * 6364136223846793005 + 1442695040888963407) & math.maxinteger
+    self.allowances[i] = (seed >> 24) % bytes_max + 1
+  end
 end
 
 ---Wake the tasks that wait behind a cut, so that they look again.
