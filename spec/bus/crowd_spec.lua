@@ -113,7 +113,10 @@ describe("events of a good link go on beside a peer that", function()
     local hub = nodes.start({ name = "hub", script = HUB })
     local fast = nodes.start({ name = "fast", connect = { hub }, listen = false })
     fast:wait_links(1)
-    fast:eval("for i = 1, 100000 do node:emit('good.x', ('x'):rep(i % 10000 == 0 and 6000000 or 1000)) end")
+    fast:eval("small, large = ('x'):rep(1000), ('x'):rep(6000000)")
+    for _ = 1, 10 do
+      fast:eval("for i = 1, 10000 do node:emit('good.x', i == 10000 and large or small) end")
+    end
     hub:wait_for("seen == 100000")
     assert.same({ 0, 0 }, { limit_of(hub, "flood_rate"), limit_of(fast, "flood_rate") })
   end)

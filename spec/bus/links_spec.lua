@@ -45,28 +45,23 @@ describe("the log of links", function()
   end)
 
   it("is quiet when nodes that dial each other start one after the other", function()
-    local first, list = nodes.free_ports(3), {}
-    local all = {}
-    for i = 1, 3 do
-      all[i] = "127.0.0.1:" .. first + i - 1
-    end
-    for i = 1, 3 do
-      local others = { table.unpack(all) }
-      table.remove(others, i)
-      list[i] = nodes.start { name = "n" .. i, listen = all[i], connect = others }
-    end
-    for _, node in ipairs(list) do -- several peers may lead to one link
-      node:wait_for([[(function()
-        local names, found = {}, 0
-        for _, peer in ipairs(node:status().peers) do
-          if peer.up and not names[peer.name] then names[peer.name], found = true, found + 1 end
-        end
-        return found == 2
-      end)()]])
-    end
-    for _, node in ipairs(list) do
-      assert.equal("", node:output())
-    end
+    local script = nodes.write("node.lua", 'node = require("holt").node {}')
+    local mesh = { { name = "n1", connect = { "n2", "n3" } }, { name = "n2", connect = { "n1", "n3" } },
+      { name = "n3", connect = { "n1", "n2" } } }
+    nodes.sim("a start", { script = script, nodes = mesh, seeds = 3 }, function(s)
+      for _, name in ipairs(s.nodes) do
+        s:crash(name)
+      end
+      for _, name in ipairs(s.nodes) do
+        s:restart(name)
+        s:run(0.5)
+      end
+      s:run(10)
+      for _, name in ipairs(s.nodes) do
+        assert.is_true(s:eval(name, "node:ready(0)"))
+        assert.equal("", s:output(name))
+      end
+    end)
   end)
 
   it("has the other end of a link that was made from there, and so has its status", function()

@@ -505,7 +505,8 @@ for _, transport in ipairs({ "memory", "tcp" }) do
     end)
 
     it("leave nothing of an emit that was canceled or could not wait", function()
-      local b = make({ name = "b", connect = transport == "tcp" and "127.0.0.1:1" or "nobody", overflow = "wait", buffer_max = 3 })
+      local nobody = transport == "tcp" and "127.0.0.1:1" or "nobody"
+      local b = make({ name = "b", connect = nobody, overflow = "wait", buffer_max = 3, drain_timeout = 0.01 })
       for i = 1, 3 do
         assert(b:emit("n", i))
       end
@@ -586,7 +587,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
     end)
 
     it("close while a handler waits: the handler is left to end", function()
-      local a, b = pair()
+      local a, b = pair({ drain_timeout = 0.01 }, { drain_timeout = 0.01 })
       local gate, ended = core.gate(), false
       a:on("x", function()
         gate:wait()

@@ -344,9 +344,9 @@ describe("the handler of a request", function()
     ]])
     test.sim("a lone member", { script = script, seeds = 1 }, function(s)
       s:ready()
-      s:run(1)
       s:crash("n2")
       s:crash("n3")
+      s:run(2)
       local CALL = "local name, timeout = ... local code, err = node:call(name, nil, { timeout = timeout }) return code or err.code"
       for _, name in ipairs { "set", "clear", "put", "push", "read", "txn", "lock" } do
         local code = s:eval("n1", CALL, name, 0.5)

@@ -150,10 +150,10 @@ describe("three processes", function()
   end)
 
   it("take nothing while the leader hands over, and say so", function()
-    local setting = "election_timeout = 60" -- so long the leader waits for its heir
-    local _, _, _, list = start { setting, setting, setting }
-    local leader = leader_of(list)
-    local heir = list[1] == leader and list[2] or list[1]
+    local setting = "election_timeout = 600" -- so long the leader waits for its heir; n1 is quick, and wins the first election
+    local n1, leader, heir = start { "", setting, setting }
+    assert.is_true(n1:eval("return node:transfer('n2', { timeout = 60 })"))
+    leader:eval("assert(node:barrier(60))")
     heir:pause()
     leader:eval(("holt.go(function() node:transfer(%q, { timeout = 60 }) end) holt.sleep(0)"):format(heir.name))
     local code, message = leader:eval("local _, err = node:map('m'):set('a', 1, { timeout = 0.2 }) return err.code, err.message")

@@ -7,6 +7,7 @@ local SCRIPT = [[
   node = holt.node { connect = CONNECT, request_timeout = PATIENCE, cluster = { name = "rolling", CLUSTER } }
   node.events:on("leader_changed", function(new) print("leader " .. (new or "unknown")) end)
 ]]
+local PATIENCE = 30 -- seconds that a call may take
 local CLIENTS = 16 -- on each of two learners
 
 describe("members that are replaced under load", function()
@@ -32,7 +33,8 @@ describe("members that are replaced under load", function()
     return nodes.start({
       name = name,
       listen = given.listen,
-      script = SCRIPT:gsub("CONNECT", connect):gsub("PATIENCE", given.patience or 30):gsub("CLUSTER", cluster .. (given.settings or "")),
+      env = name == "n1" and given.n1_env or nil,
+      script = SCRIPT:gsub("CONNECT", connect):gsub("PATIENCE", PATIENCE):gsub("CLUSTER", cluster .. (given.settings or "")),
       flags = given.is_durable and { "--data=" .. nodes.folder() .. "/" .. name } or nil,
     })
   end
@@ -48,19 +50,19 @@ describe("members that are replaced under load", function()
       given.listen = doors[i]
       members[i] = launch("n" .. i, quoted(doors), "members = " .. count, given)
     end
+    for _, member in ipairs(members) do
+      member:eval("assert(node:ready(30))", 40)
+    end
     given.listen = nil
     for i = 1, 2 do
       clients[i] = launch("c" .. i, quoted(doors), "voter = false, join = " .. quoted(doors), given)
       clients[i]:eval("assert(node:ready(30))", 40)
     end
-    for _, member in ipairs(members) do
-      member:eval("assert(node:ready(30))", 40)
-    end
     clients[1]:eval("assert(workload.open_bank(node))")
     for i, client in ipairs(clients) do
       files[i] = nodes.folder() .. "/clients" .. i
       local code = "work = workload.start { node = node, path = %q, origin = %d, clients = %d, timeout = %s } return true"
-      client:eval(code:format(files[i], i, CLIENTS, given.patience or 30))
+      client:eval(code:format(files[i], i, CLIENTS, PATIENCE))
     end
   end
 
@@ -180,7 +182,11 @@ describe("members that are replaced under load", function()
 
   -- An election takes longer here than a call may: so the one that goes has handed over before.
   it("by themselves, started again after SIGTERM: three with folders, none of which is missed as a leader", function()
-    start(3, { is_durable = true, patience = 20, settings = ", election_timeout = 21, heartbeat = 0.1" })
+    start(3, { is_durable = true, n1_env = { ELECTION = "0.5" }, -- n1 wins the first election
+      settings = ", election_timeout = tonumber(os.getenv('ELECTION')) or 60, heartbeat = 0.1" })
+    members[1]:wait_for("node:transfer('n2')")
+    members[1].given.env = nil
+    members[1]:restart()
     for _ = 1, 3 do
       for _, member in ipairs(leader_first()) do
         member.lines = {}

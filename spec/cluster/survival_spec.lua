@@ -9,10 +9,8 @@ local SCRIPT = [[
   map, queue = node:map("m"), node:queue("q")
 ]]
 
-local STEADY = 60 -- an election time-out with which the leader stays in office while the others stand still
-
 -- Three processes, each dialling the others; with folders if they shall keep what they hold.
-local function start(has_data, election_timeout)
+local function start(has_data, n2_election_timeout)
   local port, list = nodes.free_ports(3), {}
   for i = 1, 3 do
     local others = {}
@@ -24,7 +22,8 @@ local function start(has_data, election_timeout)
     list[i] = nodes.start({
       name = "n" .. i,
       listen = "127.0.0.1:" .. port + i - 1,
-      script = SCRIPT:gsub("CONNECT", "{ " .. table.concat(others, ", ") .. " }"):gsub("ELECTION", election_timeout or 0.3),
+      script = SCRIPT:gsub("%u%u+", { CONNECT = "{ " .. table.concat(others, ", ") .. " }",
+        ELECTION = i == 2 and n2_election_timeout or 0.3 }),
       flags = has_data and { "--data=" .. nodes.folder() .. "/n" .. i } or nil,
     })
   end
@@ -32,6 +31,14 @@ local function start(has_data, election_timeout)
     node:eval("assert(node:ready(20))")
   end
   return list
+end
+
+-- Three whose leader stays in office while the others stand still: the leader, and the others.
+local function start_steady()
+  local n1, n2, n3 = table.unpack(start(false, 600))
+  n1:wait_for("node:transfer('n2')")
+  n2:eval("assert(node:barrier(60))")
+  return n2, { n1, n3 }
 end
 
 local function leader_of(list)
@@ -88,15 +95,10 @@ describe("a cluster of three processes", function()
   end)
 
   it("tells `unknown` where it cannot know, and its outcome later; nothing is done twice", function()
-    local list = start(false, STEADY)
-    local leader, place = leader_of(list)
+    local leader, others = start_steady()
     assert.is_true(leader:eval("return (queue:push('first'))"))
-    local others = {}
-    for i, node in ipairs(list) do
-      if i ~= place then
-        others[#others + 1] = node
-        node:pause()
-      end
+    for _, node in ipairs(others) do
+      node:pause()
     end
     local code = leader:eval([[
       local ok, err = node:queue('q', { request_timeout = 0.2 }):push('second', 'third')
@@ -128,16 +130,14 @@ describe("a cluster of three processes", function()
   end)
 
   it("takes no listener for one that is known when its withdrawal was asked for and came later than the answer", function()
-    local list = start(false, STEADY)
-    local leader, place = leader_of(list)
+    local leader, others = start_steady()
     leader:eval([[
-      alerts, heard = node:emitter("alerts", { request_timeout = 0.2 }), 0
-      assert(alerts:subscribe("fire", function() heard = heard + 1 end, { timeout = 60 })) return true]])
-    local others = { list[place % 3 + 1], list[(place + 1) % 3 + 1] }
+      alerts, heard = node:emitter("alerts"), 0
+      assert(alerts:subscribe("fire", function() heard = heard + 1 end)) return true]])
     for _, node in ipairs(others) do
       node:pause()
     end
-    local code = leader:eval("return select(2, alerts:unsubscribe('fire')).code")
+    local code = leader:eval("return select(2, alerts:unsubscribe('fire', nil, { timeout = 0.2 })).code")
     for _, node in ipairs(others) do
       node:resume()
     end

@@ -19,7 +19,7 @@ describe("what members hold while they are killed, paused and cut off", function
     member:eval(("work = holders.start(node, %q, %d) return true"):format(files[#files], #files))
   end
 
-  local function start(election_timeout)
+  local function start(second_election_timeout)
     local port, doors = nodes.free_ports(6), {}
     local prefix = cluster.is_through_clients and "m" or "n"
     members, files, hosts = {}, {}, {}
@@ -36,7 +36,8 @@ describe("what members hold while they are killed, paused and cut off", function
       members[i] = nodes.start({
         name = prefix .. i,
         listen = ("127.0.0.1:%d"):format(port + 2 + i),
-        script = SCRIPT:gsub("CONNECT", "{ " .. table.concat(others, ", ") .. " }"):gsub("ELECTION", election_timeout or 0.2),
+        script = SCRIPT:gsub("%u%u+", { CONNECT = "{ " .. table.concat(others, ", ") .. " }",
+          ELECTION = i == 2 and second_election_timeout or 0.2 }),
         flags = { "--advertise=" .. doors[i], "--data=" .. nodes.folder() .. "/n" .. i },
       })
     end
@@ -217,18 +218,16 @@ describe("what members hold while they are killed, paused and cut off", function
     check_watches(numbers)
   end)
 
-  -- Members that hold nothing: the leader, and the others.
-  local function start_idle(election_timeout)
-    start(election_timeout)
-    local leader = members[1]:wait_for("node:leader()")
-    local others = {}
+  -- Members that hold nothing: the leader, which stays in office while others stand still, and the others.
+  local function start_idle()
+    start(600)
     for _, member in ipairs(members) do
       member:eval("work.is_over = true work.workers:close() return true")
       member:wait_for("work.running == 0")
-      others[#others + 1] = hosts[member].name ~= leader and member or nil
-      leader = hosts[member].name == leader and member or leader
     end
-    return leader, others
+    hosts[members[1]]:wait_for(("node:transfer(%q)"):format(hosts[members[2]].name))
+    members[2]:eval("assert(node:barrier(60))")
+    return members[2], { members[1], members[3] }
   end
 
   it("is had at last by a member that stood still while its turn came and ended", function()
@@ -244,7 +243,7 @@ describe("what members hold while they are killed, paused and cut off", function
   end)
 
   it("can be had later where the answer did not come in time", function()
-    local leader, others = start_idle(60) -- the leader stays in office while the others stand still
+    local leader, others = start_idle()
     leader:eval("queue = node:queue('later') return queue:put('a')")
     for _, ask in ipairs({ "queue:reserve({ timeout = 0.05 })", "node:lock('later', { timeout = 0.05 })" }) do
       hosts[others[1]]:pause()

@@ -84,12 +84,14 @@ end
 
 function Crowd:stop()
   self.is_over = true
-  for stream in pairs(self.streams) do
-    stream:close(true)
-  end
   for _, task in ipairs(self.tasks) do
     task:cancel()
+  end
+  for _, task in ipairs(self.tasks) do
     task:join()
+  end
+  for stream in pairs(self.streams) do
+    stream:close(true)
   end
 end
 
