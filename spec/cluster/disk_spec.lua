@@ -237,7 +237,7 @@ exec unshare %s sh -c 'mount -t tmpfs -o size=28m none "$DATA" && exec "$PROGRAM
     for _, node in ipairs(list) do
       others[#others + 1] = node ~= leader and node or nil
     end
-    assert.is_true(leader:eval("return fill()", 20))
+    assert.is_true(leader:eval("return fill()"))
     for i = 1, 400 do
       assert.same({ true, "" }, { write(others[1 + i % 2], 20) })
       if disk_of(leader) == "full" then
@@ -260,7 +260,7 @@ exec unshare %s sh -c 'mount -t tmpfs -o size=28m none "$DATA" && exec "$PROGRAM
     assert.is_true(leader:eval("return (errors[#errors]:outcome(20))"))
 
     -- a majority
-    assert.is_true(list[1]:eval("return fill()", 20) and list[2]:eval("return fill()", 20))
+    assert.is_true(list[1]:eval("return fill()") and list[2]:eval("return fill()"))
     local refused = 0
     for i = 1, 400 do
       local ok, code = write(list[1 + i % 3], 1)

@@ -155,8 +155,9 @@ describe("three processes", function()
     assert.is_true(n1:eval("return node:transfer('n2', { timeout = 60 })"))
     leader:eval("assert(node:barrier(60))")
     heir:pause()
-    leader:eval(("holt.go(function() node:transfer(%q, { timeout = 60 }) end) holt.sleep(0)"):format(heir.name))
-    local code, message = leader:eval("local _, err = node:map('m'):set('a', 1, { timeout = 0.2 }) return err.code, err.message")
+    leader:eval(("holt.go(function() node:transfer(%q, { timeout = 60 }) end)"):format(heir.name))
+    local code, message = table.unpack(leader:wait_for( -- writes succeed until the hand-over has begun
+      "local ok, err = node:map('m'):set('a', 1, { timeout = 0.2 }) return not ok and err.code ~= 'unknown' and { err.code, err.message }"))
     assert.equal("busy", code)
     assert.equal(
       "map 'm': too much is under way: the leader took nothing more until the time-out (it may be handing over); "

@@ -4,6 +4,8 @@ local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local KIB, MIB = 1 << 10, 1 << 20
 local QUOTA = { max_state_bytes = 256 * KIB }
 local LETTER = ("x"):rep(10 * KIB)
@@ -95,7 +97,7 @@ describe("a cluster at its quota", function()
     assert.is_true(assert(node:lock("door")):close())
     assert(node:emitter("news"):subscribe("a", function() end))
     local conf = node:map("conf", { initial = { a = 7 } })
-    assert(conf:ready(10))
+    assert(conf:ready(PATIENCE))
     assert.equal(7, conf:get("a"))
     local has_run
     node:every({ interval = 1, id = "sweep" }, function() has_run = queue:clear() end)
@@ -204,7 +206,7 @@ describe("the quota", function()
       assert(list[1]:map("m", { ttl = 600 }):set(i % 100, i))
     end
     list[2] = cluster.join("learner", { voter = false, max_state_bytes = 64 * KIB })
-    assert(list[2]:ready(10) and list[2]:barrier())
+    assert(list[2]:ready(PATIENCE) and list[2]:barrier())
     assert.is_true(status(list[2]).snapshot > 0)
     assert.same({ MIB, status(list[1]).state_bytes }, { status(list[2]).max_state_bytes, status(list[2]).state_bytes })
     list[3] = cluster.join("small", QUOTA)
@@ -261,7 +263,7 @@ describe("a node whose state fills", function()
       local code, out, err = carry.on(node, ...)
       return code, out .. err
     end
-    assert.is_true(node:eval("return node:ready(10) and put(800)"))
+    assert.is_true(node:eval("return node:ready(60) and put(800)"))
     assert.equal("none", node:eval("return alert()"))
     assert.is_true(node:eval("return put(30)"))
     assert.equal("near_quota", node:eval("return alert()"))

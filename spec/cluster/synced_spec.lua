@@ -71,7 +71,9 @@ describe("three durable members, traced by the calls they make of the system,", 
       end
       local failed = text:gsub("(fdatasync[^\n]*)= 0", "%1= -1 EIO")
       assert.is_true(#trace.faults(trace.parse(failed), 2).faults > 10)
-      local without = text:gsub("[^\n]*fdatasync[^\n]*\n", "")
+      local without = text:gsub("[^\n]*\n", function(line)
+        return line:find("fdatasync", 1, true) and ""
+      end)
       assert.is_true(#trace.faults(trace.parse(without), 2).faults > 10)
     end
     assert.is_true(noticed >= 2, "one late sync, noticed of " .. noticed) -- a leader may be late: the others have it
