@@ -64,11 +64,14 @@ describe("a call", function()
     return caller, gate, service
   end
 
-  -- b dials a through a network that can be cut.
+  -- b dials a through a network that can be cut. Neither acknowledges by the clock: a request stays under way until its answer.
   local function linked_through(network)
-    local a = make({ name = "a", transport = "tcp", listen = "127.0.0.1:0", drain_timeout = 0 })
-    local door = network:door("a", nil, a:status().listen[1])
-    return a, make({ name = "b", transport = "tcp", connect = door, backoff_min = 0.001, backoff_max = 0.01 })
+    local function over_tcp(options)
+      options.transport, options.ack_interval, options.timeout, options.drain_timeout = "tcp", 4 * PATIENCE, 16 * PATIENCE, 0
+      return make(options)
+    end
+    local a = over_tcp({ name = "a", listen = "127.0.0.1:0" })
+    return a, over_tcp({ name = "b", connect = network:door("a", nil, a:status().listen[1]) })
   end
 
   after_each(function()
@@ -394,7 +397,7 @@ describe("a call", function()
       return name
     end, { concurrency = 1 })
     gate:open()
-    a:serve("marker", function() end)
+    a:serve("marker", function() return true end)
     until_known(b, "one", "warm")
     gate:shut()
     local first = holt.go(b.call, b, "one", "first")

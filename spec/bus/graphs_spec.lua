@@ -198,9 +198,10 @@ describe("a graph of many nodes, some of them killed, paused and started again",
   end)
 end)
 
+-- No node acknowledges by the clock: a request stays under way until its answer.
 local CALLS = [[
   local holt = require("holt")
-  node = holt.node { channel = "calls", backoff_min = 0.02, backoff_max = 0.2 }
+  node = holt.node { channel = "calls", backoff_min = 0.02, backoff_max = 0.2, ack_interval = 600, timeout = 2400 }
   function ask(subject, request, timeout)
     local answer, err = node:call(subject, request, { timeout = timeout })
     if answer == nil and err then return nil, err.code, err.may_have_run, err.node end
