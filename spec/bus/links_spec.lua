@@ -34,8 +34,8 @@ describe("the log of links", function()
     local address = "127.0.0.1:" .. nodes.free_port()
     local silent, close = server(nil)
     local a = nodes.start { name = "a", connect = { address, silent }, flags = { "--log-level=info", "--backoff-max=0.2" } }
-    a:wait_output("warning: a: cannot connect to " .. address .. ": connection refused", 10)
-    a:wait_output("warning: a: " .. silent .. " takes connections and does not answer", 10)
+    a:wait_output("warning: a: cannot connect to " .. address .. ": connection refused")
+    a:wait_output("warning: a: " .. silent .. " takes connections and does not answer")
     close()
     local b = nodes.start { name = "b", listen = address }
     a:wait_output("info: a: linked to b at " .. address)
@@ -45,28 +45,23 @@ describe("the log of links", function()
   end)
 
   it("is quiet when nodes that dial each other start one after the other", function()
-    local first, list = nodes.free_ports(3), {}
-    local all = {}
-    for i = 1, 3 do
-      all[i] = "127.0.0.1:" .. first + i - 1
-    end
-    for i = 1, 3 do
-      local others = { table.unpack(all) }
-      table.remove(others, i)
-      list[i] = nodes.start { name = "n" .. i, listen = all[i], connect = others }
-    end
-    for _, node in ipairs(list) do -- several peers may lead to one link
-      node:wait_for([[(function()
-        local names, found = {}, 0
-        for _, peer in ipairs(node:status().peers) do
-          if peer.up and not names[peer.name] then names[peer.name], found = true, found + 1 end
-        end
-        return found == 2
-      end)()]])
-    end
-    for _, node in ipairs(list) do
-      assert.equal("", node:output())
-    end
+    local script = nodes.write("node.lua", 'node = require("holt").node {}')
+    local mesh = { { name = "n1", connect = { "n2", "n3" } }, { name = "n2", connect = { "n1", "n3" } },
+      { name = "n3", connect = { "n1", "n2" } } }
+    nodes.sim("a start", { script = script, nodes = mesh, seeds = 3 }, function(s)
+      for _, name in ipairs(s.nodes) do
+        s:crash(name)
+      end
+      for _, name in ipairs(s.nodes) do
+        s:restart(name)
+        s:run(0.5)
+      end
+      s:run(10)
+      for _, name in ipairs(s.nodes) do
+        assert.is_true(s:eval(name, "node:ready(0)"))
+        assert.equal("", s:output(name))
+      end
+    end)
   end)
 
   it("has the other end of a link that was made from there, and so has its status", function()
@@ -204,7 +199,7 @@ describe("a line of the log", function()
 
   it("of holt up is an object that names its node", function()
     nodes.write("lines.lua", [[print("plain") print('{"a":1}') io.stderr:write("raw\n") require("holt").log.warn("careful") error("no")]])
-    local path = nodes.write("two.lua", "return { script = 'lines.lua', base_port = 7001, nodes = { 'n1' } }")
+    local path = nodes.write("two.lua", ("return { script = 'lines.lua', base_port = %d, nodes = { 'n1' } }"):format(nodes.free_port()))
     local program = nodes.holt("up", path, "--log-format", "json")
     assert.equal(1, program:wait())
     assert.equal('{"node":"n1","message":"plain"}\n{"node":"n1","a":1}', program:output("stdout"))
