@@ -1,3 +1,4 @@
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -288,12 +289,7 @@ describe("a group of processes", function()
     assert.is_true(#lists.m1 > 0 and #lists.m2 > 0 and #lists.m3 > 0)
   end)
 
-  it("works beside an origin, a relay and a listener of an older release", function()
-    local old, new = os.getenv("HOLT_OLD"), test.executable
-    if not old then
-      return pending("HOLT_OLD names no program")
-    end
-    finally(function() test.executable = new end)
+  releases.each("works beside an origin, a relay and a listener of an older release", function(old, new)
     test.executable = old
     local hub = test.start({ name = "hub", script = SCRIPT .. "node:on('>', function(n) heard[#heard + 1] = n end)" })
     test.executable = new

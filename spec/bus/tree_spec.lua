@@ -1,3 +1,4 @@
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 -- `heard` counts the events that came in their order; any other is an error of the script, as is a gap unless `missed` is set.
@@ -245,12 +246,7 @@ describe("a node that is slow with one subject", function()
 end)
 
 describe("nodes of an older release in a graph with loops", function()
-  it("hear, relay and emit every event once and in order", function()
-    local old, new = os.getenv("HOLT_OLD"), test.executable
-    if not old then
-      return pending("HOLT_OLD names no program")
-    end
-    finally(function() test.executable = new end)
+  releases.each("hear, relay and emit every event once and in order", function(old, new)
     local function start(name, program, ...)
       test.executable = program
       return test.start { name = name, script = NODE, connect = { ... } }
