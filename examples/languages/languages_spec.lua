@@ -13,11 +13,11 @@ describe("the example of workers in other languages", function()
         assert(node:ready(20))
         local words = node:queue("words")
         for n = 1, 60 do assert(words:put(("word "):rep(n), { id = "job/" .. n })) end
-        assert(words:put({ "no text" }))]], 30)
+        assert(words:put({ "no text" }))]])
       test.program { program, "examples/languages/" .. file, table.unpack(urls) }
       members[3]:wait_output("has 10 words")
       members[1]:kill()
-      members[3]:wait_for("local counts = node:queue('words'):counts() return counts.ready + counts.leased + counts.delayed == 0", 30)
+      members[3]:wait_for("local counts = node:queue('words'):counts() return counts.ready + counts.leased + counts.delayed == 0")
       for n = 1, 60 do
         assert.equal(n, members[3]:eval(("node:map('counts'):get('job/%d')"):format(n)))
       end

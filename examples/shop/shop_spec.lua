@@ -11,7 +11,7 @@ describe("the shop example", function()
     leader:wait_output("refilled pear")
     leader:kill()
     local rest = test.group { leader == shops.s1 and shops.s2 or shops.s1, leader == shops.s3 and shops.s2 or shops.s3 }
-    rest[1]:wait_for("select(2, order('cyd', 'apple'))", 20)
+    rest[1]:wait_for("select(2, order('cyd', 'apple'))")
     rest:wait_output("shipped apple to cyd")
     test.wait_until("another node refills the shelves", function()
       return (rest[1]:output() .. rest[2]:output()):find("refills the shelves", 1, true)

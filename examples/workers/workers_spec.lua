@@ -20,8 +20,9 @@ describe("the workers example", function()
     assert.matches("97: prime, says w[12]\n91: 7 divides it, says w[12]\n7919: prime, says w[12]\n", text)
     assert.matches("10007: prime, says w[12]\n12: 2 divides it, says w[12]\n", text)
     assert.matches("1: .*1 is not a number to ask about; 2 is the smallest", text)
-    w1:wait_output("asks about")
-    w2:wait_output("asks about")
+    test.wait_until("both workers are asked", function() -- the first questions may leave before the second link is up
+      return w1:output():find("asks about") and w2:output():find("asks about") or not ask("97", "91")
+    end)
   end)
 
   it("goes on with the worker that is left when one is killed", function()

@@ -221,17 +221,15 @@ describe("bad input", function()
     end)
 
     it("another version of the protocol is refused in words", function()
-      local hello = recorded_hello()
-      local told
+      local hello, streams = recorded_hello(), {}
       for at = 1, math.min(#hello, 24) do -- wherever the version lies, one of these changes it
-        local stream = assert(core.connect(node:address()))
-        stream:write(hello:sub(1, at - 1) .. string.char(hello:byte(at) ~ 0x40) .. hello:sub(at + 1))
-        stream:read(65536, 0.05)
-        stream:close(true)
-        core.sleep(0.01)
-        told = told or node:output():match("version")
+        streams[at] = assert(core.connect(node:address()))
+        streams[at]:write(hello:sub(1, at - 1) .. string.char(hello:byte(at) ~ 0x40) .. hello:sub(at + 1))
       end
-      assert.same("version", told)
+      node:wait_output("version")
+      for _, stream in ipairs(streams) do
+        stream:close(true)
+      end
       lives_on(node)
     end)
   end)

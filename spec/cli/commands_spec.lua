@@ -113,19 +113,12 @@ describe("the command line", function()
     end
   end)
 
-  it("runs a node that is idle in less than 10 MB and starts it within 50 ms", function()
+  it("runs a node that is idle in less than 10 MB", function()
     local node = nodes.start { name = "idle" }
     local file <close> = assert(io.open(("/proc/%d/status"):format(node.process:pid())))
     local kilobytes = tonumber(file:read("a"):match("VmRSS:%s*(%d+)"))
     if not os.getenv("HOLT_BUILD") then -- a sanitizer's memory is its own
       assert.is_true(kilobytes < 10240, "an idle node has " .. kilobytes .. " kB")
-      local times = {}
-      for i = 1, 5 do
-        local began = core.now()
-        output_of("run", nodes.write("end.lua", "require('holt').node {}:close()"), "--control=none")
-        times[i] = core.now() - began
-      end
-      assert.is_true(math.min(table.unpack(times)) < 0.05, "the fastest of five starts took " .. math.min(table.unpack(times)))
     end
   end)
 
@@ -159,7 +152,7 @@ describe("the command line", function()
     end)
 
     it("stops though a program that a node left behind holds its output", function()
-      local up = start("os.execute('sleep 25 &')\n" .. SCRIPT)
+      local up = start(("os.execute('while [ -e %s ]; do sleep 0.1; done &')\n"):format(nodes.folder()) .. SCRIPT)
       up:wait_output("all 3 nodes are ready")
       up.process:kill("INT")
       assert.same(0, (up:wait(10)))

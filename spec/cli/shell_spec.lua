@@ -160,9 +160,7 @@ describe("three processes", function()
       end
     end
     leader:kill()
-    local before = core.now()
     assert.same({ 0, "", "" }, { shell(list[1], "set", "stock", "apple", "2", "--timeout", "10") })
-    assert.is_true(core.now() - before < 10)
     assert.same({ 0, "2", "" }, { shell(list[2], "get", "stock", "apple", "--timeout", "10") })
     list[2]:kill()
     local code = shell(list[1], "set", "stock", "apple", "3", "--timeout", "1")

@@ -64,7 +64,7 @@ describe("a read of a client", function()
 
   it("that fails does not leave a watch waiting for a revision of another cluster", function()
     assert(client:map("m"):set("a", 1))
-    local watch <close> = client:map("m"):watch({ since = 1000000, resync = true, timeout = 3 })
+    local watch <close> = client:map("m"):watch({ since = 1000000, resync = true, timeout = 10 })
     function ask.call(node, timeout, name, ...)
       fail_next("object_past") -- the one after the first
       return call(node, timeout, name, ...)
@@ -86,17 +86,28 @@ describe("a read of a client", function()
   end)
 
   describe("whose client is behind with taking its replies", function()
-    local is_choked, checks, is_behind = core.client_is_choked, 0, false
+    local is_choked, checks, checkers, is_behind = core.client_is_choked, 0, {}, false
     before_each(function()
       checks, is_behind = 0, false
       function core.client_is_choked()
         checks = checks + 1
+        checkers[checks] = coroutine.running()
         return is_behind
       end
     end)
     after_each(function()
       core.client_is_choked = is_choked
     end)
+
+    -- Wait until the member has looked five more times whether the client has caught up. Returns how many tasks looked.
+    local function await_checks()
+      local before, seen, count = checks, {}, 0
+      test.wait_until("five more checks", function() return checks >= before + 5 end)
+      for i = before + 1, checks do
+        count, seen[checkers[i]] = count + (seen[checkers[i]] and 0 or 1), true
+      end
+      return count
+    end
 
     it("waits at the member, in its order, and costs nothing meanwhile", function()
       local map, order, wanted, tasks = client:map("m", { request_timeout = 20 }), {}, {}, {}
@@ -114,9 +125,8 @@ describe("a read of a client", function()
       tasks[1]:cancel()
       tasks[2]:cancel()
       assert(client:barrier(5))
-      local before = checks
-      core.sleep(0.03)
-      assert.is_true(checks - before < 100, checks - before)
+      await_checks() -- the canceled questions have left the line
+      assert.equal(1, await_checks())
       is_behind = false
       cluster.expect(wanted, order)
     end)
@@ -129,7 +139,7 @@ describe("a read of a client", function()
       assert(client:barrier(5))
       is_behind = true
       assert(member:map("m"):set("a", 1))
-      core.sleep(0.03)
+      await_checks()
       assert.is_nil(change)
       is_behind = false
       assert.equal("a", test.wait_until("the change", function() return change end).key)

@@ -59,25 +59,21 @@ describe("the link of a client", function()
     assert.same({ member.name, address_of(member), 1 }, { peer.name, peer.address, #client:peers() })
   end)
 
-  for how, stop in pairs({
-    ["node:disconnect"] = function(client)
-      client:disconnect()
-    end,
-    ["peer:close"] = function(client)
-      client:peers()[1]:close()
-    end,
-  }) do
+  for how, stop in pairs({ ["node:disconnect"] = "node:disconnect()", ["peer:close"] = "node:peers()[1]:close()" }) do
     it("ends with " .. how .. ", and begins anew with connect", function()
-      local members = cluster.start(3)
-      local client = cluster.client("c", 1)
-      stop(client)
-      test.wait_until("the member to forget it", function()
-        return #clients_at(members[1]) == 0
-      end, 2) -- sooner than without a goodbye
-      assert.matches("knows no member", select(2, client:ready(0.1)).message)
-      client:connect(address_of(members[3]))
-      assert(client:counter("n"):add(1))
-      assert.same({ "n3", 1 }, { via(client), #client:peers() })
+      local script = test.write("node.lua", "node = require('holt').node { cluster = { members = 3 } }")
+      test.sim(how, { script = script, nodes = 3, clients = 1, seeds = 1 }, function(s)
+        local KNOWS_IT = "for _, peer in ipairs(node:peers()) do if peer.is_client then return true end end return false"
+        s:ready()
+        assert.equal("n1", s:eval("c1", "node:status().cluster.via"))
+        assert.is_true(s:eval("n1", KNOWS_IT))
+        s:eval("c1", stop)
+        s:run(0.5) -- sooner than without a goodbye
+        assert.is_false(s:eval("n1", KNOWS_IT))
+        assert.matches("knows no member", s:eval("c1", "select(2, node:ready(0.1)).message"))
+        s:eval("c1", "node:connect(...) assert(node:counter('n'):add(1))", s:address("n3"))
+        assert.same({ "n3", 1 }, { s:eval("c1", "node:status().cluster.via, #node:peers()") })
+      end)
     end)
   end
 
@@ -141,14 +137,15 @@ describe("the link of a client", function()
   end)
 
   it("stays up while the client only emits, and its member has nothing to say", function()
-    lone_member({ ack_interval = 60 }):on("tick", function() end)
-    local client = dialler("links-m")
-    assert(client:ready(5))
-    for _ = 1, 40 do -- twice as long as the client bears silence
-      assert(client:emit("tick"))
-      holt.sleep(0.02)
-    end
-    assert.equal(1, client:peers()[1]:status().connects)
+    local script = test.write("node.lua", [[
+      holt = require "holt"
+      node = holt.node { ack_interval = 60, cluster = { members = 1, election_timeout = 0.2, heartbeat = 0.02 } }
+      if node.name == "n1" then node:on("tick", function() end) end]])
+    test.sim("a client that only emits", { script = script, nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("c1", "for _ = 1, 200 do assert(node:emit('tick')) holt.sleep(0.02) end") -- ten times as long as it bears silence
+      assert.equal(1, s:eval("c1", "node:peers()[1]:status().connects"))
+    end)
   end)
 
   it("carries a journal on through a move", function()

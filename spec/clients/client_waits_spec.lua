@@ -52,7 +52,7 @@ describe("clients that wait", function()
   local function await_questions(name, count)
     test.wait_until(name, function()
       return asked[name] >= count
-    end, 20)
+    end)
   end
 
   describe("for jobs", function()
@@ -116,25 +116,30 @@ describe("clients that wait", function()
     end)
 
     it("do not try while the queue is paused, nor faster than its rate", function()
-      local members, done = cluster.start(3), 0
-      local queue = members[1]:queue("q")
-      assert(queue:pause())
-      for i = 1, 100 do
-        assert(queue:put(i))
-      end
-      for _, client in ipairs(crowd(30)) do
-        client:queue("q", { rate = 20 }):work(function()
-          done = done + 1
-        end)
-      end
-      await_questions("queues.wait", 30)
-      assert(queue:pause())
-      local before = entries(members)
-      holt.sleep(0.3)
-      assert.same({ 0, before }, { done, entries(members) })
-      assert(queue:resume())
-      test.wait_until("some jobs", function() return done >= 12 end)
-      assert.is_true(entries(members) - before <= 6 * done, entries(members) - before)
+      local script = test.write("node.lua", "node = require('holt').node { cluster = { members = 3 } } done = 0")
+      test.sim("a paused queue", { script = script, nodes = 3, clients = 30, seeds = 1 }, function(s)
+        local function progress()
+          local done = 0
+          for _, count in pairs(s:each("return done")) do
+            done = done + count
+          end
+          return done, s:eval("n1", "assert(node:barrier()) return node:status().cluster.applied")
+        end
+        s:ready()
+        s:eval("n1", "queue = node:queue('q') assert(queue:pause()) for i = 1, 100 do assert(queue:put(i)) end")
+        for i = 1, 30 do
+          s:eval("c" .. i, "node:queue('q', { rate = 20 }):work(function() done = done + 1 end)")
+        end
+        s:run(2)
+        local _, before = progress()
+        s:run(5)
+        assert.same({ 0, before }, { progress() })
+        s:eval("n1", "assert(queue:resume())")
+        s:run(1)
+        local done, after = progress()
+        assert.is_true(done >= 12 and done <= 40, done)
+        assert.is_true(after - before <= 6 * done, after - before)
+      end)
     end)
 
     it("lose no job and no wake-up when they move", function()
@@ -251,7 +256,8 @@ describe("clients that wait", function()
     local members, done, gate = cluster.start(3, { election_timeout = 2 }), 0, core.gate()
     local queue, hired = members[1]:queue("mail"), 0
     local function cost(count)
-      for _, client in ipairs(crowd(count, hired + 1)) do
+      local clients = crowd(count, hired + 1)
+      for _, client in ipairs(clients) do
         client:queue("mail"):work(function()
           done = done + 1
           gate:open()
@@ -260,10 +266,12 @@ describe("clients that wait", function()
       hired = count
       test.wait_until("all sessions", function()
         return core.cluster_status(cluster.leader(members)).client_sessions == count
-      end, 20)
+      end)
       await_questions("queues.wait", count)
       local idle = entries(members)
-      holt.sleep(0.3)
+      for _, client in ipairs(clients) do -- what each had to say has arrived
+        assert(client:barrier(20))
+      end
       assert.equal(idle, entries(members))
       local before = asked.all
       for i = 1, 30 do

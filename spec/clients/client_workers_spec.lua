@@ -71,7 +71,7 @@ describe("a client in a process", function()
     frozen:heal()
     frozen:wait_output("lost")
     hub:wait_for([[node:emitter("news").subscriptions:has("sport", "frozen")]])
-    assert.same({ "awake", "frozen" }, hub:eval([[(node:emitter("news"):publish("sport"))]]))
+    hub:wait_for([[table.concat((node:emitter("news"):publish("sport")), " ") == "awake frozen"]])
   end)
 
   it("takes the place of its killed predecessor among the subscribers", function()

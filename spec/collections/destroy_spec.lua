@@ -2,8 +2,15 @@
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")
-local holt = require("holt")
-local nodes = require("holt.test")
+
+-- Wait until a deadline of so many seconds has come in the cluster, and so all earlier ones have.
+local function outlast(node, seconds)
+  local marker = node:map("marker")
+  local told = cluster.record(marker, { "expire" })
+  assert(marker:set("a", 1, { ttl = seconds }))
+  cluster.expect({ "expire a 1" }, told)
+  assert(marker:destroy())
+end
 
 -- name -> size
 local function sizes(node)
@@ -61,7 +68,7 @@ describe("an object that is destroyed", function()
         assert(FILL[kind](handles[1]))
         assert.is_true(handles[2]:destroy())
         assert.is_false(handles[3]:destroy())
-        holt.sleep(0.2) -- its deadlines would be due by now
+        outlast(list[1], 0.05)
         for i, node in ipairs(list) do
           cluster.expect({ "destroy" }, told[i])
           assert.same({}, sizes(node))
@@ -78,9 +85,10 @@ describe("an object that is destroyed", function()
 
   it("stays gone under the next leader, which serves its next life: remote_map", function()
     local list, entries = cluster.start(3), {}
-    local maps = {}
+    local maps, markers = {}, {}
     for _, node in ipairs(list) do
       maps[node] = node:remote_map("it", { store = table_store(entries) })
+      markers[node] = node:remote_map("marker", { store = table_store({}) })
     end
     assert(maps[list[1]]:set("a", 1))
     assert.is_true(maps[list[1]]:destroy())
@@ -90,8 +98,7 @@ describe("an object that is destroyed", function()
         break
       end
     end
-    assert(list[1]:counter("hits"):add())
-    holt.sleep(0.2)
+    assert(markers[list[1]]:set("a", 1, { timeout = 10 })) -- the next leader serves its remote maps
     assert.is_nil(sizes(list[1]).it)
     assert(maps[list[1]]:set("b", 2))
     assert.equal(2, maps[list[2]]:get("b"))
@@ -238,9 +245,9 @@ end)
 
 describe("holt destroy", function()
   it("removes an object of any codec, and a lock only with --force, whose waiter then gets it", function()
-    local node = nodes.start({ name = "a", script = "holt = require 'holt' node = holt.node { cluster = { members = 1 } }" })
+    local node = test.start({ name = "a", script = "holt = require 'holt' node = holt.node { cluster = { members = 1 } }" })
     local function destroy(...)
-      local program = nodes.holt("destroy", "--control=" .. node.control, ...)
+      local program = test.holt("destroy", "--control=" .. node.control, ...)
       return program:wait(), program:output("stderr")
     end
     node:eval([[
@@ -250,7 +257,7 @@ describe("holt destroy", function()
       own:close()
       first = assert(node:lock("door", { ttl = 600 }))
       holt.go(function() second = node:lock("door", { wait = 600 }) end)
-    ]], 30)
+    ]])
     assert.same({ 0, "" }, { destroy("own") })
     assert.same({ 1, "holt: there is no object 'own' [not_found]" }, { destroy("own") })
     assert.matches("is held.*%-%-force", select(2, destroy("lock:door")))

@@ -3,6 +3,7 @@ local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")
 local three = require("spec.helper.three")
+local virtual = require("spec.helper.virtual")
 
 local start, start_with = three.start, three.start_with
 
@@ -102,7 +103,7 @@ describe("three processes", function()
 
   it("hear once and no more, show who listens in every view, and name who does not answer", function()
     local n1, n2, n3 = start_with([[
-      m, e, s, heard = node:map("m"), node:emitter("e", { request_timeout = 2 }), node:emitter("e").subscriptions, {}]])
+      m, e, s, heard = node:map("m"), node:emitter("e"), node:emitter("e").subscriptions, {}]])
     n3:eval([[
       function hear(key) heard[#heard + 1] = key end
       m:once("insert", function(key) hear("once " .. key) end)
@@ -133,7 +134,7 @@ describe("three processes", function()
       table.sort(l)
       return l]]))
     n3:pause()
-    assert.same({ { "n2" }, { "n3" } }, { n1:eval("local a, b = e:publish('fire') return a, b") })
+    assert.same({ { "n2" }, { "n3" } }, { n1:eval("local a, b = node:emitter('e', { request_timeout = 2 }):publish('fire') return a, b") })
     n3:resume()
     assert.is_true(n2:eval("return e:clear { timeout = 10 }")) -- of all events, and this node only
     n1:eval("assert(node:barrier(10))")
@@ -143,61 +144,38 @@ describe("three processes", function()
 end)
 
 describe("odd use of emitters", function()
-  local node
-  cluster.guard(before_each, after_each)
-  before_each(function()
-    node = cluster.start(1)[1]
-  end)
+  local HANGING = [[
+    alerts, hang, begun, dropped = node:emitter("slow", { request_timeout = 2 }), require("holt.core").gate(), 0, 0
+    alerts:on("dropped", function() dropped = dropped + 1 end)
+    function hear(value)
+      begun, last = begun + 1, value
+      hang:wait()
+    end
+  ]]
 
   it("listeners that hang hold back notify at 1,000, and a later one is told", function()
-    local alerts, hang, begun = node:emitter("slow", { request_timeout = 0.2 }), core.gate(), 0
-    assert(alerts:subscribe("x", function()
-      begun = begun + 1
-      hang:wait()
-    end))
-    local dropped = 0
-    alerts:on("dropped", function()
-      dropped = dropped + 1
-    end)
-    for _ = 1, 1000 do
-      assert(alerts:notify("x"))
-    end
-    local ok, err = alerts:notify("x")
-    assert.is_nil(ok)
-    assert.equal("busy", err.code)
-    assert.equal(1000, begun)
-    hang:open()
-    assert.is_true(alerts:notify("x"))
-    test.wait_until("told of the one that was left out", function()
-      return dropped == 1
+    virtual(1, function(s, name)
+      s:eval(name, HANGING)
+      assert.same({ "busy", 1000 }, { s:eval(name, [[
+        assert(alerts:subscribe("x", hear))
+        for _ = 1, 1000 do assert(alerts:notify("x")) end
+        return select(2, alerts:notify("x")).code, begun]]) })
+      assert.is_true(s:eval(name, "hang:open() return alerts:notify('x')"))
+      s:run(3)
+      assert.equal(1, s:eval(name, "dropped"))
     end)
   end)
 
   it("so they do at another member", function()
-    node:close()
-    local list = cluster.start(2)
-    local hang, begun, last = core.gate(), 0, nil
-    local options = { request_timeout = 0.3 }
-    assert(list[2]:emitter("far", options):subscribe("x", function(number)
-      begun, last = begun + 1, number
-      hang:wait()
-    end))
-    local alerts, dropped = list[1]:emitter("far", options), 0
-    alerts:on("dropped", function()
-      dropped = dropped + 1
-    end)
-    assert(list[1]:barrier(5))
-    for i = 1, 1010 do
-      assert(alerts:notify("x", i))
-    end
-    test.wait_until("ten are told to be lost", function()
-      return dropped == 10
-    end)
-    assert.equal(1000, begun)
-    hang:open()
-    assert.is_true(alerts:notify("x", "later"))
-    test.wait_until("the next is heard", function()
-      return last == "later"
+    virtual(2, function(s, sender, listener)
+      s:eval(listener, HANGING .. "assert(alerts:subscribe('x', hear))")
+      s:eval(sender, HANGING .. "assert(node:barrier()) for i = 1, 1010 do assert(alerts:notify('x', i)) end")
+      s:run(5)
+      assert.same({ 10, 1000 }, { s:eval(sender, "dropped"), s:eval(listener, "begun") })
+      s:eval(listener, "hang:open()")
+      assert.is_true(s:eval(sender, "alerts:notify('x', 'later')"))
+      s:run(1)
+      assert.equal("later", s:eval(listener, "last"))
     end)
   end)
 end)

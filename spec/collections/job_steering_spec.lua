@@ -101,7 +101,7 @@ describe("the jobs of a queue", function()
     assert(queue:put("x", { id = "x" }))
     local _ <close> = queue:work(function()
       ended = false
-      ended = select(2, pcall(holt.sleep, 20))
+      ended = select(2, pcall(holt.sleep, 600))
     end)
     test.wait_until("its start", function() return ended == false end)
     assert.is_true(queue:cancel("x"))

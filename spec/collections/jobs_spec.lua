@@ -2,8 +2,8 @@ local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")
 local holt = require("holt")
-local nodes = require("holt.test")
 local object = require("holt.collections.object")
+local virtual = require("spec.helper.virtual")
 
 describe("jobs of a queue", function()
   cluster.guard(before_each, after_each)
@@ -221,17 +221,18 @@ describe("jobs of a queue", function()
     end)
 
     it("are renewed while their function waits, for longer than a lease lasts", function()
-      local queue, runs, is_done = node:queue("long", { visibility = 0.1 }), 0, false
-      local workers <close> = queue:work({ workers = 2 }, function() -- luacheck: ignore 211
-        runs = runs + 1
-        holt.sleep(0.4)
-        is_done = true
+      virtual(1, function(s, name)
+        s:eval(name, [[
+          queue, runs = node:queue("long", { visibility = 1 }), 0
+          queue:work({ workers = 2 }, function()
+            runs = runs + 1
+            holt.sleep(4)
+            is_done = true
+          end)
+          assert(queue:put("x"))]])
+        s:run(10)
+        assert.same({ 1, true, true }, { s:eval(name, "runs, is_done, next(queue.leases) == nil") })
       end)
-      assert(queue:put("x"))
-      test.wait_until("the end of the job", function()
-        return is_done and next(queue.leases) == nil
-      end)
-      assert.equal(1, runs)
     end)
 
     it("are not taken while the queue is paused", function()
@@ -247,37 +248,33 @@ describe("jobs of a queue", function()
     end)
 
     it("cost the log three entries each, however many workers wait, and nothing while there is none", function()
-      local queue = node:queue("idle")
-      assert(queue:put("a"))
-      local start = node:status().cluster.commit
-      local count = 0
-      local workers <close> = queue:work({ workers = 10 }, function() -- luacheck: ignore 211
-        count = count + 1
+      virtual(1, function(s, name)
+        local function commit()
+          return s:eval("n1", "node:status().cluster.commit")
+        end
+        s:eval(name, "queue, count = node:queue('idle'), 0 assert(queue:put('a'))")
+        local start = commit()
+        s:eval(name, "queue:work({ workers = 10 }, function() count = count + 1 end)")
+        s:run(1)
+        s:eval(name, "assert(queue:put('b'))")
+        s:run(1)
+        assert.same({ 2, start + 5 }, { s:eval(name, "count"), commit() })
+        s:run(20)
+        assert.equal(start + 5, commit())
       end)
-      test.wait_until("the job", function()
-        return count == 1 and next(queue.leases) == nil
-      end)
-      assert(queue:put("b"))
-      test.wait_until("the other job", function()
-        return count == 2 and next(queue.leases) == nil
-      end)
-      local before = node:status().cluster.commit
-      assert.equal(start + 5, before)
-      holt.sleep(0.2)
-      assert.equal(before, node:status().cluster.commit)
     end)
 
     it("keep to the rate of their queue", function()
-      local queue = node:queue("slow", { rate = 20 })
-      for i = 1, 30 do
-        assert(queue:put(i))
-      end
-      local count = 0
-      while queue:reserve() do
-        count = count + 1
-      end
-      assert.is_true(count >= 1 and count < 10, tostring(count)) -- what comes at once is bounded
-      assert(queue:reserve({ wait = 5 }))
+      virtual(1, function(s, name)
+        local count = s:eval(name, [[
+          queue = node:queue("slow", { rate = 20 })
+          for i = 1, 30 do assert(queue:put(i)) end
+          local count = 0
+          while queue:reserve() do count = count + 1 end
+          return count]])
+        assert.is_true(count >= 1 and count < 10, tostring(count)) -- what comes at once is bounded
+        assert.is_true(s:eval(name, "queue:reserve({ wait = 1 }) ~= nil"))
+      end)
     end)
 
     it("are refused in words when their options make no sense", function()
@@ -397,28 +394,20 @@ describe("a lock", function()
   end)
 
   it("ends by itself where the cluster is lost, before another one may have it, and cancels who asked for it", function()
-    local list = cluster.start(3, nil, nodes.folder()) -- with folders, so that those that close stay members
-    local lost, lock
-    local task = holt.go(function()
-      lock = assert(list[1]:lock("door", { ttl = 0.3, cancel = true }))
-      lock:on("lost", function(err)
-        lost = err
-      end)
-      holt.sleep(30)
+    virtual(3, function(s, name, second, third)
+      s:eval(name, [[
+        task = holt.go(function()
+          lock = assert(node:lock("door", { ttl = 3, cancel = true }))
+          lock:on("lost", function() is_lost = true end)
+          holt.sleep(600)
+        end)]])
+      s:run(7)
+      assert.is_true(s:eval(name, "lock:is_held()")) -- renewed meanwhile
+      s:kill(second)
+      s:kill(third)
+      s:run(3)
+      assert.same({ "canceled", true, false }, { s:eval(name, "task:status(), is_lost, lock:is_held()") })
     end)
-    test.wait_until("the lock", function()
-      return lock
-    end)
-    holt.sleep(0.4)
-    assert.is_true(lock:is_held()) -- renewed meanwhile
-    list[2]:close()
-    list[3]:close()
-    local ok, err = task:join(5)
-    assert.same({ nil, "canceled" }, { ok, err.code })
-    test.wait_until("the event", function()
-      return lost
-    end)
-    assert.is_false(lock:is_held())
   end)
 
   it("is let go of by a member that closes", function()
@@ -430,57 +419,42 @@ describe("a lock", function()
   end)
 
   it("is given back once its handle is collected, with a warning; until then the error names this node", function()
-    local node, log, lines = cluster.start(1)[1], core.log, {}
-    core.log = function(_, text)
-      lines[#lines + 1] = text
-    end
-    local ok, problem = pcall(function()
-      holt.go(function()
-        assert(node:lock("door", { ttl = 0.3 }))
-        holt.sleep(0.15) -- it is renewed once
-      end):join()
-      local _, err = node:lock("door", { wait = 0.01 })
-      assert.same({ "timeout", "'door' is held by this node (n1); waited 0.01 s" }, { err.code, err.message })
-      test.wait_until("the end of the dropped lock", function()
-        collectgarbage()
-        return #node:holders("door") == 0
-      end)
-      assert.matches("lock 'door' is released, because its handle was dropped", lines[1])
+    virtual(1, function(s, name)
+      assert.same({ "timeout", ("'door' is held by this node (%s); waited 0.1 s"):format(name) }, { s:eval(name, [[
+        holt.go(function()
+          assert(node:lock("door", { ttl = 3 }))
+          holt.sleep(1.5) -- it is renewed once
+        end):join()
+        local _, err = node:lock("door", { wait = 0.1 })
+        return err.code, err.message]]) })
+      s:eval(name, "collectgarbage() holt.sleep(2)")
+      assert.same({}, s:eval(name, "node:holders('door')"))
+      assert.matches("lock 'door' is released, because its handle was dropped", s:output(name))
     end)
-    core.log = log
-    assert(ok, problem)
   end)
 
   it("stays while the task that took it runs, also without its handle", function()
-    local node = cluster.start(1)[1]
-    local task = holt.go(function()
-      assert(node:lock("door", { ttl = 0.3 }))
-      for _ = 1, 6 do
-        collectgarbage()
-        holt.sleep(0.1)
-      end
+    virtual(1, function(s, name)
+      s:go(name, "assert(node:lock('door', { ttl = 3 })) for _ = 1, 10 do collectgarbage() holt.sleep(1) end")
+      s:run(8)
+      assert.same({ name }, s:eval(name, "node:holders('door')"))
     end)
-    holt.sleep(0.5)
-    assert.equal(1, #node:holders("door"))
-    task:join()
   end)
 
   it("stays where a script counts on it without its handle: by `lost`, by `cancel`, or in the main thread", function()
-    local node = cluster.start(1)[1]
-    holt.go(function()
-      assert(node:lock("followed", { ttl = 0.15 })):on("lost", print)
-    end):join()
-    holt.go(function()
-      assert(node:lock("canceling", { ttl = 0.15, cancel = true }))
-    end):join()
-    assert(node:lock("main", { ttl = 0.15 }))
-    for _ = 1, 4 do
-      collectgarbage()
-      holt.sleep(0.1)
-    end
-    for _, name in ipairs { "followed", "canceling", "main" } do
-      assert.same({ "n1" }, node:holders(name))
-    end
+    virtual(1, function(s, name)
+      s:eval(name, [[
+        holt.go(function() assert(node:lock("followed", { ttl = 3 })):on("lost", print) end):join()
+        holt.go(function() assert(node:lock("canceling", { ttl = 3, cancel = true })) end):join()
+        for _ = 1, 8 do collectgarbage() holt.sleep(1) end]])
+      assert.same({ { name }, { name } }, { s:eval(name, "node:holders('followed'), node:holders('canceling')") })
+    end)
+    local node = cluster.start(1)[1] -- a simulated node has no main thread
+    local ends = assert(node:lock("main", { ttl = 1 })).ends
+    collectgarbage()
+    collectgarbage()
+    test.wait_until("the first term of the lock is over", function() return core.now() > ends end)
+    assert.same({ "n1" }, node:holders("main"))
   end)
 
   it("leaves nothing behind once it is closed: no task, and no handle", function()
@@ -506,28 +480,28 @@ describe("entries of a map that end", function()
   cluster.guard(before_each, after_each)
 
   it("do so on every member, with an event, unless they are touched or written again", function()
-    local list = cluster.start(3)
-    local here, there = list[1]:map("cache", { ttl = 0.2 }), list[3]:map("cache")
-    local told = cluster.record(there, { "expire", "remove" })
-    assert(there:ready(5))
-    assert(here:set("short", 1))
-    assert(here:set("long", 2, { ttl = 60 }))
-    assert(here:set("ever", 3, { ttl = 0 }))
-    assert(list[1]:txn(function(t)
-      t:set(here, "by txn", 4)
-    end))
-    assert(here:set_all({ bulk = 5 }))
-    assert(here:set("kept", 6))
-    assert.is_true(here:touch("kept", 60))
-    assert.is_false(here:touch("absent"))
-    test.wait_until("three expired entries", function()
-      return #told >= 3
+    virtual(3, function(s, writer, _, listener)
+      s:eval(listener, [[
+        told = {}
+        for _, event in ipairs { "expire", "remove" } do
+          node:map("cache"):on(event, function(key, value) told[#told + 1] = ("%s %s %s"):format(event, key, value) end)
+        end
+        assert(node:barrier())]])
+      assert.same({ true, false }, { s:eval(writer, [[
+        here = node:map("cache", { ttl = 2 })
+        assert(here:set("short", 1))
+        assert(here:set("long", 2, { ttl = 60 }))
+        assert(here:set("ever", 3, { ttl = 0 }))
+        assert(node:txn(function(t) t:set(here, "by txn", 4) end))
+        assert(here:set_all({ bulk = 5 }))
+        assert(here:set("kept", 6))
+        return here:touch("kept", 60), here:touch("absent")]]) })
+      s:run(4)
+      assert.same({ "expire bulk 5", "expire by txn 4", "expire short 1" }, s:eval(listener, "table.sort(told) return told"))
+      assert.same({ 2, 3, 6 }, { s:eval(writer, "here:get('long'), here:get('ever'), here:get('kept')") })
+      assert.near(56, s:eval(writer, "here:ttl_of('long')"), 2)
+      assert.is_nil(s:eval(writer, "here:ttl_of('ever')"))
     end)
-    table.sort(told)
-    assert.same({ "expire bulk 5", "expire by txn 4", "expire short 1" }, told)
-    assert.same({ 2, 3, 6 }, { here:get("long"), here:get("ever"), here:get("kept") })
-    assert.is_true(here:ttl_of("long") > 50)
-    assert.is_nil(here:ttl_of("ever"))
   end)
 end)
 
@@ -606,7 +580,7 @@ describe("a watch of a map", function()
     local task = holt.go(function()
       return (map:watch())()
     end)
-    holt.sleep(0.01)
+    test.wait_until("the watch waits", function() return task:status() == "waiting" end)
     map:close()
     assert.same({ true }, { task:join(5) })
   end)

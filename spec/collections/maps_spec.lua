@@ -2,6 +2,7 @@
 local cluster = require("spec.helper.cluster")
 local misuse = require("spec.helper.misuse")
 local three = require("spec.helper.three")
+local virtual = require("spec.helper.virtual")
 
 local start_with, told = three.start_with, three.told
 
@@ -224,26 +225,25 @@ end)
 
 describe("a bulk write whose cluster is away in the middle of it", function()
   it("is `unknown`, says what was done before, and its outcome goes on to the end", function()
-    local first, second, third = three.start()
-    first:eval([[
-      map = node:map("m", { max_batch_bytes = 1 }) -- an entry a step
-      local many = {}
-      for i = 1, 5000 do many[i] = i end
-      holt.go(function()
-        result = table.pack(map:set_all(many, { timeout = 3 }))
-      end)
-    ]])
-    first:wait_for("map:size() > 100")
-    second:pause()
-    third:pause()
-    first:wait_for("result ~= nil")
-    local code, done, size = table.unpack(first:eval("return { result[2].code, result[2].done, map:size() }"))
-    assert.equal("unknown", code)
-    assert.is_true(done >= 100 and done < 5000, done)
-    assert.equal(size, done)
-    second:resume()
-    third:resume()
-    assert.is_true(first:eval("return (result[2]:outcome(60))"))
-    assert.equal(5000, first:eval("return map:size()"))
+    virtual(3, function(s, first, second, third)
+      s:go(first, [[
+        map = node:map("m", { max_batch_bytes = 1 }) -- an entry a step
+        local many = {}
+        for i = 1, 5000 do many[i] = i end
+        result = table.pack(map:set_all(many, { timeout = 10 }))]])
+      s:wait_until("the first steps", function() return s:eval(first, "map and map:size() > 100") end)
+      s:pause(second)
+      s:pause(third)
+      s:run(11)
+      local code, done, size = s:eval(first, "result[2].code, result[2].done, map:size()")
+      assert.equal("unknown", code)
+      assert.is_true(done >= 100 and done < 5000, done)
+      assert.equal(size, done)
+      s:resume(second)
+      s:resume(third)
+      s:go(first, "outcome = result[2]:outcome(600)")
+      s:wait_until("the outcome", function() return s:eval(first, "outcome") end, 600)
+      assert.same({ true, 5000 }, { s:eval(first, "outcome, map:size()") })
+    end)
   end)
 end)

@@ -19,7 +19,7 @@ describe("a client of Redis", function()
         stream:close()
       end
     end)
-    local client = holt.redis({ port = tonumber(listener:address():match(":(%d+)$")), timeout = 2 })
+    local client = holt.redis({ port = tonumber(listener:address():match(":(%d+)$")), timeout = 10 })
     return client, setmetatable({}, { __close = function()
       client:close()
       listener:close()
@@ -205,7 +205,7 @@ describe("a client of Redis", function()
     for i = 1, 80 do
       tasks[i] = holt.go(client.call, client, "SET", i % 2, large)
     end
-    holt.sleep(0.05)
+    nodes.wait_until("all calls wait", function() return tasks[80]:status() == "waiting" end)
     assert.is_true(client:status().waiting <= 48) -- 16 MiB in the system's hands, in the writer's, and queued
     server:resume()
     for _, task in ipairs(tasks) do
@@ -245,7 +245,9 @@ describe("a client of Redis", function()
     it("keeps WATCH while the task does something else for longer than an idle connection lasts", function()
       assert(client:call("WATCH", "stock"))
       assert(server.client:call("SET", "stock", 6))
-      holt.sleep(1.2)
+      local idle <close> = holt.redis({ port = server.port })
+      assert(idle:call("PING"))
+      nodes.wait_until("a younger connection is closed as idle", function() return idle:status().connections == 0 end)
       assert.same({ "OK", "QUEUED" }, { client:call("MULTI"), client:call("SET", "stock", 9) })
       assert.same({ n = 1 }, table.pack(client:call("EXEC")))
       assert.equal("6", client:call("GET", "stock"))

@@ -3,6 +3,7 @@ local holt = require("holt")
 local postgres = require("spec.helper.postgres")
 local redis = require("spec.helper.redis")
 local three = require("spec.helper.three")
+local test = require("holt.test")
 
 -- n3 never leads and writes without a pause; n1 and n2 lead in turn, and are killed while they do.
 local WRITERS = [[
@@ -172,9 +173,7 @@ describe("a remote map in a database with an atomic index", function()
     for _ = 1, 6 do
       local leader = cluster.leader(list)
       local before = counted
-      while counted < before + 10 do
-        holt.sleep(0)
-      end
+      test.wait_until("ten more updates", function() return counted >= before + 10 end)
       leader:transfer(leader == list[1] and "n2" or "n1")
     end
     is_over = true

@@ -88,21 +88,24 @@ describe("a schedule", function()
   end)
 
   it("outside a cluster warns of `missed`, and runs no due time twice across a slow reload", function()
-    local alone = test.start({ name = "a", script = [[
+    local script = test.write("a.lua", [[
       local holt = require("holt")
       node = holt.node {}
       local run = holt.now()
       node:every({ interval = 1, missed = "all" }, function(due) print("due " .. due .. " of " .. run) end)
       holt.sleep(1.2)
-      print("end of " .. run)]] })
-    alone:wait_output("end of")
-    alone.process:kill("HUP")
-    alone:wait_output("end of.*end of (%S+).*due %d+ of %1")
-    local last
-    for due in alone:output():gmatch("due (%d+) of") do
-      assert.equal(last and last + 1 or tonumber(due), tonumber(due))
-      last = tonumber(due)
-    end
-    assert.matches("option 'missed' does not cover the time that the node is stopped", alone:output())
+      print("end of " .. run)]])
+    test.sim("a slow reload", { script = script, nodes = 1, seeds = 1 }, function(s)
+      s:run(3)
+      s:reload("n1")
+      s:run(4)
+      local output, last = s:output("n1"), nil
+      assert.matches("end of.*end of (%S+).*due %d+ of %1", output)
+      for due in output:gmatch("due (%d+) of") do
+        assert.equal(last and last + 1 or tonumber(due), tonumber(due))
+        last = tonumber(due)
+      end
+      assert.matches("option 'missed' does not cover the time that the node is stopped", output)
+    end)
   end)
 end)

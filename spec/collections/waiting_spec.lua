@@ -14,7 +14,7 @@ local function waits_during(f)
     return wait(...)
   end
   f()
-  core.sleep(0.01)
+  core.sleep(0) -- a turn for the tasks that were woken
   return count
 end
 
@@ -29,6 +29,16 @@ describe("of many that wait", function()
   before_each(function()
     node = cluster.start(1)[1]
   end)
+
+  -- Wait until the tasks have settled: a round trip to the leader then sees the same waits as the one before, its own.
+  local function settle()
+    local waits
+    test.wait_until("all tasks wait", function()
+      local before = waits
+      waits = waits_during(function() assert(node:barrier(5)) end)
+      return waits == before
+    end)
+  end
 
   local function follow(map, prefix, heard)
     local watch = map:watch({ prefix = prefix })
@@ -46,9 +56,7 @@ describe("of many that wait", function()
     end
     follow(map, "7", heard)
     follow(map, nil, heard)
-    core.sleep(0.01)
-    assert(node:barrier(5))
-    core.sleep(0.01)
+    settle()
     local waits = waits_during(function()
       assert(map:set("7/a", 1) and map:set(7, 1))
       test.wait_until("the changes", function() return #heard >= 4 end)
@@ -70,7 +78,7 @@ describe("of many that wait", function()
       all[i .. "/a"] = i
       follow(map, i .. "/", heard)
     end
-    core.sleep(0.01)
+    settle()
     assert(map:set_all(all))
     test.wait_until("each to hear of its key", function() return #heard == 200 end)
     assert.is_true(decoded <= 3 * 200, decoded)
@@ -80,12 +88,12 @@ describe("of many that wait", function()
     local map, heard, large = node:map("m", { codec = "raw" }), {}, ("x"):rep(1 << 20)
     local waiting, other = follow(map, "a/", heard), map:watch({ prefix = "a/" })
     local task = holt.go(function() other() end)
-    core.sleep(0.01)
+    settle()
     for _ = 1, 20 do
       assert(map:set("b", large))
     end
-    core.sleep(0.01)
-    assert.equal(map:export().revision, waiting.revision)
+    local revision = map:export().revision
+    test.wait_until("the watch has kept up", function() return waiting.revision == revision end)
     task:cancel()
     task:join()
     assert(map:set("a/1", "new"))
@@ -109,7 +117,7 @@ describe("of many that wait", function()
     local queue, done = node:queue("q"), 0
     local told = cluster.record(queue, { "add", "resync" })
     queue:work({ workers = 2 }, function() done = done + 1 end)
-    core.sleep(0.01)
+    settle()
     assert(queue:import({ kind = "queue", items = { 1, 2, 3 } }))
     test.wait_until("all items", function() return done == 3 end)
     assert.same({}, told)
@@ -137,9 +145,7 @@ describe("of many that wait", function()
       test.wait_until("the first claims of a client to end", function()
         return not cluster.is_through_clients or queue.pop_line.waiters.count + queue.job_line.waiters.count == 300
       end)
-      core.sleep(0.01)
-      assert(node:barrier(5))
-      core.sleep(0.01)
+      settle()
       local waits = waits_during(function()
         for i = 1, 10 do
           assert(queue:put(i))
@@ -161,7 +167,7 @@ describe("of many that wait", function()
         end
       end)
     end
-    core.sleep(0.01)
+    settle()
     local wake = queue.pop_line.wake
     function queue.pop_line.wake(line)
       wake(line)

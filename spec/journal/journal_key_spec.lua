@@ -99,7 +99,9 @@ describe("the key of an entry", function()
       end
       holt.all(tasks)
       nodes.wait_until(function() return log:stats().entries <= keep.entries + 1 end)
-      holt.sleep(0.2) -- for further cuts, which would follow at once
+      for n = 1, 3 do -- further cuts would follow at once, and be committed with these
+        assert(assert(node:journal("marker")):emit("Marker", n))
+      end
       assert.same(range(201 - keep.entries, 200), payloads({ key = "a" }))
     end)
   end

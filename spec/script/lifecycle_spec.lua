@@ -213,7 +213,6 @@ end
 
 -- --- On real processes ----------------------------------------------------------------------------------------------
 
-local PATIENCE = 30
 
 -- A handler starts a program, and works until the spec makes a file.
 local PARENT = [[
@@ -242,31 +241,31 @@ local function is_running(pid)
 end
 
 local function wait_for_end(pid)
-  test.wait_until(("the program %d has ended"):format(pid), function() return not is_running(pid) end, PATIENCE)
+  test.wait_until(("the program %d has ended"):format(pid), function() return not is_running(pid) end)
 end
 
 -- Each returns when the event has reached `a`.
 local real_events = {
   refused = function(nodes)
     nodes.a:eval("holt.stash.is_bad = true")
-    assert.equal(1, (nodes.a:holt("reload"):wait(PATIENCE)))
+    assert.equal(1, (nodes.a:holt("reload"):wait()))
     nodes.a:eval("holt.stash.is_bad = false")
     wait_for_end(tonumber(nodes.a:wait_output("refused (%d+)")))
   end,
   stall = function(nodes)
-    nodes.a:wait_for("node:is_leader() or node:transfer('a')", PATIENCE)
+    nodes.a:wait_for("node:is_leader() or node:transfer('a')")
     nodes.a:pause()
-    nodes.b:wait_for("(node:leader() or 'a') ~= 'a'", PATIENCE)
+    nodes.b:wait_for("(node:leader() or 'a') ~= 'a'")
     nodes.a:resume()
   end,
   leader = function(nodes)
-    nodes.c:wait_for("node:is_leader() or node:transfer('c')", PATIENCE)
-    nodes.a:wait_for("node:leader() == 'c'", PATIENCE)
+    nodes.c:wait_for("node:is_leader() or node:transfer('c')")
+    nodes.a:wait_for("node:leader() == 'c'")
     nodes.c:kill()
-    nodes.a:wait_for("(node:leader() or 'c') ~= 'c'", PATIENCE)
+    nodes.a:wait_for("(node:leader() or 'c') ~= 'c'")
   end,
   reload = function(nodes)
-    assert.equal(0, (nodes.a:holt("reload"):wait(PATIENCE)))
+    assert.equal(0, (nodes.a:holt("reload"):wait()))
   end,
   close = function(nodes)
     nodes.a:eval("holt.go(node.close, node)")
@@ -288,14 +287,14 @@ for _, cell in ipairs(matrix.CHILD) do
     real_events[cell.event](nodes)
     assert.same({ true, true }, { is_running(pids.idle), is_running(pids.busy) })
     test.write("go", "")
-    nodes.a:wait_output(cell.event == "close" and "closed" or "ends go", PATIENCE)
+    nodes.a:wait_output(cell.event == "close" and "closed" or "ends go")
     for state, pid in pairs(pids) do
       if not cell[state] then
         wait_for_end(pid)
       end
     end
     assert.same({ cell.idle, cell.busy }, { is_running(pids.idle), is_running(pids.busy) })
-    assert.equal(0, (cell.event == "sigterm" and nodes.a:wait(PATIENCE) or nodes.a:stop()))
+    assert.equal(0, (cell.event == "sigterm" and nodes.a:wait() or nodes.a:stop()))
     wait_for_end(pids.idle)
     wait_for_end(pids.busy)
   end)
@@ -334,7 +333,7 @@ for _, cell in ipairs(matrix.REDIS) do
     local function wait_for_transactions(count)
       test.wait_until(("%d transactions are open"):format(count), function()
         return select(2, server.client:call("CLIENT", "LIST"):gsub(" multi=1 ", "")) == count
-      end, PATIENCE)
+      end)
     end
     local plans = require("holt.topology").mesh { "a", "b", "c" }
     local nodes = test.up { script = test.write("user.lua", REDIS_USER), nodes = plans, args = { "redis://127.0.0.1:" .. server.port } }
@@ -343,9 +342,9 @@ for _, cell in ipairs(matrix.REDIS) do
     wait_for_transactions(2)
     real_events[cell.event](nodes)
     assert(server.client:call("SET", "go", 1))
-    nodes.a:wait_output("ends 1", PATIENCE)
+    nodes.a:wait_output("ends 1")
     wait_for_transactions(cell.idle and 1 or 0)
-    assert.equal(0, (cell.event == "sigterm" and nodes.a:wait(PATIENCE) or nodes.a:stop()))
+    assert.equal(0, (cell.event == "sigterm" and nodes.a:wait() or nodes.a:stop()))
     assert.same({ 1, 0 }, { server.client:call("EXISTS", "busy"), server.client:call("EXISTS", "idle", "refused") })
   end)
 end
@@ -389,7 +388,7 @@ for _, cell in ipairs(matrix.NATS) do
       witness:publish("piece", "3")
       witness:await(3)
     end
-    assert.equal(0, (cell.event == "sigterm" and nodes.a:wait(PATIENCE) or nodes.a:stop()))
+    assert.equal(0, (cell.event == "sigterm" and nodes.a:wait() or nodes.a:stop()))
     assert.same({ "1 " .. cell[1], "2 " .. cell[2], cell[3] and "3 " .. cell[3] }, witness:payloads())
   end)
 end

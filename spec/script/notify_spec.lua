@@ -60,23 +60,25 @@ describe("a service manager", function()
     assert.equal(1, select(2, manager:output():gsub("READY=1", "")))
   end)
 
-  it("gets signs of life while the loop turns, and none from a script that holds it", function()
-    local node = run([[
-      local holt, core = require("holt"), require("holt.core")
-      holt.node {}
-      holt.sleep(0.1)
-      core.datagram(os.getenv("NOTIFY_SOCKET"), "begins to compute")
-      local last = os.clock() + 0.2 -- ten times as long as it may be silent
-      repeat until os.clock() > last
-      core.datagram(os.getenv("NOTIFY_SOCKET"), "has computed")
-      holt.sleep(3600)
-    ]], { WATCHDOG_USEC = "20000" })
-    manager:wait_output("WATCHDOG=1\nWATCHDOG=1\n.*begins to compute\nhas computed\n.*WATCHDOG=1")
-    node:stop()
-  end)
-
   local MARK = "local function mark(text) repeat until require('holt.core').datagram(os.getenv('NOTIFY_SOCKET'), text) end\n"
   local SIGNS = ("WATCHDOG=1\n"):rep(3)
+
+  it("gets signs of life while the loop turns, and none from a script that holds it", function()
+    local node = run(MARK .. [[
+      local holt = require("holt")
+      holt.node {}
+      repeat holt.sleep(0.005) until holt.file.stat(os.getenv("GO"))
+      mark("begins to compute")
+      local last = os.clock() + 0.2 -- ten times as long as it may be silent
+      repeat until os.clock() > last
+      mark("has computed")
+      holt.sleep(3600)
+    ]], { WATCHDOG_USEC = "20000", GO = nodes.folder() .. "/go" })
+    manager:wait_output(SIGNS)
+    nodes.write("go", "")
+    manager:wait_output("begins to compute\nhas computed\n.*WATCHDOG=1")
+    node:stop()
+  end)
 
   for name, script in pairs {
     ["has no node"] = "mark('now') holt.every(3600, print)",
@@ -108,11 +110,12 @@ describe("a service manager", function()
   end)
 
   it("expects no signs of life of another process", function()
-    local other = run("require('holt').node {}; print('open'); require('holt').sleep(3600)",
+    local other = run("require('holt').node {}; require('holt').after(0.05, print, 'open')",
       { WATCHDOG_USEC = "20000", WATCHDOG_PID = "1" })
     manager:wait_output("READY=1")
-    other:wait_output("open")
+    other:wait_output("open") -- a sign of life would be due before that timer
     other:stop()
+    manager:wait_output("STOPPING=1")
     assert.is_nil(manager:output():find("WATCHDOG"))
   end)
 

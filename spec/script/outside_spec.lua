@@ -1,5 +1,6 @@
 local core = require("holt.core")
 local holt = require("holt")
+local test = require("holt.test")
 
 describe("streams in Lua", function()
   local listener, address
@@ -95,7 +96,7 @@ describe("streams in Lua", function()
   it("may be canceled with the task that reads", function()
     local near, far = pair()
     local task = holt.go(function() far:read_line() end)
-    holt.sleep(0.01)
+    test.wait_until("the task reads", function() return task:status() == "waiting" end)
     task:cancel()
     local ok = task:join()
     assert.is_falsy(ok)

@@ -60,8 +60,13 @@ describe("holt.process", function()
   local ORPHAN = '(sleep 60 & echo $! >>"$0"); '
 
   it("kills the descendants of a program at its time-out, also one whose parent has ended", function()
-    local path = nodes.folder() .. "/pids"
-    assert.equal("timeout", code_of(process.run({ "sh", "-c", ORPHAN .. FAMILY, path }, { timeout = 1 })))
+    local path, timeout = nil, 0.1
+    nodes.wait_until("the family starts within a time-out", function()
+      timeout = 2 * timeout
+      path = ("%s/pids%g"):format(nodes.folder(), timeout)
+      assert.equal("timeout", code_of(process.run({ "sh", "-c", ORPHAN .. FAMILY, path }, { timeout = timeout })))
+      return (file.read(path) or ""):find("ready")
+    end)
     wait_for_ends(noted(path), 3)
   end)
 
@@ -82,18 +87,28 @@ describe("holt.process", function()
     wait_for_ends(pids, 3)
   end)
 
+  local DAEMON = [[sh -c 'echo $$ ready >"$0"; while [ -e "$0" ]; do sleep 0.01; done; echo >"$0.alive"' "$0"]]
+
+  -- The daemon answers when its file is removed.
+  local function assert_alive(path)
+    assert(file.remove(path))
+    nodes.wait_until("the daemon answers", function() return file.stat(path .. ".alive") end)
+  end
+
   it("leaves a daemon alone that has a session of its own", function()
     local path = nodes.folder() .. "/pids"
-    local child = assert(process.spawn({ "sh", "-c", [[setsid sh -c 'echo $$ ready >"$0"; exec sleep 60' "$0" >/dev/null & wait]], path }))
-    local pid = noted(path)[1]
+    local child = assert(process.spawn({ "sh", "-c", "setsid " .. DAEMON .. " >/dev/null & wait", path }))
+    noted(path)
     child:close()
     child:wait()
-    assert.is_true(process.run({ "sh", "-c", 'sleep 0.1; grep -q ") [RSD]" /proc/$0/stat && kill $0', pid }).ok)
+    assert_alive(path)
   end)
 
   it("leaves a daemon alone that a finished program has started", function()
-    local pid = process.run({ "sh", "-c", "sleep 60 >/dev/null 2>&1 & echo $!" }, { timeout = 20 }).stdout:match("%d+")
-    assert.is_true(process.run({ "sh", "-c", 'sleep 0.1; grep -q ") [^Z]" /proc/$0/stat && kill $0', pid }).ok)
+    local path = nodes.folder() .. "/pids"
+    assert.is_true(process.run({ "sh", "-c", DAEMON .. " >/dev/null 2>&1 &", path }, { timeout = 20 }).ok)
+    noted(path)
+    assert_alive(path)
   end)
 
   it("ends the descendants of a program at a reload and at a stop, also those that ignore SIGTERM", function()
@@ -118,7 +133,7 @@ describe("holt.process", function()
   it("gives input that a program can open by name, and takes 200 kB of it before the program reads", function()
     assert.equal("apple\npear\n", process.run({ "sort", "/dev/stdin" }, { input = "pear\napple\n" }).stdout)
     local child <close> = assert(process.spawn({ "sleep", "60" }))
-    assert(child.stdin:write(("x"):rep(200000), 5))
+    assert(child.stdin:write(("x"):rep(200000), PATIENCE))
   end)
 
   it("talks to a program line by line", function()

@@ -187,7 +187,7 @@ describe("a reload", function()
     assert.same({ 1, 1 }, { a:eval("version"), a:eval('node:call("version")') })
     local ticks = a:eval("ticks")
     a:wait_for("ticks > " .. ticks)
-    assert.is_nil(a:eval("stray"))
+    assert.is_nil(a:eval('require("holt").sleep(0.05) return stray')) -- this timer is due after those of the refused run
   end)
 
   it("loads the modules beside the script anew, and tells which options need a restart", function()
@@ -335,7 +335,7 @@ describe("a reload", function()
       local function tell(word) io.open(%q, "a"):write(word, "\n"):close() end
       holt.node {}.events:on("closed", function() tell("closed") end)
       tell("run")
-      holt.after(10, function() os.exit(1) end)
+      holt.after(120, function() os.exit(1) end)
     ]]):format(told))
     local shell = programs.start({ "script", "-qefc", ("set -m; %s run %s --control none & until [ -s %s ]; do sleep 0.01; done; "
       .. "kill -HUP $!; sleep 0.1"):format(nodes.executable, script, told), "/dev/null" })

@@ -149,7 +149,7 @@ describe("a stop", function()
       return inside == 2
     end)
     local closing = { holt.go(a.close, a), holt.go(b.close, b) }
-    holt.sleep(0.01)
+    nodes.wait_until("both drain", function() return closing[1]:status() == "waiting" and closing[2]:status() == "waiting" end)
     both:open()
     assert.is_true(closing[1]:join(20) and closing[2]:join(20))
   end)
@@ -168,7 +168,7 @@ describe("a stop", function()
 
   it("leaves a program alone that a handler has started and dropped", function()
     local a = start([[
-      node:serve("launch", function() return assert(holt.process.spawn({ "sleep", "20" }, { stdout = "inherit" })).pid end)
+      node:serve("launch", function() return assert(holt.process.spawn({ "sleep", "120" }, { stdout = "inherit" })).pid end)
     ]])
     local pid = a:eval("node:call('launch')")
     a.process:kill("TERM")

@@ -1,12 +1,19 @@
 local nodes = require("holt.test")
 
--- Burns the processor for as many seconds as it is told.
+-- Burns the processor for as many seconds as it is told, or until a file is there.
 local SPIN = [[
 function spin(seconds)
   local till = holt.now() + seconds
   while holt.now() < till do end
 end
+function spin_until(path)
+  repeat until os.remove(path)
+end
 ]]
+
+local function signal_file()
+  return nodes.folder() .. "/go"
+end
 
 local MEMBER = [[
 holt = require "holt"
@@ -48,12 +55,13 @@ describe("a handler that holds the loop", function()
   it("of a leader costs no election; what others write meanwhile is committed", function()
     local leader, others = start_members()
     local term = leader:eval("node:status().term")
-    leader:eval("holt.after(0, function() spin(3) over = true end)")
+    leader:eval(("holt.after(0, function() spin(3) spin_until(%q) over = true end)"):format(signal_file()))
     for i = 1, 10 do
       others[1]:eval(("assert(node:map('m'):set('k', %d))"):format(i))
       assert.equal(i, others[2]:eval("assert(node:map('m'):get('k', { linearizable = true }))"))
     end
     assert.match("warning: [^\n]*a%.lua:%d+ has held the loop for", leader:wait_output("warning: [^\n]*"):gsub("[bc]%.lua", "a.lua"))
+    nodes.write("go", "")
     leader:wait_for("over")
     assert.same({ leader.name, term }, { others[1]:eval("node:leader(), node:status().term") })
     assert.same({ leader.name, term }, { leader:eval("node:leader(), node:status().term") })
@@ -63,21 +71,23 @@ describe("a handler that holds the loop", function()
   it("is named once, in the log at once and by an event when it is over, and counted", function()
     local n = nodes.start { name = "n", script = [[
       holt = require "holt"
-      node = holt.node {}
+      node = holt.node { handler_warning = 1 } -- more than a busy machine takes from other code
       told = {}
       node.events:on("slow_handler", function(where, seconds) told[#told + 1] = { where, seconds } end)
-      node:serve("slow", function(seconds)
-        local till = holt.now() + seconds
-        while holt.now() < till do end -- line 7
+      node:serve("slow", function(path)
+        local remove = os.remove
+        repeat until remove(path) -- line 7
         return "done"
       end)
     ]] }
-    assert.equal("done", n:eval("node:call('slow', 0.6)"))
-    n:wait_for("told[1]")
+    n:eval(("holt.go(function() answer = node:call('slow', %q, { timeout = 600 }) end)"):format(signal_file()))
+    n:wait_output("n%.lua:7 has held the loop")
+    nodes.write("go", "")
+    assert.equal("done", n:wait_for("told[1] and answer"))
     local where, seconds, count, longest =
       n:eval("told[1][1], told[1][2], node:stats().slow_handlers, node:stats().slowest_handler")
     assert.match("n%.lua:7$", where)
-    assert.is_true(seconds > 0.4, "it took " .. seconds)
+    assert.is_true(seconds >= 1, "it took " .. seconds)
     assert.equal(seconds, longest)
     assert.equal(1, count)
     assert.equal(1, n:eval("#told"))
@@ -127,8 +137,7 @@ describe("a handler that holds the loop", function()
       local _, _, before = core.watch_counts()
       local co = coroutine.create(function()
         debug.sethook(hook, "l")
-        local till = holt.now() + 0.5
-        while holt.now() < till do
+        while select(3, core.watch_counts()) < before + 2 or lines <= 1000 do
           local i = 0
         end
         same = debug.gethook() == hook
@@ -149,22 +158,23 @@ describe("a handler that holds the loop", function()
   it("of a txn sees one state from its first line to its last", function()
     local leader, others = start_members()
     leader:eval("assert(node:map('m'):set('k', 0))")
-    leader:eval([[
+    leader:eval(([[
       seen = {}
       holt.go(function()
         assert(node:txn(function(t)
           local first = t:get(node:map('m'), 'k')
           local plain = node:map('m'):get('k')
-          in_body = true
-          if #seen == 0 then spin(1.5) end
+          if #seen == 0 then print("in the body") spin_until(%q) end
           seen[#seen + 1] = { first, t:get(node:map('m'), 'k'), plain, node:map('m'):get('k') }
           t:set(node:map('m'), 'k', first + 100)
         end))
         over = true
       end)
-    ]])
+    ]]):format(signal_file()))
+    leader:wait_output("in the body")
     others[1]:eval("assert(node:map('m'):set('k', 7))")
     assert.equal(7, others[1]:eval("node:map('m'):get('k')"))
+    nodes.write("go", "")
     leader:wait_for("over")
     assert.same({ { 0, 0, 0, 0 }, { 7, 7, 7, 7 } }, leader:eval("seen"))
     assert.equal(107, leader:eval("assert(node:map('m'):get('k', { linearizable = true }))"))

@@ -58,7 +58,7 @@ static int setup(void **state) {
   snprintf(f->path, sizeof f->path, "%s/n1.sock", f->folder);
   if (holt_control_open(f->env, f->path, on_line, f, &f->control, &err) != 0) fail_msg("%s", err.message);
   holt_timer_init(&f->guard, f->env, on_late, f);
-  holt_timer_start(&f->guard, 20000);
+  holt_timer_start(&f->guard, 120000);
   *state = f;
   return 0;
 }

@@ -52,12 +52,16 @@ static void timers_run_in_order_and_a_stopped_one_never(void **state) {
   holt_timer_init(&a, env, note_a, NULL);
   holt_timer_init(&b, env, note_b, NULL);
   holt_timer_init(&never, env, note_a, NULL);
-  holt_timer_start(&b, 20);
+  holt_timer_start(&b, 60000);
   holt_timer_start(&a, 5);
   holt_timer_start(&never, 1);
   holt_timer_stop(&never);
+  while (holt_timer_is_active(&a)) holt_env_turn(env, true);
+  assert_string_equal(order, "a");
+  holt_timer_start(&a, 1);
+  holt_timer_start(&b, 2);
   while (holt_timer_is_active(&b)) holt_env_turn(env, true);
-  assert_string_equal(order, "ab");
+  assert_string_equal(order, "aab");
   assert_false(holt_env_turn(env, true)); /* nothing is left that could happen */
 }
 
@@ -68,7 +72,7 @@ static void a_turn_ends_when_a_timer_has_run(void **state) {
   holt_timer_init(&soon, env, note_a, NULL);
   holt_timer_init(&later, env, note_b, NULL);
   holt_timer_start(&soon, 1);
-  holt_timer_start(&later, 400);
+  holt_timer_start(&later, 60000);
   uint64_t begin = holt_env_clock_ns(env);
   while (holt_env_clock_ns(env) - begin < 3000000) {
   } /* it is due before the turn begins */
