@@ -2,6 +2,8 @@ local holt = require "holt"
 local mosquitto = require "spec.helper.mosquitto"
 local test = require "holt.test"
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("the example of a sensor gateway", function()
   local broker, nodes
 
@@ -28,7 +30,7 @@ describe("the example of a sensor gateway", function()
       lines[#lines + 1] = ('{"time": %d, "value": %d}\n'):format(n, n)
     end
     local command = { "mosquitto_pub", "-h", "127.0.0.1", "-p", tostring(broker.port), "-q", "1", "-t", "sensors/boiler", "-l" }
-    assert.is_true(assert(holt.process.run(command, { input = table.concat(lines), timeout = 20 })).ok)
+    assert.is_true(assert(holt.process.run(command, { input = table.concat(lines), timeout = PATIENCE })).ok)
   end
 
   local function total(member, sensor, count)

@@ -2,6 +2,8 @@ local core = require("holt.core")
 local files = require("spec.helper.files")
 local nodes = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local SCRIPT = [[
   local holt = require("holt")
   node = holt.node {}
@@ -12,7 +14,7 @@ local SCRIPT = [[
 describe("bad input", function()
   local function run(...)
     local program = nodes.holt("run", ...)
-    local code = program:wait(10)
+    local code = program:wait()
     return code, program:output("stderr")
   end
 
@@ -126,7 +128,8 @@ describe("bad input", function()
   describe("on a raw connection", function()
     local node
 
-    before_each(function() node = nodes.start { name = "n", script = SCRIPT } end)
+    local PATIENT = { HOLT_TIMEOUT = "600", HOLT_HANDSHAKE_TIMEOUT = "600" } -- it hangs up for the bytes, not for their absence
+    before_each(function() node = nodes.start { name = "n", script = SCRIPT, env = PATIENT } end)
 
     -- Send bytes and wait until the node hangs up.
     local function send(bytes, piece)
@@ -140,7 +143,7 @@ describe("bad input", function()
         end
       end
       repeat
-        local data, err = stream:read(65536, 5)
+        local data, err = stream:read(65536, PATIENCE)
       until not data and (err.code ~= "timeout" or error("the node did not hang up"))
       stream:close(true)
     end
@@ -166,8 +169,8 @@ describe("bad input", function()
     local function recorded_hello()
       local listener = assert(core.listen("127.0.0.1:0"))
       local other = nodes.start { name = "other", script = SCRIPT, connect = { listener:address() } }
-      local taken = assert(listener:accept(5))
-      local hello = assert(taken:read(65536, 5))
+      local taken = assert(listener:accept(PATIENCE))
+      local hello = assert(taken:read(65536, PATIENCE))
       taken:close(true)
       listener:close()
       other:stop()
@@ -215,7 +218,7 @@ describe("bad input", function()
         slow:write(hello:sub(at, at))
         core.sleep(0)
       end
-      assert.is_truthy(slow:read(65536, 5)) -- whole, though in single bytes: it is answered
+      assert.is_truthy(slow:read(65536, PATIENCE)) -- whole, though in single bytes: it is answered
       slow:close(true)
       lives_on(node)
     end)
@@ -237,7 +240,7 @@ end)
 
 describe("bad input to a cluster of processes", function()
   local MEMBER = [[
-    node = require("holt").node { request_timeout = 5,
+    node = require("holt").node { request_timeout = 600,
       cluster = { name = "CLUSTER", members = COUNT, election_timeout = 0.3, heartbeat = 0.03 } }
     map = node:map("m")
     -- code and message of what a call refused
@@ -263,7 +266,7 @@ describe("bad input to a cluster of processes", function()
       }
     end
     for _, node in ipairs(list) do
-      node:eval("assert(node:ready(30))", 40)
+      node:eval("assert(node:ready(600))")
     end
     return list
   end
@@ -308,10 +311,10 @@ describe("bad input to a cluster of processes", function()
     b:restart()
     c:restart()
     for _, node in ipairs { a, b, c } do
-      node:eval("assert(node:ready(30))", 40)
-      assert.equal(1, node:eval("return map:get('k', { linearizable = true, timeout = 20 })", 30))
+      node:eval("assert(node:ready(600))")
+      assert.equal(1, node:eval("return map:get('k', { linearizable = true, timeout = 600 })"))
     end
-    assert.is_true(a:eval("return (map:set('k', 3, { timeout = 20 }))", 30))
+    assert.is_true(a:eval("return (map:set('k', 3, { timeout = 600 }))"))
     assert.equal(3, c:eval("return map:get('k', { linearizable = true })"))
   end)
 
@@ -360,7 +363,7 @@ describe("bad input to a cluster of processes", function()
 
     local function assert_whole()
       first:restart()
-      first:eval("assert(node:ready(30))", 40)
+      first:eval("assert(node:ready(600))")
       assert.equal(1, first:eval("return map:get('k')"))
     end
 

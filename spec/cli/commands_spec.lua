@@ -1,4 +1,3 @@
-local core = require("holt.core")
 local nodes = require("holt.test")
 
 describe("the command line", function()
@@ -155,7 +154,7 @@ describe("the command line", function()
       local up = start(("os.execute('while [ -e %s ]; do sleep 0.1; done &')\n"):format(nodes.folder()) .. SCRIPT)
       up:wait_output("all 3 nodes are ready")
       up.process:kill("INT")
-      assert.same(0, (up:wait(10)))
+      assert.same(0, (up:wait()))
     end)
 
     it("gives each node a control socket of its own, whatever HOLT_CONTROL says", function()

@@ -2,12 +2,14 @@
 local complete = require("holt.control.complete")
 local holt = require("holt")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("completion of names within quotes", function()
   local node
 
   setup(function()
     node = holt.node({ name = "n1", transport = "memory", cluster = { name = "complete", members = 1 } })
-    assert(node:ready(10))
+    assert(node:ready(PATIENCE))
   end)
   teardown(function()
     node:close()

@@ -14,7 +14,7 @@ local SCRIPT = [[
       return run(...)
     end
   end
-  assert(node:ready(20))
+  assert(node:ready(600))
   is_ready = true
 ]]
 

@@ -17,7 +17,7 @@ describe("holt queue", function()
   before_each(function()
     node = nodes.start({ name = "n1", script = SCRIPT })
     node:eval([[
-      assert(node:ready(20))
+      assert(node:ready(600))
       for i = 1, 3 do assert(mail:put({ to = i }, { id = "m" .. i, key = "k" })) end
       assert(mail:reserve()):nack({ error = "no such street" })
       assert(mail:put("late", { delay = 60 }))

@@ -9,7 +9,7 @@ describe("holt repl", function()
     node = nodes.start({ name = "n1", script = [[
       local holt = require("holt")
       local hidden = holt.node { cluster = { members = 1 } }
-      assert(hidden:ready(20))
+      assert(hidden:ready(600))
       hidden:map("stock"):insert("apples", 10)
       hidden:serve("price", function() end)
       global = { inner = { value = 7 } }

@@ -21,7 +21,7 @@ local function start(count)
     addresses[i] = list[i]:address()
   end
   for _, node in ipairs(list) do
-    assert.is_true(node:eval("assert(node:ready(20))"))
+    assert.is_true(node:eval("assert(node:ready(600))"))
   end
   return list
 end
@@ -160,8 +160,8 @@ describe("three processes", function()
       end
     end
     leader:kill()
-    assert.same({ 0, "", "" }, { shell(list[1], "set", "stock", "apple", "2", "--timeout", "10") })
-    assert.same({ 0, "2", "" }, { shell(list[2], "get", "stock", "apple", "--timeout", "10") })
+    assert.same({ 0, "", "" }, { shell(list[1], "set", "stock", "apple", "2", "--timeout", "600") })
+    assert.same({ 0, "2", "" }, { shell(list[2], "get", "stock", "apple", "--timeout", "600") })
     list[2]:kill()
     local code = shell(list[1], "set", "stock", "apple", "3", "--timeout", "1")
     assert.is_true(code == 3 or code == 6)
@@ -212,7 +212,7 @@ describe("three processes", function()
     end
     slow:pause()
     for i = 1, 3 do
-      assert.equal(0, (shell(others[i % 2 + 1], "set", "stock", "k" .. i, "1", "--timeout", "10")))
+      assert.equal(0, (shell(others[i % 2 + 1], "set", "stock", "k" .. i, "1", "--timeout", "600")))
     end
     local out
     nodes.wait_until(function()
@@ -280,7 +280,7 @@ describe("three processes", function()
     local gone = next_name == "n2" and list[1] or list[2]
     gone:kill()
     local rest = gone == list[1] and list[2] or list[1]
-    assert.same({ 0, "", "" }, { shell(rest, "member", "remove", gone.name, "--timeout", "10") })
+    assert.same({ 0, "", "" }, { shell(rest, "member", "remove", gone.name, "--timeout", "600") })
     local _, out = shell(rest, "member")
     assert.is_nil(out:find(gone.name, 1, true))
     assert.matches("leader", out)

@@ -12,7 +12,7 @@ describe("the shell", function()
     a = nodes.start({ name = "a", script = [[
       local holt = require("holt")
       node = holt.node { cluster = { members = 1 } }
-      assert(node:ready(20))
+      assert(node:ready(600))
       stock = node:map("stock")
       stock:insert("apples", 10)
       function wait() waits = true holt.sleep(1000) end

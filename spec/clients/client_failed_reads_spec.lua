@@ -6,6 +6,8 @@ local errors = require("holt.errors")
 local test = require("holt.test")
 local holt = require("holt")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("a read of a client", function()
   local member, client
   local call = ask.call
@@ -64,7 +66,7 @@ describe("a read of a client", function()
 
   it("that fails does not leave a watch waiting for a revision of another cluster", function()
     assert(client:map("m"):set("a", 1))
-    local watch <close> = client:map("m"):watch({ since = 1000000, resync = true, timeout = 10 })
+    local watch <close> = client:map("m"):watch({ since = 1000000, resync = true, timeout = PATIENCE })
     function ask.call(node, timeout, name, ...)
       fail_next("object_past") -- the one after the first
       return call(node, timeout, name, ...)
@@ -110,7 +112,7 @@ describe("a read of a client", function()
     end
 
     it("waits at the member, in its order, and costs nothing meanwhile", function()
-      local map, order, wanted, tasks = client:map("m", { request_timeout = 20 }), {}, {}, {}
+      local map, order, wanted, tasks = client:map("m", { request_timeout = PATIENCE }), {}, {}, {}
       assert(map:set("a", 1))
       is_behind = true
       for i = 1, 300 do
@@ -121,10 +123,10 @@ describe("a read of a client", function()
         end)
       end
       test.wait_until("the questions", function() return checks > 0 end)
-      assert(client:barrier(5))
+      assert(client:barrier(PATIENCE))
       tasks[1]:cancel()
       tasks[2]:cancel()
-      assert(client:barrier(5))
+      assert(client:barrier(PATIENCE))
       await_checks() -- the canceled questions have left the line
       assert.equal(1, await_checks())
       is_behind = false
@@ -136,7 +138,7 @@ describe("a read of a client", function()
       local change
       holt.go(function() change = watch() end)
       test.wait_until("the poll", function() return checks > 1 end)
-      assert(client:barrier(5))
+      assert(client:barrier(PATIENCE))
       is_behind = true
       assert(member:map("m"):set("a", 1))
       await_checks()
@@ -151,7 +153,7 @@ describe("a read of a client", function()
     member:close()
     test.wait_until("the loss", function() return not core.cluster_status(client).via end)
     local task = holt.go(queue.clear, queue, { timeout = 0.02 })
-    local _, cleared, err = task:join(5)
+    local _, cleared, err = task:join(PATIENCE)
     task:cancel()
     assert.same({ nil, "no_quorum" }, { cleared, err and err.code })
   end)

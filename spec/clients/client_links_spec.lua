@@ -4,9 +4,7 @@ local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
 
-local function via(client)
-  return core.cluster_status(client).via
-end
+local PATIENCE = require("holt.test.waiting").timeout
 
 local function address_of(node)
   return node:status().listen[1]
@@ -23,7 +21,7 @@ local function lone_member(options)
   options.name, options.listen = "m", "links-m"
   options.cluster = { name = "spec", members = 1, election_timeout = 0.2, heartbeat = 0.02 }
   local member = cluster.node(options)
-  assert(member:ready(10))
+  assert(member:ready(PATIENCE))
   return member
 end
 
@@ -186,10 +184,10 @@ describe("a member", function()
   it("counts clients for max_clients and not for max_peers, and sends one too many on", function()
     local member = lone_member({ max_peers = 1, max_clients = 2 })
     local errors = cluster.record(member.events, { "error" })
-    assert(cluster.node({ connect = "links-m" }):ready(5))
+    assert(cluster.node({ connect = "links-m" }):ready(PATIENCE))
     local first = dialler("links-m")
-    assert(first:ready(5))
-    assert(dialler("links-m"):ready(5))
+    assert(first:ready(PATIENCE))
+    assert(dialler("links-m"):ready(PATIENCE))
     local third = dialler("links-m")
     test.wait_until("the refusal", function()
       return select(2, third:ready(0.05)).message:find("member 'm' has all the 2 clients it may have; raise its max_clients")
@@ -198,7 +196,7 @@ describe("a member", function()
     assert.same({ 1, 2, 2, true }, { limits.peers.used, limits.clients.used, limits.clients.max, limits.clients.reached > 0 })
     assert.equal(1, #errors)
     first:close()
-    assert(third:ready(5))
+    assert(third:ready(PATIENCE))
   end)
 
   it("lets more in at its door than other nodes do, unless that is set", function()
@@ -213,7 +211,7 @@ describe("a member", function()
     local dropped = cluster.record(member.events, { "dropped" })
     local client = dialler("links-m", "c")
     client:on("news", function() end)
-    assert(client:ready(5))
+    assert(client:ready(PATIENCE))
     assert(client:flush())
     client:connect("links-m", { attempts = 1 })
     assert(member:emit("news", 0))
@@ -234,7 +232,7 @@ describe("a member", function()
     for i, is_client in ipairs({ false, true, false }) do
       local node = is_client and dialler("links-m", "x") or cluster.node({ name = "x", connect = "links-m" })
       local heard = cluster.record(node, { "news" })
-      assert(node:ready(5))
+      assert(node:ready(PATIENCE))
       assert(node:flush())
       assert(member:emit("news", i))
       cluster.expect({ "news " .. i }, heard)

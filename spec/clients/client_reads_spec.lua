@@ -7,6 +7,8 @@ local served_views = require("holt.collections.serving.views")
 local targets = require("holt.collections.client.target")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local function numbered(count)
   local all = {}
   for i = 1, count do
@@ -169,7 +171,7 @@ describe("a client", function()
       local wanted, keys = {}, follow((map:watch({ prefix = "a" })))
       for i = 1, 200 do
         wanted[i] = "a" .. i
-        assert(theirs:set_all({ ["a" .. i] = i, ["b" .. i] = i }, { timeout = 10 }))
+        assert(theirs:set_all({ ["a" .. i] = i, ["b" .. i] = i }, { timeout = PATIENCE }))
         if i == 100 then
           move()
         end
@@ -187,10 +189,10 @@ describe("a client", function()
       local theirs, large = members[1]:map("raw", { codec = "raw" }), ("x"):rep(1 << 19)
       local keys = follow((client:map("raw", { codec = "raw" }):watch({ prefix = "a" })))
       for _ = 1, 20 do
-        assert(theirs:set("b", large, { timeout = 10 }))
+        assert(theirs:set("b", large, { timeout = PATIENCE }))
       end
       move()
-      assert(theirs:set("a", "new", { timeout = 10 }))
+      assert(theirs:set("a", "new", { timeout = PATIENCE }))
       cluster.expect({ "a" }, keys)
     end)
 
@@ -221,7 +223,7 @@ describe("a client", function()
             if not t:remove(handle, "odd") then
               t:set(handle, "odd", true)
             end
-          end, { timeout = 20 }))
+          end, { timeout = PATIENCE }))
           holt.sleep(0)
         end
       end
@@ -250,7 +252,7 @@ describe("a client", function()
         end
         local a = t:get(map, "a")
         return a, select(2, pcall(t.get, t, map, second)) -- which must not hide that the body has to run again
-      end, { timeout = 10 }))
+      end, { timeout = PATIENCE }))
       return { runs, first, found }
     end
 
@@ -305,9 +307,9 @@ describe("a client", function()
         is_reading:open()
         t:set(map, "a", t:get(map, "a") or 1)
       end)
-      assert(is_reading:wait(5))
+      assert(is_reading:wait(PATIENCE))
       task:cancel()
-      assert.equal("canceled", select(2, task:join(5)).code)
+      assert.equal("canceled", select(2, task:join(PATIENCE)).code)
       assert.has_error(function() client:txn(coroutine.yield) end)
       assert.same({ 0 }, { map:size({ linearizable = true }) })
     end)

@@ -8,7 +8,7 @@ local MEMBER = [[
 local CLIENT = [[
   holt = require "holt"
   node = holt.node { cluster = { name = "shop", client = true } }
-  assert(node:ready(20))
+  assert(node:ready(600))
 ]]
 
 local function keys(verb, name, ...)

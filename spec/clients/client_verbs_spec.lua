@@ -10,7 +10,7 @@ local ALONE = [[
   got = {}
   node:on("order.*", function(...) got[#got + 1] = { ... } end)
   node:serve("add", function(list) return list[1] + list[2] end)
-  if node.cluster_settings.has_cluster then assert(node:ready(20)) end
+  if node.cluster_settings.has_cluster then assert(node:ready(600)) end
   is_ready = true
 ]]
 

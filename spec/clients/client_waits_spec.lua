@@ -5,6 +5,8 @@ local test = require("holt.test")
 local holt = require("holt")
 local serving = require("holt.collections.serving")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local function entries(members)
   return core.cluster_status(cluster.leader(members)).last
 end
@@ -22,13 +24,13 @@ local function crowd(count, first)
   local clients = {}
   for i = first or 1, count do
     clients[#clients + 1] = cluster.new_client("c" .. i, i % 3 + 1,
-      { request_timeout = 20, cluster = { name = "spec", client = true, election_timeout = 5 } })
+      { request_timeout = PATIENCE, cluster = { name = "spec", client = true, election_timeout = 5 } })
     if i % 20 == 0 then
-      assert(clients[#clients]:ready(20))
+      assert(clients[#clients]:ready(PATIENCE))
     end
   end
   for _, client in ipairs(clients) do
-    assert(client:ready(20))
+    assert(client:ready(PATIENCE))
   end
   return clients
 end
@@ -61,7 +63,7 @@ describe("clients that wait", function()
       for i = 1, 4 do
         local queue = cluster.client("c" .. i):queue("q")
         holt.go(function()
-          got[i] = queue:pop({ wait = 10 })
+          got[i] = queue:pop({ wait = PATIENCE })
         end)
         await_questions("queues.wait", i)
       end
@@ -153,7 +155,7 @@ describe("clients that wait", function()
       local expected = {}
       for i = 1, 100 do
         expected[i] = 1
-        assert(producer:queue("q"):put(i, { timeout = 10 }))
+        assert(producer:queue("q"):put(i, { timeout = PATIENCE }))
         if i == 50 then
           test.wait_until("a first job", function() return count > 0 end)
           holt.go(function() member_of(members, worker):close() end)
@@ -201,7 +203,7 @@ describe("clients that wait", function()
       local tasks = {}
       for i, client in ipairs({ b, c }) do
         tasks[i] = holt.go(function()
-          local lock <close> = assert(client:lock("door", { wait = 10 }))
+          local lock <close> = assert(client:lock("door", { wait = PATIENCE }))
           order[#order + 1] = lock:is_held() and not held:is_held() and client.name
         end)
         await_questions("locks.wait", i)
@@ -222,7 +224,7 @@ describe("clients that wait", function()
       for i, client in ipairs(clients) do
         is_deaf = function() return i <= 3 end
         holt.go(function()
-          local lock = client:semaphore("pool", 4, { wait = 10 })
+          local lock = client:semaphore("pool", 4, { wait = PATIENCE })
           locks[#locks + 1] = lock
         end)
         await_questions("locks.wait", i)
@@ -270,14 +272,14 @@ describe("clients that wait", function()
       await_questions("queues.wait", count)
       local idle = entries(members)
       for _, client in ipairs(clients) do -- what each had to say has arrived
-        assert(client:barrier(20))
+        assert(client:barrier(PATIENCE))
       end
       assert.equal(idle, entries(members))
       local before = asked.all
       for i = 1, 30 do
         gate:shut()
         assert(queue:put(i))
-        assert(gate:wait(10))
+        assert(gate:wait(PATIENCE))
       end
       return entries(members) - idle, asked.all - before
     end

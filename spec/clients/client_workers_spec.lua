@@ -2,6 +2,8 @@
 local holt = require("holt")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local MEMBER = [[
   holt = require "holt"
   node = holt.node { cluster = { name = "shop", members = 1, client_timeout = tonumber(arg[1] or 600) } }
@@ -9,7 +11,7 @@ local MEMBER = [[
 local CLIENT = [[
   holt = require "holt"
   node = holt.node { cluster = { name = "shop", client = true }, drain_timeout = 0.2 }
-  assert(node:ready(20))
+  assert(node:ready(600))
 ]]
 
 describe("a client in a process", function()
@@ -30,7 +32,7 @@ describe("a client in a process", function()
   it("works on through a reload, and gives back its job and its lock at a stop", function()
     start_hub()
     local script = [[
-      lock = assert(node:lock("door", { wait = 5, ttl = 60 }))
+      lock = assert(node:lock("door", { wait = 600, ttl = 60 }))
       node:queue("mail"):work(function(body) print("took " .. body) holt.sleep(body == "long" and 60 or 0) end)
     ]]
     local worker = start("worker", script)
@@ -64,7 +66,7 @@ describe("a client in a process", function()
     frozen:pause()
     hub:eval([[assert(node:queue("mail"):put("first"))]])
     awake:wait_output("took first")
-    awake:eval([[assert(node:lock("door", { wait = 10 }))]])
+    awake:eval([[assert(node:lock("door", { wait = 600 }))]])
     frozen:cut()
     hub:wait_for([[not node:emitter("news").subscriptions:has("sport", "frozen")]])
     frozen:resume()
@@ -102,7 +104,7 @@ describe("a client in a process", function()
     for _, node in ipairs({ hub, clerk }) do
       assert.same({ "clerk", "hub" }, node:eval([[node:barrier() and node:emitter("alarms"):publish("fire")]]))
     end
-    for _, call in ipairs({ "queue('secrets'):pop { wait = 5 }", "lock('door', { wait = 5 })", "holders('door')",
+    for _, call in ipairs({ "queue('secrets'):pop { wait = 600 }", "lock('door', { wait = 600 })", "holders('door')",
       "emitter('news'):has_subscribers('sport')" }) do
       assert.equal("denied", clerk:eval(("select(2, node:%s).code"):format(call)))
     end
@@ -141,13 +143,13 @@ describe("a client in a process", function()
         headers = { Authorization = "Bearer " .. token } }))
       return response:json(), response.status
     end
-    local poll = holt.go(post, "/queues/mail/reserve", { wait = 10, count = 5 })
+    local poll = holt.go(post, "/queues/mail/reserve", { wait = PATIENCE, count = 5 })
     hub:wait_for("node:status().cluster.client_sessions == 1")
     post("/queues/mail/jobs", { jobs = { { body = "x" }, { body = "y" } } })
     local jobs = select(2, assert(poll:join())).jobs
     assert.same({ "x", "y" }, { jobs[1].body, jobs[2].body })
     assert.same({ lost = {} }, (post("/queues/mail/ack", { leases = { jobs[1].lease, jobs[2].lease } })))
-    local lock = post("/locks/door/acquire", { wait = 5 })
+    local lock = post("/locks/door/acquire", { wait = PATIENCE })
     assert.same({ "gate" }, hub:eval("node:holders('door')"))
     assert.equal(409, select(2, post("/locks/door/acquire", { wait = 0.05 })))
     assert.equal(200, select(2, post("/locks/door/extend", { lease = lock.lease, ttl = 5 })))

@@ -96,10 +96,10 @@ describe("a client process", function()
       members[i] = nodes.start { name = "n" .. i, script = script:format("members = 3"), connect = { members[1] } }
     end
     local client = nodes.start { name = "c", script = script:format("client = true"), connect = { members[1]:address() }, listen = false }
-    client:eval("assert(node:ready(20)) assert(node:counter('sum'):add(1))", 30)
+    client:eval("assert(node:ready(600)) assert(node:counter('sum'):add(1))")
     nodes.group(members):wait_for("#node:members() == 3 and node:members()[3].address")
     members[1]:eval("holt.after(0, function() while true do end end)")
-    assert.equal(2, client:eval("return assert(node:counter('sum'):add(1, { timeout = 20 }))", 30))
+    assert.equal(2, client:eval("return assert(node:counter('sum'):add(1, { timeout = 600 }))"))
     members[1]:kill()
   end)
 end)

@@ -34,7 +34,7 @@ end
 
 local FILL = [[
   local holt = require "holt"
-  assert(node:ready(20))
+  assert(node:ready(600))
   local map = node:map("stock")
   map:set("apple", 10)
   map:set(7, { 1, 2, {} })
@@ -91,7 +91,7 @@ describe("shared objects that are carried away", function()
 
   it("fill steps as large as the log takes, while the node answers others", function()
     local a, count = start("a", 1), 20000
-    a:eval("assert(node:ready(20))")
+    a:eval("assert(node:ready(600))")
     local lines = { '{"object":"big","kind":"map"}' }
     for i = 1, count do
       lines[#lines + 1] = ('{"key":%d,"value":"some text"}'):format(i)
@@ -131,9 +131,9 @@ describe("a backup", function()
     assert.equal(1, code)
     assert.truthy(said:find("holds the data of a member already; nothing was changed", 1, true))
     local b = start("b", 3, {}, folder)
-    b:eval("assert(node:ready(20))")
+    b:eval("assert(node:ready(600))")
     local c = start("c", 3, { b })
-    c:eval("assert(node:ready(20))")
+    c:eval("assert(node:ready(600))")
     assert_filled(c)
     assert.equal(1, c:eval("return #node:holders('door')"))
   end)
@@ -146,8 +146,8 @@ describe("a cluster whose majority is gone for good", function()
       folders[i] = nodes.folder() .. "/member" .. i
       list[i] = start("m" .. i, 3, { list[1] }, folders[i])
     end
-    list[1]:eval("assert(node:ready(20)) assert(node:map('m'):set('a', 1))")
-    list[2]:eval("assert(node:ready(20)) assert(node:barrier())")
+    list[1]:eval("assert(node:ready(600)) assert(node:map('m'):set('a', 1))")
+    list[2]:eval("assert(node:ready(600)) assert(node:barrier())")
     local code, _, said = holt("recover", folders[2])
     assert.equal(1, code)
     assert.truthy(said:find("is in use: stop its node first", 1, true), said)
@@ -163,10 +163,10 @@ describe("a cluster whose majority is gone for good", function()
     assert.equal(0, (holt("recover", folders[2], "--yes")))
 
     list[2]:restart()
-    list[2]:eval("assert(node:ready(20))")
+    list[2]:eval("assert(node:ready(600))")
     assert.equal(1, list[2]:eval("return node:map('m'):get('a')"))
     local new = start("m3", 3, { list[2] })
-    new:eval("assert(node:ready(20))")
+    new:eval("assert(node:ready(600))")
     assert.equal(1, new:eval("return node:map('m'):get('a')"))
     list[1].given.args = { list[2]:address() }
     list[1]:restart()

@@ -2,6 +2,8 @@ local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 -- A listener that parks until it is let go; `seen` has what it was told, in order.
 local function parking()
   local seen, gate = {}, core.gate()
@@ -65,7 +67,7 @@ describe("changes that listeners are too slow for", function()
     local popped = {}
     local taker = core.go(function()
       for i = 1, 10 do
-        popped[i] = assert(queue:pop({ wait = 10 }))
+        popped[i] = assert(queue:pop({ wait = PATIENCE }))
       end
     end)
     for i = 1, 10 do
@@ -73,7 +75,7 @@ describe("changes that listeners are too slow for", function()
       assert(queue:push(i))
       assert(other:set(i, i))
     end
-    assert(taker:join(10))
+    assert(taker:join(PATIENCE))
     assert.same({ 1, 2, 3, 4, 5, 6, 7, 8, 9, 10 }, popped)
     test.wait_until("all of the other map", function()
       return #told == 10
@@ -131,7 +133,7 @@ describe("changes that listeners are too slow for", function()
       end)
     end
     for _, task in ipairs(entries) do
-      assert(task:join(10))
+      assert(task:join(PATIENCE))
     end
     test.wait_until("all", function()
       return #seen == 3000 and errors == 3000
@@ -152,7 +154,7 @@ describe("changes that listeners are too slow for", function()
       end)
     end
     for _, writer in ipairs(writers) do
-      assert(writer:join(10))
+      assert(writer:join(PATIENCE))
     end
     local late = cluster.join("late")
     local resyncs, keys = {}, {}
@@ -162,7 +164,7 @@ describe("changes that listeners are too slow for", function()
     late:map("m"):on("insert", function(key)
       keys[#keys + 1] = key
     end)
-    assert(late:ready(10))
+    assert(late:ready(PATIENCE))
     assert(map:set("new", 1))
     test.wait_until("the next change", function()
       return keys[#keys] == "new"

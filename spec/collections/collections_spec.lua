@@ -2,6 +2,8 @@ local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
 local holt = require("holt")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 -- One member alone holds objects like three do: what is shown here is their meaning.
 describe("a shared", function()
   local node
@@ -193,7 +195,7 @@ describe("a shared", function()
     it("has its initial entries in once it is ready, and overwrites none", function()
       map:set("a", 1)
       local second = node:map("stock", { initial = { a = 5, b = 6 } })
-      assert.is_true(second:ready(5))
+      assert.is_true(second:ready(PATIENCE))
       assert.is_true(second.existed)
       assert.same({ a = 1, b = 6 }, second:get_all({ "a", "b" }))
       assert.is_false(node:map("fresh", {}).existed)
@@ -211,8 +213,8 @@ describe("a shared", function()
       holt.sleep(0)
       waiting:close()
       jobs:close()
-      assert.equal("closed", select(2, pending:join(5)).code)
-      assert.equal("closed", select(2, popping:join(5)).code)
+      assert.equal("closed", select(2, pending:join(PATIENCE)).code)
+      assert.equal("closed", select(2, popping:join(PATIENCE)).code)
       map:set("a", 1)
       map:close()
       assert.is_true(map.closed)
@@ -271,7 +273,7 @@ describe("a shared", function()
 
   it("says of a handle of another kind that it is not ready, and of a closed node that it has no offices", function()
     assert.is_true(node:map("one"):set("a", 1))
-    local _, err = node:queue("one"):ready(5)
+    local _, err = node:queue("one"):ready(PATIENCE)
     assert.equal("wrong_kind", err.code)
     _, err = pcall(node.txn, node, function(t)
       t:get(node:emitter("e"), "a")
@@ -283,7 +285,7 @@ describe("a shared", function()
     end)
     test.wait_until("the pop waits", function() return queue.pop_line.waiters.count == 1 end)
     node:close()
-    popping:join(5)
+    popping:join(PATIENCE)
     assert.equal("closed", popped and popped[2] and popped[2].code)
     local office, why = node:on_leader(function() end)
     assert.is_nil(office)
@@ -317,7 +319,7 @@ describe("a shared", function()
       holt.after(0.02, function()
         queue:push("late")
       end)
-      assert.equal("late", queue:pop({ wait = 5 }))
+      assert.equal("late", queue:pop({ wait = PATIENCE }))
       assert.is_nil(queue:pop({ wait = 0.02 }))
     end)
 
@@ -325,7 +327,7 @@ describe("a shared", function()
       local got, tasks = {}, {}
       for i = 1, 8 do
         tasks[i] = holt.go(function()
-          local item = queue:pop({ wait = 5 })
+          local item = queue:pop({ wait = PATIENCE })
           got[#got + 1] = item
         end)
       end
@@ -334,7 +336,7 @@ describe("a shared", function()
         queue:push(i)
       end
       for _, task in ipairs(tasks) do
-        task:join(5)
+        task:join(PATIENCE)
       end
       table.sort(got)
       assert.same({ 1, 2, 3, 4, 5, 6, 7, 8 }, got)
@@ -427,7 +429,7 @@ describe("a shared", function()
     it("lets a late creator's initial fields overwrite nothing", function()
       node:record("conf"):set("rate", 1)
       local late = node:record("conf", { initial = { rate = 10, burst = 5 } })
-      assert.is_true(late:ready(5))
+      assert.is_true(late:ready(PATIENCE))
       assert.same({ rate = 1, burst = 5 }, late:get_all())
     end)
 
@@ -468,7 +470,7 @@ describe("a shared", function()
         end)
       end
       for _, task in ipairs(tasks) do
-        assert.is_true(select(2, task:join(5)))
+        assert.is_true(select(2, task:join(PATIENCE)))
       end
       alerts:publish("fire")
       assert.equal(5, got)
@@ -593,7 +595,7 @@ describe("a shared", function()
         end)
       end
       for _, task in ipairs(tasks) do
-        assert.is_true(task:join(5))
+        assert.is_true(task:join(PATIENCE))
       end
       assert.equal(first + 2, stock:get("apple"))
       -- nothing is applied between the first two runs: both read the same, one of them runs again
@@ -627,11 +629,11 @@ describe("a shared", function()
         tasks[i] = holt.go(function()
           return node:txn(function(t)
             t:set(stock, "n", (t:get(stock, "n") or 0) + 1)
-          end, { timeout = 20 })
+          end, { timeout = PATIENCE })
         end)
       end
       for _, task in ipairs(tasks) do
-        assert.is_true(task:join(20))
+        assert.is_true(task:join(PATIENCE))
       end
       assert.equal(20, stock:get("n"))
     end)

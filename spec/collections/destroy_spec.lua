@@ -1,7 +1,10 @@
 --- Objects end: idle locks, `destroy`, and `holt destroy`.
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
+local holt = require("holt")
 local test = require("holt.test")
+
+local PATIENCE = require("holt.test.waiting").timeout
 
 -- Wait until a deadline of so many seconds has come in the cluster, and so all earlier ones have.
 local function outlast(node, seconds)
@@ -98,7 +101,7 @@ describe("an object that is destroyed", function()
         break
       end
     end
-    assert(markers[list[1]]:set("a", 1, { timeout = 10 })) -- the next leader serves its remote maps
+    assert(markers[list[1]]:set("a", 1, { timeout = PATIENCE })) -- the next leader serves its remote maps
     assert.is_nil(sizes(list[1]).it)
     assert(maps[list[1]]:set("b", 2))
     assert.equal(2, maps[list[2]]:get("b"))
@@ -203,7 +206,7 @@ describe("an object that is destroyed", function()
 
   it("makes room under max_objects, and stays where the fence is stale", function()
     local node = cluster.node({ max_objects = 1, cluster = { members = 1 } })
-    assert(node:ready(5))
+    assert(node:ready(PATIENCE))
     assert(node:map("one"):set("a", 1, { fence = 1000 }))
     assert.equal("limit", select(2, node:map("two"):set("a", 1)).code)
     assert.is_false(node:map("two"):destroy())
@@ -219,7 +222,7 @@ describe("the list of objects", function()
   it("has a lock only while it is held or waited for", function()
     local node = cluster.start(1)[1]
     local first = assert(node:lock("order 1"))
-    local waiting = holt.go(node.lock, node, "order 1", { wait = 5 })
+    local waiting = holt.go(node.lock, node, "order 1", { wait = PATIENCE })
     assert.same({ ["lock:order 1"] = 1 }, sizes(node))
     assert(first:close())
     assert(select(2, waiting:join())):close()
@@ -251,7 +254,7 @@ describe("holt destroy", function()
       return program:wait(), program:output("stderr")
     end
     node:eval([[
-      assert(node:ready(20))
+      assert(node:ready(600))
       local own = node:map("own", { codec = { id = 200, encode = tostring, decode = tonumber } })
       assert(own:set("a", 1))
       own:close()

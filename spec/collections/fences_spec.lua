@@ -1,5 +1,7 @@
 local cluster = require("spec.helper.cluster")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("a fence", function()
   cluster.guard(before_each, after_each)
 
@@ -34,7 +36,7 @@ describe("a fence", function()
     local stale_job, stale_lock = assert(queue:reserve()), assert(node:lock("a"))
     assert(stale_job:nack({ delay = 0 }))
     assert(stale_lock:close())
-    local job, lock = assert(queue:reserve({ wait = 5 })), assert(node:lock("a"))
+    local job, lock = assert(queue:reserve({ wait = PATIENCE })), assert(node:lock("a"))
     assert.same({ true, true }, { write(map, lock), write(map, job) })
     assert.same({ "fenced", "fenced" }, { write(map, stale_lock), write(map, stale_job) })
     assert(job:ack() and lock:close())

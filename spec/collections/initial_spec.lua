@@ -3,11 +3,13 @@ local test = require("holt.test")
 local misuse = require("spec.helper.misuse")
 local nodes = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("the option initial", function()
   cluster.guard(before_each, after_each)
 
   local function content(handle)
-    assert(handle:ready(5))
+    assert(handle:ready(PATIENCE))
     local found = {}
     for key, value in handle:pairs() do
       found[key] = value
@@ -46,12 +48,12 @@ describe("the option initial", function()
   it("does not bring back an entry that has expired, at a member that opens the map later", function()
     local list, given = cluster.start(3), { initial = { code = 1 }, ttl = 0.05 }
     local codes = list[1]:map("codes", given)
-    assert(codes:ready(5))
+    assert(codes:ready(PATIENCE))
     test.wait_until("it expires", function()
       return codes:size() == 0
     end)
     local told = cluster.record(codes, { "insert" })
-    assert(list[2]:map("codes", given):ready(5))
+    assert(list[2]:map("codes", given):ready(PATIENCE))
     assert(codes:set("last", 2))
     cluster.expect({ "insert last 2" }, told)
   end)
@@ -76,7 +78,7 @@ describe("odd use of initial", function()
   it("values that cannot be encoded are misuse", function()
     assert.matches("option 'initial': .*a function cannot be sent", misuse(node.map, node, "m", { initial = { x = print } }))
     assert.matches("option 'initial': ", misuse(node.record, node, "r", { initial = { x = print } }))
-    assert.is_true(node:map("m", { initial = { x = 1 } }):ready(5))
+    assert.is_true(node:map("m", { initial = { x = 1 } }):ready(PATIENCE))
   end)
 
   it("what can never go in is told by ready, at once", function()

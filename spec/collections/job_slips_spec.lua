@@ -6,6 +6,8 @@ local test = require("holt.test")
 local holt = require("holt")
 local nodes = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local must, on = carry.must, carry.on
 
 describe("the shell", function()
@@ -81,7 +83,7 @@ describe("a script", function()
     for name, case in pairs({
       returns = { "why", function(job) job:ack() return nil, "why" end },
       raises = { "oops", function(job) node:txn(function(t) t:ack(job) end) error("oops") end },
-      hangs = { "did not end within", function(job) job:ack({ timeout = 5 }) holt.sleep(60) end },
+      hangs = { "did not end within", function(job) job:ack({ timeout = PATIENCE }) holt.sleep(60) end },
     }) do
       local queue = node:queue(name, { timeout = 1 })
       assert(queue:put(1))

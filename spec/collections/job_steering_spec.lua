@@ -2,6 +2,8 @@ local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
 local holt = require("holt")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local function ids(queue, state)
   local list = {}
   for job in queue:jobs({ state = state }) do
@@ -24,7 +26,7 @@ describe("the jobs of a queue", function()
     mail = node:queue("mail", { attempts = 2, backoff = 500 })
     assert(mail:put("D", { id = "dead" }))
     assert(mail:reserve():nack({ delay = 0 }))
-    assert(mail:reserve({ wait = 20 }):nack({ error = "no such street" }))
+    assert(mail:reserve({ wait = PATIENCE }):nack({ error = "no such street" }))
     assert(mail:put("F", { id = "failing", key = "k" }))
     assert(mail:reserve():nack({ error = "busy \xff" }))
     assert(mail:put("L", { id = "leased" }))
@@ -210,7 +212,7 @@ describe("t:ack", function()
 
   it("commits the writes of the present lease only, and only once", function()
     local late = assert(queue:reserve({ visibility = 0.05 }))
-    local job = assert(queue:reserve({ wait = 5 }))
+    local job = assert(queue:reserve({ wait = PATIENCE }))
     assert.equal("timeout", select(2, pay(late)).code)
     assert.is_nil(sums:get("ada"))
     assert.same({ true, "paid" }, { pay(job) })

@@ -5,6 +5,8 @@ local holt = require("holt")
 local object = require("holt.collections.object")
 local virtual = require("spec.helper.virtual")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("jobs of a queue", function()
   cluster.guard(before_each, after_each)
 
@@ -66,7 +68,7 @@ describe("jobs of a queue", function()
       end)
       assert(queue:put("letter", { key = "k" }))
       local dead = node:queue("mail.dead")
-      local letter = assert(dead:reserve({ wait = 5 }))
+      local letter = assert(dead:reserve({ wait = PATIENCE }))
       assert.same({ 1, 2, 3 }, tries)
       assert.same({ "letter", "mail", "k" }, { letter.body, letter.from, letter.key })
       assert.matches("it broke", letter.error)
@@ -241,7 +243,7 @@ describe("jobs of a queue", function()
       assert.is_true(queue:pause())
       assert.is_nil(queue:reserve())
       local task = holt.go(function()
-        return queue:reserve({ wait = 5 }).body
+        return queue:reserve({ wait = PATIENCE }).body
       end)
       assert.is_true(queue:resume())
       assert.same({ true, "a" }, { task:join() })
@@ -301,7 +303,7 @@ describe("jobs of a queue", function()
     local queue = follower:queue("mail")
     assert(queue:put("a"))
     for _, ask in ipairs {
-      function() queue:reserve({ wait = 5 }) end,
+      function() queue:reserve({ wait = PATIENCE }) end,
       function() follower:lock("door", { ttl = 60 }) end,
     } do
       local task = holt.go(ask)
@@ -309,8 +311,8 @@ describe("jobs of a queue", function()
       task:join()
       assert.equal("canceled", task:status())
     end
-    assert.equal("a", assert(queue:reserve({ wait = 5 })).body)
-    assert(list[1]:lock("door", { wait = 5 }))
+    assert.equal("a", assert(queue:reserve({ wait = PATIENCE })).body)
+    assert(list[1]:lock("door", { wait = PATIENCE }))
   end)
 
   it("go back untried when a later reserve is canceled, which has no task of its own", function()
@@ -326,7 +328,7 @@ describe("jobs of a queue", function()
     end)
     assert.equal("canceled", select(2, task:join()).code)
     assert.is_true(meanwhile <= before + 2)
-    local job = assert(queue:reserve({ wait = 5 }))
+    local job = assert(queue:reserve({ wait = PATIENCE }))
     assert.same({ "a", 1 }, { job.body, job.attempts })
   end)
 
@@ -350,7 +352,7 @@ describe("jobs of a queue", function()
     assert.is_false(job:is_held())
     local found = {}
     for _ = 1, 2 do
-      local again = assert(there:reserve({ wait = 5 }))
+      local again = assert(there:reserve({ wait = PATIENCE }))
       found[again.body] = again.attempts
     end
     assert.same({ ["by hand"] = 1, ["at work"] = 1 }, found)
@@ -367,7 +369,7 @@ describe("a lock", function()
     assert.equal("locked", err.code)
     assert.matches("is held by", err.message)
     local waiting = holt.go(function()
-      return assert(list[2]:lock("door", { wait = 5 }))
+      return assert(list[2]:lock("door", { wait = PATIENCE }))
     end)
     local map = list[3]:map("door") -- it may have the name of the lock
     assert(map:set("a", 1, { fence = first.fence }))
@@ -415,7 +417,7 @@ describe("a lock", function()
     local lock = assert(list[2]:lock("door", { ttl = 60 }))
     list[2]:close()
     assert.is_false(lock:is_held())
-    assert(list[1]:lock("door", { wait = 5 })):close()
+    assert(list[1]:lock("door", { wait = PATIENCE })):close()
   end)
 
   it("is given back once its handle is collected, with a warning; until then the error names this node", function()
@@ -511,7 +513,7 @@ describe("a watch of a map", function()
   it("tells each change in order, and goes on on another member where it stopped", function()
     local list = cluster.start(3)
     local map, told = list[1]:map("stock"), {}
-    local watch = map:watch({ prefix = "a", timeout = 5 })
+    local watch = map:watch({ prefix = "a", timeout = PATIENCE })
     for i = 1, 5 do
       assert(map:set("a" .. i, i))
       assert(map:set("b" .. i, i))
@@ -524,7 +526,7 @@ describe("a watch of a map", function()
     end
     assert(map:remove("a1"))
     assert(list[2]:barrier())
-    for change in list[2]:map("stock"):watch({ prefix = "a", since = watch.revision, timeout = 5 }) do
+    for change in list[2]:map("stock"):watch({ prefix = "a", since = watch.revision, timeout = PATIENCE }) do
       told[#told + 1] = change.type == "remove" and "-" .. change.key or change.key
       if #told == 6 then
         break
@@ -582,7 +584,7 @@ describe("a watch of a map", function()
     end)
     test.wait_until("the watch waits", function() return task:status() == "waiting" end)
     map:close()
-    assert.same({ true }, { task:join(5) })
+    assert.same({ true }, { task:join(PATIENCE) })
   end)
 end)
 

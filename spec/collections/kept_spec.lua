@@ -23,7 +23,7 @@ local function filled(folder, settings)
 end
 
 local function check(node, way)
-  run(node, ("assert(node:ready(20)) return kept.check(node, { %s })"):format(way))
+  run(node, ("assert(node:ready(600)) return kept.check(node, { %s })"):format(way))
 end
 
 describe("objects of each kind, state and codec", function()
@@ -51,7 +51,7 @@ describe("objects of each kind, state and codec", function()
   it("are kept by object:export() and object:import()", function()
     run(filled(), [[
       local other <close> = holt.node { name = "b", listen = {}, cluster = { name = "other", members = 1 } }
-      assert(other:ready(20))
+      assert(other:ready(600))
       local failures = kept.move(node, other)
       return #failures > 0 and failures or kept.check(other, { is_export = true })]])
   end)

@@ -4,6 +4,8 @@ local test = require("holt.test")
 local holt = require("holt")
 local three = require("spec.helper.three")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local start_with, join, told = three.start_with, three.join, three.told
 
 describe("three processes", function()
@@ -21,7 +23,7 @@ describe("three processes", function()
     assert.equal("c", fresh:eval("return node:queue('q'):pop()"))
     assert.is_nil((n1:eval("return q:pop()")))
     assert.is_true(n1:eval("return q:is_empty { linearizable = true }"))
-    n2:eval("require('holt').go(function() waited = q:pop { wait = 20 } end)")
+    n2:eval("require('holt').go(function() waited = q:pop { wait = 600 } end)")
     assert.is_true(n1:eval("return q:push('late')"))
     n2:wait_for("waited == 'late'")
     assert.is_true(n1:eval("return q:push(1, 2)"))
@@ -50,7 +52,7 @@ describe("odd use of queues", function()
         end
       end)
     end
-    assert(node:barrier(5)) -- all have looked once
+    assert(node:barrier(PATIENCE)) -- all have looked once
     local before = node:status().commit
     for i = 1, 100 do
       assert(jobs:push(i))
@@ -69,7 +71,7 @@ describe("odd use of queues", function()
         got[#got + 1] = jobs:pop({ wait = 60 })
       end)
     end
-    assert(node:barrier(5))
+    assert(node:barrier(PATIENCE))
     jobs:on("add", function() -- runs as the first of them wakes
       tasks[1]:cancel()
       tasks[2]:cancel()

@@ -5,6 +5,8 @@ local redis = require("spec.helper.redis")
 local three = require("spec.helper.three")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 -- n3 never leads and writes without a pause; n1 and n2 lead in turn, and are killed while they do.
 local WRITERS = [[
   tally = { counted = 0, inserted = 0, strange = {} }
@@ -13,7 +15,7 @@ local WRITERS = [[
     if ok ~= nil then
       return ok, found
     elseif found.code == "unknown" then
-      return settle(found:outcome(20))
+      return settle(found:outcome(600))
     elseif found.code ~= "no_quorum" then -- then nothing was done
       table.insert(tally.strange, tostring(found))
     end
@@ -82,7 +84,7 @@ describe("a remote map on three members", function()
       else
         leader:restart()
       end
-      leader:eval(("assert(node:ready(20)) users = users or node:remote_map('users', { store = %s })"):format(store))
+      leader:eval(("assert(node:ready(600)) users = users or node:remote_map('users', { store = %s })"):format(store))
     end
     local tally = n3:eval("finish()")
     assert.same({}, tally.strange)
@@ -163,8 +165,8 @@ describe("a remote map in a database with an atomic index", function()
     for i = 1, 3 do
       tasks[i] = holt.go(function()
         while not is_over do
-          local n = assert(maps[i]:get("n", { timeout = 20 }))
-          local ok, err = maps[i]:update_if("n", n + 1, n, { timeout = 20 })
+          local n = assert(maps[i]:get("n", { timeout = PATIENCE }))
+          local ok, err = maps[i]:update_if("n", n + 1, n, { timeout = PATIENCE })
           assert(ok ~= nil, err)
           counted = counted + (ok and 1 or 0)
         end

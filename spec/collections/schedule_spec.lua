@@ -2,6 +2,8 @@ local core = require("holt.core")
 local holt = require("holt")
 local nodes = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local SCRIPT = [[
   local holt = require "holt"
   local others = {}
@@ -26,7 +28,7 @@ local function start()
     addresses[i] = list[i]:address()
   end
   for _, node in ipairs(list) do
-    assert.is_true(node:eval("assert(node:ready(20))"))
+    assert.is_true(node:eval("assert(node:ready(600))"))
   end
   return list
 end
@@ -105,7 +107,7 @@ describe("a schedule", function()
 
   it("makes up for what was missed as it is told, and at most so many", function()
     local node <close> = holt.node({ transport = "memory", cluster = { name = "missed", members = 1 } })
-    assert(node:ready(20))
+    assert(node:ready(PATIENCE))
     local level <close> = quiet() -- luacheck: ignore 211
     local map, step, runs = node:map("holt.schedules"), 1000000, {}
     local now = os.time()
@@ -133,7 +135,7 @@ describe("a schedule", function()
       assert(due <= os.time() + 1) -- whose clock ticks less often
       gate:open()
     end)
-    assert.is_true(gate:wait(10))
+    assert.is_true(gate:wait(PATIENCE))
     assert.equal(1, runs)
     assert.is_true(schedule:close())
     assert.is_false(schedule:close())

@@ -2,6 +2,8 @@ local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local ALONE = { script = "spec/helper/planner.lua", nodes = 1, seeds = 1 }
 
 local function gaps(dues)
@@ -62,7 +64,7 @@ describe("a schedule", function()
       early = early or os.time() < due or time() < due
       gate:open()
     end)
-    assert.is_true(gate:wait(10))
+    assert.is_true(gate:wait(PATIENCE))
     assert.is_false(early)
   end)
 

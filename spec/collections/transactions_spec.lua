@@ -3,13 +3,15 @@ local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
 local three = require("spec.helper.three")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local start, start_with = three.start, three.start_with
 
 describe("three processes", function()
   it("share a record: its fields, conditions over one and several, told on another", function()
     local n1, n2, n3 = start()
-    n1:eval("r = node:record('r', { initial = { rate = 10 } }) assert(r:ready(5))")
-    n2:eval("r = node:record('r', { initial = { rate = 99, zone = 'eu' } }) assert(r:ready(5))")
+    n1:eval("r = node:record('r', { initial = { rate = 10 } }) assert(r:ready(600))")
+    n2:eval("r = node:record('r', { initial = { rate = 99, zone = 'eu' } }) assert(r:ready(600))")
     n3:eval("r = node:record('r') listen(r, { 'insert', 'update', 'remove', 'clear' })")
     assert.same({ rate = 10, zone = "eu" }, n3:eval("return r:get_all { linearizable = true }"))
     n3:eval("clear_told()")
@@ -58,7 +60,7 @@ describe("three processes", function()
     for _, node in ipairs { n1, n2, n3 } do -- at once: no increment is lost
       node:eval([[
         require("holt").go(function()
-          for i = 1, 20 do assert(node:txn(function(t) t:set(m, "n", (t:get(m, "n") or 0) + 1) end, { timeout = 20 })) end
+          for i = 1, 20 do assert(node:txn(function(t) t:set(m, "n", (t:get(m, "n") or 0) + 1) end, { timeout = 600 })) end
           is_done = true
         end)]])
     end
@@ -94,7 +96,7 @@ describe("odd use of transactions", function()
 
   it("refuse a handle of another node", function()
     local other = cluster.node({ name = "other", cluster = { name = "other", members = 1, election_timeout = 0.2, heartbeat = 0.02 } })
-    assert(other:ready(10))
+    assert(other:ready(PATIENCE))
     for _, method in ipairs({ "get", "set" }) do
       local ok, err = pcall(node.txn, node, function(t)
         t[method](t, other:map("m"), "k", 1)

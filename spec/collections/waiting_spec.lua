@@ -4,6 +4,8 @@ local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 -- How often a task begins to wait at a gate while `f` runs: each task that is woken in vain does so again.
 local function waits_during(f)
   local methods, count = getmetatable(core.gate()).__index, 0
@@ -35,7 +37,7 @@ describe("of many that wait", function()
     local waits
     test.wait_until("all tasks wait", function()
       local before = waits
-      waits = waits_during(function() assert(node:barrier(5)) end)
+      waits = waits_during(function() assert(node:barrier(PATIENCE)) end)
       return waits == before
     end)
   end

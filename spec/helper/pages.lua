@@ -148,15 +148,17 @@ end
 local Reader = {}
 Reader.__index = Reader
 
----A reader in a folder, which has `holt` in PATH. Ports 7001 to 7009 of the pages are free ones here, and the machines 192.0.2.N
----are 127.0.0.N.
+local PORTS = { 7001, 7002, 7003, 7004, 7005, 7006, 7007, 7008, 7009, 7443, 8080 }
+
+---A reader in a folder, which has `holt` in PATH. Ports 7001 to 7009, 7443 and 8080 of the pages are free ones here, and the machines
+---192.0.2.N are 127.0.0.N.
 ---@param folder string
 ---@return spec.Reader
 function M.reader(folder)
   local executable = assert(core.real_path(nodes.executable))
   return setmetatable({
     folder = folder,
-    base_port = nodes.free_ports(9),
+    base_port = nodes.free_ports(#PORTS),
     programs = {},
     output = "",
     node = "n1",
@@ -167,9 +169,11 @@ end
 ---The text as it is used here.
 ---@param text string
 function Reader:adapt(text)
-  return (text:gsub("%f[%d]192%.0%.2%.", "127.0.0."):gsub("%f[%d]0%.0%.0%.0:", "127.0.0.9:"):gsub("%f[%d]700(%d)%f[%D]", function(digit)
-    return tostring(self.base_port + tonumber(digit) - 1)
-  end))
+  local here = {}
+  for i, port in ipairs(PORTS) do
+    here[tostring(port)] = tostring(self.base_port + i - 1)
+  end
+  return (text:gsub("%f[%d]192%.0%.2%.", "127.0.0."):gsub("%f[%d]0%.0%.0%.0:", "127.0.0.9:"):gsub("%d+", here))
 end
 
 ---Save a block under the name that it has.

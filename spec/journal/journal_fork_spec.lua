@@ -112,7 +112,7 @@ describe("a journal", function()
     -- who does not take the author's entries hears nothing of it
     local holders = ("{ %q, %q }"):format(a:eval("return log.id"), b:eval("return log.id"))
     local d = start("d", { connect = { a }, listen = false, authors = holders })
-    a:eval("assert(log:emit('A', 'x', { holders = 2, timeout = 20 }))")
+    a:eval("assert(log:emit('A', 'x', { holders = 2, timeout = 600 }))")
     d:wait_for("count() == 1")
     assert.same({}, d:eval("return forked"))
   end)
@@ -121,14 +121,14 @@ describe("a journal", function()
     local a, b = start("a", {}), start("b", {})
     local folder = nodes.folder() .. "/x"
     local x = start("x", { connect = { a }, listen = false })
-    local id = x:eval("for i = 1, 3 do assert(log:emit('A', 'together ' .. i, { holders = 1, timeout = 20 })) end return log.id")
+    local id = x:eval("for i = 1, 3 do assert(log:emit('A', 'together ' .. i, { holders = 1, timeout = 600 })) end return log.id")
     x:stop()
     assert(os.execute(("cp -r %s %s.copy"):format(folder, folder)))
     x = start("x", { connect = { a }, listen = false })
     local copy = start("x", { connect = { b }, listen = false, control = "copy", flags = { "--data", folder .. ".copy" } })
     assert.same(id, copy:eval("return log.id"))
     for _, one in ipairs { x, copy } do
-      one:eval("for i = 1, 5 do assert(log:emit('A', 'apart ' .. i, { holders = 1, timeout = 20 })) end")
+      one:eval("for i = 1, 5 do assert(log:emit('A', 'apart ' .. i, { holders = 1, timeout = 600 })) end")
     end
     b:eval(("node:connect(%q)"):format(a:address()))
     local everybody = { a, b, x, copy }

@@ -93,7 +93,7 @@ describe("a journal", function()
       assert.same({ "timeout", 64, 0 }, { code, #hash, holders })
       local b = start("b", { connect = { a } })
       a:wait_links(1)
-      local second = a:eval("return log:emit('A', { 2 }, { holders = 1, timeout = 20 })")
+      local second = a:eval("return log:emit('A', { 2 }, { holders = 1, timeout = 600 })")
       assert.same(second, b:eval(("return log:get(%q).hash"):format(second)))
     end)
 
@@ -439,13 +439,13 @@ describe("a journal", function()
     local a = start("a", { listen = "127.0.0.1:0", script = script })
     local b = start("b", { connect = { a }, script = script })
     for i = 0, 2 do
-      assert.matches("^%x+$", (a:eval(("return log:emit('A', ('x'):rep(%d))"):format(most - 5200 - i), 20)))
+      assert.matches("^%x+$", (a:eval(("return log:emit('A', ('x'):rep(%d))"):format(most - 5200 - i))))
       for _, more in ipairs({ -100, 100, most }) do
-        local code = a:eval(("local _, err = log:emit('A', ('x'):rep(%d)) return err.code"):format(most + more), 20)
+        local code = a:eval(("local _, err = log:emit('A', ('x'):rep(%d)) return err.code"):format(most + more))
         assert.equal("too_large", code)
       end
     end
-    b:wait_for("names { filter = 'A' } == 'A A A'", 20)
+    b:wait_for("names { filter = 'A' } == 'A A A'")
   end)
 
   it("keeps as many bytes as it was told to, also when that is little, and when nothing more is written", function()

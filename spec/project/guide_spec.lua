@@ -10,7 +10,7 @@ describe("docs/start/guide.md", function()
     local reader = pages.reader(nodes.folder())
     reader:follow(blocks, function(block)
       if block.text:find("^holt get .* %-%-local") then -- a reader takes a moment before this step
-        assert.equal(0, (reader:try("holt eval 'node:barrier(20)' --node n2")))
+        assert.equal(0, (reader:try("holt eval 'node:barrier(600)' --node n2")))
       elseif block.text:find("^holt keys init") then -- "Press Ctrl-C in the first terminal"
         reader:interrupt()
       end

@@ -2,6 +2,8 @@
 local holt = require("holt")
 local shell = require("holt.test.folder").shell
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local UNITS = { [""] = 1, bytes = 1, s = 1000, KiB = 1 << 10, MiB = 1 << 20 } -- times in milliseconds
 
 -- The limit of each row, by what it limits; and the rows that name an option, by the first one.
@@ -80,7 +82,7 @@ describe("docs/reference/limits.md", function()
   it("has the sizes that a node takes, and one more is refused", function()
     local node = holt.node({ cluster = { members = 1 } })
     finally(function() node:close() end)
-    assert(node:ready(20))
+    assert(node:ready(PATIENCE))
     for what, try in pairs({
       ["name of a node, channel or cluster"] = function(n) return holt.node({ name = ("n"):rep(n) }):close() end,
       ["members that begin a cluster"] = function(n) return holt.node({ cluster = { members = n } }):close() end,

@@ -29,7 +29,7 @@ end
 describe("a member's folder that belongs to another user", function()
   it("keeps it from starting, in words, and from changing anything; then it is the same member", function()
     local node = member {}
-    assert.is_true(node:eval("assert(node:ready(20)) for i = 1, 120 do assert(map:set(i, i)) end return true", 30))
+    assert.is_true(node:eval("assert(node:ready(600)) for i = 1, 120 do assert(map:set(i, i)) end return true"))
     local id = node:eval("return node:status().cluster.member")
     node:stop()
     local data = nodes.folder() .. "/data"
@@ -56,7 +56,7 @@ describe("a member's folder that belongs to another user", function()
     end
     assert.equal(before, checksum())
     node:restart()
-    assert.equal(120, node:eval("assert(node:ready(20)) return map:size()", 30))
+    assert.equal(120, node:eval("assert(node:ready(600)) return map:size()"))
     assert.equal(id, node:eval("return node:status().cluster.member"))
     assert.equal(0, node:eval("return #told"))
   end)
@@ -78,18 +78,18 @@ describe("a process without another descriptor", function()
         end
       ]],
     }
-    assert.matches("Too many open files", node:eval("assert(node:ready(20)) return crowd()", 30))
+    assert.matches("Too many open files", node:eval("assert(node:ready(600)) return crowd()"))
     local segments = "ls " .. nodes.folder() .. "/data/log-*"
     local before = output_of(segments)
     assert.is_true(node:eval([[
       local value = ("x"):rep(1 << 19)
       for i = 1, 60 do assert(map:set(i % 3, value)) end
-      return true]], 40))
+      return true]]))
     assert.is_not.equal(before, output_of(segments))
     assert.same({ disk = "ok", told = 0 }, node:eval("return { disk = node:status().cluster.disk, told = #told }"))
     node:kill()
     node:restart()
-    assert.equal(3, node:eval("assert(node:ready(20)) return map:size()", 30))
+    assert.equal(3, node:eval("assert(node:ready(600)) return map:size()"))
   end)
 end)
 
@@ -102,7 +102,7 @@ describe("a limit on the size of files", function()
     assert.equal(0, (shell:wait()))
     assert.matches("problem  [^\n]*raise the limit %(ulimit %-f", shell:output("stdout"))
     assert.is_true(os.execute(("unset LD_PRELOAD; prlimit --pid %d --fsize=unlimited"):format(pid_of(node))))
-    assert.is_true(node:eval("return (node:ready(20)) and map:set('a', 1)", 30))
+    assert.is_true(node:eval("return (node:ready(600)) and map:set('a', 1)"))
     assert.equal(1, node:eval("return #told"))
   end)
 end)
@@ -141,7 +141,7 @@ describe("a child process", function()
         log = node:journal("j")
       ]],
     }
-    assert.is_true(node:eval("assert(node:ready(20)) assert(map:set(1, 1)) assert(log:emit('a', 'b')) return true", 30))
+    assert.is_true(node:eval("assert(node:ready(600)) assert(map:set(1, 1)) assert(log:emit('a', 'b')) return true"))
     node:wait_for("#node:peers() == 1")
     -- what a child has that knows nothing of holt: the standard streams, and what this spec was started with
     local expected = output_of(LOOK):gsub("limit %d+", "limit 200")

@@ -1,11 +1,13 @@
 local holt = require("holt")
 local nodes = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 -- luacheck: ignore 512
 describe("a loop that is left", function()
   local function member(more)
     local node = holt.node({ transport = "memory", cluster = { members = 1 }, max_subscriptions = more })
-    assert(node:ready(20))
+    assert(node:ready(PATIENCE))
     return node
   end
 

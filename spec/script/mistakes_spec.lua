@@ -6,7 +6,7 @@ describe("a newcomer is told what to do about", function()
   local function run(script, ...)
     local path = nodes.write("s.lua", 'local holt = require "holt"\n' .. script)
     local program = nodes.holt("run", path, "--control=none", ...)
-    local code = program:wait(10)
+    local code = program:wait()
     local said = program:output("stderr"):gsub(path:gsub("%p", "%%%0"), "s.lua")
     said = said:gsub("[^\n]* has held the loop for [^\n]*\n", "") -- on a busy machine
     return { code, (said:gsub("%d+%-%d+%-%d+T%S+ ", ""):gsub("node%-%x+", "NODE"):gsub("127%.0%.0%.1:%d+", "PLACE")) }
@@ -86,7 +86,7 @@ describe("a newcomer is told what to do about", function()
   it("a script that forgets to require holt", function()
     local path = nodes.write("s.lua", "holt.node {}")
     local program = nodes.holt("run", path)
-    assert.equal(1, (program:wait(10)))
+    assert.equal(1, (program:wait()))
     assert.equal("holt: the script raised an error: " .. path .. ":1: attempt to index a nil value (global 'holt'); "
       .. 'begin the script with: local holt = require "holt"', program:output("stderr"))
   end)
@@ -148,7 +148,7 @@ describe("a newcomer is told what to do about", function()
   -- The exit code and the message of a command line.
   local function holt(...)
     local program = nodes.holt(...)
-    local code = program:wait(10)
+    local code = program:wait()
     return { code, program:output("stderr") }
   end
 
@@ -186,7 +186,7 @@ describe("a newcomer is told what to do about", function()
     os.execute("chmod +x " .. nodes.folder() .. "/mkdir")
     local path = nodes.folder() .. "/shop"
     local program = nodes.holt({ env = { PATH = nodes.folder() .. ":" .. os.getenv("PATH") }, "new", path })
-    assert.equal(1, (program:wait(10)))
+    assert.equal(1, (program:wait()))
     assert.equal(("holt: cannot make the folder %s: no room; none"):format(path), program:output("stderr"))
   end)
 

@@ -2,6 +2,8 @@ local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("streams in Lua", function()
   local listener, address
 
@@ -155,6 +157,6 @@ describe("child processes", function()
     local child = assert(core.spawn { "sleep", "100", die_with_parent = true })
     assert.same("timeout", select(2, child:wait(0.02)).code)
     child:kill("KILL")
-    assert.same("SIGKILL", select(2, child:wait(5)))
+    assert.same("SIGKILL", select(2, child:wait(PATIENCE)))
   end)
 end)

@@ -1,6 +1,8 @@
 local holt = require("holt")
 local nodes = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local file, process = holt.file, holt.process
 
 local function code_of(_, err)
@@ -106,7 +108,7 @@ describe("holt.process", function()
 
   it("leaves a daemon alone that a finished program has started", function()
     local path = nodes.folder() .. "/pids"
-    assert.is_true(process.run({ "sh", "-c", DAEMON .. " >/dev/null 2>&1 &", path }, { timeout = 20 }).ok)
+    assert.is_true(process.run({ "sh", "-c", DAEMON .. " >/dev/null 2>&1 &", path }, { timeout = PATIENCE }).ok)
     noted(path)
     assert_alive(path)
   end)
@@ -117,7 +119,7 @@ describe("holt.process", function()
     local node = nodes.start { name = "a", script = script:format(FAMILY, path) }
     local first = noted(path)
     assert(file.remove(path))
-    assert.equal(0, (node:holt("reload"):wait(20)))
+    assert.equal(0, (node:holt("reload"):wait()))
     local second = noted(path)
     wait_for_ends(first, 2)
     assert.is_true(is_running(second[2]))

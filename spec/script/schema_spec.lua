@@ -5,6 +5,8 @@ local journal_codecs = require("holt.journal.codecs")
 local nodes = require("holt.test")
 local schemas = require("holt.schema")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local SHOP = [[
 syntax = "proto3";
 package shop;
@@ -512,10 +514,10 @@ describe("the codec protobuf of a node", function()
       up:open()
     end)
     if #a:peers() == 0 then
-      assert(up:wait(5))
+      assert(up:wait(PATIENCE))
     end
     assert(a:emit("order.new", "shop.OrderPlaced", { id = 4, items = { { qty = 2 } } }))
-    assert(gate:wait(5))
+    assert(gate:wait(PATIENCE))
     assert.same({ "OrderPlaced", 4, { { sku = "", qty = 2 } } }, got)
     refused("schema", "OrderPlaced.id: expected a whole number", a:emit("order.new", "OrderPlaced", { id = "x" }))
     refused("schema", "did you mean 'OrderPlaced'?", a:emit("order.new", "OrderPlacd", {}))
@@ -549,7 +551,7 @@ describe("the codec protobuf of a node", function()
   it("encodes the values of shared objects", function()
     local shop = assert(holt.schema(SHOP))
     local node <close> = holt.node({ transport = "memory", cluster = { name = "schema", members = 1 } })
-    assert(node:ready(5))
+    assert(node:ready(PATIENCE))
     local map = node:map("orders", { value_codec = shop.messages.OrderPlaced })
     assert(map:set("a", { id = 1 }))
     assert.equal(1, map:get("a").id)

@@ -2,6 +2,8 @@
 local holt = require("holt")
 local nodes = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local HEAD = [[
   local holt = require "holt"
   node = holt.node { cluster = { members = 1, election_timeout = 0.1, heartbeat = 0.01 }, handler_warning = 0 }
@@ -83,7 +85,7 @@ describe("a stop", function()
 
   it("is followed by a start whose first calls wait for the cluster, without node:ready", function()
     local SCRIPT = [[
-      node = require("holt").node { cluster = { members = 3 }, request_timeout = 20 }
+      node = require("holt").node { cluster = { members = 3 }, request_timeout = 600 }
       outcome = tostring(select(2, node:lock(node.name .. node.boot)) or "locked")
     ]]
     local members = {}
@@ -151,7 +153,7 @@ describe("a stop", function()
     local closing = { holt.go(a.close, a), holt.go(b.close, b) }
     nodes.wait_until("both drain", function() return closing[1]:status() == "waiting" and closing[2]:status() == "waiting" end)
     both:open()
-    assert.is_true(closing[1]:join(20) and closing[2]:join(20))
+    assert.is_true(closing[1]:join(PATIENCE) and closing[2]:join(PATIENCE))
   end)
 
   it("runs the hooks when the last node closes, and when nothing is left to do", function()

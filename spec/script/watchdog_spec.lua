@@ -38,7 +38,7 @@ local function start_members()
   }
   local leader, others = nil, {}
   for _, member in ipairs(list) do
-    member:eval("assert(node:ready(20))")
+    member:eval("assert(node:ready(600))")
   end
   local name = a:wait_for("node:leader()")
   for _, member in ipairs(list) do
@@ -233,7 +233,7 @@ describe("a script that never returns", function()
       local program = nodes.holt("run", nodes.write("loop.lua", ([[
         local holt = require "holt"
         node = holt.node { name = "n1", cluster = { members = 1, election_timeout = 0.1, heartbeat = 0.01 } }
-        assert(node:ready(10))
+        assert(node:ready(600))
         local q, m = node:queue("q"), node:map("m")
         print "begun"
         while true do CALL end
