@@ -4,6 +4,10 @@ local holt = require("holt")
 
 local PATIENCE = require("holt.test.waiting").timeout
 
+local function waiting_pops(queue)
+  return cluster.is_through_clients and queue.pop_line.waiters.count or queue.pop_line.waiting
+end
+
 -- One member alone holds objects like three do: what is shown here is their meaning.
 describe("a shared", function()
   local node
@@ -283,7 +287,7 @@ describe("a shared", function()
     local popping = holt.go(function()
       popped = table.pack(queue:pop({ wait = 60 }))
     end)
-    test.wait_until("the pop waits", function() return queue.pop_line.waiters.count == 1 end)
+    test.wait_until("the pop waits", function() return waiting_pops(queue) == 1 end)
     node:close()
     popping:join(PATIENCE)
     assert.equal("closed", popped and popped[2] and popped[2].code)
@@ -331,7 +335,7 @@ describe("a shared", function()
           got[#got + 1] = item
         end)
       end
-      test.wait_until("all wait", function() return queue.pop_line.waiters.count == 8 end)
+      test.wait_until("all wait", function() return waiting_pops(queue) == 8 end)
       for i = 1, 8 do
         queue:push(i)
       end

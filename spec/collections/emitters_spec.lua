@@ -144,6 +144,7 @@ describe("odd use of emitters", function()
   local HANGING = [[
     alerts, hang, begun, dropped = node:emitter("slow", { request_timeout = 2 }), require("holt.core").gate(), 0, 0
     alerts:on("dropped", function() dropped = dropped + 1 end)
+    node.events:on("error", function(err) assert(err.code == "busy", err) end)
     function hear(value)
       begun, last = begun + 1, value
       hang:wait()

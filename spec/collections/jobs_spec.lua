@@ -333,29 +333,28 @@ describe("jobs of a queue", function()
   end)
 
   it("are given back by a member that closes, those of its workers and those it holds itself", function()
-    local list = cluster.start(3)
-    local here, there = list[2]:queue("mail"), list[3]:queue("mail") -- leases of half a minute
-    assert(here:put("by hand"))
-    assert(here:put("at work"))
-    local job = assert(here:reserve())
-    local is_canceled
-    here:work(function()
-      local ok, err = pcall(holt.sleep, 60)
-      is_canceled = not ok and err.code == "canceled"
-      error(err, 0)
+    virtual(3, function(s, _, leaving, other)
+      s:eval(leaving, [[
+        here = node:queue("mail") -- leases of half a minute
+        assert(here:put("by hand"))
+        assert(here:put("at work"))
+        job = assert(here:reserve())
+        here:work(function()
+          is_working = true
+          local ok, err = pcall(holt.sleep, 60)
+          is_canceled = not ok and err.code == "canceled"
+          error(err, 0)
+        end)]])
+      s:wait_until("the worker", function() return s:eval(leaving, "is_working") end)
+      assert.same({ true, true, false }, { s:eval(leaving, "node:close(), is_canceled, job:is_held()") })
+      assert.same({ ["by hand"] = 1, ["at work"] = 1 }, s:eval(other, [[
+        local found = {}
+        for _ = 1, 2 do
+          local again = assert(node:queue("mail"):reserve({ wait = 5 }))
+          found[again.body] = again.attempts
+        end
+        return found]]))
     end)
-    test.wait_until("the worker", function()
-      return here:size() == 0 and next(here.leases, next(here.leases))
-    end)
-    assert.is_true(list[2]:close())
-    assert.is_true(is_canceled)
-    assert.is_false(job:is_held())
-    local found = {}
-    for _ = 1, 2 do
-      local again = assert(there:reserve({ wait = PATIENCE }))
-      found[again.body] = again.attempts
-    end
-    assert.same({ ["by hand"] = 1, ["at work"] = 1 }, found)
   end)
 end)
 
@@ -398,17 +397,17 @@ describe("a lock", function()
   it("ends by itself where the cluster is lost, before another one may have it, and cancels who asked for it", function()
     virtual(3, function(s, name, second, third)
       s:eval(name, [[
-        task = holt.go(function()
+        holt.go(function()
           lock = assert(node:lock("door", { ttl = 3, cancel = true }))
           lock:on("lost", function() is_lost = true end)
-          holt.sleep(600)
+          ending = select(2, pcall(holt.sleep, 600)).code
         end)]])
       s:run(7)
       assert.is_true(s:eval(name, "lock:is_held()")) -- renewed meanwhile
-      s:kill(second)
-      s:kill(third)
+      s:crash(second)
+      s:crash(third)
       s:run(3)
-      assert.same({ "canceled", true, false }, { s:eval(name, "task:status(), is_lost, lock:is_held()") })
+      assert.same({ "canceled", true, false }, { s:eval(name, "ending, is_lost, lock:is_held()") })
     end)
   end)
 

@@ -68,9 +68,9 @@ describe("a cursor at a damaged entry", function()
     a:stop()
     damage("a", 30)
     a:restart()
-    a:eval("began = require('holt.core').now() gather { cursor = 'cur' }")
+    a:eval("gather { cursor = 'cur' }")
     a:wait_for("#got == 59")
-    assert.is_true(a:eval("return require('holt.core').now() - began < 10"))
+    assert.is_nil(a:eval("return log.mending")) -- the gate that a reader makes when it waits for the mending
     local told, count = a:eval("return skipped, errors")
     local author, sequence, position = a:eval(([[
       local e = log:get(%q) return e.author, e.sequence, e.position]]):format(hashes[29]))

@@ -110,7 +110,7 @@ describe("a service manager", function()
   end)
 
   it("expects no signs of life of another process", function()
-    local other = run("require('holt').node {}; require('holt').after(0.05, print, 'open')",
+    local other = run("require('holt').node {}; require('holt').after(0.05, print, 'open'); require('holt').sleep(3600)",
       { WATCHDOG_USEC = "20000", WATCHDOG_PID = "1" })
     manager:wait_output("READY=1")
     other:wait_output("open") -- a sign of life would be due before that timer
