@@ -3,6 +3,8 @@ local core = require("holt.core")
 local json = require("holt.json")
 local nodes = require("holt.test")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("the control socket", function()
 describe("of a running node", function()
   local node, stream
@@ -13,7 +15,8 @@ describe("of a running node", function()
       node = holt.node {}
       got = {}
       node:on("greet.>", function(...) got[#got + 1] = table.pack(holt.event().subject, ...) end)
-      function slow(text) holt.sleep(0.05) return text, nil, 3 end
+      gate = require("holt.core").gate()
+      function slow(text) gate:wait() return text, nil, 3 end
     ]] }
     stream = assert(core.connect("unix:" .. node.control))
   end)
@@ -21,7 +24,7 @@ describe("of a running node", function()
 
   local function ask(request)
     assert(stream:write(request .. "\n"))
-    return json.decode((assert(stream:read_line(5))))
+    return json.decode((assert(stream:read_line(PATIENCE))))
   end
 
   it("evaluates expressions and statements, with the script's globals", function()
@@ -34,8 +37,9 @@ describe("of a running node", function()
 
   it("lets code block while others are answered, in whatever order", function()
     assert(stream:write('{"id":1,"op":"eval","code":"slow(42)"}\n{"id":2,"op":"eval","code":"1"}\n'))
-    assert.same({ id = 2, ok = true, value = { 1 } }, json.decode((stream:read_line(5))))
-    assert.same({ id = 1, ok = true, value = { 42, json.null, 3 } }, json.decode((stream:read_line(5))))
+    assert.same({ id = 2, ok = true, value = { 1 } }, json.decode((stream:read_line(PATIENCE))))
+    node:eval("gate:open()")
+    assert.same({ id = 1, ok = true, value = { 42, json.null, 3 } }, json.decode((stream:read_line(PATIENCE))))
   end)
 
   it("says nil as null, and what JSON cannot say by type and text", function()

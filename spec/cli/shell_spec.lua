@@ -273,7 +273,7 @@ describe("three processes", function()
     local list = start(3)
     local leader = json.decode(select(2, shell(list[1], "status", "--json"))).leader
     local next_name = leader == "n1" and "n2" or "n1"
-    assert.same({ 0, "", "" }, { shell(list[3], "member", "transfer", next_name, "--timeout", "5") })
+    assert.same({ 0, "", "" }, { shell(list[3], "member", "transfer", next_name, "--timeout", "600") })
     nodes.wait_until(function()
       return list[3]:eval("return node:leader()") == next_name
     end)

@@ -2,8 +2,6 @@
 local holt = require("holt")
 local test = require("holt.test")
 
-local PATIENCE = require("holt.test.waiting").timeout
-
 local MEMBER = [[
   holt = require "holt"
   node = holt.node { cluster = { name = "shop", members = 1, client_timeout = tonumber(arg[1] or 600) } }
@@ -143,13 +141,13 @@ describe("a client in a process", function()
         headers = { Authorization = "Bearer " .. token } }))
       return response:json(), response.status
     end
-    local poll = holt.go(post, "/queues/mail/reserve", { wait = PATIENCE, count = 5 })
+    local poll = holt.go(post, "/queues/mail/reserve", { wait = 20, count = 5 }) -- the most that the API takes
     hub:wait_for("node:status().cluster.client_sessions == 1")
     post("/queues/mail/jobs", { jobs = { { body = "x" }, { body = "y" } } })
     local jobs = select(2, assert(poll:join())).jobs
     assert.same({ "x", "y" }, { jobs[1].body, jobs[2].body })
     assert.same({ lost = {} }, (post("/queues/mail/ack", { leases = { jobs[1].lease, jobs[2].lease } })))
-    local lock = post("/locks/door/acquire", { wait = PATIENCE })
+    local lock = post("/locks/door/acquire", { wait = 20 })
     assert.same({ "gate" }, hub:eval("node:holders('door')"))
     assert.equal(409, select(2, post("/locks/door/acquire", { wait = 0.05 })))
     assert.equal(200, select(2, post("/locks/door/extend", { lease = lock.lease, ttl = 5 })))

@@ -116,13 +116,14 @@ describe("changes that listeners are too slow for", function()
   it("are told all, in order, up to the bound, whatever listeners raise", function()
     local node = nodes[1]
     local map = node:map("m")
-    local seen, errors = {}, 0
+    local seen, errors, written = {}, 0, core.gate()
     node.events:on("error", function()
       errors = errors + 1
     end)
     map:on("update", function(_, _, new)
       seen[#seen + 1] = new
-      core.sleep(0.001)
+      written:wait()
+      core.sleep(0)
       error("on purpose")
     end)
     map:set("k", 0)
@@ -135,6 +136,7 @@ describe("changes that listeners are too slow for", function()
     for _, task in ipairs(entries) do
       assert(task:join(PATIENCE))
     end
+    written:open()
     test.wait_until("all", function()
       return #seen == 3000 and errors == 3000
     end)

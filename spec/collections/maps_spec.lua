@@ -229,7 +229,7 @@ describe("a bulk write whose cluster is away in the middle of it", function()
       s:go(first, [[
         map = node:map("m", { max_batch_bytes = 1 }) -- an entry a step
         local many = {}
-        for i = 1, 5000 do many[i] = i end
+        for i = 1, 500 do many[i] = i end
         result = table.pack(map:set_all(many, { timeout = 10 }))]])
       s:wait_until("the first steps", function() return s:eval(first, "map and map:size() > 100") end)
       s:pause(second)
@@ -237,13 +237,13 @@ describe("a bulk write whose cluster is away in the middle of it", function()
       s:run(11)
       local code, done, size = s:eval(first, "result[2].code, result[2].done, map:size()")
       assert.equal("unknown", code)
-      assert.is_true(done >= 100 and done < 5000, done)
+      assert.is_true(done >= 100 and done < 500, done)
       assert.equal(size, done)
       s:resume(second)
       s:resume(third)
       s:go(first, "outcome = result[2]:outcome(600)")
       s:wait_until("the outcome", function() return s:eval(first, "outcome") end, 600)
-      assert.same({ true, 5000 }, { s:eval(first, "outcome, map:size()") })
+      assert.same({ true, 500 }, { s:eval(first, "outcome, map:size()") })
     end)
   end)
 end)

@@ -6,13 +6,14 @@ local SCRIPT = 'holt = require "holt" node = holt.node { cluster = { members = %
 
 ---@param count integer Members.
 ---@param f fun(s: holt.Scenario, ...: string) Gets the names of the members; through clients, those of as many clients.
-return function(count, f)
+---@param errors? "ignore" Errors that the nodes report do not fail the spec.
+return function(count, f, errors)
   local is_through_clients, names = cluster.is_through_clients, {}
   for i = 1, count do
     names[i] = (is_through_clients and "c" or "n") .. i
   end
-  local script = test.write("virtual.lua", SCRIPT:format(count))
-  test.sim("on the virtual clock", { script = script, nodes = count, clients = is_through_clients and count or nil, seeds = 1 }, function(s)
+  local script, clients = test.write("virtual.lua", SCRIPT:format(count)), is_through_clients and count or nil
+  test.sim("on the virtual clock", { script = script, nodes = count, clients = clients, errors = errors, seeds = 1 }, function(s)
     s:ready()
     f(s, table.unpack(names))
   end)
