@@ -100,7 +100,7 @@ describe("the key of an entry", function()
       holt.all(tasks)
       nodes.wait_until(function() return log:stats().entries <= keep.entries + 1 end)
       for n = 1, 3 do -- further cuts would follow at once, and be committed with these
-        assert(assert(node:journal("marker")):emit("Marker", n))
+        assert(assert(node:journal("marker")):emit("Marker", tostring(n)))
       end
       assert.same(range(201 - keep.entries, 200), payloads({ key = "a" }))
     end)

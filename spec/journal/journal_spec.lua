@@ -184,7 +184,7 @@ describe("a journal", function()
     end)
 
     it("with a cursor from where it stopped, also over a restart; what it was at comes again", function()
-      local a = start()
+      local a = start("a", { flags = { "--data", nodes.folder() .. "/a", "--drain-timeout=0.1" } })
       a:eval("for i = 1, 3 do log:emit('A', i) end gather('A', { cursor = 'audit' })")
       a:wait_for("#got == 3")
       a:eval("log:on('B', function() stuck = true holt.sleep(100) end, { cursor = 'b' }) log:emit('B', 1)")
