@@ -6,6 +6,8 @@ local errors = require("holt.errors")
 local test = require("holt.test")
 local holt = require("holt")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 describe("a read of a client", function()
   local member, client
   local call = ask.call
@@ -64,7 +66,7 @@ describe("a read of a client", function()
 
   it("that fails does not leave a watch waiting for a revision of another cluster", function()
     assert(client:map("m"):set("a", 1))
-    local watch <close> = client:map("m"):watch({ since = 1000000, resync = true, timeout = 3 })
+    local watch <close> = client:map("m"):watch({ since = 1000000, resync = true, timeout = PATIENCE })
     function ask.call(node, timeout, name, ...)
       fail_next("object_past") -- the one after the first
       return call(node, timeout, name, ...)
@@ -86,11 +88,12 @@ describe("a read of a client", function()
   end)
 
   describe("whose client is behind with taking its replies", function()
-    local is_choked, checks, is_behind = core.client_is_choked, 0, false
+    local is_choked, checks, checkers, is_behind = core.client_is_choked, 0, {}, false
     before_each(function()
       checks, is_behind = 0, false
       function core.client_is_choked()
         checks = checks + 1
+        checkers[checks] = coroutine.running()
         return is_behind
       end
     end)
@@ -98,8 +101,18 @@ describe("a read of a client", function()
       core.client_is_choked = is_choked
     end)
 
+    -- Wait until the member has looked five more times whether the client has caught up. Returns how many tasks looked.
+    local function await_checks()
+      local before, seen, count = checks, {}, 0
+      test.wait_until("five more checks", function() return checks >= before + 5 end)
+      for i = before + 1, checks do
+        count, seen[checkers[i]] = count + (seen[checkers[i]] and 0 or 1), true
+      end
+      return count
+    end
+
     it("waits at the member, in its order, and costs nothing meanwhile", function()
-      local map, order, wanted, tasks = client:map("m", { request_timeout = 20 }), {}, {}, {}
+      local map, order, wanted, tasks = client:map("m", { request_timeout = PATIENCE }), {}, {}, {}
       assert(map:set("a", 1))
       is_behind = true
       for i = 1, 300 do
@@ -110,13 +123,12 @@ describe("a read of a client", function()
         end)
       end
       test.wait_until("the questions", function() return checks > 0 end)
-      assert(client:barrier(5))
+      assert(client:barrier(PATIENCE))
       tasks[1]:cancel()
       tasks[2]:cancel()
-      assert(client:barrier(5))
-      local before = checks
-      core.sleep(0.03)
-      assert.is_true(checks - before < 100, checks - before)
+      assert(client:barrier(PATIENCE))
+      await_checks() -- the canceled questions have left the line
+      assert.equal(1, await_checks())
       is_behind = false
       cluster.expect(wanted, order)
     end)
@@ -126,10 +138,10 @@ describe("a read of a client", function()
       local change
       holt.go(function() change = watch() end)
       test.wait_until("the poll", function() return checks > 1 end)
-      assert(client:barrier(5))
+      assert(client:barrier(PATIENCE))
       is_behind = true
       assert(member:map("m"):set("a", 1))
-      core.sleep(0.03)
+      await_checks()
       assert.is_nil(change)
       is_behind = false
       assert.equal("a", test.wait_until("the change", function() return change end).key)
@@ -141,7 +153,7 @@ describe("a read of a client", function()
     member:close()
     test.wait_until("the loss", function() return not core.cluster_status(client).via end)
     local task = holt.go(queue.clear, queue, { timeout = 0.02 })
-    local _, cleared, err = task:join(5)
+    local _, cleared, err = task:join(PATIENCE)
     task:cancel()
     assert.same({ nil, "no_quorum" }, { cleared, err and err.code })
   end)

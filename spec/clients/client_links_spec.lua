@@ -4,9 +4,7 @@ local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
 
-local function via(client)
-  return core.cluster_status(client).via
-end
+local PATIENCE = require("holt.test.waiting").timeout
 
 local function address_of(node)
   return node:status().listen[1]
@@ -23,7 +21,7 @@ local function lone_member(options)
   options.name, options.listen = "m", "links-m"
   options.cluster = { name = "spec", members = 1, election_timeout = 0.2, heartbeat = 0.02 }
   local member = cluster.node(options)
-  assert(member:ready(10))
+  assert(member:ready(PATIENCE))
   return member
 end
 
@@ -59,25 +57,21 @@ describe("the link of a client", function()
     assert.same({ member.name, address_of(member), 1 }, { peer.name, peer.address, #client:peers() })
   end)
 
-  for how, stop in pairs({
-    ["node:disconnect"] = function(client)
-      client:disconnect()
-    end,
-    ["peer:close"] = function(client)
-      client:peers()[1]:close()
-    end,
-  }) do
+  for how, stop in pairs({ ["node:disconnect"] = "node:disconnect()", ["peer:close"] = "node:peers()[1]:close()" }) do
     it("ends with " .. how .. ", and begins anew with connect", function()
-      local members = cluster.start(3)
-      local client = cluster.client("c", 1)
-      stop(client)
-      test.wait_until("the member to forget it", function()
-        return #clients_at(members[1]) == 0
-      end, 2) -- sooner than without a goodbye
-      assert.matches("knows no member", select(2, client:ready(0.1)).message)
-      client:connect(address_of(members[3]))
-      assert(client:counter("n"):add(1))
-      assert.same({ "n3", 1 }, { via(client), #client:peers() })
+      local script = test.write("node.lua", "node = require('holt').node { cluster = { members = 3 } }")
+      test.sim(how, { script = script, nodes = 3, clients = 1, seeds = 1 }, function(s)
+        local KNOWS_IT = "for _, peer in ipairs(node:peers()) do if peer.is_client then return true end end return false"
+        s:ready()
+        assert.equal("n1", s:eval("c1", "node:status().cluster.via"))
+        assert.is_true(s:eval("n1", KNOWS_IT))
+        s:eval("c1", stop)
+        s:run(0.5) -- sooner than without a goodbye
+        assert.is_false(s:eval("n1", KNOWS_IT))
+        assert.matches("knows no member", s:eval("c1", "select(2, node:ready(0.1)).message"))
+        s:eval("c1", "node:connect(...) assert(node:counter('n'):add(1))", s:address("n3"))
+        assert.same({ "n3", 1 }, { s:eval("c1", "node:status().cluster.via, #node:peers()") })
+      end)
     end)
   end
 
@@ -141,14 +135,15 @@ describe("the link of a client", function()
   end)
 
   it("stays up while the client only emits, and its member has nothing to say", function()
-    lone_member({ ack_interval = 60 }):on("tick", function() end)
-    local client = dialler("links-m")
-    assert(client:ready(5))
-    for _ = 1, 40 do -- twice as long as the client bears silence
-      assert(client:emit("tick"))
-      holt.sleep(0.02)
-    end
-    assert.equal(1, client:peers()[1]:status().connects)
+    local script = test.write("node.lua", [[
+      holt = require "holt"
+      node = holt.node { ack_interval = 60, cluster = { members = 1, election_timeout = 0.2, heartbeat = 0.02 } }
+      if node.name == "n1" then node:on("tick", function() end) end]])
+    test.sim("a client that only emits", { script = script, nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("c1", "for _ = 1, 200 do assert(node:emit('tick')) holt.sleep(0.02) end") -- ten times as long as it bears silence
+      assert.equal(1, s:eval("c1", "node:peers()[1]:status().connects"))
+    end)
   end)
 
   it("carries a journal on through a move", function()
@@ -189,10 +184,10 @@ describe("a member", function()
   it("counts clients for max_clients and not for max_peers, and sends one too many on", function()
     local member = lone_member({ max_peers = 1, max_clients = 2 })
     local errors = cluster.record(member.events, { "error" })
-    assert(cluster.node({ connect = "links-m" }):ready(5))
+    assert(cluster.node({ connect = "links-m" }):ready(PATIENCE))
     local first = dialler("links-m")
-    assert(first:ready(5))
-    assert(dialler("links-m"):ready(5))
+    assert(first:ready(PATIENCE))
+    assert(dialler("links-m"):ready(PATIENCE))
     local third = dialler("links-m")
     test.wait_until("the refusal", function()
       return select(2, third:ready(0.05)).message:find("member 'm' has all the 2 clients it may have; raise its max_clients")
@@ -201,7 +196,7 @@ describe("a member", function()
     assert.same({ 1, 2, 2, true }, { limits.peers.used, limits.clients.used, limits.clients.max, limits.clients.reached > 0 })
     assert.equal(1, #errors)
     first:close()
-    assert(third:ready(5))
+    assert(third:ready(PATIENCE))
   end)
 
   it("lets more in at its door than other nodes do, unless that is set", function()
@@ -216,7 +211,7 @@ describe("a member", function()
     local dropped = cluster.record(member.events, { "dropped" })
     local client = dialler("links-m", "c")
     client:on("news", function() end)
-    assert(client:ready(5))
+    assert(client:ready(PATIENCE))
     assert(client:flush())
     client:connect("links-m", { attempts = 1 })
     assert(member:emit("news", 0))
@@ -237,7 +232,7 @@ describe("a member", function()
     for i, is_client in ipairs({ false, true, false }) do
       local node = is_client and dialler("links-m", "x") or cluster.node({ name = "x", connect = "links-m" })
       local heard = cluster.record(node, { "news" })
-      assert(node:ready(5))
+      assert(node:ready(PATIENCE))
       assert(node:flush())
       assert(member:emit("news", i))
       cluster.expect({ "news " .. i }, heard)

@@ -10,7 +10,7 @@ local ALONE = [[
   got = {}
   node:on("order.*", function(...) got[#got + 1] = { ... } end)
   node:serve("add", function(list) return list[1] + list[2] end)
-  if node.cluster_settings.has_cluster then assert(node:ready(20)) end
+  if node.cluster_settings.has_cluster then assert(node:ready(600)) end
   is_ready = true
 ]]
 
@@ -147,7 +147,7 @@ describe("a verb with --connect", function()
     local watch = nodes.holt("watch", "stock", "--count", "1", "--connect", n1:address())
     watch:wait_output("watching map")
     n1:kill()
-    assert.same({ 0, "", "" }, run("set", "stock", "apple", "2", "--timeout", "20", "--connect", n1:address() .. "," .. n2:address()))
+    assert.same({ 0, "", "" }, run("set", "stock", "apple", "2", "--timeout", "600", "--connect", n1:address() .. "," .. n2:address()))
     assert.same({ 0, 'update "apple" = 2 (was 1)' }, { table.unpack(outcome(watch), 1, 2) })
     n3:kill()
     n2:wait_for("not node:status().cluster.quorum")

@@ -5,6 +5,8 @@ local test = require("holt.test")
 local holt = require("holt")
 local serving = require("holt.collections.serving")
 
+local PATIENCE = require("holt.test.waiting").timeout
+
 local function entries(members)
   return core.cluster_status(cluster.leader(members)).last
 end
@@ -22,13 +24,13 @@ local function crowd(count, first)
   local clients = {}
   for i = first or 1, count do
     clients[#clients + 1] = cluster.new_client("c" .. i, i % 3 + 1,
-      { request_timeout = 20, cluster = { name = "spec", client = true, election_timeout = 5 } })
+      { request_timeout = PATIENCE, cluster = { name = "spec", client = true, election_timeout = 5 } })
     if i % 20 == 0 then
-      assert(clients[#clients]:ready(20))
+      assert(clients[#clients]:ready(PATIENCE))
     end
   end
   for _, client in ipairs(clients) do
-    assert(client:ready(20))
+    assert(client:ready(PATIENCE))
   end
   return clients
 end
@@ -52,7 +54,7 @@ describe("clients that wait", function()
   local function await_questions(name, count)
     test.wait_until(name, function()
       return asked[name] >= count
-    end, 20)
+    end)
   end
 
   describe("for jobs", function()
@@ -61,7 +63,7 @@ describe("clients that wait", function()
       for i = 1, 4 do
         local queue = cluster.client("c" .. i):queue("q")
         holt.go(function()
-          got[i] = queue:pop({ wait = 10 })
+          got[i] = queue:pop({ wait = PATIENCE })
         end)
         await_questions("queues.wait", i)
       end
@@ -116,25 +118,30 @@ describe("clients that wait", function()
     end)
 
     it("do not try while the queue is paused, nor faster than its rate", function()
-      local members, done = cluster.start(3), 0
-      local queue = members[1]:queue("q")
-      assert(queue:pause())
-      for i = 1, 100 do
-        assert(queue:put(i))
-      end
-      for _, client in ipairs(crowd(30)) do
-        client:queue("q", { rate = 20 }):work(function()
-          done = done + 1
-        end)
-      end
-      await_questions("queues.wait", 30)
-      assert(queue:pause())
-      local before = entries(members)
-      holt.sleep(0.3)
-      assert.same({ 0, before }, { done, entries(members) })
-      assert(queue:resume())
-      test.wait_until("some jobs", function() return done >= 12 end)
-      assert.is_true(entries(members) - before <= 6 * done, entries(members) - before)
+      local script = test.write("node.lua", "node = require('holt').node { cluster = { members = 3 } } done = 0")
+      test.sim("a paused queue", { script = script, nodes = 3, clients = 30, seeds = 1 }, function(s)
+        local function progress()
+          local done = 0
+          for _, count in pairs(s:each("return done")) do
+            done = done + count
+          end
+          return done, s:eval("n1", "assert(node:barrier()) return node:status().cluster.applied")
+        end
+        s:ready()
+        s:eval("n1", "queue = node:queue('q') assert(queue:pause()) for i = 1, 100 do assert(queue:put(i)) end")
+        for i = 1, 30 do
+          s:eval("c" .. i, "node:queue('q', { rate = 20 }):work(function() done = done + 1 end)")
+        end
+        s:run(2)
+        local _, before = progress()
+        s:run(5)
+        assert.same({ 0, before }, { progress() })
+        s:eval("n1", "assert(queue:resume())")
+        s:run(1)
+        local done, after = progress()
+        assert.is_true(done >= 12 and done <= 40, done)
+        assert.is_true(after - before <= 6 * done, after - before)
+      end)
     end)
 
     it("lose no job and no wake-up when they move", function()
@@ -148,7 +155,7 @@ describe("clients that wait", function()
       local expected = {}
       for i = 1, 100 do
         expected[i] = 1
-        assert(producer:queue("q"):put(i, { timeout = 10 }))
+        assert(producer:queue("q"):put(i, { timeout = PATIENCE }))
         if i == 50 then
           test.wait_until("a first job", function() return count > 0 end)
           holt.go(function() member_of(members, worker):close() end)
@@ -196,7 +203,7 @@ describe("clients that wait", function()
       local tasks = {}
       for i, client in ipairs({ b, c }) do
         tasks[i] = holt.go(function()
-          local lock <close> = assert(client:lock("door", { wait = 10 }))
+          local lock <close> = assert(client:lock("door", { wait = PATIENCE }))
           order[#order + 1] = lock:is_held() and not held:is_held() and client.name
         end)
         await_questions("locks.wait", i)
@@ -217,7 +224,7 @@ describe("clients that wait", function()
       for i, client in ipairs(clients) do
         is_deaf = function() return i <= 3 end
         holt.go(function()
-          local lock = client:semaphore("pool", 4, { wait = 10 })
+          local lock = client:semaphore("pool", 4, { wait = PATIENCE })
           locks[#locks + 1] = lock
         end)
         await_questions("locks.wait", i)
@@ -251,7 +258,8 @@ describe("clients that wait", function()
     local members, done, gate = cluster.start(3, { election_timeout = 2 }), 0, core.gate()
     local queue, hired = members[1]:queue("mail"), 0
     local function cost(count)
-      for _, client in ipairs(crowd(count, hired + 1)) do
+      local clients = crowd(count, hired + 1)
+      for _, client in ipairs(clients) do
         client:queue("mail"):work(function()
           done = done + 1
           gate:open()
@@ -260,16 +268,18 @@ describe("clients that wait", function()
       hired = count
       test.wait_until("all sessions", function()
         return core.cluster_status(cluster.leader(members)).client_sessions == count
-      end, 20)
+      end)
       await_questions("queues.wait", count)
       local idle = entries(members)
-      holt.sleep(0.3)
+      for _, client in ipairs(clients) do -- what each had to say has arrived
+        assert(client:barrier(PATIENCE))
+      end
       assert.equal(idle, entries(members))
       local before = asked.all
       for i = 1, 30 do
         gate:shut()
         assert(queue:put(i))
-        assert(gate:wait(10))
+        assert(gate:wait(PATIENCE))
       end
       return entries(members) - idle, asked.all - before
     end

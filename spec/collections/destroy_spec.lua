@@ -1,9 +1,19 @@
 --- Objects end: idle locks, `destroy`, and `holt destroy`.
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
-local test = require("holt.test")
 local holt = require("holt")
-local nodes = require("holt.test")
+local test = require("holt.test")
+
+local PATIENCE = require("holt.test.waiting").timeout
+
+-- Wait until a deadline of so many seconds has come in the cluster, and so all earlier ones have.
+local function outlast(node, seconds)
+  local marker = node:map("marker")
+  local told = cluster.record(marker, { "expire" })
+  assert(marker:set("a", 1, { ttl = seconds }))
+  cluster.expect({ "expire a 1" }, told)
+  assert(marker:destroy())
+end
 
 -- name -> size
 local function sizes(node)
@@ -61,7 +71,7 @@ describe("an object that is destroyed", function()
         assert(FILL[kind](handles[1]))
         assert.is_true(handles[2]:destroy())
         assert.is_false(handles[3]:destroy())
-        holt.sleep(0.2) -- its deadlines would be due by now
+        outlast(list[1], 0.05)
         for i, node in ipairs(list) do
           cluster.expect({ "destroy" }, told[i])
           assert.same({}, sizes(node))
@@ -78,9 +88,10 @@ describe("an object that is destroyed", function()
 
   it("stays gone under the next leader, which serves its next life: remote_map", function()
     local list, entries = cluster.start(3), {}
-    local maps = {}
+    local maps, markers = {}, {}
     for _, node in ipairs(list) do
       maps[node] = node:remote_map("it", { store = table_store(entries) })
+      markers[node] = node:remote_map("marker", { store = table_store({}) })
     end
     assert(maps[list[1]]:set("a", 1))
     assert.is_true(maps[list[1]]:destroy())
@@ -90,8 +101,7 @@ describe("an object that is destroyed", function()
         break
       end
     end
-    assert(list[1]:counter("hits"):add())
-    holt.sleep(0.2)
+    assert(markers[list[1]]:set("a", 1, { timeout = PATIENCE })) -- the next leader serves its remote maps
     assert.is_nil(sizes(list[1]).it)
     assert(maps[list[1]]:set("b", 2))
     assert.equal(2, maps[list[2]]:get("b"))
@@ -196,7 +206,7 @@ describe("an object that is destroyed", function()
 
   it("makes room under max_objects, and stays where the fence is stale", function()
     local node = cluster.node({ max_objects = 1, cluster = { members = 1 } })
-    assert(node:ready(5))
+    assert(node:ready(PATIENCE))
     assert(node:map("one"):set("a", 1, { fence = 1000 }))
     assert.equal("limit", select(2, node:map("two"):set("a", 1)).code)
     assert.is_false(node:map("two"):destroy())
@@ -212,7 +222,7 @@ describe("the list of objects", function()
   it("has a lock only while it is held or waited for", function()
     local node = cluster.start(1)[1]
     local first = assert(node:lock("order 1"))
-    local waiting = holt.go(node.lock, node, "order 1", { wait = 5 })
+    local waiting = holt.go(node.lock, node, "order 1", { wait = PATIENCE })
     assert.same({ ["lock:order 1"] = 1 }, sizes(node))
     assert(first:close())
     assert(select(2, waiting:join())):close()
@@ -238,19 +248,19 @@ end)
 
 describe("holt destroy", function()
   it("removes an object of any codec, and a lock only with --force, whose waiter then gets it", function()
-    local node = nodes.start({ name = "a", script = "holt = require 'holt' node = holt.node { cluster = { members = 1 } }" })
+    local node = test.start({ name = "a", script = "holt = require 'holt' node = holt.node { cluster = { members = 1 } }" })
     local function destroy(...)
-      local program = nodes.holt("destroy", "--control=" .. node.control, ...)
+      local program = test.holt("destroy", "--control=" .. node.control, ...)
       return program:wait(), program:output("stderr")
     end
     node:eval([[
-      assert(node:ready(20))
+      assert(node:ready(600))
       local own = node:map("own", { codec = { id = 200, encode = tostring, decode = tonumber } })
       assert(own:set("a", 1))
       own:close()
       first = assert(node:lock("door", { ttl = 600 }))
       holt.go(function() second = node:lock("door", { wait = 600 }) end)
-    ]], 30)
+    ]])
     assert.same({ 0, "" }, { destroy("own") })
     assert.same({ 1, "holt: there is no object 'own' [not_found]" }, { destroy("own") })
     assert.matches("is held.*%-%-force", select(2, destroy("lock:door")))

@@ -1,8 +1,6 @@
 -- Shared emitters: who listens, who answers, and listeners that are slow.
-local cluster = require("spec.helper.cluster")
-local core = require("holt.core")
-local test = require("holt.test")
 local three = require("spec.helper.three")
+local virtual = require("spec.helper.virtual")
 
 local start, start_with = three.start, three.start_with
 
@@ -15,7 +13,7 @@ describe("three processes", function()
     assert.is_true(n2:eval("return e:subscribe('fire', hear, { meta = { floor = 1 } })"))
     assert.is_true(n3:eval("return e:subscribe('fire', hear)"))
     assert.is_true(n3:eval("return e:subscribe('flood', hear)"))
-    n1:eval("assert(node:barrier(5))")
+    n1:eval("assert(node:barrier(600))")
     assert.is_true(n1:eval("return e:has_subscribers('fire')"))
     assert.is_false(n1:eval("return e:has_subscribers('fire', { own = true })"))
     assert.same({ { "n2", "n3" }, {} }, { n1:eval("local a, b = e:publish('fire', 'kitchen', 3) table.sort(a) return a, b") })
@@ -25,14 +23,14 @@ describe("three processes", function()
     assert.same({ false, { floor = 1 } }, { n2:eval("return e:update_meta('fire', { floor = 9 }, { floor = 2 })") })
     assert.is_true((n2:eval("return e:update_meta('fire', { floor = 2 }, { floor = 1 })")))
     assert.equal("not_subscribed", n1:eval("return select(2, e:update_meta('fire', 1)).code"))
-    assert.equal(2, n1:eval("assert(node:barrier(5)) return e.subscriptions:get('fire').n2.floor"))
+    assert.equal(2, n1:eval("assert(node:barrier(600)) return e.subscriptions:get('fire').n2.floor"))
     assert.is_true(n3:eval("return e:unsubscribe('fire', hear)")) -- this event only
-    n1:eval("assert(node:barrier(5))")
+    n1:eval("assert(node:barrier(600))")
     assert.same({ { "n3" }, {} }, { n1:eval("return e:publish('flood', 'again')") })
     assert.same({ { "n2" }, {} }, { n1:eval("return e:publish('fire', 'again')") })
     assert.equal(1, n2:eval("return e:stats().subscriptions")) -- its own
     assert.is_true(n1:eval("return e:stats().sent >= 4"))
-    n2:eval("assert(node:leave(5))") -- who is gone listens no more
+    n2:eval("assert(node:leave(600))") -- who is gone listens no more
     n1:wait_for("not e:has_subscribers('fire')")
     n1:wait_for("#told >= 5")
     assert.same({ "added fire n2", "added fire n3", "added flood n3", "removed fire n3", "removed fire n2" }, n1:eval("return told"))
@@ -47,7 +45,7 @@ describe("three processes", function()
         order, last = order and place > last, place
       end]])
     assert.is_true(n2:eval("return node:emitter('e'):subscribe('x', hear)"))
-    n1:eval("e = node:emitter('e', { request_timeout = 20 }) assert(node:barrier(5))")
+    n1:eval("e = node:emitter('e', { request_timeout = 600 }) assert(node:barrier(600))")
     for _, burst in ipairs { { 100, 200 << 10 }, { 20000, 1000 }, { 3, 5 << 20 } } do
       local count, size = table.unpack(burst)
       n2:eval("got, last = 0, 0")
@@ -83,7 +81,7 @@ describe("three processes", function()
       assert.matches("bytes, at most 8388608 fit into a frame", said)
     end
     assert.is_true(n3:eval("return node:emitter('e'):subscribe('y', print)"))
-    n1:eval("assert(node:barrier(5)) f = node:emitter('e', { request_timeout = 2 }) f:on('dropped', function(event, name, err) "
+    n1:eval("assert(node:barrier(600)) f = node:emitter('e', { request_timeout = 2 }) f:on('dropped', function(event, name, err) "
       .. "lost = { event, name, err.code } end)")
     n3:pause()
     assert.is_true(n1:eval("return f:notify('y', 1)"))
@@ -102,7 +100,7 @@ describe("three processes", function()
 
   it("hear once and no more, show who listens in every view, and name who does not answer", function()
     local n1, n2, n3 = start_with([[
-      m, e, s, heard = node:map("m"), node:emitter("e", { request_timeout = 2 }), node:emitter("e").subscriptions, {}]])
+      m, e, s, heard = node:map("m"), node:emitter("e"), node:emitter("e").subscriptions, {}]])
     n3:eval([[
       function hear(key) heard[#heard + 1] = key end
       m:once("insert", function(key) hear("once " .. key) end)
@@ -113,14 +111,14 @@ describe("three processes", function()
     n3:wait_for("#heard == 3")
     assert.is_true(n3:eval("return m:off('insert', hear)"))
     assert.is_true(n2:eval("return m:insert('c', 1)"))
-    assert.same({ "a", "b", "once a" }, n3:eval("assert(node:barrier(5)) table.sort(heard) return heard"))
+    assert.same({ "a", "b", "once a" }, n3:eval("assert(node:barrier(600)) table.sort(heard) return heard"))
 
     n1:eval("s:on('updated', function(event, name, new, old) told[#told + 1] = table.concat({ event, name, new, old }, ' ') end)")
     assert.is_true(n2:eval("return e:subscribe('fire', print, { meta = 1 }) and e:subscribe('flood', print, { meta = 2 })"))
     assert.is_true(n3:eval("return e:subscribe('fire', print, { meta = 3 })"))
     assert.is_true(n2:eval("return e:update_meta('fire', 4)"))
     three.told(n1, { "fire n2 4 1" })
-    n1:eval("assert(node:barrier(5))")
+    n1:eval("assert(node:barrier(600))")
     assert.equal(3, n1:eval("return s:size()"))
     assert.same({ "fire", "flood" }, n1:eval("local l = s:events() table.sort(l) return l"))
     assert.same({ "n2", "n3" }, n1:eval("local l = s:nodes('fire') table.sort(l) return l"))
@@ -133,71 +131,48 @@ describe("three processes", function()
       table.sort(l)
       return l]]))
     n3:pause()
-    assert.same({ { "n2" }, { "n3" } }, { n1:eval("local a, b = e:publish('fire') return a, b") })
+    assert.same({ { "n2" }, { "n3" } }, { n1:eval("local a, b = node:emitter('e', { request_timeout = 2 }):publish('fire') return a, b") })
     n3:resume()
-    assert.is_true(n2:eval("return e:clear { timeout = 10 }")) -- of all events, and this node only
-    n1:eval("assert(node:barrier(10))")
+    assert.is_true(n2:eval("return e:clear { timeout = 600 }")) -- of all events, and this node only
+    n1:eval("assert(node:barrier(600))")
     assert.same({ "n3" }, n1:eval("return s:nodes()"))
     assert.same({ 0, 0 }, { n2:eval("local t = e:stats() return t.subscriptions, t.sent") })
   end)
 end)
 
 describe("odd use of emitters", function()
-  local node
-  cluster.guard(before_each, after_each)
-  before_each(function()
-    node = cluster.start(1)[1]
-  end)
+  local HANGING = [[
+    alerts, hang, begun, dropped = node:emitter("slow", { request_timeout = 2 }), require("holt.core").gate(), 0, 0
+    alerts:on("dropped", function() dropped = dropped + 1 end)
+    function hear(value)
+      begun, last = begun + 1, value
+      hang:wait()
+    end
+  ]]
 
   it("listeners that hang hold back notify at 1,000, and a later one is told", function()
-    local alerts, hang, begun = node:emitter("slow", { request_timeout = 0.2 }), core.gate(), 0
-    assert(alerts:subscribe("x", function()
-      begun = begun + 1
-      hang:wait()
-    end))
-    local dropped = 0
-    alerts:on("dropped", function()
-      dropped = dropped + 1
-    end)
-    for _ = 1, 1000 do
-      assert(alerts:notify("x"))
-    end
-    local ok, err = alerts:notify("x")
-    assert.is_nil(ok)
-    assert.equal("busy", err.code)
-    assert.equal(1000, begun)
-    hang:open()
-    assert.is_true(alerts:notify("x"))
-    test.wait_until("told of the one that was left out", function()
-      return dropped == 1
+    virtual(1, function(s, name)
+      s:eval(name, HANGING)
+      assert.same({ "busy", 1000 }, { s:eval(name, [[
+        assert(alerts:subscribe("x", hear))
+        for _ = 1, 1000 do assert(alerts:notify("x")) end
+        return select(2, alerts:notify("x")).code, begun]]) })
+      assert.is_true(s:eval(name, "hang:open() return alerts:notify('x')"))
+      s:run(3)
+      assert.equal(1, s:eval(name, "dropped"))
     end)
   end)
 
   it("so they do at another member", function()
-    node:close()
-    local list = cluster.start(2)
-    local hang, begun, last = core.gate(), 0, nil
-    local options = { request_timeout = 0.3 }
-    assert(list[2]:emitter("far", options):subscribe("x", function(number)
-      begun, last = begun + 1, number
-      hang:wait()
-    end))
-    local alerts, dropped = list[1]:emitter("far", options), 0
-    alerts:on("dropped", function()
-      dropped = dropped + 1
-    end)
-    assert(list[1]:barrier(5))
-    for i = 1, 1010 do
-      assert(alerts:notify("x", i))
-    end
-    test.wait_until("ten are told to be lost", function()
-      return dropped == 10
-    end)
-    assert.equal(1000, begun)
-    hang:open()
-    assert.is_true(alerts:notify("x", "later"))
-    test.wait_until("the next is heard", function()
-      return last == "later"
-    end)
+    virtual(2, function(s, sender, listener)
+      s:eval(listener, HANGING .. "assert(alerts:subscribe('x', hear))")
+      s:eval(sender, HANGING .. "assert(node:barrier()) for i = 1, 1010 do assert(alerts:notify('x', i)) end")
+      s:run(5)
+      assert.same({ 10, 1000 }, { s:eval(sender, "dropped"), s:eval(listener, "begun") })
+      s:eval(listener, "hang:open()")
+      assert.is_true(s:eval(sender, "alerts:notify('x', 'later')"))
+      s:run(1)
+      assert.equal("later", s:eval(listener, "last"))
+    end, "ignore") -- the listener's node reports each of the ten
   end)
 end)

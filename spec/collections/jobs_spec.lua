@@ -2,8 +2,10 @@ local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")
 local holt = require("holt")
-local nodes = require("holt.test")
 local object = require("holt.collections.object")
+local virtual = require("spec.helper.virtual")
+
+local PATIENCE = require("holt.test.waiting").timeout
 
 describe("jobs of a queue", function()
   cluster.guard(before_each, after_each)
@@ -66,7 +68,7 @@ describe("jobs of a queue", function()
       end)
       assert(queue:put("letter", { key = "k" }))
       local dead = node:queue("mail.dead")
-      local letter = assert(dead:reserve({ wait = 5 }))
+      local letter = assert(dead:reserve({ wait = PATIENCE }))
       assert.same({ 1, 2, 3 }, tries)
       assert.same({ "letter", "mail", "k" }, { letter.body, letter.from, letter.key })
       assert.matches("it broke", letter.error)
@@ -221,17 +223,18 @@ describe("jobs of a queue", function()
     end)
 
     it("are renewed while their function waits, for longer than a lease lasts", function()
-      local queue, runs, is_done = node:queue("long", { visibility = 0.1 }), 0, false
-      local workers <close> = queue:work({ workers = 2 }, function() -- luacheck: ignore 211
-        runs = runs + 1
-        holt.sleep(0.4)
-        is_done = true
+      virtual(1, function(s, name)
+        s:eval(name, [[
+          queue, runs = node:queue("long", { visibility = 1 }), 0
+          queue:work({ workers = 2 }, function()
+            runs = runs + 1
+            holt.sleep(4)
+            is_done = true
+          end)
+          assert(queue:put("x"))]])
+        s:run(10)
+        assert.same({ 1, true, true }, { s:eval(name, "runs, is_done, next(queue.leases) == nil") })
       end)
-      assert(queue:put("x"))
-      test.wait_until("the end of the job", function()
-        return is_done and next(queue.leases) == nil
-      end)
-      assert.equal(1, runs)
     end)
 
     it("are not taken while the queue is paused", function()
@@ -240,44 +243,40 @@ describe("jobs of a queue", function()
       assert.is_true(queue:pause())
       assert.is_nil(queue:reserve())
       local task = holt.go(function()
-        return queue:reserve({ wait = 5 }).body
+        return queue:reserve({ wait = PATIENCE }).body
       end)
       assert.is_true(queue:resume())
       assert.same({ true, "a" }, { task:join() })
     end)
 
     it("cost the log three entries each, however many workers wait, and nothing while there is none", function()
-      local queue = node:queue("idle")
-      assert(queue:put("a"))
-      local start = node:status().cluster.commit
-      local count = 0
-      local workers <close> = queue:work({ workers = 10 }, function() -- luacheck: ignore 211
-        count = count + 1
+      virtual(1, function(s, name)
+        local function commit()
+          return s:eval("n1", "node:status().cluster.commit")
+        end
+        s:eval(name, "queue, count = node:queue('idle'), 0 assert(queue:put('a'))")
+        local start = commit()
+        s:eval(name, "queue:work({ workers = 10 }, function() count = count + 1 end)")
+        s:run(1)
+        s:eval(name, "assert(queue:put('b'))")
+        s:run(1)
+        assert.same({ 2, start + 5 }, { s:eval(name, "count"), commit() })
+        s:run(20)
+        assert.equal(start + 5, commit())
       end)
-      test.wait_until("the job", function()
-        return count == 1 and next(queue.leases) == nil
-      end)
-      assert(queue:put("b"))
-      test.wait_until("the other job", function()
-        return count == 2 and next(queue.leases) == nil
-      end)
-      local before = node:status().cluster.commit
-      assert.equal(start + 5, before)
-      holt.sleep(0.2)
-      assert.equal(before, node:status().cluster.commit)
     end)
 
     it("keep to the rate of their queue", function()
-      local queue = node:queue("slow", { rate = 20 })
-      for i = 1, 30 do
-        assert(queue:put(i))
-      end
-      local count = 0
-      while queue:reserve() do
-        count = count + 1
-      end
-      assert.is_true(count >= 1 and count < 10, tostring(count)) -- what comes at once is bounded
-      assert(queue:reserve({ wait = 5 }))
+      virtual(1, function(s, name)
+        local count = s:eval(name, [[
+          queue = node:queue("slow", { rate = 20 })
+          for i = 1, 30 do assert(queue:put(i)) end
+          local count = 0
+          while queue:reserve() do count = count + 1 end
+          return count]])
+        assert.is_true(count >= 1 and count < 10, tostring(count)) -- what comes at once is bounded
+        assert.is_true(s:eval(name, "queue:reserve({ wait = 1 }) ~= nil"))
+      end)
     end)
 
     it("are refused in words when their options make no sense", function()
@@ -304,7 +303,7 @@ describe("jobs of a queue", function()
     local queue = follower:queue("mail")
     assert(queue:put("a"))
     for _, ask in ipairs {
-      function() queue:reserve({ wait = 5 }) end,
+      function() queue:reserve({ wait = PATIENCE }) end,
       function() follower:lock("door", { ttl = 60 }) end,
     } do
       local task = holt.go(ask)
@@ -312,8 +311,8 @@ describe("jobs of a queue", function()
       task:join()
       assert.equal("canceled", task:status())
     end
-    assert.equal("a", assert(queue:reserve({ wait = 5 })).body)
-    assert(list[1]:lock("door", { wait = 5 }))
+    assert.equal("a", assert(queue:reserve({ wait = PATIENCE })).body)
+    assert(list[1]:lock("door", { wait = PATIENCE }))
   end)
 
   it("go back untried when a later reserve is canceled, which has no task of its own", function()
@@ -329,34 +328,33 @@ describe("jobs of a queue", function()
     end)
     assert.equal("canceled", select(2, task:join()).code)
     assert.is_true(meanwhile <= before + 2)
-    local job = assert(queue:reserve({ wait = 5 }))
+    local job = assert(queue:reserve({ wait = PATIENCE }))
     assert.same({ "a", 1 }, { job.body, job.attempts })
   end)
 
   it("are given back by a member that closes, those of its workers and those it holds itself", function()
-    local list = cluster.start(3)
-    local here, there = list[2]:queue("mail"), list[3]:queue("mail") -- leases of half a minute
-    assert(here:put("by hand"))
-    assert(here:put("at work"))
-    local job = assert(here:reserve())
-    local is_canceled
-    here:work(function()
-      local ok, err = pcall(holt.sleep, 60)
-      is_canceled = not ok and err.code == "canceled"
-      error(err, 0)
+    virtual(3, function(s, _, leaving, other)
+      s:eval(leaving, [[
+        here = node:queue("mail") -- leases of half a minute
+        assert(here:put("by hand"))
+        assert(here:put("at work"))
+        job = assert(here:reserve())
+        here:work(function()
+          is_working = true
+          local ok, err = pcall(holt.sleep, 60)
+          is_canceled = not ok and err.code == "canceled"
+          error(err, 0)
+        end)]])
+      s:wait_until("the worker", function() return s:eval(leaving, "is_working") end)
+      assert.same({ true, true, false }, { s:eval(leaving, "node:close(), is_canceled, job:is_held()") })
+      assert.same({ ["by hand"] = 1, ["at work"] = 1 }, s:eval(other, [[
+        local found = {}
+        for _ = 1, 2 do
+          local again = assert(node:queue("mail"):reserve({ wait = 5 }))
+          found[again.body] = again.attempts
+        end
+        return found]]))
     end)
-    test.wait_until("the worker", function()
-      return here:size() == 0 and next(here.leases, next(here.leases))
-    end)
-    assert.is_true(list[2]:close())
-    assert.is_true(is_canceled)
-    assert.is_false(job:is_held())
-    local found = {}
-    for _ = 1, 2 do
-      local again = assert(there:reserve({ wait = 5 }))
-      found[again.body] = again.attempts
-    end
-    assert.same({ ["by hand"] = 1, ["at work"] = 1 }, found)
   end)
 end)
 
@@ -370,7 +368,7 @@ describe("a lock", function()
     assert.equal("locked", err.code)
     assert.matches("is held by", err.message)
     local waiting = holt.go(function()
-      return assert(list[2]:lock("door", { wait = 5 }))
+      return assert(list[2]:lock("door", { wait = PATIENCE }))
     end)
     local map = list[3]:map("door") -- it may have the name of the lock
     assert(map:set("a", 1, { fence = first.fence }))
@@ -397,28 +395,20 @@ describe("a lock", function()
   end)
 
   it("ends by itself where the cluster is lost, before another one may have it, and cancels who asked for it", function()
-    local list = cluster.start(3, nil, nodes.folder()) -- with folders, so that those that close stay members
-    local lost, lock
-    local task = holt.go(function()
-      lock = assert(list[1]:lock("door", { ttl = 0.3, cancel = true }))
-      lock:on("lost", function(err)
-        lost = err
-      end)
-      holt.sleep(30)
+    virtual(3, function(s, name, second, third)
+      s:eval(name, [[
+        holt.go(function()
+          lock = assert(node:lock("door", { ttl = 3, cancel = true }))
+          lock:on("lost", function() is_lost = true end)
+          ending = select(2, pcall(holt.sleep, 600)).code
+        end)]])
+      s:run(7)
+      assert.is_true(s:eval(name, "lock:is_held()")) -- renewed meanwhile
+      s:crash(second)
+      s:crash(third)
+      s:run(3)
+      assert.same({ "canceled", true, false }, { s:eval(name, "ending, is_lost, lock:is_held()") })
     end)
-    test.wait_until("the lock", function()
-      return lock
-    end)
-    holt.sleep(0.4)
-    assert.is_true(lock:is_held()) -- renewed meanwhile
-    list[2]:close()
-    list[3]:close()
-    local ok, err = task:join(5)
-    assert.same({ nil, "canceled" }, { ok, err.code })
-    test.wait_until("the event", function()
-      return lost
-    end)
-    assert.is_false(lock:is_held())
   end)
 
   it("is let go of by a member that closes", function()
@@ -426,61 +416,46 @@ describe("a lock", function()
     local lock = assert(list[2]:lock("door", { ttl = 60 }))
     list[2]:close()
     assert.is_false(lock:is_held())
-    assert(list[1]:lock("door", { wait = 5 })):close()
+    assert(list[1]:lock("door", { wait = PATIENCE })):close()
   end)
 
   it("is given back once its handle is collected, with a warning; until then the error names this node", function()
-    local node, log, lines = cluster.start(1)[1], core.log, {}
-    core.log = function(_, text)
-      lines[#lines + 1] = text
-    end
-    local ok, problem = pcall(function()
-      holt.go(function()
-        assert(node:lock("door", { ttl = 0.3 }))
-        holt.sleep(0.15) -- it is renewed once
-      end):join()
-      local _, err = node:lock("door", { wait = 0.01 })
-      assert.same({ "timeout", "'door' is held by this node (n1); waited 0.01 s" }, { err.code, err.message })
-      test.wait_until("the end of the dropped lock", function()
-        collectgarbage()
-        return #node:holders("door") == 0
-      end)
-      assert.matches("lock 'door' is released, because its handle was dropped", lines[1])
+    virtual(1, function(s, name)
+      assert.same({ "timeout", ("'door' is held by this node (%s); waited 0.1 s"):format(name) }, { s:eval(name, [[
+        holt.go(function()
+          assert(node:lock("door", { ttl = 3 }))
+          holt.sleep(1.5) -- it is renewed once
+        end):join()
+        local _, err = node:lock("door", { wait = 0.1 })
+        return err.code, err.message]]) })
+      s:eval(name, "collectgarbage() holt.sleep(2)")
+      assert.same({}, s:eval(name, "node:holders('door')"))
+      assert.matches("lock 'door' is released, because its handle was dropped", s:output(name))
     end)
-    core.log = log
-    assert(ok, problem)
   end)
 
   it("stays while the task that took it runs, also without its handle", function()
-    local node = cluster.start(1)[1]
-    local task = holt.go(function()
-      assert(node:lock("door", { ttl = 0.3 }))
-      for _ = 1, 6 do
-        collectgarbage()
-        holt.sleep(0.1)
-      end
+    virtual(1, function(s, name)
+      s:go(name, "assert(node:lock('door', { ttl = 3 })) for _ = 1, 10 do collectgarbage() holt.sleep(1) end")
+      s:run(8)
+      assert.same({ name }, s:eval(name, "node:holders('door')"))
     end)
-    holt.sleep(0.5)
-    assert.equal(1, #node:holders("door"))
-    task:join()
   end)
 
   it("stays where a script counts on it without its handle: by `lost`, by `cancel`, or in the main thread", function()
-    local node = cluster.start(1)[1]
-    holt.go(function()
-      assert(node:lock("followed", { ttl = 0.15 })):on("lost", print)
-    end):join()
-    holt.go(function()
-      assert(node:lock("canceling", { ttl = 0.15, cancel = true }))
-    end):join()
-    assert(node:lock("main", { ttl = 0.15 }))
-    for _ = 1, 4 do
-      collectgarbage()
-      holt.sleep(0.1)
-    end
-    for _, name in ipairs { "followed", "canceling", "main" } do
-      assert.same({ "n1" }, node:holders(name))
-    end
+    virtual(1, function(s, name)
+      s:eval(name, [[
+        holt.go(function() assert(node:lock("followed", { ttl = 3 })):on("lost", print) end):join()
+        holt.go(function() assert(node:lock("canceling", { ttl = 3, cancel = true })) end):join()
+        for _ = 1, 8 do collectgarbage() holt.sleep(1) end]])
+      assert.same({ { name }, { name } }, { s:eval(name, "node:holders('followed'), node:holders('canceling')") })
+    end)
+    local node = cluster.start(1)[1] -- a simulated node has no main thread
+    local ends = assert(node:lock("main", { ttl = 1 })).ends
+    collectgarbage()
+    collectgarbage()
+    test.wait_until("the first term of the lock is over", function() return core.now() > ends end)
+    assert.same({ "n1" }, node:holders("main"))
   end)
 
   it("leaves nothing behind once it is closed: no task, and no handle", function()
@@ -506,28 +481,28 @@ describe("entries of a map that end", function()
   cluster.guard(before_each, after_each)
 
   it("do so on every member, with an event, unless they are touched or written again", function()
-    local list = cluster.start(3)
-    local here, there = list[1]:map("cache", { ttl = 0.2 }), list[3]:map("cache")
-    local told = cluster.record(there, { "expire", "remove" })
-    assert(there:ready(5))
-    assert(here:set("short", 1))
-    assert(here:set("long", 2, { ttl = 60 }))
-    assert(here:set("ever", 3, { ttl = 0 }))
-    assert(list[1]:txn(function(t)
-      t:set(here, "by txn", 4)
-    end))
-    assert(here:set_all({ bulk = 5 }))
-    assert(here:set("kept", 6))
-    assert.is_true(here:touch("kept", 60))
-    assert.is_false(here:touch("absent"))
-    test.wait_until("three expired entries", function()
-      return #told >= 3
+    virtual(3, function(s, writer, _, listener)
+      s:eval(listener, [[
+        told = {}
+        for _, event in ipairs { "expire", "remove" } do
+          node:map("cache"):on(event, function(key, value) told[#told + 1] = ("%s %s %s"):format(event, key, value) end)
+        end
+        assert(node:barrier())]])
+      assert.same({ true, false }, { s:eval(writer, [[
+        here = node:map("cache", { ttl = 2 })
+        assert(here:set("short", 1))
+        assert(here:set("long", 2, { ttl = 60 }))
+        assert(here:set("ever", 3, { ttl = 0 }))
+        assert(node:txn(function(t) t:set(here, "by txn", 4) end))
+        assert(here:set_all({ bulk = 5 }))
+        assert(here:set("kept", 6))
+        return here:touch("kept", 60), here:touch("absent")]]) })
+      s:run(4)
+      assert.same({ "expire bulk 5", "expire by txn 4", "expire short 1" }, s:eval(listener, "table.sort(told) return told"))
+      assert.same({ 2, 3, 6 }, { s:eval(writer, "here:get('long'), here:get('ever'), here:get('kept')") })
+      assert.near(56, s:eval(writer, "here:ttl_of('long')"), 2)
+      assert.is_nil(s:eval(writer, "here:ttl_of('ever')"))
     end)
-    table.sort(told)
-    assert.same({ "expire bulk 5", "expire by txn 4", "expire short 1" }, told)
-    assert.same({ 2, 3, 6 }, { here:get("long"), here:get("ever"), here:get("kept") })
-    assert.is_true(here:ttl_of("long") > 50)
-    assert.is_nil(here:ttl_of("ever"))
   end)
 end)
 
@@ -537,7 +512,7 @@ describe("a watch of a map", function()
   it("tells each change in order, and goes on on another member where it stopped", function()
     local list = cluster.start(3)
     local map, told = list[1]:map("stock"), {}
-    local watch = map:watch({ prefix = "a", timeout = 5 })
+    local watch = map:watch({ prefix = "a", timeout = PATIENCE })
     for i = 1, 5 do
       assert(map:set("a" .. i, i))
       assert(map:set("b" .. i, i))
@@ -550,7 +525,7 @@ describe("a watch of a map", function()
     end
     assert(map:remove("a1"))
     assert(list[2]:barrier())
-    for change in list[2]:map("stock"):watch({ prefix = "a", since = watch.revision, timeout = 5 }) do
+    for change in list[2]:map("stock"):watch({ prefix = "a", since = watch.revision, timeout = PATIENCE }) do
       told[#told + 1] = change.type == "remove" and "-" .. change.key or change.key
       if #told == 6 then
         break
@@ -606,9 +581,9 @@ describe("a watch of a map", function()
     local task = holt.go(function()
       return (map:watch())()
     end)
-    holt.sleep(0.01)
+    test.wait_until("the watch waits", function() return task:status() == "waiting" end)
     map:close()
-    assert.same({ true }, { task:join(5) })
+    assert.same({ true }, { task:join(PATIENCE) })
   end)
 end)
 

@@ -1,5 +1,8 @@
 local core = require("holt.core")
 local holt = require("holt")
+local test = require("holt.test")
+
+local PATIENCE = require("holt.test.waiting").timeout
 
 describe("streams in Lua", function()
   local listener, address
@@ -95,7 +98,7 @@ describe("streams in Lua", function()
   it("may be canceled with the task that reads", function()
     local near, far = pair()
     local task = holt.go(function() far:read_line() end)
-    holt.sleep(0.01)
+    test.wait_until("the task reads", function() return task:status() == "waiting" end)
     task:cancel()
     local ok = task:join()
     assert.is_falsy(ok)
@@ -154,6 +157,6 @@ describe("child processes", function()
     local child = assert(core.spawn { "sleep", "100", die_with_parent = true })
     assert.same("timeout", select(2, child:wait(0.02)).code)
     child:kill("KILL")
-    assert.same("SIGKILL", select(2, child:wait(5)))
+    assert.same("SIGKILL", select(2, child:wait(PATIENCE)))
   end)
 end)
