@@ -1,4 +1,5 @@
 -- Requests from and to clients: results, turns, what other nodes learn, and stops, moves and faults.
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 local topology = require("holt.topology")
 
@@ -231,12 +232,7 @@ describe("requests at clients", function()
     end
   end, { seeds = 3 })
 
-  it("go to and come from a node of an older release", function()
-    local old, new = os.getenv("HOLT_OLD"), test.executable
-    if not old then
-      return pending("HOLT_OLD names no program")
-    end
-    finally(function() test.executable = new end)
+  releases.each("go to and come from a node of an older release", function(old, new)
     local function script(options)
       return ("holt = require 'holt' node = holt.node { %s } %s serve(node.name)"):format(options, HELPERS)
     end

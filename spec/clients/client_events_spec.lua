@@ -1,4 +1,5 @@
 -- Events to and from clients: interest, order across moves, gaps, groups and flush.
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 local topology = require("holt.topology")
 
@@ -239,12 +240,7 @@ describe("events at clients", function()
     assert_whole(s, 600, "w1", "w2", "w3", "m2")
   end, 3)
 
-  it("pass to and from a node of the released holt", function()
-    local old, new = os.getenv("HOLT_OLD"), test.executable
-    if not old then
-      return pending("HOLT_OLD names no program")
-    end
-    finally(function() test.executable = new end)
+  releases.each("pass to and from a node of the released holt", function(old, new)
     local script = test.write("one.lua", (SCRIPT:gsub("members = 3", "members = 1")))
     local member = test.run(script, { name = "m" })
     local client = test.run(script, { name = "w", client = true, connect = member })

@@ -2,6 +2,7 @@
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local holt = require("holt")
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -287,11 +288,8 @@ describe("a client in a process of its own", function()
     assert.not_matches("is down", client:output())
   end)
 
-  it("says that a member of an older holt takes no clients", function()
-    if not os.getenv("HOLT_OLD") then
-      return pending("HOLT_OLD names no program")
-    end
-    local old = test.start({ name = "old", script = MEMBER:gsub("COUNT", 1), program = os.getenv("HOLT_OLD") })
+  releases.one("HOLT_OLDER", "says that a member of an older holt takes no clients", function(program)
+    local old = test.start({ name = "old", script = MEMBER:gsub("COUNT", 1), program = program })
     local client = test.start({ name = "c", script = CLIENT, listen = false, connect = { old } })
     client:wait_output("node 'old' takes no clients: it is in no cluster, or runs a holt before 0.2")
   end)
