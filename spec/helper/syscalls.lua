@@ -16,7 +16,7 @@ function M.problem()
   local command = ("unset LD_PRELOAD; strace -D -f -o %s -e trace=write true 2>&1"):format(path)
   local pipe <close> = assert(io.popen(command))
   local said = pipe:read("a")
-  local deadline = core.now() + 5
+  local deadline = core.now() + require("holt.test.waiting").timeout
   local traced
   repeat -- the tracer is not our child: it may end after what it traces
     local file = io.open(path)
