@@ -26,7 +26,7 @@ enum shape {
   SHAPE_IF,      /* true | false, found */
   SHAPE_REPLY,   /* bytes */
   SHAPE_BYTES,   /* done, bytes or false */
-  SHAPE_LIST /* true, { done, … }, { bytes or false, … } | false, number of the condition that failed */
+  SHAPE_LIST     /* as l_command says */
 };
 
 struct cluster_call {
@@ -192,7 +192,10 @@ static int push_list(lua_State *L, struct holt_answer *answer) {
     push_bytes(L, &result);
     lua_rawseti(L, -2, i);
   }
-  return 3;
+  uint64_t revision = holt_answer_revision(answer);
+  if (revision == 0) return 3;
+  lua_pushinteger(L, (lua_Integer)revision);
+  return 4;
 }
 
 static int push_answer(lua_State *L, struct lua_node *node, const struct blame *blame, enum shape shape,
@@ -540,9 +543,11 @@ static int write_ops(lua_State *L, struct holt_command *command, uint8_t *versio
   return 0;
 }
 
-/* command(node, timeout, is_silent, boxes, conditions, operations) -> true, done, bytes | false, number of
- * the condition that failed | nil, err. Conditions: { place of the box, type, key, value, revision, … },
- * operations: { place of the box, op, key, value, expected or { number, …, text, … }, … }, bytes or false. */
+/* command(node, timeout, is_silent, boxes, conditions, operations) -> true, { done, … }, { bytes or false, …
+ * }, revision | false, number of the condition that failed | nil, err. Conditions: { place of the box, type,
+ * key, value, revision, … }, operations: { place of the box, op, key, value, expected or { number, …, text, …
+ * }, … }, bytes or false. The revision is that of the command's entry. Before version 4 it is nil if the
+ * answer comes from an older member, or is a repeat from the session. */
 static int l_command(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);

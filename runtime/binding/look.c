@@ -322,9 +322,11 @@ static const struct holt_item *next_item(struct view *view) {
   return view->range != NULL ? holt_key_range_next(view->range) : holt_cursor_next(&view->cursor);
 }
 
-/* next() -> key, value | place, item | event, id, metadata | raw: key, value, revision; nothing at the end */
+/* next(with_revision) -> key, value | place, item | event, id, metadata; nothing at the end. The revision
+ * follows if it is asked for, or the view is raw. */
 static int l_view_next(lua_State *L) {
   struct view *view = lua_touserdata(L, lua_upvalueindex(1));
+  bool with_revision = view->is_raw || lua_toboolean(L, 1);
   const struct holt_item *item = next_item(view);
   if (item == NULL) { /* at once, before the view is closed */
     let_go(view);
@@ -343,7 +345,7 @@ static int l_view_next(lua_State *L) {
   else
     rc = holt__key_push(L, view->object, key, &err);
   if (rc == 0) rc = holt__value_push(L, view->object, holt_item_value(item), &err);
-  if (rc == 0 && view->is_raw) lua_pushinteger(L, (lua_Integer)revision);
+  if (rc == 0 && with_revision) lua_pushinteger(L, (lua_Integer)revision);
   if (rc == 0) return lua_gettop(L) - before;
   holt_lua_push_err(L, &err);
   return lua_error(L);

@@ -363,5 +363,6 @@ void holt_binding_objects(lua_State *L) {
   holt__binding_commands(L);
   holt__binding_jobs(L);
   holt__binding_hand_over(L);
+  holt__binding_constants(L);
   luaL_setfuncs(L, functions, 1);
 }

@@ -76,6 +76,7 @@ void holt__binding_look(lua_State *L);
 void holt__binding_commands(lua_State *L);
 void holt__binding_jobs(lua_State *L);
 void holt__binding_hand_over(lua_State *L);
+void holt__binding_constants(lua_State *L);
 /* For a local read that holt__object_find refused with HOLT_EAGAIN: wait until this member has the state,
  * then `read(L)` again, with its `count` arguments; or nil, err. The last act of the function. */
 int holt__object_await(lua_State *L, struct lua_object *object, lua_CFunction read, int count);

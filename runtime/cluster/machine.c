@@ -185,9 +185,13 @@ static enum holt_session_verdict operate(struct holt__machine *machine, uint64_t
   if (verdict == HOLT_SESSION_NEW) {
     applied->room.len = 0;
     holt_collections_apply(machine->collections, index, command, &applied->room);
+    size_t bare_len = applied->room.len;
+    holt_answer_add_revision(&applied->room, index);
     applied->answer = holt_buf(applied->room.data, applied->room.len);
-    /* An answer too long to be kept is given to whoever waits now, and not a second time. */
     struct holt_buf keep = applied->answer;
+    /* Sessions are part of the state, and members before version 4 keep no revision. */
+    if (holt_collections_version(machine->collections) < 4) keep.len = bare_len;
+    /* An answer too long to be kept is given to whoever waits now, and not a second time. */
     if (keep.len > HOLT_SESSION_RESULT_MAX) keep.len = 0;
     holt_sessions_end(named.sessions, named.client, named.seq, keep);
   } else if (verdict == HOLT_SESSION_DUPLICATE) {

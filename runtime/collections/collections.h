@@ -273,6 +273,10 @@ struct holt_result {
 int holt_answer_read(struct holt_answer *answer, struct holt_buf bytes);
 /* The next operation's result; HOLT_ENOTFOUND after the last. */
 int holt_answer_next(struct holt_answer *answer, struct holt_result *result);
+/* End the answer that holt_collections_apply has written with the revision of its command. */
+void holt_answer_add_revision(struct holt_writer *answer, uint64_t revision);
+/* That revision, once all results are read; 0: the answer has none. */
+uint64_t holt_answer_revision(const struct holt_answer *answer);
 
 /* --- Looking ------------------------------------------------------------------------------------------- */
 

@@ -236,7 +236,7 @@ const struct holt__op_type *holt__op_next(struct holt__command_view *view, struc
 /* --- Answers ------------------------------------------------------------------------------------------- */
 
 /* type u8; DONE: results u32, each {flags u8, [revision u64, value u32 + bytes]}; CONFLICT: at u32;
- * ERROR: code u8 (positive), at u32. */
+ * ERROR: code u8 (positive), at u32. Then, optionally, the revision of the command u64. */
 enum { RESULT_DONE = 1, RESULT_VALUE = 2 };
 
 int holt_answer_read(struct holt_answer *answer, struct holt_buf bytes) {
@@ -265,4 +265,14 @@ int holt_answer_next(struct holt_answer *answer, struct holt_result *result) {
     result->value = read_long(&answer->rest);
   }
   return answer->rest.failed ? HOLT_EPROTOCOL : 0;
+}
+
+void holt_answer_add_revision(struct holt_writer *answer, uint64_t revision) {
+  holt_write_u64(answer, revision);
+}
+
+uint64_t holt_answer_revision(const struct holt_answer *answer) {
+  struct holt_reader rest = answer->rest;
+  uint64_t revision = holt_read_u64(&rest);
+  return rest.failed ? 0 : revision;
 }

@@ -3,4 +3,5 @@ local again = require("spec.helper.again")
 
 again(_ENV, "maps", { ["whose cluster is away in the middle"] = "it pauses members" })
 again(_ENV, "names")
+again(_ENV, "revisions")
 again(_ENV, "transactions")

@@ -9,13 +9,14 @@ local initial = require("holt.collections.initial")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local ranges = require("holt.collections.range")
+local tables = require("holt.util.tables")
 local watch = require("holt.collections.watch")
 
 local M = {}
 
 local OP = object.ops("map")
 local SET = OP.set
-local WRITTEN = 1 -- enum holt_touch
+local WRITTEN = core.constants.touch.written
 local get, write, patience = core.object_get, core.object_write, core.patience
 local check_key, check_value = object.check_key, object.check_value
 
@@ -31,6 +32,8 @@ local RULES = {
   ttl = { "seconds", min = 0.001 },
 }
 local WRITE_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, ttl = { "seconds" } }
+local SET_RULES = tables.merged(WRITE_RULES, { with_revision = { "boolean" } })
+local REMOVE_RULES = tables.merged(object.WRITE_RULES, { with_revision = { "boolean" } })
 local LOOP_RULES = {
   linearizable = { "boolean" },
   timeout = { "seconds" },
@@ -52,14 +55,14 @@ end
 
 -- Whether there are options besides the time-out, which the plain write supports.
 local function is_plain(self, opts)
-  return not self.ttl and (type(opts) ~= "table" or not (opts.ttl or opts.fence))
+  return not self.ttl and (type(opts) ~= "table" or not (opts.ttl or opts.fence or opts.with_revision ~= nil))
 end
 
--- A write with a `ttl` or a fence: true and the previous value, or false and the present value.
-local function write_more(self, method, name, opts, key, value)
-  opts = options.check("map:" .. method, opts, WRITE_RULES)
+-- A write that is not plain: true and the previous value, or false and the present value.
+local function write_more(self, method, opts, key, value)
+  opts = options.check("map:" .. method, opts, value == nil and REMOVE_RULES or SET_RULES)
   local args = { key = key, value = value, also = value ~= nil and touch_of(self, opts) or nil }
-  return object.write_more(self, method, OP[name], opts, args)
+  return object.write_more(self, method, OP[method], opts, args)
 end
 
 -- Whether conditions are decided by the entry itself; else `equal` runs here.
@@ -88,6 +91,22 @@ function Map:get(key, opts)
     end
   end
   return get(box, key)
+end
+
+---The entry under a key, or nil.
+---@return holt.Entry|nil
+---@return holt.Error? err
+function Map:entry(key, opts)
+  check_key(self, "entry", key)
+  local ok, err = object.prepare(self, "entry", opts)
+  if not ok then
+    return nil, err
+  end
+  local revision, value = core.object_item(self[1], key)
+  if not revision then
+    return nil, value
+  end
+  return { key = key, value = value, revision = revision }
 end
 
 local function get_each(self, keys)
@@ -125,7 +144,7 @@ function Map:set(key, value, opts)
   check_key(self, "set", key)
   check_value(self, "set", value)
   if not is_plain(self, opts) then
-    return write_more(self, "set", "set", opts, key, value)
+    return write_more(self, "set", opts, key, value)
   end
   return write(self[1], OP.set, object.timeout(self, "set", opts), key, value)
 end
@@ -135,7 +154,7 @@ function Map:insert(key, value, opts)
   check_key(self, "insert", key)
   check_value(self, "insert", value)
   if not is_plain(self, opts) then
-    return write_more(self, "insert", "insert", opts, key, value)
+    return write_more(self, "insert", opts, key, value)
   end
   return write(self[1], OP.insert, object.timeout(self, "insert", opts), key, value)
 end
@@ -152,10 +171,10 @@ end
 ---Take a key out: true and what was there, or false.
 function Map:remove(key, opts)
   check_key(self, "remove", key)
-  if object.fence(opts) then
-    return write_more(self, "remove", "remove", opts, key)
+  if opts ~= nil then
+    return write_more(self, "remove", opts, key)
   end
-  return write(self[1], OP.remove, object.timeout(self, "remove", opts), key)
+  return write(self[1], OP.remove, patience(self.timeout), key)
 end
 
 ---Take it out if `expected` is there: true, or false and what is there.
@@ -261,6 +280,37 @@ function Map:values(opts)
   return loop.over(function()
     return (select(2, next_entry()))
   end, view)
+end
+
+local function read_page(self, range)
+  local limit = math.min(range.limit or math.maxinteger, math.maxinteger - 1)
+  local next_entry, err, _, view, revision = core.object_pairs(self[1], false, range.prefix, range.after, limit + 1)
+  if not next_entry then
+    return nil, err
+  end
+  local _ <close> = view
+  local page = { entries = {}, has_more = false, revision = revision }
+  for key, value, changed in next_entry, true do
+    if #page.entries == limit then
+      page.has_more = true
+    else
+      page.entries[#page.entries + 1] = { key = key, value = value, revision = changed }
+    end
+  end
+  return page
+end
+
+---The entries of a range in the order of their keys, as they were at one revision.
+---@return holt.Page|nil
+---@return holt.Error? err
+function Map:page(opts)
+  opts = options.check("map:page", opts, LOOP_RULES)
+  local range = ranges.new(self, "map:page", opts)
+  local ok, err = object.prepare(self, "page", { linearizable = opts.linearizable, timeout = opts.timeout })
+  if not ok then
+    return nil, err
+  end
+  return object.caught(pcall(read_page, self, range))
 end
 
 function Map.internal.export_into(self, result)

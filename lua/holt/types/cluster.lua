@@ -291,6 +291,22 @@ function Container:import(given, options) end
 ---@class holt.MapWriteOptions: holt.WriteOptions
 ---@field ttl? number Seconds until the entry expires; 0: never.
 
+---@class holt.MapSetOptions: holt.MapWriteOptions
+---@field with_revision? boolean Return the revision of this write as the third result; nil may stand for it until all members are updated.
+
+---@class holt.MapRemoveOptions: holt.WriteOptions
+---@field with_revision? boolean As for `set`.
+
+---@class holt.Entry
+---@field key any
+---@field value any
+---@field revision integer Of the write that set the value.
+
+---@class holt.Page
+---@field entries holt.Entry[]
+---@field has_more boolean Whether `limit` has left entries out.
+---@field revision integer The page shows the map at this revision: pass it as `since` to `watch`.
+
 ---Values by key, the same on all members.
 ---@class holt.Map: holt.Container
 local Map = {}
@@ -313,6 +329,19 @@ local Map = {}
 ---@return holt.Error? err no_quorum, timeout, closed
 function Map:get(key, options) end
 
+---The value of a key with its revision, or nil.
+---@param key any
+---@param options? holt.ReadOptions
+---@return holt.Entry|nil entry
+---@return holt.Error? err no_quorum, timeout, closed
+function Map:entry(key, options) end
+
+---Entries with their revisions in the order of their keys, all of one moment. For the next page, pass the last key as `after`.
+---@param options? holt.RangeOptions
+---@return holt.Page|nil page
+---@return holt.Error? err no_quorum, timeout, closed
+function Map:page(options) end
+
 ---The values of those keys that are there, by key.
 ---@param keys any[]
 ---@param options? holt.ReadOptions
@@ -323,17 +352,19 @@ function Map:get_all(keys, options) end
 ---Set the value of a key. Returns true, and the value before.
 ---@param key any
 ---@param value any
----@param options? holt.MapWriteOptions
+---@param options? holt.MapSetOptions
 ---@return boolean|nil done
 ---@return any found
+---@return integer? revision
 function Map:set(key, value, options) end
 
 ---Set the value of a key that is absent. Returns true; or false, and the value that is there.
 ---@param key any
 ---@param value any
----@param options? holt.MapWriteOptions
+---@param options? holt.MapSetOptions
 ---@return boolean|nil done
 ---@return any found
+---@return integer? revision
 function Map:insert(key, value, options) end
 
 ---Set the value of a key if it is `expected`. Returns true; or false, and the value that is there.
@@ -347,9 +378,10 @@ function Map:update_if(key, value, expected, options) end
 
 ---Remove a key. Returns true, and the value before; or false if it was absent.
 ---@param key any
----@param options? holt.WriteOptions
+---@param options? holt.MapRemoveOptions
 ---@return boolean|nil done
 ---@return any removed
+---@return integer? revision
 function Map:remove(key, options) end
 
 ---Remove a key if its value is `expected`. Returns true; or false, and the value that is there.

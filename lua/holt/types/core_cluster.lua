@@ -195,7 +195,7 @@ function core.object_ends(box) end
 ---@param prefix? string Leave out other keys, if their codec is msgpack or raw.
 ---@param after? string A key as bytes.
 ---@param limit? integer
----@return function|nil next
+---@return function|nil next With `true` it also gives the revision of each entry.
 ---@return any ... For the loop; or the error.
 function core.object_pairs(box, is_raw, prefix, after, limit) end
 
@@ -220,6 +220,7 @@ function core.object_write(box, op, timeout, key, value, expected) end
 ---@return boolean|nil done false: a condition does not hold.
 ---@return any dones Or the number of that condition, or the error.
 ---@return (string|false)[]? bytes
+---@return integer? revision Of its entry; before version 4 it may be unknown.
 function core.command(node, timeout, is_silent, boxes, conditions, operations) end
 
 ---One operation without key and conditions, which all members support. If the task is canceled meanwhile, the `cause` of that error
@@ -241,6 +242,10 @@ function core.object_apply(box, op, timeout, value, ...) end
 ---@return boolean|nil done
 ---@return any found
 function core.object_claim(box, op, timeout, ...) end
+
+---The numbers of C by group and name, such as `condition.absent`: see runtime/binding/constants.c.
+---@type table<string, table<string, integer>>
+core.constants = {}
 
 ---Describes each kind of object: its number, and the numbers of its operations by name.
 ---@return table<string, { number: integer, ops: table<string, integer> }>

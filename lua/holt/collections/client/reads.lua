@@ -201,7 +201,7 @@ function M.object_pairs(box, is_raw, prefix, after, limit)
     return nil, revision
   end
   local at, count, bytes = 1, 0, PAGE
-  local function next_entry()
+  local function next_entry(with_revision)
     while at > #page do
       if view.is_closed then
         return
@@ -222,6 +222,8 @@ function M.object_pairs(box, is_raw, prefix, after, limit)
       return key, decoded(box, value), changed
     elseif target.kind == "emitter" then
       return key:sub(1, -10), unpack(">i8", key, -8), decoded(box, value)
+    elseif with_revision then
+      return decoded(box, key, true), decoded(box, value), changed
     end
     return target.kind == "queue" and count or decoded(box, key, true), decoded(box, value)
   end

@@ -170,19 +170,29 @@ function Object:destroy(opts)
   end)
 end
 
+---The results of a read under pcall. Loops raise when a value cannot be decoded, or a client's read fails: that becomes nil, err.
+---@param has_returned boolean
+---@return any ...
+function M.caught(has_returned, ...)
+  local err = ...
+  if has_returned then
+    return ...
+  elseif errors.is(err) and err.code ~= "canceled" and err.code ~= "cannot_block" then
+    return nil, err
+  end
+  error(err, 0)
+end
+
 local function export(self)
   local size, revision = core.object_size(self[1])
   if not size then
     return nil, revision
   end
   local result = { kind = self.kind, name = self.name, revision = revision }
-  local ok, err = pcall(self.internal.export_into, self, result)
-  if ok then
+  return M.caught(pcall(function()
+    self.internal.export_into(self, result)
     return result
-  elseif errors.is(err) and err.code ~= "canceled" and err.code ~= "cannot_block" then
-    return nil, err -- one of the values cannot be decoded, or a client's read has failed
-  end
-  error(err, 0)
+  end))
 end
 
 ---The content as a table of plain values, of one moment.

@@ -21,11 +21,11 @@ local function shaped(err, shape)
   local ask = err.outcome
   if ask then
     err.outcome = function(self, timeout)
-      local ok, done, bytes = ask(self, timeout)
+      local ok, done, bytes, revision = ask(self, timeout)
       if not ok then
         return ok, done
       end
-      return shape(done, bytes)
+      return shape(done, bytes, revision)
     end
   end
   return nil, err
@@ -91,13 +91,15 @@ local RAISING = 0.02 -- seconds between two checks whether the members have agre
 ---core.command with a deadline; waits while the members are about to agree on a version that has the operations.
 ---@param node holt.Node
 ---@param deadline number
----@return boolean|nil ok
----@return any ...
+---@return boolean|nil ok False: a condition has failed.
+---@return any done By operation; or the number of that condition; or the error.
+---@return any bytes By operation.
+---@return integer? revision Of the command's entry. It may be unknown while the cluster has members before version 4.
 function M.submit(node, deadline, is_silent, boxes, conditions, ops)
   while true do
-    local ok, done, bytes = core.command(node, math.max(0, deadline - core.now()), is_silent, boxes, conditions, ops)
+    local ok, done, bytes, revision = core.command(node, math.max(0, deadline - core.now()), is_silent, boxes, conditions, ops)
     if ok ~= nil or done.code ~= "again" then
-      return ok, done, bytes
+      return ok, done, bytes, revision
     elseif core.now() >= deadline then
       return errors.fail("no_quorum", done.message .. "; see holt status")
     end
@@ -153,27 +155,28 @@ local function change_plainly(self, method, op, args, shape)
     given = table.move(args.texts, 1, #args.texts, #args.numbers + 1, table.move(args.numbers, 1, #args.numbers, 1, {}))
   end
   self.alone = self.alone or { box }
-  local ok, done, bytes = core.command(self.node, core.patience(self.timeout), false, self.alone, NONE, { 1, op, false, value, given })
+  local ops = { 1, op, false, value, given }
+  local ok, done, bytes, revision = core.command(self.node, core.patience(self.timeout), false, self.alone, NONE, ops)
   if ok then
-    return shape(done[1], bytes[1])
+    return shape(done[1], bytes[1], revision)
   elseif done.code == "again" then -- the members are about to agree on a version that has it
     return M.change(self, method, op, {}, args, shape)
   end
-  return shaped(done, function(all_done, all_bytes)
-    return shape(all_done[1], all_bytes[1])
+  return shaped(done, function(all_done, all_bytes, late_revision)
+    return shape(all_done[1], all_bytes[1], late_revision)
   end)
 end
 
----Run one operation of any shape, after the fence if there is one, and return `shape(done, bytes)` of its answer. `is_held`: the
----operation concerns a job or lock that outlives the handle.
+---Run one operation of any shape, after the fence if there is one, and return `shape(done, bytes, revision)` of its answer.
+---`is_held`: the operation concerns a job or lock that outlives the handle.
 ---@param self holt.Object
 ---@param method string For messages.
 ---@param op integer
 ---@param opts? { timeout?: number, fence?: integer }
 ---@param args table key, value, numbers, texts, beside, also, box, is_held; each may be absent
----@param shape fun(done: boolean, bytes: string|false): ...
+---@param shape fun(done: boolean, bytes: string|false, revision: integer?): ...
 function M.change(self, method, op, opts, args, shape)
-  if not (opts or args.key or args.also or args.beside or args.expected or args.box or self.closed) then
+  if not (opts or args.key ~= nil or args.also or args.beside or args.expected or args.box or self.closed) then
     return change_plainly(self, method, op, args, shape)
   end
   opts = options.check(self.kind .. ":" .. method, opts, arguments.WRITE_RULES)
@@ -202,33 +205,30 @@ function M.change(self, method, op, opts, args, shape)
     table.move({ 1, args.also[1], key, false, args.also[2] }, 1, 5, #ops + 1, ops)
   end
   local boxes = { self[1], args.beside and beside(self, args.beside) }
-  local ok, done, bytes = M.submit(self.node, deadline, false, boxes, conditions, ops)
-  if ok then
-    return shape(done[place], bytes[place])
-  elseif ok == false then
-    return M.fail(self, "fenced", FENCED, opts.fence)
-  end
-  local ask = done.outcome
-  if ask then -- the outcome may be known later: it gets the same shape
-    done.outcome = function(of, seconds)
-      local later, all_done, all_bytes = ask(of, seconds)
-      if later then
-        return shape(all_done[place], all_bytes[place])
-      elseif later == false then
-        return M.fail(self, "fenced", FENCED, opts.fence)
-      end
-      return nil, all_done
+  local function answer(ok, done, bytes, revision)
+    if ok then
+      return shape(done[place], bytes[place], revision)
+    elseif ok == false then
+      return M.fail(self, "fenced", FENCED, opts.fence)
     end
+    local ask = done.outcome
+    done.outcome = ask and function(of, seconds)
+      return answer(ask(of, seconds))
+    end
+    return nil, done
   end
-  return nil, done
+  return answer(M.submit(self.node, deadline, false, boxes, conditions, ops))
 end
 
----A write with a fence or a second operation: true and the previous value, or false and the present value.
+---A write with a fence, a second operation or `with_revision`: true and the previous value, or false and the present value.
 ---@param self holt.Object
 ---@param args table As in M.change.
 function M.write_more(self, method, op, opts, args)
-  return M.change(self, method, op, M.write_options(opts), args, function(done, bytes)
-    if bytes then
+  local with_revision = opts.with_revision
+  return M.change(self, method, op, M.write_options(opts), args, function(done, bytes, revision)
+    if with_revision then
+      return done, M.decode(args.box or self[1], bytes), revision
+    elseif bytes then
       return done, M.decode(args.box or self[1], bytes)
     end
     return done

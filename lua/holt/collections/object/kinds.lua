@@ -7,7 +7,7 @@ local M = {}
 -- Each kind with its number and its operations, as the C side has them.
 local KINDS = core.object_kinds()
 M.KINDS = KINDS
-M.IF = { absent = 1, equal = 2, revision = 3, unchanged = 4, fence = 5, leased = 6 } -- enum holt_condition
+M.IF = core.constants.condition
 
 ---The numbers of a kind's operations, by name.
 ---@param kind string

@@ -1,0 +1,36 @@
+/* constants.c - core.constants: the numbers of C that Lua passes or compares, by name. */
+#include "binding/object_impl.h"
+
+static const struct {
+  const char *group, *name;
+  int value;
+} CONSTANTS[] = {
+    {"codec", "raw", HOLT_CODEC_RAW},
+    {"codec", "msgpack", HOLT_CODEC_MSGPACK},
+    {"condition", "absent", HOLT_IF_ABSENT},
+    {"condition", "equal", HOLT_IF_EQUAL},
+    {"condition", "revision", HOLT_IF_REVISION},
+    {"condition", "unchanged", HOLT_IF_UNCHANGED},
+    {"condition", "fence", HOLT_IF_FENCE},
+    {"condition", "leased", HOLT_IF_LEASED},
+    {"nack", "backoff", HOLT_NACK_BACKOFF},
+    {"nack", "untried", HOLT_NACK_UNTRIED},
+    {"remote_flag", "writes", HOLT_REMOTE_WRITES},
+    {"remote_flag", "clears", HOLT_REMOTE_CLEARS},
+    {"remote_refusal", "busy", HOLT_REMOTE_BUSY},
+    {"remote_refusal", "is_lost", HOLT_REMOTE_IS_LOST},
+    {"remote_refusal", "waits", HOLT_REMOTE_WAITS},
+    {"remote_refusal", "forgotten", HOLT_REMOTE_FORGOTTEN},
+    {"touch", "written", HOLT_TOUCH_WRITTEN},
+};
+
+void holt__binding_constants(lua_State *L) {
+  lua_newtable(L);
+  for (size_t i = 0; i < sizeof CONSTANTS / sizeof CONSTANTS[0]; i++) {
+    luaL_getsubtable(L, -1, CONSTANTS[i].group);
+    lua_pushinteger(L, CONSTANTS[i].value);
+    lua_setfield(L, -2, CONSTANTS[i].name);
+    lua_pop(L, 1);
+  }
+  lua_setfield(L, -3, "constants");
+}
