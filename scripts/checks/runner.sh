@@ -8,7 +8,7 @@
 
 # These use fixed ports, or depend on the pace of the processor or the disk.
 # shellcheck disable=SC2034 # for the caller
-ALONE='/(commands|crowd|docs|faults|guide|install|readme|rolling|watchdog)_spec'
+ALONE='/(crowd|faults|install|rolling|watchdog)_spec'
 
 test_jobs=${HOLT_TEST_JOBS:-$((3 * $(nproc)))} # most specs mostly wait
 test_limit=900 # seconds

@@ -20,8 +20,11 @@ slow=(
 )
 SLOW=$(IFS='|' && echo "^(${slow[*]})$")
 
-# The quick tier shortens a file that has one of these words: to one seed, and by the specs with the tag #slow. The slow tier runs it whole.
-SHORTENED='HOLT_SEEDS|seeds_or|\.sim\b|\bsim\(|#slow|helper\.releases'
+# Of the files on standard input, those that the quick tier shortens: to one seed, and by the specs with the tag #slow. The slow tier
+# runs them whole. The three exceptions judge several seeds together.
+shortened() {
+  grep -vE '/(crypto|failover|journal_kill)_spec' | xargs -r grep -lE 'HOLT_SEEDS|seeds_or|\.sim\b|\bsim\(|#slow|helper\.releases'
+}
 
 all_tests() {
   echo scripts/check-includes
@@ -33,5 +36,5 @@ quick_tests() { all_tests | grep -vE "$SLOW"; }
 
 slow_tests() {
   all_tests | grep -E "$SLOW"
-  quick_tests | xargs grep -lE "$SHORTENED"
+  quick_tests | shortened
 }
