@@ -5,6 +5,8 @@ local core = require("holt.core")
 
 local M = {}
 
+local TRANSIENT = { again = true, busy = true, no_quorum = true, timeout = true, unknown = true }
+
 ---Make an error table.
 ---@param code string
 ---@param message string
@@ -40,6 +42,20 @@ M.text = core.error_text
 ---@return boolean
 function M.is(value)
   return type(value) == "table" and type(value.code) == "string" and type(value.message) == "string"
+end
+
+---Whether a value is an error that may pass by itself, such as that of an election. A call that is safe to repeat may be tried again.
+---@param value any
+---@param ... string Further codes that pass in the caller's case.
+---@return boolean
+function M.is_transient(value, ...)
+  local code = type(value) == "table" and value.code
+  for _, further in ipairs({ ... }) do
+    if code == further then
+      return true
+    end
+  end
+  return TRANSIENT[code] == true
 end
 
 return M

@@ -3,7 +3,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
-local turns = require("holt.util.turns")
+local semaphore = require("holt.util.semaphore")
 
 local M = {}
 
@@ -11,14 +11,14 @@ local PIECE, PIECE_MAX, READ_MAX = 64 * 1024, 16 * 1024 * 1024, 256 * 1024 * 102
 local READ_RULES = { max_bytes = { "integer", min = 0 } }
 local MODES = { r = "open", w = "create", a = "append" }
 
-local workers = turns(2) -- of libuv's four threads; the others stay free for the log of a cluster, and for journals
-local descriptors = turns(16) -- that `read` and `append` hold, however many tasks call them
+local workers = semaphore.new(2) -- of libuv's four threads; the others stay free for the log of a cluster, and for journals
+local descriptors = semaphore.new(16) -- that `read` and `append` hold, however many tasks call them
 local writers = setmetatable({}, { __mode = "v" }) -- by path: writes take effect in the order of the calls
 
 local function turn_to_write(path)
-  local line = writers[path] or turns(1)
+  local line = writers[path] or semaphore.new(1)
   writers[path] = line
-  return line:take()
+  return line:acquire()
 end
 
 local function told(verb, path, result, ...)
@@ -30,7 +30,7 @@ local function told(verb, path, result, ...)
 end
 
 local function call(verb, path, ...)
-  local turn <close> = workers:take() -- luacheck: ignore 211
+  local _ <close> = workers:acquire()
   return told(verb, path, core.fs(...))
 end
 
@@ -81,7 +81,7 @@ function File:read(most)
   if not most or most < 1 then
     error("file:read: expected a number of bytes above 0; holt.file.read reads a whole file", 2)
   end
-  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  local _ <close> = self.turns:acquire()
   if self.at > #self.buffer then
     return read_piece(self, math.min(most, PIECE_MAX))
   end
@@ -92,7 +92,7 @@ end
 
 function File:read_line()
   check_mode(self, "read_line", true)
-  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  local _ <close> = self.turns:acquire()
   local parts = {}
   while #parts <= READ_MAX // PIECE do
     local ends = self.buffer:find("\n", self.at, true)
@@ -130,12 +130,12 @@ end
 function File:write(text)
   check_mode(self, "write", false)
   check_text("file:write", text)
-  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  local _ <close> = self.turns:acquire()
   return done(call("write", self.path, "write", self.descriptor, text))
 end
 
 function File:sync()
-  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  local _ <close> = self.turns:acquire()
   return done(call("sync", self.path, "sync", self.descriptor))
 end
 
@@ -144,7 +144,7 @@ function File:close()
     return self.descriptor:close()
   end
   core.go_quiet(function() -- behind the calls of other tasks
-    local turn <close> = self.turns:take() -- luacheck: ignore 211
+    local _ <close> = self.turns:acquire()
     self.descriptor:close()
   end)
 end
@@ -163,7 +163,7 @@ function M.open(path, mode)
   if not real then
     return nil, err
   end
-  return setmetatable({ path = real, mode = mode, size = size, modified = modified, descriptor = descriptor, turns = turns(1),
+  return setmetatable({ path = real, mode = mode, size = size, modified = modified, descriptor = descriptor, turns = semaphore.new(1),
     offset = 0, buffer = "", at = 1 }, File)
 end
 
@@ -173,7 +173,7 @@ end
 function M.read(path, opts)
   check_path("read", path)
   local most = options.check("holt.file.read", opts, READ_RULES).max_bytes or READ_MAX
-  local descriptor <close> = descriptors:take() -- luacheck: ignore 211
+  local _ <close> = descriptors:acquire()
   local file <close>, err = M.open(path)
   local parts = {}
   while not err do
@@ -196,7 +196,7 @@ end
 function M.write(path, text)
   check_path("write", path)
   check_text("holt.file.write", text)
-  local turn <close> = turn_to_write(path) -- luacheck: ignore 211
+  local _ <close> = turn_to_write(path)
   return done(call("write", path, "replace", path, text))
 end
 
@@ -206,8 +206,8 @@ end
 function M.append(path, text)
   check_path("append", path)
   check_text("holt.file.append", text)
-  local turn <close> = turn_to_write(path) -- luacheck: ignore 211
-  local descriptor <close> = descriptors:take() -- luacheck: ignore 211
+  local _ <close> = turn_to_write(path)
+  local _ <close> = descriptors:acquire()
   local file <close>, err = M.open(path, "a")
   if not file then
     return nil, err

@@ -11,7 +11,7 @@ local errors = require("holt.errors")
 local json = require("holt.json")
 local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
-local turns = require("holt.util.turns")
+local semaphore = require("holt.util.semaphore")
 
 local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455
 local NORMAL, GOING_AWAY, ABNORMAL, FAILED = 1000, 1001, 1006, 1011
@@ -36,7 +36,7 @@ local function closed(self)
 end
 
 local function write(self, bytes)
-  local turn <close> = self.turns:take() -- luacheck: ignore 211
+  local _ <close> = self.turns:acquire()
   local ok, is_sent = pcall(self.connection.write, self.connection, bytes)
   if ok and is_sent then
     return true
@@ -142,14 +142,14 @@ end
 
 local function serve(connection, request, handler, protocol)
   local server = connection.server
-  local self = setmetatable({ connection = connection, framer = server.wire.framer(server.settings.max_body_bytes), turns = turns(1),
-    inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = core.gate(), protocol = protocol }, Socket)
+  local self = setmetatable({ connection = connection, framer = server.wire.framer(server.settings.max_body_bytes), protocol = protocol,
+    turns = semaphore.new(1), inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = core.gate() }, Socket)
   server:count(101)
   connection:write(("%sUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n%s\r\n"):format(responses.begin(101),
     core.to_base64(core.digest("sha1", request.headers["sec-websocket-key"] .. GUID)),
     protocol and ("Sec-WebSocket-Protocol: %s\r\n"):format(protocol) or ""))
   local reader = core.go(function()
-    local framer <close> = self.framer -- luacheck: ignore 211
+    local _ <close> = self.framer
     read(self)
     if BROKE_A_RULE[self.code] then -- it may be sending still, and a reset would overtake the reason
       core.sleep(0.1)

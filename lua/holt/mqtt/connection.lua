@@ -2,7 +2,7 @@
 -- One task drives it.
 -- @module holt.mqtt.connection
 local authorities = require("holt.connector.authorities")
-local backoff = require("holt.connector.backoff")
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local native = require("holt.util.native")

@@ -1,7 +1,7 @@
 --- Runs the script's handler of a subscription. The broker lets go of a message once it is acknowledged, so a failure that will pass,
 -- such as a cluster without a quorum, makes the handler run again. Any other failure is reported, with the topic.
 -- @module holt.mqtt.handler
-local backoff = require("holt.connector.backoff")
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local pieces = require("holt.script.pieces")
@@ -39,6 +39,6 @@ return function(intake, f, topic, payload, flags)
       pauses = backoff.new()
       core.log("warn", ("the MQTT handler of %q has failed, and runs again until it succeeds: %s"):format(topic, tostring(err)))
     end
-    core.sleep(pauses:next_delay())
+    pauses:sleep()
   end
 end

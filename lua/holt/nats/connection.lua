@@ -6,7 +6,7 @@
 -- Messages count from 1: `confirmed` <= `given` <= `queued`. A ping confirms what the session was given before it. When a session
 -- breaks, what it was given and has not confirmed is in doubt: that is told, and never sent again. The rest waits for the next session.
 -- @module holt.nats.connection
-local backoff = require("holt.connector.backoff")
+local backoff = require("holt.util.backoff")
 local config = require("holt.nats.config")
 local core = require("holt.core")
 local errors = require("holt.errors")

@@ -7,7 +7,7 @@
 --   then knows a repeated entry by its id, within its `duplicate_window`.
 -- - An entry is never skipped: the feed tells the error and tries again. It can be canceled anywhere.
 -- @module holt.nats.feed
-local backoff = require("holt.connector.backoff")
+local backoff = require("holt.util.backoff")
 local base64 = require("holt.base64")
 local config = require("holt.nats.config")
 local core = require("holt.core")
@@ -245,7 +245,7 @@ local function run(self)
       self:tell(err)
     end
     self.problem = err
-    core.sleep(self.backoff:next_delay())
+    self.backoff:sleep()
   end
   self:close()
 end

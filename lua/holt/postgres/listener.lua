@@ -4,7 +4,7 @@
 -- - The connection is lost, or silent to a ping: the task connects again with back-off, listens again, and calls `on_gap`.
 -- - A reload: the listener of the new run takes over the line of its predecessor, so that no notification is lost or handled twice.
 -- @module holt.postgres.listener
-local backoff = require("holt.connector.backoff")
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local dial = require("holt.postgres.dial")
 local errors = require("holt.errors")
@@ -129,7 +129,7 @@ local function follow(line, has_gap)
       line.decided:open()
       core.log("warn", ("%s: a listener cannot connect, and tries on: %s"):format(label, line.problem.message))
     end
-    core.sleep(pauses:next_delay())
+    pauses:sleep()
   end
 end
 

@@ -4,7 +4,7 @@
 -- - A connection is checked before each use, so that a statement is not sent into one that the server has closed.
 -- - A connection that comes back busy, spent or within a transaction is closed.
 -- @module holt.postgres.pool
-local backoff = require("holt.connector.backoff")
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local dial = require("holt.postgres.dial")
 local errors = require("holt.errors")
@@ -114,7 +114,7 @@ local function grow(self)
     elseif err and is_final and self.count == 0 then
       refuse_all(self, err)
     else
-      core.sleep(self.backoff:next_delay())
+      self.backoff:sleep()
     end
   end
 end

@@ -4,7 +4,7 @@
 -- - It refuses the login: callers get its error at once.
 -- - It has become a replica: the pool retires all connections, so that new ones look the address up again.
 -- @module holt.redis.pool
-local backoff = require("holt.connector.backoff")
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lines = require("holt.redis.line")

@@ -233,6 +233,13 @@ function errors.fail(code, message, fields) end
 ---@return boolean
 function errors.is(value) end
 
+---Whether a value is an error that may pass by itself: `again`, `busy`, `no_quorum`, `timeout` or `unknown`. After `unknown` the call may
+---have been done, so try again only a call that is safe to repeat.
+---@param value any
+---@param ... string Further codes that count.
+---@return boolean
+function errors.is_transient(value, ...) end
+
 ---A readable text for any raised value.
 ---@param value any
 ---@return string

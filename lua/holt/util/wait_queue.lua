@@ -1,0 +1,121 @@
+--- Tasks that wait, oldest first. The owner of the queue wakes a waiter and hands it a result. Any waiter can leave in constant time.
+--
+-- No wake-up is lost: a task that is woken gets its result, even if its deadline or a cancel comes in the same turn of the loop.
+-- That cancel is raised at the task's next wait.
+-- @module holt.util.wait_queue
+local core = require("holt.core")
+
+local M = {}
+
+---@class holt.WaitQueue
+---@field count integer
+---@field first? table
+---@field package last? table
+---@field package on_leave? fun()
+local Queue = {}
+Queue.__index = Queue
+
+---Closing it takes it out of its queue.
+---@class holt.Waiter
+---@field queue? holt.WaitQueue Until it is woken or leaves.
+---@field after? table The next one.
+---@field result? any
+---@field err? holt.Error
+---@field package gate? holt.Gate
+local Waiter = {}
+Waiter.__index = Waiter
+
+---Join the end of the queue. A task that waits more than once keeps the waiter in a `<close>` variable.
+---@param waiter? table With fields for the owner of the queue.
+---@return holt.Waiter|table
+function Queue:push(waiter)
+  waiter = setmetatable(waiter or {}, Waiter)
+  waiter.queue, waiter.before = self, self.last
+  if self.last then
+    self.last.after = waiter
+  end
+  self.first, self.last, self.count = self.first or waiter, waiter, self.count + 1
+  return waiter
+end
+
+---@param waiter table
+function Queue:remove(waiter)
+  assert(waiter.queue == self, "the waiter is not in this queue")
+  local before, after = waiter.before, waiter.after
+  if before then
+    before.after = after
+  else
+    self.first = after
+  end
+  if after then
+    after.before = before
+  else
+    self.last = before
+  end
+  waiter.queue, waiter.before, waiter.after, self.count = nil, nil, nil, self.count - 1
+end
+
+---Take a waiter out of the queue, and end its wait.
+---@param waiter table
+---@param result? any
+---@param err? holt.Error
+function Queue:wake(waiter, result, err)
+  self:remove(waiter)
+  waiter.result, waiter.err = result, err
+  if waiter.gate then
+    waiter.gate:open()
+  end
+end
+
+---Wake all waiters, or those that `is_meant` accepts, in their order.
+---@param result? any
+---@param err? holt.Error
+---@param is_meant? fun(waiter: table): boolean
+function Queue:wake_all(result, err, is_meant)
+  local waiter = self.first
+  while waiter do
+    local after = waiter.after
+    if not is_meant or is_meant(waiter) then
+      self:wake(waiter, result, err)
+    end
+    waiter = after
+  end
+end
+
+---Join the queue, wait, and leave it. Returns what `wake` was given; nil at the deadline.
+---@param deadline? number
+---@param fields? table As for `push`.
+---@return any result
+---@return holt.Error? err
+function Queue:wait(deadline, fields)
+  local waiter <close> = self:push(fields)
+  return waiter:wait(deadline)
+end
+
+---Returns what `wake` was given; nil at the deadline, and the waiter keeps its place then.
+---@param deadline? number
+---@return any result
+---@return holt.Error? err
+function Waiter:wait(deadline)
+  if self.queue then
+    self.gate = self.gate or core.gate()
+    self.gate:wait(deadline and math.max(0, deadline - core.now()))
+  end
+  return self.result, self.err
+end
+
+function Waiter:__close()
+  local queue = self.queue
+  if queue then
+    queue:remove(self)
+    return queue.on_leave and queue.on_leave()
+  end
+end
+
+---@param on_leave? fun() Runs after a waiter has left without being woken. It must not wait.
+---@return holt.WaitQueue
+function M.new(on_leave)
+  return setmetatable({ count = 0, on_leave = on_leave }, Queue)
+end
+
+return M
