@@ -6,15 +6,16 @@
 -- @module holt.redis.pool
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lines = require("holt.redis.line")
+local semaphore = require("holt.util.semaphore")
 local settings = require("holt.connector.settings")
 
 local M = {}
 
 local HELD_MAX = 128 -- connections that transactions hold at a time
 local REPLICA_PAUSE = 0.05 -- seconds before the next connection to an address that led to a replica
-local PASSING = { again = true, connection_reset = true, end_of_stream = true, timeout = true } -- errors that a retry may mend
 local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT NO-TOUCH", "READONLY" } -- in the order of a login
 
 ---What the options of a client say.
@@ -43,18 +44,15 @@ local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT
 ---@field private spare holt.RedisLine[] Transactions have given them back.
 ---@field private dials table<integer, holt.RedisDial> By database.
 ---@field private settings table<string, string[]> Commands of the script that each login repeats, by their name in SETTINGS.
----@field private held integer Places that transactions have.
----@field private queue table<integer, { gate: holt.Gate, is_waiting: boolean }> Tasks that wait for a place, from `first` to `last`.
----@field private first integer
----@field private last integer
+---@field private places holt.LocalSemaphore Of transactions.
 ---@field private not_before number
 local Pool = {}
 Pool.__index = Pool
 
----@param f function
----@return table closable
-local function on_close(f)
-  return setmetatable({}, { __close = f })
+---@param err holt.Error
+---@return boolean
+local function is_refusal(err)
+  return not errors.is_transient(err, "connection_reset", "end_of_stream")
 end
 
 --- Connecting ----------------------------------------------------------------------------------------------------------
@@ -139,14 +137,14 @@ function Pool:attempt(database, first)
   err = self.tls and self:secure(stream)
   if err then
     stream:close(true)
-    return nil, err, not PASSING[err.code]
+    return nil, err, is_refusal(err)
   end
   local line = lines.new(self, stream, database)
   self.lines[line] = true
   err = self.is_closed and select(2, self:closed()) or self:log_in(line, first)
   if err or line.state ~= "open" then
     line:close("closed", "the login has failed")
-    return nil, err or errors.new("connection_reset", line.why), err and not PASSING[err.code]
+    return nil, err or errors.new("connection_reset", line.why), err and is_refusal(err)
   end
   line.is_logged_in, self.problem = true, nil
   self.stats.connects, self.stats.connections = self.stats.connects + 1, self.stats.connections + 1
@@ -177,8 +175,8 @@ function Pool:connect(database, dial, first)
     if is_final then
       return nil, err
     end
-    core.sleep(math.max(0, math.min(pauses:next_delay(), dial.deadline - core.now())))
-  until core.now() >= dial.deadline
+    pauses:sleep(dial.deadline)
+  until core.now() >= dial.deadline -- a new caller moves the deadline
 end
 
 ---@private
@@ -195,7 +193,7 @@ function Pool:start_dial(database)
   local dial = { gate = core.gate(), deadline = 0 }
   self.dials[database] = dial
   core.go_quiet(function()
-    local ending <close> = on_close(function() -- luacheck: ignore 211
+    local _ <close> = defer(function()
       self.dials[database] = nil
       dial.gate:open()
     end)
@@ -253,20 +251,6 @@ end
 
 --- Connections of transactions -----------------------------------------------------------------------------------------
 
----Pass a place to the task that has waited longest.
----@private
-function Pool:free_place()
-  while self.first <= self.last do
-    local waiter = self.queue[self.first]
-    self.queue[self.first], self.first = nil, self.first + 1
-    if waiter.is_waiting then
-      waiter.is_waiting = false
-      return waiter.gate:open()
-    end
-  end
-  self.held = self.held - 1
-end
-
 ---@private
 ---@param database integer
 ---@return holt.RedisLine|nil
@@ -290,29 +274,17 @@ end
 ---@return holt.RedisLine|nil
 ---@return holt.Error? err
 function Pool:hold(database, deadline, holder)
-  local waiter, line, refusal = { gate = core.gate(), is_waiting = self.held >= HELD_MAX }, nil, nil
-  local ending <close> = on_close(function() -- luacheck: ignore 211
-    if not line and not waiter.is_waiting then
-      self:free_place()
-    end
-    waiter.is_waiting = false
-  end)
-  if waiter.is_waiting then
-    self.last = self.last + 1
-    self.queue[self.last] = waiter
-    waiter.gate:wait(math.max(0, deadline - core.now()))
-  else
-    self.held = self.held + 1
-  end
-  if waiter.is_waiting then
+  if not self.places:acquire(deadline) then
     return errors.fail("busy", ("%s: %d transactions are open; end each with EXEC, DISCARD or UNWATCH"):format(self.label, HELD_MAX))
   end
-  line = self:take_idle(database)
+  local unused <close> = defer(self.places.release, self.places)
+  local line, refusal = self:take_idle(database), nil
   if not line then
     line, refusal = self:connect(database, { deadline = deadline })
   end
   if line then
     line.holder = holder
+    unused:dismiss()
     return line
   end
   return nil, refusal or select(2, self:unreachable())
@@ -324,7 +296,7 @@ function Pool:give_back(line)
   if line.holder then
     line.holder = nil
     self:offer(line)
-    self:free_place()
+    self.places:release()
   end
 end
 
@@ -428,8 +400,8 @@ end
 ---@param server holt.RedisServer Taken.
 ---@return holt.RedisPool
 function M.new(server)
-  local self = { is_closed = false, lines = {}, shared = {}, spare = {}, dials = {}, settings = {}, held = 0, queue = {},
-    first = 1, last = 0, not_before = 0 }
+  local self = { is_closed = false, lines = {}, shared = {}, spare = {}, dials = {}, settings = {}, places = semaphore.new(HELD_MAX),
+    not_before = 0 }
   for name, value in pairs(server) do
     self[name] = value
   end
