@@ -3,6 +3,7 @@
 -- @module holt.postgres.dial
 local connections = require("holt.postgres.connection")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local library = require("holt.postgres.library")
 local settings = require("holt.connector.settings")
@@ -41,14 +42,6 @@ local function failure_of(conn)
   return errors.new(needs_password and "permission" or "unreachable", message), needs_password
 end
 
-local Attempt = {
-  __close = function(attempt)
-    if attempt.connection then
-      attempt.connection:close()
-    end
-  end,
-}
-
 ---@param target holt.PostgresTarget
 ---@param own table<string, string> Keywords of this attempt.
 ---@param stats holt.ConnectorStats
@@ -65,7 +58,7 @@ local function log_in(target, own, stats)
     end
   end
   local connection = connections.new(library.libpq().connect(keywords, values), target.label)
-  local attempt <close> = setmetatable({ connection = connection }, Attempt)
+  local attempt <close> = defer(connection.close, connection)
   local state, deadline = "w", core.now() + target.attempt
   while state == "r" or state == "w" do
     if not library.wait(connection, state, deadline) then
@@ -76,7 +69,7 @@ local function log_in(target, own, stats)
   if state == "failed" then
     return nil, failure_of(connection.conn)
   end
-  attempt.connection = nil
+  attempt:dismiss()
   connection:count_in(stats)
   return connection
 end

@@ -84,8 +84,8 @@ function Postgres:status()
   for _ in pairs(self.listeners) do
     count = count + 1
   end
-  return { connections = pool.count, idle = #pool.idle, waiting = pool.waiting, listeners = count, closed = pool.is_closed or false,
-    error = pool.problem }
+  return { connections = pool.count, idle = #pool.idle, waiting = pool.waiters.count, listeners = count,
+    closed = pool.is_closed or false, error = pool.problem }
 end
 
 function Postgres:close()

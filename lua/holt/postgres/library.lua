@@ -1,6 +1,7 @@
 --- libpq on our loop. One task watches the sockets while a task waits for one, so idle connections keep no process alive.
 -- @module holt.postgres.library
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 
@@ -35,14 +36,13 @@ end
 ---@field number integer
 ---@field gate holt.Gate
 
-local Leaving = {
-  __close = function(self)
-    gates[self[1]], waiting = nil, waiting - 1
-    if waiting == 0 then
-      poller:wake()
-    end
-  end,
-}
+---@param number integer
+local function leave(number)
+  gates[number], waiting = nil, waiting - 1
+  if waiting == 0 then
+    poller:wake()
+  end
+end
 
 ---Wait until the socket is ready, or another task opens the gate.
 ---@param socket holt.PostgresSocket
@@ -59,7 +59,7 @@ function M.wait(socket, events, deadline)
     core.sleep(0) -- without a socket, libpq's next call tells what is wrong
     return left > 0
   end
-  local leaving <close> = setmetatable({ socket.number }, Leaving) -- luacheck: ignore 211
+  local _ <close> = defer(leave, socket.number)
   gates[socket.number], waiting = socket.gate, waiting + 1
   if not is_driven then
     is_driven = true

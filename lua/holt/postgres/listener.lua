@@ -6,6 +6,7 @@
 -- @module holt.postgres.listener
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local dial = require("holt.postgres.dial")
 local errors = require("holt.errors")
 local library = require("holt.postgres.library")
@@ -50,7 +51,7 @@ Listener.__index = Listener
 local function handle(spawner, f, ...)
   local gate = core.gate()
   core.name_task(core.go(function(...)
-    local ending <close> = setmetatable({}, { __close = function() gate:open() end }) -- luacheck: ignore 211
+    local _ <close> = defer(gate.open, gate)
     spawn.run(spawner, f, ...)
   end, ...), "task", f)
   gate:wait()
@@ -100,11 +101,11 @@ end
 ---@param line holt.PostgresLine
 ---@param has_gap boolean
 local function follow(line, has_gap)
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     if line.connection then
       line.connection:close()
     end
-  end })
+  end)
   local pauses, label, told = backoff.new(), line.owner.pool.target.label, nil
   while true do
     local connection, is_final = connect(line)
@@ -212,7 +213,7 @@ function M.new(pool, siblings, channels, f, given)
   local self = setmetatable({ pool = pool, siblings = siblings, sql = sql, f = f, active = core.gate(),
     on_gap = options.check("db:listen", given, RULES).on_gap, spawner = { what = "listener", owner = scope.current() or scope.process },
   }, Listener)
-  local attempt <close> = setmetatable({ self }, { __close = function(left) return left[1] and self:close() end })
+  local attempt <close> = defer(self.close, self)
   if not pool.is_closed then
     siblings[self] = true
     local key = ("%s\0%s\0%s"):format(pool.target.label, pool.target.keywords.user, sql)
@@ -230,7 +231,7 @@ function M.new(pool, siblings, channels, f, given)
   elseif line and not line.has_listened then
     line.is_late = true
   end
-  attempt[1] = nil
+  attempt:dismiss()
   return self
 end
 

@@ -6,8 +6,10 @@
 -- @module holt.postgres.pool
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local dial = require("holt.postgres.dial")
 local errors = require("holt.errors")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -27,10 +29,7 @@ local PING_TIMEOUT = 2
 ---@field connections table<holt.PostgresConnection, true> All that are open.
 ---@field count integer Of these.
 ---@field idle holt.PostgresConnection[] The one that was used last is last.
----@field queue table<integer, holt.PostgresLease> From `first` to `last`; some have stopped waiting.
----@field first integer
----@field last integer
----@field waiting integer
+---@field waiters holt.WaitQueue Each gets a connection, or a refusal.
 ---@field backoff holt.Backoff
 ---@field dialer? holt.Task
 ---@field problem? holt.Error Why the last attempt to connect failed.
@@ -44,7 +43,6 @@ Pool.__index = Pool
 ---@class holt.PostgresLease
 ---@field pool holt.PostgresPool
 ---@field connection? holt.PostgresConnection
----@field gate? holt.Gate While it waits.
 ---@field refusal? holt.Error|{ sqlstate?: string }
 local Lease = {}
 Lease.__index = Lease
@@ -55,8 +53,8 @@ Lease.__index = Lease
 ---@return holt.PostgresPool
 function M.new(target, stats, limits)
   return setmetatable({ target = target, stats = stats, size = limits.size, max_waiting = limits.max_waiting, timeout = limits.timeout,
-    max_bytes = limits.max_bytes, prepare = limits.prepare, connections = {}, count = 0, idle = {}, queue = {}, first = 1, last = 0,
-    waiting = 0, backoff = backoff.new(), types = {}, types_count = 0, types_at = core.now() }, Pool)
+    max_bytes = limits.max_bytes, prepare = limits.prepare, connections = {}, count = 0, idle = {}, waiters = wait_queue.new(),
+    backoff = backoff.new(), types = {}, types_count = 0, types_at = core.now() }, Pool)
 end
 
 ---@param code string
@@ -69,33 +67,10 @@ function Pool:fail(code, text, fields)
 end
 
 ---@param self holt.PostgresPool
----@param lease holt.PostgresLease
-local function end_wait(self, lease)
-  if lease.gate then
-    lease.gate:open()
-    lease.gate, self.waiting = nil, self.waiting - 1
-  end
-  while self.first <= self.last and not self.queue[self.first].gate do
-    self.queue[self.first], self.first = nil, self.first + 1
-  end
-end
-
----@param self holt.PostgresPool
----@param refusal holt.Error
-local function refuse_all(self, refusal)
-  while self.waiting > 0 do
-    self.queue[self.first].refusal = refusal
-    end_wait(self, self.queue[self.first])
-  end
-end
-
----@param self holt.PostgresPool
 ---@param connection holt.PostgresConnection
 local function offer(self, connection)
-  local lease = self.queue[self.first]
-  if lease then
-    lease.connection = connection
-    end_wait(self, lease)
+  if self.waiters.first then
+    self.waiters:wake(self.waiters.first, connection)
   else
     self.idle[#self.idle + 1] = connection
   end
@@ -103,8 +78,8 @@ end
 
 ---@param self holt.PostgresPool
 local function grow(self)
-  local ending <close> = setmetatable({}, { __close = function() self.dialer = nil end }) -- luacheck: ignore 211
-  while self.waiting > 0 and self.count < self.size do
+  local _ <close> = defer(function() self.dialer = nil end)
+  while self.waiters.first and self.count < self.size do
     local connection, err, is_final = dial.connect(self.target, self.stats)
     self.problem = err
     if connection then
@@ -112,7 +87,7 @@ local function grow(self)
       self.connections[connection], self.count = true, self.count + 1
       offer(self, connection)
     elseif err and is_final and self.count == 0 then
-      refuse_all(self, err)
+      self.waiters:wake_all(nil, err)
     else
       self.backoff:sleep()
     end
@@ -121,7 +96,7 @@ end
 
 ---@param self holt.PostgresPool
 local function grow_if_needed(self)
-  if self.waiting > 0 and self.count < self.size and not self.dialer then
+  if self.waiters.first and self.count < self.size and not self.dialer then
     self.dialer = core.go(grow, self)
   end
 end
@@ -144,7 +119,7 @@ end
 ---Refuse the tasks that wait, and cancel the statements under way. Does not wait.
 function Pool:close()
   self.is_closed = true
-  refuse_all(self, errors.new("closed", "this client is closed"))
+  self.waiters:wake_all(nil, errors.new("closed", "this client is closed"))
   if self.dialer then
     self.dialer:cancel()
   end
@@ -171,7 +146,7 @@ local function release(self)
   local pool, connection = self.pool, self.connection
   self.connection = nil
   if not connection then
-    end_wait(pool, self)
+    return
   elseif connection.answer then
     core.go(discard, pool, connection)
   elseif connection.is_spent or connection.is_in_transaction or pool.is_closed then
@@ -184,17 +159,6 @@ end
 function Lease:__close()
   self.pool.stats.waiting = self.pool.stats.waiting - 1
   release(self)
-end
-
----@param self holt.PostgresLease
----@param deadline number
-local function wait(self, deadline)
-  local pool, gate = self.pool, core.gate()
-  self.gate, pool.waiting, pool.last = gate, pool.waiting + 1, pool.last + 1
-  pool.queue[pool.last] = self
-  grow_if_needed(pool)
-  gate:wait(math.max(0, deadline - core.now()))
-  end_wait(pool, self)
 end
 
 -- A server that restarts closes its connections. A machine that restarts does not: only a round trip shows that.
@@ -238,11 +202,13 @@ function Lease:acquire(deadline, timeout)
       return pool:fail("timeout", ("no connection within %g s, and nothing was sent: %s"):format(timeout, why))
     elseif pool.idle[1] then
       self.connection = table.remove(pool.idle)
-    elseif pool.waiting >= pool.max_waiting then
+    elseif pool.waiters.count >= pool.max_waiting then
       core.sleep(0)
       return pool:fail("busy", ("%d calls wait for a connection (option 'max_waiting'); nothing was sent"):format(pool.max_waiting))
     else
-      wait(self, deadline)
+      local waiter <close> = pool.waiters:push()
+      grow_if_needed(pool)
+      self.connection, self.refusal = waiter:wait(deadline)
     end
     if self.connection and core.now() < deadline and check(pool, self.connection, deadline) then
       return self.connection
