@@ -6,11 +6,9 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local pieces = require("holt.script.pieces")
 
-local WILL_PASS = {}
-for code in ([[no_quorum unknown timeout busy again contended locked full disk_full buffer_full wrong_version no_responder
-  connection_refused connection_reset unreachable unknown_host]]):gmatch("%S+") do
-  WILL_PASS[code] = true
-end
+-- These pass too, once another program or an operator has acted.
+local OUTAGES = { "contended", "locked", "full", "disk_full", "buffer_full", "wrong_version", "no_responder", "connection_refused",
+  "connection_reset", "unreachable", "unknown_host" }
 
 ---@param err any
 ---@return any
@@ -32,7 +30,7 @@ return function(intake, f, topic, payload, flags)
       return
     end
     local err = ok and returned or result
-    if message.qos == 0 or intake.state == "closed" or not (errors.is(err) and WILL_PASS[err.code]) then
+    if message.qos == 0 or intake.state == "closed" or not (errors.is(err) and errors.is_transient(err, table.unpack(OUTAGES))) then
       core.name_task(intake.subscriber.worker --[[@as holt.Task]], ("MQTT handler of %q"):format(topic), f)
       error(err, 0)
     elseif not pauses then

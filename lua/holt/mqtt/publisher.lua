@@ -6,6 +6,8 @@
 -- @module holt.mqtt.publisher
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -36,7 +38,7 @@ local SILENCE = 10 -- seconds between two warnings
 ---@field unacknowledged integer Those of `sent` with QoS 1 and 2.
 ---@field count integer Messages that have not ended.
 ---@field bytes integer
----@field progress holt.Gate Opens when messages have ended.
+---@field progress holt.WaitQueue Woken when messages have ended.
 ---@field used number When its task has last run.
 ---@field told number
 ---@field is_driven? boolean
@@ -52,7 +54,7 @@ function M.new(settings, stats)
   local own = will and { will_topic = will.topic, will_payload = will.payload or "", will_qos = will.qos or 1, will_retain = will.retain }
   return setmetatable({ connection = connection.new(settings, stats, settings.publisher_id, own or {}), settings = settings, stats = stats,
     queue = {}, first = 1, last = 0, sent = {}, number = 0, sent_count = 0, unacknowledged = 0, count = 0, bytes = 0,
-    progress = core.gate(), used = 0, told = -math.huge }, Publisher)
+    progress = wait_queue.new(), used = 0, told = -math.huge }, Publisher)
 end
 
 ---@private
@@ -73,12 +75,6 @@ function Publisher:finish(message, err)
 end
 
 ---@private
-function Publisher:tell_progress()
-  self.progress:open()
-  self.progress = core.gate()
-end
-
----@private
 ---@param why string
 function Publisher:abandon_sent(why)
   local err = self.connection:error("unknown", why .. "; the broker may have the message")
@@ -86,7 +82,7 @@ function Publisher:abandon_sent(why)
     self:finish(message, err)
   end
   self.sent, self.sent_count, self.unacknowledged = {}, 0, 0
-  self:tell_progress()
+  self.progress:wake_all(true)
 end
 
 ---@private
@@ -99,7 +95,7 @@ function Publisher:refuse_queued(err, is_all)
       self:finish(message, err)
     end
   end
-  self:tell_progress()
+  self.progress:wake_all(true)
 end
 
 ---Hand the library what the window has room for.
@@ -141,7 +137,7 @@ function Publisher:step()
     self.connection:lose(err)
     self:abandon_sent(("the connection broke (%s)"):format(err.code))
   elseif self.count < before then
-    self:tell_progress()
+    self.progress:wake_all(true)
   end
   return self.count < before
 end
@@ -205,7 +201,7 @@ function Publisher:put(message, timeout)
   end
   while not self.is_closed and (self.count >= settings.buffer_max or self.bytes + size > settings.buffer_bytes) do
     deadline = deadline or core.now() + timeout
-    if link.err or not self.progress:wait(math.max(0, deadline - core.now())) then
+    if link.err or not self.progress:wait(deadline) then
       return nil, link:error("buffer_full", ("%d messages wait for the broker; this one was not sent"):format(self.count))
     end
   end
@@ -220,19 +216,6 @@ function Publisher:put(message, timeout)
   return self.last
 end
 
--- The caller leaves, at its deadline or because it is canceled.
-local Waiting = {
-  __close = function(waiting)
-    local self, place, message = table.unpack(waiting)
-    if not message.state then
-      self.queue[place] = nil
-      self:finish(message)
-      self:tell_progress()
-      self.connection:wake()
-    end
-  end,
-}
-
 ---Put a message into the buffer, and wait for the broker's answer.
 ---@param message holt.MqttOutgoing
 ---@param timeout number
@@ -245,7 +228,14 @@ function Publisher:send(message, timeout)
   if not place then
     return nil, err
   end
-  local waiting <close> = setmetatable({ self, place, message }, Waiting) -- luacheck: ignore 211
+  local _ <close> = defer(function()
+    if not message.state then -- the caller leaves, at its deadline or because it is canceled
+      self.queue[place] = nil
+      self:finish(message)
+      self.progress:wake_all(true)
+      link:wake()
+    end
+  end)
   gate:wait(math.max(0, deadline - core.now()))
   if message.state == "sent" then
     return nil, link:error("unknown", ("no answer within %g s; the broker may have the message"):format(timeout))
@@ -270,7 +260,7 @@ end
 function Publisher:flush(timeout)
   local deadline = core.now() + timeout
   while self.count > 0 and core.now() < deadline do
-    self.progress:wait(math.max(0, deadline - core.now()))
+    self.progress:wait(deadline)
   end
   return self.count == 0
 end

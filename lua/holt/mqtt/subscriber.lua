@@ -7,6 +7,7 @@
 -- @module holt.mqtt.subscriber
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local mapping = require("holt.connector.mapping")
 local scope = require("holt.script.scope")
 
@@ -167,17 +168,12 @@ end
 ---@field is_taken? boolean
 ---@field is_refused? boolean It must not be acknowledged.
 ---@field ended holt.Gate Opens when its worker ends.
-local Batch = {
-  __close = function(batch)
-    batch.ended:open()
-  end,
-}
 
 ---The worker. After a handler has raised, a new one goes on with the same batch.
 ---@private
 ---@param batch holt.MqttBatch
 function Subscriber:work(batch)
-  local ending <close> = batch -- luacheck: ignore 211
+  local _ <close> = defer(batch.ended.open, batch.ended)
   local news = batch.news
   self.current = core.current()
   while batch.at <= batch.length do
@@ -215,7 +211,7 @@ end
 ---@param length integer
 ---@return boolean is_handled
 function Subscriber:handle(news, length)
-  local batch = setmetatable({ news = news, length = length, at = 1, next = 1, ended = core.gate() }, Batch)
+  local batch = { news = news, length = length, at = 1, next = 1, ended = core.gate() }
   self.batch = batch
   repeat -- a task that is joined would not report what it raises
     batch.ended:shut()
