@@ -9,9 +9,11 @@
 local backoff = require("holt.util.backoff")
 local config = require("holt.nats.config")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local native = require("holt.util.native")
 local stats = require("holt.connector.stats")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -21,21 +23,14 @@ local CATCH_UP, QUICK_BYTES = 0.005, 16 * 1024 -- a quick handler takes so many 
 local IS_FINAL = { permission = true, no_tls = true, insecure = true, wrong_name = true, wrong_authority = true, expired = true,
   no_certificate = true } -- waiting does not mend these
 
----A task that waits for the connection.
----@class holt.NatsWaiter
----@field gate holt.Gate
----@field set table<holt.NatsWaiter, true> It is in there until it is settled, or its task leaves.
----@field result? any
----@field err? holt.Error
----@field first? integer It waits for the messages from this one
----@field last? integer to this one,
----@field ping? integer and for this ping or a later one.
-
 ---A request, in `requests` until it is answered.
 ---@class holt.NatsPending
 ---@field subject string
 ---@field number integer Of its message.
----@field answer fun(pending: holt.NatsPending, reply: holt.NatsMessage|nil, err: holt.Error|nil) Must not wait.
+---@field key string The subject of its reply.
+---@field gate holt.Gate Opens when there is a `reply` or an `err`.
+---@field reply? holt.NatsMessage
+---@field err? holt.Error
 
 ---@class holt.NatsConnection
 ---@field config holt.NatsConfig
@@ -68,9 +63,9 @@ local IS_FINAL = { permission = true, no_tls = true, insecure = true, wrong_name
 ---@field inbox string Replies come to this, with a number behind it.
 ---@field requests table<string, holt.NatsPending> By the subject of the reply.
 ---@field serial integer Of requests and inlets.
----@field for_login table<holt.NatsWaiter, true>
----@field for_room table<holt.NatsWaiter, true>
----@field for_pong table<holt.NatsWaiter, true>
+---@field for_login holt.WaitQueue
+---@field for_room holt.WaitQueue
+---@field for_pong holt.WaitQueue Each waits for the messages from `first` to `last`, and for `ping` or a later one.
 ---@field clients table<holt.Nats, true> Two during a reload. Weak.
 ---@field is_driven boolean
 ---@field is_awake boolean The task looks again before it waits.
@@ -87,7 +82,8 @@ function M.new(settings)
     queued = 0, given = 0, confirmed = 0, bytes = 0, pings = 0, pinged_at = 0, silence = 0, looked_at = 0,
     has_changes = false, inlets = {}, inlet_count = 0, requests = {}, serial = 0,
     inbox = ("%s.%016x%016x."):format(settings.inbox, core.random(), core.random()),
-    for_login = {}, for_room = {}, for_pong = {}, clients = setmetatable({}, { __mode = "k" }), is_driven = false, is_awake = false,
+    for_login = wait_queue.new(), for_room = wait_queue.new(), for_pong = wait_queue.new(),
+    clients = setmetatable({}, { __mode = "k" }), is_driven = false, is_awake = false,
   }, Connection)
 end
 
@@ -116,31 +112,14 @@ function Connection:tell(name, err, ...)
   end
 end
 
----@param waiter holt.NatsWaiter
----@param result any
----@param err? holt.Error
-local function settle(waiter, result, err)
-  waiter.set[waiter], waiter.result, waiter.err = nil, result, err
-  waiter.gate:open()
-end
-
----@param set table<holt.NatsWaiter, true>
----@param result any
----@param err? holt.Error
-local function settle_all(set, result, err)
-  for waiter in pairs(set) do
-    settle(waiter, result, err)
-  end
-end
-
 ---@param self holt.NatsConnection
 ---@param is_meant fun(pending: holt.NatsPending): boolean
 ---@param err holt.Error
 local function fail_requests(self, is_meant, err)
-  for reply, pending in pairs(self.requests) do
+  for key, pending in pairs(self.requests) do
     if is_meant(pending) then
-      self.requests[reply] = nil
-      pending:answer(nil, err)
+      self.requests[key], pending.err = nil, err
+      pending.gate:open()
     end
   end
 end
@@ -161,11 +140,12 @@ local function end_session(self, why)
   if given > confirmed then
     local doubt = self:error("unknown", "%s; the server may have missed the last %d messages", why, given - confirmed) ---@type table
     self.doubt, doubt.count = doubt, given - confirmed
-  end
-  for waiter in pairs(given > confirmed and self.for_pong or {}) do
-    if waiter.first <= given and waiter.last > confirmed then
-      settle(waiter, nil, waiter.first == waiter.last and err or self.doubt)
-    end
+    self.for_pong:wake_all(nil, err, function(waiter)
+      return waiter.first == waiter.last and waiter.first <= given and waiter.last > confirmed
+    end)
+    self.for_pong:wake_all(nil, doubt, function(waiter)
+      return waiter.first <= given and waiter.last > confirmed
+    end)
   end
   fail_requests(self, function(pending)
     return pending.number <= given
@@ -199,14 +179,14 @@ local function go_down(self, err)
   end
   if self.refusal then
     self.problem = self.refusal
-    settle_all(self.for_login, nil, self.refusal)
-    settle_all(self.for_pong, nil, self.refusal)
+    self.for_login:wake_all(nil, self.refusal)
+    self.for_pong:wake_all(nil, self.refusal)
   end
   if not was_up and self.problem.code ~= self.told_code then
     self.told_code = self.problem.code
     self:tell("error", self.problem)
   end
-  settle_all(self.for_room, true)
+  self.for_room:wake_all(true)
   self.tried, self.refusal, self.due = 0, nil, core.now() + self.backoff:next_delay()
 end
 
@@ -237,7 +217,7 @@ function on.up(self, max_bytes)
       self.line:change("subscribe", number, inlet.subject, inlet.queue)
     end
   end
-  settle_all(self.for_login, true)
+  self.for_login:wake_all(true)
   self:tell("connected")
 end
 
@@ -251,11 +231,9 @@ end
 function on.pong(self)
   confirm(self, self.ping_covers)
   self.ping_covers = nil
-  for waiter in pairs(self.for_pong) do
-    if waiter.last <= self.confirmed and waiter.ping <= self.pings then
-      settle(waiter, true)
-    end
-  end
+  self.for_pong:wake_all(true, nil, function(waiter)
+    return waiter.last <= self.confirmed and waiter.ping <= self.pings
+  end)
 end
 
 ---@param self holt.NatsConnection
@@ -281,10 +259,11 @@ local function take_reply(self, subject, body, headers)
   end
   self.requests[subject] = nil
   if headers and headers.Status == "503" and body == "" then
-    pending:answer(nil, self:error("no_responder", "no subscriber serves '%s'", pending.subject))
+    pending.err = self:error("no_responder", "no subscriber serves '%s'", pending.subject)
   else
-    pending:answer({ subject = subject, payload = body, headers = headers })
+    pending.reply = { subject = subject, payload = body, headers = headers }
   end
+  pending.gate:open()
 end
 
 ---Deal with all that the session has told.
@@ -326,7 +305,7 @@ function Connection:give(has_ping)
     self.pings, self.ping_covers, self.pinged_at = self.pings + 1, self.given, core.now()
   end
   if bytes <= self.config.buffer_bytes // 2 then
-    settle_all(self.for_room, true)
+    self.for_room:wake_all(true)
   end
 end
 
@@ -344,7 +323,7 @@ local function tend_session(self, now)
     return 0
   end
   local confirm_in = self.queued > self.confirmed and self.pinged_at + CONFIRM_DELAY - now or math.huge
-  local has_ping = not self.ping_covers and (next(self.for_pong) ~= nil or confirm_in <= 0 or self.silence >= keepalive)
+  local has_ping = not self.ping_covers and (self.for_pong.count > 0 or confirm_in <= 0 or self.silence >= keepalive)
   if has_ping or self.has_changes or self.bytes > 0 then
     self:give(has_ping)
   end
@@ -373,7 +352,7 @@ end
 local function is_needed(self)
   return self.state ~= "closed"
     and (self.queued > self.confirmed or self.inlet_count > 0 or (self.has_changes and self.state == "up")
-      or (next(self.requests) or next(self.for_login) or next(self.for_pong)) ~= nil)
+      or (next(self.requests) or self.for_login.first or self.for_pong.first) ~= nil)
 end
 
 -- A burst waits at the server while a quick handler catches up. A handler that is slow holds the others up for one pause.
@@ -421,25 +400,16 @@ end
 
 --- Waiting -------------------------------------------------------------------------------------------------------------
 
-local Waiter = {
-  __close = function(waiter)
-    waiter.set[waiter] = nil
-    waiter.connection:kick()
-  end,
-}
-
 ---@param self holt.NatsConnection
----@param set table<holt.NatsWaiter, true>
+---@param waiters holt.WaitQueue
 ---@param deadline number
 ---@param fields? table
 ---@return true|nil ok
 ---@return holt.Error? err nil at the deadline.
-local function await(self, set, deadline, fields)
-  local waiter <close> = setmetatable(fields or {}, Waiter)
-  waiter.gate, waiter.set, waiter.connection, set[waiter] = core.gate(), set, self, true
+local function await(self, waiters, deadline, fields)
+  local _ <close> = defer(self.kick, self)
   self:kick()
-  waiter.gate:wait(math.max(0, deadline - core.now()))
-  return waiter.result, waiter.err
+  return waiters:wait(deadline, fields)
 end
 
 ---@param deadline number
@@ -516,20 +486,17 @@ function Connection:put(subject, body, reply, ...)
   return number
 end
 
----The same for a request. `pending.answer` runs once, unless the request is forgotten before.
----@param pending holt.NatsPending Without its number.
+---The same for a request. A caller that stops waiting for the reply calls `forget`.
+---@param subject string
 ---@param body string
 ---@param ... string Names and values of headers.
----@return string|nil key For `forget`. nil: that is no subject.
-function Connection:ask(pending, body, ...)
+---@return holt.NatsPending
+function Connection:ask(subject, body, ...)
   self.serial = self.serial + 1
-  local reply = self.inbox .. self.serial
-  local number = self:put(pending.subject, body, reply, ...)
-  if not number then
-    return nil
-  end
-  self.requests[reply], pending.number = pending, number
-  return reply
+  local key = self.inbox .. self.serial
+  local number = assert(self:put(subject, body, key, ...), "the caller has checked the subject")
+  self.requests[key] = { subject = subject, number = number, key = key, gate = core.gate() }
+  return self.requests[key]
 end
 
 ---@param key string
@@ -561,8 +528,8 @@ function Connection:close()
     end_session(self, "the client was closed")
   end
   local err = self:error("closed", "the client is closed")
-  for _, set in ipairs({ self.for_login, self.for_room, self.for_pong }) do
-    settle_all(set, nil, err)
+  for _, waiters in ipairs({ self.for_login, self.for_room, self.for_pong }) do
+    waiters:wake_all(nil, err)
   end
   fail_requests(self, function()
     return true

@@ -35,10 +35,6 @@ local WRONG_LAST_ID, NO_MESSAGE = 10070, 10037 -- error codes of JetStream
 ---@class holt.NatsFlight: holt.NatsPending
 ---@field position integer
 ---@field hash string
----@field gate holt.Gate
----@field key? string
----@field reply? holt.NatsMessage
----@field err? holt.Error
 
 local Feed = { __name = "holt.nats.feed" }
 Feed.__index = Feed
@@ -70,14 +66,6 @@ local function read_answer(self, text, allowed)
   end
 end
 
----@param flight holt.NatsFlight
----@param reply? holt.NatsMessage
----@param err? holt.Error
-local function note_answer(flight, reply, err)
-  flight.reply, flight.err = reply, err
-  flight.gate:open()
-end
-
 ---@param self table
 ---@param entry holt.Entry
 local function send(self, entry)
@@ -95,8 +83,8 @@ local function send(self, entry)
     fields[#fields + 1], fields[#fields + 2] = "Nats-Expected-Last-Msg-Id", before.hash
   end
   assert(line:admit(#entry.payload + HEADER_BYTES + #self.id + #self.stream))
-  local flight = { subject = subject, position = entry.position, hash = entry.hash, gate = core.gate(), answer = note_answer }
-  flight.key = line:ask(flight, entry.payload, table.unpack(fields))
+  local flight = line:ask(subject, entry.payload, table.unpack(fields)) --[[@as holt.NatsFlight]]
+  flight.position, flight.hash = entry.position, entry.hash
   self.last = self.last + 1
   self.flights[self.last] = flight
 end

@@ -5,6 +5,7 @@
 local config = require("holt.nats.config")
 local connection = require("holt.nats.connection")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local emitter = require("holt.script.emitter")
 local message = require("holt.nats.message")
 local options = require("holt.util.options")
@@ -105,17 +106,6 @@ function Client:publish(subject, payload, opts)
   return publish(self, subject, payload, opts)
 end
 
-local Request = {
-  answer = function(self, reply, err)
-    self.reply, self.err = reply, err
-    self.gate:open()
-  end,
-  __close = function(self)
-    self.connection:forget(self.key)
-  end,
-}
-Request.__index = Request
-
 function Client:request(subject, payload, opts)
   payload = payload == nil and "" or payload
   check_message("nats:request", subject, payload)
@@ -127,8 +117,8 @@ function Client:request(subject, payload, opts)
   if not ok then
     return nil, err
   end
-  local request <close> = setmetatable({ subject = subject, gate = core.gate(), connection = line }, Request)
-  request.key = line:ask(request, payload, table.unpack(fields))
+  local request = line:ask(subject, payload, table.unpack(fields))
+  local _ <close> = defer(function() line:forget(request.key) end)
   request.gate:wait(math.max(0, deadline - core.now()))
   local reply = request.reply
   if not reply then
@@ -214,11 +204,11 @@ local function close(self, timeout)
     part:close()
   end
   do
-    local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+    local _ <close> = defer(function()
       scope.remove(self)
       line.clients[self] = nil
       left = next(line.clients) and 0 or line:close()
-    end })
+    end)
     local is_shared = next(line.clients) ~= self or next(line.clients, self) ~= nil
     if line.queued > line.confirmed and not is_shared then
       line:await_pong(line.queued + 1, line.queued, core.now() + timeout)

@@ -7,6 +7,7 @@
 local bridges = require("holt.connector.bridge")
 local config = require("holt.nats.config")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local echoes = require("holt.connector.echoes")
 local errors = require("holt.errors")
 local handlers = require("holt.script.handlers")
@@ -145,9 +146,7 @@ end
 ---@return holt.Error? err
 function M.attach(client, bridge, given)
   local node, syntax, concurrency = bridge.node, bridge.broker.syntax, given.concurrency or CONCURRENCY
-  local closing <close> = setmetatable({ bridge }, { __close = function(self)
-    return self[1] and self[1]:close()
-  end })
+  local closing <close> = defer(bridge.close, bridge)
   local imports = bridges.mappings("import_requests", given.import_requests, syntax, mapping.SUBJECTS)
   for _, export in ipairs(bridges.mappings("export_requests", given.export_requests, mapping.SUBJECTS, syntax)) do
     if core.subject_problem(export.from, false) then
@@ -171,7 +170,7 @@ function M.attach(client, bridge, given)
     end
     table.insert(bridge.parts, made)
   end
-  closing[1] = nil
+  closing:dismiss()
   return true
 end
 

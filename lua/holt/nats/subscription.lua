@@ -7,6 +7,7 @@
 -- @module holt.nats.subscription
 local config = require("holt.nats.config")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local message = require("holt.nats.message")
 local options = require("holt.util.options")
@@ -94,9 +95,9 @@ local cancelers = {} ---@type table<lightuserdata, fun(): boolean> Of the tasks 
 ---@param inlet holt.NatsInlet
 local function work(inlet)
   local task = assert(core.current())
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     inlet.workers, cancelers[task], inlet.subscription.busy[task] = inlet.workers - 1, nil, nil
-  end })
+  end)
   cancelers[task] = core.canceler()
   scope.as_work(handle_all, inlet)
 end
