@@ -9,6 +9,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
+local semaphore = require("holt.util.semaphore")
 local tls = require("holt.net.tls")
 
 local M = {}
@@ -35,30 +36,22 @@ Connection.__index = Connection
 
 ---@class holt.WriteLock
 ---@field stream holt.Stream
----@field is_held boolean
+---@field permit holt.LocalSemaphore
 ---@field is_midway boolean The system has not taken all of the write.
----@field released? holt.Gate Others wait here.
 local WriteLock = {}
 
 function WriteLock:__close()
   if self.is_midway then
     self.stream:close(true)
   end
-  local released = self.released
-  self.is_held, self.is_midway, self.released = false, false, nil
-  if released then
-    released:open()
-  end
+  self.is_midway = false
+  self.permit:release()
 end
 
 ---@param lock holt.WriteLock
 ---@return holt.WriteLock
 local function acquire(lock)
-  while lock.is_held do
-    lock.released = lock.released or core.gate()
-    lock.released:wait()
-  end
-  lock.is_held = true
+  lock.permit:acquire()
   return lock
 end
 
@@ -334,7 +327,7 @@ function M.new(stream, settings, host)
   stream:state() -- an idle connection keeps no process alive
   return setmetatable({ stream = stream, host = host, timeout = settings.timeout or TIMEOUT, read_timeout = settings.read_timeout,
     write_timeout = settings.write_timeout or WRITE_TIMEOUT, max_bytes = settings.max_bytes or MAX_BYTES, has_answered = false,
-    writing = setmetatable({ stream = stream, is_held = false, is_midway = false }, WriteLock) }, Connection)
+    writing = setmetatable({ stream = stream, permit = semaphore.new(1), is_midway = false }, WriteLock) }, Connection)
 end
 
 return M

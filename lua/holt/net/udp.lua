@@ -9,6 +9,7 @@
 -- @module holt.net.udp
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -95,10 +96,10 @@ local serve ---@type fun(port: holt.UdpPort, server: holt.UdpSocketState|nil)
 -- A handler that raises is reported as any task is; a new task goes on with the next datagram.
 ---@param port holt.UdpPort
 local function pump(port)
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     port.pump, port.working, port.current = nil, nil, nil
     serve(port, port.server)
-  end })
+  end)
   port.current = core.current()
   local handled = 0
   while port.server do
