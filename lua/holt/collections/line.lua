@@ -5,6 +5,7 @@
 -- - The cluster holds jobs back (a pause, a rate): the line narrows to one turn, and widens by one with each job.
 -- @module holt.collections.line
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -56,7 +57,7 @@ function Line:wait(deadline, is_over)
     return false
   end
   self.waiting = self.waiting + 1
-  local leaving <close> = self.leaving -- luacheck: ignore 211
+  local _ <close> = self.leaving
   while not self.queue.closed and not (is_over and is_over()) do
     local rest = deadline - now()
     if rest <= 0 then
@@ -82,17 +83,17 @@ end
 ---@return holt.Line
 function M.new(queue)
   local self = setmetatable({ queue = queue, gate = core.gate(), turns = 0, waiting = 0, width = math.huge, is_taken = false }, Line)
-  self.turn = setmetatable({}, { __close = function()
+  self.turn = defer(function()
     self.turns = self.turns - 1
     self:wake()
-  end })
-  self.leaving = setmetatable({}, { __close = function()
+  end)
+  self.leaving = defer(function()
     local own = self.is_taken and 1 or 0
     self.waiting, self.is_taken = self.waiting - 1, false
     if self.waiting > 0 and self:room() > own then
       gate_wake(self.gate)
     end
-  end })
+  end)
   return self
 end
 

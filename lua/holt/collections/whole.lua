@@ -1,6 +1,7 @@
 --- Calls that acquire a lease or a lock. If the caller is canceled meanwhile, the lease or lock must be given back.
 -- @module holt.collections.whole
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 
 ---Run `take()` to its end, even if the caller is canceled. The caller gets its results; if the caller was canceled, `give_back`
 ---gets them.
@@ -15,13 +16,13 @@ return function(take, give_back)
       give_back(table.unpack(results, 1, results.n))
     end
   end)
-  local leaving <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     if not is_told and results then
       core.go_quiet(give_back, table.unpack(results, 1, results.n))
     elseif not is_told then
       is_alone = true
     end
-  end })
+  end)
   local ok, err = task:join()
   is_told = true
   if not ok then

@@ -10,6 +10,7 @@
 -- - They replace the workers of a former run: each begins once there is room beside the jobs that those still work on.
 -- @module holt.collections.workers
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local hints = require("holt.script.hints")
 local jobs = require("holt.collections.job")
@@ -259,7 +260,7 @@ end
 
 -- A worker outlives every error. Its task can be canceled at any moment, for example by a lock with `cancel` that a job has left behind.
 local function work(self, worker)
-  local mark <close> = quota.use_reserve() -- luacheck: ignore 211
+  local _ <close> = quota.use_reserve()
   worker.current, worker.cancel = core.current(), core.canceler()
   repeat
     local ok, err = pcall(scope.as_work, take_all, self, worker)
@@ -284,7 +285,7 @@ end
 
 -- Start each worker once the jobs of former runs leave room for it.
 local function succeed(self, formers)
-  local ending <close> = setmetatable({}, { __close = function() leave(self) end }) -- luacheck: ignore 211
+  local _ <close> = defer(leave, self)
   local at_work = 0 -- it only falls, because the former workers drain
   for _, former in ipairs(formers) do
     former.kind.work(former.resource, function()

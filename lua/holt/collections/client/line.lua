@@ -7,7 +7,8 @@
 -- @module holt.collections.client.line
 local ask = require("holt.collections.client.ask")
 local core = require("holt.core")
-local waiters = require("holt.collections.waiters")
+local defer = require("holt.util.defer")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -20,7 +21,7 @@ local serial = 0
 ---@field is_rarely_used boolean The client opens its session with its first claim, and not when it begins to wait.
 ---@field package queue holt.Queue
 ---@field package rate integer
----@field package waiters holt.Waiters
+---@field package waiters holt.WaitQueue
 ---@field package is_busy boolean
 ---@field package asking? { task: holt.Task, id?: integer } The open question.
 ---@field package offer? holt.Grant Of the task that has just left `wait`.
@@ -71,10 +72,7 @@ local function ask_for_turns(self, asking)
     end
     local grant = setmetatable({ line = self, id = asking.id, left = math.min(count or 0, self.waiters.count), held_back = 0 }, Grant)
     for _ = 1, grant.left do
-      local waiter = assert(self.waiters.first)
-      self.waiters:remove(waiter)
-      waiter.grant = grant
-      waiter.gate:open()
+      self.waiters:wake(self.waiters.first, grant)
     end
   end
   if self.asking == asking then
@@ -82,12 +80,9 @@ local function ask_for_turns(self, asking)
   end
 end
 
-local Waiter = {}
-
-function Waiter:__close()
-  local line = self.line
-  end_turn(self.grant)
-  line.waiters:remove(self)
+-- Withdraw the question once no task waits.
+---@param line holt.ClientLine
+local function leave(line)
   local asking = line.asking
   if asking and not line.waiters.first then
     line.asking = nil
@@ -101,13 +96,11 @@ end
 ---The member watches the queue, so changes that listeners hear wake no task.
 function Line.wake() end
 
----Wake all tasks, so that each checks whether its wait is over.
+---Wake the tasks whose wait is over.
 function Line:wake_all()
-  local waiter = self.waiters.first
-  while waiter do
-    waiter.gate:open()
-    waiter = waiter.after
-  end
+  self.waiters:wake_all(nil, nil, function(waiter)
+    return self.queue.closed or waiter.is_over and waiter.is_over()
+  end)
 end
 
 ---Wait until there may be an item for this task, until `deadline`, or until `is_over`.
@@ -117,22 +110,19 @@ end
 function Line:wait(deadline, is_over)
   if self.is_busy then
     return false
+  elseif self.queue.closed or is_over and is_over() then
+    return true
   end
-  local waiter <close> = setmetatable({ line = self, gate = core.gate() }, Waiter)
-  self.waiters:push(waiter)
+  local _ <close> = defer(leave, self)
   if not self.asking then
     self.asking = {}
     self.asking.task = core.go_quiet(ask_for_turns, self, self.asking)
   end
-  while not self.queue.closed and not (is_over and is_over()) and core.now() < deadline do
-    if waiter.grant then
-      end_turn(self.offer)
-      self.offer, waiter.grant = waiter.grant, nil
-      break
-    end
-    waiter.gate:shut()
-    waiter.gate:wait(math.max(0, deadline - core.now()))
+  local grant = self.waiters:wait(deadline, { is_over = is_over })
+  if grant and not self.queue.closed and not (is_over and is_over()) and core.now() < deadline then
+    grant, self.offer = self.offer, grant
   end
+  end_turn(grant) -- one that no task takes
   return true
 end
 
@@ -173,7 +163,7 @@ end
 ---@param rate integer Jobs in a thousand seconds; 0: no limit; -1: the line is for `pop`.
 ---@return holt.ClientLine
 function M.new(queue, rate)
-  return setmetatable({ queue = queue, rate = rate, waiters = waiters.new(), is_busy = false, is_rarely_used = false }, Line)
+  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, is_rarely_used = false }, Line)
 end
 
 return M

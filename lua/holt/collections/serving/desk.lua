@@ -8,9 +8,10 @@
 -- @module holt.collections.serving.desk
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local object = require("holt.collections.object")
-local waiters = require("holt.collections.waiters")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -31,8 +32,8 @@ local SPARE_MAX = 63 -- turns beyond the room, after lapses
 ---@field needed_until number The desk stays until then, also without waiters. A lapse resets it.
 ---@field users integer It also stays while this is above 0.
 ---@field package rules holt.DeskRules
----@field package waiters holt.Waiters
----@field package grants holt.Waiters
+---@field package waiters holt.WaitQueue
+---@field package grants holt.WaitQueue In the order in which they lapse.
 ---@field package by_id table<string, table> The grants.
 ---@field package turns integer Of all grants.
 ---@field package spare integer
@@ -53,15 +54,6 @@ end
 local function revoke(self, grant)
   self.grants:remove(grant)
   self.by_id[grant.id], self.turns = nil, self.turns - grant.count
-end
-
----@param self holt.Desk
----@param waiter table
----@param count integer
-local function admit(self, waiter, count)
-  self.waiters:remove(waiter)
-  waiter.count = count
-  waiter.gate:open()
 end
 
 ---@param self holt.Desk
@@ -91,21 +83,20 @@ local function dispense(self, room)
     elseif self.by_id[waiter.id] then
       revoke(self, self.by_id[waiter.id])
     end
-    local grant = { id = waiter.id, count = count, lapses = core.now() + LAPSE }
-    self.grants:push(grant)
+    local grant = self.grants:push({ id = waiter.id, count = count, lapses = core.now() + LAPSE })
     self.by_id[grant.id], self.turns = grant, self.turns + count
-    admit(self, waiter, count)
+    self.waiters:wake(waiter, count)
   end
 end
 
 ---@param self holt.Desk
 ---@param key string
 local function run(self, key)
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     desks[self.node][key] = nil
     core.object_close(self.box)
     self:dismiss()
-  end })
+  end)
   core.object_watch(self.box, self, Desk.stir)
   while self.node:is_open() and (self.waiters.first or self.grants.first or self.users > 0 or core.now() < self.needed_until) do
     self.gate:shut()
@@ -121,27 +112,14 @@ local function run(self, key)
   end
 end
 
-local Waiter = {}
-
-function Waiter:__close()
-  if self.list then
-    self.list:remove(self)
-    self.desk:stir()
-  end
-end
-
 ---Wait for up to `wanted` turns. Returns how many; 0: the line was dismissed.
 ---@param asker holt.Asker
 ---@param id any The client's name for these turns.
 ---@param wanted integer
 ---@return integer
 function Desk:wait(asker, id, wanted)
-  local waiter <close> = setmetatable({ desk = self, id = asker.connection .. " " .. tostring(id), wanted = wanted, gate = core.gate() },
-    Waiter)
-  self.waiters:push(waiter)
   self:stir()
-  waiter.gate:wait()
-  return waiter.count
+  return (self.waiters:wait(nil, { id = asker.connection .. " " .. tostring(id), wanted = wanted }))
 end
 
 ---The client has used these turns, or does not need them.
@@ -160,9 +138,7 @@ end
 
 ---End all waits and turns.
 function Desk:dismiss()
-  while self.waiters.first do
-    admit(self, self.waiters.first, 0)
-  end
+  self.waiters:wake_all(0)
   while self.grants.first do
     revoke(self, self.grants.first)
   end
@@ -213,8 +189,9 @@ function M.open(asker, rules, name, key, about)
     return nil, err
   end
   local node, whole_key = asker.node, ("%s\0%s\0"):format(rules.kind, name) .. key
-  local desk = setmetatable({ node = node, box = box, rules = rules, about = about, needed_until = 0, users = 0, waiters = waiters.new(),
-    grants = waiters.new(), by_id = {}, turns = 0, spare = 0, gate = core.gate() }, Desk)
+  local desk = setmetatable({ node = node, box = box, rules = rules, about = about, needed_until = 0, users = 0, grants = wait_queue.new(),
+    by_id = {}, turns = 0, spare = 0, gate = core.gate() }, Desk)
+  desk.waiters = wait_queue.new(function() desk:stir() end)
   desks[node] = desks[node] or {}
   desks[node][whole_key] = desk
   core.go_uncounted(run, desk, whole_key)

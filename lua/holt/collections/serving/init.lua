@@ -7,7 +7,7 @@
 -- @module holt.collections.serving
 local core = require("holt.core")
 local errors = require("holt.errors")
-local waiters = require("holt.collections.waiters")
+local semaphore = require("holt.util.semaphore")
 
 local M = {}
 
@@ -31,7 +31,7 @@ local encode, decode = core.msgpack_encode, core.msgpack_decode
 ---@field connection integer
 ---@field kept table<any, { close: fun(self: any) }> What the parts keep for it, under keys of their choice; closed when it goes.
 ---@field package tasks table<integer, holt.Task>
----@field package held holt.Waiters The questions that wait for room.
+---@field package held holt.LocalSemaphore The questions that wait for room take turns.
 local Asker = {}
 Asker.__index = Asker
 
@@ -47,17 +47,7 @@ end
 ---@param asker holt.Asker
 ---@return boolean
 local function is_behind(asker)
-  return asker.held.first ~= nil or core.client_is_choked(asker.node, asker.connection)
-end
-
-local Held = {}
-
-function Held:__close()
-  local held = self.list
-  held:remove(self)
-  if held.first then
-    held.first.gate:open()
-  end
+  return not asker.held:is_free() or core.client_is_choked(asker.node, asker.connection)
 end
 
 ---Wait until the client has room for a reply. Of all questions that wait for that, only the first checks.
@@ -65,11 +55,7 @@ function Asker:await_room()
   if not is_behind(self) then
     return
   end
-  local own <close> = setmetatable({ gate = core.gate() }, Held)
-  self.held:push(own)
-  if self.held.first ~= own then
-    own.gate:wait()
-  end
+  local _ <close> = self.held:acquire()
   while core.client_is_choked(self.node, self.connection) do
     core.sleep(PAUSE)
   end
@@ -85,7 +71,7 @@ local function asker_of(node, connection)
   local all = askers[node] or {}
   askers[node] = all
   all[connection] = all[connection]
-    or setmetatable({ node = node, connection = connection, kept = {}, tasks = {}, held = waiters.new() }, Asker)
+    or setmetatable({ node = node, connection = connection, kept = {}, tasks = {}, held = semaphore.new(1) }, Asker)
   return all[connection]
 end
 

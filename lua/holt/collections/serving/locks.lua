@@ -2,6 +2,7 @@
 -- and the heads of their lines. The other side is holt.collections.client.lock.
 -- @module holt.collections.serving.locks
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local desks = require("holt.collections.serving.desk")
 
 local M = { now = {}, later = {} }
@@ -14,7 +15,7 @@ local AHEAD_MAX = 16 -- tickets of one line that wait in the log
 ---@return boolean
 local function has_come(box, ticket)
   local next_holder, _, _, view = core.object_pairs(box, true, nil, string.pack(">I8", ticket - 1), 1)
-  local closing <close> = view -- luacheck: ignore 211
+  local _ <close> = view
   return next_holder ~= nil and next_holder() ~= nil
 end
 
@@ -95,10 +96,10 @@ function M.later.follow(asker, name, limit, id, ticket)
   end
   local gate = core.gate()
   desk.about.tickets[gate], desk.users = ticket, desk.users + 1
-  local leaving <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     desk.about.tickets[gate], desk.users = nil, desk.users - 1
     desk:stir()
-  end })
+  end)
   desk:finish(asker, id)
   gate:wait()
   return true
@@ -115,7 +116,7 @@ function M.later.holders(asker, name)
     return nil, err
   end
   local next_holder, problem, _, view = core.object_pairs(box)
-  local closing <close> = view -- luacheck: ignore 211
+  local _ <close> = view
   if not next_holder then
     return nil, problem
   end
