@@ -13,6 +13,7 @@
 -- - The member dies: its lease ends, and the successor repeats the entries since the last save.
 -- @module holt.journal.group
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local places = require("holt.journal.place")
 local reader = require("holt.journal.reader")
@@ -27,8 +28,6 @@ local AGAIN = 0.25 -- seconds after a failure
 local LOOK, REST = 1, 5 -- seconds between two checks that the journal can write; between the turns of a member whose journal cannot
 local ALONE = 2 -- seconds that a client may lack a linked holder, as in a move
 local GROUP_MAX, ID_MAX = 255, 200 -- bytes
--- Failures that an election, a lost lock or a stop explains.
-local PASSING = { timeout = true, no_quorum = true, unknown = true, canceled = true, closed = true, fenced = true }
 
 ---What this module uses of a handler.
 ---@class holt.GroupHandler
@@ -99,12 +98,19 @@ local function id_of(handler)
   return #id <= ID_MAX and id or core.to_hex(core.digest("sha256", id))
 end
 
+-- Whether an election, a lost lock or a stop explains a failure.
+---@param err holt.Error
+---@return boolean
+local function will_pass(err)
+  return errors.is_transient(err, "canceled", "closed", "fenced")
+end
+
 -- Report a failure that will not pass by itself, once in a row.
 ---@param self holt.GroupMember
 ---@param raised any
 local function complain(self, raised)
   local err = errors.is(raised) and raised or errors.new("script_error", tostring(raised))
-  if not PASSING[err.code] and err.code ~= self.problem then
+  if not will_pass(err) and err.code ~= self.problem then
     self.problem = err.code
     self.report(self.handler.log, errors.new(err.code, ("group '%s' waits: %s"):format(self.handler.group, err.message), { cause = err }))
   end
@@ -122,7 +128,7 @@ local function save(self, lock)
       error(err, 0)
     end
     complain(self, err)
-    if self.handler.is_off and err and not PASSING[err.code] then
+    if self.handler.is_off and err and not will_pass(err) then
       return
     end
     core.sleep(AGAIN)
@@ -255,7 +261,7 @@ local function take_turn(self)
     error(err, 0)
   end
   handler.lock = lock
-  local ending <close> = setmetatable({}, { __close = function() handler.is_waiting = false end }) -- luacheck: ignore 211
+  local _ <close> = defer(function() handler.is_waiting = false end)
   local has_begun = place:load()
   handler.is_waiting = false
   if not has_begun then

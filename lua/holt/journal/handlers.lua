@@ -1,7 +1,9 @@
 --- Handlers of a journal's entries: each is a task with a reader of its own, so that a slow one holds up nobody else and
 -- nothing waits in memory. With a cursor or a group an entry counts as handled when the handler has returned.
 -- @module holt.journal.handlers
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local group = require("holt.journal.group")
 local offices = require("holt.cluster.office")
@@ -58,7 +60,7 @@ end
 
 -- Run the handler for one entry until it returns, or its retries are used up. Whether it did return.
 local function handle(log, handler, entry)
-  local wait = RETRY_MIN
+  local pauses = backoff.new(RETRY_MIN, RETRY_MAX, false)
   for attempt = 1, math.huge do
     local ok, err = call(handler, entry)
     if ok or handler.is_off or group.is_lost(handler) then
@@ -72,11 +74,10 @@ local function handle(log, handler, entry)
       end
       return false
     end
-    pause(handler, wait)
+    pause(handler, pauses:next_delay())
     if group.is_lost(handler) then
       return false
     end
-    wait = math.min(wait * 2, RETRY_MAX)
   end
 end
 
@@ -138,10 +139,10 @@ local function handle_all(log, handler)
 end
 
 local function run(log, handler)
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     handler.entry, handler.lock = nil, nil
     remove(log, handler)
-  end })
+  end)
   handler.current = core.current()
   if handler.group then
     scope.as_work(group.serve, handler, handle, M.report)

@@ -11,7 +11,9 @@
 -- - A reload succeeds: the former run. Its background tasks are canceled at once; its work has no time limit.
 -- - A reload is refused: the new run, from step 4 on.
 -- @module holt.script.drain
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local notify = require("holt.script.notify")
 local scope = require("holt.script.scope")
 
@@ -82,14 +84,12 @@ end
 ---@param between? fun(self: holt.Drain) Runs after each pause.
 ---@return boolean
 local function await_work(self, deadline, between)
-  local pause = LOOK_MIN
+  local pauses = backoff.new(LOOK_MIN, LOOK_MAX, false)
   while each_work(self, any) do
-    local left = deadline - core.now()
-    if left <= 0 or self.is_hurried then
+    if core.now() >= deadline or self.is_hurried then
       return false
     end
-    core.sleep(math.min(pause, left))
-    pause = math.min(2 * pause, LOOK_MAX)
+    pauses:sleep(deadline)
     if between then
       between(self)
     end
@@ -185,7 +185,7 @@ end
 ---@param reason "stop"|"reload"
 local function run_hook(hook, reason)
   hook.current = core.current()
-  local ending <close> = setmetatable({}, { __close = function() hook.current = nil end }) -- luacheck: ignore 211
+  local _ <close> = defer(function() hook.current = nil end)
   local ok, err = xpcall(scope.as_work, function(raised)
     return type(raised) == "table" and raised or debug.traceback(tostring(raised), 2)
   end, hook.f, reason)
@@ -301,7 +301,7 @@ function M.join(task)
     return task:join()
   end
   closers[current] = true
-  local leaving <close> = setmetatable({}, { __close = function() closers[current] = nil end }) -- luacheck: ignore 211
+  local _ <close> = defer(function() closers[current] = nil end)
   return task:join()
 end
 

@@ -18,7 +18,6 @@ local KEYS = require("holt.node.fields").KEYS
 local TIMEOUT = 5 -- seconds, where the user gave none
 local GOODBYE = 1 -- seconds that a verb which is done waits for its member
 local LOOK = 0.001
-local PASSING = { timeout = true, limit = true, max_peers = true, connection_reset = true, closed = true, busy = true } -- tried again
 local HINTS = {
   connection_refused = "start that node, or correct the address",
   needs_tls = "give --keys FILE",
@@ -77,7 +76,7 @@ local function link(settings, deadline)
   node:peers()[1]:on("backoff", function(_, _, err)
     if err and err.code ~= "closed" then
       note(err)
-      refusals = refusals + ((delay or PASSING[err.code]) and 0 or 1)
+      refusals = refusals + ((delay or errors.is_transient(err, "limit", "max_peers", "connection_reset", "closed")) and 0 or 1)
     end
   end)
   node.events:on("error", function(err)

@@ -1,6 +1,8 @@
 --- When a node that ended comes back: its policy, and a back-off that doubles.
 -- Pure: it owns no timer and reads no clock; chance comes from the caller.
 -- @module holt.cli.lib.restarts
+local backoff = require("holt.util.backoff")
+
 local M = {}
 
 local FIRST, LONGEST = 0.25, 30 -- seconds before a restart
@@ -9,9 +11,8 @@ M.TRIES = 8 -- runs in a row that end before the node is ready; then it is given
 
 ---@class holt.Restarts
 ---@field policy "always"|"on-failure"|"never"
----@field private delay number
+---@field private pauses holt.Backoff
 ---@field private unready integer Runs in a row that ended before the node was ready.
----@field private random fun(): number
 local Restarts = {}
 Restarts.__index = Restarts
 
@@ -19,12 +20,13 @@ Restarts.__index = Restarts
 ---@param random? fun(): number From 0 to 1.
 ---@return holt.Restarts
 function M.new(policy, random)
-  return setmetatable({ policy = policy, delay = FIRST, unready = 0, random = random or math.random }, Restarts)
+  return setmetatable({ policy = policy, pauses = backoff.new(FIRST, LONGEST, random), unready = 0 }, Restarts)
 end
 
 ---Begin anew, as after a change of the script.
 function Restarts:reset()
-  self.delay, self.unready = FIRST, 0
+  self.pauses:reset()
+  self.unready = 0
 end
 
 ---A run ended. Jitter of up to a half keeps nodes that fell together from coming back together.
@@ -42,9 +44,7 @@ function Restarts:ended(run)
   if self.unready >= M.TRIES then
     return nil, true
   end
-  local delay = self.delay * (1 - self.random() / 2)
-  self.delay = math.min(self.delay * 2, LONGEST)
-  return delay
+  return self.pauses:next_delay()
 end
 
 return M
