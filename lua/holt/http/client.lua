@@ -7,6 +7,7 @@
 -- @module holt.http.client
 local authorities = require("holt.connector.authorities")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local native = require("holt.util.native")
@@ -55,16 +56,14 @@ local function drive()
   is_driven = false
 end
 
-local Waiting = {
-  __close = function(self)
-    gates[self.number] = nil
-    poller:wake()
-  end,
-}
+local function leave(number)
+  gates[number] = nil
+  poller:wake()
+end
 
 -- Wait for news of a transfer. False at the deadline.
 local function await(call)
-  local waiting <close> = setmetatable({ number = call.number }, Waiting) -- luacheck: ignore 211
+  local _ <close> = defer(leave, call.number)
   gates[call.number] = core.gate()
   poller:wake()
   if not is_driven then
@@ -92,7 +91,7 @@ end
 
 local function feed(call)
   local task = core.go_quiet(pcall, call.source)
-  local stop <close> = setmetatable({}, { __close = function() task:cancel() end }) -- luacheck: ignore 211
+  local _ <close> = defer(task.cancel, task)
   local has_ended, ok, piece, err = task:join(math.max(0, call.deadline - core.now()))
   if not has_ended then
     return fail(call, "timeout", ("the stream of the body did not end within %g s (option 'timeout')"):format(call.timeout))
@@ -147,14 +146,6 @@ local function close(call)
     gates[call.number]:open()
   end
 end
-
-local Call = {
-  __close = function(call)
-    if not call.is_handed_out then
-      close(call)
-    end
-  end,
-}
 
 --- Responses ----------------------------------------------------------------------------------------------------------
 
@@ -333,7 +324,8 @@ function M.request(url, opts)
   opts = options.check(WHAT, opts, RULES)
   local body, body_type = body_of(opts)
   local method = (opts.method or body and "POST" or "GET"):upper()
-  local call <close> = setmetatable({ source = body, timeout = opts.timeout or TIMEOUT, number = started + 1 }, Call)
+  local call = { source = body, timeout = opts.timeout or TIMEOUT, number = started + 1 }
+  local closing <close> = defer(close, call)
   started, call.deadline = call.number, core.now() + call.timeout
   call.label = method .. " " .. url:match("^[^?#]*"):gsub("//[^/]*@", "//", 1) -- without password and query, which may be secret
   if not url:lower():find("^https?://") or url:find("[%c ]") then
@@ -366,7 +358,8 @@ function M.request(url, opts)
   local response = setmetatable({ status = tonumber(status), ok = status:find("^2") ~= nil, version = version, url = last_url,
     headers = headers }, Response)
   if opts.stream then
-    streams[response], call.is_handed_out = call, true
+    streams[response] = call
+    closing:dismiss()
     return response
   end
   local err

@@ -5,7 +5,6 @@
 --   resets the connection, because a part of it may have left.
 -- - A connection of a run of the script closes with that run, unless `holt.stash` holds it.
 -- @module holt.net.connection
-local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")

@@ -10,6 +10,7 @@
 -- - The task ends, or its HTTP request or job does: its connection is closed.
 -- @module holt.redis.session
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lines = require("holt.redis.line")
 local pieces = require("holt.script.pieces")
@@ -153,13 +154,10 @@ function Sessions:lost(session, advice)
 end
 
 -- The state of a connection is not known if the task is canceled before the reply.
-local Unanswered = {
-  __close = function(self)
-    if self.line then
-      self.line:close("closed", "its task was canceled")
-    end
-  end,
-}
+---@param line holt.RedisLine
+local function abandon(line)
+  line:close("closed", "its task was canceled")
+end
 
 ---@private
 ---@param session holt.RedisSession
@@ -238,9 +236,9 @@ function Sessions:transact(session, name, words, deadline)
   if problem then
     return nil, problem
   end
-  local unanswered <close> = setmetatable({ line = session.line }, Unanswered)
+  local unanswered <close> = defer(abandon, session.line)
   local reply, err = session.line:call(words, deadline)
-  unanswered.line = nil
+  unanswered:dismiss()
   self:follow(session, name, words, reply, err)
   if err then
     return nil, err
