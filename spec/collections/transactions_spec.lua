@@ -116,3 +116,139 @@ describe("odd use of transactions", function()
     assert.matches("at most 255 objects", tostring(err))
   end)
 end)
+
+describe("a transaction", function()
+  local node, other, map, queue
+  cluster.guard(before_each, after_each)
+  before_each(function()
+    node, other = table.unpack(cluster.start(2))
+    map, queue = node:map("m"), node:queue("q")
+  end)
+
+  local function revision_of(key)
+    return map:entry(key, { linearizable = true }).revision
+  end
+
+  it("tells the revisions of what it reads and of its own entry", function()
+    assert(map:set("a", 1))
+    local before = revision_of("a")
+    local _, t, read, written, absent = assert(node:txn(function(t)
+      local entry = t:entry(map, "a")
+      t:set(map, "a", 2)
+      return t, entry, t:entry(map, "a"), t:entry(map, "b")
+    end))
+    assert.same({ { key = "a", value = 1, revision = before }, { key = "a", value = 2 } }, { read, written, absent })
+    assert.equal(revision_of("a"), t.revision)
+  end)
+
+  it("ends at once when an entry is not as expected, with writes and without", function()
+    assert(map:set("a", 1))
+    local revision = revision_of("a")
+    for _, case in ipairs({ { "a", revision, true }, { "b", false, true }, { "a", revision - 1 }, { "a", false }, { "b", revision } }) do
+      for _, writes in ipairs({ true, false }) do
+        local runs = 0
+        assert(map:remove("c") ~= nil)
+        local ok, err = node:txn(function(t)
+          runs = runs + 1
+          t:expect(map, case[1], case[2])
+          return writes and t:set(map, "c", true)
+        end)
+        assert.same({ 1, case[3], not ok and "contended" or nil }, { runs, ok, not ok and err.code or nil })
+        assert.equal(ok and writes or nil, map:get("c"))
+      end
+    end
+  end)
+
+  it("reports the id of a job, and a duplicate", function()
+    local _, number = assert(queue:put("x", { id = "old" }))
+    local _, again, fresh, plain = assert(node:txn(function(t)
+      local receipts = { t:put(queue, "x", { id = "old" }), t:put(queue, "y", { id = "new" }), (t:put(queue, "z")) }
+      assert.equal("x", t:pop(queue))
+      return table.unpack(receipts)
+    end))
+    assert.same({ id = "old", number = number, is_duplicate = true }, again)
+    assert.same({ id = "new", number = queue:get("new").number, is_duplicate = false }, fresh)
+    assert.same({ "z", false }, { queue:get(plain.id).body, plain.is_duplicate })
+  end)
+
+  it("cancels and promotes jobs, and pops what its body got", function()
+    assert(queue:put("urgent", { id = "later", delay = 3600, priority = 9 }))
+    assert(queue:push("first", "second"))
+    local _, doomed = assert(queue:put("doomed", { delay = 3600 }))
+    local _, receipts, popped = assert(node:txn(function(t)
+      return { t:promote(queue, "later"), t:cancel(queue, doomed), t:cancel(queue, "none"), (t:promote(queue, "none")) }, t:pop(queue)
+    end))
+    assert.same({ { is_done = true }, { is_done = true }, { is_done = false }, { is_done = false } }, receipts)
+    assert.same({ "first", "urgent", "second", 0 }, { popped, queue:pop(), queue:pop(), queue:counts().delayed })
+  end)
+
+  it("gives entries a ttl", function()
+    local brief = node:map("brief", { ttl = 5000 })
+    assert(node:txn(function(t)
+      t:set(map, "set", 1, { ttl = 1000 })
+      t:insert(map, "inserted", 1, { ttl = 3000 })
+      t:set(brief, "usual", 1)
+      t:set(brief, "kept", 1, { ttl = 0 })
+    end))
+    assert.near(1000, map:ttl_of("set"), 500)
+    assert.near(3000, map:ttl_of("inserted"), 500)
+    assert.near(5000, brief:ttl_of("usual"), 500)
+    assert.is_nil(brief:ttl_of("kept"))
+  end)
+
+  it("writes nothing after an abort, also if the body catches it", function()
+    for _, call in ipairs({ pcall, function(f, ...) f(...) end }) do
+      for _, err in ipairs({ "sold out", { code = "contended", message = "mine" } }) do
+        assert.same({ nil, err }, { node:txn(function(t)
+          t:set(map, "a", 1)
+          call(t.abort, t, err)
+        end) })
+      end
+    end
+    assert.is_nil(map:get("a", { linearizable = true }))
+  end)
+
+  it("sees what another node has just written, and makes no entry if it only reads", function()
+    for i = 1, 20 do
+      assert(other:map("m"):set("a", i))
+      local _, t, value = assert(node:txn(function(t)
+        return t, t:get(map, "a")
+      end))
+      assert.same({ i }, { value, t.revision })
+    end
+    assert(map:set("b", 1))
+    assert.equal(revision_of("a") + 1, revision_of("b"))
+  end)
+
+  it("that only reads gets one state while others write its keys all the time", function()
+    local log, is_over = other:map("m"), false
+    local writers = {}
+    for i = 1, 3 do
+      writers[i] = require("holt").go(function()
+        while not is_over do
+          other:txn(function(t)
+            local head = t:get(log, "head") or 0
+            t:remove(log, head)
+            t:set(log, head + 1, head + 1)
+            t:set(log, "head", head + 1)
+            t:set(other:map("copy"), "head", head + 1)
+          end)
+        end
+      end)
+    end
+    nodes.wait_until(function()
+      return map:get("head")
+    end)
+    for _ = 1, 5 do
+      local _, head, copy, item = assert(node:txn(function(t)
+        local head = t:get(map, "head")
+        return head, t:get(node:map("copy"), "head"), t:get(map, head)
+      end, { timeout = PATIENCE }))
+      assert.same({ head, head }, { copy, item })
+    end
+    is_over = true
+    for _, writer in ipairs(writers) do
+      writer:join()
+    end
+  end)
+end)

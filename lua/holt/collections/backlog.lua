@@ -138,6 +138,8 @@ local function address(id)
   return tostring(number) == id and number or NO_NUMBER, id:sub(1, ID_MAX + 1)
 end
 
+M.address = address
+
 -- The dead letter of the queue `name` that has this id, and the queue that holds it. Letters have numbers of that queue.
 ---@param node holt.Node
 ---@param name string

@@ -1,11 +1,15 @@
 --- Transactions: `node:txn(function(t) … end)` over several objects. The body reads one applied state and writes into a
 -- draft; what it read becomes conditions, what it wrote operations of one entry. When a condition does not hold any
 -- more, the body runs again, until the deadline.
+--
+-- The first read waits for a barrier. So a transaction that only reads needs no entry, and one that only writes needs no barrier.
 -- @module holt.collections.txn
+local backlog = require("holt.collections.backlog")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local jobs = require("holt.collections.job")
+local moment = require("holt.collections.client.moment")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local ranges = require("holt.collections.range")
@@ -14,7 +18,10 @@ local M = {}
 
 local IF = object.IF
 local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
+local SET_RULES = { map = { ttl = { "seconds" } }, record = {} }
 local RANK = 0x80 -- first byte of the place of an item without a priority: HOLT__RANK
+local UNREACHED = { no_quorum = true, timeout = true } -- the cluster has not got the entry
+local WHOLE_SIZE = 256 -- entries, doubled with each run that was overtaken
 local GONE = {}
 local OBJECTS_MAX = 255 -- as in runtime/collections/collections.h
 
@@ -26,7 +33,7 @@ local function set_of(...)
   return set
 end
 
-local READING = { get = true, insert = true, remove = true, peek = true, pop = true, pairs = true, size = true } -- methods of `t`
+local READING = { get = true, entry = true, insert = true, remove = true, peek = true, pop = true, pairs = true, size = true }
 local KEYED, QUEUE, ANY = set_of("entries"), set_of("items"), set_of("entries", "items")
 
 ---@class holt.Txn
@@ -46,12 +53,16 @@ local function size_of(box)
   return must(size, revision), revision
 end
 
+local function check_open(self, method, level)
+  if self.is_over then
+    error(("t:%s: this transaction is over; its t lives only while the body runs"):format(method), level + 1)
+  end
+end
+
 -- The draft of one object: its place in the command, what was read of it, what is to be written.
 local function draft_of(self, handle, method, kinds, level)
   level = level or 3
-  if self.is_over then
-    error(("t:%s: this transaction is over; its t lives only while the body runs"):format(method), level)
-  end
+  check_open(self, method, level)
   if type(handle) ~= "table" or not handle.kind or not kinds[handle.kind] then
     local names = {}
     for kind in pairs(kinds) do
@@ -64,6 +75,9 @@ local function draft_of(self, handle, method, kinds, level)
   if handle.node ~= self.node then
     local text = "t:%s: %s '%s' is a handle of node '%s', this transaction is one of '%s'"
     error(text:format(method, handle.kind, handle.name, handle.node.name, self.node.name), level)
+  end
+  if READING[method] then
+    moment.begin(self.node)
   end
   local id = handle.kind .. "\0" .. handle.name
   local draft = self.drafts[id]
@@ -101,11 +115,16 @@ local function operation(self, draft, name, key, value, expected)
   list[n + 1], list[n + 2], list[n + 3], list[n + 4], list[n + 5] = draft.place, op, key, value, expected or false
 end
 
--- An operation that may make a job ready which the draft does not show.
-local function unseen_operation(self, draft, ...)
+-- An operation on jobs, whose effect the draft does not show. Returns a table, which `fill(receipt, done, bytes)` fills at the commit.
+local function job_operation(self, draft, name, value, args, fill)
+  local receipt = {}
   draft.unseen = draft.unseen or {}
   draft.unseen[#self.ops + 1] = true
-  operation(self, draft, ...)
+  operation(self, draft, name, false, value, args)
+  self.fills[args] = fill and function(done, bytes)
+    fill(receipt, done, bytes)
+  end
+  return receipt
 end
 
 -- The whole object has been looked at: it must not change.
@@ -117,7 +136,29 @@ local function read_whole(self, draft)
   end
 end
 
--- What is under a key, the draft's own writes included.
+-- Revision and value of a stored entry. A client whose reads are overtaken again and again, since it reads other keys in each run,
+-- takes them from a view of the whole object: the larger the object, the later.
+local function stored(self, draft, key, key_bytes)
+  local box = box_for(draft, key)
+  if self.overtaken >= 2 and draft.stored == nil then
+    draft.stored = size_of(box) <= WHOLE_SIZE * 2 ^ self.overtaken and {}
+    if draft.stored then
+      local next_entry, err, _, view = core.object_pairs(object.view(draft.handle, codecs.raw, codecs.raw), true)
+      self.views[#self.views + 1] = view
+      for at, bytes, revision in must(next_entry, err) do
+        draft.stored[at] = { revision, bytes }
+      end
+    end
+  end
+  if not draft.stored then
+    return core.object_item(box, key)
+  elseif draft.stored[key_bytes] then
+    local ok, value = core.object_decode(box, draft.stored[key_bytes][2])
+    return ok and draft.stored[key_bytes][1], value
+  end
+end
+
+-- What is under a key, the draft's own writes included; and the revision of a stored value.
 local function look(self, draft, key, key_bytes)
   local value = draft.values[key_bytes]
   if value == GONE then
@@ -127,7 +168,7 @@ local function look(self, draft, key, key_bytes)
   elseif draft.is_cleared then
     return nil
   end
-  local revision, found = core.object_item(box_for(draft, key), key)
+  local revision, found = stored(self, draft, key, key_bytes)
   if not revision and found then
     error(found, 0)
   end
@@ -135,7 +176,7 @@ local function look(self, draft, key, key_bytes)
     draft.is_read[key_bytes] = true
     condition(self, draft, revision and IF.revision or IF.absent, key_bytes, revision or 0)
   end
-  return found
+  return found, revision
 end
 
 local function key_of(self, handle, method, key, kinds)
@@ -146,10 +187,13 @@ local function key_of(self, handle, method, key, kinds)
   return draft, must(core.object_encode(handle[1], key, true))
 end
 
-local function put(self, draft, key, key_bytes, value)
+local function ttl_of(handle, method, opts)
+  return opts ~= nil and options.tolerate(method, opts, SET_RULES[handle.kind]).ttl or handle.ttl
+end
+
+local function put(self, draft, key, key_bytes, value, ttl)
   operation(self, draft, "set", key_bytes, must(core.object_encode(box_for(draft, key), value)))
-  local ttl = draft.handle.ttl
-  if ttl then -- the map's `ttl`: it applies to entries written here, too
+  if ttl and ttl > 0 then
     operation(self, draft, "touch", key_bytes, false, { jobs.ms(ttl), 0 })
   end
   draft.values[key_bytes] = { key = key, value = value }
@@ -164,25 +208,42 @@ end
 ---The value under a key of a map, or of a field of a record.
 function Txn:get(handle, key)
   local draft, bytes = key_of(self, handle, "get", key, KEYED)
-  return look(self, draft, key, bytes)
+  return (look(self, draft, key, bytes))
+end
+
+---The entry under a key, or nil. An entry that this transaction has written has no revision yet.
+function Txn:entry(handle, key)
+  local draft, bytes = key_of(self, handle, "entry", key, KEYED)
+  local value, revision = look(self, draft, key, bytes)
+  return value ~= nil and { key = key, value = value, revision = revision } or nil
+end
+
+---Require that the stored entry has this revision, or with false that there is none. Else the transaction ends with `contended`.
+function Txn:expect(handle, key, revision)
+  local draft, bytes = key_of(self, handle, "expect", key, KEYED)
+  if revision ~= false and (math.type(revision) ~= "integer" or revision < 0) then
+    error(("t:expect: expected a revision, or false for no entry, got %s"):format(tostring(revision)), 2)
+  end
+  condition(self, draft, revision and IF.revision or IF.absent, bytes, revision or 0)
+  self.expected[#self.conditions // 5] = { draft = draft, key = key, revision = revision or nil }
 end
 
 ---Put a value there.
-function Txn:set(handle, key, value)
+function Txn:set(handle, key, value, opts)
   local draft, bytes = key_of(self, handle, "set", key, KEYED)
   check_value("set", value)
-  put(self, draft, key, bytes, value)
+  put(self, draft, key, bytes, value, ttl_of(handle, "t:set", opts))
 end
 
 ---Put it there if nothing is: true, or false and what is there.
-function Txn:insert(handle, key, value)
+function Txn:insert(handle, key, value, opts)
   local draft, bytes = key_of(self, handle, "insert", key, KEYED)
   check_value("insert", value)
-  local found = look(self, draft, key, bytes)
+  local ttl, found = ttl_of(handle, "t:insert", opts), look(self, draft, key, bytes)
   if found ~= nil then
     return false, found
   end
-  put(self, draft, key, bytes, value)
+  put(self, draft, key, bytes, value, ttl)
   return true
 end
 
@@ -245,14 +306,30 @@ function Txn:push(handle, ...)
 end
 
 ---Put a job into a queue, with the options of `queue:put` except those of a write. Workers get it after the transaction commits;
----`peek`, `pop` and `pairs` of this transaction do not see it.
+---`peek`, `pop` and `pairs` of this transaction do not see it. Returns a table that has `id`, `number` and `is_duplicate` after the commit.
 function Txn:put(handle, item, opts)
   local draft = draft_of(self, handle, "put", QUEUE)
   check_value("put", item)
   local args = require("holt.collections.jobs").put_args(handle, "t:put", item, opts, 1, self.has_old_members)
   local given = table.move(args.texts, 1, #args.texts, #args.numbers + 1, args.numbers)
   self.has_times = self.has_times or args.op == "put_at"
-  unseen_operation(self, draft, args.op, false, must(core.object_encode(handle[1], item)), given)
+  return job_operation(self, draft, args.op, must(core.object_encode(handle[1], item)), given, function(receipt, done, bytes)
+    receipt.number, receipt.is_duplicate = string.unpack("<I8", bytes), not done
+    receipt.id = args.texts[2] ~= "" and args.texts[2] or tostring(receipt.number)
+  end)
+end
+
+-- Remove a job, or end its delay. Each returns a table that has `is_done` after the commit.
+for _, method in ipairs({ "cancel", "promote" }) do
+  Txn[method] = function(self, handle, id)
+    local draft = draft_of(self, handle, method, QUEUE)
+    if type(id) ~= "string" and math.type(id) ~= "integer" then
+      error(("t:%s: expected the id or the number of a job, got %s"):format(method, math.type(id) or type(id)), 2)
+    end
+    return job_operation(self, draft, method, false, { backlog.address(id) }, function(receipt, done)
+      receipt.is_done = done
+    end)
+  end
 end
 
 ---Acknowledge a job together with the writes of this transaction. If its lease is lost, the transaction does nothing.
@@ -263,7 +340,7 @@ function Txn:ack(job)
   local draft = draft_of(self, job.queue, "ack", QUEUE)
   condition(self, draft, IF.leased, string.pack("<I8", job.number), job.fence)
   self.acks[#self.conditions // 5] = job
-  unseen_operation(self, draft, "ack", false, false, { job.number, job.fence })
+  job_operation(self, draft, "ack", false, { job.number, job.fence })
 end
 
 ---The first item of a queue, which stays; nil when it is empty.
@@ -373,6 +450,16 @@ function Txn:clear(handle)
   end
 end
 
+---End the transaction: nothing is written, and `node:txn` returns `nil, err`.
+function Txn:abort(err)
+  check_open(self, "abort", 2)
+  if not err then
+    error("t:abort: expected the error that node:txn is to return, such as 'sold out'", 2)
+  end
+  self.abortion = self.abortion or err
+  error(err, 0)
+end
+
 -- Move the unseen operations of each queue behind its last pop, which would else take another item than the body got.
 local function pop_first(self)
   local drafts = {}
@@ -420,25 +507,46 @@ local function failed(self, err)
   return nil, err
 end
 
+local function unexpected(expected)
+  local handle, key = expected.draft.handle, tostring(expected.key)
+  local text = expected.revision and ("does not have revision %d"):format(expected.revision) or "exists"
+  return errors.new("contended", ("node:txn: %s '%s': the entry '%s' %s"):format(handle.kind, handle.name, key, text))
+end
+
+-- The error of an expectation that the present state does not meet.
+local function unmet(expected)
+  local revision, err = core.object_item(box_for(expected.draft, expected.key), expected.key)
+  return not revision and err or revision ~= expected.revision and unexpected(expected)
+end
+
 -- The result for an answer of the cluster, also a late one. False: what the body read has changed.
-local function conclude(self, done, problem)
-  if done then
+local function conclude(self, ok, done, bytes, revision)
+  if ok then
+    self.revision = revision
+    for i = 1, next(self.fills) and #self.ops // 5 or 0 do
+      local fill = self.fills[self.ops[5 * i]]
+      if fill then
+        fill(done[i], bytes[i])
+      end
+    end
     for _, job in pairs(self.acks) do
       jobs.finished(job, true)
     end
     return true, table.unpack(self.results, 1, self.results.n)
-  elseif done == nil then
-    local ask = problem.outcome
-    problem.outcome = ask and function(err, seconds)
+  elseif ok == nil then
+    local ask = done.outcome
+    done.outcome = ask and function(err, seconds)
       return conclude(self, ask(err, seconds))
     end
-    return failed(self, problem)
-  elseif self.acks[problem] then
-    return failed(self, select(2, jobs.finished(self.acks[problem], false)))
-  elseif problem >= self.fences_at then
+    return failed(self, done)
+  elseif self.acks[done] then
+    return failed(self, select(2, jobs.finished(self.acks[done], false)))
+  elseif self.expected[done] then
+    return failed(self, unexpected(self.expected[done]))
+  elseif done >= self.fences_at then
     return failed(self, errors.new("fenced", "node:txn: " .. object.FENCED:format(self.fence)))
   end
-  return false, problem
+  return false, done
 end
 
 local Views = {}
@@ -449,16 +557,37 @@ function Views.__close(views)
   end
 end
 
--- Run the body once: its results, or at a client nil and why its reads have failed. What it raises goes to the caller.
-local function attempt(t, body, deadline)
-  t.views = setmetatable({}, Views)
+-- Run the body once. Without writes there is no entry that would check its expectations, so they become reads.
+local function draft_all(t, body)
   local _ <close> = t.views
-  if t.node.cluster_settings.is_client then
-    t.check = require("holt.collections.client.reads").check
-    return require("holt.collections.client.moment").attempt(t.node, deadline, body, t)
+  local has_returned, results = pcall(function()
+    return table.pack(body(t))
+  end)
+  t.is_over = true
+  if t.abortion then
+    return nil
+  elseif not has_returned then
+    error(results, 0)
+  elseif #t.ops == 0 then
+    moment.begin(t.node)
+    for place = 1, #t.conditions // 5 do
+      t.abortion = t.abortion or t.expected[place] and unmet(t.expected[place])
+    end
   end
-  t.check = size_of
-  return table.pack(core.unblockable(body, t))
+  return results
+end
+
+-- Send the draft as one entry. Returns as `conclude`.
+local function commit(t, deadline, body)
+  local results = t.results
+  if results[1] == nil and results[2] ~= nil then
+    local where = debug.getinfo(body, "S")
+    options.warn("node:txn: the body returned nil and an error, and its writes are committed; call t:abort(err) to write nothing",
+      ("%s:%d"):format(where.short_src, where.linedefined))
+  end
+  pop_first(t)
+  t.fences_at = add_fence(t, t.fence)
+  return conclude(t, object.submit(t.node, deadline, false, t.boxes, t.conditions, t.ops))
 end
 
 ---Run `body(t)`: its reads and writes happen at one moment, or not at all. Returns true and what the body returned.
@@ -469,49 +598,40 @@ function M.run(node, body, opts)
   if type(body) ~= "function" then
     error(("node:txn: expected a function, got %s"):format(type(body)), options.script_level())
   end
-  local fence = options.check("node:txn", opts, RULES).fence
-  local timeout = opts and opts.timeout or core.patience(node.cluster_settings.request_timeout)
-  local deadline = core.now() + timeout
-  local ok, err = core.cluster_wait(node, "barrier", timeout)
-  local job = jobs.by_task[core.current() or false]
-  if job then -- a body that does not run cannot name the job that it would acknowledge
-    job.barrier_error = not ok and err or nil
-  end
-  if not ok then
-    return nil, err
-  end
+  opts = options.check("node:txn", opts, RULES)
+  local deadline = core.now() + (opts.timeout or core.patience(node.cluster_settings.request_timeout))
+  local series = { node = node, deadline = deadline, needs_barrier = true }
+  local job = jobs.by_task[core.current() or false] or {} -- a body that is cut short cannot name the job that it would acknowledge
+  local overtaken = 0
   local t, has_old_members, has_lost
   repeat
     if not node:is_open() then
       return errors.fail("closed", "node:txn: the node is closed")
     end
-    t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, fence = fence }, Txn)
-    t.has_old_members = has_old_members
-    t.results, err = attempt(t, body, deadline)
-    t.is_over = true
+    t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {},
+      views = setmetatable({}, Views), fence = opts.fence, has_old_members = has_old_members, overtaken = overtaken }, Txn)
+    t.check = node.cluster_settings.is_client and require("holt.collections.client.reads").check or size_of
+    local drafted, err = moment.attempt(series, draft_all, t, body)
+    t.results, job.barrier_error = drafted and drafted[1], err
     if err and err.code ~= "contended" and not (has_lost and err.code == "timeout") then
-      if job then -- the body has not run to its end
-        job.barrier_error = err
-      end
       return failed(t, err)
-    elseif not err and #t.boxes == 0 then
+    elseif not err and t.abortion then
+      return failed(t, t.abortion)
+    elseif not err and #t.ops == 0 then
       return conclude(t, true)
     elseif not err then
-      pop_first(t)
-      t.fences_at = add_fence(t, fence)
-      local done, problem = object.submit(node, deadline, false, t.boxes, t.conditions, t.ops)
-      if done == nil and problem.code == "wrong_version" and t.has_times then
+      local outcome = table.pack(commit(t, deadline, body))
+      if outcome[1] == nil and outcome[2].code == "wrong_version" and t.has_times then
         has_old_members = true -- once more, with delays in place of the times of day
-      elseif done ~= false or t.acks[problem] or problem >= t.fences_at then
-        return conclude(t, done, problem)
+      elseif outcome[1] ~= false then
+        job.barrier_error = not outcome[1] and series.needs_barrier and UNREACHED[outcome[2].code] and outcome[2] or nil
+        return table.unpack(outcome, 1, outcome.n)
       end
     end
-    has_lost = true
+    has_lost, overtaken = true, err and overtaken + 1 or 0
   until core.now() >= deadline
   local contended = errors.new("contended", "node:txn: others changed what it had read each time before the deadline")
-  if job and err then
-    job.barrier_error = contended
-  end
+  job.barrier_error = job.barrier_error and contended
   return failed(t, contended)
 end
 

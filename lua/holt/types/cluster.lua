@@ -803,6 +803,7 @@ function Subscriptions:off(name, f) end
 
 ---What the function of `node:txn` gets. Its functions raise an error where those of the objects return one.
 ---@class holt.Txn
+---@field revision? integer After the commit: that of its entry. A transaction that only reads has none.
 local Txn = {}
 
 ---The value of a key or field.
@@ -811,19 +812,34 @@ local Txn = {}
 ---@return any value
 function Txn:get(object, key) end
 
+---The entry of a key, or nil. An entry that this transaction has written has no revision yet.
+---@param object holt.Map|holt.Record
+---@param key any
+---@return { key: any, value: any, revision?: integer }|nil
+function Txn:entry(object, key) end
+
+---Require that the stored entry has this revision, or with false that there is none. That reads nothing. If it does not hold, the
+---transaction ends with `contended` at once.
+---@param object holt.Map|holt.Record
+---@param key any
+---@param revision integer|false
+function Txn:expect(object, key, revision) end
+
 ---Set a key or field.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param value any
-function Txn:set(object, key, value) end
+---@param options? { ttl?: number } Of an entry of a map, as in `map:set`.
+function Txn:set(object, key, value, options) end
 
 ---Set a key or field that is absent. Returns true; or false, and the value that is there.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param value any
+---@param options? { ttl?: number } Of an entry of a map, as in `map:insert`.
 ---@return boolean done
 ---@return any found
-function Txn:insert(object, key, value) end
+function Txn:insert(object, key, value, options) end
 
 ---Remove a key or field. Returns true, and the value before; or false if it was absent.
 ---@param object holt.Map|holt.Record
@@ -857,7 +873,24 @@ function Txn:push(queue, ...) end
 ---@param queue holt.Queue
 ---@param item any
 ---@param options? holt.PutOptions
+---@return { id?: string, number?: integer, is_duplicate?: boolean } receipt Filled at the commit. A duplicate names the earlier job.
 function Txn:put(queue, item, options) end
+
+---Remove a job from this queue. This transaction does not see the effect.
+---@param queue holt.Queue
+---@param id string|integer
+---@return { is_done?: boolean } receipt Filled at the commit. False: there was no such job.
+function Txn:cancel(queue, id) end
+
+---End the delay of a job. This transaction does not see the effect.
+---@param queue holt.Queue
+---@param id string|integer
+---@return { is_done?: boolean } receipt Filled at the commit. False: there was no such job, or it had no delay.
+function Txn:promote(queue, id) end
+
+---Leave the body: nothing is written, and `node:txn` returns `nil, err`.
+---@param err any
+function Txn:abort(err) end
 
 ---Acknowledge a job together with the writes of this transaction: they happen exactly once. If the lease is lost, the transaction does
 ---nothing, and gives `timeout`.

@@ -1,5 +1,4 @@
 --- Options tables: unknown keys refused by name, with the nearest known one; wrong types say what was expected.
--- Pure.
 -- @module holt.util.options
 local M = {}
 
@@ -247,6 +246,47 @@ end
 ---@return any ...
 function M.pass(f, ...)
   return passed(pcall(f, ...))
+end
+
+local warned = {}
+
+---Log a warning about a line of the script, once.
+---@param text string
+---@param place? string "file:line"; by default that of the nearest caller outside holt.
+function M.warn(text, place)
+  local frame = not place and debug.getinfo(M.script_level(), "Sl")
+  place = place or frame and frame.currentline > 0 and ("%s:%d"):format(frame.short_src, frame.currentline) or "script"
+  local id = place .. text:match("^[^ ]*") -- without values from the text, which would fill the table
+  if not warned[id] then
+    warned[id] = true
+    require("holt.core").log("warn", ("%s: %s"):format(place, text))
+  end
+end
+
+---The options that fit their rules. The others are ignored with a warning: for calls that must go on accepting them.
+---@param what string The function, for the message.
+---@param options any
+---@param rules table<string, holt.OptionRule>
+---@return table
+function M.tolerate(what, options, rules)
+  if type(options) ~= "table" then
+    if options ~= nil then
+      M.warn(("%s: options must be a table; %s is ignored"):format(what, describe(options, true)))
+    end
+    return {}
+  end
+  local problem = M.problems(options, rules)
+  if not problem then
+    return options
+  end
+  M.warn(("%s: an option is ignored: %s"):format(what, problem))
+  local fitting = {}
+  for name, rule in pairs(rules) do
+    if not M.problem(name, options[name], rule) then
+      fitting[name] = options[name]
+    end
+  end
+  return fitting
 end
 
 ---Make these methods of a class refuse a call with a dot.

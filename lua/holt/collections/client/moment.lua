@@ -4,6 +4,7 @@
 -- - All reads so far hold at the moment's revision. When a read finds something newer, the member checks the stamps of the earlier ones.
 --   They hold: the moment moves to the member's revision. One does not: the read raises, and the function runs again.
 -- - A read that the moment has made already is not sent again.
+-- - The runs of one function are a *series*. A run begins with the reads of the run before, in one question, which nothing can overtake.
 -- @module holt.collections.client.moment
 local ask = require("holt.collections.client.ask")
 local core = require("holt.core")
@@ -16,9 +17,17 @@ local FEW_STAMPS = 16 -- so many go with each question, which saves a round trip
 local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
 local UNSERVED = { timeout = true, no_quorum = true, closed = true, busy = true }
 
----@class holt.Moment
+---@class holt.Series
 ---@field node holt.Node
 ---@field deadline? number Without one, each question has the time-out of its object.
+---@field needs_barrier? boolean Before the first read.
+---@field is_eager? boolean The barrier comes before the function, which cannot wait for it.
+---@field reads? string[] Of the last run.
+---@field target? holt.Target Of one of them.
+
+---@class holt.Moment
+---@field node holt.Node
+---@field series holt.Series
 ---@field at? integer
 ---@field stamps string[]
 ---@field replies table<string, string> By read.
@@ -99,6 +108,46 @@ local function call(target, timeout, ...)
   return blamed(target, ask.call(target.node, timeout, ...))
 end
 
+---Call `f(...)`, which may wait, inside a moment.
+---@param moment holt.Moment
+---@param f function
+---@return any ...
+local function wait(moment, f, ...)
+  if moment.failure then
+    error(moment.failure, 0)
+  end
+  current = nil
+  core.forbid_waits(false)
+  return come_back(moment, pcall(f, ...))
+end
+
+---@param series holt.Series
+---@return number seconds
+local function time_left(series)
+  return math.max(0, series.deadline - core.now())
+end
+
+---@param series holt.Series
+---@return true|nil ok
+---@return holt.Error? err
+local function pass_barrier(series)
+  local ok, err = core.cluster_wait(series.node, "barrier", time_left(series))
+  series.needs_barrier = not ok
+  return ok, err
+end
+
+---Before a read, also at a member: wait for the barrier, if the series needs one.
+---@param node holt.Node
+function M.begin(node)
+  local moment = moment_of(node)
+  if moment and moment.series.needs_barrier then
+    local has_returned, ok, err = pcall(wait, moment, pass_barrier, moment.series)
+    if not (has_returned and ok) then
+      fail(moment, has_returned and err or ok)
+    end
+  end
+end
+
 ---ask.call about a target, also inside a moment.
 ---@param target holt.Target
 ---@param name string
@@ -107,12 +156,8 @@ function M.ask(target, name, ...)
   local moment, timeout = moment_of(target.node), take_timeout(target)
   if not moment then
     return call(target, timeout, name, ...)
-  elseif moment.failure then
-    error(moment.failure, 0)
   end
-  current = nil
-  core.forbid_waits(false)
-  return come_back(moment, pcall(call, target, moment.deadline and math.max(0, moment.deadline - core.now()) or timeout, name, ...))
+  return wait(moment, call, target, moment.series.deadline and time_left(moment.series) or timeout, name, ...)
 end
 
 ---The state that a moment reads is not available any more. Outside of one, raise the error.
@@ -132,6 +177,7 @@ end
 ---@return integer|nil count So many of the first reads have their reply.
 ---@return holt.Error? err
 local function fetch(moment, target, reads)
+  M.begin(target.node)
   local id, earlier = take_ids(#reads), moment.stamps
   local at, replies, stamps = M.ask(target, "reads.all", id, reads, moment.at, #earlier <= FEW_STAMPS and earlier or nil)
   if at == "unsure" then
@@ -179,7 +225,10 @@ function M.read(target, read, is_once)
   local moment = moment_of(target.node)
   if not moment then
     return M.ask(target, "reads.one", take_ids(1), read)
-  elseif not moment.replies[read] then
+  end
+  moment.series.target = target
+  table.insert(moment.series.reads, read)
+  if not moment.replies[read] then
     local count, err = fetch(moment, target, { read })
     if not count then
       return nil, err
@@ -190,17 +239,33 @@ function M.read(target, read, is_once)
   return reply
 end
 
+---@param series holt.Series
+---@param f function
+---@return any ...
+local function run(series, f, ...)
+  if series.target then
+    M.prefetch(series.target, series.reads) -- `f` meets the error of a read itself
+  end
+  series.reads = {}
+  return f(...)
+end
+
 ---Run `f(...)` once, in a new moment. What it raises goes to the caller, unless the moment has failed.
----@param node holt.Node
----@param deadline? number
+---@param series holt.Series
 ---@param f function
 ---@return table|nil results As from table.pack.
 ---@return holt.Error? err
-function M.attempt(node, deadline, f, ...)
-  local moment, outer, thread = { node = node, deadline = deadline, stamps = {}, replies = {} }, current, coroutine.create(pcall)
+function M.attempt(series, f, ...)
+  if series.needs_barrier and (series.is_eager or not core.cluster_has_state(series.node)) then
+    local ok, err = pass_barrier(series)
+    if not ok then
+      return nil, err
+    end
+  end
+  local moment, outer, thread = { node = series.node, series = series, stamps = {}, replies = {} }, current, coroutine.create(pcall)
   current = moment
   core.forbid_waits(true)
-  local results = table.pack(coroutine.resume(thread, f, ...))
+  local results = table.pack(coroutine.resume(thread, run, series, f, ...))
   local has_yielded = coroutine.status(thread) ~= "dead"
   coroutine.close(thread)
   core.forbid_waits(false)
@@ -211,6 +276,11 @@ function M.attempt(node, deadline, f, ...)
     error(results[2], 0)
   elseif not results[2] and (not moment.failure or (errors.is(results[3]) and results[3].code == "canceled")) then
     error(results[3], 0)
+  elseif moment.failure and moment.failure.code == "cannot_block" then -- the first read was in table.sort, or the like
+    series.is_eager = true
+    return nil, errors.new("contended", moment.failure.message)
+  elseif moment.failure and moment.failure.code == "canceled" then
+    error(moment.failure, 0)
   elseif moment.failure then
     return nil, moment.failure
   end
@@ -228,7 +298,7 @@ function M.run(target, f, ...)
   local is_limited = limits[coroutine.running()] ~= nil
   local deadline = core.now() + take_timeout(target)
   while true do
-    local results, err = M.attempt(target.node, is_limited and deadline or nil, f, ...)
+    local results, err = M.attempt({ node = target.node, deadline = is_limited and deadline or nil }, f, ...)
     if results then
       return table.unpack(results, 1, results.n)
     elseif assert(err).code ~= "contended" or core.now() >= deadline then
