@@ -5,10 +5,12 @@
 #include "base/mem.h"
 #include "wire/subject.h"
 
-#define QUOTED_MAX 100 /* bytes of a faulty rule that the error quotes */
+#define QUOTED_MAX 100     /* bytes of a faulty rule that the error quotes */
+#define LOCK       "lock:" /* the lock NAME is the object lock:NAME */
 
 struct rule {
   bool is_deny;
+  bool is_of_locks; /* the pattern is for what follows LOCK */
   enum holt_right right;
   const char *pattern; /* in `text` of its rules */
   size_t len;
@@ -16,6 +18,7 @@ struct rule {
 
 struct holt_rules {
   char *text;
+  bool is_of_token;
   bool is_closed; /* there is an "allow": what none covers is denied */
   size_t count, cap;
   struct rule *list;
@@ -56,20 +59,27 @@ static bool is_word(struct holt_buf word, const char *text) {
   return word.len == strlen(text) && memcmp(word.data, text, word.len) == 0;
 }
 
+enum holt_right holt_right_named(struct holt_buf word) {
+  enum holt_right right = 0;
+  while (right < HOLT_RIGHT_COUNT && !is_word(word, words[right])) right++;
+  return right;
+}
+
 static int refuse(struct holt_buf line, struct holt_err *err, const char *why) {
   bool is_long = line.len > QUOTED_MAX;
   return holt_err_set(err, HOLT_EINVAL, "the rule '%.*s%s' %s", is_long ? QUOTED_MAX : (int)line.len,
                       (const char *)line.data, is_long ? "…" : "", why);
 }
 
-static int read_rule(struct holt_buf line, struct rule *out, struct holt_err *err) {
+static int read_rule(struct holt_buf line, bool is_of_token, struct rule *out, struct holt_err *err) {
   struct holt_buf rest = line;
   struct holt_buf effect = take_word(&rest), verb = take_word(&rest), pattern = take_word(&rest);
   *out = (struct rule){
       .is_deny = is_word(effect, "deny"), .pattern = (const char *)pattern.data, .len = pattern.len};
   if (!out->is_deny && !is_word(effect, "allow"))
     return refuse(line, err, "begins with neither 'allow' nor 'deny'");
-  while (out->right < HOLT_RIGHT_COUNT && !is_word(verb, words[out->right])) out->right++;
+  out->is_of_locks = is_of_token && is_word(verb, "lock");
+  out->right = out->is_of_locks ? HOLT_MAY_WRITE : holt_right_named(verb);
   if (out->right == HOLT_RIGHT_COUNT)
     return refuse(line, err,
                   "needs one of the verbs emit, hear, call, serve, read, write, use, join and share");
@@ -97,7 +107,7 @@ static int read_all(struct holt_rules *rules, size_t len, struct holt_err *err) 
     struct holt_buf line = trim(holt_buf(rules->text + start, end - start));
     struct rule rule;
     if (line.len > 0) {
-      if (read_rule(line, &rule, err) != 0) return HOLT_EINVAL;
+      if (read_rule(line, rules->is_of_token, &rule, err) != 0) return HOLT_EINVAL;
       add(rules, rule);
     }
     start = end + 1;
@@ -105,14 +115,12 @@ static int read_all(struct holt_rules *rules, size_t len, struct holt_err *err) 
   return 0;
 }
 
-int holt_rules_read(struct holt_buf text, struct holt_rules **out, struct holt_err *err) {
+static int read_text(struct holt_buf text, bool is_of_token, struct holt_rules **out, struct holt_err *err) {
   *out = NULL;
-  if (text.len > HOLT_RULES_BYTES_MAX)
-    return holt_err_set(err, HOLT_EINVAL, "the rules have %zu bytes, at most %d are allowed", text.len,
-                        HOLT_RULES_BYTES_MAX);
   if (text.len == 0) return 0;
   struct holt_rules *rules = holt_alloc(sizeof *rules);
-  *rules = (struct holt_rules){.text = holt_strndup((const char *)text.data, text.len)};
+  *rules = (struct holt_rules){.text = holt_strndup((const char *)text.data, text.len),
+                               .is_of_token = is_of_token};
   int rc = read_all(rules, text.len, err);
   if (rc == 0 && rules->count > 0) {
     *out = rules;
@@ -120,6 +128,17 @@ int holt_rules_read(struct holt_buf text, struct holt_rules **out, struct holt_e
   }
   holt_rules_free(rules);
   return rc;
+}
+
+int holt_rules_read(struct holt_buf text, struct holt_rules **out, struct holt_err *err) {
+  if (text.len <= HOLT_RULES_BYTES_MAX) return read_text(text, false, out, err);
+  *out = NULL;
+  return holt_err_set(err, HOLT_EINVAL, "the rules have %zu bytes, at most %d are allowed", text.len,
+                      HOLT_RULES_BYTES_MAX);
+}
+
+int holt_rules_read_token(struct holt_buf text, struct holt_rules **out, struct holt_err *err) {
+  return read_text(text, true, out, err);
 }
 
 void holt_rules_free(struct holt_rules *rules) {
@@ -147,6 +166,20 @@ static bool bars_joining(const struct rule *rule, enum holt_right right) {
   return right == HOLT_MAY_JOIN && rule->is_deny && rule->right == HOLT_MAY_READ;
 }
 
+static bool begins_with(const char *name, size_t len, const char *start) {
+  return len >= strlen(start) && memcmp(name, start, strlen(start)) == 0;
+}
+
+static bool covers(const struct rule *rule, const char *name, size_t len) {
+  if (!rule->is_of_locks) return holt_subject_match(rule->pattern, rule->len, name, len);
+  return begins_with(name, len, LOCK) &&
+         holt_subject_match(rule->pattern, rule->len, name + strlen(LOCK), len - strlen(LOCK));
+}
+
+static bool covers_all(const struct rule *rule) {
+  return !rule->is_of_locks && rule->len == 1 && rule->pattern[0] == '>';
+}
+
 bool holt_rules_allow(const struct holt_rules *rules, enum holt_right right, const char *name, size_t len) {
   if (rules == NULL) return true;
   bool is_allowed = !rules->is_closed;
@@ -154,7 +187,7 @@ bool holt_rules_allow(const struct holt_rules *rules, enum holt_right right, con
     const struct rule *rule = &rules->list[i];
     if (bars_joining(rule, right)) return false;
     if (!is_about(rules, rule, right) || (is_allowed && !rule->is_deny)) continue;
-    if (!holt_subject_match(rule->pattern, rule->len, name, len)) continue;
+    if (!covers(rule, name, len)) continue;
     if (rule->is_deny) return false;
     is_allowed = true;
   }
@@ -169,7 +202,7 @@ bool holt_rules_allow_all(const struct holt_rules *rules, enum holt_right right)
     if (bars_joining(rule, right)) return false;
     if (!is_about(rules, rule, right)) continue;
     if (rule->is_deny) return false;
-    if (rule->len == 1 && rule->pattern[0] == '>') is_allowed = true;
+    if (covers_all(rule)) is_allowed = true;
   }
   return is_allowed;
 }
@@ -180,8 +213,48 @@ bool holt_rules_allow_any(const struct holt_rules *rules, enum holt_right right)
   for (size_t i = 0; i < rules->count; i++) {
     const struct rule *rule = &rules->list[i];
     if (!is_about(rules, rule, right)) continue;
-    if (rule->is_deny && rule->len == 1 && rule->pattern[0] == '>') return false;
+    if (rule->is_deny && covers_all(rule)) return false;
     if (!rule->is_deny) is_allowed = true;
   }
   return is_allowed;
+}
+
+/* The first word of a pattern, which then begins behind it. From its ">" or its end on, each word is "*". */
+static struct holt_buf take_level(struct holt_buf *pattern) {
+  struct holt_buf word = holt_buf(pattern->data, 0);
+  while (word.len < pattern->len && pattern->data[word.len] != '.') word.len++;
+  if (word.len == 0 || is_word(word, ">")) return holt_buf_text("*");
+  size_t taken = word.len + (word.len < pattern->len);
+  *pattern = holt_buf(pattern->data + taken, pattern->len - taken);
+  return word;
+}
+
+/* Try the most general subject of each length that two patterns share. A "*" in that subject stands for a
+ * word that no rule names. */
+static bool allows_shared(const struct holt_rules *rules, enum holt_right right, struct holt_buf pattern,
+                          struct holt_buf other) {
+  char subject[HOLT_SUBJECT_MAX + 1];
+  struct holt_buf rest = pattern;
+  for (size_t len = 0;; subject[len++] = '.') {
+    struct holt_buf word = take_level(&rest), others = take_level(&other);
+    if (is_word(word, "*")) word = others;
+    if (len + word.len > HOLT_SUBJECT_MAX) return false;
+    memcpy(subject + len, word.data, word.len);
+    len += word.len;
+    if (holt_subject_match((const char *)pattern.data, pattern.len, subject, len) &&
+        holt_rules_allow(rules, right, subject, len))
+      return true;
+  }
+}
+
+bool holt_rules_allow_some(const struct holt_rules *rules, enum holt_right right, struct holt_buf pattern) {
+  if (rules == NULL) return true;
+  if (!rules->is_closed) return allows_shared(rules, right, pattern, holt_buf_text(">"));
+  for (size_t i = 0; i < rules->count; i++) {
+    const struct rule *rule = &rules->list[i];
+    if (!rule->is_deny && is_about(rules, rule, right) &&
+        allows_shared(rules, right, pattern, holt_buf(rule->pattern, rule->len)))
+      return true;
+  }
+  return false;
 }

@@ -23,6 +23,7 @@ void holt_binding_open(lua_State *L) {
   holt_binding_journals(L);
   holt_binding_rebuild(L);
   holt_binding_keys(L);
+  holt_binding_rules(L);
   holt_binding_probes(L);
   holt_binding_rooms(L);
   holt_binding_views(L);

@@ -169,11 +169,8 @@ describe("the rules of a certificate", function()
       { false, "a.>", "deny *.*", "deny a.*.>" },
       { false, "*.b", "allow a.*", "deny a.b" },
     }) do
-      local token = { rules = {}, has_allow = row[3]:find("^allow") ~= nil }
-      for i = 3, #row do
-        token.rules[i - 2] = { is_allowed = row[i]:find("^allow") ~= nil, right = "hear", pattern = row[i]:match("%S+$") }
-      end
-      assert.equal(row[1], require("holt.api.tokens").allows_some(token, "hear", row[2]), table.concat(row, " ", 2))
+      local rules = assert(require("holt.core").rules_read(table.concat(row, ";", 3):gsub("(%l+) ", "%1 hear ")))
+      assert.equal(row[1], rules:allow_some("hear", row[2]), table.concat(row, " ", 2))
     end
   end)
 end)

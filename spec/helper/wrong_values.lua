@@ -63,7 +63,7 @@ local function new_objects()
     state = core.state_new(), schema = core.schema_new(), gate = core.gate(), task = core.go_quiet(nothing),
     listener = listener, stream = assert(core.connect(listener:address(), 20)), transport = core.transport_new(nothing),
     process = assert(core.spawn({ "true" })), descriptor = select(5, core.fs("open", arg[0])), folder = core.keys_folder("keys"),
-    tls_context = core.tls_context(),
+    tls_context = core.tls_context(), rules = core.rules_read("allow read a"),
     room = core.sim_room(1, 100, 100), multi = multi, transfer = multi:start(1, {}), talk = MODULES["replies."].new(nothing),
     nats_line = MODULES["nats."].line(),
     sockets = MODULES["libpq."].sockets(), postgres = MODULES["libpq."].connect({ "sslmode" }, { "none" }), -- fails before it connects

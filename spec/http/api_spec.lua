@@ -388,7 +388,7 @@ describe("a file of tokens", function()
     for name, is_allowed in pairs { ["a.c"] = true, ["a.b"] = false, ["a..c"] = false, a = false } do
       assert.equal(is_allowed, tokens.allows(token, "write", name), name)
     end
-    assert.is_false(tokens.allows(token, "read", "a.c"))
+    assert.is_true(tokens.allows(token, "read", "a.c"))
     for words, line in pairs { ["NAME TOKEN"] = ALL, ["at least 16"] = "a short", ["allow or deny"] = "a " .. ALL .. " write a" } do
       local _, problem = tokens.parse("\n" .. line)
       assert.matches("line 2: .*" .. words, problem)

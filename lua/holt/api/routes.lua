@@ -46,15 +46,16 @@ local function refuse(status, code, text)
 end
 
 ---@param door holt.api.Door
----@param headers table<string, string>
+---@param request any
 ---@return holt.api.Token|nil
 ---@return string? secret
-local function admit(door, headers)
+local function admit(door, request)
+  local headers = request.headers
   if door.find_token then
     local secret = (headers.authorization or ""):match("^[Bb][Ee][Aa][Rr][Ee][Rr] +(%S+)$")
     local text = secret and "this token is not in the node's file of tokens" or "send the header Authorization: Bearer TOKEN"
     return secret and door.find_token(secret) or refuse(401, "permission", text), secret
-  elseif headers.origin or headers["sec-fetch-site"] == "cross-site" or not (door.settings.insecure or origins.is_from_here(headers)) then
+  elseif headers.origin or headers["sec-fetch-site"] == "cross-site" or not (door.settings.insecure or origins.is_from_here(request)) then
     refuse(403, "denied", "without tokens (api_tokens) the API answers only programs of this machine: no web page, and no proxy")
   end
 end
@@ -105,7 +106,7 @@ end
 ---@param connection holt.HttpConnection
 ---@return holt.api.Caller
 local function caller_of(door, request, connection)
-  local token, secret = admit(door, request.headers)
+  local token, secret = admit(door, request)
   local caller = { wait_max = door.settings.handler_timeout * 2 / 3 }
   if token then
     function caller.may(right, name) -- asked anew for each event of a stream, so that a revoked token hears no more

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local M = {}
 
 local DEFAULT_PORTS = { http = ":80", https = ":443" }
+local PROXY_HEADERS = { forwarded = true, via = true, ["x-real-ip"] = true }
 
 -- As browsers write an origin: in lower case, without a default port and a final slash.
 local function normalize(origin)
@@ -50,11 +51,16 @@ function M.cors_lines(headers, list)
 end
 
 ---Whether a request names this machine, and has passed no proxy. A page of another site can give its own name the address 127.0.0.1.
----@param headers table<string, string>
+---nginx by default adds no header, but speaks HTTP/1.0.
+---@param request { version: string, headers: table<string, string> }
 ---@return boolean
-function M.is_from_here(headers)
-  local host = (headers.host or "localhost"):lower():gsub(":%d+$", "")
-  return core.address_is_local(host .. ":1") and not headers["x-forwarded-for"] and not headers.forwarded
+function M.is_from_here(request)
+  for name in pairs(request.headers) do
+    if PROXY_HEADERS[name] or name:find("^x%-forwarded%-") then
+      return false
+    end
+  end
+  return request.version ~= "1.0" and core.address_is_local(request.headers.host:lower():gsub(":%d+$", "") .. ":1")
 end
 
 return M

@@ -64,7 +64,7 @@ function M.routes(node, settings)
   local function refusal(request)
     if settings.token and not has_token(request, settings.token) then
       return 401, "this needs the token of the node, as a bearer or as the password of any user", CHALLENGE
-    elseif not settings.token and not settings.insecure and not origins.is_from_here(request.headers) then
+    elseif not settings.token and not settings.insecure and not origins.is_from_here(request) then
       return 403, "without a token (HOLT_HTTP_TOKEN) this answers only under the name localhost or 127.0.0.1, and not through a proxy"
     end
   end

@@ -455,6 +455,16 @@ function core.keys_revoke(authority, revoked, number) end
 ---@return holt.Error? err invalid, corrupt, too_large
 function core.keys_read(pem) end
 
+---@class holt.Rules See runtime/access/rules.h.
+---@field allow fun(self: holt.Rules, right: string, name: string): boolean
+---@field allow_all fun(self: holt.Rules, right: string): boolean With every name.
+---@field allow_some fun(self: holt.Rules, right: string, pattern: string): boolean With at least one subject of the pattern.
+
+---@param text string The rules of a token or a certificate.
+---@return holt.Rules|nil
+---@return holt.Error? err invalid; it quotes the rule
+function core.rules_read(text) end
+
 ---A folder, made where it is missing, and locked until it is closed: write(name, text), remove(name), close().
 ---@param path string
 ---@return userdata|nil

@@ -211,17 +211,12 @@ end
 
 ---The rules of the node's certificate, if it has any. The other end drops what they deny without a word, so the verb checks them itself.
 ---@param node holt.Node
----@return holt.api.Token|nil
+---@return holt.Rules|nil
 local function rules_of(node)
   local keys = node[KEYS] and core.keys_read(node[KEYS])
   for _, certificate in ipairs(keys and keys.certificates or {}) do
     if certificate.rules and (certificate.name == node.name or certificate.name == node.name:match("^(.*)#")) then
-      local token = { name = node.name, rules = {}, has_allow = false }
-      for word, right, pattern in certificate.rules:gmatch("(%l+)%s+(%l+)%s+([^%s;]+)") do
-        table.insert(token.rules, { is_allowed = word == "allow", right = right, pattern = pattern })
-        token.has_allow = token.has_allow or word == "allow"
-      end
-      return token
+      return (core.rules_read(certificate.rules))
     end
   end
 end
@@ -245,7 +240,7 @@ end
 local function emit(client, stream, request, timeout)
   local node, seconds = stream.node, request.timeout or TIMEOUT
   local deadline, rules = core.now() + seconds, rules_of(node)
-  if rules and not require("holt.api.tokens").allows(rules, "emit", request.subject) then
+  if rules and not rules:allow("emit", request.subject) then
     return nil, denied("emit", request.subject), true
   end
   node:flush(math.min(GOODBYE, seconds / 4)) -- so that it knows all who listen; a silent node far away does not stop it
@@ -272,7 +267,7 @@ local function client_of(node)
   end
   function client.deafness(pattern)
     local rules = rules_of(node)
-    return rules and not require("holt.api.tokens").allows_some(rules, "hear", pattern) and denied("hear", pattern) or nil
+    return rules and not rules:allow_some("hear", pattern) and denied("hear", pattern) or nil
   end
   node.events:on("gap", function(origin, count)
     term.say("%d events of %s were missed", count, origin)
