@@ -1,16 +1,14 @@
 --- Runs the script's handler of a subscription. The broker lets go of a message once it is acknowledged, so a failure that will pass,
 -- such as a cluster without a quorum, makes the handler run again. Any other failure is reported, with the topic.
 -- @module holt.mqtt.handler
-local backoff = require("holt.connector.backoff")
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local pieces = require("holt.script.pieces")
 
-local WILL_PASS = {}
-for code in ([[no_quorum unknown timeout busy again contended locked full disk_full buffer_full wrong_version no_responder
-  connection_refused connection_reset unreachable unknown_host]]):gmatch("%S+") do
-  WILL_PASS[code] = true
-end
+-- These pass too, once another program or an operator has acted.
+local OUTAGES = { "contended", "locked", "full", "disk_full", "buffer_full", "wrong_version", "no_responder", "connection_refused",
+  "connection_reset", "unreachable", "unknown_host" }
 
 ---@param err any
 ---@return any
@@ -32,13 +30,13 @@ return function(intake, f, topic, payload, flags)
       return
     end
     local err = ok and returned or result
-    if message.qos == 0 or intake.state == "closed" or not (errors.is(err) and WILL_PASS[err.code]) then
+    if message.qos == 0 or intake.state == "closed" or not (errors.is(err) and errors.is_transient(err, table.unpack(OUTAGES))) then
       core.name_task(intake.subscriber.worker --[[@as holt.Task]], ("MQTT handler of %q"):format(topic), f)
       error(err, 0)
     elseif not pauses then
       pauses = backoff.new()
       core.log("warn", ("the MQTT handler of %q has failed, and runs again until it succeeds: %s"):format(topic, tostring(err)))
     end
-    core.sleep(pauses:next_delay())
+    pauses:sleep()
   end
 end
