@@ -1,5 +1,13 @@
---- Any value as JSON can say it: for what leaves a node over its control socket.
+--- Any value as JSON can say it, for the control socket and HTTP: in a plain form to read, and in an exact form.
+--
+-- The exact form is the plain form, except that an object with one of these names stands for what JSON or its readers would change:
+--
+--   {"$bytes": "/wA="}                 a string that is not UTF-8, in base64
+--   {"$integer": "9007199254740993"}   an integer of 2^53 or more, with either sign
+--   {"$float": "9.0"}                  a float that is whole, or "nan", "inf", "-inf"
+--   {"$pairs": [[1, "a"], [5, "b"]]}   a table with a key that is no UTF-8 text or begins with $; keys and values are exact forms
 -- @module holt.util.jsonable
+local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local show = require("holt.util.show")
@@ -7,6 +15,9 @@ local show = require("holt.util.show")
 local M = {}
 
 local DEPTH_MAX = 64
+local STORED_DEPTH_MAX = 100 -- HOLT_CODEC_DEPTH_MAX
+local SAFE_INTEGER_MAX = (1 << 53) - 1
+local NOT_FINITE = { nan = 0 / 0, inf = math.huge, ["-inf"] = -math.huge }
 
 -- The text of any value; its __tostring may raise, or give no text.
 local function text_of(value)
@@ -18,6 +29,18 @@ local function strange(value)
   return { ["$type"] = math.type(value) or type(value), text = show.utf8(text_of(value)) }
 end
 
+-- The length of a table whose keys are 1 to n, whatever its metamethods say; nil for any other table.
+local function list_length(value)
+  local count = 0
+  for _ in next, value do
+    count = count + 1
+    if rawget(value, count) == nil then
+      return nil
+    end
+  end
+  return count
+end
+
 local convert
 
 local function convert_table(value, depth, seen)
@@ -25,11 +48,8 @@ local function convert_table(value, depth, seen)
     return { ["$type"] = "table", text = seen[value] and "a table that holds itself" or "a table nested too deep" }
   end
   seen[value] = true
-  local result, count = {}, 0
-  for _ in next, value do -- what it holds, whatever its metamethods say
-    count = count + 1
-  end
-  if count > 0 and count == rawlen(value) then
+  local result, count = {}, list_length(value)
+  if count and count > 0 then
     for i = 1, count do
       result[i] = convert(rawget(value, i), depth + 1, seen)
     end
@@ -81,6 +101,123 @@ function M.list(count, ...)
   end
   return count > 0 and list or json.array({})
 end
+
+--- The exact form -----------------------------------------------------------------------------------------------------
+
+-- Each of these returns the exact form, and whether the plain form loses something.
+local exact
+
+local function exact_number(value)
+  if math.type(value) == "integer" then
+    local is_wide = value > SAFE_INTEGER_MAX or value < -SAFE_INTEGER_MAX
+    return is_wide and { ["$integer"] = tostring(value) } or value, is_wide
+  elseif value == value and value ~= math.floor(value) then
+    return value, false
+  end
+  return { ["$float"] = json.encode(value) or value ~= value and "nan" or value > 0 and "inf" or "-inf" }, true
+end
+
+local function exact_table(value, depth, seen)
+  local is_list, forms, is_lossy, needs_pairs = list_length(value) ~= nil, {}, false, false
+  seen[value] = true
+  for key, item in next, value do
+    local form, is_item_lossy = exact(item, depth + 1, seen)
+    local is_odd_key = not is_list and not (type(key) == "string" and utf8.len(key))
+    forms[key], is_lossy = form, is_lossy or is_item_lossy or is_odd_key
+    needs_pairs = needs_pairs or is_odd_key or not is_list and key:sub(1, 1) == "$"
+  end
+  if needs_pairs then
+    local list = {}
+    for key, form in pairs(forms) do
+      list[#list + 1] = { (exact(key, depth + 1, seen)), form }
+    end
+    table.sort(list, function(a, b) return (json.encode(a[1]) or "") < (json.encode(b[1]) or "") end)
+    forms = { ["$pairs"] = list }
+  end
+  seen[value] = nil
+  return forms, is_lossy
+end
+
+function exact(value, depth, seen)
+  local kind = type(value)
+  if kind == "number" then
+    return exact_number(value)
+  elseif kind == "string" and not utf8.len(value) then
+    return { ["$bytes"] = core.to_base64(value) }, true
+  elseif kind == "table" and next(value) ~= nil and not seen[value] and depth <= STORED_DEPTH_MAX then
+    return exact_table(value, depth, seen)
+  end
+  return convert(value, kind == "table" and next(value) ~= nil and math.huge or 1, seen), false
+end
+
+---The exact form of a value. What no node can store or send, such as a function, keeps its plain form.
+---@param value any
+---@return any form nil: the plain form is exact.
+function M.exact(value)
+  local form, is_lossy = exact(value, 1, {})
+  return is_lossy and form or nil
+end
+
+local restore
+
+-- By the name of a tag: what it holds, in words, and the value for such content; nil for other content.
+local TAGS = {
+  ["$bytes"] = { "a text in base64", function(text)
+    return type(text) == "string" and core.from_base64(text) or nil
+  end },
+  ["$integer"] = { "the digits of an integer of 64 bits, as a text", function(text)
+    local number = type(text) == "string" and tonumber(text)
+    return math.type(number or 0.0) == "integer" and tostring(number) == text and number or nil
+  end },
+  ["$float"] = { 'a number as a text, or "nan", "inf" or "-inf"', function(text)
+    local number = type(text) == "string" and (NOT_FINITE[text] or json.decode(text))
+    return type(number) == "number" and number * 1.0 or nil
+  end },
+  ["$pairs"] = { "a list of [key, value], with no key that is null or NaN", function(list)
+    local result = {}
+    for _, pair in ipairs(type(list) == "table" and list_length(list) and list or { false }) do
+      if type(pair) ~= "table" or list_length(pair) ~= 2 then
+        return nil
+      end
+      local key = restore(pair[1])
+      if key == json.null or key ~= key then
+        return nil
+      end
+      result[key] = restore(pair[2])
+    end
+    return result
+  end },
+}
+
+function restore(form)
+  if type(form) ~= "table" or next(form) == nil then
+    return json.keep_lists(form)
+  end
+  local result = {}
+  for key, item in pairs(form) do
+    if type(key) == "string" and key:sub(1, 1) == "$" then
+      local tag = next(form, (next(form))) == nil and TAGS[key]
+        or error("a name with $ is $bytes, $integer, $float or $pairs, alone in its object; other names with $ go into $pairs", 0)
+      return tag[2](item) or error(("%s takes %s"):format(key, tag[1]), 0)
+    end
+    result[key] = restore(item)
+  end
+  return result
+end
+
+---The value that an exact form stands for.
+---@param form any As json.decode gives it.
+---@return any value nil on failure; null is holt.null.
+---@return holt.Error? err `invalid`
+function M.from_exact(form)
+  local ok, value = pcall(restore, form)
+  if not ok then
+    return errors.fail("invalid", "in an exact value, " .. tostring(value))
+  end
+  return value
+end
+
+--- Errors -------------------------------------------------------------------------------------------------------------
 
 ---What was raised, as the fields of an error.
 ---@param value any
