@@ -208,7 +208,8 @@ static int l_self(lua_State *L) {
 
 /* cluster_objects(node, name?, is_needed?) -> { { name, kind, size }, … } */
 static int l_objects(lua_State *L) {
-  if (holt__is_client(holt__check_node(L, 1))) return holt__hand_over(L, "cluster_objects", 3);
+  const struct lua_node *node = holt__check_node(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "cluster_objects", 3);
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), &err);
   if (cluster == NULL) return holt_lua_fail(L, &err);

@@ -1,11 +1,9 @@
-/* hand_over.c - a client holds no objects, so its readers hand over to the functions of the same names in
- * holt.collections.client.reads, which ask its member. Also what those and the member's side need of C. */
+/* hand_over.c - a client holds no objects, so the readers hand over to the functions of the same names in the
+ * table `readers` that its node was made with. Also what those and the member's side need of C. */
 #include "binding/object_impl.h"
-#include "cluster/client.h"
 
-bool holt__is_client(const struct lua_node *node) {
-  const struct holt_cluster *cluster = holt__open_cluster(node, NULL);
-  return cluster != NULL && holt_cluster_is_client(cluster);
+bool holt__has_readers(const struct lua_node *node) {
+  return node->readers_ref != LUA_NOREF && holt__open_cluster(node, NULL) != NULL;
 }
 
 static int all_results(lua_State *L, int status, lua_KContext context) {
@@ -14,15 +12,9 @@ static int all_results(lua_State *L, int status, lua_KContext context) {
   return lua_gettop(L);
 }
 
-int holt__hand_over(lua_State *L, const char *reader, int count) {
-  static const char module[] = "holt.collections.client.reads";
+int holt__hand_over(lua_State *L, const struct lua_node *node, const char *reader, int count) {
   lua_settop(L, count);
-  luaL_getsubtable(L, LUA_REGISTRYINDEX, LUA_LOADED_TABLE);
-  if (lua_getfield(L, -1, module) != LUA_TTABLE) {
-    lua_getglobal(L, "require");
-    lua_pushstring(L, module);
-    lua_call(L, 1, 1);
-  }
+  lua_rawgeti(L, LUA_REGISTRYINDEX, node->readers_ref);
   lua_getfield(L, -1, reader);
   lua_insert(L, 1);
   lua_settop(L, count + 1);

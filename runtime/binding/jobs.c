@@ -98,7 +98,8 @@ static int l_object_jobs(lua_State *L) {
   struct holt_object *there;
   struct holt_err err;
   int rc = holt__object_find(object, &there, &err);
-  if (rc == HOLT_EAGAIN && holt__is_client(object->node)) return holt__hand_over(L, "object_jobs", 2);
+  if (rc == HOLT_EAGAIN && holt__has_readers(object->node))
+    return holt__hand_over(L, object->node, "object_jobs", 2);
   if (rc != 0)
     return rc == HOLT_EAGAIN ? holt__object_await(L, object, l_object_jobs, 2) : holt_lua_fail(L, &err);
   const struct holt_object *queue = there != NULL ? there : &nothing;
@@ -125,7 +126,8 @@ static bool has_failed(const struct holt_object *queue) {
 /* queue_figures(node, most, from) -> the figures of queues, each with its name: the first `most`, and as many
  * more that had a failure; with `from` only those that have dead letters of that queue */
 static int l_queue_figures(lua_State *L) {
-  if (holt__is_client(holt__node_of(L, 1))) return holt__hand_over(L, "queue_figures", 3);
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_figures", 3);
   struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), NULL);
   lua_Integer most = luaL_checkinteger(L, 2), count = 0;
   struct holt_buf from;
@@ -160,7 +162,8 @@ static int find_queue(lua_State *L, const struct holt_object **queue, uint64_t *
 
 /* queue_job(node, name, number, id) -> job | nil | nil, err; see holt_queue_find */
 static int l_queue_job(lua_State *L) {
-  if (holt__is_client(holt__node_of(L, 1))) return holt__hand_over(L, "queue_job", 4);
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_job", 4);
   uint64_t number = (uint64_t)luaL_checkinteger(L, 3), now_ms;
   struct holt_buf id;
   id.data = (const uint8_t *)luaL_checklstring(L, 4, &id.len);
@@ -177,7 +180,8 @@ static int l_queue_job(lua_State *L) {
 
 /* queue_first_of_key(node, name, key) -> number | nil | nil, err */
 static int l_queue_first_of_key(lua_State *L) {
-  if (holt__is_client(holt__node_of(L, 1))) return holt__hand_over(L, "queue_first_of_key", 3);
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_first_of_key", 3);
   struct holt_buf key;
   key.data = (const uint8_t *)luaL_checklstring(L, 3, &key.len);
   const struct holt_object *queue;
@@ -194,7 +198,8 @@ static int l_queue_first_of_key(lua_State *L) {
 
 /* queue_remembers(node, name, id) -> milliseconds | nil, err */
 static int l_queue_remembers(lua_State *L) {
-  if (holt__is_client(holt__node_of(L, 1))) return holt__hand_over(L, "queue_remembers", 3);
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_remembers", 3);
   struct holt_buf id;
   id.data = (const uint8_t *)luaL_checklstring(L, 3, &id.len);
   const struct holt_object *queue;
@@ -207,7 +212,8 @@ static int l_queue_remembers(lua_State *L) {
 
 /* queue_view(node, name, state) -> view, { kind, options, is_paused, next, size } | nil | nil, err */
 static int l_queue_view(lua_State *L) {
-  if (holt__is_client(holt__node_of(L, 1))) return holt__hand_over(L, "queue_view", 3);
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_view", 3);
   int state = luaL_checkoption(L, 3, STATES[0], STATES);
   lua_settop(L, 3);
   struct holt_queue_view **view = lua_newuserdatauv(L, sizeof(void *), 0);

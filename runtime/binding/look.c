@@ -3,6 +3,7 @@
  * A node without the state (it joins or rejoins) waits for it, at most for the object's
  * time-out; then the answer is nil, err. A node that has left answers nil, err at once. Neither returns an
  * empty result. A client asks its member: hand_over.c. */
+#include <limits.h>
 #include <string.h>
 
 #include "binding/key_range.h"
@@ -22,8 +23,8 @@ static int find_item(lua_State *L, struct lua_object *object, struct holt_item *
 static int fail_or_wait(lua_State *L, struct lua_object *object, const struct holt_err *err,
                         lua_CFunction read, const char *name, int count) {
   if (err->code != HOLT_EAGAIN) return holt_lua_fail(L, err);
-  return holt__is_client(object->node) ? holt__hand_over(L, name, count)
-                                       : holt__object_await(L, object, read, count);
+  return holt__has_readers(object->node) ? holt__hand_over(L, object->node, name, count)
+                                         : holt__object_await(L, object, read, count);
 }
 
 /* object_get(box, key) -> value | nil | nil, err */
@@ -352,7 +353,7 @@ static int l_view_next(lua_State *L) {
 }
 
 /* object_page(view, bytes) -> the next entries of a view of object_pairs, about so many bytes of them;
- * whether they are the last. Each is "<s4s4I8": key, value, revision. */
+ * whether they are the last. Each is key and value with their lengths u32, and revision u64. */
 static int l_object_page(lua_State *L) {
   struct view *view = luaL_checkudata(L, 1, LOOP);
   lua_Integer most = luaL_checkinteger(L, 2);
@@ -418,15 +419,52 @@ static int l_object_pairs(lua_State *L) {
   return 5;
 }
 
+/* object_select(box, keys, prefix, after, limit) -> the places of those of `keys`, a list of bytes, that
+ * object_pairs would give for this range, in its order */
+static int l_object_select(lua_State *L) {
+  struct holt_key_filter filter = check_filter(L, holt__check_object(L, 1), 3);
+  struct holt_buf key, after;
+  luaL_checktype(L, 2, LUA_TTABLE);
+  after.data = (const uint8_t *)luaL_optlstring(L, 4, NULL, &after.len);
+  lua_Integer limit = luaL_optinteger(L, 5, LUA_MAXINTEGER), count = (lua_Integer)lua_rawlen(L, 2);
+  luaL_argcheck(L, count < INT_MAX, 2, "too many keys");
+  lua_createtable(L, (int)count, 0); /* so nothing raises while the tree is held */
+  struct holt_tree tree = {0};
+  for (lua_Integer i = 1; i <= count; i++) {
+    if (lua_rawgeti(L, 2, i) == LUA_TSTRING) {
+      key.data = (const uint8_t *)lua_tolstring(L, -1, &key.len);
+      holt_item_drop(holt_tree_put(&tree, holt_item_new(key, holt_buf(NULL, 0), (uint64_t)i)));
+    }
+    lua_pop(L, 1);
+  }
+  struct holt_key_range *range =
+      holt_key_range_new(&tree, &filter, after.data != NULL ? &after : NULL, false);
+  const struct holt_item *item;
+  for (lua_Integer i = 1; i <= limit && (item = holt_key_range_next(range)) != NULL; i++) {
+    lua_pushinteger(L, (lua_Integer)item->revision);
+    lua_rawseti(L, -2, i);
+  }
+  holt_key_range_free(range);
+  holt_tree_clear(&tree);
+  return 1;
+}
+
 void holt__binding_look(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"object_get", l_object_get},           {"object_item", l_object_item},
-      {"object_peek", l_object_peek},         {"object_size", l_object_size},
-      {"object_ends", l_object_ends},         {"object_pairs", l_object_pairs},
-      {"object_page", l_object_page},         {"object_number", l_object_number},
-      {"object_ttl", l_object_ttl},           {"object_past", l_object_past},
-      {"object_kinds", l_object_kinds},       {"object_marks", l_object_marks},
-      {"object_old_keys", l_object_old_keys}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"object_get", l_object_get},
+                                       {"object_item", l_object_item},
+                                       {"object_peek", l_object_peek},
+                                       {"object_size", l_object_size},
+                                       {"object_ends", l_object_ends},
+                                       {"object_pairs", l_object_pairs},
+                                       {"object_page", l_object_page},
+                                       {"object_number", l_object_number},
+                                       {"object_ttl", l_object_ttl},
+                                       {"object_past", l_object_past},
+                                       {"object_kinds", l_object_kinds},
+                                       {"object_marks", l_object_marks},
+                                       {"object_old_keys", l_object_old_keys},
+                                       {"object_select", l_object_select},
+                                       {NULL, NULL}};
   luaL_newmetatable(L, LOOP);
   lua_pushcfunction(L, l_view_close);
   lua_setfield(L, -2, "__gc");

@@ -112,6 +112,7 @@ static void shut(struct lua_node *node) {
     unref(node, &node->encode_refs[i]);
     unref(node, &node->decode_refs[i]);
   }
+  unref(node, &node->readers_ref);
   unref(node, &node->dispatch_ref);
   unref(node, &node->self_ref);
   node->self = NULL;
@@ -265,7 +266,7 @@ static int l_node_new(lua_State *L) {
   node->codec = HOLT_CODEC_MSGPACK;
   node->is_tcp =
       config.custom == NULL && (strcmp(config.transport, "tcp") == 0 || strcmp(config.transport, "tls") == 0);
-  node->self_ref = node->dispatch_ref = LUA_NOREF;
+  node->self_ref = node->dispatch_ref = node->readers_ref = LUA_NOREF;
   for (int i = 0; i < 256; i++) node->encode_refs[i] = node->decode_refs[i] = LUA_NOREF;
   holt_source_init(&node->source, run);
   holt_list_init(&node->lanes);
@@ -296,6 +297,7 @@ static int l_node_new(lua_State *L) {
   node->self = lua_topointer(L, 2);
   lua_pushvalue(L, 3);
   node->dispatch_ref = luaL_ref(L, LUA_REGISTRYINDEX);
+  if (lua_getfield(L, 1, "readers") == LUA_TTABLE) node->readers_ref = luaL_ref(L, LUA_REGISTRYINDEX);
   lua_pushvalue(L, 4);
   return 1;
 }

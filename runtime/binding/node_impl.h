@@ -68,8 +68,9 @@ struct lua_node {
   bool wants_acks;                    /* the script listens to `acknowledge` */
   int self_ref;                       /* the node's Lua table, anchored while the node is open */
   const void *self;                   /* that table's address; NULL while it is not anchored */
-  int dispatch_ref;                   /* the Lua function that takes notices */
-  struct probe *probe;                /* owned; NULL: nothing is measured */
+  int readers_ref;     /* of a client: the table of the Lua functions that read for it, see hand_over.c */
+  int dispatch_ref;    /* the Lua function that takes notices */
+  struct probe *probe; /* owned; NULL: nothing is measured */
   struct delivery_queue queue;
   struct holt_list lanes;   /* lanes whose next event may run */
   struct holt_list notices; /* struct notice */

@@ -364,5 +364,6 @@ void holt_binding_objects(lua_State *L) {
   holt__binding_jobs(L);
   holt__binding_hand_over(L);
   holt__binding_constants(L);
+  holt__binding_records(L);
   luaL_setfuncs(L, functions, 1);
 }

@@ -77,14 +77,15 @@ void holt__binding_commands(lua_State *L);
 void holt__binding_jobs(lua_State *L);
 void holt__binding_hand_over(lua_State *L);
 void holt__binding_constants(lua_State *L);
+void holt__binding_records(lua_State *L);
 /* For a local read that holt__object_find refused with HOLT_EAGAIN: wait until this member has the state,
  * then `read(L)` again, with its `count` arguments; or nil, err. The last act of the function. */
 int holt__object_await(lua_State *L, struct lua_object *object, lua_CFunction read, int count);
-/* hand_over.c. Whether the node is an open client. */
-bool holt__is_client(const struct lua_node *node);
-/* Call the Lua function that stands for `reader` at a client, with the first `count` arguments. It may wait.
- * The last act of the function. */
-int holt__hand_over(lua_State *L, const char *reader, int count);
+/* hand_over.c. Whether the node is open, and functions of Lua read for it. */
+bool holt__has_readers(const struct lua_node *node);
+/* Call the node's function for `reader` with the first `count` arguments. It may wait. The last act of the
+ * function. */
+int holt__hand_over(lua_State *L, const struct lua_node *node, const char *reader, int count);
 /* Calls under way about this object end with HOLT_ECLOSED. */
 void holt__object_calls_shut(struct lua_object *object);
 

@@ -83,7 +83,7 @@ static void set_integer(lua_State *L, const char *name, uint64_t value) {
 static int l_object_view(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
   const char *name = luaL_checkstring(L, 2);
-  if (holt__is_client(node)) return holt__hand_over(L, "object_view", 3);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "object_view", 3);
   bool with_initial = lua_toboolean(L, 3);
   struct holt_err err;
   struct view *view = lua_newuserdatauv(L, sizeof *view, 0);

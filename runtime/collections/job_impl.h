@@ -12,11 +12,11 @@
 
 #include "collections/kind.h"
 
-enum { HOLT__JOBS, HOLT__KEYS, HOLT__IDS };           /* places in sides */
-enum { HOLT__PAUSED, HOLT__NEXT_US };                 /* places in numbers */
-enum { HOLT__RANK = 0x80, HOLT__PRIORITY_MAX = 100 }; /* the rank of priority 0; a lower rank goes first */
-enum { HOLT__REQUEUED_BYTES = 40 };                   /* what the place of a requeued job adds to its items */
-#define HOLT__FAR_MS UINT64_C(1000000000000000)       /* 31,000 years: the limit of every time */
+enum { HOLT__JOBS, HOLT__KEYS, HOLT__IDS };                    /* places in sides */
+enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__NEXT_US };      /* places in numbers */
+enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 }; /* a lower rank goes first */
+enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
+#define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
 
 struct holt__job {
   struct holt_item *record; /* held: as it is stored; texts and body may point into it. NULL: it has none */

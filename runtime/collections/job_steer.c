@@ -4,8 +4,6 @@
 
 #include "collections/job_impl.h"
 
-enum { RETRIES_MAX = 4096 }; /* of one operation */
-
 static void pause_queue(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__run_open(run, queue);
   queue->numbers[HOLT__PAUSED] = op->numbers[0] != 0;
@@ -40,7 +38,7 @@ static bool send_back(struct holt__run *run, struct holt_object *queue, const st
 }
 
 static void retry(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  uint64_t count = 0, left = op->numbers[0] < RETRIES_MAX ? op->numbers[0] : RETRIES_MAX;
+  uint64_t count = 0, left = op->numbers[0] < HOLT_JOB_RETRIES_MAX ? op->numbers[0] : HOLT_JOB_RETRIES_MAX;
   struct holt_buf from = op->texts[0];
   struct holt_cursor cursor;
   holt_cursor_seek(&cursor, &queue->tree, holt_buf(NULL, 0));

@@ -17,8 +17,11 @@ enum holt_job_state {
   HOLT_JOB_LEASED,
   HOLT_JOB_STATES
 };
-enum { HOLT_JOB_TEXT_MAX = 1024 }; /* bytes of a key or an id */
-#define HOLT_JOB_NONE UINT64_MAX   /* as the number of a job, or as an age */
+enum { HOLT_JOB_TEXT_MAX = 1024 };    /* bytes of a key or an id */
+enum { HOLT_JOB_RETRIES_MAX = 4096 }; /* dead letters that one HOLT_OP_RETRY moves */
+enum { HOLT_QUEUE_PAUSED };           /* the place in a queue's numbers that is not 0 during a pause */
+enum { HOLT_JOB_RANK = 0x80 };        /* minus its priority: the first byte of a ready job's key */
+#define HOLT_JOB_NONE UINT64_MAX      /* as the number of a job, or as an age */
 
 struct holt_job_info {
   uint64_t number;

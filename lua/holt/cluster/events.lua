@@ -70,6 +70,12 @@ local function log(node, level, format, ...)
   core.log(level, ("%s: %s"):format(node.name, format:format(node.cluster_settings.name, ...)))
 end
 
+-- The same with words that differ between members and clients.
+local function say(node, what, ...)
+  local words = node.backend.words[what]
+  log(node, words[1], words[2], ...)
+end
+
 function M.tells.leader(node, _, told)
   if told.name and node:is_open() then
     log(node, "info", "the cluster '%s' is led by %s", told.name == node.name and "this node" or told.name)
@@ -79,7 +85,7 @@ end
 
 function M.tells.joined(node)
   node.has_joined = true
-  log(node, "info", node.cluster_settings.is_client and "is a client of the cluster '%s'" or "joined the cluster '%s'")
+  say(node, "joined")
   notify("joined", node)
   look_at_vote(node)
   node.events:fire("joined")
@@ -95,12 +101,7 @@ end
 
 function M.tells.rejoining(node)
   node.has_joined = false
-  if node.cluster_settings.is_client then
-    log(node, "warn", "the cluster '%s' has no session of this client, which opens a new one; a session ends with a restore, "
-      .. "or after cluster.client_timeout without a link")
-  else
-    log(node, "info", "was taken out of the cluster '%s', and joins anew")
-  end
+  say(node, "rejoining")
   node.events:fire("rejoining")
 end
 
@@ -116,8 +117,8 @@ local function missing(node)
 end
 
 function M.tells.quorum_lost(node)
-  local status = node.cluster_settings.is_client and core.cluster_status(node)
-  if status and not status.via then
+  local status = core.cluster_status(node)
+  if status and status.state == "connecting" then
     log(node, "warn", "no member of the cluster '%s' serves this client: %s", status.problem)
   elseif node:is_open() then
     local names = missing(node)
@@ -177,8 +178,7 @@ end
 
 function M.tells.cluster_waiting(node, _, told)
   if node:is_open() then
-    local text = node.cluster_settings.is_client and "is not served by the cluster '%s' yet: %s" or "is not in the cluster '%s' yet: %s"
-    log(node, "warn", text, told.err.message)
+    say(node, "waiting", told.err.message)
   end
 end
 

@@ -139,7 +139,7 @@ local ON_LEADER = scope.kind({
 ---@param f function
 ---@return holt.Office
 function M.on_leader(node, f)
-  if node.cluster_settings.is_client then
+  if not node.backend.may_lead then
     core.log("warn", ("%s: a client never leads, so its function of on_leader never runs; "
       .. "to run something at one client at a time, hold a lock: node:lock(name, { wait = math.huge, cancel = true })"):format(node.name))
   end

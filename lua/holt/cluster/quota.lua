@@ -73,10 +73,10 @@ function M.set(node, bytes, opts)
   end
   local timeout = options.check("node:set_quota", opts, RULES).timeout or node.cluster_settings.request_timeout
   local deadline, next_try = core.now() + timeout, 0
-  if node.cluster_settings.is_client then
-    return errors.fail("unsupported", "set_quota: this node is a client; call that on a member")
+  local ok, err = node.backend.holds_state(node, "set_quota")
+  if ok then
+    ok, err = core.cluster_wait(node, "barrier", timeout)
   end
-  local ok, err = core.cluster_wait(node, "barrier", timeout)
   while ok and not is_set(node, wanted) do
     if core.now() >= deadline then
       return errors.fail("timeout", "set_quota: the cluster did not confirm it in time, and may still set it; holt status shows the quota")

@@ -13,7 +13,7 @@ local M = {}
 
 local OP = object.ops("queue")
 local RAW = require("holt.collections.codecs").raw.core
-local NO_NUMBER = -1 -- HOLT_JOB_NONE
+local NO_NUMBER = core.constants.job.none
 local ID_MAX = 1024 -- bytes: HOLT_JOB_TEXT_MAX; a longer text names no job
 local PAGE_BYTES = 16 * 1024
 local BRIEF_QUEUES, BRIEF_CHARACTERS = 1000, 200
@@ -115,7 +115,7 @@ end
 ---@param node holt.Node
 ---@return holt.JobCounts[]
 function M.brief(node)
-  local list = node.cluster_settings.is_client and {} or M.overview(node, BRIEF_QUEUES)
+  local list = node.backend.holds_state(node) and M.overview(node, BRIEF_QUEUES) or {}
   for _, counts in ipairs(list) do
     local text = counts.last_error and show.utf8(counts.last_error)
     local past = text and utf8.offset(text, BRIEF_CHARACTERS + 1)

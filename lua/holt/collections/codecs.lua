@@ -1,6 +1,7 @@
 --- Codecs of shared objects: one key or value to bytes and back, and which codec all members must agree on.
 -- @module holt.collections.codecs
 local codec = require("holt.codec")
+local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local options = require("holt.util.options")
@@ -23,13 +24,14 @@ local RULES = {
   canonical = { "boolean" },
 }
 
-local RAW = { id = 0, canonical = true, core = 0 }
-local MSGPACK = { id = 1, canonical = true, core = 1 }
+local ID = core.constants.codec
+local RAW = { id = ID.raw, canonical = true, core = ID.raw }
+local MSGPACK = { id = ID.msgpack, canonical = true, core = ID.msgpack }
 local JSON = {
-  id = 2,
+  id = ID.json,
   canonical = false,
   core = {
-    id = 2,
+    id = ID.json,
     encode = json.encode,
     decode = function(bytes)
       local value, err = json.decode(bytes)

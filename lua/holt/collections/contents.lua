@@ -14,7 +14,7 @@ local PIECE = 192 * 1024
 local NUMBER_MAX = (1 << 55) - 1
 local FAR = 1e12 -- seconds
 local AGES_MAX = 10000 -- jobs; beyond that plain items lose their age, so that many still fit into one entry of the log
-local WRITTEN = 1 -- enum holt_touch
+local WRITTEN = core.constants.touch.written
 
 M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has it
 
@@ -165,10 +165,9 @@ end
 function M.each_entry(bytes, is_removed, now, f)
   local at = 1
   while at <= #bytes do
-    local key, value, marks
-    key, value, marks, at = string.unpack("<s4s4s4", bytes, at)
-    local ttl = #marks >= 8 and seconds_of(math.max(1, string.unpack("<i8", marks) - now)) or nil
-    f(key, not is_removed and value or nil, ttl, is_removed or #marks % 8 == 1)
+    local key, value, ends, is_initial
+    key, value, ends, is_initial, at = core.view_entry(bytes, at)
+    f(key, not is_removed and value or nil, ends and seconds_of(math.max(1, ends - now)), is_removed or is_initial)
   end
 end
 

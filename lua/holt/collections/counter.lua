@@ -9,6 +9,7 @@ local options = require("holt.util.options")
 local M = {}
 
 local OP = object.ops("counter")
+local COUNT = core.constants.place.count
 local RULES = { initial = { "integer" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 } }
 
 ---@class holt.Counter: holt.Object
@@ -20,11 +21,6 @@ local function whole(method, value)
     error(("counter:%s: expected a whole number, got %s"):format(method, tostring(value)), 3)
   end
   return number
-end
-
--- The answer of the cluster: eight bytes, big-endian.
-local function number_of(bytes)
-  return bytes and (string.unpack(">i8", bytes))
 end
 
 -- A write comes after the initial number, which only a new counter takes.
@@ -47,9 +43,9 @@ function Counter:add(amount, opts)
   local by = whole("add", amount == nil and 1 or amount)
   return change(self, "add", opts, by, function(done, bytes)
     if not done then
-      return object.fail(self, "too_large", "%d and %d do not fit into 64 bits", number_of(bytes), by)
+      return object.fail(self, "too_large", "%d and %d do not fit into 64 bits", core.result_of(OP.add, bytes), by)
     end
-    return number_of(bytes)
+    return core.result_of(OP.add, bytes)
   end)
 end
 
@@ -60,7 +56,7 @@ end
 ---@return holt.Error? err
 function Counter:set(value, opts)
   return change(self, "set", opts, whole("set", value), function(_, bytes)
-    return number_of(bytes)
+    return core.result_of(OP.set, bytes)
   end)
 end
 
@@ -75,11 +71,11 @@ function Counter:get(opts)
       return nil, err
     end
   end
-  return core.object_number(self[1], 1)
+  return core.object_number(self[1], COUNT)
 end
 
 function Counter.internal.export_into(self, result)
-  result.number = core.object_number(self[1], 1)
+  result.number = core.object_number(self[1], COUNT)
 end
 
 function Counter.internal.check_import(_, given)
@@ -93,10 +89,8 @@ function Counter.internal.import_list(_, given)
 end
 
 function Counter.internal.changed(self, type, _, _, _, count)
-  if (type == "update" or type == "clear") and self.node.cluster_settings.is_client then
+  if type == "update" or type == "clear" then
     self.events:fire_bounded(0, "update", type == "clear" and 0 or count)
-  elseif type == "update" or type == "clear" then
-    self.events:fire_bounded(0, "update", core.object_number(self[1], 1))
   else
     self.events:miss(type == "resync" and count or nil)
   end

@@ -31,10 +31,9 @@ local ROOM_REST = 256 -- what an event on its way costs beside its own bytes
 
 ---@class holt.SharedEmitter: holt.Object
 ---@field subscriptions holt.Subscriptions
----@field at_client table|false At a client, the module holt.collections.client.emitter.
 ---@field agreement string
 ---@field internal table
----@field sentry holt.Task|false A task of that module.
+---@field sentry holt.Task|false A task of a client's backend.
 local Emitter = object.class()
 
 local function check_event(method, event)
@@ -48,10 +47,6 @@ local function check_handler(method, f)
   if type(f) ~= "function" then
     error(("emitter:%s: the handler must be a function, got %s"):format(method, type(f)), 3)
   end
-end
-
-local function key_of(event, id)
-  return event .. "\0" .. string.pack(">i8", id)
 end
 
 local function closed(self)
@@ -77,14 +72,12 @@ local function own(self, op, event, meta, expected, timeout)
   local ok, done, answers = core.command(self.node, timeout, false, { self[1] }, {}, {
     1,
     op,
-    key_of(event, id),
+    core.subscription_key(id, event),
     bytes,
     expected_bytes,
   })
-  if self.at_client and op == OP.set and core.cluster_self(self.node) ~= id and self.node:is_open() then
-    core.go_quiet(self.at_client.withdraw, self, id) -- it was written in the next session, whose end would not remove it
-  elseif self.at_client and op == OP.set and ok then
-    self.at_client.subscribed(self)
+  if op == OP.set then
+    self.node.backend.subscribed(self, id, ok)
   end
   if not ok then
     return nil, done
@@ -127,11 +120,12 @@ end
 -- Drop the listeners of an event whose subscription has gone with the emitter.
 local function forget_if_gone(self, event)
   local id, list = core.cluster_self(self.node), self.listeners[event]
-  if not list or list.asked or self.listens_as[event] ~= id or not (self.at_client or core.cluster_has_state(self.node)) then
+  if not list or list.asked or self.listens_as[event] ~= id then
     return -- the subscription is on its way
   end
-  local revision, err = core.object_item(self[1], key_of(event, id))
-  if not revision and not (err and self.at_client) and self.listeners[event] == list and core.cluster_self(self.node) == id then
+  local revision, err = core.object_item(self[1], core.subscription_key(id, event))
+  local is_gone = not revision and (not err or err.code == "wrong_kind" or err.code == "option_conflict")
+  if is_gone and self.listeners[event] == list and core.cluster_self(self.node) == id then
     listen(self, event, nil)
     self.metas[event], self.listens_as[event] = nil, nil
   end
@@ -203,9 +197,7 @@ local function subscribe(self, event, listener, opts)
     end
     forget_if_gone(self, event) -- a snapshot may have brought the news that the emitter was destroyed; a client waits here
   until not busy()
-  if not self.at_client then
-    object.follow(self)
-  end
+  self.node.backend.follow(self)
   local list = self.listeners[event]
   if list then
     list[#list + 1] = listener
@@ -593,7 +585,7 @@ function Emitter:clear(opts)
   local listeners, metas = self.listeners, self.metas
   note(self, -number_of(listeners))
   self.listeners, self.metas = {}, {}
-  local ops = { 1, OP.withdraw, string.pack(">i8", id or 0), false, false }
+  local ops = { 1, OP.withdraw, core.number_key(id or 0), false, false }
   local ok, err = core.command(self.node, timeout, false, { self[1] }, {}, ops)
   if not ok then
     note(self, number_of(listeners) - number_of(self.listeners))
@@ -613,7 +605,7 @@ function Emitter:close()
     self.sentry:cancel()
   end
   if is_closed and next(self.listeners) and self.node:is_open() then
-    stale.withdraw(self.node, self.at_client and self or nil)
+    stale.withdraw(self.node, self)
   end
   return is_closed
 end
@@ -655,7 +647,7 @@ function Emitter:import(given, opts)
         return nil, err
       end
       local n = #ops
-      ops[n + 1], ops[n + 2], ops[n + 3], ops[n + 4], ops[n + 5] = 1, OP.set, key_of(item.event, id), bytes, false
+      ops[n + 1], ops[n + 2], ops[n + 3], ops[n + 4], ops[n + 5] = 1, OP.set, core.subscription_key(id, item.event), bytes, false
     end
   end
   local ok, err = core.command(self.node, opts.timeout or self.timeout, not opts.events, { self[1] }, {}, ops)
@@ -671,7 +663,7 @@ end
 
 function Emitter.internal.destroyed(self)
   for event in pairs(self.listeners) do
-    if self.at_client then
+    if object.must_wait(self) then
       core.go_quiet(forget_if_gone, self, event)
     else
       forget_if_gone(self, event)
@@ -728,8 +720,7 @@ function M.serve(node)
   end
   node.emitter_id = id
   core.node_serve(node, SUBJECT:format(id), function(request)
-    -- For a moment a client can be subscribed under its former id, too: see `own`.
-    return (node.emitter_id == id or not node.cluster_settings.is_client) and handle(node, request)
+    return node.backend.listens_as(node, id) and handle(node, request)
   end, nil, true)
   for _, self in ipairs(registry.open_objects(node, "emitter")) do
     resubscribe(self)
@@ -737,14 +728,8 @@ function M.serve(node)
 end
 
 local function payload_codec(name, resolved)
-  if resolved.id == 0 then
-    return codec.raw
-  elseif resolved.id == 1 then
-    return codec.msgpack
-  elseif resolved.id == 2 then
-    return codec.json
-  end
-  return { encode = resolved.core.encode, decode = resolved.core.decode, name = name }
+  local built_in = { [codecs.raw] = codec.raw, [codecs.msgpack] = codec.msgpack, [codecs.json] = codec.json }
+  return built_in[resolved] or { encode = resolved.core.encode, decode = resolved.core.decode, name = name }
 end
 
 object.finish(Emitter, "emitter", "kind")
@@ -773,12 +758,10 @@ function M.new(node, name, given, level)
   self.running, self.calm = 0, core.gate() -- listeners that run now, and the gate that opens when there are few enough
   self.listens_as = {} -- by event: the member id under which the cluster has the subscription
   self.leaving = {} -- gates, by event: see withdraw
-  self.at_client, self.sentry = node.cluster_settings.is_client and require("holt.collections.client.emitter") or false, false
+  self.sentry = false
   self.subscriptions = subscriptions.new(self)
   object.bound(self, self.subscriptions.handlers)
-  if not self.at_client then -- a client that only publishes needs no right to serve
-    M.serve(node)
-  end
+  node.backend.emitter_opened(node)
   return self
 end
 

@@ -171,6 +171,7 @@ end
 ---@param node holt.Node
 function M.attach(node)
   node.objects_open = {}
+  node.backend = node.cluster_settings.is_client and require("holt.collections.client") or require("holt.collections.member")
 end
 
 ---@param node holt.Node
@@ -178,7 +179,7 @@ function M.joined(node)
   if node.emitter_id then
     require("holt.collections.emitter").serve(node)
   end
-  if node.cluster_settings.is_durable and not node.cluster_settings.is_client and not node.is_tidy then
+  if node.cluster_settings.is_durable and not node.is_tidy then
     node.is_tidy = true
     require("holt.collections.stale").withdraw(node)
   end

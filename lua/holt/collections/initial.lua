@@ -138,9 +138,6 @@ function M.entries(self, entries, level)
       return set_entries(self, entries, keys)
     end,
     is_due = function()
-      if not core.cluster_has_state(self.node) then
-        return false
-      end
       local marks, err = core.object_marks(self[1])
       return marks == 0, marks == nil and err or nil
     end,
@@ -160,7 +157,7 @@ function M.number(self, number)
       return done ~= nil, err
     end,
     is_due = function()
-      local size, revision = core.object_size(self[1], not self.node.cluster_settings.is_client)
+      local size, revision = core.object_size(self[1])
       return revision == 0, (not size and revision or nil) --[[@as holt.Error?]]
     end,
   }
@@ -172,7 +169,7 @@ end
 function M.again(self)
   if not self.initial or self.is_beginning then
     return
-  elseif self.node.cluster_settings.is_client then -- only its member knows, and the caller does not wait
+  elseif object.must_wait(self) then -- the caller does not
     start(self, function()
       local is_due, err = self.initial.is_due()
       if is_due then

@@ -7,7 +7,7 @@ local options = require("holt.util.options")
 local M = {}
 
 local OP = object.ops("queue")
-local BY_BACKOFF, UNTRIED = 1, 2 -- enum holt_nack
+local BY_BACKOFF, UNTRIED = core.constants.nack.backoff, core.constants.nack.untried
 local ERROR_MAX, TRACEBACK_MAX = 4000, 16000
 local FAR = 1e12 -- seconds
 local NACK_RULES = { delay = { "seconds" }, error = { "any" }, timeout = { "seconds" } }
@@ -155,21 +155,21 @@ end
 ---@return holt.Job|nil
 ---@return holt.Error? err The body cannot be decoded; the job was already reported as failed.
 function M.new(queue, bytes, asked, visibility)
-  local number, fence, attempts, _, key, id, from, err, traceback, at = string.unpack("<I8I8I4Bs2s2s2s2s2", bytes)
+  local number, fence, attempts, key, id, from, err, traceback, encoded = core.job_of(bytes)
   local job = setmetatable({
     queue = queue,
     number = number,
     fence = fence,
     attempts = attempts,
-    key = key ~= "" and key or nil,
-    id = id ~= "" and id or tostring(number),
-    from = from ~= "" and from or nil,
-    error = err ~= "" and err or nil,
-    traceback = traceback ~= "" and traceback or nil,
+    key = key,
+    id = id or tostring(number),
+    from = from,
+    error = err,
+    traceback = traceback,
     visibility = visibility,
     ends = asked + visibility,
   }, Job)
-  local ok, body = core.object_decode(queue[1], bytes:sub(at))
+  local ok, body = core.object_decode(queue[1], encoded)
   if not ok then
     job:nack({ error = body.message })
     return nil, body

@@ -16,12 +16,9 @@ local M = {}
 local OP = object.ops("queue")
 local VISIBILITY, REMEMBER = 30, 24 * 3600 -- seconds
 local BACKOFF_MIN, BACKOFF_MAX = 1, 300
-local TEXT_MAX = 1024 -- bytes of a key or an id: HOLT_JOB_TEXT_MAX
+local TEXT_MAX = core.constants.limit.job_text -- bytes of a key or an id
 local NAME_MAX = 255
-local RETRIES_MAX = 4096 -- of one operation, as in runtime/collections/job_steer.c
-local PAUSED = 1 -- place of the mark that a queue is paused, see runtime/collections/job_impl.h
-local DOZE = 0.25 -- seconds between two checks whether workers must end, or the queue was resumed
-local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, as in the cluster
+local RETRIES_MAX = core.constants.limit.retries -- of one operation
 local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
 local ms = jobs.ms
 
@@ -87,19 +84,12 @@ end
 
 --- The queue ----------------------------------------------------------------------------------------------------------
 
--- Wait until `deadline`, or until `is_over`.
-local function doze(deadline, is_over)
-  while core.now() < deadline and not is_over() do
-    core.sleep(math.min(DOZE, math.max(0, deadline - core.now())))
-  end
-end
-
 -- The answer to a reserve that was sent at `asked`: the job, or nil and the shortest time to wait.
 local function leased(self, done, bytes, asked, visibility)
   if done then
     return jobs.new(self, bytes, asked, visibility)
   end
-  return nil, bytes and string.unpack("<I8", bytes) / 1000 or 0
+  return nil, bytes and core.result_of(OP.reserve, bytes) / 1000 or 0
 end
 
 -- Give back what a reserve without a caller has got, or may yet get.
@@ -226,54 +216,7 @@ end
 
 local function numbered(self, done, bytes)
   self.has_put = true -- so all members support it
-  return done, (string.unpack("<I8", bytes))
-end
-
-local function is_paused(self)
-  return (core.object_number(self[1], PAUSED) or 0) ~= 0
-end
-
--- One turn in the line: a job, or nil and the error; or nil and a number, after the time for which the cluster holds jobs back.
-local function take_in_turn(self, visibility, timeout, deadline, is_over, may_wait)
-  local line, rate = self.job_line, self.policy.rate
-  local turn <close> = line:take_turn() -- luacheck: ignore 211
-  local is_paced = rate > 0 and 1000 / rate > BURST
-  if is_paced and may_wait then
-    line.width = 1
-    doze(math.min(deadline, self.next_slot or 0), is_over)
-    self.next_slot = core.now() + 1000 / rate
-    if not self.closed and (is_over() or not scope.admit(self.node)) then -- its script began to end meanwhile
-      return nil, 0
-    end
-  end
-  local job, found = take(self, visibility, timeout, may_wait)
-  if job and not is_paced then
-    line.width = line.width + 1
-  elseif found == 0 then
-    self.next_slot = nil
-  elseif type(found) == "number" and may_wait then
-    self.next_slot, line.width = core.now() + found, 1
-    doze(math.min(deadline, self.next_slot), is_over)
-    while is_paused(self) and core.now() < deadline and not is_over() do
-      core.sleep(DOZE)
-    end
-  end
-  return job, found
-end
-
--- The same at a client, whose member holds turns back for a pause or a rate.
-local function take_at_client(self, visibility, timeout, may_wait, has_waited)
-  local line = self.job_line
-  local turn <close> = line:take_turn()
-  if has_waited and not may_wait then
-    local is_empty, err = line:is_empty(timeout or core.patience(self.timeout))
-    if is_empty ~= false then
-      return nil, err or 0
-    end
-  end
-  local job, found = take(self, visibility, timeout, may_wait)
-  line:note(turn, job, found)
-  return job, found
+  return done, core.result_of(OP.put, bytes)
 end
 
 -- The next job; waits for one until the deadline, or is_over. Only the log says that there is none: the last try is no claim.
@@ -282,10 +225,8 @@ local function lease(self, visibility, timeout, deadline, is_over)
   while true do
     local job, found = scope.admit(self.node)
     local may_wait = deadline == math.huge or core.now() < deadline
-    if job and self.is_at_client then
-      job, found = take_at_client(self, visibility, timeout, may_wait, has_waited)
-    elseif job then
-      job, found = take_in_turn(self, visibility, timeout, deadline, is_over, may_wait)
+    if job then
+      job, found = self.job_line:attempt(take, visibility, timeout, may_wait, has_waited, deadline, is_over)
     end
     if job or type(found) ~= "number" then
       return job, found and without_pause(found)
@@ -324,8 +265,8 @@ function M.extend(Queue)
   function Queue:reserve(opts)
     opts = options.check("queue:reserve", opts, RESERVE_RULES)
     local wait = opts.wait or 0
-    if wait > 0 and not self.is_at_client then
-      object.follow(self)
+    if wait > 0 then
+      self.node.backend.follow(self)
     end
     return hold(lease(self, opts.visibility or self.policy.visibility, opts.timeout, core.now() + wait, function()
       return self.closed
@@ -361,7 +302,7 @@ function M.extend(Queue)
         numbers = { left },
         texts = { opts.from or "" },
       }, function(_, bytes)
-        return (string.unpack("<I8", bytes))
+        return core.result_of(OP.retry, bytes)
       end)
       if not count then
         return nil, err
@@ -383,9 +324,7 @@ function M.extend(Queue)
     if type(f) ~= "function" then
       error("queue:work: expected a function that does a job, got " .. type(f), 2)
     end
-    if not self.is_at_client then
-      object.follow(self)
-    end
+    self.node.backend.follow(self)
     local visibility = opts.visibility or self.policy.visibility
     local settings = { count = opts.workers or 1, visibility = visibility, timeout = opts.timeout or self.policy.timeout }
     return workers.new(self, settings, f, function(is_over)
@@ -460,7 +399,7 @@ function M.begin(queue, given)
   queue.policy = policy(given, queue.name)
   queue.leases = setmetatable({}, { __mode = "k" }) -- the lease of a job that the script has dropped expires
   queue.has_put, queue.doubts = false, {}
-  queue.has_dead = queue.is_at_client and queue.policy.dead == "" or nil -- members that take clients support jobs
+  queue.has_dead = queue.node.backend.least_version >= 2 and queue.policy.dead == "" or nil -- all members support jobs
 end
 
 return M

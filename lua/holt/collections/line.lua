@@ -10,10 +10,16 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
+local PAUSED = core.constants.place.paused
+local DOZE = 0.25 -- seconds between two checks whether workers must end, or the queue was resumed
+local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, as in the cluster
+
 local object_size, gate_wake, now = core.object_size, core.gate_wake, core.now
 
 ---@class holt.Line
----@field width number The most turns at a time.
+---@field package width number The most turns at a time.
+---@field package rate integer
+---@field package next_slot number When the rate allows the next job.
 ---@field package queue holt.Queue
 ---@field package gate holt.Gate
 ---@field package turns integer
@@ -72,17 +78,53 @@ function Line:wait(deadline, is_over)
   return true
 end
 
----Begin a turn; it ends when the returned value is closed.
----@return table
-function Line:take_turn()
+---@param deadline number
+---@param is_over fun(): boolean
+local function doze(deadline, is_over)
+  while now() < deadline and not is_over() do
+    core.sleep(math.min(DOZE, math.max(0, deadline - now())))
+  end
+end
+
+---Asks the cluster: an item and a second result; or no item, and an error or the seconds for which the cluster holds jobs back.
+---@alias holt.Take fun(queue: holt.Queue, visibility: number?, timeout: number?, may_wait: boolean): any, any
+
+---Run `take` in a turn, and return its results after the time for which the cluster holds jobs back. Only jobs need the last two arguments.
+---@type fun(self, take: holt.Take, visibility?: number, timeout?: number, may_wait: boolean, has_waited: boolean, ...: any): any, any
+function Line:attempt(take, visibility, timeout, may_wait, _, deadline, is_over)
+  local queue, rate = self.queue, self.rate
   self.turns = self.turns + 1
-  return self.turn
+  local turn <close> = self.turn -- luacheck: ignore 211
+  local is_paced = rate > 0 and 1000 / rate > BURST
+  if is_paced and may_wait then
+    self.width = 1
+    doze(math.min(deadline, self.next_slot), is_over)
+    self.next_slot = now() + 1000 / rate
+    if not queue.closed and (is_over() or not scope.admit(queue.node)) then -- its script began to end meanwhile
+      return nil, 0
+    end
+  end
+  local item, found = take(queue, visibility, timeout, may_wait)
+  if item and not is_paced then
+    self.width = self.width + 1
+  elseif found == 0 then
+    self.next_slot = 0
+  elseif type(found) == "number" and may_wait then
+    self.next_slot, self.width = now() + found, 1
+    doze(math.min(deadline, self.next_slot), is_over)
+    while (core.object_number(queue[1], PAUSED) or 0) ~= 0 and now() < deadline and not is_over() do
+      core.sleep(DOZE)
+    end
+  end
+  return item, found
 end
 
 ---@param queue holt.Queue
+---@param rate integer Jobs in a thousand seconds; 0: no limit; -1: the line is for `pop`.
 ---@return holt.Line
-function M.new(queue)
-  local self = setmetatable({ queue = queue, gate = core.gate(), turns = 0, waiting = 0, width = math.huge, is_taken = false }, Line)
+function M.new(queue, rate)
+  local self = setmetatable({ queue = queue, rate = rate, gate = core.gate(), turns = 0, waiting = 0, width = math.huge, next_slot = 0,
+    is_taken = false }, Line)
   self.turn = defer(function()
     self.turns = self.turns - 1
     self:wake()

@@ -127,10 +127,8 @@ function Map:get_all(keys, opts)
   local ok, err = object.prepare(self, "get_all", opts)
   if not ok then
     return nil, err
-  elseif self.node.cluster_settings.is_client and self.node:is_open() and not self.closed then
-    return require("holt.collections.client.reads").with_keys(self, keys, get_each)
   end
-  return get_each(self, keys)
+  return self.node.backend.with_keys(self, keys, get_each)
 end
 
 ---Put a value under a key: true and what was there.

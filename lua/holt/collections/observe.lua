@@ -154,8 +154,8 @@ function M.start(node, request, tell)
     error(errors.new("not_found", ("there is no object '%s'"):format(name)), 0)
   end
   local stop, about = (found and watch_object or watch_events)(node, found or name, tell)
-  if found and node.cluster_settings.is_client then
-    core.cluster_objects(node, name) -- the member answers after it has begun to send changes
+  if found then
+    core.cluster_objects(node, name) -- a client's member answers after it has begun to send changes
   elseif request.flush then
     node:flush(request.flush)
   end

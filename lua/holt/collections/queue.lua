@@ -5,7 +5,6 @@ local codecs = require("holt.collections.codecs")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local jobs = require("holt.collections.jobs")
-local line = require("holt.collections.line")
 local loop = require("holt.util.loop")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
@@ -66,14 +65,9 @@ end
 
 Queue.__close = Queue.close
 
--- Take the first item for a caller that waits if it gets none: the leader may decline that without an entry of the log.
-local function claim(self, timeout)
-  local turn <close> = self.pop_line:take_turn()
-  local done, item = core.object_claim(self[1], OP.pop, timeout)
-  if self.is_at_client then
-    self.pop_line:note(turn, done)
-  end
-  return done, item
+-- For a caller that waits if it gets no item, the leader may decline a pop without an entry of the log.
+local function take(self, _, timeout, may_wait)
+  return (may_wait and core.object_claim or write)(self[1], OP.pop, timeout)
 end
 
 ---Take the first item: it, or nil when there is none. `{ wait = seconds }` waits for one.
@@ -83,23 +77,15 @@ function Queue:pop(opts)
     opts = options.check("queue:pop", opts, POP_RULES)
     wait, timeout = opts.wait or 0, opts.timeout or timeout
   end
-  if wait > 0 and not self.is_at_client then
-    object.follow(self)
+  if wait > 0 then
+    self.node.backend.follow(self)
   end
   local deadline = wait > 0 and core.now() + wait or 0
   while true do
     local done, item = scope.admit(self.node)
     local may_wait = wait > 0 and core.now() < deadline
-    if done and may_wait then
-      done, item = claim(self, timeout)
-    elseif done and wait > 0 and self.is_at_client then
-      local is_empty, err = self.pop_line:is_empty(timeout)
-      if is_empty then
-        return nil
-      elseif err then
-        return nil, err
-      end
-      done, item = write(self[1], OP.pop, timeout)
+    if done and wait > 0 then
+      done, item = self.pop_line:attempt(take, nil, timeout, may_wait, true)
     elseif done then
       done, item = write(self[1], OP.pop, timeout)
     end
@@ -204,7 +190,7 @@ end
 ---Remove all items, also those that are leased, delayed or wait for their key, and forget the accepted ids;
 ---true also when it was empty.
 function Queue:clear(opts)
-  if (self.is_at_client or has_nothing(self)) and not object.fence(opts) then -- a client asks only once it has a member
+  if (object.must_wait(self) or has_nothing(self)) and not object.fence(opts) then
     local timeout = object.timeout(self, "clear", opts)
     local ok, err = core.cluster_wait(self.node, "barrier", timeout)
     if not ok then
@@ -235,14 +221,8 @@ function M.new(node, name, given, level)
     events = EVENTS,
     options = given,
   })
-  self.is_at_client = node.cluster_settings.is_client or false
   jobs.begin(self, given)
-  if self.is_at_client then
-    local client_line = require("holt.collections.client.line")
-    self.pop_line, self.job_line = client_line.new(self, -1), client_line.new(self, self.policy.rate)
-  else
-    self.pop_line, self.job_line = line.new(self), line.new(self) -- a pause or a rate holds back only the second
-  end
+  self.pop_line, self.job_line = node.backend.line(self, -1), node.backend.line(self, self.policy.rate) -- a pause holds back only jobs
   return self
 end
 

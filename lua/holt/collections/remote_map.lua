@@ -90,7 +90,7 @@ end
 function RemoteMap.internal.changed(self, type, key, old, new, count)
   if type == "insert" then
     if self.desk then
-      serve.arrived(self.desk, string.unpack(">i8", key), new)
+      serve.arrived(self.desk, core.number_of_key(key), new)
     end
   elseif type == "update" then
     local has_listeners = is_heard(self.events)

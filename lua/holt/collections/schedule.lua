@@ -71,22 +71,13 @@ local function counts_from(self, found)
   return math.max(found.due, is_other and self.began or found.since or found.due)
 end
 
--- Whether this node should try to replace the entry. Of the clients of one member, one tries; false: the entry has changed.
-local function has_turn(self, found)
-  if not self.node.cluster_settings.is_client then
-    return true
-  end
-  local ask = require("holt.collections.client.ask")
-  return ask.call(self.node, core.patience(self.map.timeout), "schedules.wait", self.id, found.due, found.plan)
-end
-
 -- Write this plan into the map, once: members with different plans, as during a deploy, do not overwrite each other for ever.
 local function announce(self, found)
   if self.is_announced or found.plan == self.plan then
     return found
   end
   local entry = { due = found.due, node = found.node, plan = self.plan, since = found.plan and self.began }
-  return has_turn(self, found) and self.map:update_if(self.id, entry, found) and entry or nil
+  return self.node.backend.await_schedule(self.map, self.id, found) and self.map:update_if(self.id, entry, found) and entry or nil
 end
 
 -- The newest claimed due time. At the first start it is the present, so that no earlier due time counts as missed.
@@ -97,7 +88,7 @@ local function last_of(self)
   local found, err = self.map:get(self.id, { linearizable = true })
   if err then
     return nil, err
-  elseif not found and not has_turn(self, {}) then
+  elseif not found and not self.node.backend.await_schedule(self.map, self.id, {}) then
     return nil
   elseif not found then
     local first = { due = math.floor(core.wall()), node = self.node.name, plan = self.plan }
@@ -184,7 +175,7 @@ local function catch_up(self, now)
     return false
   end
   for _, due in ipairs(pending(self, last, now)) do
-    if not has_turn(self, self.found) then
+    if not self.node.backend.await_schedule(self.map, self.id, self.found) then
       return (last_of(self) or last) >= due
     elseif self.is_closed or (self.queue and not hand_over(self, due)) then
       return false
@@ -377,7 +368,7 @@ local function warn_of_slips(self, given, is_twice, level)
   for _, text in ipairs(self.due.warnings or {}) do
     warn(text)
   end
-  if given.leader and self.node.cluster_settings.is_client then
+  if given.leader and not self.node.backend.may_lead then
     warn("a client never leads, so with option 'leader' it runs no due time; leave the option out, or run the schedule at the members")
   end
   if is_twice then
@@ -441,7 +432,7 @@ function M.new(node, text, given, f, level)
     self.map = node:map(MAP)
     self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil
   end
-  if self.queue and self.queue.is_at_client then
+  if self.queue then
     self.queue.job_line.is_rarely_used = true
   end
   warn_of_slips(self, given, register(self), level)

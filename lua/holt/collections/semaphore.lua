@@ -33,10 +33,6 @@ local RULES = {
 -- Locks have a separate namespace: a lock may have the same name as the map that it protects.
 local PREFIX = "lock:"
 
-local function at_client()
-  return require("holt.collections.client.lock")
-end
-
 local function ms(seconds)
   return math.ceil(math.min(seconds, FAR) * 1000)
 end
@@ -70,10 +66,7 @@ local function enter(node, name)
       options = {},
     })
     door.label, door.waiting, door.users = name, {}, 0
-    door.is_at_client = node.cluster_settings.is_client
-    if not door.is_at_client then
-      object.follow(door)
-    end
+    node.backend.follow(door)
     node.doors[name] = door
   end
   door.users = door.users + 1
@@ -336,27 +329,12 @@ end
 --- Asking -------------------------------------------------------------------------------------------------------------
 
 local function turn_of(done, bytes)
-  return done, string.unpack("<I8I8", bytes)
-end
-
-local function holders_of(door, timeout)
-  if door.is_at_client then
-    return at_client().holders(door, timeout)
-  end
-  local list = {}
-  local next_holder, _, _, view = core.object_pairs(door[1])
-  if next_holder then
-    local closing <close> = view -- luacheck: ignore 211
-    for _, turn in next_holder do
-      list[#list + 1] = turn:sub(33)
-    end
-  end
-  return list
+  return done, core.result_of(OP.acquire, bytes)
 end
 
 -- "n2, this node (n1)"
 local function words_of_holders(door, names)
-  names = names or holders_of(door, LOOK) or {}
+  names = names or door.node.backend.holders(door[1], LOOK) or {}
   for i, name in ipairs(names) do
     if name == door.node.name then
       names[i] = ("this node (%s)"):format(name)
@@ -372,7 +350,7 @@ end
 -- Wait until `ticket`, requested at `asked`, gets a place. Its lease may have begun long before this node learns of it, so it is
 -- renewed at once. nil without an error: the lease began and expired unnoticed, and `ticket` is not in the queue.
 local function claim(door, ticket, asked, deadline, opts, place)
-  local key, gate, lock, is_gone = string.pack(">I8", ticket), core.gate(), nil, false
+  local key, gate, lock, is_gone = core.number_key(ticket), core.gate(), nil, false
   local may_have_come = core.now() >= asked + opts.ttl -- the lease may have begun and expired: then the local state does not show it
   door.waiting[key], opts.gate = gate, gate
   if place then
@@ -429,7 +407,7 @@ local function await_turn(door, place, deadline, opts)
   elseif place.has_reply then
     return true
   end
-  local holders, err = holders_of(door, opts.timeout)
+  local holders, err = door.node.backend.holders(door[1], opts.timeout)
   if not holders then
     return nil, err
   elseif #holders >= opts.limit then
@@ -445,7 +423,7 @@ local function ask(node, name, limit, opts, deadline)
   local leaving <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
     leave(door)
   end })
-  local place <close> = door.is_at_client and at_client().place(door, limit) or nil
+  local place <close> = node.backend.place(door, limit)
   if place and opts.wait > 0 then
     local has_turn, err = await_turn(door, place, deadline, opts)
     if not has_turn then
@@ -471,7 +449,7 @@ local function ask(node, name, limit, opts, deadline)
       if done == nil then
         return nil, number
       end
-      local its_place <close> = place and at_client().place(later.door, limit)
+      local its_place <close> = node.backend.place(later.door, limit)
       local lock, problem = take(later.door, its_place, asked, deadline, opts, done, number, its_fence)
       if lock or problem then
         return lock, problem
@@ -621,7 +599,7 @@ end
 function M.holders(node, name)
   local door = enter(node, name)
   local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
-  return holders_of(door)
+  return node.backend.holders(door[1])
 end
 
 object.finish(Lock, "lock", "fence")

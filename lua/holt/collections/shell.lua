@@ -128,9 +128,7 @@ local function pass_on(node, request, handle, name, fields)
 end
 
 local function check_is_member(node, what)
-  if node.cluster_settings.is_client then
-    fail("unsupported", "%s needs a member, and '%s' is a client; run it where a member runs", what, node.name)
-  end
+  must(node.backend.holds_state(node, what))
 end
 
 local KEYED, QUEUE, READABLE = object.kinds_of("entries"), { "queue" }, object.kinds_of("entries", "items")

@@ -3,6 +3,7 @@
 -- @module holt.collections.stale
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local object = require("holt.collections.object")
 local registry = require("holt.collections.registry")
 
@@ -19,84 +20,59 @@ local function has_listener(node, name, event)
   return false
 end
 
--- This member's entries in one emitter that have no listener here, each as a condition on its revision: a new subscription
--- meanwhile changes the revision, and the entry stays.
-local function find(node, box, name)
-  local found, own = {}, string.pack(">i8", core.cluster_self(node) or 0)
-  local next_entry, err, _, view = core.object_pairs(box, true)
+-- The events that have a subscription of any node, as a set.
+local function events_of(box)
+  local next_entry, err, _, view = core.object_pairs(box)
   if not next_entry then
     return nil, err
   end
-  local closing <close> = view -- luacheck: ignore 211
-  for key in next_entry do
-    if key:sub(-8) == own and not has_listener(node, name, key:sub(1, -10)) then
-      found[#found + 1] = { 1, object.IF.revision, key, false, (core.object_item(box, key)) }
-    end
+  local events, _ <close> = {}, view
+  for event in next_entry do
+    events[event] = true
   end
-  return found
+  return events
 end
 
--- The same at a client, for the events of a closed handle. Each read waits, so the listener is looked for after it.
-local function find_events(node, box, name, events)
-  local found = {}
-  for event in pairs(events) do
-    local key = event .. "\0" .. string.pack(">i8", core.cluster_self(node) or 0)
-    local revision, err = core.object_item(box, key)
-    if not revision and err then
-      return nil, err
-    elseif revision and not has_listener(node, name, event) then
-      found[#found + 1] = { 1, object.IF.revision, key, false, revision }
-    end
-  end
-  return found
-end
-
+-- Each removal is conditional on the entry's revision, which a new subscription changes. A read may wait, so the listener is
+-- looked for after it.
 local function withdraw_from(node, emitter, events)
-  local box = core.object_new(node, object.number("emitter"), emitter.name, emitter.options, codecs.raw.core, codecs.msgpack.core)
-  local closing <close> = setmetatable({}, { -- luacheck: ignore 211
-    __close = function()
-      core.object_close(box)
-    end,
-  })
-  local conditions, problem = (events and find_events or find)(node, box, emitter.name, events)
-  if not conditions then
-    return nil, problem
+  local box = core.object_new(node, object.number("emitter"), emitter.name, emitter.options, codecs.raw.core, codecs.raw.core)
+  local _ <close> = defer(core.object_close, box)
+  local err
+  if not events then
+    events, err = events_of(box)
   end
-  for _, condition in ipairs(conditions) do
-    local remove = { 1, object.ops("emitter").remove, condition[3], false, false }
-    local done, err = core.command(node, node.cluster_settings.request_timeout, false, { box }, condition, remove)
-    if done == nil then
-      return nil, err
+  for event in pairs(events or {}) do
+    local key = core.subscription_key(core.cluster_self(node) or 0, event)
+    local revision, found = core.object_item(box, key)
+    if revision and not has_listener(node, emitter.name, event) then
+      local unchanged, remove = { 1, object.IF.revision, key, false, revision }, { 1, object.ops("emitter").remove, key, false, false }
+      revision, found = core.command(node, node.cluster_settings.request_timeout, false, { box }, unchanged, remove)
+    end
+    if revision == nil and found and found.code ~= "wrong_kind" and found.code ~= "option_conflict" then -- else the emitter is gone
+      return nil, found
     end
   end
-  return true
+  return not err, err
 end
 
-local function withdraw_all(node)
-  local ok, err = core.cluster_wait(node, "ready", 60)
-  if ok then
-    ok, err = core.cluster_wait(node, "barrier", node.cluster_settings.request_timeout)
+local function try(node, closed)
+  local ok = core.cluster_wait(node, "ready", 60) and core.cluster_wait(node, "barrier", node.cluster_settings.request_timeout)
+  if closed then
+    return ok and withdraw_from(node, { name = closed.name, options = closed.agreement }, closed.listeners)
   end
   for _, found in ipairs(ok and core.cluster_objects(node) or {}) do
-    if ok and found.kind == "emitter" then
-      ok, err = withdraw_from(node, found)
-    end
+    ok = ok and (found.kind ~= "emitter" or withdraw_from(node, found))
   end
-  return ok, err
+  return ok
 end
 
 ---Remove them in a separate task, which tries until it is done or the node is closed.
 ---@param node holt.Node
----@param closed? holt.SharedEmitter Only those of this handle. A client has a new id in each process, and so needs no more.
+---@param closed? holt.SharedEmitter Only those of this handle.
 function M.withdraw(node, closed)
-  local function try()
-    if closed then
-      return withdraw_from(node, { name = closed.name, options = closed.agreement }, closed.listeners)
-    end
-    return withdraw_all(node)
-  end
   core.go_quiet(function()
-    while node:is_open() and not try() do
+    while node:is_open() and not try(node, closed) do
       core.sleep(ASK_AGAIN)
     end
   end)

@@ -11,6 +11,8 @@ M.SUBJECT = "_holt.emitter.%016x" -- a subscriber serves it, with its id
 
 local EVENTS = { "added", "updated", "removed", "resync" }
 
+---@alias holt.SubscriptionFilter { event?: string, node?: string, id?: integer, has_meta?: boolean }
+
 ---@class holt.Subscriptions
 local Subscriptions = {}
 Subscriptions.__index = Subscriptions
@@ -18,7 +20,7 @@ Subscriptions.__index = Subscriptions
 -- Name of a node; of a member that left, the name it had. Clients come and go, so their names are not kept.
 local function name_of(node, id)
   local name = core.cluster_member(node, id)
-  if name and id % 2 == 1 then
+  if name and core.is_member_id(id) then
     node.member_names[id] = name
   end
   return name or node.member_names[id] or ("%016x"):format(id)
@@ -26,24 +28,11 @@ end
 
 -- A function that gives event, id, name and metadata of the next subscription, and what to close after the last; or nil, err.
 local function open_view(shared, only)
-  if not shared.at_client then
-    local next_entry, err, _, view = core.object_pairs(shared[1])
-    return next_entry and function()
-      for event, id, meta in next_entry do
-        if event == (only.event or event) then
-          return event, id, name_of(shared.node, id), meta
-        end
-      end
-    end, view or err
-  end
-  local list, err = shared.at_client.list(shared, only)
-  local at = -3
-  return list and function()
-    at = at + 4
-    if list[at] then
-      return list[at], list[at + 1], list[at + 2] or name_of(shared.node, list[at + 1]), object.decode(shared[1], list[at + 3])
-    end
-  end, err
+  local next_entry, view = shared.node.backend.subscriptions(shared, only)
+  return next_entry and function()
+    local event, id, name, meta = next_entry()
+    return event, id, name or id and name_of(shared.node, id), meta
+  end, view
 end
 
 local function must_view(self, only)
@@ -95,7 +84,7 @@ local function tell(self, type, event, old, new, id, bytes)
     return type ~= "begin" and handlers:miss(type == "resync" and id or nil)
   end
   local key = event .. "\0" .. id
-  if shared.at_client and type ~= "remove" and not self.names[key] and not core.cluster_member(shared.node, id) then
+  if type ~= "remove" and not self.names[key] and not core.cluster_member(shared.node, id) then
     learn_names(self, { event = event, id = id })
   end
   local name = self.names[key] or name_of(shared.node, id)
@@ -135,7 +124,7 @@ end
 ---@param self holt.Subscriptions
 ---@param type string
 function M.changed(self, type, ...)
-  if self.names and (self.emitter.at_client or not core.cluster_has_state(self.emitter.node) or self.untold) then
+  if self.names and (self.untold or object.must_wait(self.emitter)) then
     tell_later(self, type, ...)
   elseif self.names then
     tell(self, type, ...)

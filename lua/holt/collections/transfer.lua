@@ -12,7 +12,7 @@ local M = {}
 
 local OPEN_MAX, IDLE, LOOK = 8, 60, 1 -- views at a time; seconds without a request until a view is closed; seconds between two checks
 local PIECE = 192 * 1024
-local WRITTEN = 1 -- enum holt_touch
+local WRITTEN = core.constants.touch.written
 local NEVER = { 1, object.IF.unchanged, false, false, math.maxinteger } -- a condition that no object meets
 
 local open, last_id = {}, 0

@@ -19,11 +19,10 @@ local M = {}
 local IF = object.IF
 local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local SET_RULES = { map = { ttl = { "seconds" } }, record = {} }
-local RANK = 0x80 -- first byte of the place of an item without a priority: HOLT__RANK
 local UNREACHED = { no_quorum = true, timeout = true } -- the cluster has not got the entry
 local WHOLE_SIZE = 256 -- entries, doubled with each run that was overtaken
 local GONE = {}
-local OBJECTS_MAX = 255 -- as in runtime/collections/collections.h
+local OBJECTS_MAX = core.constants.limit.command_objects
 
 local function set_of(...)
   local set = {}
@@ -83,7 +82,7 @@ local function draft_of(self, handle, method, kinds, level)
   local draft = self.drafts[id]
   if not draft then
     if not READING[method] then -- a read finds an object of another kind by itself
-      self.check(handle[1])
+      self.node.backend.check(handle[1])
     end
     if #self.boxes == OBJECTS_MAX then
       error(("t:%s: a transaction takes at most %d objects; make several of it"):format(method, OBJECTS_MAX), level)
@@ -278,7 +277,7 @@ local function items_of(self, draft, is_first_enough)
     local place, item = draft.next_item()
     if place then
       items[#items + 1] = item
-      draft.behind = draft.behind + (place:byte(1) > RANK and 1 or 0)
+      draft.behind = draft.behind + (core.priority_of_key(place) < 0 and 1 or 0)
     else
       for _, pushed in ipairs(draft.pushed or {}) do
         add_item(draft, pushed)
@@ -314,7 +313,7 @@ function Txn:put(handle, item, opts)
   local given = table.move(args.texts, 1, #args.texts, #args.numbers + 1, args.numbers)
   self.has_times = self.has_times or args.op == "put_at"
   return job_operation(self, draft, args.op, must(core.object_encode(handle[1], item)), given, function(receipt, done, bytes)
-    receipt.number, receipt.is_duplicate = string.unpack("<I8", bytes), not done
+    receipt.number, receipt.is_duplicate = core.result_of(object.ops("queue").put, bytes), not done
     receipt.id = args.texts[2] ~= "" and args.texts[2] or tostring(receipt.number)
   end)
 end
@@ -338,7 +337,7 @@ function Txn:ack(job)
     error(("t:ack: expected a job of queue:reserve or queue:work, got %s"):format(type(job)), 2)
   end
   local draft = draft_of(self, job.queue, "ack", QUEUE)
-  condition(self, draft, IF.leased, string.pack("<I8", job.number), job.fence)
+  condition(self, draft, IF.leased, core.lease_key(job.number), job.fence)
   self.acks[#self.conditions // 5] = job
   job_operation(self, draft, "ack", false, { job.number, job.fence })
 end
@@ -610,7 +609,6 @@ function M.run(node, body, opts)
     end
     t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {},
       views = setmetatable({}, Views), fence = opts.fence, has_old_members = has_old_members, overtaken = overtaken }, Txn)
-    t.check = node.cluster_settings.is_client and require("holt.collections.client.reads").check or size_of
     local drafted, err = moment.attempt(series, draft_all, t, body)
     t.results, job.barrier_error = drafted and drafted[1], err
     if err and err.code ~= "contended" and not (has_lost and err.code == "timeout") then

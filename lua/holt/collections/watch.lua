@@ -6,12 +6,10 @@ local loop = require("holt.util.loop")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
-local watch_index = require("holt.collections.watch_index")
 
 local M = {}
 
 local CATCH_UP = 1 -- seconds
-local UNSERVED = { timeout = true, no_quorum = true } -- a client's watch outlasts them
 local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = { "boolean" }, timeout = { "seconds" } }
 
 ---@class holt.Change
@@ -25,16 +23,6 @@ local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = 
 ---@field revision integer All changes up to this revision were returned: pass it as `since` to resume later, on any member.
 local Watch = {}
 Watch.__index = Watch
-
--- The metatable of a watch while it waits. It has no field `revision` then: its index knows how far the map has changed without it.
-local Waiting = {}
-
-function Waiting:__index(name)
-  if name == "revision" then
-    return math.max(self.next, self.map.watches:quiet_upto(self.waiter))
-  end
-  return Watch[name]
-end
 
 local function value_of(self, bytes, is_key)
   if not bytes then
@@ -166,67 +154,6 @@ local function take(self, list, upto)
   return #self.waiting > 0
 end
 
--- Read until there is a change to return, or no more changes are left.
-local function look_on(self)
-  repeat
-    self.is_whole = true
-    local has_found = take(self, core.object_past(self.map[1], self.next, self.prefix))
-  until has_found or self.is_whole
-  return #self.waiting > 0
-end
-
-local Waiter = {
-  __close = function(waiter)
-    local self = waiter.watch
-    self.map.watches:remove(waiter)
-    self.next = math.max(self.next, self.map.watches:quiet_upto(waiter))
-    self.revision = rawget(self, "revision") or self.next
-    setmetatable(self, Watch).waiter = nil
-    loop.resume(self, waiter.loop)
-  end,
-}
-
--- Wait at most `seconds` for changes that this watch wants, and add them.
-local function await(self, seconds)
-  local _, present = core.object_past(self.map[1])
-  if type(present) ~= "number" or present > self.next or self.is_over then -- reading has waited
-    return
-  end
-  local waiter = setmetatable({ watch = self, prefix = self.prefix or "", gate = self.gate }, Waiter)
-  self.map.watches:add(waiter, present)
-  do
-    local waiting <close> = waiter -- luacheck: ignore 211
-    setmetatable(self, Waiting)
-    self.waiter, self.revision, waiter.loop = waiter, nil, loop.suspend(self)
-    self.gate:shut()
-    self.gate:wait(seconds)
-  end
-  local list = waiter.changes
-  if list and not self.is_over and not self.map.closed then
-    for i = 1, #list, 5 do
-      if list[i + 4] > self.next then
-        add(self, list[i], list[i + 1], list[i + 2], list[i + 3], list[i + 4])
-      end
-    end
-    self.next = math.max(self.next, waiter.upto)
-  end
-end
-
--- At a client: take the member's next answer, for which it waits at most `seconds`.
-local function poll(self, seconds)
-  local since = self.next
-  local list, upto = self.map.watches:poll(self, seconds)
-  if upto == nil or self.is_over or self.map.closed or self.next ~= since then -- or another task has read on
-    return
-  end
-  local ok, err = pcall(take, self, list, upto)
-  if ok then
-    self.has_looked = true
-  elseif not (errors.is(err) and UNSERVED[err.code]) then
-    error(err, 0)
-  end
-end
-
 ---The next change; waits for it. nil once the watch or the map is closed, or nothing came within `timeout`.
 ---@return holt.Change|nil
 function Watch:__call(_, control)
@@ -240,19 +167,10 @@ function Watch:__call(_, control)
     if self.is_over or self.map.closed then
       return nil
     end
-    if self.is_remote then
-      local left = math.max(0, deadline - core.now())
-      poll(self, self.is_ahead and math.min(left, CATCH_UP) or left)
-      if core.now() >= deadline and self.at > #self.waiting then
-        self.revision = self.next
-        return nil
-      end
-    elseif not look_on(self) then
-      local left = deadline - core.now()
-      if left <= 0 then
-        return nil
-      end
-      await(self, math.min(left, self.is_ahead and CATCH_UP or 3600))
+    self.map.watches:advance(self, math.max(0, deadline - core.now()))
+    if core.now() >= deadline and self.at > #self.waiting then
+      self.revision = self.next
+      return nil
     end
   end
   local change = self.waiting[self.at]
@@ -289,7 +207,6 @@ function Watch:close()
 end
 
 Watch.__close = Watch.close
-Waiting.__call, Waiting.__close, Waiting.__gc = Watch.__call, Watch.__close, Watch.__gc
 
 local WATCH = scope.kind({
   name = "watch",
@@ -311,12 +228,10 @@ function M.new(map, opts)
   if not has_room then
     error(problem, 0)
   end
-  local is_remote = map.node.cluster_settings.is_client
-  map.watches = map.watches or (is_remote and require("holt.collections.client.polls") or watch_index).new(map[1])
+  map.watches = map.watches or map.node.backend.watches(map)
   local self = setmetatable({
     map = map,
     prefix = opts.prefix,
-    is_remote = is_remote,
     has_looked = not opts.since,
     timeout = opts.timeout,
     is_resyncing = opts.resync,
@@ -328,9 +243,7 @@ function M.new(map, opts)
   core.subscriptions_add(map.node, 1)
   self.is_counted = true
   scope.add(WATCH, self, map.node)
-  if not is_remote then
-    object.follow(map)
-  end
+  map.node.backend.follow(map)
   if opts.since then
     self.next = opts.since
   elseif opts.resync then
@@ -347,5 +260,7 @@ function M.new(map, opts)
 end
 
 object.finish(Watch, "watch", "gate")
+
+M.Watch, M.CATCH_UP, M.add, M.take = Watch, CATCH_UP, add, take -- for `advance` of what the watches wait in
 
 return M

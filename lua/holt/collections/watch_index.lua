@@ -4,9 +4,14 @@
 -- place in the changes moves with that of the index. If the index cannot read on, it wakes all waiters, and each reads for itself.
 -- @module holt.collections.watch_index
 local core = require("holt.core")
+local loop = require("holt.util.loop")
+local watches = require("holt.collections.watch")
 
 local M = {}
 
+local Watch, add, take = watches.Watch, watches.add, watches.take
+
+local WAIT_MAX = 3600 -- seconds
 local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
 
 ---One wait of a watch.
@@ -136,6 +141,70 @@ function Index:dispatch()
       self:remove(waiter)
       waiter.gate:open()
     end
+  end
+end
+
+--- The watches of this member's scripts -------------------------------------------------------------------------------
+
+-- The metatable of a watch while it waits. It has no field `revision` then: its index knows how far the map has changed without it.
+local Waiting = { __call = Watch.__call, __close = Watch.__close, __gc = Watch.__gc }
+
+function Waiting:__index(name)
+  if name == "revision" then
+    return math.max(self.next, self.map.watches:quiet_upto(self.waiter))
+  end
+  return Watch[name]
+end
+
+local Waiter = {
+  __close = function(waiter)
+    local self = waiter.watch
+    self.map.watches:remove(waiter)
+    self.next = math.max(self.next, self.map.watches:quiet_upto(waiter))
+    self.revision = rawget(self, "revision") or self.next
+    setmetatable(self, Watch).waiter = nil
+    loop.resume(self, waiter.loop)
+  end,
+}
+
+-- Wait at most `seconds` for changes that this watch wants, and add them.
+local function await(self, seconds)
+  local _, present = core.object_past(self.map[1])
+  if type(present) ~= "number" or present > self.next or self.is_over then -- reading has waited
+    return
+  end
+  local waiter = setmetatable({ watch = self, prefix = self.prefix or "", gate = self.gate }, Waiter)
+  self.map.watches:add(waiter, present)
+  do
+    local waiting <close> = waiter -- luacheck: ignore 211
+    setmetatable(self, Waiting)
+    self.waiter, self.revision, waiter.loop = waiter, nil, loop.suspend(self)
+    self.gate:shut()
+    self.gate:wait(seconds)
+  end
+  local list = waiter.changes
+  if list and not self.is_over and not self.map.closed then
+    for i = 1, #list, FIELDS do
+      if list[i + 4] > self.next then
+        add(self, list[i], list[i + 1], list[i + 2], list[i + 3], list[i + 4])
+      end
+    end
+    self.next = math.max(self.next, waiter.upto)
+  end
+end
+
+---Give a watch its next changes, or wait at most `seconds` for them.
+---@param watch table
+---@param seconds number
+function Index:advance(watch, seconds)
+  repeat
+    watch.is_whole = true
+    if take(watch, core.object_past(self.box, watch.next, watch.prefix)) then
+      return
+    end
+  until watch.is_whole
+  if seconds > 0 then
+    await(watch, math.min(seconds, watch.is_ahead and watches.CATCH_UP or WAIT_MAX))
   end
 end
 

@@ -81,14 +81,13 @@ local function journals(node)
   return next(node.journals_open) and core.journal_names(node) or {}
 end
 
--- The names of the events that an object has: node.events and its like.
--- A client asks its member what other nodes serve.
 local function subjects_of(node, prefix)
   local list = core.node_subjects(node)
-  local served = node.cluster_settings.is_client and require("holt.collections.client.ask").call(node, 1, "subjects.served", prefix) or {}
+  local served = node.backend.further_subjects(node, prefix)
   return table.move(served, 1, #served, #list + 1, list)
 end
 
+-- The names of the events that an object has: node.events and its like.
 local function events_of(object)
   return type(object) == "table" and rawget(object, "handlers") and rawget(object, "names")
 end

@@ -394,7 +394,7 @@ function M.open(node, name, given, addresses, level)
     given = {},
     run = (scope.current() or {}).number,
     announces = given.announce ~= false,
-    redials = given.redial ~= false,
+    redials = given.redial ~= false and not node.cluster_settings.is_client, -- a client has one link
     events = emitter.new("log.events", EVENTS),
   }, Log)
   for key, value in pairs(given) do -- a copy: the script may change its table

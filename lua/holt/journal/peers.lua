@@ -122,7 +122,7 @@ end
 ---Dial who is known from before.
 ---@param log holt.Log
 function M.redial(log)
-  if not log.redials or log.node.cluster_settings.is_client then
+  if not log.redials then
     return
   end
   for _, address in ipairs(M.known(log)) do

@@ -97,7 +97,7 @@ local function queues_of(status)
 end
 
 local function state(node, kept)
-  local status, graph = node:status(), node.cluster_settings.is_client and {} or inspect.graph(node)
+  local status, graph = node:status(), inspect.graph(node)
   status.peers = distinct_peers(status)
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)
@@ -110,9 +110,6 @@ end
 --- Objects ------------------------------------------------------------------------------------------------------------
 
 local function objects(node, word)
-  if node.cluster_settings.is_client then
-    return { list = json.array(), count = 0 }
-  end
   local found, count = core.probe_objects(node, SEARCHED_MAX, true)
   local list = json.array()
   for i = 1, #found, 3 do
@@ -147,7 +144,7 @@ end
 local READABLE = { map = true, queue = true, record = true, counter = true }
 
 local function look(node, query)
-  if node.cluster_settings.is_client then
+  if not node.backend.holds_state(node) then
     return { rows = json.array(), note = "A client holds no objects; the dashboard of a member shows them." }
   elseif not READABLE[query.kind] then
     return { rows = json.array(), note = "The dashboard shows the contents of maps, queues, records and counters." }

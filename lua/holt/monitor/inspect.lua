@@ -164,7 +164,7 @@ end
 ---@param node holt.Node
 ---@return table<string, { boot: integer, is_reachable: boolean, neighbours: table<string, true> }>
 function M.graph(node)
-  local by_boot, by_name = core.probe_graph(node), {}
+  local by_boot, by_name = node.cluster_settings.is_client and {} or core.probe_graph(node), {} -- a client is no part of it
   for _, client in ipairs(select(2, peers_of(node))) do
     by_boot[tonumber(client.boot or "0", 16)] = nil
   end

@@ -31,7 +31,7 @@ require("holt.collections") -- registers with the cluster
 
 local M = {}
 
-local MSGPACK = 1 -- HOLT_CODEC_MSGPACK
+local MSGPACK = core.constants.codec.msgpack
 
 local ADDRESSES = fields.ADDRESSES
 local LISTENERS = fields.LISTENERS
@@ -49,6 +49,7 @@ local set_watch = watchdog.set_watch
 ---@field boot string
 ---@field events holt.Emitter
 ---@field cluster_settings table Of a node with a cluster.
+---@field backend holt.Backend
 local Node = {}
 Node.__index = Node
 for _, part in ipairs({ cluster, links, pubsub, requests, shutdown, status }) do -- links.methods.ready replaces the cluster's
@@ -217,7 +218,7 @@ function M.new(given)
   node.events = emitter.new("node.events", NODE_EVENTS, function(name, count)
     cluster.listens(node, name, count)
   end)
-  local given_to_core = setmetatable({ cluster = cluster.for_core(settings) }, { __index = settings })
+  local given_to_core = setmetatable({ cluster = cluster.for_core(settings), readers = node.backend.readers }, { __index = settings })
   given_to_core.secret = shared_secret
   if type(settings.transport) == "table" then
     given_to_core.transport_box = transport.new(settings.transport)

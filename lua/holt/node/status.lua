@@ -53,7 +53,7 @@ local function add_cluster(node, status)
     status[name] = found[name]
   end
   status.cluster = found
-  if not node.cluster_settings.is_client then
+  if node.backend.holds_state(node) then
     found.objects = select(2, core.probe_objects(node, 0))
     status.queues = codec.array(require("holt.collections.backlog").brief(node))
   end

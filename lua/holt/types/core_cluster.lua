@@ -247,6 +247,50 @@ function core.object_claim(box, op, timeout, ...) end
 ---@type table<string, table<string, integer>>
 core.constants = {}
 
+---The places of those keys that `object_pairs` would give for a range, in its order.
+---@type fun(box: holt.Box, keys: string[], prefix?: string, after?: string, limit?: integer): integer[]
+function core.object_select(box, keys, prefix, after, limit) end
+
+---The numbers in the result of an operation. This function and the next ones are in runtime/binding/records.c.
+---@type fun(op: integer, bytes: string): integer, integer, integer
+function core.result_of(op, bytes) end
+
+---Number, fence, attempts, key, id, from, error, traceback and body in the result of a reserve.
+---@type fun(bytes: string): integer, integer, integer, string?, string?, string?, string?, string?, string
+function core.job_of(bytes) end
+
+---@type fun(value: string): string
+function core.holder_of(value) end
+
+---@type fun(number: integer): string
+function core.number_key(number) end
+
+---@type fun(key: string): integer
+function core.number_of_key(key) end
+
+---@type fun(job: integer): string
+function core.lease_key(job) end
+
+---@type fun(key: string): integer
+function core.priority_of_key(key) end
+
+---@type fun(id: integer, event: string): string
+function core.subscription_key(id, event) end
+
+---@type fun(key: string): string, integer
+function core.subscription_of(key) end
+
+---@type fun(id: integer): boolean
+function core.is_member_id(id) end
+
+---Key, value, revision and the next position.
+---@type fun(page: string, at: integer): string, string, integer, integer
+function core.page_entry(page, at) end
+
+---Key, value, the time at which it expires, whether `initial` has set it, and the next position.
+---@type fun(piece: string, at: integer): string, string, integer?, boolean, integer
+function core.view_entry(piece, at) end
+
 ---Describes each kind of object: its number, and the numbers of its operations by name.
 ---@return table<string, { number: integer, ops: table<string, integer> }>
 function core.object_kinds() end

@@ -11,7 +11,7 @@ function core.node_defaults() end
 
 -- Nodes: `node` is the node's table or its userdata -------------------------------------------------------------------
 
----@param config table
+---@param config table Its `readers` take the place of the readers of shared objects.
 ---@param self table The node's table.
 ---@param dispatch fun(node: table, kind: string, told: table)
 ---@return userdata|nil

@@ -16,21 +16,31 @@ local IS_TRANSIENT = { unknown = true, no_quorum = true, timeout = true, busy = 
 
 ---The subscriptions, as `list` of holt.collections.serving.emitters gives them.
 ---@param self holt.SharedEmitter
----@param only { event?: string, node?: string, id?: integer, has_meta?: boolean }
+---@param only holt.SubscriptionFilter
 ---@return any[]|nil
 ---@return holt.Error? err
-function M.list(self, only)
+local function list_of(self, only)
   if self.closed then
     return object.fail(self, "closed", "this handle is closed")
   end
   return moment.ask(targets.of(self[1]), "emitters.list", self.name, self.agreement, only)
 end
 
+---@type fun(self: holt.SharedEmitter, only: holt.SubscriptionFilter): function|nil, holt.Error?
+function M.subscriptions(self, only)
+  local list, err = list_of(self, only)
+  local at = -3
+  return list and function()
+    at = at + 4
+    return list[at], list[at + 1], list[at + 2] or nil, object.decode(self[1], list[at + 3])
+  end, err
+end
+
 ---Remove all subscriptions under an id that this client has no more, or that its former process had.
 ---@param self holt.SharedEmitter
 ---@param id integer
-function M.withdraw(self, id)
-  local ops = { 1, object.ops("emitter").withdraw, string.pack(">i8", id), false, false }
+local function withdraw(self, id)
+  local ops = { 1, object.ops("emitter").withdraw, core.number_key(id), false, false }
   while self.node:is_open() do
     local ok, err = core.command(self.node, self.timeout, false, { self[1] }, {}, ops)
     if ok or not IS_TRANSIENT[err.code] then
@@ -43,13 +53,13 @@ end
 -- A process that was killed keeps its session for a while, and publishers would wait for it under the name of its successor.
 ---@param self holt.SharedEmitter
 local function withdraw_namesakes(self)
-  local list, seen = M.list(self, { node = self.node.name }) or {}, {}
+  local list, seen = list_of(self, { node = self.node.name }) or {}, {}
   for i = 2, #list, 4 do
     local id = list[i]
-    if not seen[id] and id % 2 == 0 and id ~= core.cluster_self(self.node) then
+    if not seen[id] and not core.is_member_id(id) and id ~= core.cluster_self(self.node) then
       seen[id] = true
       if ask.call(self.node, PROBE, "emitters.is_gone", self.name, id) and not self.closed then
-        M.withdraw(self, id)
+        withdraw(self, id)
       end
     end
   end
@@ -57,7 +67,15 @@ end
 
 ---The handle has subscribed: tidy up after a former process, and tell the handle when the emitter is destroyed.
 ---@param self holt.SharedEmitter
-function M.subscribed(self)
+---@param id integer
+---@param is_done boolean|nil
+function M.subscribed(self, id, is_done)
+  if core.cluster_self(self.node) ~= id and self.node:is_open() then
+    core.go_quiet(withdraw, self, id) -- it was written in the next session, whose end would not remove it
+    return
+  elseif not is_done then
+    return
+  end
   self.sentry = self.sentry or core.go_quiet(function()
     local ending <close> = setmetatable({}, { __close = function() self.sentry = false end }) -- luacheck: ignore 211
     withdraw_namesakes(self)

@@ -126,37 +126,27 @@ function Line:wait(deadline, is_over)
   return true
 end
 
----Begin a turn; it ends when the returned value is closed.
----@return holt.Grant|nil
-function Line:take_turn()
-  local grant = self.offer
+---Run `take` in a turn. The member holds turns back for a pause or a rate. A wait that ends at an empty queue adds nothing to the log.
+---@type fun(self, take: holt.Take, visibility?: number, timeout?: number, may_wait: boolean, has_waited: boolean, ...: any): any, any
+function Line:attempt(take, visibility, timeout, may_wait, has_waited)
+  local queue, turn <close> = self.queue, self.offer
   self.offer = nil
-  return grant
-end
-
----Note the result of a claim.
----@param turn? holt.Grant
----@param has_item any
----@param held_back? any Seconds for which the cluster holds jobs back.
-function Line:note(turn, has_item, held_back)
-  self.is_busy = has_item and self.rate <= 0 or false
-  if turn and has_item then
+  if has_waited and not may_wait then
+    local ok, err = core.cluster_wait(queue.node, "barrier", timeout or core.patience(queue.timeout))
+    if not ok then
+      return nil, err
+    elseif core.object_size(queue[1]) == 0 then
+      return false, 0
+    end
+  end
+  local item, found = take(queue, visibility, timeout, may_wait)
+  self.is_busy = item and self.rate <= 0 or false
+  if turn and item then
     turn.held_back = nil
-  elseif turn and type(held_back) == "number" and held_back > 0 then
-    turn.held_back = held_back
+  elseif turn and type(found) == "number" and found > 0 then
+    turn.held_back = found
   end
-end
-
----Whether the queue is empty, as the leader confirms: a wait that ends without an item adds nothing to the log.
----@param timeout number
----@return boolean|nil
----@return holt.Error? err
-function Line:is_empty(timeout)
-  local ok, err = core.cluster_wait(self.queue.node, "barrier", timeout)
-  if not ok then
-    return nil, err
-  end
-  return core.object_size(self.queue[1]) == 0
+  return item, found
 end
 
 ---@param queue holt.Queue

@@ -69,12 +69,4 @@ function M.place(door, limit)
   return setmetatable({ door = door, limit = limit, id = serial, has_reply = false }, Place)
 end
 
----@param door holt.Door
----@param timeout? number
----@return string[]|nil
----@return holt.Error? err
-function M.holders(door, timeout)
-  return ask.call(door.node, timeout or core.patience(door.timeout), "locks.holders", door.name)
-end
-
 return M

@@ -2,12 +2,15 @@
 -- @module holt.collections.client.polls
 local ask = require("holt.collections.client.ask")
 local core = require("holt.core")
+local errors = require("holt.errors")
 local loop = require("holt.util.loop")
 local targets = require("holt.collections.client.target")
+local watches = require("holt.collections.watch")
 
 local M = {}
 
 local POLL_MAX = 60 -- seconds
+local UNSERVED = { timeout = true, no_quorum = true } -- a watch outlasts them
 local PAUSE = 0.05 -- seconds after a question that was refused at once
 
 ---@class holt.Polls
@@ -65,6 +68,23 @@ function Polls:poll(watch, seconds)
   self.waiting[poll] = true
   watch.gate:wait(seconds < POLL_MAX and seconds + targets.of(self.box).timeout or nil)
   return poll.list, poll.upto
+end
+
+---Give a watch the member's next answer, for which it waits at most `seconds`.
+---@param watch table
+---@param seconds number
+function Polls:advance(watch, seconds)
+  local since = watch.next
+  local list, upto = self:poll(watch, watch.is_ahead and math.min(seconds, watches.CATCH_UP) or seconds)
+  if upto == nil or watch.is_over or watch.map.closed or watch.next ~= since then -- or another task has read on
+    return
+  end
+  local ok, err = pcall(watches.take, watch, list, upto)
+  if ok then
+    watch.has_looked = true
+  elseif not (errors.is(err) and UNSERVED[err.code]) then
+    error(err, 0)
+  end
 end
 
 function Polls:wake_all()

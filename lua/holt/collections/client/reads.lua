@@ -1,8 +1,9 @@
---- The readers of `core` at a client: runtime/binding/hand_over.c calls the function of the same name, which asks the member. Keys and
+--- The `readers` of a client's backend: a reader of `core` calls the function of its name here, which asks the member. Keys and
 -- values travel as bytes, so codecs run here.
 -- @module holt.collections.client.reads
 local core = require("holt.core")
 local moment = require("holt.collections.client.moment")
+local object = require("holt.collections.object")
 local targets = require("holt.collections.client.target")
 local views = require("holt.collections.client.view")
 
@@ -10,7 +11,7 @@ local M = {}
 
 local PAGE, PAGE_MAX = 32 << 10, 512 << 10 -- bytes of a loop's second page, and of later ones, which double while they come quickly
 
-local encode, decode, unpack = core.msgpack_encode, core.msgpack_decode, string.unpack
+local encode, decode = core.msgpack_encode, core.msgpack_decode
 
 ---@param target holt.Target
 ---@param reader string
@@ -216,12 +217,13 @@ function M.object_pairs(box, is_raw, prefix, after, limit)
     end
     view:keep()
     local key, value, changed
-    key, value, changed, at = unpack("<s4s4i8", page, at)
+    key, value, changed, at = core.page_entry(page, at)
     count = count + 1
     if is_raw then
       return key, decoded(box, value), changed
     elseif target.kind == "emitter" then
-      return key:sub(1, -10), unpack(">i8", key, -8), decoded(box, value)
+      local event, id = core.subscription_of(key)
+      return event, id, decoded(box, value)
     elseif with_revision then
       return decoded(box, key, true), decoded(box, value), changed
     end
@@ -267,6 +269,9 @@ end
 ---@param f function
 ---@return any ...
 function M.with_keys(map, keys, f)
+  if not object.must_wait(map) then
+    return f(map, keys)
+  end
   local target, reads = targets.of(map[1]), {}
   for i, key in ipairs(keys) do
     local bytes, err = core.object_encode(map[1], key, true)
@@ -283,10 +288,13 @@ end
 ---@param f function
 ---@return any ...
 function M.with_contents(handle, f)
+  if handle.kind == "remote_map" or not object.must_wait(handle) then
+    return f(handle)
+  end
   local target, kind = targets.of(handle[1]), handle.kind
   local reads = { read_of(target, "object_size") }
   if kind == "counter" then
-    reads[2] = read_of(target, "object_number", 1)
+    reads[2] = read_of(target, "object_number", core.constants.place.count)
   elseif kind == "queue" then
     reads[2], reads[3] = read_of(target, "object_ends"), read_of(assert(targets.named(handle.node, kind, handle.name)), "queue_view", nil)
   elseif kind == "map" or kind == "record" then

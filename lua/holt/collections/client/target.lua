@@ -5,7 +5,7 @@ local errors = require("holt.errors")
 
 local M = {}
 
-local RAW = 0 -- HOLT_CODEC_RAW
+local RAW = core.constants.codec.raw
 
 ---@class holt.Target
 ---@field node holt.Node

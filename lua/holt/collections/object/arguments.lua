@@ -114,8 +114,8 @@ function M.prepare(self, method, opts, level)
   end
   if not ok then
     return nil, err
-  elseif opts.timeout and self.node.cluster_settings.is_client then
-    require("holt.collections.client.moment").limit(self.name, math.max(0, began + opts.timeout - core.now()))
+  elseif opts.timeout then
+    self.node.backend.limit_read(self.name, math.max(0, began + opts.timeout - core.now()))
   end
   return true
 end

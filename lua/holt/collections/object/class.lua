@@ -197,10 +197,7 @@ end
 
 ---The content as a table of plain values, of one moment.
 function Object:export()
-  if self.node.cluster_settings.is_client and self.kind ~= "remote_map" and self.node:is_open() and not self.closed then
-    return require("holt.collections.client.reads").with_contents(self, export)
-  end
-  return export(self)
+  return self.node.backend.with_contents(self, export)
 end
 
 ---Put in what export gave, as one operation through the log: merged into a map or record, in place of what a
@@ -237,7 +234,7 @@ local WRITES = {
 
 -- Fields that holt adds to a handle after the script got it.
 local ADDED = {}
-for name in ([[alone desk failures_told has_dead has_warned_of_range last_untold next_slot
+for name in ([[alone desk failures_told has_dead has_warned_of_range last_untold
   not_begun office others was_empty watches]]):gmatch("%S+") do
   ADDED[name] = true
 end

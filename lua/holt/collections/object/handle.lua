@@ -105,6 +105,14 @@ function M.follow(self)
   core.object_watch(self.watched, self, changed, self.events_max)
 end
 
+---Whether a read would wait: at a member for the state, at a client for its member.
+---@param self holt.Object
+---@return boolean
+function M.must_wait(self)
+  local size, err = core.object_size(self[1], true)
+  return not size and err.code == "again"
+end
+
 M.count_listeners = count_listeners
 
 return M

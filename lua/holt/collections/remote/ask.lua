@@ -9,8 +9,8 @@ local words = require("holt.collections.remote.words")
 local M = {}
 
 local OP = object.ops("remote_map")
-local BUSY, WAITS = 1, 3 -- enum holt_remote_refusal
-local WRITES, RESETS = 1, 2 -- enum holt_remote_flag
+local BUSY, WAITS = core.constants.remote_refusal.busy, core.constants.remote_refusal.waits
+local WRITES, RESETS = core.constants.remote_flag.writes, core.constants.remote_flag.clears
 
 local function lost(self)
   return object.fail(self, "store_lost", "its store has lost what was done (wiped, an old copy, or another database); "
@@ -26,7 +26,7 @@ local function look_up(self, question)
   end)
   if ok then
     question.answer = bytes
-  elseif ok == false and string.unpack(">I8", bytes) ~= WAITS then
+  elseif ok == false and core.result_of(OP.result, bytes) ~= WAITS then
     question.is_forgotten = true
   end
 end
@@ -109,7 +109,7 @@ function M.ask(self, method, verb, texts, opts, shape)
     self.asked[question.nonce] = nil
   end })
   local results = table.pack(object.change(self, method, OP.ask, { timeout = opts.timeout, fence = opts.fence }, args, function(done, bytes)
-    local number = string.unpack(">I8", bytes)
+    local number = core.result_of(OP.ask, bytes)
     if done then
       question.index = number
       return await(self, question)

@@ -39,7 +39,7 @@ local function look(self, desk, map)
     desk.is_destroyed = next(desk.inbox) == nil and not desk.is_stale
     return true
   end
-  map.id, map.sure, desk.next = string.unpack(">i8i8i8", bytes)
+  map.id, map.sure, desk.next = core.result_of(OP.tell, bytes)
   for index in pairs(desk.inbox) do
     if index < desk.next then
       desk.inbox[index] = nil

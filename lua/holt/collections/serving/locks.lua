@@ -14,7 +14,7 @@ local AHEAD_MAX = 16 -- tickets of one line that wait in the log
 ---@param ticket integer
 ---@return boolean
 local function has_come(box, ticket)
-  local next_holder, _, _, view = core.object_pairs(box, true, nil, string.pack(">I8", ticket - 1), 1)
+  local next_holder, _, _, view = core.object_pairs(box, true, nil, core.number_key(ticket - 1), 1)
   local _ <close> = view
   return next_holder ~= nil and next_holder() ~= nil
 end
@@ -115,16 +115,7 @@ function M.later.holders(asker, name)
   if not box then
     return nil, err
   end
-  local next_holder, problem, _, view = core.object_pairs(box)
-  local _ <close> = view
-  if not next_holder then
-    return nil, problem
-  end
-  local names = {}
-  for _, turn in next_holder do
-    names[#names + 1] = turn:sub(33)
-  end
-  return names
+  return asker.node.backend.holders(box)
 end
 
 return M

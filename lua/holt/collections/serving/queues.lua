@@ -7,7 +7,7 @@ local desks = require("holt.collections.serving.desk")
 local M = { now = {}, later = {} }
 
 local POP = -1 -- in place of a rate: a pause does not hold these waiters back
-local PAUSED = 1 -- see runtime/collections/job_impl.h
+local PAUSED = core.constants.place.paused
 local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, as in the cluster
 
 ---`about` of a desk is the rate, in jobs for a thousand seconds; `needed_until` is the time of the next turn by that rate.

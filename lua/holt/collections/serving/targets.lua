@@ -5,7 +5,7 @@ local kinds = require("holt.collections.object.kinds")
 
 local M = {}
 
-local RAW = 0 -- HOLT_CODEC_RAW
+local RAW = core.constants.codec.raw
 local ANY = "object" -- in the place of a kind: whichever the object has
 
 ---@class holt.ServedTarget

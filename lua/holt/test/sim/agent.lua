@@ -190,8 +190,8 @@ function requests.stop(is_for_good)
     local nodes = require("holt.node")
     nodes.is_ending = true
     for _, node in ipairs(is_for_good and nodes.all() or {}) do
-      if node.cluster_settings.has_cluster and not node.cluster_settings.is_client then
-        node:leave()
+      if node.cluster_settings.has_cluster then
+        node:leave() -- a client refuses
       end
     end
     require("holt.script.drain").stop(nodes.all())

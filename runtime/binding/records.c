@@ -1,0 +1,205 @@
+/* records.c - the bytes that collections/ defines, as values of Lua: results of operations, keys, and the
+ * entries of pages. Lua has no layout of its own for any of them. Bytes that are too short raise. */
+#include "binding/object_impl.h"
+#include "cluster/client.h"
+
+static struct holt_reader check_reader(lua_State *L, int index) {
+  struct holt_buf bytes;
+  bytes.data = (const uint8_t *)luaL_checklstring(L, index, &bytes.len);
+  return holt_reader(bytes);
+}
+
+/* The bytes at 1, from the position at 2 on. */
+static struct holt_reader check_reader_at(lua_State *L) {
+  struct holt_reader in = check_reader(L, 1);
+  lua_Integer at = luaL_checkinteger(L, 2);
+  luaL_argcheck(L, at > 0, 2, "a position above 0");
+  holt_read_bytes(&in, (size_t)at - 1);
+  return in;
+}
+
+/* The last act of a reader that has pushed `count` values. */
+static int finish(lua_State *L, const struct holt_reader *in, int count) {
+  return in->failed ? luaL_error(L, "the record is too short") : count;
+}
+
+/* The same, with the position of the next record as a further value. */
+static int finish_at(lua_State *L, const struct holt_reader *in, int count) {
+  lua_pushinteger(L, (lua_Integer)(lua_rawlen(L, 1) - holt_reader_left(in)) + 1);
+  return finish(L, in, count + 1);
+}
+
+static void push_bytes(lua_State *L, struct holt_buf bytes) {
+  lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
+}
+
+static void push_u64(lua_State *L, struct holt_reader *in) {
+  lua_pushinteger(L, (lua_Integer)holt_read_u64(in));
+}
+
+static void push_big_endian(lua_State *L, struct holt_reader *in) {
+  uint64_t number = 0;
+  for (int i = 0; i < 8; i++) number = number << 8 | holt_read_u8(in);
+  lua_pushinteger(L, (lua_Integer)number);
+}
+
+/* --- Results ------------------------------------------------------------------------------------------- */
+
+/* result_of(op, bytes) -> the numbers of a result, as enum holt_op lists them; of a reserve, that of a
+ * refusal */
+static int l_result_of(lua_State *L) {
+  lua_Integer op = luaL_checkinteger(L, 1);
+  struct holt_reader in = check_reader(L, 2);
+  switch (op) {
+  case HOLT_OP_PUT:
+  case HOLT_OP_PUT_AT:
+  case HOLT_OP_PUT_BACK:
+  case HOLT_OP_RESERVE:
+  case HOLT_OP_RETRY:
+    push_u64(L, &in);
+    return finish(L, &in, 1);
+  case HOLT_OP_ACQUIRE:
+  case HOLT_OP_RENEW: /* ticket, fence */
+    push_u64(L, &in);
+    push_u64(L, &in);
+    return finish(L, &in, 2);
+  case HOLT_OP_COUNT_ADD:
+  case HOLT_OP_COUNT_SET:
+  case HOLT_OP_REMOTE_ASK:
+  case HOLT_OP_REMOTE_RESULT:
+    push_big_endian(L, &in);
+    return finish(L, &in, 1);
+  case HOLT_OP_REMOTE_TELL:
+    for (int i = 0; i < 3; i++) push_big_endian(L, &in);
+    return finish(L, &in, 3);
+  default:
+    return luaL_argerror(L, 1, "the result of this operation has no numbers");
+  }
+}
+
+/* job_of(bytes) -> number, fence, attempts, key, id, from, error, traceback, the bytes of the body: the
+ * result of a reserve (job_work.c). An empty text is nil. */
+static int l_job_of(lua_State *L) {
+  struct holt_reader in = check_reader(L, 1);
+  push_u64(L, &in);
+  push_u64(L, &in);
+  lua_pushinteger(L, holt_read_u32(&in));
+  holt_read_u8(&in); /* its rank */
+  for (int i = 0; i < 5; i++) {
+    struct holt_buf text = holt_read_bytes(&in, holt_read_u16(&in));
+    if (text.len > 0)
+      push_bytes(L, text);
+    else
+      lua_pushnil(L);
+  }
+  push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
+  return finish(L, &in, 9);
+}
+
+/* holder_of(value) -> the name in an entry of a semaphore (semaphore.c) */
+static int l_holder_of(lua_State *L) {
+  struct holt_reader in = check_reader(L, 1);
+  holt_read_bytes(&in, 4 * sizeof(uint64_t));
+  push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
+  return finish(L, &in, 1);
+}
+
+/* --- Keys ---------------------------------------------------------------------------------------------- */
+
+/* number_key(number) -> the key of a ticket or of a request of a remote map, or a node's id for a withdraw */
+static int l_number_key(lua_State *L) {
+  uint64_t number = (uint64_t)luaL_checkinteger(L, 1);
+  uint8_t key[8];
+  for (int i = 0; i < 8; i++) key[i] = (uint8_t)(number >> (56 - 8 * i));
+  push_bytes(L, holt_buf(key, sizeof key));
+  return 1;
+}
+
+/* number_of_key(key) -> number */
+static int l_number_of_key(lua_State *L) {
+  struct holt_reader in = check_reader(L, 1);
+  push_big_endian(L, &in);
+  return finish(L, &in, 1);
+}
+
+/* lease_key(job) -> the key of the condition HOLT_IF_LEASED */
+static int l_lease_key(lua_State *L) {
+  uint8_t key[8];
+  holt_put_u64(key, (uint64_t)luaL_checkinteger(L, 1));
+  push_bytes(L, holt_buf(key, sizeof key));
+  return 1;
+}
+
+/* priority_of_key(key) -> that of the ready job under this key of a queue */
+static int l_priority_of_key(lua_State *L) {
+  struct holt_reader in = check_reader(L, 1);
+  lua_pushinteger(L, HOLT_JOB_RANK - holt_read_u8(&in));
+  return finish(L, &in, 1);
+}
+
+/* subscription_key(id, event) -> the key in an emitter */
+static int l_subscription_key(lua_State *L) {
+  luaL_checkstring(L, 2);
+  lua_settop(L, 2);
+  lua_pushlstring(L, "", 1);
+  l_number_key(L);
+  lua_concat(L, 3);
+  return 1;
+}
+
+/* subscription_of(key) -> event, id */
+static int l_subscription_of(lua_State *L) {
+  struct holt_reader in = check_reader(L, 1);
+  luaL_argcheck(L, holt_reader_left(&in) > sizeof(uint64_t), 1, "not the key of a subscription");
+  holt__subscription_push(L, holt_read_bytes(&in, holt_reader_left(&in)));
+  return 2;
+}
+
+/* is_member_id(id): else it is that of a client */
+static int l_is_member_id(lua_State *L) {
+  lua_pushboolean(L, !holt_cluster_is_client_id((uint64_t)luaL_checkinteger(L, 1)));
+  return 1;
+}
+
+/* --- Pages --------------------------------------------------------------------------------------------- */
+
+/* page_entry(page, at) -> key, value, revision, the next position: see object_page */
+static int l_page_entry(lua_State *L) {
+  struct holt_reader in = check_reader_at(L);
+  for (int i = 0; i < 2; i++) push_bytes(L, holt_read_bytes(&in, holt_read_u32(&in)));
+  push_u64(L, &in);
+  return finish_at(L, &in, 3);
+}
+
+/* view_entry(piece, at) -> key, value, when it expires or nil, whether `initial` has set it, the next
+ * position: see view.c */
+static int l_view_entry(lua_State *L) {
+  struct holt_reader in = check_reader_at(L);
+  for (int i = 0; i < 2; i++) push_bytes(L, holt_read_bytes(&in, holt_read_u32(&in)));
+  struct holt_reader marks = holt_reader(holt_read_bytes(&in, holt_read_u32(&in)));
+  if (holt_reader_left(&marks) >= sizeof(uint64_t))
+    push_u64(L, &marks);
+  else
+    lua_pushnil(L);
+  lua_pushboolean(L, holt_reader_left(&marks) > 0);
+  return finish_at(L, &in, 4);
+}
+
+void holt__binding_records(lua_State *L) {
+  static const luaL_Reg functions[] = {{"result_of", l_result_of},
+                                       {"job_of", l_job_of},
+                                       {"holder_of", l_holder_of},
+                                       {"number_key", l_number_key},
+                                       {"number_of_key", l_number_of_key},
+                                       {"lease_key", l_lease_key},
+                                       {"priority_of_key", l_priority_of_key},
+                                       {"subscription_key", l_subscription_key},
+                                       {"subscription_of", l_subscription_of},
+                                       {"is_member_id", l_is_member_id},
+                                       {"page_entry", l_page_entry},
+                                       {"view_entry", l_view_entry},
+                                       {NULL, NULL}};
+  lua_pushvalue(L, -2);
+  luaL_setfuncs(L, functions, 0);
+  lua_pop(L, 1);
+}
