@@ -1,5 +1,6 @@
 -- Clients and their members: sessions, writes that count once, changes, and moving on.
 local cluster = require("spec.helper.cluster")
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 local holt = require("holt")
 local nodes = require("holt.test")
@@ -101,5 +102,34 @@ describe("a client process", function()
     members[1]:eval("holt.after(0, function() while true do end end)")
     assert.equal(2, client:eval("return assert(node:counter('sum'):add(1, { timeout = 600 }))"))
     members[1]:kill()
+  end)
+end)
+
+describe("the revision of a client's write", function()
+  local SCRIPT = [[node = require("holt").node { cluster = { members = %d } } map = node:map("m")]]
+
+  test.sim("is that of its first try, when the session repeats the answer to err:outcome",
+    { script = test.write("revision.lua", SCRIPT:format(3)), nodes = 3, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      local via = s:eval("c1", "assert(map:set('k', 0)) return node:status().cluster.via")
+      s:delay(0.2, "c1")
+      s:go("c1", "err = select(2, map:set('k', 1, { with_revision = true, timeout = 0.3 }))")
+      s:run(0.3) -- the answer is on its way
+      local entry = s:eval(via, "return map:entry('k')")
+      s:cut("c1", via)
+      s:eval(via, "assert(map:set('k', 2))")
+      s:run(20)
+      assert.same({ 1, "unknown" }, { entry.value, s:eval("c1", "return err.code") })
+      assert.not_equal(via, s:eval("c1", "return node:status().cluster.via"))
+      assert.same({ true, 0, entry.revision }, s:eval("c1", "return { err:outcome(10) }"))
+    end)
+
+  releases.one("HOLT_OLD", "is nil at an older member, whose entries and pages have revisions", function(program)
+    local old = test.start({ name = "old", script = SCRIPT:format(1), program = program })
+    local client = test.start({ name = "c", script = SCRIPT:format(1), client = true, connect = { old } })
+    old:eval("assert(node:ready(30)) watch = map:watch()")
+    assert.same({ true }, client:eval("return { map:set('k', 1, { with_revision = true, timeout = 30 }) }"))
+    local entry = { key = "k", value = 1, revision = old:eval("return watch().revision") }
+    assert.same({ entry, { entry } }, client:eval("return { map:entry('k'), map:page().entries }"))
   end)
 end)

@@ -21,7 +21,7 @@ describe("the backend", function()
       "lua/holt/journal/init.lua",
       "lua/holt/link/peers.lua",
       "lua/holt/monitor/inspect.lua",
-    }, files_with([[cluster_settings\.is_client|cluster\.client\b|at_client|role\(\) [=~]= "client"]], "lua"))
+    }, files_with([[cluster_settings\.is_client|settings\.cluster\.client\b|at_client|role\(\) [=~]= "client"]], "lua"))
   end)
 
   it("has the same fields at a member and at a client", function()

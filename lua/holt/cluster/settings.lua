@@ -25,13 +25,20 @@ local OF_MEMBERS = { "members", "can_lead", "voter", "priority", "snapshot_thres
 local REQUEST_TIMEOUT = 5
 local HEARTBEAT = 0.05
 
+local LISTEN_FROM = { flags = "the flag --listen", environment = "the variable HOLT_LISTEN", file = "'listen' of the topology file" }
+
 ---What is wrong with the option `cluster`, or nil.
 ---@param given table
+---@param listens boolean Whether the node has an address to listen at.
+---@param origins table<string, string> Where each setting comes from.
 ---@return string|nil
-function M.problem(given)
+function M.problem(given, listens, origins)
   local problem = options.problems(given, M.RULES)
   if problem then
     return "option 'cluster': " .. problem
+  elseif given.client and listens then
+    local from = LISTEN_FROM[origins.listen] or "the option 'listen'"
+    return ("a client does not listen: leave out %s, or make the node a member"):format(from)
   end
   local name = given.name
   if name and (name == "" and not given.client or #name > 64 or name:find("\0", 1, true)) then

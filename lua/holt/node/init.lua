@@ -123,14 +123,8 @@ local function give_up(node, err)
   error(err, 0)
 end
 
-local LISTEN_FROM = { flags = "the flag --listen", environment = "the variable HOLT_LISTEN", file = "'listen' of the topology file" }
-
 -- What is wrong with settings that have the right types, or nil.
 local function settings_problem(settings, origins)
-  if settings.cluster and settings.cluster.client and #list_of(settings.listen) > 0 then
-    local from = LISTEN_FROM[origins.listen] or "the option 'listen'"
-    return ("a client does not listen: leave out %s, or make the node a member"):format(from)
-  end
   if settings.data == "" then
     return "option 'data' is an empty text: name a folder, or leave it out to live in memory"
   elseif settings.name == "" then
@@ -152,7 +146,7 @@ local function settings_problem(settings, origins)
   end
   return type(settings.transport) == "table" and transport.problem(settings.transport)
     or tls.problem(settings)
-    or settings.cluster and cluster.problem(settings.cluster)
+    or settings.cluster and cluster.problem(settings.cluster, #list_of(settings.listen) > 0, origins)
     or nil
 end
 
