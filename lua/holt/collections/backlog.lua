@@ -1,5 +1,4 @@
 --- The backlog of a queue, for operators: `get`, `jobs`, `counts`, `cancel` and `promote` of `node:queue(name)`.
--- The functions take a node and a name, so that the shell and the monitor need no handle and no codec.
 -- @module holt.collections.backlog
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
@@ -8,6 +7,7 @@ local loop = require("holt.util.loop")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local show = require("holt.util.show")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -25,7 +25,8 @@ M.STATES = { "ready", "leased", "delayed", "waiting", "dead" }
 ---What a list of jobs can be limited to: a state, or the failing jobs, which can be in several states.
 M.FILTERS = { "ready", "leased", "delayed", "waiting", "dead", "failing" }
 
-local JOBS_RULES = { state = { "string", values = M.FILTERS }, linearizable = { "boolean" }, timeout = { "seconds" } }
+local GET_RULES = { or_bytes = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
+local JOBS_RULES = tables.merged(GET_RULES, { state = { "string", values = M.FILTERS } })
 local STEER_RULES = { timeout = { "seconds" } }
 
 -- A reader fails when the node is closed, and at a client that no member serves. The functions of this module raise that error.
@@ -90,13 +91,13 @@ end
 
 ---The counts of the queues, each with its `name`, in the order of the names.
 ---@param node holt.Node
----@param most? integer Take the first so many queues, and as many more of those that had a failure.
+---@param most integer Take the first so many queues, and as many more of those that had a failure.
 ---@return holt.JobCounts[]
-function M.overview(node, most)
-  local found, list, by_name = core.queue_figures(node, most or ALL), {}, {}
+local function overview(node, most)
+  local found, list, by_name = core.queue_figures(node, most), {}, {}
   for i, figures in ipairs(found) do
     list[i] = counts_of(figures)
-    list[i].name, by_name[figures.name] = figures.name, list[i]
+    list[i].name, list[i].letters, by_name[figures.name] = figures.name, figures.letters, list[i]
   end
   for _, holder in ipairs(found) do
     for name in pairs(holder.letters) do
@@ -111,15 +112,22 @@ function M.overview(node, most)
   return list
 end
 
+---@param node holt.Node
+---@return holt.JobCounts[]|nil
+---@return holt.Error? err
+function M.queues(node)
+  return try(overview, node, ALL)
+end
+
 ---The overview for `node:status` and the monitor: it has a bound, and its errors are short and UTF-8. A client holds no queues.
 ---@param node holt.Node
 ---@return holt.JobCounts[]
 function M.brief(node)
-  local list = node.cluster_settings.is_client and {} or M.overview(node, BRIEF_QUEUES)
+  local list = node.cluster_settings.is_client and {} or overview(node, BRIEF_QUEUES)
   for _, counts in ipairs(list) do
     local text = counts.last_error and show.utf8(counts.last_error)
     local past = text and utf8.offset(text, BRIEF_CHARACTERS + 1)
-    counts.last_error = text and past and past <= #text and text:sub(1, past - 1) .. "…" or text
+    counts.letters, counts.last_error = nil, text and past and past <= #text and text:sub(1, past - 1) .. "…" or text
   end
   return list
 end
@@ -190,21 +198,12 @@ end
 ---@param id string|integer
 ---@return holt.JobInfo|nil job
 ---@return string? bytes Its body, encoded.
-function M.find(node, name, id)
+local function find(node, name, id)
   local job, holder = must(core.queue_job(node, name, address(id))), nil
   if not job then
     job, holder = find_letter(node, name, id)
   end
   return job and info_of(job, name, holder), job and job.bytes
-end
-
----The earlier job of its key that a waiting job is behind.
----@param node holt.Node
----@param job holt.JobInfo
----@return holt.JobInfo|nil
-function M.blocker(node, job)
-  local number = job.state == "waiting" and must(core.queue_first_of_key(node, job.queue, job.key))
-  return number and M.find(node, job.queue, number) or nil
 end
 
 -- As `failing` of the counts.
@@ -229,7 +228,7 @@ end
 ---@param state? string
 ---@return fun(): holt.JobInfo|nil, string|nil next_job Gives a job and its encoded body.
 ---@return table views A value to be closed.
-function M.walk(node, name, state)
+local function walk(node, name, state)
   local views = setmetatable({}, Views)
   if state == "dead" then
     for _, holder in ipairs(core.queue_figures(node, ALL, name)) do
@@ -389,6 +388,14 @@ local function check_id(method, id)
   end
 end
 
+---@param method string
+---@param text any
+local function check_text(method, text)
+  if type(text) ~= "string" then
+    error(("queue:%s: expected a string, got %s"):format(method, type(text)), 3)
+  end
+end
+
 -- Do what the options of a read ask for. Gives the queue's figures once this member has the state, or nil and the error.
 ---@param queue holt.Queue
 ---@param method string
@@ -403,34 +410,43 @@ local function prepare(queue, method, opts)
   return core.object_jobs(queue[1])
 end
 
+-- Give a job its body. Raises the error of the codec, unless the caller takes the bytes instead.
+---@param queue holt.Queue
+---@param opts { or_bytes?: boolean }
+---@param job holt.JobInfo|nil
+---@param bytes? string
+---@return holt.JobInfo|nil
+local function with_body(queue, opts, job, bytes)
+  if job then
+    local ok, body = core.object_decode(queue[1], bytes --[[@as string]])
+    if not ok then
+      body = opts.or_bytes and bytes or error(body, 0)
+    end
+    job.body = body
+  end
+  return job
+end
+
 ---Add these methods to a class of queues.
 ---@param Queue table
 function M.extend(Queue)
   ---@param id string|integer
-  ---@param opts? holt.ReadOptions
+  ---@param opts? holt.JobReadOptions
   ---@return holt.JobInfo|nil
   ---@return holt.Error? err
   function Queue:get(id, opts)
     check_id("get", id)
-    local figures, err = prepare(self, "get", opts)
+    opts = options.check("queue:get", opts, GET_RULES)
+    local figures, err = prepare(self, "get", { linearizable = opts.linearizable, timeout = opts.timeout })
     if not figures then
       return nil, err
     end
-    local job, bytes = try(M.find, self.node, self.name, id)
-    if not job and bytes then
-      return nil, bytes
-    elseif not job then
-      return nil
-    end
-    local ok, body = core.object_decode(self[1], bytes --[[@as string]])
-    if not ok then
-      return nil, body
-    end
-    job.body = body
-    return job
+    return try(function()
+      return with_body(self, opts, find(self.node, self.name, id))
+    end)
   end
 
-  ---@param opts? { state?: holt.JobState|"failing", linearizable?: boolean, timeout?: number }
+  ---@param opts? holt.JobListOptions
   ---@return fun(): holt.JobInfo|nil iterator
   ---@return nil state
   ---@return table control
@@ -440,18 +456,28 @@ function M.extend(Queue)
     if not figures then
       error(err, 0)
     end
-    local next_job, views = M.walk(self.node, self.name, opts.state)
+    local next_job, views = walk(self.node, self.name, opts.state)
     return loop.over(function()
-      local job, bytes = next_job()
-      if job then
-        local ok, body = core.object_decode(self[1], bytes --[[@as string]])
-        if not ok then
-          error(body, 0)
-        end
-        job.body = body
-      end
-      return job
+      return with_body(self, opts, next_job())
     end, views)
+  end
+
+  ---@param key string
+  ---@return integer|nil number
+  ---@return holt.Error? err
+  function Queue:first_of(key)
+    check_text("first_of", key)
+    local number, err = core.queue_first_of_key(self.node, self.name, key)
+    return number or nil, err
+  end
+
+  ---@param id string
+  ---@return number|nil seconds
+  ---@return holt.Error? err
+  function Queue:remembers(id)
+    check_text("remembers", id)
+    local left_ms, err = core.queue_remembers(self.node, self.name, id)
+    return seconds(left_ms), err
   end
 
   ---@param opts? holt.ReadOptions

@@ -94,6 +94,18 @@ local function custom(what, name, given, level)
   return { id = id, canonical = fields.canonical == true, core = { id = id, encode = encode, decode = decode } }
 end
 
+local Unknown = {}
+
+---In place of a stored codec that this node does not have: it agrees with the object, and refuses every value.
+---@param id integer
+---@return holt.ObjectCodec
+function M.unknown(id)
+  local function refuse()
+    return errors.fail("codec", ("this node does not have the codec with the id %d; open the object in the script"):format(id))
+  end
+  return setmetatable({ id = id, canonical = true, core = { id = id, encode = refuse, decode = refuse } }, Unknown)
+end
+
 ---The codec that an option means: a name, or a table { encode, decode, id?, canonical? }.
 ---@param what string The function, for messages: "node:map"
 ---@param name string The option: "value_codec"
@@ -104,6 +116,8 @@ end
 function M.resolve(what, name, given, known, level)
   if given == nil then
     return MSGPACK
+  elseif getmetatable(given) == Unknown then
+    return given --[[@as holt.ObjectCodec]]
   elseif schemas.is_message(given) then
     return of_message(given)
   elseif type(given) == "table" then

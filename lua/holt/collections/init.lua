@@ -3,6 +3,7 @@
 local classes = require("holt.collections.classes")
 local cluster = require("holt.cluster")
 local core = require("holt.core")
+local options = require("holt.util.options")
 local registry = require("holt.collections.registry")
 local tables = require("holt.util.tables")
 
@@ -56,11 +57,15 @@ local function is_same_option(a, b, _, key)
   return key == "initial" and a ~= b and require("holt.collections.codecs").same(a, b) or is_equal(a, b, DEPTHS[key] or 0)
 end
 
-local function open(self, kind, name, given)
-  check_member(self, kind, 3)
+local function check_object(self, method, name, level)
+  check_member(self, method, level + 1)
   if type(name) ~= "string" or name == "" or #name > 255 or name:find("\0", 1, true) then
-    error(("node:%s: a name is a string of 1 to 255 bytes without zero bytes, got %s"):format(kind, tostring(name)), 3)
+    error(("node:%s: a name is a string of 1 to 255 bytes without zero bytes, got %s"):format(method, tostring(name)), level + 1)
   end
+end
+
+local function open(self, kind, name, given)
+  check_object(self, kind, name, 3)
   local id = kind .. "\0" .. name
   local list = self.objects_open[id] or {}
   for i = #list, 1, -1 do
@@ -117,6 +122,25 @@ function Node:remote_map(name, opts)
   return map
 end
 
+---The handle of an object of any kind, with its stored codecs; and whether the handle is new, so that the caller closes it.
+function Node:object(name, opts)
+  check_object(self, "object", name, 2)
+  return require("holt.collections.stored")(self, name, opts)
+end
+
+---Remove an object of any kind by its name.
+function Node:destroy(name, opts)
+  check_object(self, "destroy", name, 2)
+  opts = options.check("node:destroy", opts, { force = { "boolean" }, timeout = { "seconds" } })
+  return require("holt.collections.destroy")(self, { name = name, is_forced = opts.force, timeout = opts.timeout })
+end
+
+---The counts of all queues, in the order of their names.
+function Node:queues()
+  check_member(self, "queues", 2)
+  return require("holt.collections.backlog").queues(self)
+end
+
 local function check_name(method, name)
   if type(name) ~= "string" or name == "" or #name > 250 or name:find("\0", 1, true) then
     error(("node:%s: the name must be a string of 1 to 250 bytes without a zero byte"):format(method), 3)
@@ -141,6 +165,23 @@ function Node:semaphore(name, limit, opts)
   end
   local lock, err = require("holt.collections.semaphore").acquire(self, "semaphore", name, limit, opts, 3)
   return lock, err
+end
+
+---Set a new end for a lock that any node has detached. False: its lease has ended.
+function Node:extend_lock(name, lease, ttl)
+  check_member(self, "extend_lock", 2)
+  check_name("extend_lock", name)
+  if type(ttl) ~= "number" or ttl ~= ttl or ttl <= 0 then
+    error("node:extend_lock: expected a number of seconds above 0, got " .. tostring(ttl), 2)
+  end
+  return require("holt.collections.semaphore").change_detached(self, name, lease, ttl)
+end
+
+---Release a lock that any node has detached. False: its lease has ended.
+function Node:release_lock(name, lease)
+  check_member(self, "release_lock", 2)
+  check_name("release_lock", name)
+  return require("holt.collections.semaphore").change_detached(self, name, lease)
 end
 
 ---The names of the nodes that hold a lock or semaphore.

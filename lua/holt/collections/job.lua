@@ -1,6 +1,7 @@
 --- One job: an item of a queue while it is leased to this node.
 -- @module holt.collections.job
 local core = require("holt.core")
+local leases = require("holt.collections.lease")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 
@@ -10,6 +11,7 @@ local OP = object.ops("queue")
 local BY_BACKOFF, UNTRIED = 1, 2 -- enum holt_nack
 local ERROR_MAX, TRACEBACK_MAX = 4000, 16000
 local FAR = 1e12 -- seconds
+local WAIT_RULES = { timeout = { "seconds" } }
 local NACK_RULES = { delay = { "seconds" }, error = { "any" }, timeout = { "seconds" } }
 
 ---Milliseconds for the C side; infinity becomes a very large number.
@@ -31,7 +33,9 @@ local Job = {}
 Job.__index = Job
 
 local function lost(job)
-  return object.fail(job.queue, "timeout", "job %s: its lease is over, another worker may have it, or it was canceled", job.id)
+  local _, err = object.fail(job.queue, "timeout", "job %s: its lease is over, another worker may have it, or it was canceled", job.id)
+  err.is_lost = true
+  return nil, err
 end
 
 local function finished(job, done)
@@ -97,6 +101,16 @@ local function text_of(value, most)
   return (type(value) == "string" and value or core.error_text(value)):sub(1, most)
 end
 
+---The numbers and texts of a nack.
+---@param job holt.Job
+---@param opts { delay?: number, error?: any }
+---@return integer[] numbers
+---@return string[] texts
+function M.nack_args(job, opts)
+  return { job.number, job.fence, M.ms(opts.delay or 0), opts.delay and 0 or BY_BACKOFF },
+    { text_of(opts.error, ERROR_MAX), text_of(job.raised, TRACEBACK_MAX) }
+end
+
 ---Report a failure: the job is tried again after `delay` seconds, by default after the queue's back-off; after its last attempt
 ---it becomes a dead letter.
 ---@param opts? { delay?: number, error?: any, timeout?: number }
@@ -104,9 +118,7 @@ end
 ---@return holt.Error? err
 function Job:nack(opts)
   opts = options.check("job:nack", opts, NACK_RULES)
-  local numbers = { self.number, self.fence, M.ms(opts.delay or 0), opts.delay and 0 or BY_BACKOFF }
-  local texts = { text_of(opts.error, ERROR_MAX), text_of(self.raised, TRACEBACK_MAX) }
-  return finish(self, "nack", OP.nack, opts.timeout and { timeout = opts.timeout }, numbers, texts)
+  return finish(self, "nack", OP.nack, opts.timeout and { timeout = opts.timeout }, M.nack_args(self, opts))
 end
 
 ---Give the job back unprocessed: it is ready at once or after `delay` seconds, and this attempt does not count.
@@ -117,6 +129,37 @@ end
 ---@return holt.Error? err
 function M.give_back(job, timeout, delay)
   return finish(job, "nack", OP.nack, { timeout = timeout }, { job.number, job.fence, M.ms(delay or 0), UNTRIED }, { "", "" })
+end
+
+---Give the job back unprocessed: it is ready at once, and this attempt does not count.
+---@param opts? { timeout?: number }
+---@return true|nil
+---@return holt.Error? err
+function Job:give_back(opts)
+  return M.give_back(self, options.check("job:give_back", opts, WAIT_RULES).timeout)
+end
+
+---Ask the cluster whether the lease still holds. Nothing changes.
+---@param opts? { timeout?: number }
+---@return boolean|nil
+---@return holt.Error? err
+function Job:confirm(opts)
+  local queue = self.queue
+  local deadline = core.now() + (options.check("job:confirm", opts, WAIT_RULES).timeout or core.patience(queue.timeout))
+  if self.is_over then
+    return false
+  end
+  local condition = { 1, object.IF.leased, string.pack("<I8", self.number), false, self.fence }
+  local holds, err = object.submit(queue.node, deadline, false, { queue[1] }, condition, {})
+  return holds, holds == nil and err or nil
+end
+
+---Leave the job to another process: a stop or a reload of this node does not give it back.
+---@return string lease For `queue:attach`.
+function Job:detach()
+  local queue = self.queue
+  queue.leases[self] = nil
+  return leases.write(queue.node, "queue", queue.name, self.number, self.fence)
 end
 
 ---Extend the lease to so many seconds from the present.
@@ -177,6 +220,20 @@ function M.new(queue, bytes, asked, visibility)
   job.body = body
   queue.leases[job] = true
   return job
+end
+
+---The job of a lease that any node has detached. It has no body, and its number as its id.
+---@param queue holt.Queue
+---@param lease string
+---@return holt.Job|nil
+---@return holt.Error? err
+function M.attach(queue, lease)
+  local number, fence = leases.read(queue.node, "queue", queue.name, lease)
+  if not number then
+    return nil, fence
+  end
+  return setmetatable({ queue = queue, number = number, fence = fence, id = tostring(number), attempts = 0,
+    visibility = queue.policy.visibility, ends = 0 }, Job)
 end
 
 M.ack, M.is_held = Job.ack, Job.is_held -- for workers: without the check of `self` that the next line adds

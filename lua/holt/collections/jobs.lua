@@ -22,6 +22,7 @@ local RETRIES_MAX = 4096 -- of one operation, as in runtime/collections/job_stee
 local PAUSED = 1 -- place of the mark that a queue is paused, see runtime/collections/job_impl.h
 local DOZE = 0.25 -- seconds between two checks whether workers must end, or the queue was resumed
 local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, as in the cluster
+local BATCH_BYTES = 512 * 1024 -- of the jobs that `reserve_many` adds to its first; the log keeps an answer of up to 1 MiB
 local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
 local ms = jobs.ms
 
@@ -300,6 +301,35 @@ local function lease(self, visibility, timeout, deadline, is_over)
   end
 end
 
+-- How many of the first `most` ready jobs fit into one answer.
+local function count_ready(self, most)
+  local counts, ready = core.object_jobs(self[1], most)
+  local bytes = 0
+  for i, job in ipairs(counts and ready or {}) do
+    bytes = bytes + #job.bytes + #(job.key or "") + #(job.id or "") + #(job.from or "") + #(job.error or "") + #(job.traceback or "")
+    if bytes > BATCH_BYTES then
+      return i - 1
+    end
+  end
+  return counts and #ready or 0
+end
+
+-- Add up to `most` ready jobs to the list of a first one, in one entry of the log. After an error the list stays as it is.
+local function take_more(self, list, most, timeout)
+  local rules, visibility, count, ops = self.policy, list[1].visibility, count_ready(self, most), {}
+  local args = { ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(self.node) or 0, rules.dead }
+  for i = 1, 5 * count, 5 do
+    ops[i], ops[i + 1], ops[i + 2], ops[i + 3], ops[i + 4] = 1, OP.reserve, false, false, args
+  end
+  if count > 0 then
+    local asked = core.now()
+    local ok, done, bytes = object.submit(self.node, asked + timeout, false, { self[1] }, {}, ops)
+    for i = 1, ok and count or 0 do
+      list[#list + 1] = done[i] and jobs.new(self, bytes[i], asked, visibility) or nil
+    end
+  end
+end
+
 ---Add these methods to a class of queues.
 ---@param Queue table
 function M.extend(Queue)
@@ -330,6 +360,39 @@ function M.extend(Queue)
     return hold(lease(self, opts.visibility or self.policy.visibility, opts.timeout, core.now() + wait, function()
       return self.closed
     end))
+  end
+
+  ---Lease up to `count` jobs: the first as `reserve` does, and with it those that are ready. Returns a list, which may be empty.
+  function Queue:reserve_many(count, opts)
+    if math.type(count) ~= "integer" or count < 1 then
+      error("queue:reserve_many: the count must be a whole number above 0, got " .. tostring(count), 2)
+    end
+    local first, err = self:reserve(options.check("queue:reserve_many", opts, RESERVE_RULES))
+    if err then
+      err.outcome = nil -- it would give a job, not a list
+      return nil, err
+    end
+    local list, timeout = { first }, opts and opts.timeout or core.patience(self.timeout)
+    if first and count > 1 then
+      whole(function()
+        take_more(self, list, count - 1, timeout)
+      end, function()
+        for _, job in ipairs(list) do
+          core.go_quiet(jobs.give_back, job)
+        end
+      end)
+    end
+    for i = 2, #list do
+      hold(list[i])
+    end
+    return list
+  end
+
+  Queue.attach = jobs.attach
+
+  ---The name of the queue that takes the dead letters of this handle's jobs; nil: there is none.
+  function Queue:dead_letter_queue()
+    return self.policy.dead ~= "" and self.policy.dead or nil
   end
 
   ---Stop all members from reserving jobs until `resume`.
@@ -432,27 +495,6 @@ function M.put_args(queue, method, item, opts, level, has_old_members)
     numbers = { ms(is_timed and opts.at or delay), opts.priority or 0, ms(opts.remember or queue.policy.remember) },
     texts = { opts.key or "", opts.id or "" },
   }
-end
-
----Lease up to `count` jobs in one step, for a handle that has reserved before. After an error there are none.
----@param queue holt.Queue
----@param count integer
----@param visibility number
----@return holt.Job[]
-function M.reserve_many(queue, count, visibility)
-  local rules, asked, ops = queue.policy, core.now(), {}
-  local args = { ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(queue.node) or 0, rules.dead }
-  for i = 1, 5 * count, 5 do
-    ops[i], ops[i + 1], ops[i + 2], ops[i + 3], ops[i + 4] = 1, OP.reserve, false, false, args
-  end
-  local function shape(ok, done, bytes)
-    local list = {}
-    for i = 1, ok and count or 0 do
-      list[#list + 1] = done[i] and jobs.new(queue, bytes[i], asked, visibility) or nil
-    end
-    return list
-  end
-  return shape(core.command(queue.node, core.patience(queue.timeout), false, { queue[1] }, {}, ops))
 end
 
 ---Initialise the fields of a new handle that concern jobs.

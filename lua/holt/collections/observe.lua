@@ -116,8 +116,10 @@ local function watch_object(node, found, tell)
     local hint = found.kind == "emitter" and "subscribe to it in a script" or "node:holders lists its holders"
     error(errors.new("unsupported", ("%s '%s' has no changes to watch; %s"):format(found.kind, found.name, hint)), 0)
   end
-  local request = { name = found.name, is_local = true, opened = {} }
-  local handle = require("holt.collections.shell").open(node, request)
+  local handle, is_new = node:object(found.name, { linearizable = false })
+  if not handle then
+    error(is_new, 0)
+  end
   local handlers = {}
   for _, name in ipairs(handle.spec.events) do
     local fields = KINDS[found.kind][name] or {}
@@ -132,8 +134,8 @@ local function watch_object(node, found, tell)
     for name, handler in pairs(handlers) do
       handle:off(name, handler)
     end
-    for _, opened in ipairs(request.opened) do
-      opened:close()
+    if is_new then
+      handle:close()
     end
   end, { what = found.kind, name = found.name }
 end

@@ -10,6 +10,7 @@ local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
+local leases = require("holt.collections.lease")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -186,6 +187,17 @@ function Lock:close()
 end
 
 Lock.__close = Lock.close
+
+---Stop renewing the lock without releasing it: another process holds it from now on.
+---@return string lease For `node:extend_lock` and `node:release_lock`.
+function Lock:detach()
+  local lease = self.hold.lease
+  if not lease.is_over then
+    finish(lease)
+    leave(lease.door)
+  end
+  return leases.write(lease.node, "lock", lease.name, lease.ticket, lease.fence)
+end
 
 function Lock:__tostring()
   return ("holt.lock (%s, fence %d%s)"):format(self.name, self.fence, self:is_held() and "" or ", not held")
@@ -586,26 +598,18 @@ function M.acquire(node, what, name, limit, opts, level)
   end)
 end
 
----Stop renewing a lock without releasing it: its holder is another program from now on.
----@param lock holt.Lock
----@return integer ticket For `change_ticket`.
-function M.hand_out(lock)
-  local lease = lock.hold.lease
-  if not lease.is_over then
-    finish(lease)
-    leave(lease.door)
-  end
-  return lease.ticket
-end
-
----Renew a lock that any member has handed out, or without `ttl` release it. False: its lease has ended.
+---Renew a detached lock, or without `ttl` release it. False: its lease has ended.
 ---@param node holt.Node
 ---@param name string
----@param ticket integer
+---@param lease string
 ---@param ttl? number
 ---@return boolean|nil
 ---@return holt.Error? err
-function M.change_ticket(node, name, ticket, ttl)
+function M.change_detached(node, name, lease, ttl)
+  local ticket, err = leases.read(node, "lock", name, lease)
+  if not ticket then
+    return nil, err
+  end
   local door = enter(node, name)
   local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
   return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } }, function(done)

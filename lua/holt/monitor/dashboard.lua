@@ -5,7 +5,6 @@ local core = require("holt.core")
 local inspect = require("holt.monitor.inspect")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
-local shell = require("holt.collections.shell")
 local show = require("holt.util.show")
 
 local LISTED_MAX, ROWS_MAX, SEARCHED_MAX, TEXT_MAX = 100, 50, 10000, 500
@@ -152,16 +151,13 @@ local function look(node, query)
   elseif not READABLE[query.kind] then
     return { rows = json.array(), note = "The dashboard shows the contents of maps, queues, records and counters." }
   end
-  local request = { name = query.name, is_local = true, timeout = 1, opened = {} }
   local ok, result = pcall(function()
-    local handle = shell.open(node, request)
+    local handle, is_new = assert(node:object(query.name, { linearizable = false, timeout = 1 }))
+    local _ <close> = is_new and handle or nil
     local found = rows_of(handle, query.find or "")
     found.jobs = handle.kind == "queue" and jsonable.value((core.object_jobs(handle[1]))) or nil
     return found
   end)
-  for _, handle in ipairs(request.opened) do
-    handle:close()
-  end
   return ok and result or { rows = json.array(), note = show.utf8(jsonable.error(result).message) }
 end
 
