@@ -306,7 +306,7 @@ describe("the HTTP API", function()
       local values = { "1", "-1", "0.5", "1e300", '""', '"a"', '"\\u0000"', '"a..b"', "null", "true", "[]", "[1]", '["a"]', "{}",
         '[{"body":1}]' }
       math.randomseed(1)
-      for _, operation in ipairs(require("holt.api").list) do
+      for _, operation in ipairs(require("holt.api").routes) do
         local method, path, places = require("holt.api.places").of(operation)
         local names = {}
         for name in pairs(places) do
@@ -320,7 +320,7 @@ describe("the HTTP API", function()
             body[#body + 1] = value and places[name] == "body" and ('"%s":%s'):format(name, value) or nil
             query[#query + 1] = value and places[name] == "query" and name .. "=" .. holt.http.escape(value) or nil
           end
-          local target = path:sub(4):gsub("{%a+}", operation.right == "share" and "audit" or "fuzz." .. operation.name:match("%a+"))
+          local target = path:sub(4):gsub("{%a+}", operation.rights.name == "share" and "audit" or "fuzz." .. operation.name:match("%a+"))
             .. "?" .. table.concat(query, "&")
           local text = method:find("^P") and "{" .. table.concat(body, ",") .. "}" or nil
           assert.not_equal(500, (ask("a", method, target, text)), target .. " " .. tostring(text))

@@ -1,16 +1,15 @@
---- One operation under way: the handles that it has opened, and its waits.
+--- One operation under way: its rights, the handles that it has opened, and its waits.
 -- @module holt.api.call
-local classes = require("holt.collections.classes")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
-local object = require("holt.collections.object")
-local registry = require("holt.collections.registry")
-local shell = require("holt.collections.shell")
 
 local M = {}
 
 ---@class holt.api.Caller What asks for an operation.
 ---@field may? fun(right: string, name: string): boolean Default: everything is allowed.
+---@field is_shell? boolean The node's own user, by a verb or a method: holt's own names are open, and fields have no limits.
+---@field timeout? number It replaces that of the handles.
 ---@field key? string Names the request in the whole cluster, if it may be repeated.
 ---@field fingerprint? string A digest of the request; it goes with `key`.
 ---@field wait_max? number
@@ -18,18 +17,17 @@ local M = {}
 
 ---@class holt.api.Call
 ---@field node holt.Node
+---@field operation holt.api.Operation
 ---@field caller holt.api.Caller
+---@field timeout? number
 ---@field has_left? boolean
----@field is_shell? boolean It is a request of a verb, or one in that form at the control socket.
----@field handle? any The shell has opened the object.
----@field timeout? number The shell's, which replaces that of the handle.
 ---@field package used holt.api.SharedHandle[]
 local Call = {}
 Call.__index = Call
 
 ---A handle of an object that the script has not opened. Calls share it, so that a new job wakes only one of them.
 ---@class holt.api.SharedHandle
----@field id string
+---@field id? string Absent if the handle may lack its codec: then it is not shared.
 ---@field handle any
 ---@field users integer
 
@@ -56,53 +54,99 @@ end
 
 local fail, must = M.fail, M.must
 
-function Call:check_member()
+---@param request { name: string }
+---@return string name One that an object can have.
+function M.name_of(request)
+  if request.name == "" then
+    fail("invalid", "which object? give its name")
+  elseif #request.name > 255 or request.name:find("\0", 1, true) then
+    fail("invalid", "the name of an object has 1 to 255 bytes and no zero byte")
+  end
+  return request.name
+end
+
+---Whether the caller has the right that the operation declares for a role.
+---@param role string
+---@param name string
+---@return boolean
+function Call:may(role, name)
+  return not self.caller.may or self.caller.may(assert(self.operation.rights[role], role), name)
+end
+
+---The operation is about to use an object or a subject in a role: raises `denied` unless the caller has the right.
+---@param role string
+---@param name string|nil
+function Call:reach(role, name)
+  if not name or self.caller.is_shell and not self.caller.may then
+    return
+  elseif role == "subject" and name:find("^_holt%.") or role ~= "subject" and (name:find("^holt%.") or name:find("^lock:")) then
+    fail("denied", "'%s' is one of holt's own names", name)
+  elseif not self:may(role, name) then
+    fail("denied", "this token lacks the right '%s %s'", self.operation.rights[role], name)
+  end
+end
+
+---Check the rights to what the request itself names.
+---@param request table
+function Call:admit(request)
+  local rights = self.operation.rights
+  self:reach("name", rights.name and request.name)
+  self:reach("subject", rights.subject and request.subject)
+end
+
+---@return holt.Node
+function Call:cluster()
   if not self.node.cluster_settings.has_cluster then
-    fail("unsupported", "node '%s' is in no cluster; ask a member", self.node.name)
+    fail(self.caller.is_shell and "invalid" or "unsupported", "node '%s' is in no cluster; ask a member", self.node.name)
   end
+  return self.node
 end
 
----@param node holt.Node
----@param name string
----@return table|nil about
-local function look_up(node, name)
-  local view, about = core.object_view(node, name)
-  if view then
-    view:close()
-    return about
-  elseif about then
-    error(about, 0)
-  end
+---Whether the node has the whole state itself. A client has none, and its certificate may hide objects.
+---@return boolean
+function Call:is_at_member()
+  return self:cluster():role() ~= "client"
 end
 
----The script's handle of an object, with its codecs and options; else one with the object's codecs.
----@param kind "map"|"queue"
----@param name string
+---The options of a read.
+---@param request { stale?: boolean }
+---@return holt.ReadOptions
+function Call:reading(request)
+  return { linearizable = not request.stale, timeout = self.timeout }
+end
+
+---The handle of the object that a request names, by `node:object`. It is valid until the call ends.
+---@param request { name: string, stale?: boolean }
+---@param opts holt.ObjectOptions
 ---@return any handle
-function Call:open(kind, name)
-  self:check_member()
-  local node, id = self.node, kind .. "\0" .. name
-  local own = self.handle or registry.open_objects(node, kind, name)[1]
-  if own then
-    return own
+function Call:find(request, opts)
+  local node, name = self:cluster(), M.name_of(request)
+  if self.used[1] and self.used[1].handle.name == name then
+    return self.used[1].handle
   end
-  for other in pairs(object.KINDS) do -- an object exists only from its first write on
-    if registry.open_objects(node, other, name)[1] then
-      fail("wrong_kind", "'%s' is %s, not %s", name, object.a(other), object.a(kind))
-    end
+  local handle, is_new = must(node:object(name, { kinds = opts.kinds, default = opts.default, any_codec = opts.any_codec,
+    linearizable = not request.stale, timeout = self.timeout }))
+  if not is_new then
+    return handle
   end
-  local handles = shared[node] or {}
-  shared[node] = handles
-  local about = not handles[id] and (look_up(node, name) or must(node:barrier()) and look_up(node, name))
-  if about and about.kind ~= kind then
-    fail("wrong_kind", "'%s' is %s, not %s", name, object.a(about.kind), object.a(kind))
-  elseif not handles[id] then
-    local given = about and shell.options_of({ kind = kind, name = name, options = about.options }) or nil
-    handles[id] = { id = id, handle = classes.of(kind).new(node, name, given, 1), users = 0 }
+  shared[node] = shared[node] or {}
+  local id = not opts.any_codec and handle.kind .. "\0" .. name or nil
+  local one = shared[node][id] or { id = id, handle = handle, users = 0 }
+  if one.handle ~= handle then
+    handle:close()
+  elseif id then
+    shared[node][id] = one
   end
-  local one = handles[id]
   one.users, self.used[#self.used + 1] = one.users + 1, one
   return one.handle
+end
+
+---The same for an object of one kind, which the first write creates.
+---@param kind "map"|"queue"|"counter"
+---@param request { name: string, stale?: boolean }
+---@return any handle
+function Call:open(kind, request)
+  return self:find(request, { kinds = { kind }, default = kind })
 end
 
 ---Run `f(seconds)`, which may wait so long, and cancel it if the caller leaves. What it takes then is given back.
@@ -121,7 +165,7 @@ function Call:wait(seconds, f)
     ok, result = pcall(f, seconds)
     ended:open()
   end)
-  local stopping <close> = setmetatable({}, { __close = function() task:cancel() end }) -- luacheck: ignore 211
+  local _ <close> = defer(task.cancel, task)
   local watching <close> = watch(function() -- luacheck: ignore 211
     self.has_left = true
     ended:open()
@@ -138,8 +182,10 @@ local function release(self)
   for _, one in ipairs(self.used) do
     one.users = one.users - 1
     if one.users == 0 then
-      shared[self.node][one.id] = nil
       one.handle:close()
+    end
+    if one.users == 0 and one.id then
+      shared[self.node][one.id] = nil
     end
   end
 end
@@ -155,10 +201,11 @@ function Call:__close()
 end
 
 ---@param node holt.Node
+---@param operation holt.api.Operation
 ---@param caller? holt.api.Caller
 ---@return holt.api.Call
-function M.new(node, caller)
-  return setmetatable({ node = node, caller = caller or {}, used = {} }, Call)
+function M.new(node, operation, caller)
+  return setmetatable({ node = node, operation = operation, caller = caller or {}, timeout = caller and caller.timeout, used = {} }, Call)
 end
 
 return M

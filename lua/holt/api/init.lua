@@ -1,86 +1,114 @@
---- The table of operations that a node offers to other programs. The HTTP API, its OpenAPI document, the control socket and the
--- shell read it. Those of holt.collections.shell have no route: only the node's user and verbs with --connect reach them.
+--- The table of operations that a node offers to other programs. The HTTP API, its OpenAPI document, the control socket and the verbs
+-- derive from it. An operation uses only the calls that scripts have.
 -- @module holt.api
 local calls = require("holt.api.call")
+local errors = require("holt.errors")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
-local shell = require("holt.collections.shell")
+local tables = require("holt.util.tables")
 
 local M = {}
 
 ---@class holt.api.Operation
 ---@field name string The `op` at the control socket, and the operationId.
----@field route string Method and path.
 ---@field summary string
----@field right string What a token needs for the request's `name` or `subject`.
 ---@field request holt.api.Schema All its fields, wherever HTTP has them.
 ---@field answer holt.api.Schema Of a stream: each event.
+---@field rights table<string, string> The right to each object or subject, by its role. `name` and `subject` are fields of the request;
+---the operation finds the object of any other role, and passes its name to `call:reach`.
+---@field errors string[] Its codes. A row names those beyond the ones that every operation has.
+---@field statuses? table<string, integer> The HTTP status of a code, where it is not the usual one.
+---@field route? string Method and path.
+---@field query_route? string A second route, which has the key in the query: a path cannot carry every key.
+---@field method? string At the control socket, `"op": "object"` with this `method` runs it.
+---@field result? string The field of the answer that the method gives. Default: the whole answer.
+---@field verb? string The words and arguments of the verb that sends the method.
 ---@field is_atomic? boolean It writes the record of a repeatable request itself, by `once.commit`.
 ---@field has_etag? boolean
----@field run fun(call: holt.api.Call, request: table): table Raises error tables. Of a stream: the checks before it begins.
+---@field run fun(call: holt.api.Call, request: table): any Raises error tables. Of a stream: the checks before it begins.
 ---@field feed? fun(call: holt.api.Call, request: table, stream: holt.EventStream)
 
----Those with a route.
+local COMMON_ERRORS = { "invalid", "denied", "unsupported", "too_large", "no_quorum", "timeout", "unknown", "closed", "busy" }
+local OBJECT_ERRORS = {
+  read = { "wrong_kind", "option_conflict", "codec" },
+  write = { "wrong_kind", "option_conflict", "codec", "full", "limit", "disk_full", "wrong_version" },
+  lock = { "full", "limit", "disk_full", "wrong_version" },
+}
+
+---@type table<string, holt.api.Operation>
+M.by_name = tables.merged(require("holt.api.operations.bus"), require("holt.api.operations.maps"), require("holt.api.operations.jobs"),
+  require("holt.api.operations.backlog"), require("holt.api.operations.counters"), require("holt.api.operations.locks"),
+  require("holt.api.operations.journals"), require("holt.api.operations.objects"), (require("holt.api.operations.cluster")))
+
+---In the order of their names.
 ---@type holt.api.Operation[]
 M.list = {}
 
 ---@type table<string, holt.api.Operation>
-M.by_name = {}
+M.by_method = {}
 
-for _, group in ipairs({ (require("holt.api.operations.bus")), (require("holt.api.operations.maps")),
-  (require("holt.api.operations.jobs")), (require("holt.api.operations.locks")), (require("holt.api.operations.journals")) }) do
-  for _, operation in ipairs(group) do
-    M.list[#M.list + 1], M.by_name[operation.name] = operation, operation
+for name, operation in pairs(M.by_name) do
+  operation.name, operation.errors = name, operation.errors or {}
+  for _, codes in ipairs({ COMMON_ERRORS, OBJECT_ERRORS[operation.rights.name] }) do
+    table.move(codes, 1, #codes, #operation.errors + 1, operation.errors)
+  end
+  M.list[#M.list + 1] = operation
+  if operation.method then
+    M.by_method[operation.method] = operation
+  end
+end
+table.sort(M.list, function(a, b) return a.name < b.name end)
+
+---The operations as HTTP has them: one for each route.
+---@type holt.api.Operation[]
+M.routes = {}
+
+for _, operation in ipairs(M.list) do
+  M.routes[#M.routes + 1] = operation.route and operation
+  if operation.query_route then
+    local request = schema.object(tables.merged(operation.request.properties, { key = schema.bytes("The key: any bytes.", 4096) }),
+      table.unpack(operation.request.required))
+    local twin = tables.merged(operation, { name = operation.name .. "_any", route = operation.query_route, request = request })
+    M.routes[#M.routes + 1], M.by_name[twin.name] = twin, twin
   end
 end
 
 ---@param call holt.api.Call
 ---@param request table
 ---@return any answer
-local function run_method(call, request)
-  return shell.answer(call.node, request, M.perform)
+local function answer(call, request)
+  return schema.render(call.operation.run(call, request), call.operation.answer)
 end
 
-for method in pairs(shell.methods) do
-  local name = "object_" .. method
-  local operation = { name = name, run = run_method } ---@type table
-  M.by_name[name] = operation
-end
-
----Run an operation for the shell, which checks its own requests and is not bound to the limits of HTTP. Raises error tables.
----@param node holt.Node
----@param name string
----@param request table
----@param handle? any Of the object that the request names, if that is open.
----@return any answer
-function M.perform(node, name, request, handle)
-  local call <close> = calls.new(node)
-  call.is_shell, call.handle, call.timeout = true, handle, request.timeout
-  return M.by_name[name].run(call, request)
-end
-
----Check a request and the caller's right, and run the operation. Raises error tables.
+---Check a request and the caller's rights, and run the operation. Raises error tables.
 ---@param node holt.Node
 ---@param operation holt.api.Operation
 ---@param request table
 ---@param caller? holt.api.Caller
----@return table answer
+---@return any answer
 function M.run(node, operation, request, caller)
-  local problem = schema.problem(request, operation.request)
+  local call <close> = calls.new(node, operation, caller)
+  local problem = schema.problem(request, operation.request, "", call.caller.is_shell)
   if problem then
     calls.fail("invalid", "%s", problem)
   end
-  local name = request.subject or request.name
-  if request.subject and name:find("^_holt%.") or request.name and (name:find("^holt%.") or name:find("^lock:")) then
-    calls.fail("denied", "'%s' is one of holt's own names", name)
-  elseif caller and caller.may and not caller.may(operation.right, name) then
-    calls.fail("denied", "this token lacks the right '%s %s'", operation.right, name)
+  call:admit(request)
+  local ok, result = pcall(call.caller.key and once.run or answer, call, request, answer)
+  if ok then
+    return result
+  elseif operation.statuses and errors.is(result) then
+    result.http_status = result.http_status or operation.statuses[result.code]
   end
-  local call <close> = calls.new(node, caller)
-  if call.caller.key then
-    return once.run(call, operation, request)
-  end
-  return operation.run(call, request)
+  error(result, 0)
+end
+
+---Run an operation for the node's own user. Raises error tables.
+---@param node holt.Node
+---@param name string
+---@param request table
+---@return any answer
+function M.perform(node, name, request)
+  return M.run(node, M.by_name[name], request, { is_shell = true, timeout = request.timeout })
 end
 
 return M

@@ -1,89 +1,136 @@
 --- Requests that may be repeated, at any member: the map `holt.requests` has a record of each, with its answer.
 --
--- - A write of a map or a queue creates its record in the same entry of the log, on condition that there is none. So it happens once.
--- - Any other request creates its record first, and adds the answer afterwards. If its member dies between the two, a repeat is told
---   that the outcome is unknown, and does not run.
+-- - A write of a map or a queue creates its record in the same transaction, on condition that there is none. So it happens once.
+-- - Any other request claims its key first, and adds the answer afterwards. If its member dies between the two, a repeat is told that
+--   the outcome is unknown, and does not run.
+-- - Such a request never begins, or changes nothing: its member withdraws the claim, after an outage too.
 -- @module holt.api.once
+local backoff = require("holt.util.backoff")
 local calls = require("holt.api.call")
-local classes = require("holt.collections.classes")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
-local object = require("holt.collections.object")
+local uuid = require("holt.uuid")
 
 local M = {}
 
 local REMEMBER = 3600 -- seconds
-local OP = object.ops("map")
-local WRITTEN = 1 -- enum holt_touch
+local RECORDS = { key_codec = "raw", codec = "raw", ttl = REMEMBER }
 local REPEATED = {} -- raised by `commit`
 local fail, must = calls.fail, calls.must
-
-local handles = setmetatable({}, { __mode = "k" })
 
 ---@param call holt.api.Call
 ---@return any map
 local function records_of(call)
-  call:check_member()
-  local node = call.node
-  handles[node] = handles[node] or classes.of("map").new(node, "holt.requests", { key_codec = "raw", codec = "raw", ttl = REMEMBER }, 1)
-  return handles[node]
+  return call:cluster():map("holt.requests", RECORDS)
 end
 
 ---@param call holt.api.Call
----@param outcome table With `answer` or `error`; with neither while the request runs.
+---@param outcome table With `answer` or `error`; with `claim` while the request runs.
 ---@return string
 local function record(call, outcome)
   return call.caller.fingerprint .. must(json.encode(outcome))
 end
 
----The answer of the first request. This member has applied its record.
+---The answer of the first request. This node has seen its record.
 ---@param call holt.api.Call
 ---@return table answer
 local function recall(call)
-  local fingerprint = call.caller.fingerprint or ""
-  local revision, bytes = core.object_item(records_of(call)[1], call.caller.key)
-  if not must(revision, bytes) then
+  local fingerprint, entry = call.caller.fingerprint or "", must(records_of(call):entry(call.caller.key))
+  if not entry then
     fail("again", "an earlier request with this Idempotency-Key has just failed; send this one again")
-  elseif bytes:sub(1, #fingerprint) ~= fingerprint then
+  elseif entry.value:sub(1, #fingerprint) ~= fingerprint then
     local text = "this Idempotency-Key belongs to another request; a repeat must have the same URL and the same bytes in its body"
     error(errors.new("invalid", text, { http_status = 422 }), 0)
   end
-  local outcome = json.keep_lists(must(json.decode(bytes:sub(#fingerprint + 1))))
+  local outcome = json.keep_lists(must(json.decode(entry.value:sub(#fingerprint + 1))))
   if outcome.error then
     error(errors.new(outcome.error.code, outcome.error.message), 0)
   elseif not outcome.answer then
     local text = "the first request with this Idempotency-Key is under way, or its member has died; it does not run again"
     error(errors.new("unknown", text, { http_status = 409 }), 0)
   end
-  outcome.answer.revision = outcome.answer.revision and revision
+  outcome.answer.revision = outcome.answer.revision and entry.revision
   return outcome.answer
 end
 
----Submit a command on one object, with the record of the request if it has a key. Conditions and operations are as for `core.command`.
+---Run a transaction on one object, with the record of the request if it has a key.
 ---@param call holt.api.Call
 ---@param handle any
----@param conditions any[]
----@param ops any[]
----@param answer table What a repeat gets. Its `revision`, if it has one, becomes that of this command.
----@return boolean[]|nil done Of each operation; nil if a condition does not hold.
----@return any bytes Their results; or the number of that condition.
-function M.commit(call, handle, conditions, ops, answer)
-  local key, boxes = call.caller.key, { handle[1] }
-  if key then
-    boxes[2] = records_of(call)[1]
-    conditions = table.move(conditions, 1, #conditions, 6, { 2, object.IF.absent, key, false, 0 })
-    local own = { 2, OP.set, key, record(call, { answer = answer }), false, 2, OP.touch, key, false, { REMEMBER * 1000, WRITTEN } }
-    table.move(own, 1, #own, #ops + 1, ops)
-  end
-  local ok, done, bytes = must(object.submit(call.node, core.now() + (call.timeout or handle.timeout), false, boxes, conditions, ops))
+---@param answer table What a repeat gets. Its `revision`, if it has one, becomes that of this transaction.
+---@param body fun(t: holt.Txn)
+---@return holt.Txn|nil committed
+---@return holt.Error? err
+function M.commit(call, handle, answer, body)
+  local key = call.caller.key
+  local records = key and records_of(call)
+  local ok, result = call.node:txn(function(t)
+    if key then
+      t:expect(records, key, false)
+      t:set(records, key, record(call, { answer = answer }))
+    end
+    body(t)
+    return t
+  end, { timeout = call.timeout or handle.timeout })
   if ok then
-    return done, bytes
-  elseif key and done == 1 then
+    return result
+  elseif key and result.code == "contended" and must(records:entry(key)) then
     error(REPEATED, 0)
   end
-  return nil, key and done - 1 or done
+  return nil, result
+end
+
+---Repeat a write of a record until the cluster has taken it, or the record has expired.
+---@param node holt.Node
+---@param write fun(): boolean|nil
+local function insist(node, write)
+  local pauses, deadline = backoff.new(), core.now() + REMEMBER
+  repeat
+  until not node:is_open() or write() ~= nil or not pauses:sleep(deadline)
+end
+
+---Write a record; if that fails, go on trying in a task.
+---@param node holt.Node
+---@param write fun(): boolean|nil
+local function settle(node, write)
+  if write() == nil then
+    core.go_quiet(insist, node, write)
+  end
+end
+
+---Replace what a repeat gets: for fields that are known only after the commit.
+---@param call holt.api.Call
+---@param answer table
+function M.amend(call, answer)
+  settle(call.node, function()
+    return records_of(call):set(call.caller.key, record(call, { answer = answer }))
+  end)
+end
+
+---Claim the key of a request. If this raises or is canceled, a claim that arrives later is withdrawn.
+---@param call holt.api.Call
+---@return (fun(): boolean|nil)|false withdraw False: the key has a record.
+local function claim(call)
+  local key, own = call.caller.key, record(call, { claim = uuid.v4() })
+  local function withdraw()
+    return records_of(call):remove_if(key, own)
+  end
+  local records = records_of(call)
+  local claiming = core.go_quiet(records.insert, records, key, own)
+  local unbegun <close> = defer(core.go_quiet, function()
+    local _, is_new, err = claiming:join()
+    while is_new == nil and errors.is(err) and err.outcome and call.node:is_open() do
+      is_new, err = err:outcome(REMEMBER)
+    end
+    if is_new then
+      insist(call.node, withdraw)
+    end
+  end)
+  local is_new = must(select(2, assert(claiming:join())))
+  unbegun:dismiss()
+  return is_new and withdraw
 end
 
 ---@param err any
@@ -95,21 +142,24 @@ end
 
 ---Run the operation of a request that has a key, unless it has run before.
 ---@param call holt.api.Call
----@param operation holt.api.Operation
 ---@param request table
+---@param answer fun(call: holt.api.Call, request: table): table
 ---@return table answer
-function M.run(call, operation, request)
-  local records, key = records_of(call), call.caller.key
-  if not operation.is_atomic and not must(records:insert(key, record(call, {}))) then
+function M.run(call, request, answer)
+  local withdraw = not call.operation.is_atomic and claim(call)
+  if not withdraw and not call.operation.is_atomic then
     return recall(call)
   end
-  local ok, result = pcall(operation.run, call, request)
+  local ok, result = pcall(answer, call, request)
   if result == REPEATED then
     return recall(call)
-  elseif not operation.is_atomic and (ok and call.has_left or not ok and has_changed_nothing(result)) then
-    records:remove(key)
-  elseif not operation.is_atomic and (ok or errors.is(result) and result.code ~= "canceled") then
-    records:set(key, record(call, ok and { answer = result } or { error = jsonable.error(result) })) -- without it a repeat is `unknown`
+  elseif withdraw and (ok and call.has_left or not ok and has_changed_nothing(result)) then
+    settle(call.node, withdraw)
+  elseif withdraw and (ok or errors.is(result) and result.code ~= "canceled") then
+    local bytes = record(call, ok and { answer = result } or { error = jsonable.error(result) })
+    settle(call.node, function()
+      return records_of(call):set(call.caller.key, bytes)
+    end)
   end
   return ok and result or error(result, 0)
 end

@@ -5,13 +5,39 @@ local core = require("holt.core")
 local json = require("holt.json")
 local places = require("holt.api.places")
 local schema = require("holt.api.schema")
+local tables = require("holt.util.tables")
 
 local ERROR = schema.object({ error = schema.text("What went wrong, and what to do."),
   code = schema.text("A stable word; `holt explain CODE` says more. After `unknown` the write may have happened.") }, "error")
-local FAILURE = { description = "An error.",
-  content = { ["application/json"] = { schema = { ["$ref"] = "#/components/schemas/Error" } } } }
+local FAILURE = { ["application/json"] = { schema = { ["$ref"] = "#/components/schemas/Error" } } }
+local KEY_ERRORS = { invalid = 422, unknown = 409, again = 503, full = 503 } -- of a request with an Idempotency-Key
 local IDEMPOTENCY_KEY = { name = "Idempotency-Key", ["in"] = "header", schema = { type = "string", minLength = 1, maxLength = 255 },
   description = "A new text for each request, such as a UUID. For an hour, a repeat with it at any member does not run again." }
+
+---A response for each status with which the operation can fail; `x-codes` lists its codes.
+---@param operation holt.api.Operation
+---@param method string
+---@return table<string, table>
+local function failures(operation, method)
+  local responses, seen = { default = { description = "Another error.", content = FAILURE } }, {}
+  local function add(code, status)
+    local response = responses[tostring(status)] or { content = FAILURE, ["x-codes"] = {} }
+    if not seen[status .. code] then
+      table.insert(response["x-codes"], code)
+      table.sort(response["x-codes"])
+    end
+    response.description = "Codes: " .. table.concat(response["x-codes"], ", ") .. "."
+    responses[tostring(status)], seen[status .. code] = response, true
+  end
+  add("permission", 401)
+  for _, code in ipairs(operation.errors) do
+    add(code, operation.statuses and operation.statuses[code] or places.STATUSES[code])
+  end
+  for code, status in pairs(method ~= "GET" and KEY_ERRORS or {}) do
+    add(code, status)
+  end
+  return responses
+end
 
 ---@param operation holt.api.Operation
 ---@param method string
@@ -47,28 +73,29 @@ local function describe(operation, method, fields)
     summary = operation.summary,
     parameters = parameters,
     requestBody = next(properties) and { required = required[1] ~= nil, content = { ["application/json"] = { schema = body } } },
-    responses = {
+    ["x-rights"] = operation.rights,
+    responses = tables.merged(failures(operation, method), {
       ["200"] = {
-        description = operation.feed and "A stream. Its first event is named `ready`; the others have this JSON as their data." or "Done.",
+        description = operation.feed and "A stream. Its first event is named `ready`; those without a name have this JSON." or "Done.",
         headers = operation.has_etag and { ETag = { description = "The revision, in quotation marks.", schema = { type = "string" } } },
         content = { [operation.feed and "text/event-stream" or "application/json"] = { schema = operation.answer } },
       },
-      default = FAILURE,
-    },
+    }),
   }
 end
 
 ---@return string text
 return function()
   local paths = {}
-  for _, operation in ipairs(api.list) do
+  for _, operation in ipairs(api.routes) do
     local method, path, fields = places.of(operation)
     paths[path] = paths[path] or {}
     paths[path][method:lower()] = describe(operation, method, fields)
   end
   return assert(json.encode({
     openapi = "3.1.0",
-    info = { title = "holt", version = core.version, description = "Events, calls, maps, jobs, locks and journals of a holt node." },
+    info = { title = "holt", version = core.version,
+      description = "Events, calls, maps, jobs, counters, locks and journals of a holt node." },
     servers = { { url = "/" } },
     security = { { token = json.array({}) } },
     paths = paths,

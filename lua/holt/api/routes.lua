@@ -3,7 +3,6 @@
 -- - Without tokens only programs of this machine may ask: no page of a browser, and nothing behind a proxy.
 -- - A client leaves during a long poll, or the script drains: the wait ends, and takes nothing.
 -- @module holt.api.routes
-local Connection = require("holt.http.connection")
 local api = require("holt.api")
 local calls = require("holt.api.call")
 local crypto = require("holt.crypto")
@@ -18,8 +17,6 @@ local tokens = require("holt.api.tokens")
 local wide = require("holt.util.wide")
 
 local KEY_MAX = 255
-local STATUSES = setmetatable({ codec = 400, unsupported = 501, wrong_kind = 409, option_conflict = 409, compacted = 410 },
-  { __index = Connection.STATUSES })
 
 ---@class holt.api.Door What the routes of one server share.
 ---@field node holt.Node
@@ -151,11 +148,9 @@ end
 ---@return function
 local function stream_of(door, operation, fields, caller)
   return events(function(stream)
-    local call <close> = calls.new(door.node, caller)
+    local call <close> = calls.new(door.node, operation, caller)
     local guarded = { send = function(_, ...)
-      if caller.may and not caller.may(operation.right, fields.subject or fields.name) then
-        calls.fail("denied", "this token has lost its right")
-      end
+      call:admit(fields)
       return stream:send(...)
     end }
     local ok, err = pcall(operation.feed, call, fields, guarded) ---@type boolean, any
@@ -191,7 +186,7 @@ local function conclude(ok, ...)
     return ...
   end
   local err = ...
-  local status = errors.is(err) and (err.http_status or STATUSES[err.code]) or error(err, 0)
+  local status = errors.is(err) and (err.http_status or places.STATUSES[err.code]) or error(err, 0)
   return status, error_body(err), status == 401 and { ["WWW-Authenticate"] = 'Bearer realm="holt"' } or nil
 end
 
@@ -211,7 +206,7 @@ return function(node, settings)
     document = document or require("holt.api.openapi")()
     return 200, document, { ["Content-Type"] = "application/json" }
   end } }
-  for _, operation in ipairs(api.list) do
+  for _, operation in ipairs(api.routes) do
     local method, path, fields = places.of(operation)
     path = path:gsub("{key}$", "*key"):gsub("{(%a+)}", ":%1")
     routes[#routes + 1] = { method = method, path = path, handler = function(request, connection)

@@ -362,11 +362,14 @@ function M.retry(node, name, id, from, timeout)
     if all then
       letter, unread = core.queue_job(node, name, address(id))
     end
-    if unread then
-      return nil, unread
-    end
     for _, found in ipairs(all or {}) do
       revisions[found.name] = found.kind == "queue" and found.revision or nil
+    end
+    if letter and letter.from and not revisions[letter.from] then
+      unread = select(2, core.cluster_objects(node, letter.from, true)) -- a client is told if it may not read the origin
+    end
+    if unread then
+      return nil, unread
     end
     if not letter or letter.state ~= "ready" or not revisions[letter.from] or letter.from == name or (from and letter.from ~= from) then
       return 0

@@ -11,14 +11,21 @@ local check_member = cluster.check_member
 
 local Node = {}
 
+-- A member that has just started waits for the state.
+local function await_state(self, method, opts)
+  check_member(self, method, 3)
+  local timeout = options.check("node:" .. method, opts, { timeout = { "seconds" } }).timeout or self.cluster_settings.request_timeout
+  if core.cluster_has_state(self) then
+    return true
+  end
+  return core.cluster_wait(self, "state", timeout)
+end
+
 ---All shared objects there are: name, kind, size, bytes, state_bytes, revision.
-function Node:objects()
-  check_member(self, "objects", 2)
-  if not core.cluster_has_state(self) then
-    local ok, err = core.cluster_wait(self, "state", self.cluster_settings.request_timeout)
-    if not ok then
-      return nil, err
-    end
+function Node:objects(opts)
+  local ok, problem = await_state(self, "objects", opts)
+  if not ok then
+    return nil, problem
   end
   local list, err = core.cluster_objects(self)
   if not list then
@@ -136,8 +143,11 @@ function Node:destroy(name, opts)
 end
 
 ---The counts of all queues, in the order of their names.
-function Node:queues()
-  check_member(self, "queues", 2)
+function Node:queues(opts)
+  local ok, err = await_state(self, "queues", opts)
+  if not ok then
+    return nil, err
+  end
   return require("holt.collections.backlog").queues(self)
 end
 

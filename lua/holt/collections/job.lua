@@ -68,9 +68,15 @@ function M.is_job(value)
   return getmetatable(value) == Job
 end
 
----A transaction has acknowledged the job, or has found that its lease is lost.
----@type fun(job: holt.Job, is_done: boolean): true|nil, holt.Error|nil
-M.finished = acknowledged
+---A transaction has ended the job's lease, or has found that it is lost.
+---@param job holt.Job
+---@param is_done boolean
+---@param is_nacked? boolean
+---@return true|nil
+---@return holt.Error? err
+function M.finished(job, is_done, is_nacked)
+  return (is_nacked and finished or acknowledged)(job, is_done)
+end
 
 ---The job that each task of `queue:work` is doing.
 ---@type table<any, holt.Job>

@@ -41,6 +41,7 @@ local LOOP_RULES = {
   after = ranges.RULES.after,
   limit = ranges.RULES.limit,
 }
+local PAGE_RULES = tables.merged(LOOP_RULES, { max_bytes = { "integer", min = 0 } })
 local WHOLE = {} ---@type holt.KeyRange
 local EVENTS = { "insert", "update", "remove", "expire", "clear", "resync", "close" }
 
@@ -282,7 +283,7 @@ function Map:values(opts)
   end, view)
 end
 
-local function read_page(self, range)
+local function read_page(self, range, room)
   local limit = math.min(range.limit or math.maxinteger, math.maxinteger - 1)
   local next_entry, err, _, view, revision = core.object_pairs(self[1], false, range.prefix, range.after, limit + 1)
   if not next_entry then
@@ -291,11 +292,12 @@ local function read_page(self, range)
   local _ <close> = view
   local page = { entries = {}, has_more = false, revision = revision }
   for key, value, changed in next_entry, true do
-    if #page.entries == limit then
+    if #page.entries == limit or room and room < 0 then
       page.has_more = true
-    else
-      page.entries[#page.entries + 1] = { key = key, value = value, revision = changed }
+      break
     end
+    page.entries[#page.entries + 1] = { key = key, value = value, revision = changed }
+    room = room and room - #(core.object_encode(self[1], key, true) or "") - #(core.object_encode(self[1], value) or "")
   end
   return page
 end
@@ -304,13 +306,13 @@ end
 ---@return holt.Page|nil
 ---@return holt.Error? err
 function Map:page(opts)
-  opts = options.check("map:page", opts, LOOP_RULES)
+  opts = options.check("map:page", opts, PAGE_RULES)
   local range = ranges.new(self, "map:page", opts)
   local ok, err = object.prepare(self, "page", { linearizable = opts.linearizable, timeout = opts.timeout })
   if not ok then
     return nil, err
   end
-  return object.caught(pcall(read_page, self, range))
+  return object.caught(pcall(read_page, self, range, opts.max_bytes))
 end
 
 function Map.internal.export_into(self, result)

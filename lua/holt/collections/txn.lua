@@ -19,6 +19,7 @@ local M = {}
 local IF = object.IF
 local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local SET_RULES = { map = { ttl = { "seconds" } }, record = {} }
+local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
 local RANK = 0x80 -- first byte of the place of an item without a priority: HOLT__RANK
 local UNREACHED = { no_quorum = true, timeout = true } -- the cluster has not got the entry
 local WHOLE_SIZE = 256 -- entries, doubled with each run that was overtaken
@@ -125,6 +126,12 @@ local function job_operation(self, draft, name, value, args, fill)
     fill(receipt, done, bytes)
   end
   return receipt
+end
+
+local function fence_object(self, draft, fence)
+  condition(self, draft, IF.fence, false, fence)
+  operation(self, draft, "fence", false, false, { fence })
+  self.fences[#self.conditions // 5] = fence
 end
 
 -- The whole object has been looked at: it must not change.
@@ -332,15 +339,53 @@ for _, method in ipairs({ "cancel", "promote" }) do
   end
 end
 
+-- An operation on a leased job, on condition that the lease holds. `is_last`: the commit ends the lease.
+local function lease_operation(self, method, job, arguments, is_last)
+  if not jobs.is_job(job) then
+    error(("t:%s: expected a job of queue:reserve or queue:work, got %s"):format(method, type(job)), 3)
+  end
+  local draft = draft_of(self, job.queue, method, QUEUE, 4)
+  condition(self, draft, IF.leased, string.pack("<I8", job.number), job.fence)
+  self[is_last and "acks" or "extended"][#self.conditions // 5] = job
+  job_operation(self, draft, method, false, arguments(job))
+end
+
+local function ack_args(job)
+  return { job.number, job.fence }
+end
+
 ---Acknowledge a job together with the writes of this transaction. If its lease is lost, the transaction does nothing.
 function Txn:ack(job)
-  if not jobs.is_job(job) then
-    error(("t:ack: expected a job of queue:reserve or queue:work, got %s"):format(type(job)), 2)
+  lease_operation(self, "ack", job, ack_args, true)
+end
+
+---The same for `job:nack`.
+function Txn:nack(job, opts)
+  opts = options.check("t:nack", opts, NACK_RULES)
+  lease_operation(self, "nack", job, function()
+    local numbers, texts = jobs.nack_args(job, opts)
+    return table.move(texts, 1, #texts, #numbers + 1, numbers)
+  end, true)
+  self.is_nacked[job] = true
+end
+
+---The same for `job:extend`.
+function Txn:extend(job, seconds)
+  if seconds ~= nil and (type(seconds) ~= "number" or seconds ~= seconds or seconds <= 0) then
+    error("t:extend: expected a number of seconds above 0, got " .. tostring(seconds), 2)
   end
-  local draft = draft_of(self, job.queue, "ack", QUEUE)
-  condition(self, draft, IF.leased, string.pack("<I8", job.number), job.fence)
-  self.acks[#self.conditions // 5] = job
-  job_operation(self, draft, "ack", false, { job.number, job.fence })
+  lease_operation(self, "extend", job, function()
+    job.ends = math.min(job.ends, core.now() + (seconds or job.visibility))
+    return { job.number, job.fence, jobs.ms(seconds or job.visibility) }
+  end)
+end
+
+---Guard one object with a fence, as the option `fence` guards all that are written.
+function Txn:fence(handle, fence)
+  if math.type(fence) ~= "integer" or fence < 1 then
+    error("t:fence: expected the fence of a lock or a job, got " .. tostring(fence), 2)
+  end
+  fence_object(self, draft_of(self, handle, "fence", ANY), fence)
 end
 
 ---The first item of a queue, which stays; nil when it is empty.
@@ -484,19 +529,17 @@ local function pop_first(self)
   self.ops = ops
 end
 
--- Add the fence to every object that is written. Returns the number of the first of these conditions.
+-- Add the fence to every object that is written.
 local function add_fence(self, fence)
-  local first, is_written = #self.conditions // 5 + 1, {}
+  local is_written = {}
   for i = 1, #self.ops, 5 do
     is_written[self.ops[i]] = true
   end
   for _, draft in pairs(self.drafts) do
     if fence and is_written[draft.place] then
-      condition(self, draft, IF.fence, false, fence)
-      operation(self, draft, "fence", false, false, { fence })
+      fence_object(self, draft, fence)
     end
   end
-  return first
 end
 
 -- The transaction has not committed, as far as is known: a worker must not acknowledge its jobs as done.
@@ -530,7 +573,7 @@ local function conclude(self, ok, done, bytes, revision)
       end
     end
     for _, job in pairs(self.acks) do
-      jobs.finished(job, true)
+      jobs.finished(job, true, self.is_nacked[job])
     end
     return true, table.unpack(self.results, 1, self.results.n)
   elseif ok == nil then
@@ -539,12 +582,12 @@ local function conclude(self, ok, done, bytes, revision)
       return conclude(self, ask(err, seconds))
     end
     return failed(self, done)
-  elseif self.acks[done] then
-    return failed(self, select(2, jobs.finished(self.acks[done], false)))
+  elseif self.acks[done] or self.extended[done] then
+    return failed(self, select(2, jobs.finished(self.acks[done] or self.extended[done], false)))
   elseif self.expected[done] then
     return failed(self, unexpected(self.expected[done]))
-  elseif done >= self.fences_at then
-    return failed(self, errors.new("fenced", "node:txn: " .. object.FENCED:format(self.fence)))
+  elseif self.fences[done] then
+    return failed(self, errors.new("fenced", "node:txn: " .. object.FENCED:format(self.fences[done])))
   end
   return false, done
 end
@@ -586,7 +629,7 @@ local function commit(t, deadline, body)
       ("%s:%d"):format(where.short_src, where.linedefined))
   end
   pop_first(t)
-  t.fences_at = add_fence(t, t.fence)
+  add_fence(t, t.fence)
   return conclude(t, object.submit(t.node, deadline, false, t.boxes, t.conditions, t.ops))
 end
 
@@ -609,6 +652,7 @@ function M.run(node, body, opts)
       return errors.fail("closed", "node:txn: the node is closed")
     end
     t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {},
+      extended = {}, is_nacked = {}, fences = {},
       views = setmetatable({}, Views), fence = opts.fence, has_old_members = has_old_members, overtaken = overtaken }, Txn)
     t.check = node.cluster_settings.is_client and require("holt.collections.client.reads").check or size_of
     local drafted, err = moment.attempt(series, draft_all, t, body)

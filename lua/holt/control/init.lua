@@ -72,23 +72,15 @@ end
 -- The node that the socket belongs to, for requests that say `own`; else the one that was made last.
 local function node_of(context, request, peer)
   return request.own and peer and peer.node or context.nodes[#context.nodes]
+    or error(errors.new("not_found", "the script has made no node yet"), 0)
 end
 
 ---Emit an event. With `own` from the node that the socket belongs to, and `no_peer` if it has no peer.
 ---@param request { subject: string, args?: any[], own?: boolean }
 function operations.emit(context, request, peer)
   local node = node_of(context, request, peer)
-  if not node then
-    error(errors.new("not_found", "the script has made no node yet"), 0)
-  elseif type(request.subject) ~= "string" then
-    error(errors.new("invalid", "emit needs \"subject\", a text, and may have \"args\", a list"), 0)
-  end
-  local arguments = request.args or {}
-  if type(arguments) ~= "table" or (next(arguments) ~= nil and #arguments == 0) then
-    error(errors.new("invalid", "emit may have \"args\", a list"), 0)
-  end
   local before = request.own and node:stats().no_peer
-  require("holt.api").perform(node, "event_emit", { subject = request.subject, values = arguments })
+  require("holt.api").perform(node, "event_emit", { subject = request.subject, values = request.args })
   if before and node:stats().no_peer > before then
     error(errors.new("no_peer", ("node %s has no peer: the event went nowhere"):format(node.name)), 0)
   end
@@ -98,20 +90,13 @@ end
 ---Ask who serves a subject. Gives a list of what the handler returns.
 ---@param request { subject: string, value?: any, timeout?: number, own?: boolean }
 function operations.call(context, request, peer)
-  local node = node_of(context, request, peer)
-  if not node then
-    error(errors.new("not_found", "the script has made no node yet"), 0)
-  elseif type(request.subject) ~= "string" then
-    error(errors.new("invalid", "call needs \"subject\", a text, and may have \"value\""), 0)
-  end
-  return require("holt.api").perform(node, "call_send", request).values
+  return require("holt.api").perform(node_of(context, request, peer), "call_send", request).values
 end
 
 ---The steps of an event at all nodes that keep them, or the latest events of this node. Gives `steps`, and the nodes that are `missing`.
 ---@param request { event?: string, timeout?: number, own?: boolean }
 function operations.why(context, request, peer)
-  local node = node_of(context, request, peer) or error(errors.new("not_found", "the script has made no node yet"), 0)
-  return require("holt.monitor.inspect").why(node, request.event, (request.timeout or 5) / 2)
+  return require("holt.monitor.inspect").why(node_of(context, request, peer), request.event, (request.timeout or 5) / 2)
 end
 
 ---A prompt: code that runs, what it prints, and events that are watched.
@@ -123,13 +108,13 @@ end
 ---Read and write shared objects, and change the members of the cluster.
 ---@param request { method: string, name?: string, timeout?: number }
 function operations.object(context, request)
-  request.value, request.values = json.keep_lists(request.value), json.keep_lists(request.values)
-  local api, name = require("holt.api"), "object_" .. tostring(request.method)
-  if not api.by_name[name] then
-    error(errors.new("invalid", ("there is no method %q"):format(tostring(request.method))), 0)
-  end
-  local node = context.nodes[#context.nodes] or error(errors.new("not_found", "the script has made no node yet"), 0)
-  return api.perform(node, name, request)
+  local api = require("holt.api")
+  local operation = api.by_method[request.method]
+    or error(errors.new("invalid", ("there is no method %q"):format(tostring(request.method))), 0)
+  request.value, request.values, request.stale = json.keep_lists(request.value), json.keep_lists(request.values), request.is_local
+  request.job = type(request.id64) == "string" and core.from_base64(request.id64) or request.job
+  local answer = api.perform(node_of(context, request), operation.name, request)
+  return operation.result and answer[operation.result] or answer
 end
 
 ---Close the node and end the process.
@@ -152,8 +137,8 @@ end
 local function run(context, request, peer)
   local operation = operations[request.op]
   local shared = not operation and require("holt.api").by_name[request.op]
-  if shared and shared.route and not shared.feed then
-    local node = node_of(context, request, peer) or error(errors.new("not_found", "the script has made no node yet"), 0)
+  if shared and not shared.feed then
+    local node = node_of(context, request, peer)
     request.id, request.op, request.own = nil, nil, nil
     return require("holt.api").run(node, shared, json.keep_lists(request))
   elseif not operation then

@@ -4,7 +4,6 @@ local calls = require("holt.api.call")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
-local jsonable = require("holt.util.jsonable")
 local schema = require("holt.api.schema")
 
 local fail = calls.fail
@@ -40,17 +39,17 @@ end
 ---@param ... any
 ---@return any ...
 local function send(call, method, subject, ...)
-  if call.is_shell then
+  if call.caller.is_shell then
     return method(call.node, subject, ...)
   end
   check_subject(subject, false)
   return encoded(pcall(method, call.node, subject, ...))
 end
 
----@type holt.api.Operation[]
+---@type table<string, table>
 return {
-  {
-    name = "event_emit", route = "POST /v1/events/{subject}", right = "emit",
+  event_emit = {
+    route = "POST /v1/events/{subject}", rights = { subject = "emit" }, errors = { "codec", "schema", "buffer_full" },
     summary = "Emit an event. The handlers of the node that takes the request hear it too.",
     request = schema.object({ subject = SUBJECT, values = schema.list("The arguments of the event.", {}, 0, VALUES_MAX) }, "subject"),
     answer = schema.object({}),
@@ -62,16 +61,16 @@ return {
           values[i] = nil
         end
       end
-      local method = call.is_shell and call.node.emit or core.node_import -- the shell emits as the node's script does
+      local method = call.caller.is_shell and call.node.emit or core.node_import -- the shell emits as the node's script does
       local ok, err = send(call, method, request.subject, table.unpack(values, 1, count))
-      if not ok and (call.is_shell or err.code ~= "stalled") then -- a stalled peer is told by a gap
+      if not ok and (call.caller.is_shell or err.code ~= "stalled") then -- a stalled peer is told by a gap
         error(err, 0)
       end
       return {}
     end,
   },
-  {
-    name = "event_subscribe", route = "GET /v1/events/{subject}", right = "hear",
+  event_subscribe = {
+    route = "GET /v1/events/{subject}", rights = { subject = "hear" }, errors = { "limit" },
     summary = "Follow events from now on, as server-sent events. A slow client gets a `gap` with the number that it missed.",
     request = schema.object({ subject = schema.text("A pattern: * is one word, > one or more at the end.", 255) }, "subject"),
     answer = schema.object({ subject = SUBJECT, origin = schema.text("The node that emitted it."),
@@ -81,15 +80,16 @@ return {
       return {}
     end,
     feed = function(call, request, stream)
-      local may, events = call.caller.may, assert(require("holt.http.bridge")(call.node, { hear = request.subject }))
+      local events = assert(require("holt.http.bridge")(call.node, { hear = request.subject }))
       function events.is_wanted(subject)
-        return not subject:find("^_holt%.") and (not may or may("hear", subject))
+        return not subject:find("^_holt%.") and call:may("subject", subject)
       end
       events:feed(stream, function() stream:send({}, { event = "ready" }) end)
     end,
   },
-  {
-    name = "call_send", route = "POST /v1/calls/{subject}", right = "call",
+  call_send = {
+    route = "POST /v1/calls/{subject}", rights = { subject = "call" },
+    errors = { "codec", "schema", "buffer_full", "no_responder", "remote_error", "unreachable" },
     summary = "Call the nearest node that serves a subject.",
     request = schema.object({ subject = SUBJECT, value = { description = "What its handler gets." },
       timeout = schema.seconds("Seconds. Default: the node's request_timeout.", 0.001, 20) }, "subject"),
@@ -99,7 +99,11 @@ return {
       if results[1] == nil and errors.is(results[2]) then
         error(results[2], 0)
       end
-      return { values = jsonable.list(results.n, table.unpack(results, 1, results.n)) }
+      local values = json.array({})
+      for i = 1, results.n do
+        values[i] = results[i] == nil and json.null or results[i]
+      end
+      return { values = values }
     end,
   },
 }

@@ -1,207 +1,169 @@
---- The operations on jobs. Each takes a batch, and no member remembers a lease that it has handed out.
+--- The operations of producers and workers. Each takes a batch, and no member remembers a lease that it has handed out.
 -- @module holt.api.operations.jobs
 local calls = require("holt.api.call")
 local core = require("holt.core")
-local job_class = require("holt.collections.job")
-local jobs = require("holt.collections.jobs")
 local json = require("holt.json")
-local jsonable = require("holt.util.jsonable")
-local leases = require("holt.api.leases")
-local object = require("holt.collections.object")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
 local uuid = require("holt.uuid")
 
-local fail, must, ms, as_json = calls.fail, calls.must, job_class.ms, jsonable.value
-local OP = object.ops("queue")
+local fail, must = calls.fail, calls.must
 local BATCH_MAX = 1000
-local BATCH_BYTES = 512 * 1024 -- of the jobs that one reserve adds to its first; the log keeps an answer of up to 1 MiB
-local BY_BACKOFF = 1 -- enum holt_nack
+local AT_MAX = 1e11 -- seconds; a later time is one in milliseconds
 
 local NAME = schema.text("The name of the queue.", 255)
-local BODY, ID = { description = "Any JSON value but null." }, schema.text("The id that it was put with, else its number.")
+local BODY, ID = { description = "Any JSON value but null." }, "The id that it was put with, else its number."
 local LEASES = schema.list("The leases, as reserve gave them.", schema.text("", 64), 1, BATCH_MAX)
 local VISIBILITY = schema.seconds("Seconds from now until the lease ends. Default: as the script has opened the queue, else 30.", 0.05)
 local LOST = schema.object({ lost = schema.list("The leases that had ended. If all had, the status is 409.", schema.text("")) }, "lost")
 
+---A record has its answer before the commit. So a job without an id gets a UUID, and duplicates are added to the record afterwards.
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
 local function put(call, request)
-  local queue, ops, ids = call:open("queue", request.name), {}, {}
+  local queue, ids, duplicates, receipts, may_be_duplicate = call:open("queue", request), {}, {}, {}, false
   for i, job in ipairs(request.jobs) do
-    ids[i] = job.id or call.caller.key and uuid.v7() or false -- a repeat cannot learn a job's number
-    local args = { ms(job.delay or 0), job.priority or 0, job.id and ms(queue.policy.remember) or 0, job.key or "", ids[i] or "" }
-    local at = #ops
-    ops[at + 1], ops[at + 2], ops[at + 3], ops[at + 4], ops[at + 5] = 1, OP.put, false, must(core.object_encode(queue[1], job.body)), args
-  end
-  local _, bytes = once.commit(call, queue, {}, ops, { ids = ids })
-  for i, id in ipairs(ids) do
-    ids[i] = id or tostring((string.unpack("<I8", bytes[i])))
-  end
-  return { ids = ids }
-end
-
----How many more jobs to ask for: those that are ready here, as far as they fit into an answer.
----@param queue any
----@param most integer
----@return integer
-local function count_ready(queue, most)
-  local counts, ready = core.object_jobs(queue[1], most)
-  local bytes = 0
-  for i, job in ipairs(counts and ready or {}) do
-    bytes = bytes + #job.bytes + #(job.key or "") + #(job.id or "") + #(job.from or "") + #(job.error or "") + #(job.traceback or "")
-    if bytes > BATCH_BYTES then
-      return i - 1
+    if job.at and job.delay then
+      fail("invalid", "'jobs[%d]' has both 'at' and 'delay'; give one of them", i - 1)
     end
+    ids[i], duplicates[i], may_be_duplicate = job.id or call.caller.key and uuid.v7(), false, may_be_duplicate or job.id ~= nil
   end
-  return counts and #ready or 0
+  must(once.commit(call, queue, { ids = ids, duplicates = not may_be_duplicate and duplicates or nil }, function(t)
+    for i, job in ipairs(request.jobs) do
+      receipts[i] = t:put(queue, job.body, { id = ids[i], remember = not job.id and 0 or nil, key = job.key, delay = job.delay,
+        at = job.at, priority = job.priority })
+    end
+  end))
+  for i, receipt in ipairs(receipts) do
+    ids[i], duplicates[i] = receipt.id, receipt.is_duplicate
+  end
+  if call.caller.key and may_be_duplicate then
+    once.amend(call, { ids = ids, duplicates = duplicates })
+  end
+  return { ids = ids, duplicates = duplicates }
 end
 
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
 local function reserve(call, request)
-  local queue, answer = call:open("queue", request.name), { jobs = json.array({}) }
-  local taken = { call:wait(request.wait, function(seconds)
-    return (must(queue:reserve({ wait = seconds, visibility = request.visibility })))
-  end) }
-  local more = taken[1] and not call.has_left and count_ready(queue, (request.count or 1) - 1) or 0
-  if more > 0 then
-    table.move(jobs.reserve_many(queue, more, request.visibility or queue.policy.visibility), 1, more, 2, taken)
-  end
-  local seal = leases.seal(call, "queue", queue.name)
-  for i, job in ipairs(taken) do
+  local queue, list = call:open("queue", request), {}
+  call:reach("dead_letters", queue:dead_letter_queue())
+  local taken = call:wait(request.wait, function(seconds)
+    return (must(queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility })))
+  end)
+  for i, job in ipairs(taken or {}) do
     if call.has_left then
-      job_class.give_back(job)
+      job:give_back()
     else
-      queue.leases[job] = nil -- a stop of this member does not give it back
-      answer.jobs[i] = { lease = leases.write(seal, job.number, job.fence), id = as_json(job.id), key = job.key and as_json(job.key),
-        body = as_json(job.body), attempts = job.attempts, fence = job.fence, error = job.error and as_json(job.error) }
+      list[i] = { lease = job:detach(), id = job.id, key = job.key, body = job.body, attempts = job.attempts, fence = job.fence,
+        error = job.error }
     end
   end
-  return answer
+  return { jobs = list }
 end
 
----@param lease { [1]: integer, [2]: integer } The job and its fence.
----@return any[] condition
-local function is_leased(lease)
-  return { 1, object.IF.leased, string.pack("<I8", lease[1]), false, lease[2] }
-end
-
----A command names only its first condition that fails. Ask the log about each later lease, all at once.
----@param call holt.api.Call
----@param queue any
----@param held table[]
----@param failed integer
----@param lost string[] Gets the leases that have ended.
----@return table[] others
-local function sift(call, queue, held, failed, lost)
-  local others, questions, deadline = table.move(held, 1, failed - 1, 1, {}), {}, core.now() + queue.timeout
-  for i = failed + 1, #held do
-    questions[i] = core.go_quiet(function()
-      held[i].has_ended = object.submit(call.node, deadline, false, { queue[1] }, is_leased(held[i]), {}) == false
-    end)
+---A transaction names only its first lease that has ended. Ask about all, at once, and take out those that have ended.
+---@param held table<integer, holt.Job>
+local function sift(held)
+  local questions = {}
+  for i, job in pairs(held) do
+    questions[i] = core.go_quiet(job.confirm, job)
   end
-  lost[#lost + 1] = held[failed].text
-  for i = failed + 1, #held do
-    questions[i]:join()
-    table.insert(held[i].has_ended and lost or others, held[i].has_ended and held[i].text or held[i])
+  for i, question in pairs(questions) do
+    held[i] = select(2, question:join()) ~= false and held[i] or nil
   end
-  return others
 end
 
----Do one operation with each lease. A record of the request must have the answer, so with one the leases are conditions.
+---Do one step with each lease that still holds, in one transaction.
 ---@param call holt.api.Call
 ---@param request table
----@param op integer
----@param arguments fun(queue: any): any[] Those behind the job and its fence.
+---@param step "ack"|"nack"|"extend" The method of the transaction.
+---@param argument? any
 ---@return table answer
-local function finish(call, request, op, arguments)
-  local queue = call:open("queue", request.name)
-  local seal, what, held, lost = leases.seal(call, "queue", queue.name), ("queue '%s'"):format(queue.name), {}, json.array({})
-  for i, text in ipairs(request.leases) do
-    held[i] = { text = text, leases.read(seal, text, what) }
+local function finish(call, request, step, argument)
+  local queue, held, is_taken = call:open("queue", request), {}, {}
+  for i, lease in ipairs(request.leases) do
+    held[i], is_taken[lease] = not is_taken[lease] and must(queue:attach(lease)) or nil, step ~= "extend"
   end
-  while held[1] do
-    local conditions, ops, more = {}, {}, arguments(queue)
-    for _, lease in ipairs(held) do
-      local at = #ops
-      ops[at + 1], ops[at + 2], ops[at + 3], ops[at + 4], ops[at + 5] = 1, op, false, false, { lease[1], lease[2], table.unpack(more) }
-      if call.caller.key then
-        table.move(is_leased(lease), 1, 5, #conditions + 1, conditions)
-      end
+  while next(held) do
+    local answer = { lost = json.array({}) }
+    for i, lease in ipairs(request.leases) do
+      answer.lost[#answer.lost + 1] = not held[i] and lease or nil
     end
-    local done, failed = once.commit(call, queue, conditions, ops, { lost = lost })
-    if done then
-      for i, lease in ipairs(held) do
-        lost[#lost + 1] = not done[i] and lease.text or nil
+    local committed, err = once.commit(call, queue, answer, function(t)
+      for i = 1, #request.leases do
+        if held[i] then
+          t[step](t, held[i], argument)
+        end
       end
-      break
+    end)
+    if committed or not err.is_lost then
+      return must(committed, err) and answer
     end
-    held = sift(call, queue, held, failed, lost)
+    sift(held)
   end
-  if #lost == #request.leases then
-    fail("fenced", "%s: the lease has ended: it has expired, or the job was finished or canceled. Another worker may have the job", what)
-  end
-  return { lost = lost }
+  return fail("fenced", "queue '%s': the lease has ended: it has expired, or the job was finished or canceled. Another worker may have "
+    .. "the job", queue.name)
 end
 
----@type holt.api.Operation[]
+---@type table<string, table>
 return {
-  {
-    name = "job_put", route = "POST /v1/queues/{name}/jobs", right = "write", is_atomic = true,
+  job_put = {
+    route = "POST /v1/queues/{name}/jobs", rights = { name = "write" }, is_atomic = true,
     summary = "Put jobs into a queue, all in one step.",
     request = schema.object({ name = NAME, jobs = schema.list("", schema.object({
       body = BODY,
       id = schema.text("A job whose id the queue has, or remembers, is not put again.", 1024),
       key = schema.text("Jobs of one key run one at a time, in order.", 1024),
       delay = schema.seconds("Seconds until it is ready.", 0),
+      at = schema.seconds("In place of `delay`: when it is ready, in seconds since 1970.", 0, AT_MAX),
       priority = schema.integer("The highest go first. Default 0.", -100, 100),
     }, "body"), 1, BATCH_MAX) }, "name", "jobs"),
-    answer = schema.object({ ids = schema.list("The id of each job.", ID) }, "ids"),
+    answer = schema.object({ ids = schema.list("The id of each job.", schema.text(ID)),
+      duplicates = schema.list("For each job, whether it was left out for its id. A repeat can lack this field.", schema.boolean("")),
+    }, "ids"),
     run = put,
   },
-  {
-    name = "job_reserve", route = "POST /v1/queues/{name}/reserve", right = "write",
+  job_reserve = {
+    route = "POST /v1/queues/{name}/reserve", rights = { name = "write", dead_letters = "write" },
     summary = "Lease the next jobs. With `wait` it is a long poll, which ends with the first job.",
     request = schema.object({ name = NAME, count = schema.integer("At most so many. Default 1.", 1, BATCH_MAX), visibility = VISIBILITY,
       wait = schema.seconds("Seconds to wait for a job. Default 0.", 0, 20) }, "name"),
     answer = schema.object({ jobs = schema.list("Empty if there is none.", schema.object({
-      lease = schema.text("For ack, nack and extend, at any member."), id = ID, key = schema.text(""), body = BODY,
+      lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
       attempts = schema.integer("This one included."), fence = schema.integer("Rises with each lease."),
-      error = schema.text("Why the last attempt failed."),
+      error = schema.bytes("Why the last attempt failed."),
     }, "lease", "id", "body", "attempts", "fence")) }, "jobs"),
     run = reserve,
   },
-  {
-    name = "job_ack", route = "POST /v1/queues/{name}/ack", right = "write", is_atomic = true,
+  job_ack = {
+    route = "POST /v1/queues/{name}/ack", rights = { name = "write" }, errors = { "fenced" }, is_atomic = true,
     summary = "Finish jobs.",
     request = schema.object({ name = NAME, leases = LEASES }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
-      return finish(call, request, OP.ack, function() return {} end)
+      return finish(call, request, "ack")
     end,
   },
-  {
-    name = "job_nack", route = "POST /v1/queues/{name}/nack", right = "write", is_atomic = true,
+  job_nack = {
+    route = "POST /v1/queues/{name}/nack", rights = { name = "write" }, errors = { "fenced" }, is_atomic = true,
     summary = "Report that jobs have failed. Each is tried again, or becomes a dead letter after its last attempt.",
     request = schema.object({ name = NAME, leases = LEASES, error = schema.text("Why; the first 4,000 bytes are kept."),
       delay = schema.seconds("Seconds until the next attempt. Default: the queue's back-off.", 0) }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
-      return finish(call, request, OP.nack, function()
-        return { ms(request.delay or 0), request.delay and 0 or BY_BACKOFF, (request.error or ""):sub(1, 4000), "" }
-      end)
+      return finish(call, request, "nack", { delay = request.delay, error = request.error })
     end,
   },
-  {
-    name = "job_extend", route = "POST /v1/queues/{name}/extend", right = "write", is_atomic = true,
+  job_extend = {
+    route = "POST /v1/queues/{name}/extend", rights = { name = "write" }, errors = { "fenced" }, is_atomic = true,
     summary = "Set a new end for leases.",
     request = schema.object({ name = NAME, leases = LEASES, visibility = VISIBILITY }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
-      return finish(call, request, OP.extend, function(queue) return { ms(request.visibility or queue.policy.visibility) } end)
+      return finish(call, request, "extend", request.visibility)
     end,
   },
 }

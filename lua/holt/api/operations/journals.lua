@@ -22,10 +22,10 @@ local function open(call, name)
   return node.journals_open[name] or fail("not_found", "the script of node '%s' has not opened a journal '%s'", node.name, name)
 end
 
----@type holt.api.Operation[]
+---@type table<string, table>
 return {
-  {
-    name = "journal_append", route = "POST /v1/journals/{name}/entries", right = "share",
+  journal_append = {
+    route = "POST /v1/journals/{name}/entries", rights = { name = "share" }, errors = { "not_found", "codec", "schema", "disk_full" },
     summary = "Append an entry. The answer comes once it is on the disk.",
     request = schema.object({ name = NAME, type = TYPE, payload = PAYLOAD, key = KEY,
       holders = schema.integer("Also wait until so many other holders have it.", 0, 1000) }, "name", "type", "payload"),
@@ -39,8 +39,8 @@ return {
       return { hash = must(hash, err) }
     end,
   },
-  {
-    name = "journal_read", route = "GET /v1/journals/{name}/entries", right = "share",
+  journal_read = {
+    route = "GET /v1/journals/{name}/entries", rights = { name = "share" }, errors = { "not_found" },
     summary = "Read entries in the order of this holder. Other holders have other positions.",
     request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin behind this position. Default 0.", 0),
       limit = schema.integer("At most so many. Default 100.", 1, 1000) }, "name"),
@@ -48,7 +48,7 @@ return {
       entries = schema.list("", schema.object({ position = schema.integer(""), hash = HASH, type = TYPE, payload = PAYLOAD, key = KEY,
         node = schema.text("Its writer."), time = { type = "number", description = "Seconds since 1970, by the writer's clock." },
       }, "position", "hash", "type", "node", "time")),
-      has_more = { type = "boolean", description = "Ask again, with the last position as `after`." },
+      has_more = schema.boolean("Ask again, with the last position as `after`."),
     }, "entries", "has_more"),
     run = function(call, request)
       local answer, bytes = { entries = json.array({}), has_more = false }, 0
@@ -59,9 +59,9 @@ return {
         if answer.has_more then
           break
         elseif is_wanted then
-          local told = jsonable.value({ position = entry.position, hash = entry.hash, type = entry.name, payload = entry.payload,
-            key = entry.key, node = entry.node, time = entry.time })
-          answer.entries[#answer.entries + 1], bytes = told, bytes + #must(json.encode(told))
+          local told = { position = entry.position, hash = entry.hash, type = entry.name, payload = entry.payload, key = entry.key,
+            node = entry.node, time = entry.time }
+          answer.entries[#answer.entries + 1], bytes = told, bytes + #must(json.encode(jsonable.value(told)))
         end
       end
       return answer

@@ -1,0 +1,254 @@
+--- The operations of operators on queues: looking at jobs, and steering them. They work whatever the queue's codec.
+-- A dead letter in a queue that the caller may not read is hidden from the caller, with a token as with a certificate.
+-- @module holt.api.operations.backlog
+local backlog = require("holt.collections.backlog")
+local calls = require("holt.api.call")
+local json = require("holt.json")
+local jsonable = require("holt.util.jsonable")
+local schema = require("holt.api.schema")
+local tables = require("holt.util.tables")
+
+local fail, must = calls.fail, calls.must
+local ANSWER_BYTES = 1 << 20 -- of the jobs in one list; the job that passes it is the last
+local QUEUE = { kinds = { "queue" }, any_codec = true }
+
+local NAME, COUNT = schema.text("The name of the queue.", 255), schema.integer("At most so many.", 1, 1000)
+local ID = tables.merged(schema.bytes("Its id; for a job without one, its number.", 1024), { type = { "string", "integer" } })
+local ONE_JOB = schema.object({ name = NAME, job = ID }, "name", "job")
+local RETRIED = schema.object({ count = schema.integer("How many were put back.") }, "count")
+local JOB = schema.object({
+  id = schema.bytes("The id that it was put with, else its number."), number = schema.integer("In the queue that holds it."),
+  queue = schema.bytes("The queue that holds it."), state = { type = "string", enum = backlog.STATES },
+  body = { description = "Its bytes, if the node cannot decode it." }, key = schema.bytes(""), priority = schema.integer(""),
+  attempts = schema.integer("So far."), error = schema.bytes("Why the last attempt failed."), traceback = schema.bytes(""),
+  from = schema.bytes("Of a dead letter: the queue that it was in."), age = { type = "number", description = "Seconds since it was put." },
+  delay = { type = "number", description = "Seconds until it is ready." }, at = { type = "number", description = "Seconds since 1970." },
+  lease = { type = "number", description = "Seconds until its lease ends." },
+  behind = schema.bytes("After a promote: the earlier job of its key that still blocks it."),
+}, "id", "number", "queue", "state", "body", "priority", "attempts")
+
+---@param call holt.api.Call
+---@param job holt.JobInfo
+---@return boolean
+local function is_visible(call, job)
+  return job.state ~= "dead" or call:may("seen_letters", job.queue)
+end
+
+---The first jobs in a state.
+---@param call holt.api.Call
+---@param request table
+---@param most_bytes number
+---@return { jobs: holt.JobInfo[], has_more: boolean }
+local function list_jobs(call, request, most_bytes)
+  local list, bytes = {}, 0
+  for job in call:find(request, QUEUE):jobs(tables.merged(call:reading(request), { state = request.state, or_bytes = true })) do
+    if is_visible(call, job) and (#list >= request.count or bytes > most_bytes) then
+      return { jobs = list, has_more = true }
+    elseif is_visible(call, job) then
+      list[#list + 1], bytes = job, bytes + #must(json.encode(jsonable.value(job)))
+    end
+  end
+  return { jobs = list, has_more = false }
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return holt.JobInfo job
+---@return any queue
+local function find_job(call, request)
+  local queue, id = call:find(request, QUEUE), request.job
+  id = type(id) == "number" and math.tointeger(id) or id
+  local job = must(queue:get(id, tables.merged(call:reading(request), { or_bytes = true })))
+  if job and is_visible(call, job) then
+    return job, queue
+  end
+  local seconds = type(id) == "string" and math.ceil(must(queue:remembers(id))) or 0
+  if seconds == 0 then
+    fail("not_found", "queue '%s' has no job '%s'", queue.name, id)
+  elseif call.caller.may or not call:is_at_member() then
+    fail("not_found", "job '%s' has left queue '%s': it has finished, or is a dead letter in a queue that you may not read; its id is "
+      .. "remembered for %d s more", id, queue.name, seconds)
+  end
+  return fail("not_found", "job '%s' has finished and left queue '%s'; its id is remembered for %d s more", id, queue.name, seconds)
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return holt.JobInfo job
+local function cancel(call, request)
+  local job = find_job(call, request)
+  call:reach("dead_letters", job.queue)
+  if not must(call:find({ name = job.queue }, QUEUE):cancel(job.number, { timeout = call.timeout })) then
+    fail("not_found", "job '%s' has just left queue '%s'", job.id, request.name)
+  end
+  return job
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return holt.JobInfo job
+local function promote(call, request)
+  local job, queue = find_job(call, request)
+  local first = job.state == "waiting" and must(queue:first_of(job.key))
+  local blocker = first and must(queue:get(first, { or_bytes = true }))
+  if job.state ~= "dead" and must(queue:promote(job.number, { timeout = call.timeout })) then
+    return tables.merged(job, { behind = blocker and blocker.id or nil })
+  elseif blocker then
+    fail("not_found", "job '%s' of queue '%s' has no delay; it waits behind job '%s' of key '%s', which is %s: %s", job.id, request.name,
+      blocker.id, job.key, blocker.state, blocker.state == "delayed" and "promote or cancel that job" or "let that job end, or cancel it")
+  end
+  return fail("not_found", "job '%s' of queue '%s' has no delay; it was %s", job.id, request.name, job.state)
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function retry_job(call, request)
+  local job = find_job(call, request)
+  if not job.from then
+    fail("not_found", "job '%s' of queue '%s' is no dead letter; it is %s", job.id, request.name, job.state)
+  end
+  call:reach("dead_letters", job.queue)
+  call:reach("origin", job.from)
+  if must(call:find({ name = job.queue }, QUEUE):retry({ id = job.number, from = job.from, timeout = call.timeout })) == 0 then
+    fail("not_found", "dead letter '%s' is not ready in '%s', or its queue '%s' does not exist", job.id, job.queue, job.from)
+  end
+  return { count = 1 }
+end
+
+---The counts of the queues that the caller may read, with only the dead letters that it may see.
+---@param call holt.api.Call
+---@param request table
+---@return holt.JobCounts[]
+local function list_queues(call, request)
+  local node, list, by_name = call:cluster(), json.array({}), {}
+  if not request.stale then
+    must(node:barrier(call.timeout))
+  end
+  local all = must(node:queues({ timeout = call.timeout }))
+  for _, counts in ipairs(all) do
+    by_name[counts.name], list[#list + 1] = counts, call:may("seen_letters", counts.name) and counts or nil
+  end
+  for _, holder in ipairs(all) do
+    for origin, count in pairs(call:may("seen_letters", holder.name) and {} or holder.letters) do
+      local counts = by_name[origin] or { dead = count }
+      counts.dead = counts.dead - count
+    end
+  end
+  return list
+end
+
+---All rights are checked before the first letter moves.
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function retry_all(call, request)
+  local moves, count = {}, 0
+  call:find(request, QUEUE)
+  for _, holder in ipairs(list_queues(call, request)) do
+    for origin in pairs(holder.letters) do
+      if holder.name == request.name or origin == request.name then
+        call:reach("dead_letters", holder.name)
+        call:reach("origin", origin)
+        moves[holder.name] = holder.name ~= request.name and origin
+      end
+    end
+  end
+  for name, from in pairs(moves) do
+    count = count + must(call:find({ name = name }, QUEUE):retry({ from = from or nil, timeout = call.timeout }))
+  end
+  return { count = count }
+end
+
+local READS = { name = "read", seen_letters = "read" }
+local MOVES = { name = "write", seen_letters = "read", dead_letters = "write", origin = "write" }
+
+---@type table<string, table>
+return {
+  job_get = {
+    route = "GET /v1/queues/{name}/job", method = "queue_get", verb = "queue get QUEUE ID", rights = READS, errors = { "not_found" },
+    summary = "Read one job, in any state, or its dead letter.",
+    request = schema.object({ name = NAME, job = ID, stale = schema.STALE }, "name", "job"),
+    answer = JOB,
+    run = find_job,
+  },
+  job_list = {
+    route = "GET /v1/queues/{name}/jobs", method = "queue_jobs", verb = "queue jobs QUEUE", rights = READS, errors = { "not_found" },
+    summary = "List the first 100 or `count` jobs of a queue, or of those in one state. Gives `jobs` and `has_more`.",
+    request = schema.object({ name = NAME, count = COUNT, stale = schema.STALE,
+      state = { type = "string", enum = backlog.FILTERS, description = "Only jobs in this state." } }, "name"),
+    answer = schema.object({ jobs = schema.list("", JOB), has_more = schema.boolean("") }, "jobs", "has_more"),
+    run = function(call, request)
+      return list_jobs(call, tables.merged({ count = 100 }, request), ANSWER_BYTES)
+    end,
+  },
+  job_cancel = {
+    route = "POST /v1/queues/{name}/cancel", method = "queue_cancel", verb = "queue cancel QUEUE ID", errors = { "not_found" },
+    rights = { name = "write", seen_letters = "read", dead_letters = "write" },
+    summary = "Remove one job, in any state, or its dead letter. Gives it as it was before.",
+    request = ONE_JOB, answer = JOB, run = cancel,
+  },
+  job_promote = {
+    route = "POST /v1/queues/{name}/promote", method = "queue_promote", verb = "queue promote QUEUE ID", errors = { "not_found" },
+    rights = { name = "write", seen_letters = "read" },
+    summary = "End the delay of one job. Gives it as it was before; `behind` is the id of the earlier job of its key that still blocks it.",
+    request = ONE_JOB, answer = JOB, run = promote,
+  },
+  job_retry = {
+    route = "POST /v1/queues/{name}/retry", method = "queue_retry_job", result = "count", rights = MOVES,
+    errors = { "not_found", "contended" },
+    summary = "Put one dead letter back: one from this queue, or one that is in it. Gives 1.",
+    request = ONE_JOB, answer = RETRIED, run = retry_job,
+  },
+  job_retry_all = {
+    route = "POST /v1/queues/{name}/retry_all", method = "queue_retry", result = "count", verb = "queue retry QUEUE [ID]", rights = MOVES,
+    errors = { "not_found" },
+    summary = "Put dead letters back: those from this queue, in any queue, and those that are in it. Gives how many.",
+    request = schema.object({ name = NAME }, "name"), answer = RETRIED, run = retry_all,
+  },
+  object_queues = {
+    method = "queues", verb = "queue list [QUEUE]", rights = READS, errors = { "not_found" },
+    summary = "The jobs of each queue, or of one: `name`, and what `queue:counts` gives.",
+    request = schema.object({ name = NAME, stale = schema.STALE }), answer = {},
+    run = function(call, request)
+      local list = json.array({})
+      for _, counts in ipairs(list_queues(call, request)) do
+        counts.letters, list[#list + 1] = nil, (request.name or counts.name) == counts.name and counts or nil
+      end
+      if request.name and #list == 0 then
+        local _, err = pcall(call.find, call, request, QUEUE)
+        must(nil, err.code == "denied" and err or nil)
+        fail("not_found", "there is no queue '%s'", request.name)
+      end
+      return list
+    end,
+  },
+  object_queue_peek = {
+    method = "queue_peek", verb = "queue peek QUEUE", rights = { name = "read" }, errors = { "not_found" },
+    summary = "The first 10 or `count` ready jobs of a queue, which stay: each as `queue:get` gives it.",
+    request = schema.object({ name = NAME, count = COUNT, stale = schema.STALE }, "name"), answer = schema.list("", JOB),
+    run = function(call, request)
+      return list_jobs(call, tables.merged({ count = 10 }, request, { state = "ready" }), math.huge).jobs
+    end,
+  },
+  object_queue_purge = {
+    method = "queue_purge", verb = "queue purge QUEUE", rights = { name = "write" }, errors = { "not_found" },
+    summary = "Remove everything from a queue. Gives how many items it held, with leased ones.",
+    request = schema.object({ name = NAME }, "name"), answer = {},
+    run = function(call, request)
+      local queue = call:find(request, QUEUE)
+      local counts = must(queue:counts(call:reading(request)))
+      must(queue:clear({ timeout = call.timeout }))
+      return counts.ready + counts.leased + counts.delayed + counts.waiting
+    end,
+  },
+  object_queue_pause = {
+    method = "queue_pause", verb = "queue pause QUEUE", rights = { name = "write" }, errors = { "not_found" },
+    summary = "Pause a queue: no job can be reserved. With `is_over` resume it.",
+    request = schema.object({ name = NAME, is_over = schema.boolean("") }, "name"), answer = {},
+    run = function(call, request)
+      local queue = call:find(request, QUEUE)
+      return (must(queue[request.is_over and "resume" or "pause"](queue, { timeout = call.timeout })))
+    end,
+  },
+}

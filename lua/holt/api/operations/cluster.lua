@@ -1,0 +1,53 @@
+--- The operations on the cluster as a whole. No rule covers them: they have no route, and only the node's own user reaches them.
+-- @module holt.api.operations.cluster
+local calls = require("holt.api.call")
+local schema = require("holt.api.schema")
+
+local fail, must = calls.fail, calls.must
+
+---@param call holt.api.Call
+---@param what string
+---@return holt.Node
+local function member_for(call, what)
+  return call:is_at_member() and call.node
+    or fail("unsupported", "%s needs a member, and '%s' is a client; run it where a member runs", what, call.node.name)
+end
+
+---@type table<string, table>
+return {
+  object_member = {
+    method = "member", verb = "member", rights = {}, errors = { "not_found" },
+    summary = "The members; or take one out, or hand leadership to it.",
+    request = schema.object({ action = { type = "string", enum = { "remove", "transfer" } }, name = schema.text("") }), answer = {},
+    run = function(call, request)
+      if not request.action then
+        return (must(call:cluster():members()))
+      end
+      local node = member_for(call, "holt member " .. request.action)
+      return (must((request.action == "remove" and node.remove_member or node.transfer)(node, request.name, { timeout = call.timeout })))
+    end,
+  },
+  object_quota = {
+    method = "quota", rights = {},
+    summary = "The size of the state and its quota. With `bytes` it sets the quota first; 0 returns to that of the voters.",
+    request = schema.object({ bytes = schema.integer("", 0) }),
+    answer = schema.object({ state_bytes = schema.integer(""), max_state_bytes = schema.integer(""), quota_source = schema.text(""),
+      own_max_state_bytes = schema.integer(""), refused_writes = schema.integer("") }),
+    run = function(call, request)
+      local node = member_for(call, "holt member quota")
+      if request.bytes then
+        must(node:set_quota(request.bytes ~= 0 and request.bytes or nil, { timeout = call.timeout }))
+      end
+      return node:status().cluster or fail("closed", "node '%s' is closed", node.name)
+    end,
+  },
+  object_transfer = {
+    method = "transfer", rights = {}, errors = { "not_found" },
+    summary = "Parts of objects and of the whole state, for `holt export`, `import` and `backup`. Another version of holt can change it.",
+    request = schema.object({}), answer = {},
+    run = function(call, request)
+      local node = request.action == "copy" and member_for(call, "a backup") or call:cluster()
+      return require("holt.collections.transfer").answer(node, request)
+    end,
+  },
+}

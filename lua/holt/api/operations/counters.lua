@@ -1,0 +1,38 @@
+--- The operations on counters.
+-- @module holt.api.operations.counters
+local calls = require("holt.api.call")
+local schema = require("holt.api.schema")
+
+local must = calls.must
+local NAME = schema.text("The name of the counter.", 255)
+
+---@type table<string, table>
+return {
+  counter_get = {
+    route = "GET /v1/counters/{name}", rights = { name = "read" },
+    summary = "Read a counter. It is 0 at first.",
+    request = schema.object({ name = NAME, stale = schema.STALE }, "name"),
+    answer = schema.object({ value = schema.integer("") }, "value"),
+    run = function(call, request)
+      return { value = must(call:open("counter", request):get(call:reading(request))) }
+    end,
+  },
+  counter_add = {
+    route = "POST /v1/counters/{name}/add", rights = { name = "write" }, errors = { "fenced" },
+    summary = "Add to a counter.",
+    request = schema.object({ name = NAME, amount = schema.integer("It may be negative. Default 1."), fence = schema.FENCE }, "name"),
+    answer = schema.object({ value = schema.integer("The sum.") }, "value"),
+    run = function(call, request)
+      return { value = must(call:open("counter", request):add(request.amount, { fence = request.fence })) }
+    end,
+  },
+  counter_set = {
+    route = "PUT /v1/counters/{name}", rights = { name = "write" }, errors = { "fenced" },
+    summary = "Set a counter.",
+    request = schema.object({ name = NAME, value = schema.integer(""), fence = schema.FENCE }, "name", "value"),
+    answer = schema.object({ old = schema.integer("The number before.") }, "old"),
+    run = function(call, request)
+      return { old = must(call:open("counter", request):set(request.value, { fence = request.fence })) }
+    end,
+  },
+}

@@ -1,0 +1,169 @@
+--- The operations that take an object of whatever kind has the name. For maps and new jobs they run the operations that HTTP offers.
+-- @module holt.api.operations.objects
+local calls = require("holt.api.call")
+local errors = require("holt.errors")
+local jobs = require("holt.api.operations.jobs")
+local maps = require("holt.api.operations.maps")
+local schema = require("holt.api.schema")
+
+local fail, must = calls.fail, calls.must
+local KEYED, QUEUE = { "map", "record" }, { "queue" }
+
+local NAME, ANY = schema.text("The name of the object.", 255), {}
+local FOUND = schema.object({ found = schema.boolean(""), value = ANY }, "found")
+
+---@param value any
+---@return table answer
+local function found(value)
+  return { found = value ~= nil, value = value }
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function get(call, request)
+  local handle, reading = call:find(request, { kinds = { "map", "record", "queue", "counter" } }), call:reading(request)
+  if handle.kind == "queue" then
+    return found((must(handle:peek(reading))))
+  elseif handle.kind == "counter" and request.key ~= nil then
+    fail("invalid", "counter '%s' has no keys; leave the key out", handle.name)
+  elseif handle.kind == "counter" then
+    return found((must(handle:get(reading))))
+  elseif request.key == nil then
+    must(handle:size(reading))
+    return found(must(handle:export()).entries)
+  elseif handle.kind == "record" then
+    return found((must(handle:get(request.key, reading))))
+  end
+  local ok, entry = pcall(maps.map_get.run, call, request)
+  return found((ok or errors.is(entry) and entry.code == "not_found" or error(entry, 0)) and entry.value)
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function set(call, request)
+  local handle = call:find(request, { kinds = KEYED, default = "map" })
+  if handle.kind == "map" then
+    return found(maps.map_set.run(call, { name = request.name, key = request.key, value = request.value }).old)
+  end
+  local _, old = must(handle:set(request.key, request.value, { timeout = call.timeout }))
+  return found(old)
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function remove(call, request)
+  local handle = call:find(request, { kinds = KEYED })
+  if handle.kind == "map" then
+    local answer = maps.map_remove.run(call, { name = request.name, key = request.key })
+    return { found = answer.is_done, value = answer.old }
+  end
+  local is_done, old = must(handle:remove(request.key, { timeout = call.timeout }))
+  return { found = is_done, value = old }
+end
+
+---@param iterator function
+---@param state any
+---@param first any
+---@return any[] keys
+local function collect(iterator, state, first)
+  local list = {}
+  for key in iterator, state, first do
+    list[#list + 1] = key
+  end
+  return list
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return any[]
+local function keys(call, request)
+  if request.name then
+    local handle = call:find(request, { kinds = { "map", "record", "emitter" } })
+    return handle.kind == "emitter" and handle.subscriptions:events() or collect(handle:pairs(call:reading(request)))
+  elseif not request.stale then
+    must(call:cluster():barrier(call.timeout))
+  end
+  local list = {}
+  for _, about in ipairs(must(call:cluster():objects({ timeout = call.timeout }))) do
+    list[#list + 1] = call:may("listed", about.name) and about or nil
+  end
+  return list
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return any[]
+local function key_range(call, request)
+  local map = call:find(request, { kinds = { "map" } })
+  local is_valid, iterator, state, first = pcall(map.keys, map, { prefix = request.prefix, after = request.after,
+    limit = request.limit or math.maxinteger, linearizable = not request.stale, timeout = call.timeout })
+  if not is_valid then
+    error(errors.is(iterator) and iterator or errors.new("invalid", (iterator:gsub("^.-map:keys: ", ""))), 0)
+  end
+  return collect(iterator, state, first)
+end
+
+---@type table<string, table>
+return {
+  object_get = {
+    method = "get", verb = "get OBJECT [KEY]", rights = { name = "read" }, errors = { "not_found" },
+    summary = "The value of a key or field, the first item of a queue, or the number of a counter; without a key all entries. Gives "
+      .. "`found` and `value`.",
+    request = schema.object({ name = NAME, key = ANY, stale = schema.STALE }, "name"), answer = FOUND, run = get,
+  },
+  object_set = {
+    method = "set", verb = "set OBJECT KEY VALUE", rights = { name = "write" },
+    summary = "Set the value of a key or field. Gives `found` and the `value` before.",
+    request = schema.object({ name = NAME, key = ANY, value = ANY }, "name", "key", "value"), answer = FOUND, run = set,
+  },
+  object_remove = {
+    method = "remove", rights = { name = "write" }, errors = { "not_found" },
+    summary = "Remove a key or field. Gives `found` and the `value` before.",
+    request = schema.object({ name = NAME, key = ANY }, "name", "key"), answer = FOUND, run = remove,
+  },
+  object_push = {
+    method = "push", verb = "push QUEUE ITEM...", rights = { name = "write" },
+    summary = "Append items to a queue.",
+    request = schema.object({ name = NAME, values = schema.list("", ANY) }, "name"), answer = ANY,
+    run = function(call, request)
+      local list = {}
+      for i, value in ipairs(request.values or {}) do
+        list[i] = { body = value }
+      end
+      return jobs.job_put.run(call, { name = request.name, jobs = list }) ~= nil
+    end,
+  },
+  object_pop = {
+    method = "pop", verb = "pop QUEUE", rights = { name = "write" }, errors = { "not_found" },
+    summary = "Take the first item of a queue. Gives `found` and `value`. With `wait` it waits so many seconds for an item.",
+    request = schema.object({ name = NAME, wait = schema.seconds("Wait for an item (0).", 0) }, "name"), answer = FOUND,
+    run = function(call, request)
+      local queue = call:find(request, { kinds = QUEUE, default = (request.wait or 0) > 0 and "queue" or nil })
+      return found((must(queue:pop({ wait = request.wait, timeout = call.timeout }))))
+    end,
+  },
+  object_keys = {
+    method = "keys", verb = "keys [OBJECT]", rights = { name = "read", listed = "read" }, errors = { "not_found" },
+    summary = "The keys of a map or record, or the events of an emitter; without a name all objects.",
+    request = schema.object({ name = NAME, stale = schema.STALE }), answer = ANY, run = keys,
+  },
+  object_key_range = {
+    method = "key_range", rights = { name = "read" }, errors = { "not_found" },
+    summary = "The keys of a map that begin with `prefix` and follow the key `after`, in ascending order; at most `limit`.",
+    request = schema.object({ name = NAME, prefix = schema.bytes(""), after = ANY, limit = schema.integer("", 0), stale = schema.STALE },
+      "name"),
+    answer = ANY, run = key_range,
+  },
+  object_destroy = {
+    method = "destroy", verb = "destroy OBJECT", rights = { name = "write" }, errors = { "not_found", "locked" },
+    summary = "Remove an object of any kind. A lock exists only while it is held, and needs `is_forced`. A remote map that the script has "
+      .. "open clears its store first, unless `is_forced`.",
+    request = schema.object({ name = NAME, is_forced = schema.boolean("") }, "name"), answer = ANY,
+    run = function(call, request)
+      return (must(call:cluster():destroy(calls.name_of(request), { force = request.is_forced, timeout = call.timeout })))
+    end,
+  },
+}
