@@ -305,7 +305,11 @@ local function verbs()
   local list = {}
   local names = load("return " .. read("lua/holt/cli/init.lua"):match("local VERBS = (%b{})"))()
   for _, name in ipairs(names) do
-    list[#list + 1] = require("holt.cli." .. name)
+    local outer = require("holt.cli." .. name)
+    list[#list + 1] = outer
+    for _, word in ipairs(outer.inner and outer.verbs or {}) do
+      list[#list + 1] = outer.inner(word)
+    end
     local inner <close> = assert(io.popen(("ls lua/holt/cli/%s 2>/dev/null"):format(name)))
     for file in inner:lines() do
       local module = file:match("^(.+)%.lua$")
@@ -373,6 +377,31 @@ function M.requests(path, table_name)
   return list
 end
 
+local LUA_TYPES = { array = "any[]" }
+
+---The methods of the op `object`, from the table of operations, in the form of `M.requests`.
+---@return table[]
+function M.methods()
+  local list = {}
+  for method, operation in pairs(require("holt.api").by_method) do
+    local fields, required = {}, " " .. table.concat(operation.request.required or {}, " ") .. " "
+    for name, field in pairs(operation.request.properties) do
+      local kind = field.enum and '"' .. table.concat(field.enum, '"|"') .. '"'
+        or type(field.type) == "table" and table.concat(field.type, "|") or LUA_TYPES[field.type] or field.type or "any"
+      if name ~= "stale" and not name:find("_exact$") then
+        fields[#fields + 1] = ("%s%s: %s"):format(name, required:find(" " .. name .. " ", 1, true) and "" or "?", kind)
+      end
+    end
+    table.sort(fields)
+    list[#list + 1] = { name = method, description = operation.summary,
+      params = { { name = "request", type = "{ " .. table.concat(fields, ", ") .. " }" } } }
+  end
+  table.sort(list, function(a, b)
+    return a.name < b.name
+  end)
+  return list
+end
+
 -- "{ key: any, timeout?: number }" as fields.
 local function request_fields(item)
   for _, param in ipairs(item.params) do
@@ -398,7 +427,7 @@ local function control_page()
   add(lines, prose.control)
   request_rows(lines, M.requests("lua/holt/control/init.lua", "operations"), "op")
   add(lines, prose.objects)
-  request_rows(lines, M.requests("lua/holt/collections/shell.lua", "methods"), "method")
+  request_rows(lines, M.methods(), "method")
   add(lines, prose.sessions)
   local methods = load("return " .. read("lua/holt/control/session.lua"):match("local METHODS = (%b{})"))()
   local list = {}

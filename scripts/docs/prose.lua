@@ -47,7 +47,8 @@ below are one table, which HTTP, this socket and the shell's verbs all use.
 ## Shared objects
 
 With `"op": "object"` the field `method` says what to do. All take `timeout`, in seconds; reads take `is_local`: do not ask the other
-members.
+members. `job` is the id or the number of a job; `id64` is its id in base64. Keys, values and bodies have
+[exact twins](../use/api.md#exact-values).
 ]],
 
   sessions = [[

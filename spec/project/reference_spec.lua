@@ -46,9 +46,9 @@ describe("docs/reference", function()
 
   it("has each request of the control socket with what it does", function()
     local count = 0
-    for _, source in ipairs({ { "lua/holt/control/init.lua", "operations" }, { "lua/holt/collections/shell.lua", "methods" } }) do
-      for _, request in ipairs(pages.requests(source[1], source[2])) do
-        assert.is_truthy(request.description, request.name .. " has no description in " .. source[1])
+    for _, requests in ipairs({ pages.requests("lua/holt/control/init.lua", "operations"), pages.methods() }) do
+      for _, request in ipairs(requests) do
+        assert.is_truthy(request.description, request.name .. " has no description")
         count = count + 1
       end
     end

@@ -48,6 +48,11 @@ local VERBS = {
   "man",
 }
 
+local function inner_verb(name, word)
+  local make = require("holt.cli." .. name).inner
+  return make and make(word) or require("holt.cli." .. name .. "." .. word)
+end
+
 ---The verbs in the order of `holt --help`, each followed by its own verbs.
 ---@return holt.Entry[]
 function M.entries()
@@ -56,7 +61,7 @@ function M.entries()
     local verb = require("holt.cli." .. name)
     list[#list + 1] = { words = name, verb = verb, verbs = verb.verbs or {} }
     for _, inner in ipairs(verb.verbs or {}) do
-      list[#list + 1] = { words = name .. " " .. inner, verb = require("holt.cli." .. name .. "." .. inner), verbs = {} }
+      list[#list + 1] = { words = name .. " " .. inner, verb = inner_verb(name, inner), verbs = {} }
     end
   end
   return list
@@ -127,7 +132,7 @@ local function dispatch(argv)
   end
   for _, inner in ipairs(verb.verbs or {}) do
     if argv[2] == inner then
-      verb, first = require("holt.cli." .. name .. "." .. inner), 3
+      verb, first = inner_verb(name, inner), 3
       name = verb.name
       break
     end

@@ -1,6 +1,8 @@
---- holt queue: the jobs of shared queues, from the shell. Each verb has a file in holt/cli/queue.
+--- holt queue: the jobs of shared queues, from the shell.
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
+local texts = require("holt.cli.lib.queues")
+local verbs = require("holt.cli.lib.verbs")
 
 local verb = {
   name = "queue",
@@ -20,6 +22,17 @@ local verb = {
   arguments = { min = 0, max = 1000, names = "VERB" },
   verbs = { "list", "peek", "retry", "purge", "pause", "resume", "counts", "jobs", "get", "cancel", "promote" },
 }
+
+for _, operation in ipairs(require("holt.api").list) do
+  local word = (operation.verb or ""):match("^queue (%l+)")
+  verb.verbs[#verb.verbs + 1] = word and not texts[word] and word or nil
+end
+
+---@param word string
+---@return holt.Verb
+function verb.inner(word)
+  return verbs.new("queue " .. word, texts[word])
+end
 
 function verb.run(_, arguments)
   local word = arguments[1]

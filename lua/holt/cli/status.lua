@@ -1,6 +1,6 @@
 --- holt status: lists the nodes that run on this machine, or shows one in detail.
 local asking = require("holt.cli.lib.ask")
-local jobs = require("holt.cli.queue.common")
+local jobs = require("holt.cli.lib.jobs")
 local journals = require("holt.monitor.journals")
 local json = require("holt.json")
 local limits = require("holt.monitor.limits")

@@ -116,9 +116,38 @@ function Node:set_quota(bytes, options) end
 
 ---All shared objects: `name`, `kind`, `size`, `bytes`, `state_bytes`, `revision`. The size of a queue counts its jobs in all states,
 ---and the remembered ids of finished jobs. `bytes` are those of keys and values; `state_bytes` is what the quota counts for the object.
+---@param options? { timeout?: number }
 ---@return table[]|nil objects
 ---@return holt.Error? err no_quorum, timeout, closed
-function Node:objects() end
+function Node:objects(options) end
+
+---The counts of all queues, in the order of their names, as far as this member knows.
+---@param options? { timeout?: number }
+---@return holt.JobCounts[]|nil queues
+---@return holt.Error? err no_quorum, timeout, closed
+function Node:queues(options) end
+
+---@class holt.ObjectOptions
+---@field kinds? string[] Any other kind gives `wrong_kind`.
+---@field default? "map"|"queue"|"record"|"counter"|"emitter" The kind to open if there is no such object, in place of `not_found`.
+---@field any_codec? boolean Open it also if it has a codec of a script's own. Such values can be neither read nor written.
+---@field linearizable? boolean False: do not ask the other members whether the object is new. Default true.
+---@field timeout? number
+
+---Open an object without knowing its kind or its codecs. If the script has opened the object, this is the script's handle, and false.
+---Otherwise it is a new handle with the stored codecs, and true: close that handle after use.
+---@param name string
+---@param options? holt.ObjectOptions
+---@return any handle
+---@return boolean|holt.Error is_new
+function Node:object(name, options) end
+
+---Remove an object of any kind and codec by its name.
+---@param name string
+---@param options? { force?: boolean, timeout?: number } `force`: also a lock that is held, and a remote map without clearing its store.
+---@return true|nil ok
+---@return holt.Error? err not_found, locked, no_quorum, unknown, timeout, closed
+function Node:destroy(name, options) end
 
 ---Run `f()` in a task while this node leads. The task is canceled when leadership ends, and begun anew with the next.
 ---A client never leads, and logs a warning.
@@ -171,6 +200,21 @@ function Node:lock(name, options) end
 ---@return holt.Lock|nil lock
 ---@return holt.Error? err locked, timeout, no_quorum, unknown, closed
 function Node:semaphore(name, limit, options) end
+
+---Let a detached lock end `ttl` seconds from the present. False: its lease has ended.
+---@param name string
+---@param lease string What `lock:detach` gave, at any node.
+---@param ttl number
+---@return boolean|nil is_held
+---@return holt.Error? err invalid, no_quorum, unknown, timeout, closed
+function Node:extend_lock(name, lease, ttl) end
+
+---Release a detached lock. False: its lease has ended.
+---@param name string
+---@param lease string What `lock:detach` gave, at any node.
+---@return boolean|nil was_held
+---@return holt.Error? err invalid, no_quorum, unknown, timeout, closed
+function Node:release_lock(name, lease) end
 
 ---The names of the nodes that hold a lock or a semaphore, as far as this member knows. A client asks its member.
 ---@param name string
@@ -336,8 +380,11 @@ function Map:get(key, options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Map:entry(key, options) end
 
+---@class holt.PageOptions: holt.RangeOptions
+---@field max_bytes? integer The entry with which keys and values pass so many bytes is the last.
+
 ---Entries with their revisions in the order of their keys, all of one moment. For the next page, pass the last key as `after`.
----@param options? holt.RangeOptions
+---@param options? holt.PageOptions
 ---@return holt.Page|nil page
 ---@return holt.Error? err no_quorum, timeout, closed
 function Map:page(options) end
@@ -529,6 +576,23 @@ function Queue:put(item, options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:reserve(options) end
 
+---Lease up to `count` jobs: the first as `reserve` does, and in one more step those that are ready, up to 512 KiB of them.
+---@param count integer
+---@param options? { wait?: number, visibility?: number, timeout?: number }
+---@return holt.Job[]|nil jobs Empty if there is none.
+---@return holt.Error? err no_quorum, unknown, timeout, closed
+function Queue:reserve_many(count, options) end
+
+---The job of a lease that `job:detach` gave at any node, to finish it here. It has no body, and its number as its id.
+---@param lease string
+---@return holt.Job|nil job
+---@return holt.Error? err invalid
+function Queue:attach(lease) end
+
+---The name of the queue that takes the dead letters of this handle's jobs; nil if they are tried forever.
+---@return string|nil name
+function Queue:dead_letter_queue() end
+
 ---@class holt.WorkOptions
 ---@field workers? integer So many jobs at once. Default 1.
 ---@field visibility? number As of the queue.
@@ -560,16 +624,34 @@ function Queue:resume(options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, contended
 function Queue:retry(options) end
 
+---@class holt.JobReadOptions: holt.ReadOptions
+---@field or_bytes? boolean A body that cannot be decoded is given as its bytes, in place of the error `codec`.
+
+---@class holt.JobListOptions: holt.JobReadOptions
+---@field state? holt.JobState|"failing"
+
+---The number of the job that is first in line for a key; nil if the key has no job.
+---@param key string
+---@return integer|nil number
+---@return holt.Error? err no_quorum, timeout, closed
+function Queue:first_of(key) end
+
+---For how many more seconds the queue refuses an id; 0 if it does not know the id.
+---@param id string
+---@return number|nil seconds
+---@return holt.Error? err no_quorum, timeout, closed
+function Queue:remembers(id) end
+
 ---One job, in any state; nil if there is none. An id that was given to `put` also finds the job's dead letter.
 ---@param id string|integer Its id, or the number that `put` returned.
----@param options? holt.ReadOptions
+---@param options? holt.JobReadOptions
 ---@return holt.JobInfo|nil job
 ---@return holt.Error? err codec, no_quorum, timeout, closed
 function Queue:get(id, options) end
 
 ---For each job, as they were when the loop began, in the order in which they were put; with `state = "ready"` in the order in which
 ---workers get them. Without `state`: all but the dead ones. "failing" gives those whose last attempt failed, in any state.
----@param options? { state?: holt.JobState|"failing", linearizable?: boolean, timeout?: number }
+---@param options? holt.JobListOptions
 ---@return fun(): holt.JobInfo|nil
 function Queue:jobs(options) end
 
@@ -928,6 +1010,21 @@ function Txn:abort(err) end
 ---nothing, and gives `timeout`.
 ---@param job holt.Job
 function Txn:ack(job) end
+
+---The same for `job:nack`.
+---@param job holt.Job
+---@param options? { delay?: number, error?: any }
+function Txn:nack(job, options) end
+
+---The same for `job:extend`. `job.ends` does not rise.
+---@param job holt.Job
+---@param seconds? number
+function Txn:extend(job, seconds) end
+
+---Guard one object with a fence. The option `fence` guards every object that the transaction writes.
+---@param object holt.Map|holt.Record|holt.Queue
+---@param fence integer
+function Txn:fence(object, fence) end
 
 ---The first item of a queue, which stays.
 ---@param queue holt.Queue

@@ -39,6 +39,22 @@ function Job:nack(options) end
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
 function Job:extend(seconds, options) end
 
+---Give the job back unprocessed: it is ready at once, and this attempt does not count.
+---@param options? { timeout?: number }
+---@return true|nil ok
+---@return holt.Error? err timeout, no_quorum, unknown, closed
+function Job:give_back(options) end
+
+---Ask the cluster whether the lease still holds. It costs an entry of the log, and changes nothing.
+---@param options? { timeout?: number }
+---@return boolean|nil holds
+---@return holt.Error? err timeout, no_quorum, unknown, closed
+function Job:confirm(options) end
+
+---Leave the job to another process: a stop or a reload of this node does not give it back. Not for jobs of `queue:work`.
+---@return string lease For `queue:attach` at any node, and for the HTTP API.
+function Job:detach() end
+
 ---The state of a job.
 ---@alias holt.JobState
 ---| "ready" # A worker may take it.
@@ -67,7 +83,8 @@ function Job:extend(seconds, options) end
 
 ---What `queue:counts` gives.
 ---@class holt.JobCounts
----@field name? string Of the queue; only in `node:status()`.
+---@field name? string Of the queue; only in `node:status()` and `node:queues()`.
+---@field letters? table<string, integer> Only in `node:queues()`: how many dead letters it holds, by the queue that they came from.
 ---@field ready integer
 ---@field leased integer
 ---@field delayed integer
@@ -118,6 +135,10 @@ function Lock:on(name, f) end
 ---@return boolean|nil
 ---@return holt.Error? err no_quorum, unknown, timeout
 function Lock:close() end
+
+---Stop renewing the lock without releasing it: another process holds it from now on, until its `ttl` is over.
+---@return string lease For `node:extend_lock` and `node:release_lock` at any node, and for the HTTP API.
+function Lock:detach() end
 
 ---A change of a map.
 ---@class holt.Change

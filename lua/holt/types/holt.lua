@@ -201,6 +201,7 @@ holt.log = log
 ---@field hint? string What to try next, if the message does not say it.
 ---@field node? string The node that failed, if it was not this one.
 ---@field cause? any The error or value behind this one.
+---@field is_lost? boolean With `timeout`: the lease of a job has ended.
 ---@field traceback? string Where a task or handler raised it.
 ---@field handler? string In an `error` event: the handler or task that raised it.
 ---@field may_have_run? boolean Of `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.

@@ -16,7 +16,7 @@ end
 ---@type table<string, table>
 return {
   object_member = {
-    method = "member", verb = "member", rights = {}, errors = { "not_found" },
+    method = "member", rights = {}, errors = { "not_found" },
     summary = "The members; or take one out, or hand leadership to it.",
     request = schema.object({ action = { type = "string", enum = { "remove", "transfer" } }, name = schema.text("") }), answer = {},
     run = function(call, request)

@@ -23,6 +23,7 @@ local M = {}
 ---@field summary string
 ---@field examples string[][] Command and what it does; `group` is a heading above it.
 ---@field find? fun(argv: string[]): holt.Verb|nil The inner verb that the arguments of the program mean.
+---@field inner? fun(word: string): holt.Verb Makes an inner verb that has no file.
 ---@field flags holt.Flag[]
 ---@field arguments? { min: integer, max: integer, names: string }
 ---@field takes_rest? boolean Whatever follows `--` is kept apart.

@@ -7,13 +7,13 @@ local settings = require("holt.cluster.settings")
 local sizes = require("holt.util.sizes")
 local status = require("holt.cli.status")
 local term = require("holt.cli.lib.term")
+local verbs = require("holt.cli.lib.verbs")
 local wide = require("holt.util.wide")
 
 local M = {}
 
-local flags, ask = asking.remote_flags, asking.ask
+local ask = asking.ask
 local QUOTAS = settings.RULES.max_state_bytes
-local LOCAL = { "local", help = "read what this node has applied, without asking the others" }
 local KEY_JSON = { "json-key", help = "the key is JSON, not a text: 7 is a number" }
 
 -- An argument of the command line: decoded if it is JSON, else the text itself; nil and a message for a number that would be rounded.
@@ -35,16 +35,14 @@ end
 
 M.value_of = value_of
 
-local function key_of(values, text)
-  if text == nil or not values.json_key then
-    return text
+-- With --json-key, decode the key in a field of the request. Returns what is wrong with it.
+local function read_key(request, field, values, prefix)
+  local text, err = request[field], nil
+  if text and values.json_key then
+    request[field], err = json.decode(text)
+    err = err or wide.problem(text)
   end
-  local key, err = json.decode(text)
-  err = err or wide.problem(text)
-  if err then
-    return nil, ("--json-key: %s"):format(tostring(err))
-  end
-  return key
+  return err and ("%s--json-key: %s"):format(prefix, tostring(err))
 end
 
 local function show(value, is_json)
@@ -56,20 +54,18 @@ local function show(value, is_json)
 end
 
 -- Print { found, value }; 1 where nothing is.
-local function show_found(values, answer, missing)
+local function show_found(values, answer, missing, ...)
   if answer.found then
     show(answer.value, values.json)
     return 0
   end
-  term.say("%s", missing)
+  term.say(missing, ...)
   return 1
 end
 
 local JSON = { "json", help = "print texts as JSON too" }
 
-M.get = {
-  name = "get",
-  usage = "holt get OBJECT [KEY] [options]",
+M.get = verbs.new("get", {
   summary = "Print a value of a map, a field of a record, the first item of a queue, or the number of a counter.",
   examples = {
     { "holt get stock apple --node n1", "the value under a key" },
@@ -77,166 +73,114 @@ M.get = {
     { "holt get conf --node n1", "all fields of a record" },
     { "holt get jobs --node n1 --local", "the first item of a queue, as far as this node knows" },
   },
-  flags = flags(LOCAL, KEY_JSON, JSON),
-  arguments = { min = 1, max = 2, names = "OBJECT [KEY]" },
-  run = function(values, arguments)
-    local key, problem = key_of(values, arguments[2])
-    if problem then
-      term.say("get: %s", problem)
-      return 2
-    end
-    local answer, code =
-      ask(values, { op = "object", method = "get", name = arguments[1], key = key, is_local = values["local"] })
-    if not answer then
-      return code
-    end
-    local missing = ("'%s' has nothing under %s"):format(arguments[1], arguments[2] or "its head")
-    if key == arguments[2] and key and type(value_of(key)) ~= "string" then
-      missing = ("'%s' has nothing under the text '%s'; is the key no text? give --json-key"):format(arguments[1], key)
-    end
-    return show_found(values, answer, missing)
+  flags = { KEY_JSON, JSON },
+  prepare = function(request, values)
+    return read_key(request, "key", values, "get: ")
   end,
-}
+  show = function(answer, values, request)
+    local key = request.key
+    local is_doubtful = key and not values.json_key and type(value_of(key)) ~= "string"
+    return show_found(values, answer, is_doubtful and "'%s' has nothing under the text '%s'; is the key no text? give --json-key"
+      or "'%s' has nothing under %s", request.name, values.json_key and key ~= nil and json.encode(key) or key or "its head")
+  end,
+})
 
-M.set = {
-  name = "set",
-  usage = "holt set OBJECT KEY VALUE [options]",
+M.set = verbs.new("set", {
   summary = "Put a value into a map or a record. The value is JSON where it can be read as such, else a text.",
   examples = {
     { "holt set stock apple 10 --node n1", "a number" },
     { "holt set stock pear '{\"qty\": 3}' --node n1", "a table" },
     { "holt set stock plum 'a text' --node n1", "a text" },
   },
-  flags = flags(KEY_JSON, { "text", help = "the value is a text, whatever it looks like" }),
-  arguments = { min = 3, max = 3, names = "OBJECT KEY VALUE" },
-  run = function(values, arguments)
-    local key, problem = key_of(values, arguments[2])
-    if problem then
-      term.say("set: %s", problem)
-      return 2
+  flags = { KEY_JSON, { "text", help = "the value is a text, whatever it looks like" } },
+  prepare = function(request, values)
+    local problem = read_key(request, "key", values, "set: ")
+    if problem or values.text then
+      return problem
     end
-    local value = arguments[3]
-    if not values.text then
-      value, problem = value_of(value, "the value")
-    end
-    if problem then
-      term.say("set: %s", problem)
-      return 2
-    end
-    local answer, code = ask(values, { op = "object", method = "set", name = arguments[1], key = key, value = value }, true)
-    return answer and 0 or code
+    request.value, problem = value_of(request.value, "the value")
+    return problem and "set: " .. problem
   end,
-}
+  show = verbs.silent,
+})
 
-M.push = {
-  name = "push",
-  usage = "holt push QUEUE ITEM... [options]",
+M.push = verbs.new("push", {
   summary = "Append items to a queue, all in one step. An item is JSON where it can be read as such, else a text.",
   examples = { { "holt push jobs '{\"id\": 1}' '{\"id\": 2}' --node n1", "two items" } },
-  flags = flags({ "text", help = "items are texts, whatever they look like" }),
-  arguments = { min = 2, max = 1000, names = "QUEUE ITEM..." },
-  run = function(values, arguments)
-    local items = json.array()
-    for i = 2, #arguments do
-      local item, problem = arguments[i], nil
-      if not values.text then
-        item, problem = value_of(item, "item " .. i - 1)
-      end
+  flags = { { "text", help = "items are texts, whatever they look like" } },
+  prepare = function(request, values, arguments)
+    request.values = table.move(arguments, 2, #arguments, 1, json.array())
+    for i, text in ipairs(values.text and {} or request.values) do
+      local item, problem = value_of(text, "item " .. i)
       if problem then
-        term.say("push: item %d: %s", i - 1, problem)
-        return 2
+        return ("push: item %d: %s"):format(i, problem)
       end
-      items[i - 1] = item
+      request.values[i] = item
     end
-    local answer, code = ask(values, { op = "object", method = "push", name = arguments[1], values = items }, true)
-    return answer and 0 or code
   end,
-}
+  show = verbs.silent,
+})
 
-M.pop = {
-  name = "pop",
-  usage = "holt pop QUEUE [options]",
+M.pop = verbs.new("pop", {
   summary = "Take the first item of a queue and print it. Exit code 1 when there is none.",
   examples = {
     { "holt pop jobs --node n1", "the first item, gone for all" },
     { "holt pop jobs --wait 30 --node n1", "or the one that comes within 30 seconds" },
   },
-  flags = flags({ "wait", value = "SECONDS", help = "wait for an item (0)", kind = "seconds" }, JSON),
-  arguments = { min = 1, max = 1, names = "QUEUE" },
-  run = function(values, arguments)
-    local request = { op = "object", method = "pop", name = arguments[1], wait = values.wait or 0 }
-    local answer, code = ask(values, request, true)
-    if not answer then
-      return code
-    end
-    return show_found(values, answer, ("queue '%s' is empty"):format(arguments[1]))
+  flags = { { "wait", value = "SECONDS", help = "wait for an item (0)", kind = "seconds" }, JSON },
+  show = function(answer, values, request)
+    return show_found(values, answer, "queue '%s' is empty", request.name)
   end,
-}
+})
 
-M.keys = {
-  name = "keys",
-  usage = "holt keys [OBJECT] [options]",
+M.keys = verbs.new("keys", {
   summary = "Print the keys of a map, the fields of a record or the events of an emitter; without a name all objects.",
   examples = {
     { "holt keys stock --node n1", "one key a line" },
     { "holt keys orders --prefix ada/ --limit 10", "the first ten with this prefix; --after KEY gives the next page" },
     { "holt keys --node n1", "kind, size and name of each object" },
   },
-  flags = flags(
+  flags = {
     { "prefix", value = "TEXT", help = "of a map: only keys that begin with it, in ascending order" },
     { "after", value = "KEY", help = "of a map: only keys after this one, in ascending order; a number needs --json-key" },
     { "limit", value = "COUNT", help = "of a map: at most so many keys, in ascending order" },
     KEY_JSON,
-    LOCAL,
-    JSON
-  ),
-  arguments = { min = 0, max = 1, names = "[OBJECT]" },
-  run = function(values, arguments)
-    local request = { op = "object", method = "keys", name = arguments[1], is_local = values["local"] }
+    JSON,
+  },
+  prepare = function(request, values)
     if values.prefix or values.after or values.limit then
-      local after, problem = key_of(values, values.after)
       local limit = values.limit and values.limit:find("^%d+$") and math.tointeger(tonumber(values.limit))
-      problem = problem or not arguments[1] and "--prefix, --after and --limit need the name of a map"
-        or values.limit and not limit and ("--limit takes a whole number from 0 on, not '%s'"):format(values.limit)
-      if problem then
-        term.say("%s", problem)
-        return 2
-      end
-      request.method, request.prefix, request.after, request.limit = "key_range", values.prefix, after, limit
+      request.method, request.prefix, request.after, request.limit = "key_range", values.prefix, values.after, limit
+      return read_key(request, "after", values, "") or not request.name and "--prefix, --after and --limit need the name of a map"
+        or values.limit and not limit and ("--limit takes a whole number from 0 on, not '%s'"):format(values.limit) or nil
     end
-    local list, code = ask(values, request)
-    if not list then
-      return code
-    end
+  end,
+  show = function(list, values, request)
     if #list == 0 and values.after and not values.json_key and type(value_of(values.after)) ~= "string" then
-      term.say("'%s' has no key after the text '%s'; is the key no text? give --json-key", arguments[1], values.after)
+      term.say("'%s' has no key after the text '%s'; is the key no text? give --json-key", request.name, values.after)
     end
     for _, item in ipairs(list) do
-      if arguments[1] or values.json then
+      if request.name or values.json then
         show(item, values.json)
       else
         term.print(("%-8s %8d  %s"):format(item.kind, item.size, item.name))
       end
     end
-    return 0
   end,
-}
+})
 
-M.destroy = {
-  name = "destroy",
-  usage = "holt destroy OBJECT [options]",
+M.destroy = verbs.new("destroy", {
   summary = "Remove an object of any kind from the cluster, with all that it holds. Exit code 1 when there is none.",
   examples = {
     { "holt destroy stock --node n1", "the map and its entries; the name is free again" },
     { "holt destroy lock:ledger --force --node n1", "a lock: its holder loses it, and learns that at its next renewal" },
   },
-  flags = flags({ "force", help = "also a lock that is held; a remote map without clearing its store" }),
-  arguments = { min = 1, max = 1, names = "OBJECT" },
-  run = function(values, arguments)
-    local answer, code = ask(values, { op = "object", method = "destroy", name = arguments[1], is_forced = values.force }, true)
-    return answer and 0 or code
+  flags = { { "force", help = "also a lock that is held; a remote map without clearing its store" } },
+  prepare = function(request, values)
+    request.is_forced = values.force
   end,
-}
+  show = verbs.silent,
+})
 
 -- The bytes of a quota, 0 for "auto"; or nil and what is wrong.
 local function quota_of(text)

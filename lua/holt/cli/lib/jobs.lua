@@ -1,7 +1,5 @@
---- What the verbs of holt queue share: how they name a job, and how they print one.
--- @module holt.cli.queue.common
-local asking = require("holt.cli.lib.ask")
-local core = require("holt.core")
+--- Jobs and the counts of queues, in words for a terminal.
+-- @module holt.cli.lib.jobs
 local json = require("holt.json")
 local show = require("holt.util.show")
 
@@ -64,18 +62,6 @@ function M.notes(counts)
     notes[#notes + 1] = ("%d failing"):format(counts.failing)
   end
   return notes
-end
-
----Ask about one job; `arguments` are the queue and the id, which may have any bytes.
----@param values table
----@param method string
----@param arguments string[]
----@param changes? boolean
----@return any answer
----@return integer? exit_code
-function M.ask_job(values, method, arguments, changes)
-  local request = { op = "object", method = method, name = arguments[1], id64 = core.to_base64(arguments[2]), is_local = values["local"] }
-  return asking.ask(values, request, changes)
 end
 
 return M

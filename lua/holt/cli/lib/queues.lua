@@ -1,0 +1,199 @@
+--- The verbs of holt queue: their help and their output. The rest comes from the table of operations.
+-- @module holt.cli.lib.queues
+local backlog = require("holt.collections.backlog")
+local jobs = require("holt.cli.lib.jobs")
+local json = require("holt.json")
+local term = require("holt.cli.lib.term")
+local verbs = require("holt.cli.lib.verbs")
+
+local harmless, print_json = jobs.text, verbs.print_json
+local COUNT_FIELDS = { "ready", "leased", "delayed", "waiting", "dead", "failing", "oldest", "paused", "error" }
+local JOB_FIELDS = { "id", "number", "state", "priority", "key", "attempts", "age", "from", "body", "error" }
+local AS_OBJECT, AS_BEFORE = { "json", help = "print it as a JSON object" }, { "json", help = "print the job as it was before" }
+
+---@type table<string, holt.VerbText>
+local M = {}
+
+M.list = {
+  summary = "Print the queues. ready: a worker may take it; leased: a worker has it; delayed: its time has not come; waiting: behind an "
+    .. "earlier job of its key; dead: its dead letters, which lie in another queue.",
+  examples = {
+    { "holt queue list --node n1", "one line a queue" },
+    { "holt queue list mail --json --node n1 | jq .dead", "for programs: one object a queue" },
+  },
+  flags = { { "json", help = "one JSON object a queue" } },
+  show = function(list, values)
+    if not values.json and #list > 0 then
+      term.print(("%8s %8s %8s %8s %8s  %s"):format("ready", "leased", "delayed", "waiting", "dead", "queue"))
+    end
+    for _, queue in ipairs(list) do
+      local notes = jobs.notes(queue)
+      term.print(values.json and assert(json.encode(queue)) or ("%8d %8d %8d %8d %8d  %s%s"):format(queue.ready, queue.leased,
+        queue.delayed, queue.waiting, queue.dead, harmless(queue.name), notes[1] and " (" .. table.concat(notes, ", ") .. ")" or ""))
+    end
+  end,
+}
+
+M.counts = {
+  summary = "Print how many jobs a queue has in each state, how many are failing, the age of the oldest, and the last error.",
+  examples = {
+    { "holt queue counts mail --node n1", "one figure a line" },
+    { "holt queue counts mail --json --node n1 | jq .oldest", "for programs; the age is in seconds" },
+  },
+  like = "queue list",
+  usage = "queue counts QUEUE",
+  flags = { AS_OBJECT },
+  show = function(list, values)
+    local counts = list[1]
+    if values.json then
+      return print_json(counts)
+    end
+    counts.oldest, counts.paused = counts.oldest and jobs.span(counts.oldest), counts.is_paused and "yes" or "no"
+    counts.error = counts.last_error and harmless(counts.last_error)
+    for _, field in ipairs(COUNT_FIELDS) do
+      if counts[field] then
+        term.print(("%-8s %s"):format(field, counts[field]))
+      end
+    end
+  end,
+}
+
+M.peek = {
+  summary = "Print the ready jobs of a queue in the order in which they are taken; they stay. Exit code 1 when there is none.",
+  examples = {
+    { "holt queue peek mail --node n1", "id, attempts so far and body" },
+    { "holt queue peek mail.dead --count 100 --node n1", "dead letters, each with where it came from and its last error" },
+    { "holt queue peek mail.dead --json --node n1 | jq -r .traceback", "for programs: one object a job" },
+  },
+  flags = {
+    { "count", value = "N", help = "at most so many (10)", kind = "integer", min = 1 },
+    { "json", help = "one JSON object a job, with the traceback of its last error" },
+  },
+  show = function(list, values, request)
+    for _, job in ipairs(list) do
+      term.print(values.json and assert(json.encode(job)) or jobs.line(job, nil, term.is_terminal(1)))
+    end
+    if #list == 0 then
+      term.say("queue '%s' has no ready job", request.name)
+      return 1
+    end
+  end,
+}
+
+M.jobs = {
+  summary = "Print the jobs of a queue, in the order in which they were put: id, state, attempts, body and last error. "
+    .. "Exit code 1 when there is none.",
+  examples = {
+    { "holt queue jobs mail --state delayed --node n1", "jobs that wait for their time or their next attempt" },
+    { "holt queue jobs mail --state failing --node n1", "jobs whose last attempt failed, and that get another one" },
+    { "holt queue jobs mail --state dead --json --node n1 | jq -r .error", "for programs: one object a job" },
+  },
+  flags = {
+    { "state", value = "STATE", values = backlog.FILTERS, help = "only jobs in this state" },
+    { "count", value = "N", help = "at most so many (100)", kind = "integer", min = 1 },
+    { "json", help = "one JSON object a job" },
+  },
+  show = function(answer, values, request)
+    for _, job in ipairs(answer.jobs) do
+      term.print(values.json and assert(json.encode(job)) or jobs.line(job, jobs.state(job), true))
+    end
+    if #answer.jobs == 0 then
+      term.say("queue '%s' has no %sjob", request.name, values.state and values.state .. " " or "")
+      return 1
+    elseif answer.has_more then
+      local way = #answer.jobs < (values.count or 0) and "one answer holds no more; holt export writes all" or "--count N prints more"
+      term.say("these are the first %d jobs; %s", #answer.jobs, way)
+    end
+  end,
+}
+
+M.get = {
+  summary = "Print one job, in any state. ID is the id that it was put with; a job without one has its number as its id. "
+    .. "Exit code 1 when there is none.",
+  examples = {
+    { "holt queue get mail m-17 --node n1", "its state, body, attempts and last error" },
+    { "holt queue get mail m-17 --json --node n1 | jq -r .state", "for programs" },
+  },
+  flags = { AS_OBJECT },
+  show = function(job, values)
+    if values.json then
+      return print_json(job)
+    end
+    job.state, job.body, job.age = jobs.state(job), assert(json.encode(job.body)), job.age and jobs.span(job.age)
+    for _, field in ipairs(JOB_FIELDS) do
+      local value = job[field]
+      if value then
+        term.print(("%-9s %s"):format(field, type(value) == "number" and value or harmless(value)))
+      end
+    end
+    for line in (type(job.traceback) == "string" and job.traceback or ""):gmatch("[^\n]+") do
+      term.print(harmless(line))
+    end
+  end,
+}
+
+M.cancel = {
+  summary = "Remove one job, in any state, and forget its id. A worker that has it cannot acknowledge it. Exit code 1 when there is none.",
+  examples = {
+    { "holt queue cancel mail m-17 --node n1", "it does not run; the next job of its key may" },
+  },
+  flags = { AS_BEFORE },
+  show = function(job, values)
+    return values.json and print_json(job)
+  end,
+}
+
+M.promote = {
+  summary = "Make a delayed job ready now. It stays behind earlier jobs of its key. Exit code 1 when there is none, or it has no delay.",
+  examples = {
+    { "holt queue promote mail m-17 --node n1", "try it again now, without the rest of its back-off" },
+  },
+  flags = { AS_BEFORE },
+  show = function(job, values)
+    if values.json then
+      print_json(job)
+    end
+    if job.behind then
+      term.say("job '%s' still waits behind job '%s' of key '%s'", harmless(job.id), harmless(job.behind), harmless(job.key))
+    end
+  end,
+}
+
+M.retry = {
+  summary = "Put dead letters back into the queue they came from, with all their attempts before them. QUEUE is that queue, or the "
+    .. "one of the dead letters. Each of them is in exactly one queue at any time. Prints how many. With ID only that letter; "
+    .. "exit code 1 when there is none.",
+  examples = {
+    { "holt queue retry mail --node n1", "all dead letters of 'mail'" },
+    { "holt queue retry mail m-17 --node n1", "one of them" },
+    { "holt queue retry failed --node n1", "all that lie in 'failed', each to where it came from" },
+  },
+  prepare = function(request)
+    request.method = request.id64 and "queue_retry_job" or request.method
+  end,
+}
+
+M.purge = {
+  summary = "Throw away all jobs of a queue, also those that are leased, delayed or waiting. Prints how many there were. A worker that "
+    .. "has one is told when it is done that its lease is over.",
+  examples = { { "holt queue purge mail.dead --node n1", "the dead letters of 'mail'" } },
+}
+
+M.pause = {
+  summary = "Let no worker of any node take a job of the queue. Jobs at work go on, new ones are accepted, `pop` still takes.",
+  examples = { { "holt queue pause mail --node n1", "until holt queue resume mail" } },
+  show = verbs.silent,
+}
+
+M.resume = {
+  summary = "Let workers take jobs of a paused queue again.",
+  examples = { { "holt queue resume mail --node n1", "after holt queue pause mail" } },
+  like = "queue pause",
+  usage = "queue resume QUEUE",
+  prepare = function(request)
+    request.is_over = true
+  end,
+  show = verbs.silent,
+}
+
+return M
