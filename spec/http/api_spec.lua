@@ -1,5 +1,6 @@
 -- The API under /v1, at three real members.
 local holt = require("holt")
+local nginx = require("spec.helper.nginx")
 local test = require("holt.test")
 local tokens = require("holt.api.tokens")
 
@@ -26,7 +27,7 @@ describe("the HTTP API", function()
   local function start()
     nodes = test.up({ script = test.write("member.lua", MEMBER), nodes = require("holt.topology").mesh { "a", "b", "c" } },
       { args = { test.write("tokens", TOKENS) } })
-    urls = nodes:wait_for("log and web.url")
+    urls = nginx.front(nodes:wait_for("log and web.url"))
   end
 
   -- The status, the decoded body, and the response.
@@ -34,6 +35,7 @@ describe("the HTTP API", function()
     headers = headers or {}
     headers.Authorization = headers.Authorization or "Bearer " .. ALL
     local response = assert(holt.http.request(urls[member] .. "/v1" .. path, { method = method, body = body, headers = headers }))
+    response.headers.etag = nginx.strong(response.headers.etag)
     return response.status, response:json(), response
   end
 

@@ -2,15 +2,21 @@
 --
 -- - Without tokens only programs of this machine may ask: no page of a browser, and nothing behind a proxy.
 -- - A client leaves during a long poll, or the script drains: the wait ends, and takes nothing.
+-- - A long poll or a stream takes a waiting place of the server before its operation runs, so a refusal has changed nothing.
+-- - A token changes or goes: its long polls and streams end, and the client's next request meets the new rules.
 -- @module holt.api.routes
 local Connection = require("holt.http.connection")
 local api = require("holt.api")
 local calls = require("holt.api.call")
+local core = require("holt.core")
 local crypto = require("holt.crypto")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local events = require("holt.http.events")
+local jsonable = require("holt.util.jsonable")
 local origins = require("holt.http.origins")
 local places = require("holt.api.places")
+local responses = require("holt.http.response")
 local schema = require("holt.api.schema")
 local scope = require("holt.script.scope")
 local show = require("holt.util.show")
@@ -18,6 +24,9 @@ local tokens = require("holt.api.tokens")
 local wide = require("holt.util.wide")
 
 local KEY_MAX = 255
+local OUTDATED = errors.new("denied", "the token of this stream has changed, or is gone; connect again")
+local JSON = "application/json"
+local ERROR_HEADERS = { [401] = { ["WWW-Authenticate"] = 'Bearer realm="holt"' }, [503] = responses.RETRY_SOON }
 local STATUSES = setmetatable({ codec = 400, unsupported = 501, wrong_kind = 409, option_conflict = 409, compacted = 410 },
   { __index = Connection.STATUSES })
 
@@ -86,7 +95,9 @@ local function read_fields(operation, fields, request)
     end
   end
   for name, text in pairs(request.query) do
-    if fields[name] and fields[name] ~= "query" then
+    if request.params[name] == "" then -- for the keys . and .., which clients take out of a path however they are encoded
+      request.params[name] = text
+    elseif fields[name] and fields[name] ~= "query" then
       refuse(400, "invalid", ("'%s' belongs in the %s, not in the query"):format(name, fields[name]))
     end
     found[name] = schema.from_text(text, properties[name])
@@ -105,25 +116,32 @@ end
 ---@param request any
 ---@param connection holt.HttpConnection
 ---@return holt.api.Caller
+---@return fun(): boolean is_outdated Whether the caller's token has changed or gone, also by a reload.
 local function caller_of(door, request, connection)
   local token, secret = admit(door, request)
   local caller = { wait_max = door.settings.handler_timeout * 2 / 3 }
+  local function is_outdated()
+    local settings = connection.server.settings
+    return not settings.api or settings.api_tokens ~= door.settings.api_tokens or token ~= nil and door.find_token(secret) ~= token
+  end
   if token then
-    function caller.may(right, name) -- asked anew for each event of a stream, so that a revoked token hears no more
-      local present = door.find_token and door.find_token(secret or "")
-      return present ~= nil and tokens.allows(present, right, name)
+    function caller.may(right, name)
+      return tokens.allows(token, right, name)
     end
   end
   function caller.watch(leave)
     local watcher = connection:watch_departure(leave)
     door.waits[leave] = true
+    function connection.recheck()
+      return is_outdated() and leave()
+    end
     if door.is_draining then
       leave()
     end
-    return setmetatable({}, { __close = function()
-      door.waits[leave] = nil
+    return defer(function()
+      door.waits[leave], connection.recheck = nil, nil
       watcher:cancel()
-    end })
+    end)
   end
   local key = request.method ~= "GET" and request.method ~= "HEAD" and request.headers["idempotency-key"]
   if key and (key == "" or #key > KEY_MAX) then
@@ -134,7 +152,7 @@ local function caller_of(door, request, connection)
     caller.fingerprint = crypto.sha256(table.concat({ request.method, request.target, headers["if-match"] or "",
       headers["if-none-match"] or "", request.body }, "\n")):sub(1, 8)
   end
-  return caller
+  return caller, is_outdated
 end
 
 ---@param err holt.Error|table
@@ -148,17 +166,26 @@ end
 ---@param operation holt.api.Operation
 ---@param fields table
 ---@param caller holt.api.Caller
+---@param is_outdated fun(): boolean
 ---@return function
-local function stream_of(door, operation, fields, caller)
+local function stream_of(door, operation, fields, caller, is_outdated)
   return events(function(stream)
     local call <close> = calls.new(door.node, caller)
-    local guarded = { send = function(_, ...)
-      if caller.may and not caller.may(operation.right, fields.subject or fields.name) then
-        calls.fail("denied", "this token has lost its right")
+    local connection, cancel = stream.connection, assert(core.canceler())
+    local guarded = { send = function(_, value, opts)
+      if is_outdated() then
+        error(OUTDATED, 0)
       end
-      return stream:send(...)
+      return stream:send(type(value) == "string" and value or calls.must(jsonable.encode(value)), opts)
     end }
+    function connection.recheck()
+      if is_outdated() then
+        connection.recheck = nil
+        cancel()
+      end
+    end
     local ok, err = pcall(operation.feed, call, fields, guarded) ---@type boolean, any
+    connection.recheck, err = nil, is_outdated() and OUTDATED or err
     if not ok and errors.is(err) and err.code ~= "canceled" then
       stream:send(error_body(err), { event = "error" })
     elseif not ok then
@@ -174,13 +201,18 @@ end
 ---@param connection holt.HttpConnection
 ---@return any ...
 local function answer(door, operation, fields, request, connection)
-  local caller = caller_of(door, request, connection)
+  local caller, is_outdated = caller_of(door, request, connection)
   local given = read_fields(operation, fields, request)
+  local refusal = (operation.feed or type(given.wait) == "number" and given.wait > 0) and connection.server:move(connection, "waiting")
+  if refusal then
+    refuse(503, "limit", refusal)
+  end
   local result = api.run(door.node, operation, given, caller)
   if operation.feed then
-    return stream_of(door, operation, given, caller)(request)
+    return stream_of(door, operation, given, caller, is_outdated)(request)
   end
-  return 200, result, operation.has_etag and result.revision and { ETag = ('"%d"'):format(result.revision) } or nil
+  return 200, assert(jsonable.encode(result)),
+    { ["Content-Type"] = JSON, ETag = operation.has_etag and result.revision and ('"%d"'):format(result.revision) or nil }
 end
 
 ---@param ok boolean
@@ -192,7 +224,7 @@ local function conclude(ok, ...)
   end
   local err = ...
   local status = errors.is(err) and (err.http_status or STATUSES[err.code]) or error(err, 0)
-  return status, error_body(err), status == 401 and { ["WWW-Authenticate"] = 'Bearer realm="holt"' } or nil
+  return status, error_body(err), ERROR_HEADERS[status]
 end
 
 local document
@@ -209,7 +241,7 @@ return function(node, settings)
   end
   local routes = { { method = "GET", path = "/v1/openapi.json", handler = function()
     document = document or require("holt.api.openapi")()
-    return 200, document, { ["Content-Type"] = "application/json" }
+    return 200, document, { ["Content-Type"] = JSON }
   end } }
   for _, operation in ipairs(api.list) do
     local method, path, fields = places.of(operation)

@@ -173,7 +173,7 @@ local function answer_of(id, is_list, ok, ...)
   else
     answer.value = jsonable.value((...))
   end
-  return assert(json.encode(answer))
+  return json.encode(answer) or assert(json.encode(jsonable.shallow(answer)))
 end
 
 ---Answer one line.

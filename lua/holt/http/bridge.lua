@@ -4,6 +4,7 @@
 -- - A slow client holds up nothing: beyond BACKLOG_BYTES it misses events, and is told how many at the place of the gap.
 -- @module holt.http.bridge
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
@@ -28,7 +29,8 @@ local function first_covering(patterns, subject)
 end
 
 local function offer(self, event, ...)
-  local text = assert(json.encode({ subject = show.utf8(event.subject), origin = show.utf8(event.origin), values = jsonable.list(...) }))
+  local message = { subject = show.utf8(event.subject), origin = show.utf8(event.origin), values = jsonable.list(...) }
+  local text = assert(jsonable.encode(message))
   for client in pairs(self.clients) do
     local backlog = client.backlog
     if client.bytes < BACKLOG_BYTES then
@@ -109,7 +111,7 @@ function Bridge:serve(socket)
   local stop = core.canceler()
   self:feed(socket, function()
     core.go(function()
-      local ending <close> = setmetatable({}, { __close = function() stop() end }) -- luacheck: ignore 211
+      local _ <close> = defer(stop)
       for text in socket:messages() do
         local ok, err = emit(self, text)
         if not ok then

@@ -37,6 +37,7 @@ local STATUSES = {
 ---@field bytes string Read; those from `at` on are not parsed yet.
 ---@field at integer
 ---@field watcher? holt.Task Of `watch_departure`.
+---@field recheck? fun() The server calls it once a second or more often, until the request has its answer. It must not wait.
 local Connection = {}
 Connection.__index = Connection
 
@@ -92,7 +93,7 @@ end
 ---@param status integer
 ---@param message string
 function Connection:refuse(status, message)
-  local head, body = responses.encode(responses.refusal(status, message))
+  local head, body = responses.encode(responses.refusal(status, message, status == 503 and responses.RETRY_SOON or nil))
   self.server:count(status)
   if self:write(head .. "Connection: close\r\n\r\n" .. body) then
     self:linger()
@@ -127,6 +128,10 @@ local function read_request(self, parser)
   end
   local body_bytes -- since its last step; nil until the headers are whole
   while self.at <= #self.bytes or read_more(self, body_bytes ~= nil) do
+    local refusal = self.server:move(self, "work")
+    if refusal then
+      return self:refuse(503, refusal)
+    end
     local outcome, found, at, keeps_alive = parser:feed(self.bytes, self.at)
     if outcome == "request" then
       self.at = at
@@ -207,7 +212,12 @@ local function encode(status, body, headers)
 end
 
 local function handle(self, request, path)
-  return encode(self.server.answer(request, path, self))
+  local status, body, headers = self.server.answer(request, path, self)
+  local refusal = status == Connection.TAKE_OVER and self.server:move(self, "waiting")
+  if refusal then
+    return encode(responses.refusal(503, refusal, responses.RETRY_SOON))
+  end
+  return encode(status, body, headers)
 end
 
 local function after_failure(self, failure)
@@ -231,14 +241,14 @@ local function send_pieces(self, body, length, is_chunked)
     if piece == nil and (err or length) then
       error(err or "the body ended before its Content-Length", 0)
     elseif piece == nil then
-      return not is_chunked or self:write("0\r\n\r\n")
+      return not is_chunked or self:write(responses.chunk(""))
     elseif type(piece) ~= "string" then
       error("the stream of a body gives strings, and nil at its end; got " .. type(piece), 0)
     elseif length then
       piece = piece:sub(1, length)
       length = length - #piece
     end
-    if not self:write(is_chunked and piece ~= "" and ("%x\r\n"):format(#piece) .. piece .. "\r\n" or piece) then
+    if not self:write(is_chunked and piece ~= "" and responses.chunk(piece) or piece) then
       return false
     end
     self:breathe()
@@ -263,7 +273,7 @@ local function send(self, request, keeps_alive, head, body, length)
   end
   local is_chunked, watcher = not length and not is_old, core.go(watch, self)
   local ok, is_sent = self:protect(function()
-    return self:write(head .. (is_chunked and "Transfer-Encoding: chunked\r\n" or "") .. ending)
+    return self:write((length and head or responses.open_ended(head, is_chunked)) .. ending)
       and (is_head or send_pieces(self, body, length, is_chunked))
   end)
   watcher:cancel()
@@ -278,13 +288,14 @@ local function send(self, request, keeps_alive, head, body, length)
 end
 
 local function answer(self, request, keeps_alive)
-  local path, refused, why = requests.prepare(request, self.peer)
+  local path, refused, why = requests.prepare(request, self.peer, self.server.has_keys_in)
   if not path then
     return self:refuse(refused, why)
   end
   self:enter("handling")
   local ok, status, head, body, length = xpcall(handle, traced, self, request, path)
   pieces.finish()
+  self.recheck = nil
   if self.watcher then -- a stream has one reader
     self.watcher:join()
     self.watcher = nil
@@ -308,6 +319,7 @@ function Connection:serve()
   local parser <close> = server.wire.parser(server.settings.max_header_bytes, server.settings.max_body_bytes)
   repeat
     self:enter("idle")
+    server:move(self, "idle")
     local request, keeps_alive = read_request(self, parser)
   until not (request and answer(self, request, keeps_alive)) or server.is_closed
   self:write("") -- waits until the system has the last bytes

@@ -1,4 +1,6 @@
 --- Server-sent events. The handler runs in the connection's task, and is canceled when the client leaves.
+--
+-- Each event is one chunk: common clients hand a body without chunks to their program only when a buffer is full.
 -- @module holt.http.events
 local Connection = require("holt.http.connection")
 local core = require("holt.core")
@@ -8,7 +10,7 @@ local options = require("holt.util.options")
 local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
 
-local HEAD = "Content-Type: text/event-stream\r\nCache-Control: no-cache\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n"
+local HEAD = "Content-Type: text/event-stream\r\nCache-Control: no-cache, no-transform\r\nConnection: close\r\n"
 local SEND_RULES = { event = { "string" }, id = { "string|integer" } }
 local QUIET = 15 -- seconds between two comments, which keep proxies from closing the connection
 
@@ -23,6 +25,15 @@ local function write(connection, text)
   end
   connection.stream:close(true)
   return errors.fail("closed", "the client has left, or reads nothing")
+end
+
+-- The empty text ends the stream.
+local function write_body(self, text)
+  if self.is_over then
+    return errors.fail("closed", "the stream has ended with its handler")
+  end
+  self.is_over = text == ""
+  return write(self.connection, self.is_chunked and responses.chunk(text) or text)
 end
 
 function Stream:send(value, opts)
@@ -42,14 +53,14 @@ function Stream:send(value, opts)
   end
   lines[#lines + 1] = "data: " .. text:gsub("\r\n?", "\n"):gsub("\n", "\ndata: ") .. "\n\n"
   self.connection:breathe()
-  return write(self.connection, table.concat(lines, "\n"))
+  return write_body(self, table.concat(lines, "\n"))
 end
 
-local function watch(connection)
+local function watch(self)
   repeat
-    local _, err = connection.stream:read(nil, QUIET)
-  until err and not (err.code == "timeout" and write(connection, ":\n\n"))
-  connection.task:cancel()
+    local _, err = self.connection.stream:read(nil, QUIET)
+  until err and not (err.code == "timeout" and write_body(self, ":\n\n"))
+  self.connection.task:cancel()
 end
 
 ---The handler of a route.
@@ -59,11 +70,14 @@ end
 return function(handler, sites)
   return function(request)
     return Connection.TAKE_OVER, function(connection)
+      local self = setmetatable({ connection = connection, is_chunked = request.version ~= "1.0" }, Stream)
+      local head = responses.open_ended(responses.begin(200) .. origins.cors_lines(request.headers, sites) .. HEAD, self.is_chunked)
       connection.server:count(200)
-      if write(connection, responses.begin(200) .. origins.cors_lines(request.headers, sites) .. HEAD) and request.method ~= "HEAD" then
-        local watcher = core.go(watch, connection)
-        connection:protect(handler, setmetatable({ connection = connection }, Stream), request)
+      if write(connection, head .. "\r\n") and request.method ~= "HEAD" then
+        local watcher = core.go(watch, self)
+        connection:protect(handler, self, request)
         watcher:cancel()
+        write_body(self, "")
       end
     end
   end

@@ -54,10 +54,11 @@ end
 ---Complete what the parser made.
 ---@param request table
 ---@param peer string
+---@param has_keys_in? fun(method: string, path: string): boolean Such a path may have any bytes.
 ---@return string|nil path Still percent-encoded; nil: the request is refused.
 ---@return integer? status
 ---@return string? why
-function M.prepare(request, peer)
+function M.prepare(request, peer, has_keys_in)
   local headers, target = request.headers, request.target
   local path = target:match("^/[^?#]*") or target:match("^https?://[^/?#]+([^?#]*)")
   local coding, host = headers["transfer-encoding"], headers.host
@@ -74,7 +75,8 @@ function M.prepare(request, peer)
   request.path, request.peer = path, peer
   if path:find("[%%.]") then
     request.path = syntax.unescape(path)
-    if request.path:find("\0", 1, true) or (request.path .. "/"):find("/%.%.?/") then
+    local is_unsafe = request.path:find("\0", 1, true) or (request.path .. "/"):find("/%.%.?/")
+    if is_unsafe and not (has_keys_in and has_keys_in(request.method, path)) then
       return nil, 400, "a path has no zero byte, and neither . nor .. between its slashes"
     end
   end

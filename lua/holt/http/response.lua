@@ -10,7 +10,8 @@ local REASONS = {
   [101] = "Switching Protocols", [200] = "OK", [201] = "Created", [202] = "Accepted", [204] = "No Content", [206] = "Partial Content",
   [301] = "Moved Permanently", [302] = "Found", [303] = "See Other", [304] = "Not Modified", [307] = "Temporary Redirect",
   [308] = "Permanent Redirect", [400] = "Bad Request", [401] = "Unauthorized", [403] = "Forbidden", [404] = "Not Found",
-  [405] = "Method Not Allowed", [408] = "Request Timeout", [409] = "Conflict", [413] = "Content Too Large", [414] = "URI Too Long",
+  [405] = "Method Not Allowed", [408] = "Request Timeout", [409] = "Conflict", [410] = "Gone", [412] = "Precondition Failed",
+  [413] = "Content Too Large", [414] = "URI Too Long",
   [415] = "Unsupported Media Type", [416] = "Range Not Satisfiable", [422] = "Unprocessable Content", [426] = "Upgrade Required",
   [429] = "Too Many Requests", [431] = "Request Header Fields Too Large", [500] = "Internal Server Error", [501] = "Not Implemented",
   [502] = "Bad Gateway", [503] = "Service Unavailable", [504] = "Gateway Timeout", [505] = "HTTP Version Not Supported",
@@ -18,6 +19,9 @@ local REASONS = {
 local DAYS = { "Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat" } -- os.date would follow the locale
 local MONTHS = { "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec" }
 local JSON, TEXT = "Content-Type: application/json\r\n", "Content-Type: text/plain; charset=utf-8\r\n"
+
+---The headers of a 503 whose cause passes by itself.
+M.RETRY_SOON = { ["Retry-After"] = "1" }
 
 local second, beginnings = nil, {}
 
@@ -35,6 +39,21 @@ function M.begin(status)
       status, REASONS[status] or "", DAYS[t.wday], t.day, MONTHS[t.month], t.year, t.hour, t.min, t.sec)
   end
   return beginnings[status]
+end
+
+---A head with the headers for a body of unknown length, whose pieces a proxy should pass on as they come.
+---@param head string
+---@param is_chunked boolean False for HTTP/1.0, where the end of the connection ends the body.
+---@return string
+function M.open_ended(head, is_chunked)
+  return head .. (head:lower():find("\nx-accel-buffering:", 1, true) and "" or "X-Accel-Buffering: no\r\n")
+    .. (is_chunked and "Transfer-Encoding: chunked\r\n" or "")
+end
+
+---@param piece string The empty piece ends the body.
+---@return string
+function M.chunk(piece)
+  return ("%x\r\n"):format(#piece) .. piece .. "\r\n"
 end
 
 ---What a handler returns to refuse a request.

@@ -1,7 +1,9 @@
 --- The listener of an HTTP server and its connections: how many, how long, with which keys.
 --
--- - At `max_connections` the connection that has waited longest for a request makes room, so slow senders lock no client out.
---   If all are at work, the new one gets 503.
+-- - A connection is idle, at `work` on a request (`max_connections`), or `waiting` in a long poll or a stream (`max_waiting`).
+--   Idle connections use the places that the others leave free. Together they leave the node some of its file descriptors.
+-- - At a limit, the connection that has waited longest for a request makes room, so slow senders lock no client out.
+--   If there is none, the new connection or request gets 503.
 -- - Draining: idle connections and streams end, requests under way are answered.
 -- - Closing: no new connections; requests that are still under way after the time-out are canceled.
 -- @module holt.http.server
@@ -12,7 +14,10 @@ local read_text = require("holt.util.text").read
 local scope = require("holt.script.scope")
 local tls = require("holt.link.tls")
 
-local WAITING = { idle = true, reading = true, leaving = true }
+local EVICTABLE = { idle = true, reading = true, leaving = true }
+local FILES_SPARE = 1024 -- descriptors that the server leaves to the node, and waiting connections to requests; a quarter if that is less
+local OPTIONS = { work = "max_connections", waiting = "max_waiting" }
+local WORDS = { work = "requests under way", waiting = "long polls and streams", open = "connections" }
 local REFUSALS_MAX = 64 -- connections beyond the limit that are told so at a time; more are reset
 local GRACE = 0.1 -- seconds that a connection has for its request before it may have to make room
 local TOLD_EVERY = 60
@@ -25,10 +30,11 @@ local SOON = 14 * DAY -- before a certificate ends; clients of ACME renew earlie
 ---@field settings holt.WebOptions
 ---@field address string
 ---@field wire table The module holt.http.wire.
----@field open integer Connections.
+---@field used { open: integer, idle: integer, work: integer, waiting: integer } Connections in all, and by their place.
 ---@field expires? integer When its certificate ends, in seconds since 1970.
 ---@field answers table<integer, integer> How many had each status.
 ---@field answer fun(request: holt.HttpRequest, path: string, connection: holt.HttpConnection): ... Set by its routes.
+---@field has_keys_in fun(method: string, path: string): boolean Set by its routes: the path has names of data, not of files.
 local Server = {}
 Server.__index = Server
 
@@ -52,7 +58,8 @@ end
 local function forget(self, connection)
   connection.stream:close()
   if self.connections[connection] then
-    self.connections[connection], self.open = nil, self.open - 1
+    local used, place = self.used, self.connections[connection]
+    self.connections[connection], used.open, used[place] = nil, used.open - 1, used[place] - 1
   end
 end
 
@@ -65,31 +72,70 @@ local function run(self, connection, method, ...)
   end
 end
 
-local function make_room(self)
-  local oldest, now = nil, core.now()
-  if now >= self.told + TOLD_EVERY then
-    self.told = now
-    core.log("warn", ("%s: HTTP at %s has %d connections, the most there may be: waiting ones are closed, or new ones refused "
-      .. "(max_connections of node:http)"):format(self.node.name, self.address, self.open))
+-- How many files the process may have open.
+local function files_max()
+  local file <close> = io.open("/proc/self/limits")
+  return tonumber(file and file:read("a"):match("Max open files +(%d+)") or "") or math.maxinteger
+end
+
+-- The limit for a kind of place, and what raises that limit.
+local function limit_of(self, kind)
+  local settings, spare = self.settings, math.min(FILES_SPARE, self.files_max // 4)
+  local wanted = settings[OPTIONS[kind]] or settings.max_connections + settings.max_waiting
+  local possible = self.files_max - (kind == "waiting" and 2 * spare or spare)
+  if possible < wanted then
+    return possible, "ulimit -n"
   end
-  for connection in pairs(self.connections) do
-    if WAITING[connection.state] and connection.since < (oldest and oldest.since or now - GRACE) then
+  return wanted, OPTIONS[kind] or "max_connections and max_waiting"
+end
+
+-- Closes a connection if that is needed for one more of this kind. Returns the words of a refusal if there is no room.
+local function make_room(self, kind)
+  local most, remedy = limit_of(self, kind)
+  if self.used[kind] < most then
+    return nil
+  end
+  local oldest, now = nil, core.now()
+  local text = ("has %d %s, the most there may be (%s)"):format(most, WORDS[kind], remedy)
+  if now >= (self.told[kind] or -TOLD_EVERY) + TOLD_EVERY then
+    self.told[kind] = now
+    core.log("warn", ("%s: HTTP at %s %s"):format(self.node.name, self.address, text))
+  end
+  for connection, place in pairs(kind ~= "waiting" and self.connections or {}) do
+    local would_help = kind == "open" or place == kind
+    if would_help and EVICTABLE[connection.state] and connection.since < (oldest and oldest.since or now - GRACE) then
       oldest = connection
     end
   end
-  if oldest then
-    forget(self, oldest)
+  if not oldest then
+    return ("the server %s; try again later"):format(text)
   end
-  return oldest ~= nil
+  forget(self, oldest)
 end
 
-local function turn_away(self, connection)
+---Give a connection another place.
+---@param connection holt.HttpConnection
+---@param place "idle"|"work"|"waiting"
+---@return string|nil refusal There is no room; the connection keeps its place.
+function Server:move(connection, place)
+  local used, before = self.used, self.connections[connection]
+  if not before or before == place then
+    return nil
+  end
+  local refusal = place ~= "idle" and make_room(self, place) or nil
+  if not refusal then
+    self.connections[connection], used[before], used[place] = place, used[before] - 1, used[place] + 1
+  end
+  return refusal
+end
+
+local function turn_away(self, connection, refusal)
   if self.refusing >= REFUSALS_MAX then
     return connection.stream:close(true)
   end
   self.refusing = self.refusing + 1
   core.go(function()
-    run(self, connection, connection.refuse, 503, "the server has too many connections; try again later")
+    run(self, connection, connection.refuse, 503, refusal)
     self.refusing = self.refusing - 1
   end)
 end
@@ -97,16 +143,17 @@ end
 local function accept(self)
   for stream in function() return self.listener:accept() end do
     local connection = Connection.new(self, stream)
-    if self.open < self.settings.max_connections or make_room(self) then
-      self.connections[connection], self.open = true, self.open + 1
-      connection.task = core.go(run, self, connection, connection.serve)
+    local refusal = make_room(self, "open")
+    if refusal then
+      turn_away(self, connection, refusal)
     else
-      turn_away(self, connection)
+      self.connections[connection], self.used.open, self.used.idle = "idle", self.used.open + 1, self.used.idle + 1
+      connection.task = core.go(run, self, connection, connection.serve)
     end
   end
 end
 
-local function watch_handlers(self)
+local function watch_connections(self)
   while true do
     core.sleep(math.min(1, self.settings.handler_timeout / 4))
     local due = core.now() - self.settings.handler_timeout
@@ -114,6 +161,8 @@ local function watch_handlers(self)
       if connection.state == "handling" and connection.since < due then
         connection.is_overdue = true
         connection.task:cancel()
+      elseif connection.recheck then
+        connection.recheck()
       end
     end
   end
@@ -183,7 +232,7 @@ end
 
 ---Begin to accept connections.
 function Server:start()
-  self.tasks = self.tasks or { core.go(accept, self), core.go(watch_handlers, self), self.key_files[1] and core.go(watch_keys, self) }
+  self.tasks = self.tasks or { core.go(accept, self), core.go(watch_connections, self), self.key_files[1] and core.go(watch_keys, self) }
 end
 
 ---Each connection ends behind its answer.
@@ -232,7 +281,7 @@ end
 ---@return holt.HttpServer|nil, holt.Error?
 function Server.new(node, settings, key_files, wire)
   local self = setmetatable({ node = node, settings = settings, key_files = key_files, wire = wire, connections = {}, answers = {},
-    open = 0, refusing = 0, told = -math.huge }, Server)
+    used = { open = 0, idle = 0, work = 0, waiting = 0 }, files_max = files_max(), refusing = 0, told = {} }, Server)
   local pem, err = read_keys(self)
   if pem then
     self.listener, err = core.listen(settings.listen)

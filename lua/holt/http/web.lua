@@ -30,6 +30,7 @@ local RULES = {
   token = { "string", is_hidden = true },
   origins = { "list" },
   max_connections = { "integer", min = 1, default = 1024 },
+  max_waiting = { "integer", min = 0, default = 10000 },
   max_header_bytes = { "integer", min = 256, max = 1 << 20, default = 16 * 1024 },
   max_body_bytes = { "integer", min = 0, max = 1 << 30, default = 1024 * 1024 },
   read_timeout = { "seconds", min = 0.01, default = 10 },
@@ -167,14 +168,19 @@ local function no_route(self, request, path)
 end
 
 -- The script's routes come first, but one with parameters does not hide /metrics and its like.
-local function answer(self, request, path, connection)
-  local route, params = self.routes:find(request.method, path)
+local function route_of(self, method, path)
+  local route, params = self.routes:find(method, path)
   if not route or route.names[1] and (self.reserved[path] or self.settings.api and path:find("^/v1/")) then
-    local own, its_params = self.built_in:find(request.method, path)
+    local own, its_params = self.built_in:find(method, path)
     route, params = own or route, own and its_params or params
   end
+  return route, params
+end
+
+local function answer(self, request, path, connection)
+  local route, params = route_of(self, request.method, path)
   if self.server.is_closed and connection.since_request > self.server.drained_at and not (route and self.reserved[path]) then
-    return responses.refusal(503, "the server is closing", { ["Retry-After"] = "1" })
+    return responses.refusal(503, "the server is closing", responses.RETRY_SOON)
   end
   connection.web = self
   request.params, connection.label = params, route and route.label or "web:before"
@@ -213,6 +219,7 @@ local function settings_of(given)
   for name, rule in pairs(RULES) do
     settings[name] = given[name] == nil and rule.default or given[name]
   end
+  settings.max_waiting = given.max_waiting or math.max(settings.max_waiting, settings.max_connections)
   local problem = not settings.listen:find("^unix:") and core.address_problem(settings.listen)
   if problem then
     error(errors.new("bad_address", "HTTP: " .. problem), 0)
@@ -268,6 +275,10 @@ local ROUTES = scope.kind({
     server.web, server.settings, server.key_files = self, self.settings, self.key_files
     server.answer = function(request, path, connection)
       return answer(self, request, path, connection)
+    end
+    server.has_keys_in = function(method, path)
+      local route = route_of(self, method, path)
+      return route ~= nil and self.is_api[route.handler]
     end
     server:start()
   end,

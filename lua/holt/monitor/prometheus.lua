@@ -142,7 +142,7 @@ local function put_servers(out, node)
   local servers, answers = {}, {}
   for server in pairs(require("holt.http.web").servers(node)) do
     local label = metric.label("address", server.address)
-    servers[label] = server
+    servers[label] = { open = server.used.open, expires = server.expires }
     for status, count in pairs(server.answers) do
       answers[label .. "," .. metric.label("status", status)] = { count }
     end

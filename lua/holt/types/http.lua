@@ -73,7 +73,8 @@ function Response:close() end
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field token? string What /metrics, /status and /dashboard ask for. Default: `HOLT_HTTP_TOKEN`.
 ---@field origins? string[] Other sites whose pages may use WebSockets and server-sent events, such as "https://example.org"; "*": all.
----@field max_connections? integer Open connections. Default 1024.
+---@field max_connections? integer Connections with a request under way. Default 1024.
+---@field max_waiting? integer Long polls, server-sent events and WebSockets. Default 10000, or `max_connections` if that is more.
 ---@field max_header_bytes? integer URL and headers of a request. Default 16384.
 ---@field max_body_bytes? integer The body of a request, or a message of a WebSocket. Default 1 MiB.
 ---@field read_timeout? number Seconds for the headers of a request, and for each 256 bytes of its body. Default 10.

@@ -14,8 +14,8 @@ local show = require("holt.util.show")
 
 local M = {}
 
-local DEPTH_MAX = 64
-local STORED_DEPTH_MAX = 100 -- HOLT_CODEC_DEPTH_MAX
+local DEPTH_MAX = 104 -- HOLT_CODEC_DEPTH_MAX, and the tables of an answer around such a value
+local SHALLOW_DEPTH = 64
 local SAFE_INTEGER_MAX = (1 << 53) - 1
 local NOT_FINITE = { nan = 0 / 0, inf = math.huge, ["-inf"] = -math.huge }
 
@@ -84,10 +84,18 @@ function convert(value, depth, seen)
 end
 
 ---A value as JSON can say it: nil becomes null; functions, objects, NaN and the like become { "$type", "text" }.
+---Tables nest as deep as a node can store them: write the result with `encode`, or take `shallow`.
 ---@param value any
 ---@return any
 function M.value(value)
   return convert(value, 1, {})
+end
+
+---Like `value`, without the tables below a depth that every reader of JSON takes.
+---@param value any
+---@return any
+function M.shallow(value)
+  return convert(value, DEPTH_MAX - SHALLOW_DEPTH + 1, {})
 end
 
 ---Several values as a list.
@@ -100,6 +108,38 @@ function M.list(count, ...)
     list[i] = M.value((select(i, ...)))
   end
   return count > 0 and list or json.array({})
+end
+
+--- Text ---------------------------------------------------------------------------------------------------------------
+
+-- holt.json takes 100 tables within tables. An answer has such values inside its own tables, and $pairs makes three tables of one.
+local function deep_cjson()
+  local cjson = require("cjson").new()
+  cjson.encode_max_depth(4 * DEPTH_MAX)
+  cjson.decode_max_depth(4 * DEPTH_MAX)
+  return cjson
+end
+
+---Like json.encode, at any depth that a plain or an exact form can have.
+---@param form any
+---@return string|nil text
+---@return holt.Error? err
+function M.encode(form)
+  local text, err = json.encode(form)
+  if err and err.message:find("nested more than", 1, true) then
+    return core.json_call(function() return core.json_unmark(deep_cjson().encode(core.json_mark(form))) end)
+  end
+  return text, err
+end
+
+---@param text string From `encode`.
+---@return any form
+function M.decode(text)
+  local form, err = json.decode(text)
+  if err then
+    return core.json_call(function() return core.json_restore(deep_cjson().decode(core.json_scan(text))) end)
+  end
+  return form
 end
 
 --- The exact form -----------------------------------------------------------------------------------------------------
@@ -144,10 +184,10 @@ function exact(value, depth, seen)
     return exact_number(value)
   elseif kind == "string" and not utf8.len(value) then
     return { ["$bytes"] = core.to_base64(value) }, true
-  elseif kind == "table" and next(value) ~= nil and not seen[value] and depth <= STORED_DEPTH_MAX then
+  elseif kind == "table" and next(value) ~= nil and not seen[value] and depth <= DEPTH_MAX then
     return exact_table(value, depth, seen)
   end
-  return convert(value, kind == "table" and next(value) ~= nil and math.huge or 1, seen), false
+  return convert(value, depth, seen), false
 end
 
 ---The exact form of a value. What no node can store or send, such as a function, keeps its plain form.
