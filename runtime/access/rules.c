@@ -7,6 +7,8 @@
 
 #define QUOTED_MAX 100     /* bytes of a faulty rule that the error quotes */
 #define LOCK       "lock:" /* the lock NAME is the object lock:NAME */
+#define SCHEDULE   "holt.schedule."
+#define DEAD       ".dead"
 
 struct rule {
   bool is_deny;
@@ -170,10 +172,18 @@ static bool begins_with(const char *name, size_t len, const char *start) {
   return len >= strlen(start) && memcmp(name, start, strlen(start)) == 0;
 }
 
+static bool is_dead_queue_of_schedule(const char *name, size_t len) {
+  return len > strlen(SCHEDULE DEAD) && begins_with(name, len, SCHEDULE) &&
+         memcmp(name + len - strlen(DEAD), DEAD, strlen(DEAD)) == 0;
+}
+
 static bool covers(const struct rule *rule, const char *name, size_t len) {
-  if (!rule->is_of_locks) return holt_subject_match(rule->pattern, rule->len, name, len);
-  return begins_with(name, len, LOCK) &&
-         holt_subject_match(rule->pattern, rule->len, name + strlen(LOCK), len - strlen(LOCK));
+  if (rule->is_of_locks)
+    return begins_with(name, len, LOCK) &&
+           holt_subject_match(rule->pattern, rule->len, name + strlen(LOCK), len - strlen(LOCK));
+  if (holt_subject_match(rule->pattern, rule->len, name, len)) return true;
+  return includes(HOLT_MAY_WRITE, rule->right) && is_dead_queue_of_schedule(name, len) &&
+         holt_subject_match(rule->pattern, rule->len, name, len - strlen(DEAD));
 }
 
 static bool covers_all(const struct rule *rule) {

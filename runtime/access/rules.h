@@ -4,7 +4,8 @@
  * with patterns as for events. As soon as there is one "allow", of whichever verb, all that no "allow" covers
  * is denied; a "deny" wins over every "allow". Some rights include others: write includes read, and join
  * includes use. An "allow" grants what its right includes, and a "deny" denies the rights that include its
- * own. A member holds all objects, so every "deny read" denies join as well. Pure: no I/O, no clock. */
+ * own. A member holds all objects, so every "deny read" denies join as well. A rule for the queue of a
+ * schedule, holt.schedule.ID, also covers the queue of its dead letters. Pure: no I/O, no clock. */
 #ifndef HOLT_ACCESS_RULES_H
 #define HOLT_ACCESS_RULES_H
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "cluster/cluster_impl.h"
+#include "collections/reach.h"
 #include "link/rights.h"
 #include "link/role.h"
 
@@ -72,7 +73,8 @@ bool holt__border_takes_word(struct holt__neighbour *next, uint8_t kind, struct 
 
 struct look {
   struct holt_link *link;
-  bool is_denied;
+  struct holt_err *err;
+  int code;
 };
 
 static bool look_at_name(void *arg, struct holt_buf name) {
@@ -80,8 +82,17 @@ static bool look_at_name(void *arg, struct holt_buf name) {
   const char *text = (const char *)name.data;
   if (holt_link_may(look->link, HOLT_MAY_WRITE, text, name.len)) return true;
   holt_link_deny(look->link, HOLT_MAY_WRITE, text, name.len);
-  look->is_denied = true;
+  look->code = holt_link_denied_err(look->link, HOLT_MAY_WRITE, text, name.len, look->err);
   return false;
+}
+
+int holt__border_check_command(const struct holt_cluster *c, struct holt_link *link, struct holt_buf command,
+                               struct holt_err *err) {
+  if (holt_link_may_all(link, HOLT_MAY_WRITE)) return 0;
+  struct look look = {.link = link, .err = err};
+  if (holt_command_names(command, look_at_name, &look) != 0) return HOLT_EINVAL;
+  if (look.code == 0) holt_command_reach(c->machine.collections, command, look_at_name, &look);
+  return look.code;
 }
 
 static bool is_session_of_another(const struct holt__machine *machine, uint64_t client, uint64_t member) {
@@ -94,7 +105,7 @@ static bool is_session_of_another(const struct holt__machine *machine, uint64_t 
 bool holt__border_may_propose(const struct holt_cluster *c, const struct holt__neighbour *next,
                               const struct holt_raft_entry *entry) {
   struct holt_reader in = holt_reader(holt_buf(entry->data, entry->len));
-  struct look look = {.link = next->link};
+  struct holt_err err;
   switch (holt_read_u8(&in)) {
   case HOLT__ENTRY_OPEN:
     holt_read_u64(&in);
@@ -103,8 +114,7 @@ bool holt__border_may_propose(const struct holt_cluster *c, const struct holt__n
     return is_itself(next, &in);
   case HOLT__ENTRY_OPERATION:
     return !is_session_of_another(&c->machine, entry->client, next->id) &&
-           holt_command_names(holt_buf(in.at, holt_reader_left(&in)), look_at_name, &look) == 0 &&
-           !look.is_denied;
+           holt__border_check_command(c, next->link, holt_buf(in.at, holt_reader_left(&in)), &err) == 0;
   default:
     return false;
   }

@@ -178,6 +178,10 @@ bool holt__border_is_free(const struct holt__neighbour *next);
 bool holt__border_may_join(struct holt_cluster *c, struct holt__neighbour *next);
 /* Whether a message of form.c is one that the neighbour may send; `rest` stands behind its kind. */
 bool holt__border_takes_word(struct holt__neighbour *next, uint8_t kind, struct holt_reader rest);
+/* 0 if the node at the other end may write each object that the command lists or reaches. Else HOLT_EDENIED,
+ * and both sides log it; or HOLT_EINVAL, without `err`, for bytes that are no command. */
+int holt__border_check_command(const struct holt_cluster *c, struct holt_link *link, struct holt_buf command,
+                               struct holt_err *err);
 /* Whether the rules of a neighbour that is not free let it propose this entry. */
 bool holt__border_may_propose(const struct holt_cluster *c, const struct holt__neighbour *next,
                               const struct holt_raft_entry *entry);

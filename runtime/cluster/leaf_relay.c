@@ -12,7 +12,6 @@
 
 #include "cluster/client_impl.h"
 #include "cluster/quota.h"
-#include "link/rights.h"
 
 enum { RELAYS_MAX = 65536 }; /* of one client */
 enum {
@@ -165,14 +164,10 @@ struct check {
 static bool check_name(void *arg, struct holt_buf name) {
   struct check *check = arg;
   struct holt_cluster *c = check->leaf->cluster;
-  struct holt_link *link = check->leaf->channel.link;
   const char *text = (const char *)name.data;
   size_t count = holt_collections_count(c->machine.collections);
   if (check->first.len == 0) check->first = name;
-  if (!holt_link_may(link, HOLT_MAY_WRITE, text, name.len)) {
-    holt_link_deny(link, HOLT_MAY_WRITE, text, name.len);
-    check->code = holt_link_denied_err(link, HOLT_MAY_WRITE, text, name.len, check->err);
-  } else if (count >= c->objects_max) {
+  if (count >= c->objects_max) {
     char whole[256];
     snprintf(whole, sizeof whole, "%.*s", (int)name.len, text);
     if (holt_collections_find(c->machine.collections, whole)) return true;
@@ -191,6 +186,8 @@ static int check_command(struct check *check, struct holt_buf command) {
                         "too large: the member takes %u bytes; split it, or raise the option "
                         "cluster.max_entry_bytes (at most 7 MiB) on all members",
                         most);
+  int rc = holt__border_check_command(check->leaf->cluster, check->leaf->channel.link, command, check->err);
+  if (rc == HOLT_EDENIED) return rc;
   if (holt_command_names(command, check_name, check) != 0)
     return holt_err_set(check->err, HOLT_EINVAL, "the member does not know this operation; update its holt");
   return check->code;

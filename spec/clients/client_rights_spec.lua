@@ -70,6 +70,73 @@ describe("a client with rules", function()
   end)
 end)
 
+describe("a client that may use only some queues", function()
+  -- mail and pay each have a dead letter, with the id QUEUE-1, in their common queue "failed".
+  local function start_hub()
+    keys("init")
+    local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
+    hub:wait_for("node:ready()")
+    hub:eval([[
+      for _, name in ipairs { "mail", "pay" } do
+        local queue = node:queue(name, { attempts = 1, dead = "failed" })
+        assert(queue:put("a job", { id = name .. "-1" }) and queue:reserve():nack { error = "declined" })
+      end
+    ]])
+    return hub
+  end
+
+  local function code_of(client, call)
+    return client:eval(("local _, err = %s return err and err.code"):format(call))
+  end
+
+  it("puts no dead letter back into a queue that it may not write", function()
+    local hub = start_hub()
+    local mailer = start("mailer", hub, "failed = node:queue('failed')", keys("issue", "mailer", "use shop", "write mail", "write failed",
+      "read pay"))
+    for _, options in ipairs({ "", "from = 'pay'", "id = 'pay-1'" }) do
+      assert.equal("denied", code_of(mailer, ("failed:retry { %s }"):format(options)), options)
+    end
+    assert.same({ 0, 0 }, hub:eval("return { node:queue('pay'):size(), node:queue('mail'):size() }"))
+    assert.equal(1, hub:eval("return node:queue('failed'):retry { from = 'pay' }"))
+    assert.equal(1, mailer:eval("return failed:retry()"))
+  end)
+
+  it("reserves no job once it has lost the right to the dead letter queue", function()
+    local hub = start_hub()
+    local mailer = start("mailer", hub, "", keys("issue", "mailer", "use shop", "write mail"))
+    hub:eval("assert(node:queue('mail'):put('another'))")
+    mailer:eval("mail = node:queue('mail', { attempts = 1, dead = 'failed' })")
+    assert.equal("denied", code_of(mailer, "mail:reserve()"))
+    mailer:eval("mail.has_dead = true") -- as after a first reserve with an earlier certificate
+    assert.equal("denied", code_of(mailer, "mail:reserve()"))
+    assert.equal(1, hub:eval("return node:queue('mail'):size()"))
+  end)
+
+  it("is told how many dead letters a queue has, and that it may not read them", function()
+    local hub = start_hub()
+    local flag = keys("issue", "support", "use shop", "write mail")
+    local support = start("support", hub, "mail = node:queue('mail')", flag)
+    assert.equal(1, support:eval("return mail:counts().dead"))
+    for _, call in ipairs({ "mail:get('mail-1')", "mail:cancel('mail-1')", "pcall(mail.jobs, mail, { state = 'dead' })" }) do
+      assert.equal("denied", code_of(support, call), call)
+    end
+    support:stop()
+    local code, said = run("queue", "get", "mail", "mail-1", "--connect", hub:address(), flag)
+    assert.equal(1, code)
+    assert.matches("may not read 'failed'", said)
+    local listed = require("holt.json").decode((select(2, run("queue", "list", "--json", "--connect", hub:address(), flag))))
+    assert.same({ "mail", 1 }, { listed.name, listed.dead })
+  end)
+
+  it("runs a schedule with retry by the right to the schedule's queue", function()
+    local hub = start_hub()
+    local cron = start("cron", hub, [[node:every({ interval = 1, id = "report", retry = true }, function() has_run = true end)]],
+      keys("issue", "cron", "use shop", "write holt.schedules", "write holt.schedule.report"))
+    cron:wait_for("has_run")
+    assert.equal("denied", code_of(cron, "node:queue('holt.schedule.other.dead'):put(1)"))
+  end)
+end)
+
 describe("a client at a member without its journal", function()
   it("warns, and leaves the group to a client that has entries", function()
     local hub = test.start { name = "hub", script = MEMBER }

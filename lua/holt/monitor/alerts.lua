@@ -4,6 +4,7 @@ local WAY_OUT = require("holt.util.advice")
 local core = require("holt.core")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
+local privacy = require("holt.monitor.privacy")
 local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
 local sizes = require("holt.util.sizes")
@@ -58,10 +59,11 @@ local function of_queue(add, queue)
 end
 
 ---@param node holt.Node
----@param status table As node:status gives it.
+---@param status table As the visitor may see it.
 ---@param seen table The caller keeps it between calls: when each counter last rose.
+---@param rules holt.Rules Of the visitor.
 ---@return { level: "error"|"warning", code: string, message: string, explain?: string }[]
-return function(node, status, seen)
+return function(node, status, seen, rules)
   local list, told, now = {}, {}, core.now()
   local function add(level, code, format, ...)
     local message = show.utf8(format:format(...))
@@ -83,7 +85,7 @@ return function(node, status, seen)
     of_quota(add, status.cluster, has_risen("refused_writes", status.cluster.refused_writes))
   end
   if node.last_error and now < node.last_error.at + RECENT then
-    add("error", node.last_error.code, "%s", node.last_error.message)
+    add("error", node.last_error.code, "%s", privacy.error_text(rules, node.last_error.message))
   end
   local dropped = 0
   for _, peer in ipairs(status.peers) do

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local inspect = require("holt.monitor.inspect")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local privacy = require("holt.monitor.privacy")
 local shell = require("holt.collections.shell")
 local show = require("holt.util.show")
 
@@ -79,7 +80,7 @@ end
 
 -- The queues that need attention come first, then those with old jobs.
 local function queues_of(status)
-  local all, list = status.queues or {}, json.array()
+  local all, list = status.queues, json.array()
   table.sort(all, function(a, b)
     local a_fails, b_fails = a.failing + a.dead > 0, b.failing + b.dead > 0
     if a_fails ~= b_fails then
@@ -96,27 +97,33 @@ local function queues_of(status)
   return { list = list, count = #all }
 end
 
-local function state(node, kept)
-  local status, graph = node:status(), node.cluster_settings.is_client and {} or inspect.graph(node)
-  status.peers = distinct_peers(status)
+local function state(node, kept, rules)
+  local status, graph = privacy.status(node, rules), node.cluster_settings.is_client and {} or inspect.graph(node)
+  local readable = {}
+  for _, queue in ipairs(status.queues or {}) do
+    readable[#readable + 1] = rules:allow("read", queue.name) and queue or nil
+  end
+  status.peers, status.queues = distinct_peers(status), readable
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)
   return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,
     memory = status.memory, cluster = status.cluster, members = status.members, nodes = nodes, links = links,
-    alerts = json.array(alerts(node, status, kept.seen)), queues = queues_of(status), journals = status.journals,
+    alerts = json.array(alerts(node, status, kept.seen, rules)), queues = queues_of(status), journals = status.journals,
     groups = status.groups })
 end
 
 --- Objects ------------------------------------------------------------------------------------------------------------
 
-local function objects(node, word)
+local function objects(node, word, rules)
   if node.cluster_settings.is_client then
     return { list = json.array(), count = 0 }
   end
   local found, count = core.probe_objects(node, SEARCHED_MAX, true)
   local list = json.array()
   for i = 1, #found, 3 do
-    if #list < LISTED_MAX and found[i]:find(word, 1, true) then
+    if not rules:allow("read", found[i]) then
+      count = count - 1
+    elseif #list < LISTED_MAX and found[i]:find(word, 1, true) then
       list[#list + 1] = { name = show.utf8(found[i]), kind = found[i + 1], size = found[i + 2] }
     end
   end
@@ -165,7 +172,7 @@ local function look(node, query)
   return ok and result or { rows = json.array(), note = show.utf8(jsonable.error(result).message) }
 end
 
----The handlers, by path.
+---The handlers, by path. Each gets the request, and the rules of its visitor.
 ---@param node holt.Node
 ---@return table<string, function>
 return function(node)
@@ -178,13 +185,16 @@ return function(node)
     ["/dashboard"] = function()
       return require("holt.monitor.page")()
     end,
-    ["/dashboard/state"] = function()
-      return 200, state(node, kept), NO_STORE
+    ["/dashboard/state"] = function(_, rules)
+      return 200, state(node, kept, rules), NO_STORE
     end,
-    ["/dashboard/objects"] = function(request)
-      return 200, objects(node, request.query.find or ""), NO_STORE
+    ["/dashboard/objects"] = function(request, rules)
+      return 200, objects(node, request.query.find or "", rules), NO_STORE
     end,
-    ["/dashboard/object"] = function(request)
+    ["/dashboard/object"] = function(request, rules)
+      if not rules:allow("read", request.query.name or "") then
+        return 403, { error = "this token lacks the right to read that object", code = "denied" }, NO_STORE
+      end
       return 200, look(node, request.query), NO_STORE
     end,
   }

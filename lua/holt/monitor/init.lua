@@ -1,4 +1,7 @@
 --- The routes that show a node: /metrics, /health, /ready, /status and the dashboard. All of them only read.
+--
+-- - The node's token (HOLT_HTTP_TOKEN), or without one the request's origin, decides who is answered.
+-- - A port that has only the tokens of the API shows each request what its token may read. Its dashboard needs one of them.
 -- @module holt.monitor
 local base64 = require("holt.base64")
 local core = require("holt.core")
@@ -7,13 +10,16 @@ local drain = require("holt.script.drain")
 local journals = require("holt.monitor.journals")
 local jsonable = require("holt.util.jsonable")
 local origins = require("holt.http.origins")
+local privacy = require("holt.monitor.privacy")
 local responses = require("holt.http.response")
 local secret = require("holt.util.secret")
+local tokens = require("holt.api.tokens")
 
 local M = {}
 
 local METRICS = { ["Content-Type"] = "text/plain; version=0.0.4; charset=utf-8" }
 local CHALLENGE = { ["WWW-Authenticate"] = 'Basic realm="holt"' }
+local ALL, NOTHING = assert(core.rules_read("")), assert(core.rules_read("deny read >"))
 
 -- Why the node cannot do its work now; nil: it can.
 local function unready(node)
@@ -46,13 +52,18 @@ local function unhealthy(node)
   return cluster and cluster.state == "failed" and (cluster.problem or "this member has stopped") or journals.problem(node)
 end
 
--- The token as a bearer, or as the password that a browser asks for. Digests are compared, so that the time tells nothing.
-local function has_token(request, token)
+-- A bearer token, or the password that a browser asks for.
+local function secret_of(request)
   local scheme, given = (request.headers.authorization or ""):match("^(%a+) +(.*)$")
   if scheme and scheme:lower() == "basic" then
     given = (base64.decode(given) or ""):match(":(.*)$")
   end
-  return given ~= nil and crypto.equal(crypto.sha256(secret.bare_token(given)), crypto.sha256(secret.bare_token(token)))
+  return secret.bare_token(given or "")
+end
+
+-- Digests are compared, so that the time tells nothing.
+local function has_token(request, token)
+  return crypto.equal(crypto.sha256(secret_of(request)), crypto.sha256(secret.bare_token(token)))
 end
 
 ---The handlers, by path.
@@ -61,32 +72,43 @@ end
 ---@return table<string, function>
 function M.routes(node, settings)
   core.probe_start(node, false)
-  local function refusal(request)
+  local find_token = not settings.token and settings.api_tokens and assert(tokens.open(settings.api_tokens))
+  -- The rules by which a request is answered; or nil and a refusal.
+  local function admit(request, needs_token)
     if settings.token and not has_token(request, settings.token) then
-      return 401, "this needs the token of the node, as a bearer or as the password of any user", CHALLENGE
+      return nil, 401, "this needs the token of the node, as a bearer or as the password of any user", CHALLENGE
     elseif not settings.token and not settings.insecure and not origins.is_from_here(request) then
-      return 403, "without a token (HOLT_HTTP_TOKEN) this answers only under the name localhost or 127.0.0.1, and not through a proxy"
+      return nil, 403, "without a token (HOLT_HTTP_TOKEN) this answers only under the name localhost or 127.0.0.1, in HTTP/1.1, "
+        .. "and not through a proxy"
+    elseif not find_token then
+      return ALL
     end
+    local token = find_token(secret_of(request))
+    if needs_token and not token then
+      return nil, 401, "this needs a token of the API (api_tokens), as a bearer or as the password of any user", CHALLENGE
+    end
+    return token and token.rules or NOTHING
   end
   local routes = settings.dashboard and require("holt.monitor.dashboard")(node) or {}
-  routes["/metrics"] = function()
-    return 200, require("holt.monitor.prometheus")(node), METRICS
+  routes["/metrics"] = function(_, rules)
+    return 200, require("holt.monitor.prometheus")(node, rules), METRICS
   end
-  routes["/status"] = function()
-    return 200, jsonable.value(node:status())
+  routes["/status"] = function(_, rules)
+    return 200, jsonable.value(privacy.status(node, rules))
   end
   for path, handler in pairs(routes) do
     routes[path] = function(request)
-      if refusal(request) then
-        return responses.refusal(refusal(request))
+      local rules, status, text, headers = admit(request, path:find("^/dashboard"))
+      if not rules then
+        return responses.refusal(status, text, headers)
       end
-      return handler(request)
+      return handler(request, rules)
     end
   end
   for path, check in pairs({ ["/health"] = unhealthy, ["/ready"] = unready }) do
     routes[path] = function(request) -- load balancers have no token, and get no reason
-      local reason = check(node)
-      return reason and 503 or 200, { ok = not reason, reason = not refusal(request) and reason or nil }
+      local reason, rules = check(node), admit(request)
+      return reason and 503 or 200, { ok = not reason, reason = rules and privacy.error_text(rules, reason) }
     end
   end
   return routes

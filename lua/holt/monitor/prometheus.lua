@@ -7,6 +7,7 @@ local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local metric = require("holt.metric")
 local peers_of = require("holt.monitor.peers")
+local privacy = require("holt.monitor.privacy")
 
 local OBJECTS_MAX = 10000 -- with a series each; holt_objects counts all
 
@@ -121,7 +122,7 @@ local function put_objects(out, node)
   end
 end
 
-local function put_queues(out, node)
+local function put_queues(out, node, rules)
   local queues, states, last_errors = {}, {}, {}
   for _, counts in ipairs(backlog.brief(node)) do
     local label = metric.label("queue", counts.name)
@@ -130,7 +131,7 @@ local function put_queues(out, node)
       states[('%s,state="%s"'):format(label, state)] = { counts[state] }
     end
     if counts.last_error and counts.failing + counts.dead > 0 then
-      last_errors[label .. "," .. metric.label("error", counts.last_error)] = { 1 }
+      last_errors[label .. "," .. metric.label("error", privacy.error_text(rules, counts.last_error, counts.name))] = { 1 }
     end
   end
   put(out, { { "queue_jobs", 1, "Jobs of a queue by state; dead ones are in its dead letter queue." } }, states)
@@ -153,8 +154,9 @@ local function put_servers(out, node)
 end
 
 ---@param node holt.Node
+---@param rules holt.Rules Of the visitor.
 ---@return string
-return function(node)
+return function(node, rules)
   local out, stats, links = {}, assert(node:stats()), labelled("peer", (peers_of(node)))
   stats.tasks, stats.memory, stats.resident, stats.links = core.task_count(), core.memory().bytes, resident_bytes(), 0
   stats.errors = node.error_count or 0
@@ -189,7 +191,7 @@ return function(node)
     put(out, OF_MEMBER, { [""] = cluster })
     put(out, MEMBERS, labelled("member", cluster.members))
     put_objects(out, node)
-    put_queues(out, node)
+    put_queues(out, node, rules)
   end
   local open = journals.of(node)
   put(out, journals.METRICS, labelled("journal", open))

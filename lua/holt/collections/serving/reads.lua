@@ -66,9 +66,7 @@ local LISTS = {
     end
     return readable(asker, list)
   end,
-  queue_figures = function(asker, most, from)
-    return readable(asker, core.queue_figures(asker.node, most, from))
-  end,
+  queue_figures = targets.figures,
 }
 
 ---@param asker holt.Asker

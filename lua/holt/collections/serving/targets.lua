@@ -47,6 +47,34 @@ function M.of(asker, text)
   return target
 end
 
+---The figures of queues, as `core.queue_figures` gives them, for a client. The number of a queue's dead letters is a figure of that
+---queue, also if the client may not read the queue that holds them. With `from` such a holder is named, so that reading it is denied.
+---@param asker holt.Asker
+---@param most integer
+---@param from? string
+---@return table[]
+function M.figures(asker, most, from)
+  if from then
+    M.must(asker:may_read(from))
+  end
+  local list, hidden = {}, {}
+  for _, queue in ipairs(core.queue_figures(asker.node, most, from)) do
+    if asker:may_read(queue.name, true) then
+      list[#list + 1] = queue
+    elseif from then
+      list[#list + 1] = { name = queue.name, letters = { [from] = queue.letters[from] } }
+    else
+      for origin, count in pairs(queue.letters) do
+        hidden[origin] = (hidden[origin] or 0) + count
+      end
+    end
+  end
+  for _, queue in ipairs(list) do
+    queue.letters[queue.name] = hidden[queue.name] or queue.letters[queue.name]
+  end
+  return list
+end
+
 ---Pass the results of a reader on, or raise its error.
 ---@return any ...
 function M.must(...)

@@ -1,0 +1,34 @@
+--- Which error texts a visitor of the monitor sees. They may quote entries and the bodies of jobs; names and counts are shown to all.
+-- @module holt.monitor.privacy
+local M = {}
+
+local HIDDEN = "(hidden: it needs a token with more rights)"
+
+---The error of a queue needs the right to read that queue, any other error the right to read every object.
+---@param rules holt.Rules
+---@param text? string
+---@param queue? string
+---@return string|nil
+function M.error_text(rules, text, queue)
+  local is_shown = queue and rules:allow("read", queue) or rules:allow_all("read")
+  return text and (is_shown and text or HIDDEN)
+end
+
+---`node:status()` without the errors that the rules hide.
+---@param node holt.Node
+---@param rules holt.Rules
+---@return table
+function M.status(node, rules)
+  local status = node:status() --[[@as table]]
+  for _, list in ipairs({ status.peers, status.journals, { status.cluster } }) do
+    for _, part in ipairs(list) do
+      part.problem = M.error_text(rules, part.problem)
+    end
+  end
+  for _, queue in ipairs(status.queues or {}) do
+    queue.last_error = M.error_text(rules, queue.last_error, queue.name)
+  end
+  return status
+end
+
+return M
