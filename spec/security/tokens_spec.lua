@@ -104,6 +104,7 @@ describe("a port with tokens", function()
     assert.same(SECRETS, secrets_shown_to("admin"))
     local objects, queues = ask("mailer", "/dashboard/objects"):json(), ask("mailer", "/dashboard/state"):json().queues
     assert.same({ 1, "mail", 1, "mail" }, { objects.count, objects.list[1].name, queues.count, queues.list[1].name })
+    assert.equal(403, ask("mailer", "/dashboard/object?kind=queue&name=pay").status)
   end)
 
   it("gives its figures without a token, and lets a browser ask for one", function()

@@ -1,11 +1,13 @@
 --- The routes of the dashboard: the page, the state that it polls, and a look into objects.
 -- @module holt.monitor.dashboard
 local alerts = require("holt.monitor.alerts")
+local api = require("holt.api")
 local core = require("holt.core")
 local inspect = require("holt.monitor.inspect")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local privacy = require("holt.monitor.privacy")
+local schema = require("holt.api.schema")
 local show = require("holt.util.show")
 
 local LISTED_MAX, ROWS_MAX, SEARCHED_MAX, TEXT_MAX = 100, 50, 10000, 500
@@ -150,22 +152,33 @@ local function rows_of(handle, word)
   return { rows = rows }
 end
 
-local READABLE = { map = true, queue = true, record = true, counter = true }
-
-local function look(node, query)
-  if node.cluster_settings.is_client then
-    return { rows = json.array(), note = "A client holds no objects; the dashboard of a member shows them." }
-  elseif not READABLE[query.kind] then
-    return { rows = json.array(), note = "The dashboard shows the contents of maps, queues, records and counters." }
-  end
-  local ok, result = pcall(function()
-    local handle, is_new = assert(node:object(query.name, { linearizable = false, timeout = 1 }))
-    local _ <close> = is_new and handle or nil
-    local found = rows_of(handle, query.find or "")
+-- Only the dashboard offers this operation. It reads what the member has, so it works without a quorum.
+local LOOK = {
+  rights = { name = "read" },
+  request = schema.object({ name = schema.text(""), find = schema.text(""), stale = schema.STALE }, "name"),
+  answer = {},
+  run = function(call, request)
+    if not call:is_at_member() then
+      return { rows = json.array(), note = "A client holds no objects; the dashboard of a member shows them." }
+    end
+    local handle = call:find(request, { kinds = { "map", "queue", "record", "counter" } })
+    local found = rows_of(handle, request.find or "")
     found.jobs = handle.kind == "queue" and jsonable.value((core.object_jobs(handle[1]))) or nil
     return found
-  end)
-  return ok and result or { rows = json.array(), note = show.utf8(jsonable.error(result).message) }
+  end,
+}
+
+local function look(node, query, rules)
+  local function may(right, name)
+    return rules:allow(right, name)
+  end
+  local caller = { timeout = 1, is_shell = true, may = rules ~= privacy.ALL and may or nil }
+  local ok, result = pcall(api.run, node, LOOK, { name = query.name, find = query.find, stale = true }, caller)
+  if ok then
+    return 200, result, NO_STORE
+  end
+  local err = jsonable.error(result)
+  return err.code == "denied" and 403 or 200, { rows = json.array(), note = show.utf8(err.message) }, NO_STORE
 end
 
 ---The handlers, by path. Each gets the request, and the rules of its visitor.
@@ -188,10 +201,7 @@ return function(node)
       return 200, objects(node, request.query.find or "", rules), NO_STORE
     end,
     ["/dashboard/object"] = function(request, rules)
-      if not rules:allow("read", request.query.name or "") then
-        return 403, { error = "this token lacks the right to read that object", code = "denied" }, NO_STORE
-      end
-      return 200, look(node, request.query), NO_STORE
+      return look(node, request.query, rules)
     end,
   }
 end

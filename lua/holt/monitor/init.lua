@@ -19,7 +19,6 @@ local M = {}
 
 local METRICS = { ["Content-Type"] = "text/plain; version=0.0.4; charset=utf-8" }
 local CHALLENGE = { ["WWW-Authenticate"] = 'Basic realm="holt"' }
-local ALL, NOTHING = assert(core.rules_read("")), assert(core.rules_read("deny read >"))
 
 -- Why the node cannot do its work now; nil: it can.
 local function unready(node)
@@ -81,13 +80,13 @@ function M.routes(node, settings)
       return nil, 403, "without a token (HOLT_HTTP_TOKEN) this answers only under the name localhost or 127.0.0.1, in HTTP/1.1, "
         .. "and not through a proxy"
     elseif not find_token then
-      return ALL
+      return privacy.ALL
     end
     local token = find_token(secret_of(request))
     if needs_token and not token then
       return nil, 401, "this needs a token of the API (api_tokens), as a bearer or as the password of any user", CHALLENGE
     end
-    return token and token.rules or NOTHING
+    return token and token.rules or privacy.NOTHING
   end
   local routes = settings.dashboard and require("holt.monitor.dashboard")(node) or {}
   routes["/metrics"] = function(_, rules)

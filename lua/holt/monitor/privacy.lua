@@ -1,8 +1,13 @@
 --- Which error texts a visitor of the monitor sees. They may quote entries and the bodies of jobs; names and counts are shown to all.
 -- @module holt.monitor.privacy
+local core = require("holt.core")
+
 local M = {}
 
-local HIDDEN = "(hidden: it needs a token with more rights)"
+---The rules of the node's own user, and of a visitor without a token at a port that has tokens.
+M.ALL, M.NOTHING = assert(core.rules_read("")), assert(core.rules_read("deny read >"))
+
+local HIDDEN = "(this error is shown only to a token with more rights)"
 
 ---The error of a queue needs the right to read that queue, any other error the right to read every object.
 ---@param rules holt.Rules

@@ -35,8 +35,8 @@ const table = (id, head, rows) => show(id, row("th", rows.length ? head : ["None
 async function get(path, query = {}) {
   const url = `${location.origin}${location.pathname}/${path}?${new URLSearchParams(query)}`;
   const response = await fetch(url, { signal: AbortSignal.timeout(ANSWER_MS) });
-  if (!response.ok) throw new Error(`status ${response.status}`);
-  return response.json();
+  if (!response.ok && !(path === "object" && response.status === 403)) throw new Error(`status ${response.status}`);
+  return response.json(); // an object that is denied has a note
 }
 
 const charts = [
