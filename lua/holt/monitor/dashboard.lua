@@ -1,10 +1,13 @@
 --- The routes of the dashboard: the page, the state that it polls, and a look into objects.
 -- @module holt.monitor.dashboard
 local alerts = require("holt.monitor.alerts")
+local api = require("holt.api")
 local core = require("holt.core")
 local inspect = require("holt.monitor.inspect")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local privacy = require("holt.monitor.privacy")
+local schema = require("holt.api.schema")
 local show = require("holt.util.show")
 
 local LISTED_MAX, ROWS_MAX, SEARCHED_MAX, TEXT_MAX = 100, 50, 10000, 500
@@ -78,7 +81,7 @@ end
 
 -- The queues that need attention come first, then those with old jobs.
 local function queues_of(status)
-  local all, list = status.queues or {}, json.array()
+  local all, list = status.queues, json.array()
   table.sort(all, function(a, b)
     local a_fails, b_fails = a.failing + a.dead > 0, b.failing + b.dead > 0
     if a_fails ~= b_fails then
@@ -95,27 +98,33 @@ local function queues_of(status)
   return { list = list, count = #all }
 end
 
-local function state(node, kept)
-  local status, graph = node:status(), node.cluster_settings.is_client and {} or inspect.graph(node)
-  status.peers = distinct_peers(status)
+local function state(node, kept, rules)
+  local status, graph = privacy.status(node, rules), node.cluster_settings.is_client and {} or inspect.graph(node)
+  local readable = {}
+  for _, queue in ipairs(status.queues or {}) do
+    readable[#readable + 1] = rules:allow("read", queue.name) and queue or nil
+  end
+  status.peers, status.queues = distinct_peers(status), readable
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)
   return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,
     memory = status.memory, cluster = status.cluster, members = status.members, nodes = nodes, links = links,
-    alerts = json.array(alerts(node, status, kept.seen)), queues = queues_of(status), journals = status.journals,
+    alerts = json.array(alerts(node, status, kept.seen, rules)), queues = queues_of(status), journals = status.journals,
     groups = status.groups })
 end
 
 --- Objects ------------------------------------------------------------------------------------------------------------
 
-local function objects(node, word)
+local function objects(node, word, rules)
   if node.cluster_settings.is_client then
     return { list = json.array(), count = 0 }
   end
   local found, count = core.probe_objects(node, SEARCHED_MAX, true)
   local list = json.array()
   for i = 1, #found, 3 do
-    if #list < LISTED_MAX and found[i]:find(word, 1, true) then
+    if not rules:allow("read", found[i]) then
+      count = count - 1
+    elseif #list < LISTED_MAX and found[i]:find(word, 1, true) then
       list[#list + 1] = { name = show.utf8(found[i]), kind = found[i + 1], size = found[i + 2] }
     end
   end
@@ -143,25 +152,36 @@ local function rows_of(handle, word)
   return { rows = rows }
 end
 
-local READABLE = { map = true, queue = true, record = true, counter = true }
-
-local function look(node, query)
-  if node.cluster_settings.is_client then
-    return { rows = json.array(), note = "A client holds no objects; the dashboard of a member shows them." }
-  elseif not READABLE[query.kind] then
-    return { rows = json.array(), note = "The dashboard shows the contents of maps, queues, records and counters." }
-  end
-  local ok, result = pcall(function()
-    local handle, is_new = assert(node:object(query.name, { linearizable = false, timeout = 1 }))
-    local _ <close> = is_new and handle or nil
-    local found = rows_of(handle, query.find or "")
+-- Only the dashboard offers this operation. It reads what the member has, so it works without a quorum.
+local LOOK = {
+  rights = { name = "read" },
+  request = schema.object({ name = schema.text(""), find = schema.text(""), stale = schema.STALE }, "name"),
+  answer = {},
+  run = function(call, request)
+    if not call:is_at_member() then
+      return { rows = json.array(), note = "A client holds no objects; the dashboard of a member shows them." }
+    end
+    local handle = call:find(request, { kinds = { "map", "queue", "record", "counter" } })
+    local found = rows_of(handle, request.find or "")
     found.jobs = handle.kind == "queue" and jsonable.value((core.object_jobs(handle[1]))) or nil
     return found
-  end)
-  return ok and result or { rows = json.array(), note = show.utf8(jsonable.error(result).message) }
+  end,
+}
+
+local function look(node, query, rules)
+  local function may(right, name)
+    return rules:allow(right, name)
+  end
+  local caller = { timeout = 1, is_shell = true, may = rules ~= privacy.ALL and may or nil }
+  local ok, result = pcall(api.run, node, LOOK, { name = query.name, find = query.find, stale = true }, caller)
+  if ok then
+    return 200, result, NO_STORE
+  end
+  local err = jsonable.error(result)
+  return err.code == "denied" and 403 or 200, { rows = json.array(), note = show.utf8(err.message) }, NO_STORE
 end
 
----The handlers, by path.
+---The handlers, by path. Each gets the request, and the rules of its visitor.
 ---@param node holt.Node
 ---@return table<string, function>
 return function(node)
@@ -174,14 +194,14 @@ return function(node)
     ["/dashboard"] = function()
       return require("holt.monitor.page")()
     end,
-    ["/dashboard/state"] = function()
-      return 200, state(node, kept), NO_STORE
+    ["/dashboard/state"] = function(_, rules)
+      return 200, state(node, kept, rules), NO_STORE
     end,
-    ["/dashboard/objects"] = function(request)
-      return 200, objects(node, request.query.find or ""), NO_STORE
+    ["/dashboard/objects"] = function(request, rules)
+      return 200, objects(node, request.query.find or "", rules), NO_STORE
     end,
-    ["/dashboard/object"] = function(request)
-      return 200, look(node, request.query), NO_STORE
+    ["/dashboard/object"] = function(request, rules)
+      return look(node, request.query, rules)
     end,
   }
 end
