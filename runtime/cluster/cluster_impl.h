@@ -373,6 +373,7 @@ struct holt_cluster {
   struct holt__pledge pledge;
   struct holt__label founders[HOLT_RAFT_MEMBERS_MAX]; /* beside the pledge's members, as they were called */
   uint32_t founder_count;
+  uint8_t founders_version;                      /* that all of them support, by their hellos; 0: not known */
   struct holt__seen seen[HOLT_RAFT_MEMBERS_MAX]; /* the oldest goes first */
   uint32_t seen_count;
   bool is_unled;                                   /* `refusal` is about who would begin */
@@ -424,6 +425,8 @@ void holt__version_tick(struct holt_cluster *c);
 void holt__version_turn(struct holt_cluster *c);
 /* This leader is about to give up its office: an entry passes the time on, if a deadline needs it. */
 void holt__version_note_time(struct holt_cluster *c);
+/* A neighbour has told its version: a founder may come back with an older program. */
+void holt__version_note(struct holt_cluster *c, const struct holt__neighbour *next);
 /* Whether the log has the version that all members support, so that no operation is refused only for a
  * moment. */
 bool holt__version_is_settled(struct holt_cluster *c);

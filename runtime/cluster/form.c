@@ -231,6 +231,7 @@ static void on_hello(struct holt_cluster *c, struct holt__neighbour *next, struc
   next->version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 1;
   next->bars_us = holt_reader_left(in) > 0 && holt_read_u8(in) != 0;
   next->state_bytes_max = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
+  holt__version_note(c, next);
   if (is_news) {
     say_hello(c, next);
     holt__form_tick(c);

@@ -78,6 +78,7 @@ static bool choose(struct holt_cluster *c, struct holt_raft_conf *conf) {
   if (count < c->config.members) return false;
   take_smallest(list, count, c->config.members, is_taken);
   memset(conf, 0, sizeof *conf);
+  c->founders_version = HOLT_COLLECTIONS_VERSION;
   for (uint32_t i = 0; i < count; i++) {
     if (!is_taken[i]) continue;
     conf->members[conf->count] =
@@ -86,6 +87,7 @@ static bool choose(struct holt_cluster *c, struct holt_raft_conf *conf) {
                                   .can_lead = list[i].can_lead,
                                   .priority = list[i].next ? list[i].next->priority : c->config.priority};
     holt__member_found(c, conf->count++, list[i].next);
+    if (list[i].next) holt__version_note(c, list[i].next);
   }
   c->founder_count = conf->count;
   return true;

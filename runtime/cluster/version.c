@@ -3,6 +3,8 @@
  * - Each hello has the newest version that a node supports; without that field it is version 1.
  * - The leader is linked to all members, and all support a later version than the log has: it proposes that
  *   version. From that entry on, commands and snapshots of it may be written.
+ * - The first members of a cluster know each other's versions. For one of them that is not linked, the
+ * version that all of them support counts: a new cluster does not depend on a member that dies at once.
  * - A node that does not support the log's version would compute another state: it is not admitted.
  * - An object has a deadline that is due: the leader proposes an entry, whose time stamp lets it expire; at
  *   most ten a second, but the next one at once while due deadlines are left.
@@ -14,6 +16,17 @@
 
 enum { CLOCK_EVERY_MS = 100, CLOCK_NOTED_MS = 10000 };
 
+void holt__version_note(struct holt_cluster *c, const struct holt__neighbour *next) {
+  if (next->version < c->founders_version) c->founders_version = next->version;
+}
+
+/* What a member that is not linked is known to support; 0: nothing. */
+static uint8_t version_of_absent(const struct holt_cluster *c, uint64_t id) {
+  for (uint32_t i = 0; c->pledge.set == c->cluster_id && i < c->pledge.conf.count; i++)
+    if (c->pledge.conf.members[i].id == id) return c->founders_version;
+  return 0;
+}
+
 /* The version that all members support. `oldest` becomes a member that supports no later one, or NULL: a
  * member is not linked, so its version is unknown. */
 static uint8_t known_by_all(struct holt_cluster *c, const struct holt__neighbour **oldest) {
@@ -23,10 +36,10 @@ static uint8_t known_by_all(struct holt_cluster *c, const struct holt__neighbour
   for (uint32_t i = 0; i < conf->count; i++) {
     if (conf->members[i].id == c->self) continue;
     const struct holt__neighbour *member = holt__form_by_id(c, conf->members[i].id);
-    if (member && member->version >= version) continue;
-    version = member ? member->version : 0;
+    uint8_t supported = member ? member->version : version_of_absent(c, conf->members[i].id);
+    if (supported >= version) continue;
+    version = supported;
     *oldest = member;
-    if (!member) break;
   }
   return version;
 }

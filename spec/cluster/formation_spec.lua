@@ -200,3 +200,20 @@ describe("two clusters that meet", function()
     assert.equal(1, a:eval("return #node:members()"))
   end)
 end)
+
+describe("a new cluster", function()
+  it("serves jobs and locks though a member dies at its first moment", function()
+    require("spec.helper.scenarios").passes([[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 3 } }
+      while node.name == "n3" do
+        if #node:members() == 3 then holt.exit(0) end
+        holt.sleep(0.0005)
+      end]], { seeds = 6 }, function(s)
+      s:run(10)
+      assert.same({ "x", true }, { s:eval("n1", [[
+        assert(node:queue("q"):put("x"))
+        return assert(node:queue("q"):reserve()).body, assert(node:lock("l")):is_held()]]) })
+    end)
+  end)
+end)
