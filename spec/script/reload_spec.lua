@@ -347,6 +347,30 @@ describe("a reload", function()
     assert.equal("run\nclosed\n", words)
   end)
 
+  it("gives the handles of the new script, of its handlers and of the shell the new script's options", function()
+    local function script(options, rest)
+      return ("node = require('holt').node { cluster = { members = 1 } } assert(node:ready(600)) m = node:map('m'%s) %s"):format(options,
+        rest or "")
+    end
+    local a = start(script(", { ttl = 1000 }"))
+    a:wait_for("m")
+    local function assert_ttl(seconds)
+      local shell = nodes.holt("set", "m", "shell", "1", "--control", a.control)
+      assert.equal(0, (shell:wait()))
+      a:eval("assert(m:set('top', 1) and node:map('m'):set('later', 1))")
+      for _, key in ipairs({ "top", "later", "shell" }) do
+        assert.near(seconds, a:eval(("m:ttl_of(%q) or 0"):format(key)), 400, key)
+      end
+    end
+    assert_ttl(1000)
+    for _, case in ipairs({ { "", 0 }, { ", { ttl = 2000 }", 2000 }, { ", { ttl = 1000 }", 1000 } }) do
+      reload(a, script(case[1]))
+      assert_ttl(case[2])
+    end
+    assert.is_false(pcall(reload, a, script(", { ttl = 3000 }", "error('broken')")))
+    assert_ttl(1000)
+  end)
+
   it("is refused while the top level of the script still runs", function()
     local a = start("local holt = require('holt') node = holt.node {} while node:is_open() do holt.sleep(0.01) end")
     assert.matches("put its loop into holt.go", a:eval('tostring(select(2, require("holt.script.reload").run()))'))

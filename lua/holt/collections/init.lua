@@ -62,12 +62,16 @@ local function open(self, kind, name, given)
     error(("node:%s: a name is a string of 1 to 255 bytes without zero bytes, got %s"):format(kind, tostring(name)), 3)
   end
   local id = kind .. "\0" .. name
-  local list = self.objects_open[id] or {}
+  local list, own = self.objects_open[id] or {}, given == nil and registry.of_script(self, kind, name)
+  if own and own[1] then
+    return own[#own]
+  end
   for i = #list, 1, -1 do
-    if given == nil or (type(given) == "table" and tables.equal(given, list[i].given, is_same_option)) then
+    if (own or type(given) == "table") and tables.equal(given or {}, list[i].given, is_same_option) then
       if given and given.initial then
         require("holt.collections.initial").again(list[i])
       end
+      registry.note(list[i])
       return list[i]
     end
   end
@@ -78,6 +82,7 @@ local function open(self, kind, name, given)
   end
   self.objects_open[id] = list
   list[#list + 1] = object
+  registry.note(object)
   return object
 end
 

@@ -1,6 +1,50 @@
 --- The open handles of a node's shared objects, by kind and name.
+--
+-- Handles outlive a reload, but code that names no options gets only a handle that its own run of the script has asked for.
 -- @module holt.collections.registry
+local scope = require("holt.script.scope")
+
 local M = {}
+
+local WEAK_KEYS = { __mode = "k" }
+local asked, count = setmetatable({}, WEAK_KEYS), 0 -- by run and handle: a number that rises with each first request
+
+-- The handles that a run has asked for. Handlers, jobs and prompts count as a part of the latest run.
+local function asked_by(run)
+  run = run or scope.latest
+  asked[run] = asked[run] or setmetatable({}, WEAK_KEYS)
+  return asked[run]
+end
+
+---The running code has asked for this handle.
+function M.note(handle)
+  local run = scope.current()
+  if asked_by(run)[handle] then
+    return
+  end
+  for _, former in ipairs(run and {} or scope.runs()) do
+    if former.number < scope.latest.number and asked_by(former)[handle] then -- this may be the old code at its last work
+      return
+    end
+  end
+  count = count + 1
+  asked_by(run)[handle] = count
+end
+
+---The handles of an object that the script of the running code has asked for, in that order.
+---@return holt.Object[]
+function M.of_script(node, kind, name)
+  local numbers, list = asked_by(scope.current()), {}
+  for _, handle in ipairs(M.open_objects(node, kind, name)) do
+    list[#list + 1] = numbers[handle] and handle or nil
+  end
+  if list[2] then
+    table.sort(list, function(a, b)
+      return numbers[a] < numbers[b]
+    end)
+  end
+  return list
+end
 
 ---A handle was closed.
 function M.forget(object)

@@ -57,7 +57,7 @@ M.options_of = options_of
 
 -- A handle of the script's own, else one for this request alone: it is closed behind it, and the script never gets it.
 local function handle_of(node, request, kind, options)
-  local handle = registry.open_objects(node, kind, request.name)[1]
+  local handle = registry.of_script(node, kind, request.name)[1]
   if not handle then
     handle = classes.of(kind).new(node, request.name, options, 1)
     request.opened[#request.opened + 1] = handle

@@ -88,6 +88,9 @@ end
 ---The scope of the process.
 M.process = new(0, "active")
 
+---The run that has become active last; before the first one, the scope of the process.
+M.latest = M.process
+
 ---The scope for a new run of the script; it is preparing.
 ---@return holt.Scope
 function M.new()
@@ -327,6 +330,7 @@ end
 ---@param scope holt.Scope
 function M.activate(scope)
   M.move(scope, "active")
+  M.latest = scope
   local pending, context = scope.pending, { role = "task", scope = scope }
   scope.pending = {}
   for _, entry in ipairs(pending) do
