@@ -583,8 +583,10 @@ static int l_command(lua_State *L) {
                            list_bytes(L, 5, i + 2), list_bytes(L, 5, i + 3),
                            (uint64_t)list_integer(L, 5, i + 4));
   uint8_t version = 1;
-  for (lua_Integer i = 1, n = (lua_Integer)lua_rawlen(L, 5); i <= n; i += 5)
-    if (list_integer(L, 5, i + 1) == HOLT_IF_LEASED) version = 3;
+  for (lua_Integer i = 1, n = (lua_Integer)lua_rawlen(L, 5); i <= n; i += 5) {
+    uint8_t needed = holt_condition_version((uint8_t)list_integer(L, 5, i + 1));
+    if (needed > version) version = needed;
+  }
   if (write_ops(L, &command, &version, &err) != 0) return holt_lua_fail(L, &err);
   holt_command_end(&command);
   struct holt_cluster *cluster = version > 1 ? holt__open_cluster(node, NULL) : NULL;

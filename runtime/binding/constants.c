@@ -13,6 +13,7 @@ static const struct {
     {"condition", "unchanged", HOLT_IF_UNCHANGED},
     {"condition", "fence", HOLT_IF_FENCE},
     {"condition", "leased", HOLT_IF_LEASED},
+    {"condition", "fits", HOLT_IF_FITS},
     {"nack", "backoff", HOLT_NACK_BACKOFF},
     {"nack", "untried", HOLT_NACK_UNTRIED},
     {"remote_flag", "writes", HOLT_REMOTE_WRITES},

@@ -269,6 +269,10 @@ static bool holds(const struct holt__run *run, const struct holt__condition *con
     return !object || holt__fence_admits(run->c, object, condition->revision);
   if (condition->type == HOLT_IF_LEASED)
     return holt__job_is_leased(object, condition->key, condition->revision);
+  int64_t sum;
+  if (condition->type == HOLT_IF_FITS)
+    return !object ||
+           !__builtin_add_overflow((int64_t)object->numbers[0], (int64_t)condition->revision, &sum);
   const struct holt_item *item = object ? holt_tree_get(&object->tree, condition->key) : NULL;
   switch (condition->type) {
   case HOLT_IF_ABSENT:

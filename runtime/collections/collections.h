@@ -192,8 +192,12 @@ enum holt_condition {
   HOLT_IF_UNCHANGED,  /* revision: the whole object has not been touched since; 0: it does not exist */
   HOLT_IF_FENCE,      /* revision: this fencing token is not stale, see fence.c; from version 2 on */
   HOLT_IF_LEASED,     /* key: a job u64; revision: the fence of its present lease; from version 3 on */
+  HOLT_IF_FITS,       /* revision: this signed number can be added to the counter; from version 4 on */
   HOLT_CONDITIONS
 };
+
+/* The first cluster version that supports this condition. */
+uint8_t holt_condition_version(uint8_t type);
 
 enum { HOLT_COMMAND_OBJECTS_MAX = 255, HOLT_KEY_MAX = 65535 };
 

@@ -21,6 +21,7 @@ static const uint8_t CONDITION_FIELDS[HOLT_CONDITIONS] = {
     [HOLT_IF_UNCHANGED] = HAS_REVISION,
     [HOLT_IF_FENCE] = HAS_REVISION,
     [HOLT_IF_LEASED] = HAS_KEY | HAS_REVISION,
+    [HOLT_IF_FITS] = HAS_REVISION,
 };
 
 /* --- Writing ------------------------------------------------------------------------------------------- */
@@ -73,6 +74,12 @@ static void begin_ops(struct holt_command *command) {
   if (command->ops_at != SIZE_MAX) return;
   command->ops_at = command->out->len;
   holt_write_u32(command->out, 0);
+}
+
+uint8_t holt_condition_version(uint8_t type) {
+  static const uint8_t VERSIONS[HOLT_CONDITIONS] = {
+      [HOLT_IF_FENCE] = 2, [HOLT_IF_LEASED] = 3, [HOLT_IF_FITS] = 4};
+  return type < HOLT_CONDITIONS && VERSIONS[type] ? VERSIONS[type] : 1;
 }
 
 void holt_command_condition(struct holt_command *command, uint8_t object, uint8_t type, struct holt_buf key,
@@ -193,8 +200,8 @@ int holt__command_view(struct holt__command_view *view, struct holt_buf bytes) {
     struct holt__condition condition;
     read_condition(&look, &condition);
     if (condition.object >= view->object_count) look.failed = true;
-    if (condition.type == HOLT_IF_FENCE && view->version < 2) view->version = 2;
-    if (condition.type == HOLT_IF_LEASED && view->version < 3) view->version = 3;
+    uint8_t needed = holt_condition_version(condition.type);
+    if (needed > view->version) view->version = needed;
   }
   view->op_count = holt_read_u32(&look);
   for (uint32_t i = 0; i < view->op_count && !look.failed; i++) {

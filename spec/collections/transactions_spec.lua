@@ -1,6 +1,7 @@
 -- Transactions, and conditions over the fields of a record.
 local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
+local releases = require("spec.helper.releases")
 local three = require("spec.helper.three")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -182,6 +183,48 @@ describe("a transaction", function()
     assert.same({ "first", "urgent", "second", 0 }, { popped, queue:pop(), queue:pop(), queue:counts().delayed })
   end)
 
+  it("reads, sets and adds to counters, after their initial number", function()
+    local counter = node:counter("c", { initial = 10 })
+    assert.same({ true, 13, 6 }, { node:txn(function(t)
+      t:add(counter)
+      t:add(counter, 2)
+      local read = t:get(counter)
+      t:set(counter, 7)
+      t:add(counter, -1)
+      return read, t:get(counter)
+    end) })
+    assert.equal(6, counter:get())
+  end)
+
+  it("adds to a counter without a conflict", function()
+    local runs, tasks = 0, {}
+    for i = 1, 20 do
+      local at = i % 2 == 0 and node or other
+      tasks[i] = require("holt").go(function()
+        assert(at:txn(function(t)
+          runs = runs + 1
+          t:add(at:counter("c"), i)
+          t:insert(at:map("m"), i, true)
+        end, { timeout = PATIENCE }))
+      end)
+    end
+    for _, task in ipairs(tasks) do
+      assert(task:join())
+    end
+    assert.same({ 20, 210 }, { runs, node:counter("c"):get({ linearizable = true }) })
+  end)
+
+  it("writes nothing if a sum does not fit", function()
+    for _, case in ipairs({ { math.maxinteger, 1 }, { math.mininteger, -1 } }) do
+      assert(node:counter("c"):set(case[1]))
+      local ok, err = node:txn(function(t)
+        t:set(map, "a", 1)
+        t:add(node:counter("c"), case[2])
+      end)
+      assert.same({ nil, "too_large", nil }, { ok, err.code, (map:get("a")) })
+    end
+  end)
+
   it("gives entries a ttl", function()
     local brief = node:map("brief", { ttl = 5000 })
     assert(node:txn(function(t)
@@ -208,6 +251,16 @@ describe("a transaction", function()
     assert.is_nil(map:get("a", { linearizable = true }))
   end)
 
+  it("reads first where Lua cannot wait, at a member", function()
+    local member = cluster.members[1]
+    assert(map:set("a", "b"))
+    assert.same({ true, "b", 1 }, { member:txn(function(t)
+      return ("a"):gsub(".", function(key)
+        return t:get(member:map("m"), key)
+      end)
+    end) })
+  end)
+
   it("sees what another node has just written, and makes no entry if it only reads", function()
     for i = 1, 20 do
       assert(other:map("m"):set("a", i))
@@ -217,7 +270,13 @@ describe("a transaction", function()
       assert.same({ i }, { value, t.revision })
     end
     assert(map:set("b", 1))
-    assert.equal(revision_of("a") + 1, revision_of("b"))
+    for _ = 1, 50 do
+      assert(node:txn(function(t)
+        return t:get(map, "a"), t:size(queue)
+      end))
+    end
+    assert(map:set("c", 1))
+    assert.is_true(revision_of("c") - revision_of("b") < 25) -- the cluster makes a few entries of its own
   end)
 
   it("that only reads gets one state while others write its keys all the time", function()
@@ -249,6 +308,25 @@ describe("a transaction", function()
     is_over = true
     for _, writer in ipairs(writers) do
       writer:join()
+    end
+  end)
+end)
+
+describe("a transaction beside a member of the last release", function()
+  releases.one("HOLT_OLD", "adds to a counter, at a member and at a client", function(old)
+    local function script(settings)
+      return ("node = require('holt').node { cluster = { %s } } assert(node:ready(600)) is_up = true"):format(settings)
+    end
+    local a = nodes.start({ name = "a", script = script("members = 2"), program = old })
+    local b = nodes.start({ name = "b", script = script("members = 2"), connect = { a } })
+    local list = { b }
+    for i, member in ipairs({ a, b }) do
+      list[i + 1] = nodes.start({ name = "c" .. i, script = script("client = true"), listen = false, connect = { member } })
+    end
+    for i, node in ipairs(list) do
+      node:wait_for("is_up")
+      node:eval("assert(node:txn(function(t) t:add(node:counter('c'), 5) end))")
+      assert.equal(5 * i, a:eval("node:counter('c'):get { linearizable = true }"))
     end
   end)
 end)

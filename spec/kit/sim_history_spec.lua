@@ -40,6 +40,31 @@ describe("a history", function()
     passes(BANK, { faults = "all", seeds = tonumber(os.getenv("HOLT_HISTORY_SEEDS")) or 4 }, judge("left", "right", "jobs"))
   end)
 
+  it("judges entries, expectations and aborts, and leaves counters alone", function()
+    passes([[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 3 } }
+      local stock = node:map("stock")
+      holt.every(0.2, function()
+        local _, entry = node:txn(function(t) return t:entry(stock, "a") or false end)
+        local done, t = node:txn(function(t)
+          t:expect(stock, "a", entry and entry.revision or false)
+          t:set(stock, "a", math.random(1 << 30))
+          t:add(node:counter("sold"))
+          if math.random(3) == 1 then pcall(t.abort, t, "sold out") end
+          return t
+        end)
+        assert(not done or math.type(t.revision) == "integer")
+      end)]], { faults = "network" }, judge("stock"))
+  end)
+
+  for what, call in pairs { ttl = "t:set(node:map('m'), 1, 1, { ttl = 1 })", cancel = "t:cancel(node:queue('q'), 1)" } do
+    it("says that it cannot judge a transaction with " .. what, function()
+      fails("uses " .. what, "node = require('holt').node { cluster = { members = 3 } } node:txn(function(t) " .. call .. " end)",
+        { seeds = 1 }, judge(what == "ttl" and "m" or "q"))
+    end)
+  end
+
   it("finds a transaction that commits in two halves, although each key alone is linearizable", function()
     local script = [[
       holt = require "holt"

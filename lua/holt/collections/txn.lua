@@ -19,8 +19,10 @@ local M = {}
 local IF = object.IF
 local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local SET_RULES = { map = { ttl = { "seconds" } }, record = {} }
+local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
 local RANK = 0x80 -- first byte of the place of an item without a priority: HOLT__RANK
 local UNREACHED = { no_quorum = true, timeout = true } -- the cluster has not got the entry
+local UNSUPPORTED = { wrong_version = true, invalid = true } -- a client hears the latter
 local WHOLE_SIZE = 256 -- entries, doubled with each run that was overtaken
 local GONE = {}
 local OBJECTS_MAX = 255 -- as in runtime/collections/collections.h
@@ -35,6 +37,7 @@ end
 
 local READING = { get = true, entry = true, insert = true, remove = true, peek = true, pop = true, pairs = true, size = true }
 local KEYED, QUEUE, ANY = set_of("entries"), set_of("items"), set_of("entries", "items")
+local COUNTER = { counter = true }
 
 ---@class holt.Txn
 local Txn = {}
@@ -205,8 +208,59 @@ local function check_value(method, value)
   end
 end
 
----The value under a key of a map, or of a field of a record.
+local function is_counter(handle)
+  return type(handle) == "table" and handle.kind == "counter"
+end
+
+-- The draft of a counter has its `number` once it is read or set, and the `sum` of what is added to that.
+local function counter_of(self, handle, method, given)
+  local draft, number = draft_of(self, handle, method, COUNTER, 4), math.tointeger(given)
+  if not number then
+    error(("t:%s: expected a whole number, got %s"):format(method, tostring(given)), 3)
+  elseif handle.is_beginning then -- its `initial` comes first
+    self.unready = handle
+    error(errors.new("again", ("t:%s: counter '%s' is not ready; the body runs again"):format(method, handle.name)), 0)
+  end
+  return draft, number
+end
+
+local function too_large(handle)
+  return select(2, object.fail(handle, "too_large", "the sum does not fit into 64 bits"))
+end
+
+local function plus(draft, a, b)
+  return (b < 0) == (a + b < a) and a + b or error(too_large(draft.handle), 0)
+end
+
+local function number_of(self, draft)
+  if not draft.number then
+    moment.begin(self.node)
+    read_whole(self, draft)
+    draft.number = must(core.object_number(draft.handle[1], 1))
+  end
+  return plus(draft, draft.number, draft.sum or 0)
+end
+
+---Add a whole number, by default 1, to a counter. That reads nothing, so it conflicts with nothing.
+function Txn:add(handle, amount)
+  local draft, number = counter_of(self, handle, "add", amount == nil and 1 or amount)
+  if not draft.sum then
+    draft.args = {}
+    operation(self, draft, "add", false, false, draft.args)
+  end
+  draft.sum = plus(draft, draft.sum or 0, number)
+  draft.args[1] = draft.sum
+  if draft.number or self.version < 4 then -- older members cannot check that the sum fits
+    number_of(self, draft)
+  end
+end
+
+---The value under a key of a map, or of a field of a record; the number of a counter.
 function Txn:get(handle, key)
+  if is_counter(handle) then
+    options.surplus("t:get", key)
+    return number_of(self, (counter_of(self, handle, "get", 0)))
+  end
   local draft, bytes = key_of(self, handle, "get", key, KEYED)
   return (look(self, draft, key, bytes))
 end
@@ -230,6 +284,15 @@ end
 
 ---Put a value there.
 function Txn:set(handle, key, value, opts)
+  if is_counter(handle) then
+    local draft, number = counter_of(self, handle, "set", key)
+    options.surplus("t:set", value or opts)
+    if draft.sum then -- nothing may depend on the number that is replaced
+      draft.args[1] = 0
+    end
+    draft.number, draft.sum = number, nil
+    return operation(self, draft, "set", false, false, { number })
+  end
   local draft, bytes = key_of(self, handle, "set", key, KEYED)
   check_value("set", value)
   put(self, draft, key, bytes, value, ttl_of(handle, "t:set", opts))
@@ -310,9 +373,12 @@ end
 function Txn:put(handle, item, opts)
   local draft = draft_of(self, handle, "put", QUEUE)
   check_value("put", item)
-  local args = require("holt.collections.jobs").put_args(handle, "t:put", item, opts, 1, self.has_old_members)
+  local args = require("holt.collections.jobs").put_args(handle, "t:put", item, opts, 1, self.version < 3)
+  if opts and object.write_options(opts) then
+    options.warn("t:put: the options 'timeout' and 'fence' are ignored here; give them to node:txn")
+  end
   local given = table.move(args.texts, 1, #args.texts, #args.numbers + 1, args.numbers)
-  self.has_times = self.has_times or args.op == "put_at"
+  self.wanted = math.max(self.wanted, args.op == "put_at" and 3 or 0)
   return job_operation(self, draft, args.op, must(core.object_encode(handle[1], item)), given, function(receipt, done, bytes)
     receipt.number, receipt.is_duplicate = string.unpack("<I8", bytes), not done
     receipt.id = args.texts[2] ~= "" and args.texts[2] or tostring(receipt.number)
@@ -401,7 +467,7 @@ end
 ---For each key and value of a map or record, or place and item of a queue.
 function Txn:pairs(handle, opts)
   local draft = draft_of(self, handle, "pairs", ANY)
-  local i, given = 0, type(opts) == "table" and { prefix = opts.prefix, after = opts.after, limit = opts.limit } or {}
+  local i, given = 0, options.tolerate("t:pairs", opts, RANGE_NAMES)
   if QUEUE[handle.kind] then
     if next(given) and not handle.has_warned_of_range then
       handle.has_warned_of_range = true
@@ -460,6 +526,8 @@ function Txn:abort(err)
   error(err, 0)
 end
 
+options.count_arguments(Txn, "t")
+
 -- Move the unseen operations of each queue behind its last pop, which would else take another item than the body got.
 local function pop_first(self)
   local drafts = {}
@@ -482,6 +550,16 @@ local function pop_first(self)
     end
   end
   self.ops = ops
+end
+
+-- A sum that is added to an unread counter must fit, or nothing is done.
+local function add_limits(self)
+  for _, draft in pairs(self.drafts) do
+    if draft.sum and not draft.number then
+      condition(self, draft, IF.fits, false, draft.sum)
+      self.limits[#self.conditions // 5], self.wanted = draft.handle, 4
+    end
+  end
 end
 
 -- Add the fence to every object that is written. Returns the number of the first of these conditions.
@@ -543,6 +621,8 @@ local function conclude(self, ok, done, bytes, revision)
     return failed(self, select(2, jobs.finished(self.acks[done], false)))
   elseif self.expected[done] then
     return failed(self, unexpected(self.expected[done]))
+  elseif self.limits[done] then
+    return failed(self, too_large(self.limits[done]))
   elseif done >= self.fences_at then
     return failed(self, errors.new("fenced", "node:txn: " .. object.FENCED:format(self.fence)))
   end
@@ -564,7 +644,7 @@ local function draft_all(t, body)
     return table.pack(body(t))
   end)
   t.is_over = true
-  if t.abortion then
+  if t.abortion or t.unready then
     return nil
   elseif not has_returned then
     error(results, 0)
@@ -586,6 +666,7 @@ local function commit(t, deadline, body)
       ("%s:%d"):format(where.short_src, where.linedefined))
   end
   pop_first(t)
+  add_limits(t)
   t.fences_at = add_fence(t, t.fence)
   return conclude(t, object.submit(t.node, deadline, false, t.boxes, t.conditions, t.ops))
 end
@@ -602,27 +683,32 @@ function M.run(node, body, opts)
   local deadline = core.now() + (opts.timeout or core.patience(node.cluster_settings.request_timeout))
   local series = { node = node, deadline = deadline, needs_barrier = true }
   local job = jobs.by_task[core.current() or false] or {} -- a body that is cut short cannot name the job that it would acknowledge
-  local overtaken = 0
-  local t, has_old_members, has_lost
+  local overtaken, version = 0, math.huge -- what the members may support
+  local t, has_lost
   repeat
     if not node:is_open() then
       return errors.fail("closed", "node:txn: the node is closed")
     end
     t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {},
-      views = setmetatable({}, Views), fence = opts.fence, has_old_members = has_old_members, overtaken = overtaken }, Txn)
+      limits = {}, views = setmetatable({}, Views), fence = opts.fence, version = version, wanted = 0, overtaken = overtaken }, Txn)
     t.check = node.cluster_settings.is_client and require("holt.collections.client.reads").check or size_of
     local drafted, err = moment.attempt(series, draft_all, t, body)
     t.results, job.barrier_error = drafted and drafted[1], err
     if err and err.code ~= "contended" and not (has_lost and err.code == "timeout") then
       return failed(t, err)
+    elseif not err and t.unready then
+      job.barrier_error = select(2, t.unready:ready(math.max(0, deadline - core.now())))
+      if job.barrier_error then
+        return failed(t, job.barrier_error)
+      end
     elseif not err and t.abortion then
       return failed(t, t.abortion)
     elseif not err and #t.ops == 0 then
       return conclude(t, true)
     elseif not err then
       local outcome = table.pack(commit(t, deadline, body))
-      if outcome[1] == nil and outcome[2].code == "wrong_version" and t.has_times then
-        has_old_members = true -- once more, with delays in place of the times of day
+      if outcome[1] == nil and UNSUPPORTED[outcome[2].code] and t.wanted > 0 then
+        version = t.wanted - 1 -- once more, with reads of counters, or delays in place of the times of day
       elseif outcome[1] ~= false then
         job.barrier_error = not outcome[1] and series.needs_barrier and UNREACHED[outcome[2].code] and outcome[2] or nil
         return table.unpack(outcome, 1, outcome.n)

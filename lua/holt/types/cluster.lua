@@ -182,7 +182,7 @@ function Node:holders(name) end
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer } The fence applies to each object that the transaction writes.
 ---@return true|nil ok
----@return any ... What the body returned; or the error: contended, no_quorum, unknown, fenced.
+---@return any ... What the body returned; or the error: contended, no_quorum, unknown, fenced, too_large, or that of `t:abort`.
 function Node:txn(body, options) end
 
 ---What `node:on_leader` returns.
@@ -838,11 +838,16 @@ function Subscriptions:off(name, f) end
 ---@field revision? integer After the commit: that of its entry. A transaction that only reads has none.
 local Txn = {}
 
----The value of a key or field.
----@param object holt.Map|holt.Record
----@param key any
+---The value of a key or field; without a key, the number of a counter.
+---@param object holt.Map|holt.Record|holt.Counter
+---@param key? any
 ---@return any value
 function Txn:get(object, key) end
+
+---Add to a counter. That reads nothing, so it conflicts with nothing. If the sum does not fit, the transaction gives `too_large`.
+---@param counter holt.Counter
+---@param amount? integer 1
+function Txn:add(counter, amount) end
 
 ---The entry of a key, or nil. An entry that this transaction has written has no revision yet.
 ---@param object holt.Map|holt.Record
@@ -857,10 +862,10 @@ function Txn:entry(object, key) end
 ---@param revision integer|false
 function Txn:expect(object, key, revision) end
 
----Set a key or field.
----@param object holt.Map|holt.Record
+---Set a key or field; or a counter: `t:set(counter, number)`.
+---@param object holt.Map|holt.Record|holt.Counter
 ---@param key any
----@param value any
+---@param value? any
 ---@param options? { ttl?: number } Of an entry of a map, as in `map:set`.
 function Txn:set(object, key, value, options) end
 

@@ -256,10 +256,37 @@ local warned = {}
 function M.warn(text, place)
   local frame = not place and debug.getinfo(M.script_level(), "Sl")
   place = place or frame and frame.currentline > 0 and ("%s:%d"):format(frame.short_src, frame.currentline) or "script"
-  local id = place .. text:match("^[^ ]*") -- without values from the text, which would fill the table
+  local id = place .. text:match("^%S*[^:;]*") -- without values from the text, which would fill the table
   if not warned[id] then
     warned[id] = true
     require("holt.core").log("warn", ("%s: %s"):format(place, text))
+  end
+end
+
+---Warn if a call has got an argument that it does not take.
+---@param what string The function, for the message.
+---@param value any That argument.
+function M.surplus(what, value)
+  if value ~= nil then
+    M.warn(("%s: it takes no further argument; %s is ignored"):format(what, describe(value, true)))
+  end
+end
+
+---Make these functions warn of an argument behind those that they declare.
+---@param class table Of methods.
+---@param word string What messages call an object.
+function M.count_arguments(class, word)
+  for name, method in pairs(class) do
+    local of = type(method) == "function" and name:sub(1, 2) ~= "__" and debug.getinfo(method, "u")
+    if of and not of.isvararg then
+      local what, count = word .. ":" .. name, of.nparams
+      class[name] = function(...)
+        if select("#", ...) > count then
+          M.surplus(what, (select(count + 1, ...)))
+        end
+        return method(...)
+      end
+    end
   end
 end
 

@@ -182,6 +182,7 @@ end
 -- Each gets a function that notes a step, the first two results of the method, and its arguments.
 local STEPS = {
   get = function(note, value, _, _, key) note("read", key, value) end,
+  entry = function(note, entry, _, _, key) note("read", key, entry and entry.value) end,
   set = function(note, _, _, _, key, value) note("write", key, value) end,
   pop = function(note, item) note("pop", item) end,
   put = function(note, _, _, queue, item, options) note("put", as_stored(queue, item), id_of(options)) end,
@@ -207,10 +208,16 @@ end
 -- A step is a parcel at once, since the body may change a table that it has read.
 local function watch_draft(t, steps)
   return setmetatable({}, { __index = function(_, method)
+    if type(t[method]) ~= "function" then
+      return t[method]
+    end
     return function(_, subject, ...)
       local name = names[method == "ack" and type(subject) == "table" and subject.queue or subject]
-      if name and method == "clear" then
-        tell("unrecordable", name, "clear")
+      local options = (method == "set" or method == "insert") and select(3, ...)
+      if name and (method == "clear" or method == "cancel") then
+        tell("unrecordable", name, method)
+      elseif name and type(options) == "table" and options.ttl then
+        tell("unrecordable", name, "ttl")
       end
       if not (name and STEPS[method]) then
         return t[method](t, subject, ...)
@@ -229,14 +236,16 @@ local function record_txn(own, node, body, options)
     return ...
   end
   report("begun", core.now())
+  local draft
   local results = table.pack(own(node, type(body) ~= "function" and body or function(t)
     local steps = {}
+    draft = t
     report("ended", core.now(), nil, CONFLICT)
     local returned = table.pack(body(watch_draft(t, steps)))
     report("drafted", steps)
     return table.unpack(returned, 1, returned.n)
   end, options))
-  report("ended", core.now(), results[1], not results[1] and results[2] or nil)
+  report("ended", core.now(), results[1], not results[1] and (draft and draft.abortion and CONFLICT or results[2]) or nil)
   return table.unpack(results, 1, results.n)
 end
 
