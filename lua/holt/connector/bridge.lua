@@ -5,6 +5,7 @@
 -- - No echoes: an event with the second argument of an import is not exported; a message from this graph is not imported.
 -- - A name that the other side cannot have, a payload that the codec refuses, a full buffer: counted as dropped, and told in the log.
 -- @module holt.connector.bridge
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local echoes = require("holt.connector.echoes")
@@ -370,12 +371,6 @@ Bridge.__close = Bridge.close
 
 --- Options -------------------------------------------------------------------------------------------------------------
 
----@param format string
----@param ... any
-local function refuse(format, ...)
-  error(WHAT .. ": " .. format:format(...), options.script_level())
-end
-
 ---The mappings of an option such as `import`: a pattern, or a table of patterns and of pairs `[from] = to`. Raises at the script's line.
 ---@param option string
 ---@param given string|table|nil
@@ -386,7 +381,7 @@ function M.mappings(option, given, source, target)
   local pairs_given, list = {}, {}
   for key, value in pairs(type(given) == "table" and given or { given }) do
     if type(value) ~= "string" or (type(key) ~= "string" and math.type(key) ~= "integer") then
-      refuse("option '%s' is a pattern, or a table of patterns and of pairs [from] = to", option)
+      arguments.refuse(WHAT, "option '%s' is a pattern, or a table of patterns and of pairs [from] = to", option)
     end
     pairs_given[#pairs_given + 1] = type(key) == "string" and { key, value } or { value }
   end
@@ -395,7 +390,7 @@ function M.mappings(option, given, source, target)
   end)
   for i, pair in ipairs(pairs_given) do
     local made, problem = mapping.new(pair[1], pair[2], source, target)
-    list[i] = made or refuse("in option '%s', %q: %s", option, pair[1], problem)
+    list[i] = made or arguments.refuse(WHAT, "in option '%s', %q: %s", option, pair[1], problem)
   end
   return list
 end
@@ -406,7 +401,7 @@ local function codec_of(given)
   if type(given) ~= "table" then
     return CODECS[given or "json"]
   elseif type(given.encode) ~= "function" or type(given.decode) ~= "function" then
-    refuse("option 'codec' is \"json\", \"raw\" or a table with the functions encode and decode")
+    arguments.refuse(WHAT, "option 'codec' is \"json\", \"raw\" or a table with the functions encode and decode")
   end
   local function outcome(ok, ...)
     if ok then
@@ -427,7 +422,7 @@ local function broker_of(client)
   if type(client) == "table" and type(client.broker) == "function" then
     return client:broker()
   elseif type(client) ~= "table" or not (client.publish and client.subscribe) then
-    refuse("the first argument is a client of holt.mqtt or holt.nats, got %s", type(client))
+    arguments.refuse(WHAT, "the first argument is a client of holt.mqtt or holt.nats, got %s", type(client))
   end
   return {
     kind = "mqtt",
@@ -488,7 +483,8 @@ function M.new(node, client, given)
     settings[name], has_route = value, has_route or name == "import" or name == "export" or rules[name].is_route
   end
   if not has_route then
-    refuse("say what crosses: { import = \"sensors%s%s\", export = \"alerts.>\" }", broker.syntax.separator, broker.syntax.rest)
+    arguments.refuse(WHAT, "say what crosses: { import = \"sensors%s%s\", export = \"alerts.>\" }", broker.syntax.separator,
+      broker.syntax.rest)
   end
   local name = settings.name or broker.name
   local self = setmetatable({

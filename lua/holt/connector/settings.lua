@@ -1,5 +1,6 @@
 --- The options that all clients of outside services have: URL, user, password, time-out, name, TLS.
 -- @module holt.connector.settings
+local arguments = require("holt.util.arguments")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local secret = require("holt.util.secret")
@@ -28,13 +29,6 @@ local COMMON = {
 }
 local SOURCE = { file = { "string" }, env = { "string" } }
 local TLS = { authority = { "string" }, keys = { "string" }, name = { "string" }, verify = { "boolean" } }
-
----@param what string
----@param format string
----@param ... any
-local function refuse(what, format, ...)
-  error(what .. ": " .. format:format(...), options.script_level())
-end
 
 ---The common rules, and a client's own, which win.
 ---@param own table<string, holt.OptionRule>
@@ -69,11 +63,11 @@ function M.check_source(what, name, source)
   if source == nil then
     return
   elseif options.problems(source, SOURCE) or (source.file == nil) == (source.env == nil) then
-    refuse(what, "option '%s' says where it is: { file = '/run/secrets/%s' } or { env = '%s' }", name, name, name:upper())
+    arguments.refuse(what, "option '%s' says where it is: { file = '/run/secrets/%s' } or { env = '%s' }", name, name, name:upper())
   end
   local _, err = M.password(source)
   if err then
-    refuse(what, "%s", err.message)
+    arguments.refuse(what, "%s", err.message)
   end
 end
 
@@ -87,13 +81,13 @@ function M.check_tls(what, given)
   end
   local problem = options.problems(given, TLS)
   if problem then
-    refuse(what, "in option 'tls': %s", problem)
+    arguments.refuse(what, "in option 'tls': %s", problem)
   end
   for _, name in ipairs({ "authority", "keys" }) do
     if given[name] then
       local file <close>, why = io.open(given[name], "rb")
       if not file then
-        refuse(what, "in option 'tls': cannot read the %s file %s", name, why)
+        arguments.refuse(what, "in option 'tls': cannot read the %s file %s", name, why)
       end
     end
   end
@@ -111,7 +105,7 @@ function M.check(what, rules, first, second)
   if type(first) == "string" or first == nil then
     given = second
   elseif second ~= nil and first ~= options.api then
-    refuse(what, "give a URL and a table of options, or only that table")
+    arguments.refuse(what, "give a URL and a table of options, or only that table")
   end
   local settings = {}
   for name, value in pairs(options.check(what, given --[[@as table?]], rules)) do
@@ -119,7 +113,7 @@ function M.check(what, rules, first, second)
   end
   if type(first) == "string" then
     if settings.url then
-      refuse(what, "the URL is given twice: as the first argument, and as option 'url'")
+      arguments.refuse(what, "the URL is given twice: as the first argument, and as option 'url'")
     end
     settings.url = first
   end

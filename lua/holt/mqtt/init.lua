@@ -3,6 +3,7 @@
 -- It publishes and subscribes over two connections: a handler that holds back its acknowledgement can still publish.
 -- After a reload, a client with the same settings goes on with the connections of its predecessor.
 -- @module holt.mqtt
+local arguments = require("holt.util.arguments")
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -17,6 +18,8 @@ local subscriber = require("holt.mqtt.subscriber")
 local url = require("holt.connector.url")
 
 local M = {}
+
+local refuse_if = arguments.refuse_if
 
 local QOS = { "integer", min = 0, max = 2 }
 local RULES = settings.rules({
@@ -50,14 +53,6 @@ local GRACE = 1 -- seconds for what is published after the drain of a stop
 ---@field is_closed? boolean
 local Client = {}
 Client.__index = Client
-
----@param what string
----@param problem string|false|nil
-local function refuse_if(what, problem)
-  if problem then
-    error(what .. ": " .. problem, options.script_level())
-  end
-end
 
 ---@param what string
 ---@param topic any

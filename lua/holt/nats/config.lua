@@ -1,6 +1,6 @@
 --- The options of a NATS client: checked once, and turned into the settings of each session. And the words of libnats as our errors.
 -- @module holt.nats.config
-local options = require("holt.util.options")
+local arguments = require("holt.util.arguments")
 local settings = require("holt.connector.settings")
 local url = require("holt.connector.url")
 
@@ -39,12 +39,6 @@ local RULES = settings.rules({
 ---@field inbox string
 ---@field echo boolean
 
----@param format string
----@param ... any
-local function refuse(format, ...)
-  error(WHAT .. ": " .. format:format(...), options.script_level())
-end
-
 ---What is wrong with a subject, or nil.
 ---@param subject any
 ---@param is_pattern? boolean
@@ -70,11 +64,11 @@ end
 ---@return holt.NatsServer
 local function read_server(text, given)
   local parts, problem = url.parse(text, PORTS)
-  parts = parts or refuse("%s", problem) --[[@as holt.ServiceUrl]]
+  parts = parts or arguments.refuse(WHAT, "%s", problem) --[[@as holt.ServiceUrl]]
   if parts.path ~= "" or next(parts.query) then
-    refuse("a URL of NATS has no path and no query: %s", url.hide(text))
+    arguments.refuse(WHAT, "a URL of NATS has no path and no query: %s", url.hide(text))
   elseif parts.scheme == "tls" and given.tls == false then
-    refuse("%s asks for TLS, and option 'tls' is false", url.hide(text))
+    arguments.refuse(WHAT, "%s asks for TLS, and option 'tls' is false", url.hide(text))
   end
   return { address = url.address(parts.host, parts.port), host = parts.host, is_tls = parts.scheme == "tls" or given.tls ~= nil
     and given.tls ~= false, user = parts.user, password = parts.password }
@@ -94,7 +88,7 @@ local function read_servers(given)
   for i, text in ipairs(texts) do
     servers[i] = read_server(text, given)
   end
-  return servers[1] and servers or refuse("option 'url' names no server")
+  return servers[1] and servers or arguments.refuse(WHAT, "option 'url' names no server")
 end
 
 ---Check the arguments of `holt.nats`. Raises at the script's line.
@@ -108,23 +102,23 @@ function M.read(first, second)
   for _, server in ipairs(given.servers) do
     local user = given.user or server.user
     if given.password and not user then
-      refuse("option 'password' needs a user; for a token, use option 'token'")
+      arguments.refuse(WHAT, "option 'password' needs a user; for a token, use option 'token'")
     elseif given.user and not (given.password or server.password) then
-      refuse("option 'user' needs a password")
+      arguments.refuse(WHAT, "option 'user' needs a password")
     elseif (user and 1 or 0) + (given.token and 1 or 0) + (given.credentials and 1 or 0) > 1 then
-      refuse("give one of these: a user with a password, a token, or credentials")
+      arguments.refuse(WHAT, "give one of these: a user with a password, a token, or credentials")
     end
   end
   if given.credentials then
     local file <close>, why = io.open(given.credentials, "rb")
     if not file then
-      refuse("cannot read the credentials file %s", why)
+      arguments.refuse(WHAT, "cannot read the credentials file %s", why)
     end
   end
   given.inbox, given.name = given.inbox or "_INBOX", given.name or given.servers[1].address
   local problem = M.subject_problem(given.inbox) or #given.inbox > 255 and "it has at most 255 bytes"
   if problem then
-    refuse("in option 'inbox': %s", problem)
+    arguments.refuse(WHAT, "in option 'inbox': %s", problem)
   end
   given.timeout, given.keepalive, given.echo = math.min(given.timeout or 5, 86400), given.keepalive or 10, given.echo ~= false
   given.buffer_bytes = math.tointeger(given.buffer_bytes or 8 * 1024 * 1024)

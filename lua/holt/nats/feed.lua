@@ -7,6 +7,7 @@
 --   then knows a repeated entry by its id, within its `duplicate_window`.
 -- - An entry is never skipped: the feed tells the error and tries again. It can be canceled anywhere.
 -- @module holt.nats.feed
+local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local base64 = require("holt.base64")
 local config = require("holt.nats.config")
@@ -278,19 +279,13 @@ local FEED = scope.kind({
   drain = Feed.close,
 })
 
----@param format string
----@param ... any
-local function refuse(format, ...)
-  error(WHAT .. ": " .. format:format(...), options.script_level())
-end
-
 ---Begin to feed.
 ---@return holt.NatsFeed|nil
 ---@return holt.Error? err
 function Feed:open()
   local owner = self.log.cursors_used[self.cursor]
   if owner and (scope.current() or {}).state ~= "preparing" or owner and owner.run == scope.current() then
-    refuse("the cursor '%s' is moved by %s already; give each its own with option 'cursor'", self.cursor, owner.who)
+    arguments.refuse(WHAT, "the cursor '%s' is moved by %s already; give each its own with option 'cursor'", self.cursor, owner.who)
   end
   local position, err = self.log:cursor(self.cursor)
   if not position then
@@ -312,20 +307,20 @@ end
 ---@return table feed It has not begun.
 function M.check(client, log, opts)
   if type(log) ~= "table" or not rawget(log, "cursors_used") then
-    refuse("expected a journal, as node:journal returns it, got %s", type(log))
+    arguments.refuse(WHAT, "expected a journal, as node:journal returns it, got %s", type(log))
   end
   local given = options.check(WHAT, opts, RULES)
   if not given.stream or not given.subject then
-    refuse("it needs the options 'stream' and 'subject', such as { stream = 'ORDERS', subject = 'orders' }")
+    arguments.refuse(WHAT, "it needs the options 'stream' and 'subject', such as { stream = 'ORDERS', subject = 'orders' }")
   elseif #given.stream > 200 or config.subject_problem(given.stream) or given.stream:find("[.*>]") then
-    refuse("the name of a stream is one word of at most 200 bytes; this one is %q", given.stream)
+    arguments.refuse(WHAT, "the name of a stream is one word of at most 200 bytes; this one is %q", given.stream)
   end
   local problem = type(given.subject) == "string" and config.subject_problem(given.subject)
   local cursor = given.cursor or ("nats." .. given.stream)
   if problem then
-    refuse("%s", problem)
+    arguments.refuse(WHAT, "%s", problem)
   elseif cursor == "" or #cursor > 255 then
-    refuse("the name of a cursor has 1 to 255 bytes")
+    arguments.refuse(WHAT, "the name of a cursor has 1 to 255 bytes")
   end
   return setmetatable({ client = client, log = log, stream = given.stream, subject = given.subject, cursor = cursor, filter = given.filter,
     from = given.from or "start", window = given.window or WINDOW, id = escape(("%s/%s/%s"):format(log.id, log.name, cursor)),

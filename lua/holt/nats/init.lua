@@ -2,6 +2,7 @@
 --
 -- A client belongs to the scope that made it. A reload passes its connection to the next run's client with the same options.
 -- @module holt.nats
+local arguments = require("holt.util.arguments")
 local config = require("holt.nats.config")
 local connection = require("holt.nats.connection")
 local core = require("holt.core")
@@ -14,6 +15,8 @@ local subscription = require("holt.nats.subscription")
 
 local M = {}
 
+local check = arguments.refuse_if
+
 local EVENTS = { "connected", "disconnected", "error" }
 local PUBLISH_RULES = { headers = { "table" }, reply = { "string" }, confirm = { "boolean" }, timeout = { "seconds" } }
 local REQUEST_RULES = { headers = { "table" }, timeout = { "seconds" } }
@@ -23,14 +26,6 @@ local NONE = {}
 
 local Client = { __name = "holt.nats" }
 Client.__index = Client
-
----@param what string
----@param problem string|false|nil
-local function check(what, problem)
-  if problem then
-    error(("%s: %s"):format(what, problem), options.script_level())
-  end
-end
 
 ---@param what string
 ---@param subject any

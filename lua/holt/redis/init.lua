@@ -3,6 +3,7 @@
 -- It connects when there is a command to send, and closes a connection that is idle. So it needs no place in a scope: the tasks that use
 -- it are the work that a stop or a reload waits for. session.lua chooses the connection of a command, pool.lua opens it, line.lua talks.
 -- @module holt.redis
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
@@ -146,10 +147,7 @@ end
 ---@return holt.RedisClient
 function M.new(first, second)
   local given = settings.check("holt.redis", RULES, first, second)
-  local problem = given.url and take_url(given)
-  if problem then
-    error("holt.redis: " .. problem, options.script_level())
-  end
+  arguments.refuse_if("holt.redis", given.url and take_url(given))
   local replies = native("holt.redis.replies", "holt.redis", 2)
   local host = given.host or "127.0.0.1"
   local address = urls.address(host, given.port or PORTS.redis)

@@ -1,4 +1,4 @@
---- Arguments of the public functions that work on bytes: a wrong one raises at the script's line.
+--- Arguments of public functions: a wrong one raises at the script's line.
 -- @module holt.util.arguments
 local options = require("holt.util.options")
 
@@ -9,6 +9,14 @@ local M = {}
 ---@param ... any
 function M.refuse(what, format, ...)
   error(what .. ": " .. format:format(...), options.script_level())
+end
+
+---@param what string
+---@param problem string|false|nil
+function M.refuse_if(what, problem)
+  if problem then
+    M.refuse(what, "%s", problem)
+  end
 end
 
 ---@param what string
