@@ -1,6 +1,7 @@
 --- Other programs, without holding the loop: `holt.process`. No shell is involved, so arguments stay what they are.
 -- @module holt.process
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -226,16 +227,6 @@ local function sweep(child, follower, grace)
   child:close()
 end
 
-local Run = {
-  __close = function(self)
-    if self.child.process:kill_family("KILL") and self.follower:status() ~= "done" then
-      core.go_quiet(sweep, self.child, self.follower, KILL_GRACE) -- a canceled task cannot wait
-    else
-      sweep(self.child, self.follower, 0)
-    end
-  end,
-}
-
 ---@param command (string|number)[]
 ---@param opts? holt.RunOptions
 ---@return holt.Exit|nil, holt.Error?
@@ -248,7 +239,13 @@ function M.run(command, opts)
   end
   local most = opts.max_bytes or OUTPUT_MAX
   local follower = core.go_quiet(follow, child, opts.input or "", most)
-  local run <close> = setmetatable({ child = child, follower = follower }, Run) -- luacheck: ignore 211
+  local _ <close> = defer(function()
+    if child.process:kill_family("KILL") and follower:status() ~= "done" then
+      core.go_quiet(sweep, child, follower, KILL_GRACE) -- a canceled task cannot wait
+    else
+      sweep(child, follower, 0)
+    end
+  end)
   local ok, result = follower:join(opts.timeout)
   if not ok and result.code == "timeout" then
     local text = child:wait(0) and "%s has ended, but after %g s a program that it started still holds its output; redirect that"

@@ -5,18 +5,13 @@
 -- @module holt.stdin
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 
 local M = {}
 
 local stream ---@type holt.Stream|nil Opened by the first read.
-
-local HOLD = setmetatable({}, {
-  __close = function()
-    assert(stream):hold()
-  end,
-})
 
 ---@param self any
 ---@param name string
@@ -39,7 +34,7 @@ local function read(method, ...)
     end
     stream = opened
   end
-  local holding <close> = HOLD -- luacheck: ignore 211
+  local _ <close> = defer(stream.hold, stream)
   local text, err = options.pass(stream[method], stream, ...)
   if text then
     return text

@@ -69,7 +69,7 @@ end
 ---@return true|nil ok
 ---@return holt.Error? err
 function Place:save(opts)
-  local mark <close> = quota.use_reserve() -- luacheck: ignore 211
+  local _ <close> = quota.use_reserve()
   local map = self.log.node:map(MAP)
   while not self:is_saved() do
     local records, authors = {}, {}

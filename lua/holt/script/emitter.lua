@@ -1,6 +1,7 @@
 --- What the runtime itself has to say: `on`, `once`, `off` for named events. Each handler runs in a task of its own.
 -- @module holt.script.emitter
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local log = require("holt.log")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -262,14 +263,13 @@ function Emitter:bound(limits)
     bytes = 0,
     missed = 0,
   }
-  local ending = setmetatable({}, { __close = function()
+  local ending = defer(function()
     bound.running = bound.running - 1
     go_on(self)
-  end })
+  end)
   function bound.run(handler, ...)
-    local at_end <close> = ending
+    local _ <close> = ending
     spawn.run(handler, handler.f, ...)
-    return at_end and nil
   end
   self.bounded = bound
 end

@@ -164,7 +164,7 @@ function M.within(context, f, ...)
   if not task then
     return f(...)
   end
-  local leaving <close> = setmetatable({ task, contexts[task] }, Leaving) -- luacheck: ignore 211
+  local _ <close> = setmetatable({ task, contexts[task] }, Leaving)
   contexts[task] = context
   return f(...)
 end

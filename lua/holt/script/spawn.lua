@@ -56,7 +56,7 @@ local Spawned = {
 ---@param ... any
 ---@return any ...
 local function run(own, ...)
-  local ending <close> = own -- luacheck: ignore 211
+  local _ <close> = own
   own.current = core.current()
   return scope.within(own, own.f, ...)
 end

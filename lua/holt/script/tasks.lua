@@ -1,7 +1,7 @@
 --- Time and tasks: after, every, all, race, on top of the scheduler's go and gate.
 -- @module holt.script.tasks
 local core = require("holt.core")
-local errors = require("holt.errors")
+local defer = require("holt.util.defer")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
@@ -142,15 +142,14 @@ function M.every(seconds, f)
       timer.is_waiting, series.formers = false, {}
       local gate = core.gate()
       local run = go(function() -- of its own, so that what it raises is reported, and this timer goes on
-        local ending <close> = setmetatable({}, { __close = function()
+        local _ <close> = defer(function()
           series.current = nil
           gate:open()
-        end })
+        end)
         if not timer.is_over then
           series.current = core.current()
           spawn.run(timer.spawner, f)
         end
-        return ending
       end)
       core.name_task(run, "timer", f)
       gate:wait()
@@ -172,15 +171,9 @@ local function check_functions(what, functions)
   return #functions
 end
 
--- Start all; `on_end(i, ok, ...)` runs as each ends. Returns the tasks as a value to close.
+-- Start all; `on_end(i, ok, ...)` runs as each ends. Closing the result cancels them.
 local function start_all(what, functions, on_end)
-  local running = setmetatable({}, {
-    __close = function(tasks)
-      for _, task in ipairs(tasks) do
-        task:cancel()
-      end
-    end,
-  })
+  local running = {}
   core.task_room(what, 2 * #functions) -- none begins when there is no room for all
   local context = scope.context()
   for i, f in ipairs(functions) do
@@ -190,7 +183,11 @@ local function start_all(what, functions, on_end)
       on_end(i, inner:join())
     end)
   end
-  return running
+  return defer(function()
+    for _, task in ipairs(running) do
+      task:cancel()
+    end
+  end)
 end
 
 ---Run functions side by side and wait for all of them. The first that raises makes all others be canceled.
@@ -203,7 +200,7 @@ function M.all(functions)
   if left == 0 then
     return results
   end
-  local running <close> = start_all("holt.all", functions, function(i, ok, value)
+  local _ <close> = start_all("holt.all", functions, function(i, ok, value)
     left = left - 1
     if ok then
       results[i] = value
@@ -218,7 +215,7 @@ function M.all(functions)
   if failure then
     return nil, failure
   end
-  return results, nil, running and nil
+  return results
 end
 
 ---Run functions side by side; the first to end wins, the others are canceled.
@@ -230,16 +227,13 @@ function M.race(functions)
     error("holt.race: needs at least one function", 2)
   end
   local gate, outcome = core.gate(), nil
-  local running <close> = start_all("holt.race", functions, function(i, ok, ...)
+  local _ <close> = start_all("holt.race", functions, function(i, ok, ...)
     if not outcome then
       outcome = ok and table.pack(i, ...) or table.pack(nil, ...)
       gate:open()
     end
   end)
   gate:wait()
-  if not running then
-    return errors.fail("internal", "holt.race lost its tasks")
-  end
   return table.unpack(outcome, 1, outcome.n)
 end
 

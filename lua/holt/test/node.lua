@@ -5,6 +5,7 @@ local core = require("holt.core")
 local folder = require("holt.test.folder")
 local json = require("holt.json")
 local program = require("holt.test.program")
+local semaphore = require("holt.util.semaphore")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -160,15 +161,8 @@ end
 ---@return any answer
 ---@return string? problem
 function Node:request(request, timeout)
-  while self.turn do
-    self.turn:wait()
-  end
-  local turn = core.gate()
-  self.turn = turn
-  local _ <close> = setmetatable({}, { __close = function()
-    self.turn = nil
-    turn:open()
-  end })
+  self.turn = self.turn or semaphore.new(1)
+  local _ <close> = self.turn:acquire()
   if not self.client then
     return nil, ("node %s %s; start it again with restart()"):format(self.name, self:describe_end())
   end

@@ -1,5 +1,6 @@
 --- holt journal at a terminal: a prompt for Lua, in which entries appear as they arrive.
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local open = require("holt.cli.journal.open")
 local prompt = require("holt.cli.lib.prompt")
@@ -168,10 +169,10 @@ function M.run(log, values, leave)
   end
   at_prompt:words(words(log))
   state.env = environment(log, state)
-  local closing <close> = setmetatable({}, { __close = function()
+  local _ <close> = defer(function()
     at_prompt:close()
     term.say = state.was_say
-  end })
+  end)
   state.was_say = term.say
   term.say = function(format, ...) -- luacheck: ignore 122
     state.say("holt: " .. format:format(...))
@@ -186,7 +187,7 @@ function M.run(log, values, leave)
     return code
   end
   at_prompt:run()
-  return closing and 0
+  return 0
 end
 
 return M

@@ -3,6 +3,7 @@
 -- @module holt.net.socket
 local common = require("holt.net.socket.common")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local options = require("holt.util.options")
 local tcp = require("holt.net.socket.tcp")
 
@@ -88,14 +89,6 @@ local function ready_of(lists)
   return readable, writable
 end
 
-local Watchers = {
-  __close = function(tasks)
-    for _, task in ipairs(tasks) do
-      task:cancel()
-    end
-  end,
-}
-
 ---@param readers? table[]
 ---@param writers? table[]
 ---@param timeout? number
@@ -105,7 +98,12 @@ local Watchers = {
 function M.select(readers, writers, timeout)
   local lists, gate = { readers or {}, writers or {} }, core.gate()
   do
-    local watchers <close> = setmetatable({}, Watchers)
+    local watchers = {}
+    local _ <close> = defer(function()
+      for _, task in ipairs(watchers) do
+        task:cancel()
+      end
+    end)
     each_socket(lists, function(socket, is_writing)
       watchers[#watchers + 1] = core.go(function()
         if not socket:is_ready(is_writing) then

@@ -3,6 +3,7 @@
 -- A line is a connection whose messages travel as parcels; holt.test.sim.outside.service gives it delays and faults.
 -- @module holt.test.sim.inside.lines
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 
 local M = {}
@@ -204,7 +205,7 @@ function M.connect(kind, host, port, timeout)
     self.err = event == "end" and errors.new(first, words) or nil
     self.news:open()
   end)
-  local unless_open <close> = setmetatable({}, { __close = function() return self.is_open or self:close() end }) -- luacheck: ignore 211
+  local _ <close> = defer(function() return self.is_open or self:close() end)
   local is_open, err = await(self, function() return self.is_open end, timeout)
   return is_open and self or nil, not is_open and err or nil
 end
