@@ -28,7 +28,7 @@ local COMMON = {
   tls = { "boolean|table" },
 }
 local SOURCE = { file = { "string" }, env = { "string" } }
-local TLS = { authority = { "string" }, keys = { "string" }, name = { "string" }, verify = { "boolean" } }
+M.TLS = { authority = { "string" }, keys = { "string" }, name = { "string" }, verify = { "boolean" } }
 
 ---The common rules, and a client's own, which win.
 ---@param own table<string, holt.OptionRule>
@@ -71,6 +71,17 @@ function M.check_source(what, name, source)
   end
 end
 
+---Check that the file of an option can be read now. Raises at the script's line.
+---@param what string
+---@param name string The option.
+---@param path? string
+function M.check_file(what, name, path)
+  if path then
+    local file <close>, why = io.open(path, "rb")
+    arguments.refuse_if(what, not file and ("cannot read the %s file %s"):format(name, why))
+  end
+end
+
 ---Check the option `tls`, and that its files can be read. Raises at the script's line.
 ---@param what string
 ---@param given? boolean|table
@@ -79,18 +90,10 @@ function M.check_tls(what, given)
   if type(given) ~= "table" then
     return given and {}
   end
-  local problem = options.problems(given, TLS)
-  if problem then
-    arguments.refuse(what, "in option 'tls': %s", problem)
-  end
-  for _, name in ipairs({ "authority", "keys" }) do
-    if given[name] then
-      local file <close>, why = io.open(given[name], "rb")
-      if not file then
-        arguments.refuse(what, "in option 'tls': cannot read the %s file %s", name, why)
-      end
-    end
-  end
+  what = what .. ": in option 'tls'"
+  arguments.refuse_if(what, options.problems(given, M.TLS))
+  M.check_file(what, "authority", given.authority)
+  M.check_file(what, "keys", given.keys)
   return given
 end
 
@@ -120,6 +123,21 @@ function M.check(what, rules, first, second)
   M.check_source(what, "password", settings.password)
   settings.tls = M.check_tls(what, settings.tls)
   return settings
+end
+
+---A text that is the same for equal settings. After a reload, a client finds its predecessor under this key.
+---@param value any
+---@return string
+function M.key_of(value)
+  if type(value) ~= "table" then
+    return ("%q"):format(value)
+  end
+  local parts = {}
+  for name, item in pairs(value) do
+    parts[#parts + 1] = name .. "=" .. M.key_of(item)
+  end
+  table.sort(parts)
+  return "{" .. table.concat(parts, ",") .. "}"
 end
 
 return M

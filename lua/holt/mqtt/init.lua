@@ -243,21 +243,6 @@ end
 options.check_self(Client, "mqtt", "publish flush subscribe status close")
 Client.__close = Client.close
 
--- A text that is the same for equal settings.
----@param value any
----@return string
-local function key_of(value)
-  if type(value) ~= "table" then
-    return ("%q"):format(value)
-  end
-  local parts = {}
-  for name, item in pairs(value) do
-    parts[#parts + 1] = name .. "=" .. key_of(item)
-  end
-  table.sort(parts)
-  return "{" .. table.concat(parts, ",") .. "}"
-end
-
 ---@param first? string|table
 ---@param second? table
 ---@return table settings
@@ -291,7 +276,7 @@ end
 function M.new(first, second)
   local given = settings_of(first, second)
   connection.library()
-  local key, row = key_of(given), stats.of("mqtt", given.name)
+  local key, row = settings.key_of(given), stats.of("mqtt", given.name)
   given.client_id = given.client_id or ("holt%014x"):format(core.random() >> 8)
   given.publisher_id = given.publisher_id or given.client_id .. "-out"
   local link = { publisher = publisher.new(given, row), subscriber = subscriber.new(given, row), clients = 0 }

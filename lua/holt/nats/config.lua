@@ -109,41 +109,12 @@ function M.read(first, second)
       arguments.refuse(WHAT, "give one of these: a user with a password, a token, or credentials")
     end
   end
-  if given.credentials then
-    local file <close>, why = io.open(given.credentials, "rb")
-    if not file then
-      arguments.refuse(WHAT, "cannot read the credentials file %s", why)
-    end
-  end
+  settings.check_file(WHAT, "credentials", given.credentials)
   given.inbox, given.name = given.inbox or "_INBOX", given.name or given.servers[1].address
-  local problem = M.subject_problem(given.inbox) or #given.inbox > 255 and "it has at most 255 bytes"
-  if problem then
-    arguments.refuse(WHAT, "in option 'inbox': %s", problem)
-  end
+  arguments.refuse_if(WHAT .. ": in option 'inbox'", M.subject_problem(given.inbox) or #given.inbox > 255 and "it has at most 255 bytes")
   given.timeout, given.keepalive, given.echo = math.min(given.timeout or 5, 86400), given.keepalive or 10, given.echo ~= false
   given.buffer_bytes = math.tointeger(given.buffer_bytes or 8 * 1024 * 1024)
   return given
-end
-
----Whether two clients would make the same connection.
----@param a any
----@param b any
----@return boolean
-function M.is_same(a, b)
-  if type(a) ~= "table" or type(b) ~= "table" then
-    return a == b
-  end
-  for name, value in pairs(a) do
-    if not M.is_same(value, b[name]) then
-      return false
-    end
-  end
-  for name in pairs(b) do
-    if a[name] == nil then
-      return false
-    end
-  end
-  return true
 end
 
 -- libnats puts these texts into JSON as they are.

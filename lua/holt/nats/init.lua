@@ -11,6 +11,7 @@ local emitter = require("holt.script.emitter")
 local message = require("holt.nats.message")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
+local settings = require("holt.connector.settings")
 local subscription = require("holt.nats.subscription")
 
 local M = {}
@@ -258,30 +259,22 @@ CLIENT = scope.kind({
   end,
 })
 
--- The connection of a former run's client with the same options.
----@param self table
----@param settings holt.NatsConfig
----@return holt.NatsConnection|nil
-local function inherit(self, settings)
-  for _, entry in ipairs(scope.formers(self)) do
-    local former = entry.resource
-    if not former.is_closed and config.is_same(former.connection.config, settings) then
-      return former.connection
-    end
-  end
-end
-
 ---Make a client. It connects at its first use.
 ---@param first? string|table
 ---@param second? table
 ---@return holt.Nats
 function M.new(first, second)
-  local settings = config.read(first, second)
-  local self = setmetatable({ connection = connection.new(settings), events = emitter.new("nats.events", EVENTS), parts = {},
+  local given = config.read(first, second)
+  local self = setmetatable({ connection = connection.new(given), events = emitter.new("nats.events", EVENTS), parts = {},
     is_closed = false }, Client)
   self.message_class = message.class(self)
-  scope.add(CLIENT, self, nil, "nats " .. settings.name)
-  self.connection = inherit(self, settings) or self.connection
+  scope.add(CLIENT, self, nil, settings.key_of(given))
+  for _, former in ipairs(scope.formers(self)) do
+    if not former.resource.is_closed then
+      self.connection = former.resource.connection
+      break
+    end
+  end
   self.connection.clients[self] = true
   return self
 end

@@ -204,22 +204,11 @@ end
 ---@return true|nil
 ---@return holt.Error? err
 function M.secure(self, plan, timeout, context)
-  local stream, ok, err = self.stream, nil, nil
+  local stream = self.stream
   local lock <close> = acquire(self.writing)
   lock.is_midway = true
-  if not context then
-    context, err = tls.context(plan)
-  end
-  if context == true then
-    ok = true
-  elseif context then
-    ok, err = stream:start_tls(context --[[@as userdata]], plan.name)
-    if ok then
-      ok, err = stream:flush(timeout)
-    end
-  end
-  if not ok then
-    ---@cast err holt.Error
+  local err = tls.shake_hands(stream, plan, timeout, context)
+  if err then
     return fail(self, errors.new(err.code, ("TLS with %s: %s"):format(self:peer(), err.message)))
   end
   local version, names = stream:tls()

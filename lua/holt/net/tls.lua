@@ -2,16 +2,17 @@
 -- The files are read for each handshake, so renewed ones count at once. A context is made again only when their text has changed.
 -- In a simulation no file is read and nothing is encrypted.
 -- @module holt.net.tls
+local arguments = require("holt.util.arguments")
 local authorities = require("holt.connector.authorities")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
+local settings = require("holt.connector.settings")
 local read_text = require("holt.util.text").read
 
 local M = {}
 
 local CACHE_MAX = 64 -- contexts
-local CLIENT = { authority = { "string" }, keys = { "string" }, name = { "string" }, verify = { "boolean" } }
 local SERVER = { authority = { "string" }, keys = { "string" }, certificate = { "string" }, key = { "string" } }
 
 ---A checked option `tls`.
@@ -26,9 +27,7 @@ local cache, cached = {}, 0 ---@type table<string, { keys?: string, authority?: 
 ---@param what string
 ---@param problem string|nil
 local function refuse(what, problem)
-  if problem then
-    error(("%s: in option 'tls': %s"):format(what, problem), options.script_level())
-  end
+  arguments.refuse_if(what .. ": in option 'tls'", problem)
 end
 
 ---Raises at the script's line.
@@ -41,7 +40,7 @@ function M.check_client(what, given, host)
     return nil
   end
   local tls = given == true and {} or given
-  refuse(what, options.problems(tls --[[@as table]], CLIENT))
+  refuse(what, options.problems(tls --[[@as table]], settings.TLS))
   local name, verifies = (tls.name or host):gsub("%.$", ""):gsub("%%.*", ""), tls.verify ~= false -- no final dot, no zone of IPv6
   refuse(what, (#name > 253 or not name:find("^[%w_:][%w_:.-]*$")) and ("%q is not a host name"):format(name) or nil)
   return { key_files = { tls.keys }, authority = verifies and tls.authority or nil, has_system_trust = verifies and not tls.authority,
@@ -111,6 +110,23 @@ function M.context(plan)
   end
   cache[id], cached = { keys = keys, authority = authority, context = context }, cached + 1
   return context
+end
+
+---Turn a stream into one of TLS.
+---@param stream holt.Stream
+---@param plan holt.TlsPlan
+---@param timeout number
+---@param context? userdata|true Default: that of the plan.
+---@return holt.Error|nil err
+function M.shake_hands(stream, plan, timeout, context)
+  local err
+  if not context then
+    context, err = M.context(plan)
+  end
+  if context and context ~= true then
+    err = select(2, stream:start_tls(context --[[@as userdata]], plan.name)) or select(2, stream:flush(timeout))
+  end
+  return err
 end
 
 return M

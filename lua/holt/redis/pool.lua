@@ -11,6 +11,7 @@ local errors = require("holt.errors")
 local lines = require("holt.redis.line")
 local semaphore = require("holt.util.semaphore")
 local settings = require("holt.connector.settings")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -107,22 +108,7 @@ function Pool:log_in(line, first)
   return problem
 end
 
----Shake hands. The stream is not a connection of `holt.net`, because that would end with the run of the script.
----@private
----@param stream holt.Stream
----@return holt.Error|nil err
-function Pool:secure(stream)
-  local context, err = require("holt.net.tls").context(self.tls)
-  if context then
-    err = select(2, stream:start_tls(context --[[@as userdata]], self.tls.name))
-  end
-  if not err then
-    err = select(2, stream:flush(self.timeout))
-  end
-  return err and errors.new(err.code, ("TLS with %s: %s"):format(self.label, err.message))
-end
-
----One attempt.
+---One attempt. The stream is not a connection of `holt.net`, because that would end with the run of the script.
 ---@private
 ---@param database integer
 ---@param first? string[]
@@ -134,10 +120,10 @@ function Pool:attempt(database, first)
   if not stream then
     return nil, err, false
   end
-  err = self.tls and self:secure(stream)
+  err = self.tls and require("holt.net.tls").shake_hands(stream, self.tls, self.timeout)
   if err then
     stream:close(true)
-    return nil, err, is_refusal(err)
+    return nil, errors.new(err.code, ("TLS with %s: %s"):format(self.label, err.message)), is_refusal(err)
   end
   local line = lines.new(self, stream, database)
   self.lines[line] = true
@@ -397,15 +383,11 @@ function Pool:close()
   end
 end
 
----@param server holt.RedisServer Taken.
+---@param server holt.RedisServer
 ---@return holt.RedisPool
 function M.new(server)
-  local self = { is_closed = false, lines = {}, shared = {}, spare = {}, dials = {}, settings = {}, places = semaphore.new(HELD_MAX),
-    not_before = 0 }
-  for name, value in pairs(server) do
-    self[name] = value
-  end
-  return setmetatable(self, Pool)
+  return setmetatable(tables.merged(server, { is_closed = false, lines = {}, shared = {}, spare = {}, dials = {}, settings = {},
+    places = semaphore.new(HELD_MAX), not_before = 0 }), Pool)
 end
 
 return M
