@@ -93,11 +93,11 @@ end
 ---@param default string
 ---@return string|nil
 local function opened_kind(node, name, default)
-  if registry.open_objects(node, default, name)[1] then
+  if registry.of_script(node, default, name)[1] then
     return default
   end
   for kind in pairs(object.KINDS) do
-    if registry.open_objects(node, kind, name)[1] then
+    if registry.of_script(node, kind, name)[1] then
       return kind
     end
   end
@@ -121,7 +121,7 @@ return function(node, name, opts)
   elseif not kind then
     return errors.fail("not_found", ("there is no object '%s'%s"):format(name, opts.linearizable == false and " here" or ""))
   end
-  local own = registry.open_objects(node, kind, name)[1]
+  local own = registry.of_script(node, kind, name)[1]
   if own then
     return own, false
   end
