@@ -23,6 +23,8 @@ start() {
   running[$2]=$1
   {
     local started=$SECONDS
+    # On a busy machine any code holds the loop for long, and that warning would be in the output that specs compare.
+    [ "$1" != spec ] || grep -qE 'held the loop|handler_warning|slow_handler' "$2" || export HOLT_HANDLER_WARNING=0
     timeout -k 10 "$test_limit" "${@:3}" >"$files.log" 2>&1 </dev/null
     echo "$? $((SECONDS - started))" >"$files.end"
   } &

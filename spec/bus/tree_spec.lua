@@ -54,7 +54,7 @@ describe("events in a graph with loops", function()
     return bytes
   end
 
-  it("cost among 30 nodes at most twice the bytes that they cost among 3", function()
+  it("cost among 30 nodes at most twice the bytes that they cost among 3 #slow", function()
     local small, large = bytes_of_one { nodes = 3 }, bytes_of_one { nodes = 30 }
     assert(small < 2 * 64 + 32 and large <= 2 * small, ("%d and %d bytes"):format(small // 1, large // 1))
   end)

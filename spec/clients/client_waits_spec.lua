@@ -254,7 +254,7 @@ describe("clients that wait", function()
     assert.is_true(entries(members) - before < 90, entries(members) - before)
   end)
 
-  it("for jobs add nothing to the log, and a job costs the same among 10 and 1,000 of them", function()
+  it("for jobs add nothing to the log, and a job costs the same among 10 and 1,000 of them #slow", function()
     local members, done, gate = cluster.start(3, { election_timeout = 2 }), 0, core.gate()
     local queue, hired = members[1]:queue("mail"), 0
     local function cost(count)

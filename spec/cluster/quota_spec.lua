@@ -367,7 +367,7 @@ describe("a member with little memory", function()
 end)
 
 describe("an overloaded cluster under faults", function()
-  it("refuses alike on all members, and drains once the producers stop", function()
+  it("refuses alike on all members, and drains once the producers stop #slow", function()
     local script = test.write("producer.lua", [[
       local holt = require("holt")
       node = holt.node { cluster = { members = 3, max_state_bytes = 64 << 10, snapshot_threshold = 50 } }

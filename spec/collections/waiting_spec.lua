@@ -183,7 +183,7 @@ describe("of many that wait", function()
   end)
 end)
 
-describe("workers on every member", function()
+describe("workers on every member #slow", function()
   local SCRIPT = [[
     local holt = require "holt"
     node = holt.node { cluster = { members = %d } }

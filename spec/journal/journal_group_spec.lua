@@ -57,7 +57,7 @@ local function other_than(s, name)
 end
 
 describe("a journal handler with a group", function()
-  test.sim("repeats nothing after stops and reloads", options({ args = { "top", "0.01" } }), function(s)
+  test.sim("repeats nothing after stops and reloads #slow", options({ args = { "top", "0.01" } }), function(s)
     s:ready()
     s:always("one handler runs at a time", function() return s:count("busy > 0") <= 1 and s:count("busy > 1") == 0 end)
     for i, name in ipairs(s.nodes) do
@@ -92,7 +92,7 @@ describe("a journal handler with a group", function()
     assert.equal(0, finish(s, 900))
   end)
 
-  test.sim("repeats at most 100 entries after the death of the leader", options({ args = { "leader", "0" }, seeds = 1 }), function(s)
+  test.sim("repeats at most 100 entries after the death of the leader #slow", options({ args = { "leader", "0" }, seeds = 1 }), function(s)
     s:ready()
     local leader = find(s, "node:is_leader()")
     s:go(other_than(s, leader), "emit(1, 5000)")

@@ -72,7 +72,7 @@ describe("a journal with fetch = false", function()
     end)
   end)
 
-  it("receives as many bytes among 100 gateways whether the others write or not", function()
+  it("receives as many bytes among 100 gateways whether the others write or not #slow", function()
     local silent = "{ fetch = false, announce = false }"
     local function received(each)
       local nodes, bytes = { holder("centre", "{ keep = { entries = 500 } }") }, nil
@@ -196,7 +196,7 @@ end)
 describe("authors whose entries are all dropped", function()
   local KEEPING = "{ keep = { entries = 20 } }"
 
-  it("cost a newcomer and a gateway nothing", function()
+  it("cost a newcomer and a gateway nothing #slow", function()
     local function received(starts)
       local bytes = {}
       run({ holder("centre", KEEPING), holder("a", DROPPING, { "centre" }), holder("new", "{}", { "centre" }) }, function(s)

@@ -425,7 +425,7 @@ describe("lua/holt/types/test.lua", function()
 end)
 
 describe("docs/use/testing.md", function()
-  it("has specs that pass in a new project, whose own spec comes first", function()
+  it("has specs that pass in a new project, whose own spec comes first #slow", function()
     assert.equal(0, (test.holt { "new", "greetings", directory = test.folder() }:wait()))
     local folder, count, first = test.folder() .. "/greetings", 0, nil
     local file <close> = assert(io.open("docs/use/testing.md"))

@@ -221,7 +221,7 @@ describe("the outside of a simulation", function()
     assert(drawn.slow and drawn.unreachable and drawn.lost_request and drawn.lost_answer)
   end)
 
-  it("takes readings from MQTT to PostgreSQL and NATS under all faults, alike in two runs of a seed", function()
+  it("takes readings from MQTT to PostgreSQL and NATS under all faults, alike in two runs of a seed #slow", function()
     passes(PLAIN .. [[
       local db, nats = holt.postgres "postgres://db/plant", holt.nats()
       local mqtt = holt.mqtt { client_id = node.name, persistent = true }
@@ -257,7 +257,7 @@ describe("the outside of a simulation", function()
     end)
   end)
 
-  it("shows the bug of docs/use/stand-ins.md, and passes with the fix of that page", function()
+  it("shows the bug of docs/use/stand-ins.md, and passes with the fix of that page #slow", function()
     local script, spec = table.unpack(require("spec.helper.pages").blocks("docs/use/stand-ins.md"))
     local path = test.write(spec.file, (spec.text:gsub('"shop.lua"', ("%q"):format(test.write(script.file, script.text)))))
     local program = test.holt("test", path)

@@ -246,7 +246,7 @@ describe("msgpack", function()
     ("k"):rep(33), 1, 2, 3, 4, -1, 1.5, 300, true, false, "j1", "j2", "j3", "j4", "j5", "j6", "j7" }
 
   -- Shapes are remembered by their first key; these share first keys, come again, and differ in one place.
-  it("writes a table of a shape it has seen, or nearly that shape, as if it were the first", function()
+  it("writes a table of a shape it has seen, or nearly that shape, as if it were the first #slow", function()
     local first = tonumber(os.getenv("HOLT_SEED")) or 1
     for seed = first, first + 3 do
       local _, below = generator(seed)
@@ -427,7 +427,7 @@ describe("msgpack", function()
     assert.equal("argument 1, field 'inner.back': this table contains itself; break the cycle before sending it", err.message)
   end)
 
-  it("refuses a table that holds another one twice, and so on", function()
+  it("refuses a table that holds another one twice, and so on #slow", function()
     local value = {}
     for _ = 1, 90 do
       value = { value, value }

@@ -309,7 +309,8 @@ describe("a reload", function()
       text = text:gsub("reader:ack_last%(%)", "reader:close() holt.go(read, 'new', { cursor = 'c', filter = 'm', follow = true })")
       assert.same({}, reload(a, text))
       emit_and_wait("5", 9)
-      assert.same({ "top 2", "top 3", "new 3", "new 5" }, a:eval("table.move(seen, 6, #seen, 1, {})"))
+      local later = a:eval("table.concat(seen, ', ', 6)") -- the old script runs until the new one has started, and may get the cursor first
+      assert.is_true(later == "top 2, top 3, new 3, new 5" or later == "top 2, top 3, old 3, new 5", later)
     end)
   end)
 

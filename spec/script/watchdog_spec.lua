@@ -311,3 +311,14 @@ describe("plain Lua that computes", function()
     assert.is_true(tonumber(program:output("stdout")) <= 1)
   end)
 end)
+
+describe("HOLT_HANDLER_WARNING", function()
+  it("holds in a script without a node", function()
+    local path = nodes.write("busy.lua", 'holt = require "holt"\n' .. SPIN .. "spin(0.4)")
+    for seconds, is_warned in pairs { ["0"] = false, ["0.05"] = true } do
+      local program = nodes.holt { "run", path, env = { HOLT_HANDLER_WARNING = seconds } }
+      program:wait()
+      assert.equal(is_warned, program:output():find("held the loop") ~= nil, program:output())
+    end
+  end)
+end)

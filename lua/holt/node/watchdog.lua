@@ -8,6 +8,11 @@ local M = {}
 
 local HANDLER_WARNING = 0.1
 
+local from_variable = tonumber(os.getenv("HOLT_HANDLER_WARNING") or "")
+if from_variable and from_variable >= 0 then -- it also holds before the first node, and in a script without one
+  core.watch(0, from_variable)
+end
+
 local SETTINGS = fields.SETTINGS
 local open_nodes = nodes.open
 
