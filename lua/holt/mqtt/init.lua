@@ -3,6 +3,7 @@
 -- It publishes and subscribes over two connections: a handler that holds back its acknowledgement can still publish.
 -- After a reload, a client with the same settings goes on with the connections of its predecessor.
 -- @module holt.mqtt
+local arguments = require("holt.util.arguments")
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -17,6 +18,8 @@ local subscriber = require("holt.mqtt.subscriber")
 local url = require("holt.connector.url")
 
 local M = {}
+
+local refuse_if = arguments.refuse_if
 
 local QOS = { "integer", min = 0, max = 2 }
 local RULES = settings.rules({
@@ -50,14 +53,6 @@ local GRACE = 1 -- seconds for what is published after the drain of a stop
 ---@field is_closed? boolean
 local Client = {}
 Client.__index = Client
-
----@param what string
----@param problem string|false|nil
-local function refuse_if(what, problem)
-  if problem then
-    error(what .. ": " .. problem, options.script_level())
-  end
-end
 
 ---@param what string
 ---@param topic any
@@ -248,21 +243,6 @@ end
 options.check_self(Client, "mqtt", "publish flush subscribe status close")
 Client.__close = Client.close
 
--- A text that is the same for equal settings.
----@param value any
----@return string
-local function key_of(value)
-  if type(value) ~= "table" then
-    return ("%q"):format(value)
-  end
-  local parts = {}
-  for name, item in pairs(value) do
-    parts[#parts + 1] = name .. "=" .. key_of(item)
-  end
-  table.sort(parts)
-  return "{" .. table.concat(parts, ",") .. "}"
-end
-
 ---@param first? string|table
 ---@param second? table
 ---@return table settings
@@ -296,7 +276,7 @@ end
 function M.new(first, second)
   local given = settings_of(first, second)
   connection.library()
-  local key, row = key_of(given), stats.of("mqtt", given.name)
+  local key, row = settings.key_of(given), stats.of("mqtt", given.name)
   given.client_id = given.client_id or ("holt%014x"):format(core.random() >> 8)
   given.publisher_id = given.publisher_id or given.client_id .. "-out"
   local link = { publisher = publisher.new(given, row), subscriber = subscriber.new(given, row), clients = 0 }

@@ -88,6 +88,9 @@ end
 ---The scope of the process.
 M.process = new(0, "active")
 
+---The run that has become active last; before the first one, the scope of the process.
+M.latest = M.process
+
 ---The scope for a new run of the script; it is preparing.
 ---@return holt.Scope
 function M.new()
@@ -164,7 +167,7 @@ function M.within(context, f, ...)
   if not task then
     return f(...)
   end
-  local leaving <close> = setmetatable({ task, contexts[task] }, Leaving) -- luacheck: ignore 211
+  local _ <close> = setmetatable({ task, contexts[task] }, Leaving)
   contexts[task] = context
   return f(...)
 end
@@ -327,6 +330,7 @@ end
 ---@param scope holt.Scope
 function M.activate(scope)
   M.move(scope, "active")
+  M.latest = scope
   local pending, context = scope.pending, { role = "task", scope = scope }
   scope.pending = {}
   for _, entry in ipairs(pending) do
