@@ -78,12 +78,11 @@ describe("the way to the API", function()
     assert.equal(400, webs.request(url .. "/files/a%2F..%2Fb").status)
   end)
 
-  it("takes a key from the query if the path has none", function()
+  it("keeps a key in the query that no path can carry", function()
     for _, key in ipairs { ".", "..", ("../"):rep(9) } do
-      ok("PUT", "/maps/dots/entries/?key=" .. holt.http.escape(key), { value = key })
+      ok("PUT", "/maps/dots/entry?key=" .. holt.http.escape(key), { value = key })
       assert.equal(key, member:eval(("node:map('dots'):get(%q)"):format(key)))
     end
-    assert.equal(400, ask("GET", "/maps/dots/entries/a?key=b").status)
   end)
 
   local function nested(depth)
@@ -118,6 +117,12 @@ describe("the way to the API", function()
       assert.matches('"body":' .. body, ok("POST", "/queues/deep.bodies/reserve", nil, { key = "deep" }), 1, true)
       assert.matches('"values":[' .. value, ok("POST", "/calls/echo", '{"value":' .. value .. "}", { key = "deep call" }), 1, true)
     end
+  end)
+
+  it("gives the exact form of an event's values beside the plain one", function()
+    local events = follow("/events/bytes")
+    member:eval("node:emit('bytes', '\\255', nil)")
+    assert.matches('"values_exact":[{"$bytes":"/w=="},null]', read(events, "\n\n"), 1, true)
   end)
 
   it("joins a pair of surrogates, and refuses half of one", function()

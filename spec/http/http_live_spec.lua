@@ -155,6 +155,13 @@ describe("server-sent events", function()
     assert.equal("id: 7\ndata: a\ndata: \ndata: event: b\n\ndata: [1]\n\n", webs.curl(web.url))
   end)
 
+  it("end with their last chunk when the server closes", function()
+    local web = webs.serve():events("/", "a")
+    local response = assert(webs.request(web.url, { stream = true }))
+    web:close()
+    assert.same({}, { response:read() })
+  end)
+
   it("may be read by pages of the sites that origins names", function()
     local function headers(origins, origin)
       local got = webs.request(webs.serve({ origins = origins }):events("/", function() end).url, { headers = { Origin = origin } }).headers

@@ -31,7 +31,7 @@ end
 ---@param outcome table With `answer` or `error`; with `claim` while the request runs.
 ---@return string
 local function record(call, outcome)
-  return call.caller.fingerprint .. must(json.encode(outcome))
+  return call.caller.fingerprint .. must(jsonable.encode(outcome))
 end
 
 ---The answer of the first request. This node has seen its record.
@@ -45,7 +45,7 @@ local function recall(call)
     local text = "this Idempotency-Key belongs to another request; a repeat must have the same URL and the same bytes in its body"
     error(errors.new("invalid", text, { http_status = 422 }), 0)
   end
-  local outcome = json.keep_lists(must(json.decode(entry.value:sub(#fingerprint + 1))))
+  local outcome = json.keep_lists(jsonable.decode(entry.value:sub(#fingerprint + 1)))
   if outcome.error then
     error(errors.new(outcome.error.code, outcome.error.message), 0)
   elseif not outcome.answer then

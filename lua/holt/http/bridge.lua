@@ -28,9 +28,14 @@ local function first_covering(patterns, subject)
   end
 end
 
-local function offer(self, event, ...)
-  local message = { subject = show.utf8(event.subject), origin = show.utf8(event.origin), values = jsonable.list(...) }
-  local text = assert(jsonable.encode(message))
+local function offer(self, event, count, ...)
+  local values = json.array({})
+  for i = 1, count do
+    local value = select(i, ...)
+    values[i] = value == nil and json.null or value
+  end
+  local text = assert(jsonable.encode({ subject = show.utf8(event.subject), origin = show.utf8(event.origin),
+    values = jsonable.value(values), values_exact = jsonable.exact(values) }))
   for client in pairs(self.clients) do
     local backlog = client.backlog
     if client.bytes < BACKLOG_BYTES then

@@ -45,7 +45,7 @@ local function list_jobs(call, request, most_bytes)
     if is_visible(call, job) and (#list >= request.count or bytes > most_bytes) then
       return { jobs = list, has_more = true }
     elseif is_visible(call, job) then
-      list[#list + 1], bytes = job, bytes + #must(json.encode(jsonable.value(job)))
+      list[#list + 1], bytes = job, bytes + #must(jsonable.encode(jsonable.value(job)))
     end
   end
   return { jobs = list, has_more = false }

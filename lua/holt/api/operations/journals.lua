@@ -61,7 +61,7 @@ return {
         elseif is_wanted then
           local told = { position = entry.position, hash = entry.hash, type = entry.name, payload = entry.payload, key = entry.key,
             node = entry.node, time = entry.time }
-          answer.entries[#answer.entries + 1], bytes = told, bytes + #must(json.encode(jsonable.value(told)))
+          answer.entries[#answer.entries + 1], bytes = told, bytes + #must(jsonable.encode(jsonable.value(told)))
         end
       end
       return answer
