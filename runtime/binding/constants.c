@@ -14,6 +14,7 @@ static const struct {
     {"condition", "unchanged", HOLT_IF_UNCHANGED},
     {"condition", "fence", HOLT_IF_FENCE},
     {"condition", "leased", HOLT_IF_LEASED},
+    {"condition", "fits", HOLT_IF_FITS},
     {"job", "none", (int)HOLT_JOB_NONE},
     {"limit", "command_objects", HOLT_COMMAND_OBJECTS_MAX},
     {"limit", "job_text", HOLT_JOB_TEXT_MAX},

@@ -309,7 +309,8 @@ describe("a reload", function()
       text = text:gsub("reader:ack_last%(%)", "reader:close() holt.go(read, 'new', { cursor = 'c', filter = 'm', follow = true })")
       assert.same({}, reload(a, text))
       emit_and_wait("5", 9)
-      assert.same({ "top 2", "top 3", "new 3", "new 5" }, a:eval("table.move(seen, 6, #seen, 1, {})"))
+      local later = a:eval("table.concat(seen, ', ', 6)") -- the old script runs until the new one has started, and may get the cursor first
+      assert.is_true(later == "top 2, top 3, new 3, new 5" or later == "top 2, top 3, old 3, new 5", later)
     end)
   end)
 
@@ -345,6 +346,30 @@ describe("a reload", function()
       return file and file:read("a"):match("^run\n.+")
     end)
     assert.equal("run\nclosed\n", words)
+  end)
+
+  it("gives the handles of the new script, of its handlers and of the shell the new script's options", function()
+    local function script(options, rest)
+      return ("node = require('holt').node { cluster = { members = 1 } } assert(node:ready(600)) m = node:map('m'%s) %s"):format(options,
+        rest or "")
+    end
+    local a = start(script(", { ttl = 1000 }"))
+    a:wait_for("m")
+    local function assert_ttl(seconds)
+      local shell = nodes.holt("set", "m", "shell", "1", "--control", a.control)
+      assert.equal(0, (shell:wait()))
+      a:eval("assert(m:set('top', 1) and node:map('m'):set('later', 1))")
+      for _, key in ipairs({ "top", "later", "shell" }) do
+        assert.near(seconds, a:eval(("m:ttl_of(%q) or 0"):format(key)), 400, key)
+      end
+    end
+    assert_ttl(1000)
+    for _, case in ipairs({ { "", 0 }, { ", { ttl = 2000 }", 2000 }, { ", { ttl = 1000 }", 1000 } }) do
+      reload(a, script(case[1]))
+      assert_ttl(case[2])
+    end
+    assert.is_false(pcall(reload, a, script(", { ttl = 3000 }", "error('broken')")))
+    assert_ttl(1000)
   end)
 
   it("is refused while the top level of the script still runs", function()
