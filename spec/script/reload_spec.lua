@@ -371,6 +371,15 @@ describe("a reload", function()
     assert_ttl(1000)
   end)
 
+  it("gives a subscription the new script's metadata", function()
+    local SCRIPT = [[node = require("holt").node { cluster = { members = 1 } } assert(node:ready(600))
+      alerts = node:emitter("alerts") assert(alerts:subscribe("fire", print, { meta = %d })) is_up = true]]
+    local a = start(SCRIPT:format(1))
+    a:wait_for("is_up")
+    reload(a, SCRIPT:format(2))
+    a:wait_for("select(3, alerts.subscriptions:pairs()()) == 2")
+  end)
+
   it("is refused while the top level of the script still runs", function()
     local a = start("local holt = require('holt') node = holt.node {} while node:is_open() do holt.sleep(0.01) end")
     assert.matches("put its loop into holt.go", a:eval('tostring(select(2, require("holt.script.reload").run()))'))

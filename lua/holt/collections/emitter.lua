@@ -181,6 +181,10 @@ local function withdraw_late(self, event, err)
   end)
 end
 
+local function has_other_meta(self, event, opts)
+  return opts.meta ~= nil and not codecs.same(opts.meta, self.metas[event])
+end
+
 -- Add a listener, and make the first one of its event known to all members.
 local function subscribe(self, event, listener, opts)
   if self.closed then
@@ -210,6 +214,9 @@ local function subscribe(self, event, listener, opts)
   if list then
     list[#list + 1] = listener
     note(self, 1)
+    if has_other_meta(self, event, opts) then
+      options.warn("emitter:subscribe: option 'meta' is ignored, since this node has subscribed to the event; call update_meta")
+    end
     return true
   end
   M.serve(self.node)
@@ -259,6 +266,11 @@ local SUBSCRIBER = scope.kind({
       return
     elseif list and not list.asked and not self.leaving[event] then
       list[#list + 1] = listener
+      if has_other_meta(self, event, listener.opts) then
+        core.go(function()
+          assert(self:update_meta(event, listener.opts.meta))
+        end)
+      end
       return note(self, 1)
     end
     core.go(function()
@@ -322,6 +334,7 @@ end
 ---what is there.
 function Emitter:update_meta(event, meta, ...)
   check_event("update_meta", event)
+  options.surplus("emitter:update_meta", (select(2, ...)))
   if self.closed then
     return closed(self)
   end

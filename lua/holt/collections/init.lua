@@ -3,6 +3,7 @@
 local classes = require("holt.collections.classes")
 local cluster = require("holt.cluster")
 local core = require("holt.core")
+local options = require("holt.util.options")
 local registry = require("holt.collections.registry")
 local tables = require("holt.util.tables")
 
@@ -40,6 +41,8 @@ end
 
 --- Shared objects ----------------------------------------------------------------------------------------------------
 
+local BACKOFF_RULES = { min = { "any" }, max = { "any" } }
+
 -- How deep the tables of an option are compared by their content. Others, such as a `store`, must be the same table.
 local DEPTHS = { backoff = 1, codec = 1, key_codec = 1, value_codec = 1, codecs = 2 }
 
@@ -76,6 +79,11 @@ local function open(self, kind, name, given)
     end
   end
   local object = classes.of(kind).new(self, name, given, 4)
+  if given and given.codec and given.value_codec then
+    options.warn(("node:%s: option 'codec' is ignored beside 'value_codec'; give one of them"):format(kind))
+  elseif given and type(given.backoff) == "table" then
+    options.tolerate("node:queue: backoff", given.backoff, BACKOFF_RULES)
+  end
   object.given = {}
   for key, value in pairs(given or {}) do -- a copy: the script may change its table
     object.given[key] = key == "backoff" and type(value) == "table" and { min = value.min, max = value.max } or value
@@ -162,6 +170,8 @@ function Node:txn(body, opts)
 end
 
 --- Registration ------------------------------------------------------------------------------------------------------
+
+options.count_arguments(Node, "node")
 
 local M = { methods = Node }
 

@@ -76,7 +76,7 @@ local function condition(self, name, plain, key, value, expected, opts)
 end
 
 ---The value under a key, or nil.
-function Map:get(key, opts)
+function Map:get(key, opts, extra)
   if key == nil or key ~= key then
     check_key(self, "get", key)
   end
@@ -84,7 +84,8 @@ function Map:get(key, opts)
   if not box then
     check_key(self, "get", key)
   end
-  if opts ~= nil then
+  if opts ~= nil or extra ~= nil then
+    options.surplus("map:get", extra)
     local ok, err = object.prepare(self, "get", opts)
     if not ok then
       return nil, err
@@ -134,8 +135,8 @@ function Map:get_all(keys, opts)
 end
 
 ---Put a value under a key: true and what was there.
-function Map:set(key, value, opts)
-  if self and opts == nil and value ~= nil and key ~= nil and key == key then -- the plain write, which is called most
+function Map:set(key, value, opts, extra)
+  if self and opts == nil and extra == nil and value ~= nil and key ~= nil and key == key then -- the plain write, which is called most
     local box = self[1]
     if box and not self.ttl then
       return write(box, SET, patience(self.timeout), key, value)
@@ -143,6 +144,7 @@ function Map:set(key, value, opts)
   end
   check_key(self, "set", key)
   check_value(self, "set", value)
+  options.surplus("map:set", extra)
   if not is_plain(self, opts) then
     return write_more(self, "set", opts, key, value)
   end

@@ -48,12 +48,13 @@ local function check_fields(self, method, given, what)
 end
 
 ---A field, or nil.
-function Record:get(field, opts)
+function Record:get(field, opts, extra)
   if type(self) ~= "table" or not self.kind then
     object.check_key(self, "get", field)
   end
   check_field("get", field)
-  if opts ~= nil then
+  if opts ~= nil or extra ~= nil then
+    options.surplus("record:get", extra)
     local ok, err = object.prepare(self, "get", opts)
     if not ok then
       return nil, err
@@ -305,9 +306,7 @@ function Record.internal.changed(self, type, field, old, new, count, bytes)
   end
 end
 
-local fast_get = Record.get
-object.finish(Record, "record", "kind")
-Record.get = fast_get -- it is called most, and has its own check of `self`
+object.finish(Record, "record", "kind", { get = true })
 
 ---Get or create; returns at once.
 function M.new(node, name, given, level)

@@ -401,8 +401,10 @@ end
 ---@return holt.Error? err
 function M.new(node, text, given, f, level)
   if type(text) == "table" then -- node:every({ interval = 60 }, f)
+    options.surplus("node:every", f)
     text, given, f = nil, text, given
   elseif type(given) == "function" then
+    options.surplus("node:every", f)
     given, f = nil, given
   end
   given = options.check("node:every", given, RULES)
@@ -452,6 +454,7 @@ function M.new(node, text, given, f, level)
   return self
 end
 
+options.count_arguments(Schedule, "schedule")
 options.check_self(Schedule, "schedule", "next close")
 
 return M

@@ -254,7 +254,8 @@ function Object:__newindex(key, value)
   rawset(self, key, value)
 end
 
----Call this once the class has all of its methods: after that, each method checks that it is called on an object of the class.
+---Call this once the class has all of its methods: after that, each method checks that it is called on an object of the class, and
+---warns of an argument that it does not take.
 ---@param class table
 ---@param kind string
 ---@param mark string A field of all objects of the class.
@@ -268,8 +269,10 @@ function M.finish(class, kind, mark, checked)
   end
   for name, method in pairs(class) do
     if type(method) == "function" and name:sub(1, 2) ~= "__" and not (checked and checked[name]) then
-      local of = debug.getinfo(method, "u")
-      if of.isvararg or of.nparams > 5 then
+      local of, what = debug.getinfo(method, "u"), kind .. ":" .. name
+      local count = of.nparams - 1
+      assert(of.isvararg or count <= 4, what)
+      if of.isvararg then
         class[name] = function(self, ...)
           if is_other(self) then
             refuse(name)
@@ -277,9 +280,11 @@ function M.finish(class, kind, mark, checked)
           return method(self, ...)
         end
       else -- the same check in half the time
-        class[name] = function(self, a, b, c, d)
+        class[name] = function(self, a, b, c, d, e)
           if type(self) ~= "table" or not self[mark] or kind ~= (self.kind or kind) then
             refuse(name)
+          elseif count == 0 and a or count == 1 and b or count == 2 and c or count == 3 and d or count == 4 and e then
+            options.surplus(what, (select(count + 1, a, b, c, d, e)))
           end
           return method(self, a, b, c, d)
         end
