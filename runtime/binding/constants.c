@@ -7,6 +7,7 @@ static const struct {
 } CONSTANTS[] = {
     {"codec", "raw", HOLT_CODEC_RAW},
     {"codec", "msgpack", HOLT_CODEC_MSGPACK},
+    {"codec", "json", HOLT_CODEC_JSON},
     {"condition", "absent", HOLT_IF_ABSENT},
     {"condition", "equal", HOLT_IF_EQUAL},
     {"condition", "revision", HOLT_IF_REVISION},
@@ -14,8 +15,15 @@ static const struct {
     {"condition", "fence", HOLT_IF_FENCE},
     {"condition", "leased", HOLT_IF_LEASED},
     {"condition", "fits", HOLT_IF_FITS},
+    {"job", "none", (int)HOLT_JOB_NONE},
+    {"limit", "command_objects", HOLT_COMMAND_OBJECTS_MAX},
+    {"limit", "job_text", HOLT_JOB_TEXT_MAX},
+    {"limit", "retries", HOLT_JOB_RETRIES_MAX},
+    {"limit", "values", HOLT_CODEC_VALUES_MAX},
     {"nack", "backoff", HOLT_NACK_BACKOFF},
     {"nack", "untried", HOLT_NACK_UNTRIED},
+    {"place", "count", 1}, /* for object_number */
+    {"place", "paused", HOLT_QUEUE_PAUSED + 1},
     {"remote_flag", "writes", HOLT_REMOTE_WRITES},
     {"remote_flag", "clears", HOLT_REMOTE_CLEARS},
     {"remote_refusal", "busy", HOLT_REMOTE_BUSY},
