@@ -40,6 +40,6 @@ describe("the backend", function()
   end)
 
   it("needs no copy of a number of C in Lua", function()
-    assert.same({}, files_with([[= -?(0x)?[0-9].* -- .*(enum holt_|HOLT_[A-Z_]+$|runtime/)]], "lua/holt/collections"))
+    assert.same({}, files_with([[= -?(0x)?[0-9].* -- .*(enum holt_|HOLT_(CODEC|JOB|_)|runtime/collections)]], "lua"))
   end)
 end)

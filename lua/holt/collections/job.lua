@@ -155,7 +155,7 @@ function Job:confirm(opts)
   if self.is_over then
     return false
   end
-  local condition = { 1, object.IF.leased, string.pack("<I8", self.number), false, self.fence }
+  local condition = { 1, object.IF.leased, core.lease_key(self.number), false, self.fence }
   local holds, err = object.submit(queue.node, deadline, false, { queue[1] }, condition, {})
   return holds, holds == nil and err or nil
 end

@@ -7,7 +7,7 @@ local json = require("holt.json")
 local schema = require("holt.api.schema")
 
 local fail = calls.fail
-local VALUES_MAX = 200 -- HOLT_CODEC_VALUES_MAX
+local VALUES_MAX = core.constants.limit.values
 local SUBJECT = schema.text("Words with dots between them, such as order.new.", 255)
 
 ---@param subject string
