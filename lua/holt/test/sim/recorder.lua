@@ -10,7 +10,7 @@ local KEYED = "get set insert update_if remove remove_if"
 local KINDS = { -- the methods that are recorded, and those that the checkers do not know
   map = { KEYED, "set_all insert_all remove_all clear import touch" },
   record = { KEYED, "set_all insert_all update_all_if clear import" },
-  queue = { "push pop", "clear import cancel retry" },
+  queue = { "push pop", "clear import cancel retry attach" },
 }
 local OPTIONS_AT = { get = 2, set = 3, insert = 3, update_if = 4 }
 local CONFLICT = errors.new("contended", "the body runs again")
@@ -212,9 +212,9 @@ local function watch_draft(t, steps)
       return t[method]
     end
     return function(_, subject, ...)
-      local name = names[method == "ack" and type(subject) == "table" and subject.queue or subject]
+      local name = names[type(subject) == "table" and rawget(subject, "queue") or subject]
       local options = (method == "set" or method == "insert") and select(3, ...)
-      if name and (method == "clear" or method == "cancel") then
+      if name and (method == "clear" or method == "cancel" or method == "nack" or method == "extend") then
         tell("unrecordable", name, method)
       elseif name and type(options) == "table" and options.ttl then
         tell("unrecordable", name, "ttl")

@@ -1,0 +1,286 @@
+-- The operations of the API, at a member and at a client, in one process.
+local api = require("holt.api")
+local cluster = require("spec.helper.cluster")
+local holt = require("holt")
+local test = require("holt.test")
+
+local PATIENCE = require("holt.test.waiting").timeout
+local TOKENS = {
+  admin = "",
+  support = "allow read mail",
+  worker = "allow write mail",
+  mailer = "allow write mail; allow write failed",
+}
+
+local function secret_of(name)
+  return name .. "-0123456789abcdef"
+end
+
+for _, place in ipairs { "member", "client" } do
+  describe("an operation at a " .. place, function()
+    local member, node, url
+    cluster.guard(before_each, after_each)
+    before_each(function()
+      local lines = {}
+      for name, rules in pairs(TOKENS) do
+        lines[#lines + 1] = ("%s %s %s"):format(name, secret_of(name), rules)
+      end
+      member = cluster.start(1)[1]
+      node = place == "client" and cluster.client("c", nil, { request_timeout = PATIENCE }) or member
+      url = node:http { listen = "127.0.0.1:0", api_tokens = test.write("operations/tokens", table.concat(lines, "\n")) }.url
+    end)
+
+    local function send(method, path, body, headers, token, is_stream)
+      headers = headers or {}
+      headers.Authorization = "Bearer " .. secret_of(token or "admin")
+      return assert(holt.http.request(url .. "/v1" .. path, { method = method, body = body, headers = headers, timeout = PATIENCE,
+        stream = is_stream }))
+    end
+
+    local function ok(...)
+      local response = send(...)
+      assert.equal(200, response.status, response.body)
+      return response:json()
+    end
+
+    -- The status and the code; and the message.
+    local function refusal(...)
+      local response = send(...)
+      return { response.status, response:json().code }, response:json().error
+    end
+
+    local function bury(name, id)
+      local queue = node:queue(name, { attempts = 1, dead = "failed" })
+      assert(queue:put("a job", { id = id }) and queue:reserve():nack { error = "declined" })
+    end
+
+    it("tells each of many writers the revision of its own write, and a repeat the same", function()
+      local function put_all(is_keyed)
+        local tasks, revisions = {}, {}
+        for i = 1, 16 do
+          tasks[i] = function()
+            revisions[i] = ok("PUT", "/maps/m/entries/k", { value = 1 }, { ["Idempotency-Key"] = is_keyed and "k" .. i or nil }).revision
+          end
+        end
+        holt.all(tasks)
+        return revisions
+      end
+      local plain, keyed, seen = put_all(false), put_all(true), {}
+      assert.same(keyed, put_all(true))
+      for _, revision in ipairs(table.move(keyed, 1, 16, 17, plain)) do
+        assert.is_nil(seen[revision])
+        seen[revision] = true
+      end
+    end)
+
+    it("lists one moment of a map while transactions change it", function()
+      local bank, is_over = member:map("bank"), false
+      assert(bank:set_all { a = 0, b = 0, c = 0, d = 0 })
+      local mover = holt.go(function()
+        while not is_over do
+          assert(member:txn(function(t)
+            t:set(bank, "a", t:get(bank, "a") - 7)
+            t:set(bank, "d", t:get(bank, "d") + 7)
+          end))
+        end
+      end)
+      finally(function() is_over = true mover:join() end)
+      for _ = 1, 10 do
+        local entries = ok("GET", "/maps/bank/entries").entries
+        assert.equal(0, entries[1].value + entries[4].value)
+      end
+    end)
+
+    it("ends a list after a megabyte", function()
+      for _, key in ipairs { "a", "b", "c", "d" } do
+        assert(member:map("big"):set(key, ("x"):rep(400000)))
+      end
+      local page = ok("GET", "/maps/big/entries")
+      assert.same({ 3, true }, { #page.entries, page.has_more })
+    end)
+
+    it("takes a weak ETag, for a write and for a removal", function()
+      for _, method in ipairs { "PUT", "DELETE" } do
+        local path, body = "/maps/m/entries/k", method == "PUT" and { value = 2 } or nil
+        local tag = "W/" .. send("PUT", path, { value = 1 }).headers.etag
+        ok(method, path, body, { ["If-Match"] = tag })
+        assert.same({ 412, "contended" }, (refusal(method, path, body, { ["If-Match"] = tag })))
+      end
+    end)
+
+    it("keeps the fence of a repeatable write to its own map", function()
+      ok("PUT", "/maps/a/entries/k", { value = 1, fence = 900 }, { ["Idempotency-Key"] = "1" })
+      ok("PUT", "/maps/b/entries/k", { value = 1, fence = 800 }, { ["Idempotency-Key"] = "2" })
+      assert.same({ 409, "fenced" }, (refusal("DELETE", "/maps/a/entries/none?fence=800", nil, { ["Idempotency-Key"] = "3" })))
+    end)
+
+    it("gives and takes exact values, in maps, jobs and calls", function()
+      local value, form = { "\255\0", 1 << 60 }, { { ["$bytes"] = "/wA=" }, { ["$integer"] = "1152921504606846976" } }
+      ok("PUT", "/maps/m/entries/k", { value_exact = form })
+      assert.same(value, member:map("m"):get("k"))
+      assert.same(form, ok("GET", "/maps/m/entries/k").value_exact)
+      assert.same(form, ok("GET", "/maps/m/entries").entries[1].value_exact)
+      ok("POST", "/queues/q/jobs", { jobs = { { body = "ignored", body_exact = form }, { body = "plain" } } })
+      assert.same(form, ok("GET", "/queues/q/jobs").jobs[1].body_exact)
+      for _ = 1, 2 do
+        local jobs = ok("POST", "/queues/q/reserve", { count = 2 }, { ["Idempotency-Key"] = "r" }).jobs
+        assert.same({ form, "bytes" }, { jobs[1].body_exact, jobs[1].body[1]["$type"] })
+        assert.is_nil(jobs[2].body_exact)
+      end
+      node:serve("echo", function(given) return given end)
+      assert.same({ form }, ok("POST", "/calls/echo", { value_exact = form }).values_exact)
+      assert.same({ 400, "invalid" }, (refusal("PUT", "/maps/m/entries/k", { value_exact = { ["$bytes"] = 1 } })))
+    end)
+
+    it("reads, writes, lists and removes keys of any bytes", function()
+      for _, key in ipairs { "", "..", "../x", "\255\0+" } do
+        local path = "/maps/m/entry?key=" .. holt.http.escape(key)
+        ok("PUT", path, { value = #key })
+        assert.same({ #key, #key }, { member:map("m"):get(key), ok("GET", path).value })
+        local listed = ok("GET", "/maps/m/entries?prefix=" .. holt.http.escape(key)).entries[1]
+        assert.equal(key, listed.key_exact and holt.base64.decode(listed.key_exact["$bytes"]) or listed.key)
+        ok("DELETE", path)
+        assert.equal(0, member:map("m"):size())
+      end
+    end)
+
+    it("puts jobs for a time, and says which were duplicates, to a repeat too", function()
+      local at = os.time() + 3600
+      assert.same({ false }, ok("POST", "/queues/q/jobs", { jobs = { { body = 1, id = "a", at = at } } }).duplicates)
+      assert.equal(at, ok("GET", "/queues/q/job?job=a").at)
+      for _ = 1, 2 do
+        assert.same({ ids = { "a", "b" }, duplicates = { true, false } },
+          ok("POST", "/queues/q/jobs", '{"jobs":[{"body":1,"id":"a"},{"body":2,"id":"b"}]}', { ["Idempotency-Key"] = "p" }))
+      end
+      assert.same({ 400, "invalid" }, (refusal("POST", "/queues/q/jobs", { jobs = { { body = 1, at = at * 1000 } } })))
+      assert.same({ 400, "invalid" }, (refusal("POST", "/queues/q/jobs", { jobs = { { body = 1, at = at, delay = 1 } } })))
+    end)
+
+    it("lists, promotes, cancels and retries jobs", function()
+      bury("mail", "dead")
+      ok("POST", "/queues/mail/jobs", { jobs = { { body = 1, id = "../a", delay = 600 }, { body = 2, id = "b" } } })
+      local page = ok("GET", "/queues/mail/jobs?count=1")
+      assert.same({ "../a", "delayed", true }, { page.jobs[1].id, page.jobs[1].state, page.has_more })
+      ok("POST", "/queues/mail/promote", { job = "../a" })
+      assert.equal(2, ok("POST", "/queues/mail/cancel", { job = "b" }).body)
+      assert.same({ 404, "not_found" }, (refusal("GET", "/queues/mail/job?job=b")))
+      assert.same({ count = 1 }, ok("POST", "/queues/mail/retry", { job = "dead" }))
+      assert.equal(2, member:queue("mail"):counts().ready)
+    end)
+
+    it("counts", function()
+      assert.same({ value = 0 }, ok("GET", "/counters/hits"))
+      assert.same({ old = 0 }, ok("PUT", "/counters/hits", { value = 40 }))
+      for _ = 1, 2 do
+        assert.same({ value = 42 }, ok("POST", "/counters/hits/add", { amount = 2 }, { ["Idempotency-Key"] = "add" }))
+      end
+      assert.equal(42, member:counter("hits"):get())
+    end)
+
+    it("needs the right to a queue of dead letters, and to the origin of a letter", function()
+      bury("mail", "m")
+      bury("pay", "p")
+      for _, case in ipairs {
+        { "worker", "/queues/mail/reserve" },
+        { "mailer", "/queues/failed/retry", { job = "p" } },
+        { "mailer", "/queues/failed/retry_all" },
+      } do
+        assert.same({ 403, "denied" }, (refusal("POST", case[2], case[3], nil, case[1])), case[2])
+      end
+      assert.equal(2, member:queue("failed"):size())
+      assert.same({ count = 1 }, ok("POST", "/queues/mail/retry_all", nil, nil, "mailer"))
+      assert.same({ 1, 0 }, { member:queue("mail"):size(), (member:queue("pay"):size()) })
+    end)
+
+    it("hides a dead letter in a queue that the caller may not read, and does not call it finished", function()
+      bury("mail", "m")
+      assert.equal("dead", ok("GET", "/queues/mail/job?job=m").state)
+      local found, message = refusal("GET", "/queues/mail/job?job=m", nil, nil, "support")
+      assert.same({ 404, "not_found" }, found)
+      assert.matches("or is a dead letter", message)
+      assert.same({}, ok("GET", "/queues/mail/jobs?state=dead", nil, nil, "support").jobs)
+      assert.same({ 404, "not_found" }, (refusal("POST", "/queues/mail/cancel", { job = "m" }, nil, "worker")))
+    end)
+
+    it("reports the progress of a watch whose prefix is quiet", function()
+      local stream <close> = send("GET", "/maps/m/changes?prefix=mine/", nil, nil, nil, true)
+      local revision, text = ok("PUT", "/maps/m/entries/other", { value = 1 }).revision, ""
+      repeat
+        text = text .. assert(stream:read())
+      until text:find("progress") and tonumber(text:match(".*id: (%d+)\n") or 0) >= revision
+      assert.not_matches("insert", text)
+    end)
+  end)
+end
+
+describe("the API of a member that loses the others", function()
+  local nodes, leader, url
+  setup(function()
+    nodes = test.up { nodes = require("holt.topology").mesh { "a", "b", "c" }, script = test.write("outage.lua", [[
+      node = require("holt").node { request_timeout = 1, cluster = { members = 3 } }
+      web = node:http { listen = "127.0.0.1:0", api = true }
+    ]]) }
+  end)
+
+  local function lose_the_others()
+    for _, name in ipairs { "a", "b", "c" } do
+      if name ~= leader then
+        nodes[name]:pause()
+      end
+    end
+  end
+
+  before_each(function()
+    nodes:wait_for("web and node:barrier()")
+    leader = nodes.a:wait_for("node:leader()")
+    url = nodes[leader]:eval("web.url") .. "/v1"
+  end)
+
+  local function resume()
+    for _, name in ipairs { "a", "b", "c" } do
+      nodes[name]:resume()
+    end
+  end
+  after_each(resume)
+
+  it("lets a request with a key that never began be repeated", function()
+    local function add()
+      return assert(holt.http.request(url .. "/counters/n/add", { method = "POST", headers = { ["Idempotency-Key"] = "k" } }))
+    end
+    lose_the_others()
+    assert.is_true(add().status >= 500)
+    resume()
+    nodes:wait_for("node:counter('other'):add()") -- the claim has arrived by now
+    test.wait_until("the repeat runs", function() return add().status == 200 end)
+    assert.equal(1, nodes.a:wait_for("node:counter('n'):get { linearizable = true }"))
+  end)
+
+  it("ends a watch with an error", function()
+    local stream <close> = assert(holt.http.request(url .. "/maps/m/changes", { stream = true, timeout = 2 * PATIENCE }))
+    local text = assert(stream:read())
+    lose_the_others()
+    for piece in stream.read, stream do
+      text = text .. piece
+    end
+    assert.matches("event: error\n", text)
+  end)
+end)
+
+describe("the OpenAPI document", function()
+  it("names each code of each operation under a status", function()
+    local paths = holt.json.decode(require("holt.api.openapi")()).paths
+    for _, operation in ipairs(api.routes) do
+      local method, path = require("holt.api.places").of(operation)
+      local named = {}
+      for status, response in pairs(paths[path][method:lower()].responses) do
+        for _, code in ipairs(response["x-codes"] or {}) do
+          named[code] = tonumber(status)
+        end
+      end
+      for _, code in ipairs(operation.errors) do
+        assert.is_number(named[code], operation.name .. " " .. code)
+      end
+    end
+    assert.same({ "contended", "exists" }, paths["/v1/maps/{name}/entries/{key}"].put.responses["412"]["x-codes"])
+  end)
+end)
