@@ -17,6 +17,7 @@ static const struct {
     {"condition", "fits", HOLT_IF_FITS},
     {"job", "none", (int)HOLT_JOB_NONE},
     {"limit", "command_objects", HOLT_COMMAND_OBJECTS_MAX},
+    {"limit", "depth", HOLT_CODEC_DEPTH_MAX},
     {"limit", "job_text", HOLT_JOB_TEXT_MAX},
     {"limit", "retries", HOLT_JOB_RETRIES_MAX},
     {"limit", "values", HOLT_CODEC_VALUES_MAX},

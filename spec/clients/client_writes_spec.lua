@@ -124,8 +124,10 @@ describe("the revision of a client's write", function()
       assert.same({ true, 0, entry.revision }, s:eval("c1", "return { err:outcome(10) }"))
     end)
 
-  releases.one("HOLT_OLD", "is nil at an older member, whose entries and pages have revisions", function(program)
-    local old = test.start({ name = "old", script = SCRIPT:format(1), program = program })
+  releases.one("HOLT_OLD", "is nil at an older member, whose entries and pages have revisions", function(older, newer)
+    test.executable = older
+    local old = test.start({ name = "old", script = SCRIPT:format(1) })
+    test.executable = newer
     local client = test.start({ name = "c", script = SCRIPT:format(1), client = true, connect = { old } })
     old:eval("assert(node:ready(30)) watch = map:watch()")
     assert.same({ true }, client:eval("return { map:set('k', 1, { with_revision = true, timeout = 30 }) }"))

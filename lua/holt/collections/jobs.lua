@@ -158,14 +158,9 @@ end
 
 -- `take` also tells how long to wait, which is no error.
 local function without_pause(err)
-  local outcome = err and err.outcome
-  if outcome then
-    err.outcome = function(of, seconds)
-      local job, found = outcome(of, seconds)
-      return job, type(found) == "table" and without_pause(found) or nil
-    end
-  end
-  return err
+  return select(2, object.later(err, function(job, found)
+    return job, type(found) == "table" and without_pause(found) or nil
+  end))
 end
 
 -- The jobs that the script has reserved by hand. A group has their queues, and `queue.leases` has { group, task, is_live } for each.
@@ -206,11 +201,8 @@ local function hold(job, err)
     local queue = job.queue
     local group = scope.group(scope.current() or scope.process, JOB, queue.node)
     group.members[queue], queue.leases[job] = true, { group, core.current(), (core.lifetime()) }
-  elseif err and err.outcome then
-    local outcome = err.outcome
-    err.outcome = function(of, seconds)
-      return hold(outcome(of, seconds))
-    end
+  elseif err then
+    return object.later(err, hold)
   end
   return job, err
 end

@@ -70,6 +70,13 @@ local function take(self, _, timeout, may_wait)
   return (may_wait and core.object_claim or write)(self[1], OP.pop, timeout)
 end
 
+local function popped(done, found)
+  if done == nil then
+    return nil, found
+  end
+  return found
+end
+
 ---Take the first item: it, or nil when there is none. `{ wait = seconds }` waits for one.
 function Queue:pop(opts)
   local wait, timeout = 0, core.patience(self.timeout)
@@ -90,18 +97,7 @@ function Queue:pop(opts)
       done, item = write(self[1], OP.pop, timeout)
     end
     if done == nil then
-      local err = item
-      local ask = err.outcome
-      if ask then
-        err.outcome = function(of, seconds)
-          local later, found = ask(of, seconds)
-          if later == nil then
-            return nil, found
-          end
-          return found
-        end
-      end
-      return nil, err
+      return object.later(item, popped)
     elseif done then
       return item
     end

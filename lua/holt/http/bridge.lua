@@ -12,7 +12,7 @@ local observe = require("holt.collections.observe")
 local show = require("holt.util.show")
 
 local BACKLOG_BYTES = 1024 * 1024
-local VALUES_MAX = 200 -- HOLT_CODEC_VALUES_MAX
+local VALUES_MAX = core.constants.limit.values
 
 ---@class holt.Bridge
 ---@field is_wanted? fun(subject: string): boolean Leaves out some of the events that its patterns cover.

@@ -14,7 +14,7 @@ local show = require("holt.util.show")
 
 local M = {}
 
-local DEPTH_MAX = 104 -- HOLT_CODEC_DEPTH_MAX, and the tables of an answer around such a value
+local DEPTH_MAX = core.constants.limit.depth + 4 -- with the tables of an answer around a value
 local SHALLOW_DEPTH = 64
 local SAFE_INTEGER_MAX = (1 << 53) - 1
 local NOT_FINITE = { nan = 0 / 0, inf = math.huge, ["-inf"] = -math.huge }

@@ -16,20 +16,19 @@ M.FENCED = FENCED
 local CLOSED = "this handle of %s '%s' is closed"
 M.CLOSED = CLOSED
 
----The result of an operation may be known later: shape that answer too.
-local function shaped(err, shape)
+---Fail with `err`. If its outcome can be known later, `err:outcome` returns what `f` makes of that.
+---@param err holt.Error
+---@param f function
+---@return nil
+---@return holt.Error
+local function later(err, f)
   local ask = err.outcome
-  if ask then
-    err.outcome = function(self, timeout)
-      local ok, done, bytes, revision = ask(self, timeout)
-      if not ok then
-        return ok, done
-      end
-      return shape(done, bytes, revision)
-    end
+  err.outcome = ask and function(of, seconds)
+    return f(ask(of, seconds))
   end
   return nil, err
 end
+M.later = later
 
 ---Key and value of each operation as bytes, or nil and why not: before the first is sent, so that nothing is done then.
 function M.encoded(self, list)
@@ -129,41 +128,22 @@ function M.applied(shape, subject, done, found)
   if done ~= nil then
     return shape(subject, done, found)
   end
-  local ask = found.outcome
-  if ask then
-    found.outcome = function(of, seconds)
-      return M.applied(shape, subject, ask(of, seconds))
-    end
-  end
-  return nil, found
+  return later(found, function(...)
+    return M.applied(shape, subject, ...)
+  end)
 end
 
 local NONE = {}
 
--- M.change for one operation without options and key. It creates no needless table or function.
-local function change_plainly(self, method, op, args, shape)
-  local box, value = self[1], false
-  if args.value ~= nil then
-    local bytes, err = core.object_encode(box, args.value)
-    if bytes == nil then
-      return nil, err
-    end
-    value = bytes
-  end
-  local given = args.numbers or false
-  if args.texts then
-    given = table.move(args.texts, 1, #args.texts, #args.numbers + 1, table.move(args.numbers, 1, #args.numbers, 1, {}))
-  end
-  self.alone = self.alone or { box }
-  local ops = { 1, op, false, value, given }
-  local ok, done, bytes, revision = core.command(self.node, core.patience(self.timeout), false, self.alone, NONE, ops)
+-- What M.change returns for the results of its command, whose operation is at `place`.
+local function changed(self, shape, place, fence, ok, done, bytes, revision)
   if ok then
-    return shape(done[1], bytes[1], revision)
-  elseif done.code == "again" then -- the members are about to agree on a version that has it
-    return M.change(self, method, op, {}, args, shape)
+    return shape(done[place], bytes[place], revision)
+  elseif ok == false then
+    return M.fail(self, "fenced", FENCED, fence)
   end
-  return shaped(done, function(all_done, all_bytes, late_revision)
-    return shape(all_done[1], all_bytes[1], late_revision)
+  return later(done, function(...)
+    return changed(self, shape, place, fence, ...)
   end)
 end
 
@@ -176,10 +156,7 @@ end
 ---@param args table key, value, numbers, texts, beside, also, box, is_held; each may be absent
 ---@param shape fun(done: boolean, bytes: string|false, revision: integer?): ...
 function M.change(self, method, op, opts, args, shape)
-  if not (opts or args.key ~= nil or args.also or args.beside or args.expected or args.box or self.closed) then
-    return change_plainly(self, method, op, args, shape)
-  end
-  opts = options.check(self.kind .. ":" .. method, opts, arguments.WRITE_RULES)
+  opts = opts == nil and NONE or options.check(self.kind .. ":" .. method, opts, arguments.WRITE_RULES)
   if self.closed and not args.is_held then
     return errors.fail("closed", CLOSED:format(self.kind, self.name))
   end
@@ -194,30 +171,22 @@ function M.change(self, method, op, opts, args, shape)
   if key == nil or value == nil then
     return nil, err
   end
-  local given = table.move(args.texts or {}, 1, #(args.texts or {}), #(args.numbers or {}) + 1, { table.unpack(args.numbers or {}) })
-  local conditions, ops = {}, {}
-  if opts.fence then
-    conditions, ops = M.fenced(self, opts.fence)
+  local given, texts = args.numbers or NONE, args.texts
+  if texts then
+    given = table.move(texts, 1, #texts, #given + 1, table.move(given, 1, #given, 1, {}))
   end
-  local place = #ops // 5 + 1
-  table.move({ 1, op, key, value, args.expected or given }, 1, 5, #ops + 1, ops)
+  local conditions, ops = NONE, { 1, op, key, value, given }
+  if opts.fence then
+    local own = ops
+    conditions, ops = M.fenced(self, opts.fence)
+    table.move(own, 1, 5, 6, ops)
+  end
   if args.also then -- a second operation on the same key
     table.move({ 1, args.also[1], key, false, args.also[2] }, 1, 5, #ops + 1, ops)
   end
-  local boxes = { self[1], args.beside and beside(self, args.beside) }
-  local function answer(ok, done, bytes, revision)
-    if ok then
-      return shape(done[place], bytes[place], revision)
-    elseif ok == false then
-      return M.fail(self, "fenced", FENCED, opts.fence)
-    end
-    local ask = done.outcome
-    done.outcome = ask and function(of, seconds)
-      return answer(ask(of, seconds))
-    end
-    return nil, done
-  end
-  return answer(M.submit(self.node, deadline, false, boxes, conditions, ops))
+  self.alone = self.alone or { self[1] }
+  local boxes = args.beside and { self[1], beside(self, args.beside) } or self.alone
+  return changed(self, shape, opts.fence and 2 or 1, opts.fence, M.submit(self.node, deadline, false, boxes, conditions, ops))
 end
 
 ---A write with a fence, a second operation or `with_revision`: true and the previous value, or false and the present value.
@@ -379,8 +348,8 @@ function M.compare_and(self, box, op, key, value, expected, timeout, more)
       return M.fail(self, "fenced", FENCED, fence)
     end
     if done == nil then
-      return shaped(problem, function()
-        return true
+      return later(problem, function(is_done, why)
+        return is_done, not is_done and why or nil
       end)
     elseif done then
       return true
