@@ -178,6 +178,10 @@ bool holt__border_is_free(const struct holt__neighbour *next);
 bool holt__border_may_join(struct holt_cluster *c, struct holt__neighbour *next);
 /* Whether a message of form.c is one that the neighbour may send; `rest` stands behind its kind. */
 bool holt__border_takes_word(struct holt__neighbour *next, uint8_t kind, struct holt_reader rest);
+/* 0 if the node at the other end may write each object that the command lists or reaches. Else HOLT_EDENIED,
+ * and both sides log it; or HOLT_EINVAL, without `err`, for bytes that are no command. */
+int holt__border_check_command(const struct holt_cluster *c, struct holt_link *link, struct holt_buf command,
+                               struct holt_err *err);
 /* Whether the rules of a neighbour that is not free let it propose this entry. */
 bool holt__border_may_propose(const struct holt_cluster *c, const struct holt__neighbour *next,
                               const struct holt_raft_entry *entry);
@@ -373,6 +377,7 @@ struct holt_cluster {
   struct holt__pledge pledge;
   struct holt__label founders[HOLT_RAFT_MEMBERS_MAX]; /* beside the pledge's members, as they were called */
   uint32_t founder_count;
+  uint8_t founders_version;                      /* that all of them support, by their hellos; 0: not known */
   struct holt__seen seen[HOLT_RAFT_MEMBERS_MAX]; /* the oldest goes first */
   uint32_t seen_count;
   bool is_unled;                                   /* `refusal` is about who would begin */
@@ -424,6 +429,8 @@ void holt__version_tick(struct holt_cluster *c);
 void holt__version_turn(struct holt_cluster *c);
 /* This leader is about to give up its office: an entry passes the time on, if a deadline needs it. */
 void holt__version_note_time(struct holt_cluster *c);
+/* A neighbour has told its version: a founder may come back with an older program. */
+void holt__version_note(struct holt_cluster *c, const struct holt__neighbour *next);
 /* Whether the log has the version that all members support, so that no operation is refused only for a
  * moment. */
 bool holt__version_is_settled(struct holt_cluster *c);

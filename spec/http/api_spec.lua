@@ -1,5 +1,6 @@
 -- The API under /v1, at three real members.
 local holt = require("holt")
+local nginx = require("spec.helper.nginx")
 local test = require("holt.test")
 local tokens = require("holt.api.tokens")
 
@@ -26,7 +27,7 @@ describe("the HTTP API", function()
   local function start()
     nodes = test.up({ script = test.write("member.lua", MEMBER), nodes = require("holt.topology").mesh { "a", "b", "c" } },
       { args = { test.write("tokens", TOKENS) } })
-    urls = nodes:wait_for("log and web.url")
+    urls = nginx.front(nodes:wait_for("log and web.url"))
   end
 
   -- The status, the decoded body, and the response.
@@ -34,6 +35,7 @@ describe("the HTTP API", function()
     headers = headers or {}
     headers.Authorization = headers.Authorization or "Bearer " .. ALL
     local response = assert(holt.http.request(urls[member] .. "/v1" .. path, { method = method, body = body, headers = headers }))
+    response.headers.etag = nginx.strong(response.headers.etag)
     return response.status, response:json(), response
   end
 
@@ -306,7 +308,7 @@ describe("the HTTP API", function()
       local values = { "1", "-1", "0.5", "1e300", '""', '"a"', '"\\u0000"', '"a..b"', "null", "true", "[]", "[1]", '["a"]', "{}",
         '[{"body":1}]' }
       math.randomseed(1)
-      for _, operation in ipairs(require("holt.api").list) do
+      for _, operation in ipairs(require("holt.api").routes) do
         local method, path, places = require("holt.api.places").of(operation)
         local names = {}
         for name in pairs(places) do
@@ -320,7 +322,7 @@ describe("the HTTP API", function()
             body[#body + 1] = value and places[name] == "body" and ('"%s":%s'):format(name, value) or nil
             query[#query + 1] = value and places[name] == "query" and name .. "=" .. holt.http.escape(value) or nil
           end
-          local target = path:sub(4):gsub("{%a+}", operation.right == "share" and "audit" or "fuzz." .. operation.name:match("%a+"))
+          local target = path:sub(4):gsub("{%a+}", operation.rights.name == "share" and "audit" or "fuzz." .. operation.name:match("%a+"))
             .. "?" .. table.concat(query, "&")
           local text = method:find("^P") and "{" .. table.concat(body, ",") .. "}" or nil
           assert.not_equal(500, (ask("a", method, target, text)), target .. " " .. tostring(text))
@@ -388,7 +390,7 @@ describe("a file of tokens", function()
     for name, is_allowed in pairs { ["a.c"] = true, ["a.b"] = false, ["a..c"] = false, a = false } do
       assert.equal(is_allowed, tokens.allows(token, "write", name), name)
     end
-    assert.is_false(tokens.allows(token, "read", "a.c"))
+    assert.is_true(tokens.allows(token, "read", "a.c"))
     for words, line in pairs { ["NAME TOKEN"] = ALL, ["at least 16"] = "a short", ["allow or deny"] = "a " .. ALL .. " write a" } do
       local _, problem = tokens.parse("\n" .. line)
       assert.matches("line 2: .*" .. words, problem)

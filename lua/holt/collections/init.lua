@@ -3,6 +3,7 @@
 local classes = require("holt.collections.classes")
 local cluster = require("holt.cluster")
 local core = require("holt.core")
+local options = require("holt.util.options")
 local registry = require("holt.collections.registry")
 local tables = require("holt.util.tables")
 
@@ -10,14 +11,21 @@ local check_member = cluster.check_member
 
 local Node = {}
 
+-- A member that has just started waits for the state.
+local function await_state(self, method, opts)
+  check_member(self, method, 3)
+  local timeout = options.check("node:" .. method, opts, { timeout = { "seconds" } }).timeout or self.cluster_settings.request_timeout
+  if core.cluster_has_state(self) then
+    return true
+  end
+  return core.cluster_wait(self, "state", timeout)
+end
+
 ---All shared objects there are: name, kind, size, bytes, state_bytes, revision.
-function Node:objects()
-  check_member(self, "objects", 2)
-  if not core.cluster_has_state(self) then
-    local ok, err = core.cluster_wait(self, "state", self.cluster_settings.request_timeout)
-    if not ok then
-      return nil, err
-    end
+function Node:objects(opts)
+  local ok, problem = await_state(self, "objects", opts)
+  if not ok then
+    return nil, problem
   end
   local list, err = core.cluster_objects(self)
   if not list then
@@ -40,6 +48,8 @@ end
 
 --- Shared objects ----------------------------------------------------------------------------------------------------
 
+local BACKOFF_RULES = { min = { "any" }, max = { "any" } }
+
 -- How deep the tables of an option are compared by their content. Others, such as a `store`, must be the same table.
 local DEPTHS = { backoff = 1, codec = 1, key_codec = 1, value_codec = 1, codecs = 2 }
 
@@ -56,28 +66,42 @@ local function is_same_option(a, b, _, key)
   return key == "initial" and a ~= b and require("holt.collections.codecs").same(a, b) or is_equal(a, b, DEPTHS[key] or 0)
 end
 
-local function open(self, kind, name, given)
-  check_member(self, kind, 3)
+local function check_object(self, method, name, level)
+  check_member(self, method, level + 1)
   if type(name) ~= "string" or name == "" or #name > 255 or name:find("\0", 1, true) then
-    error(("node:%s: a name is a string of 1 to 255 bytes without zero bytes, got %s"):format(kind, tostring(name)), 3)
+    error(("node:%s: a name is a string of 1 to 255 bytes without zero bytes, got %s"):format(method, tostring(name)), level + 1)
   end
+end
+
+local function open(self, kind, name, given)
+  check_object(self, kind, name, 3)
   local id = kind .. "\0" .. name
-  local list = self.objects_open[id] or {}
+  local list, own = self.objects_open[id] or {}, given == nil and registry.of_script(self, kind, name)
+  if own and own[1] then
+    return own[#own]
+  end
   for i = #list, 1, -1 do
-    if given == nil or (type(given) == "table" and tables.equal(given, list[i].given, is_same_option)) then
+    if (own or type(given) == "table") and tables.equal(given or {}, list[i].given, is_same_option) then
       if given and given.initial then
         require("holt.collections.initial").again(list[i])
       end
+      registry.note(list[i])
       return list[i]
     end
   end
   local object = classes.of(kind).new(self, name, given, 4)
+  if given and given.codec and given.value_codec then
+    options.warn(("node:%s: option 'codec' is ignored beside 'value_codec'; give one of them"):format(kind))
+  elseif given and type(given.backoff) == "table" then
+    options.tolerate("node:queue: backoff", given.backoff, BACKOFF_RULES)
+  end
   object.given = {}
   for key, value in pairs(given or {}) do -- a copy: the script may change its table
     object.given[key] = key == "backoff" and type(value) == "table" and { min = value.min, max = value.max } or value
   end
   self.objects_open[id] = list
   list[#list + 1] = object
+  registry.note(object)
   return object
 end
 
@@ -117,6 +141,28 @@ function Node:remote_map(name, opts)
   return map
 end
 
+---The handle of an object of any kind, with its stored codecs; and whether the handle is new, so that the caller closes it.
+function Node:object(name, opts)
+  check_object(self, "object", name, 2)
+  return require("holt.collections.stored")(self, name, opts)
+end
+
+---Remove an object of any kind by its name.
+function Node:destroy(name, opts)
+  check_object(self, "destroy", name, 2)
+  opts = options.check("node:destroy", opts, { force = { "boolean" }, timeout = { "seconds" } })
+  return require("holt.collections.destroy")(self, { name = name, is_forced = opts.force, timeout = opts.timeout })
+end
+
+---The counts of all queues, in the order of their names.
+function Node:queues(opts)
+  local ok, err = await_state(self, "queues", opts)
+  if not ok then
+    return nil, err
+  end
+  return require("holt.collections.backlog").queues(self)
+end
+
 local function check_name(method, name)
   if type(name) ~= "string" or name == "" or #name > 250 or name:find("\0", 1, true) then
     error(("node:%s: the name must be a string of 1 to 250 bytes without a zero byte"):format(method), 3)
@@ -143,6 +189,23 @@ function Node:semaphore(name, limit, opts)
   return lock, err
 end
 
+---Set a new end for a lock that any node has detached. False: its lease has ended.
+function Node:extend_lock(name, lease, ttl)
+  check_member(self, "extend_lock", 2)
+  check_name("extend_lock", name)
+  if type(ttl) ~= "number" or ttl ~= ttl or ttl <= 0 then
+    error("node:extend_lock: expected a number of seconds above 0, got " .. tostring(ttl), 2)
+  end
+  return require("holt.collections.semaphore").change_detached(self, name, lease, ttl)
+end
+
+---Release a lock that any node has detached. False: its lease has ended.
+function Node:release_lock(name, lease)
+  check_member(self, "release_lock", 2)
+  check_name("release_lock", name)
+  return require("holt.collections.semaphore").change_detached(self, name, lease)
+end
+
 ---The names of the nodes that hold a lock or semaphore.
 function Node:holders(name)
   check_member(self, "holders", 2)
@@ -158,6 +221,8 @@ end
 
 --- Registration ------------------------------------------------------------------------------------------------------
 
+options.count_arguments(Node, "node")
+
 local M = { methods = Node }
 
 ---@param node holt.Node
@@ -171,6 +236,7 @@ end
 ---@param node holt.Node
 function M.attach(node)
   node.objects_open = {}
+  node.backend = node.cluster_settings.is_client and require("holt.collections.client") or require("holt.collections.member")
 end
 
 ---@param node holt.Node
@@ -178,7 +244,7 @@ function M.joined(node)
   if node.emitter_id then
     require("holt.collections.emitter").serve(node)
   end
-  if node.cluster_settings.is_durable and not node.cluster_settings.is_client and not node.is_tidy then
+  if node.cluster_settings.is_durable and not node.is_tidy then
     node.is_tidy = true
     require("holt.collections.stale").withdraw(node)
   end

@@ -16,12 +16,10 @@ local M = {}
 local OP = object.ops("queue")
 local VISIBILITY, REMEMBER = 30, 24 * 3600 -- seconds
 local BACKOFF_MIN, BACKOFF_MAX = 1, 300
-local TEXT_MAX = 1024 -- bytes of a key or an id: HOLT_JOB_TEXT_MAX
+local TEXT_MAX = core.constants.limit.job_text -- bytes of a key or an id
 local NAME_MAX = 255
-local RETRIES_MAX = 4096 -- of one operation, as in runtime/collections/job_steer.c
-local PAUSED = 1 -- place of the mark that a queue is paused, see runtime/collections/job_impl.h
-local DOZE = 0.25 -- seconds between two checks whether workers must end, or the queue was resumed
-local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, as in the cluster
+local RETRIES_MAX = core.constants.limit.retries -- of one operation
+local BATCH_BYTES = 512 * 1024 -- of the jobs that `reserve_many` adds to its first; the log keeps an answer of up to 1 MiB
 local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
 local ms = jobs.ms
 
@@ -87,19 +85,12 @@ end
 
 --- The queue ----------------------------------------------------------------------------------------------------------
 
--- Wait until `deadline`, or until `is_over`.
-local function doze(deadline, is_over)
-  while core.now() < deadline and not is_over() do
-    core.sleep(math.min(DOZE, math.max(0, deadline - core.now())))
-  end
-end
-
 -- The answer to a reserve that was sent at `asked`: the job, or nil and the shortest time to wait.
 local function leased(self, done, bytes, asked, visibility)
   if done then
     return jobs.new(self, bytes, asked, visibility)
   end
-  return nil, bytes and string.unpack("<I8", bytes) / 1000 or 0
+  return nil, bytes and core.result_of(OP.reserve, bytes) / 1000 or 0
 end
 
 -- Give back what a reserve without a caller has got, or may yet get.
@@ -226,54 +217,7 @@ end
 
 local function numbered(self, done, bytes)
   self.has_put = true -- so all members support it
-  return done, (string.unpack("<I8", bytes))
-end
-
-local function is_paused(self)
-  return (core.object_number(self[1], PAUSED) or 0) ~= 0
-end
-
--- One turn in the line: a job, or nil and the error; or nil and a number, after the time for which the cluster holds jobs back.
-local function take_in_turn(self, visibility, timeout, deadline, is_over, may_wait)
-  local line, rate = self.job_line, self.policy.rate
-  local turn <close> = line:take_turn() -- luacheck: ignore 211
-  local is_paced = rate > 0 and 1000 / rate > BURST
-  if is_paced and may_wait then
-    line.width = 1
-    doze(math.min(deadline, self.next_slot or 0), is_over)
-    self.next_slot = core.now() + 1000 / rate
-    if not self.closed and (is_over() or not scope.admit(self.node)) then -- its script began to end meanwhile
-      return nil, 0
-    end
-  end
-  local job, found = take(self, visibility, timeout, may_wait)
-  if job and not is_paced then
-    line.width = line.width + 1
-  elseif found == 0 then
-    self.next_slot = nil
-  elseif type(found) == "number" and may_wait then
-    self.next_slot, line.width = core.now() + found, 1
-    doze(math.min(deadline, self.next_slot), is_over)
-    while is_paused(self) and core.now() < deadline and not is_over() do
-      core.sleep(DOZE)
-    end
-  end
-  return job, found
-end
-
--- The same at a client, whose member holds turns back for a pause or a rate.
-local function take_at_client(self, visibility, timeout, may_wait, has_waited)
-  local line = self.job_line
-  local turn <close> = line:take_turn()
-  if has_waited and not may_wait then
-    local is_empty, err = line:is_empty(timeout or core.patience(self.timeout))
-    if is_empty ~= false then
-      return nil, err or 0
-    end
-  end
-  local job, found = take(self, visibility, timeout, may_wait)
-  line:note(turn, job, found)
-  return job, found
+  return done, core.result_of(OP.put, bytes)
 end
 
 -- The next job; waits for one until the deadline, or is_over. Only the log says that there is none: the last try is no claim.
@@ -282,10 +226,8 @@ local function lease(self, visibility, timeout, deadline, is_over)
   while true do
     local job, found = scope.admit(self.node)
     local may_wait = deadline == math.huge or core.now() < deadline
-    if job and self.is_at_client then
-      job, found = take_at_client(self, visibility, timeout, may_wait, has_waited)
-    elseif job then
-      job, found = take_in_turn(self, visibility, timeout, deadline, is_over, may_wait)
+    if job then
+      job, found = self.job_line:attempt(take, visibility, timeout, may_wait, has_waited, deadline, is_over)
     end
     if job or type(found) ~= "number" then
       return job, found and without_pause(found)
@@ -296,6 +238,35 @@ local function lease(self, visibility, timeout, deadline, is_over)
     has_waited = true
     if is_over() then
       return nil
+    end
+  end
+end
+
+-- How many of the first `most` ready jobs fit into one answer.
+local function count_ready(self, most)
+  local counts, ready = core.object_jobs(self[1], most)
+  local bytes = 0
+  for i, job in ipairs(counts and ready or {}) do
+    bytes = bytes + #job.bytes + #(job.key or "") + #(job.id or "") + #(job.from or "") + #(job.error or "") + #(job.traceback or "")
+    if bytes > BATCH_BYTES then
+      return i - 1
+    end
+  end
+  return counts and #ready or 0
+end
+
+-- Add up to `most` ready jobs to the list of a first one, in one entry of the log. After an error the list stays as it is.
+local function take_more(self, list, most, timeout)
+  local rules, visibility, count, ops = self.policy, list[1].visibility, count_ready(self, most), {}
+  local args = { ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(self.node) or 0, rules.dead }
+  for i = 1, 5 * count, 5 do
+    ops[i], ops[i + 1], ops[i + 2], ops[i + 3], ops[i + 4] = 1, OP.reserve, false, false, args
+  end
+  if count > 0 then
+    local asked = core.now()
+    local ok, done, bytes = object.submit(self.node, asked + timeout, false, { self[1] }, {}, ops)
+    for i = 1, ok and count or 0 do
+      list[#list + 1] = done[i] and jobs.new(self, bytes[i], asked, visibility) or nil
     end
   end
 end
@@ -324,12 +295,45 @@ function M.extend(Queue)
   function Queue:reserve(opts)
     opts = options.check("queue:reserve", opts, RESERVE_RULES)
     local wait = opts.wait or 0
-    if wait > 0 and not self.is_at_client then
-      object.follow(self)
+    if wait > 0 then
+      self.node.backend.follow(self)
     end
     return hold(lease(self, opts.visibility or self.policy.visibility, opts.timeout, core.now() + wait, function()
       return self.closed
     end))
+  end
+
+  ---Lease up to `count` jobs: the first as `reserve` does, and with it those that are ready. Returns a list, which may be empty.
+  function Queue:reserve_many(count, opts)
+    if math.type(count) ~= "integer" or count < 1 then
+      error("queue:reserve_many: the count must be a whole number above 0, got " .. tostring(count), 2)
+    end
+    local first, err = self:reserve(options.check("queue:reserve_many", opts, RESERVE_RULES))
+    if err then
+      err.outcome = nil -- it would give a job, not a list
+      return nil, err
+    end
+    local list, timeout = { first }, opts and opts.timeout or core.patience(self.timeout)
+    if first and count > 1 then
+      whole(function()
+        take_more(self, list, count - 1, timeout)
+      end, function()
+        for _, job in ipairs(list) do
+          core.go_quiet(jobs.give_back, job)
+        end
+      end)
+    end
+    for i = 2, #list do
+      hold(list[i])
+    end
+    return list
+  end
+
+  Queue.attach = jobs.attach
+
+  ---The name of the queue that takes the dead letters of this handle's jobs; nil: there is none.
+  function Queue:dead_letter_queue()
+    return self.policy.dead ~= "" and self.policy.dead or nil
   end
 
   ---Stop all members from reserving jobs until `resume`.
@@ -361,7 +365,7 @@ function M.extend(Queue)
         numbers = { left },
         texts = { opts.from or "" },
       }, function(_, bytes)
-        return (string.unpack("<I8", bytes))
+        return core.result_of(OP.retry, bytes)
       end)
       if not count then
         return nil, err
@@ -383,9 +387,7 @@ function M.extend(Queue)
     if type(f) ~= "function" then
       error("queue:work: expected a function that does a job, got " .. type(f), 2)
     end
-    if not self.is_at_client then
-      object.follow(self)
-    end
+    self.node.backend.follow(self)
     local visibility = opts.visibility or self.policy.visibility
     local settings = { count = opts.workers or 1, visibility = visibility, timeout = opts.timeout or self.policy.timeout }
     return workers.new(self, settings, f, function(is_over)
@@ -434,33 +436,12 @@ function M.put_args(queue, method, item, opts, level, has_old_members)
   }
 end
 
----Lease up to `count` jobs in one step, for a handle that has reserved before. After an error there are none.
----@param queue holt.Queue
----@param count integer
----@param visibility number
----@return holt.Job[]
-function M.reserve_many(queue, count, visibility)
-  local rules, asked, ops = queue.policy, core.now(), {}
-  local args = { ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(queue.node) or 0, rules.dead }
-  for i = 1, 5 * count, 5 do
-    ops[i], ops[i + 1], ops[i + 2], ops[i + 3], ops[i + 4] = 1, OP.reserve, false, false, args
-  end
-  local function shape(ok, done, bytes)
-    local list = {}
-    for i = 1, ok and count or 0 do
-      list[#list + 1] = done[i] and jobs.new(queue, bytes[i], asked, visibility) or nil
-    end
-    return list
-  end
-  return shape(core.command(queue.node, core.patience(queue.timeout), false, { queue[1] }, {}, ops))
-end
-
 ---Initialise the fields of a new handle that concern jobs.
 function M.begin(queue, given)
   queue.policy = policy(given, queue.name)
   queue.leases = setmetatable({}, { __mode = "k" }) -- the lease of a job that the script has dropped expires
   queue.has_put, queue.doubts = false, {}
-  queue.has_dead = queue.is_at_client and queue.policy.dead == "" or nil -- members that take clients support jobs
+  queue.has_dead = queue.node.backend.least_version >= 2 and queue.policy.dead == "" or nil -- all members support jobs
 end
 
 return M

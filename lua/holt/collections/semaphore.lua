@@ -10,6 +10,7 @@ local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
+local leases = require("holt.collections.lease")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -32,10 +33,6 @@ local RULES = {
 
 -- Locks have a separate namespace: a lock may have the same name as the map that it protects.
 local PREFIX = "lock:"
-
-local function at_client()
-  return require("holt.collections.client.lock")
-end
 
 local function ms(seconds)
   return math.ceil(math.min(seconds, FAR) * 1000)
@@ -70,10 +67,7 @@ local function enter(node, name)
       options = {},
     })
     door.label, door.waiting, door.users = name, {}, 0
-    door.is_at_client = node.cluster_settings.is_client
-    if not door.is_at_client then
-      object.follow(door)
-    end
+    node.backend.follow(door)
     node.doors[name] = door
   end
   door.users = door.users + 1
@@ -186,6 +180,17 @@ function Lock:close()
 end
 
 Lock.__close = Lock.close
+
+---Stop renewing the lock without releasing it: another process holds it from now on.
+---@return string lease For `node:extend_lock` and `node:release_lock`.
+function Lock:detach()
+  local lease = self.hold.lease
+  if not lease.is_over then
+    finish(lease)
+    leave(lease.door)
+  end
+  return leases.write(lease.node, "lock", lease.name, lease.ticket, lease.fence)
+end
 
 function Lock:__tostring()
   return ("holt.lock (%s, fence %d%s)"):format(self.name, self.fence, self:is_held() and "" or ", not held")
@@ -336,27 +341,12 @@ end
 --- Asking -------------------------------------------------------------------------------------------------------------
 
 local function turn_of(done, bytes)
-  return done, string.unpack("<I8I8", bytes)
-end
-
-local function holders_of(door, timeout)
-  if door.is_at_client then
-    return at_client().holders(door, timeout)
-  end
-  local list = {}
-  local next_holder, _, _, view = core.object_pairs(door[1])
-  if next_holder then
-    local closing <close> = view -- luacheck: ignore 211
-    for _, turn in next_holder do
-      list[#list + 1] = turn:sub(33)
-    end
-  end
-  return list
+  return done, core.result_of(OP.acquire, bytes)
 end
 
 -- "n2, this node (n1)"
 local function words_of_holders(door, names)
-  names = names or holders_of(door, LOOK) or {}
+  names = names or door.node.backend.holders(door[1], LOOK) or {}
   for i, name in ipairs(names) do
     if name == door.node.name then
       names[i] = ("this node (%s)"):format(name)
@@ -372,7 +362,7 @@ end
 -- Wait until `ticket`, requested at `asked`, gets a place. Its lease may have begun long before this node learns of it, so it is
 -- renewed at once. nil without an error: the lease began and expired unnoticed, and `ticket` is not in the queue.
 local function claim(door, ticket, asked, deadline, opts, place)
-  local key, gate, lock, is_gone = string.pack(">I8", ticket), core.gate(), nil, false
+  local key, gate, lock, is_gone = core.number_key(ticket), core.gate(), nil, false
   local may_have_come = core.now() >= asked + opts.ttl -- the lease may have begun and expired: then the local state does not show it
   door.waiting[key], opts.gate = gate, gate
   if place then
@@ -429,7 +419,7 @@ local function await_turn(door, place, deadline, opts)
   elseif place.has_reply then
     return true
   end
-  local holders, err = holders_of(door, opts.timeout)
+  local holders, err = door.node.backend.holders(door[1], opts.timeout)
   if not holders then
     return nil, err
   elseif #holders >= opts.limit then
@@ -445,7 +435,7 @@ local function ask(node, name, limit, opts, deadline)
   local leaving <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
     leave(door)
   end })
-  local place <close> = door.is_at_client and at_client().place(door, limit) or nil
+  local place <close> = node.backend.place(door, limit)
   if place and opts.wait > 0 then
     local has_turn, err = await_turn(door, place, deadline, opts)
     if not has_turn then
@@ -471,7 +461,7 @@ local function ask(node, name, limit, opts, deadline)
       if done == nil then
         return nil, number
       end
-      local its_place <close> = place and at_client().place(later.door, limit)
+      local its_place <close> = node.backend.place(later.door, limit)
       local lock, problem = take(later.door, its_place, asked, deadline, opts, done, number, its_fence)
       if lock or problem then
         return lock, problem
@@ -586,26 +576,18 @@ function M.acquire(node, what, name, limit, opts, level)
   end)
 end
 
----Stop renewing a lock without releasing it: its holder is another program from now on.
----@param lock holt.Lock
----@return integer ticket For `change_ticket`.
-function M.hand_out(lock)
-  local lease = lock.hold.lease
-  if not lease.is_over then
-    finish(lease)
-    leave(lease.door)
-  end
-  return lease.ticket
-end
-
----Renew a lock that any member has handed out, or without `ttl` release it. False: its lease has ended.
+---Renew a detached lock, or without `ttl` release it. False: its lease has ended.
 ---@param node holt.Node
 ---@param name string
----@param ticket integer
+---@param lease string
 ---@param ttl? number
 ---@return boolean|nil
 ---@return holt.Error? err
-function M.change_ticket(node, name, ticket, ttl)
+function M.change_detached(node, name, lease, ttl)
+  local ticket, err = leases.read(node, "lock", name, lease)
+  if not ticket then
+    return nil, err
+  end
   local door = enter(node, name)
   local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
   return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } }, function(done)
@@ -621,7 +603,7 @@ end
 function M.holders(node, name)
   local door = enter(node, name)
   local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
-  return holders_of(door)
+  return node.backend.holders(door[1])
 end
 
 object.finish(Lock, "lock", "fence")

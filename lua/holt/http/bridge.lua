@@ -4,6 +4,7 @@
 -- - A slow client holds up nothing: beyond BACKLOG_BYTES it misses events, and is told how many at the place of the gap.
 -- @module holt.http.bridge
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
@@ -27,8 +28,14 @@ local function first_covering(patterns, subject)
   end
 end
 
-local function offer(self, event, ...)
-  local text = assert(json.encode({ subject = show.utf8(event.subject), origin = show.utf8(event.origin), values = jsonable.list(...) }))
+local function offer(self, event, count, ...)
+  local values = json.array({})
+  for i = 1, count do
+    local value = select(i, ...)
+    values[i] = value == nil and json.null or value
+  end
+  local text = assert(jsonable.encode({ subject = show.utf8(event.subject), origin = show.utf8(event.origin),
+    values = jsonable.value(values), values_exact = jsonable.exact(values) }))
   for client in pairs(self.clients) do
     local backlog = client.backlog
     if client.bytes < BACKLOG_BYTES then
@@ -109,7 +116,7 @@ function Bridge:serve(socket)
   local stop = core.canceler()
   self:feed(socket, function()
     core.go(function()
-      local ending <close> = setmetatable({}, { __close = function() stop() end }) -- luacheck: ignore 211
+      local _ <close> = defer(stop)
       for text in socket:messages() do
         local ok, err = emit(self, text)
         if not ok then

@@ -31,7 +31,7 @@ require("holt.collections") -- registers with the cluster
 
 local M = {}
 
-local MSGPACK = 1 -- HOLT_CODEC_MSGPACK
+local MSGPACK = core.constants.codec.msgpack
 
 local ADDRESSES = fields.ADDRESSES
 local LISTENERS = fields.LISTENERS
@@ -49,6 +49,7 @@ local set_watch = watchdog.set_watch
 ---@field boot string
 ---@field events holt.Emitter
 ---@field cluster_settings table Of a node with a cluster.
+---@field backend holt.Backend
 local Node = {}
 Node.__index = Node
 for _, part in ipairs({ cluster, links, pubsub, requests, shutdown, status }) do -- links.methods.ready replaces the cluster's
@@ -122,14 +123,8 @@ local function give_up(node, err)
   error(err, 0)
 end
 
-local LISTEN_FROM = { flags = "the flag --listen", environment = "the variable HOLT_LISTEN", file = "'listen' of the topology file" }
-
 -- What is wrong with settings that have the right types, or nil.
 local function settings_problem(settings, origins)
-  if settings.cluster and settings.cluster.client and #list_of(settings.listen) > 0 then
-    local from = LISTEN_FROM[origins.listen] or "the option 'listen'"
-    return ("a client does not listen: leave out %s, or make the node a member"):format(from)
-  end
   if settings.data == "" then
     return "option 'data' is an empty text: name a folder, or leave it out to live in memory"
   elseif settings.name == "" then
@@ -151,7 +146,7 @@ local function settings_problem(settings, origins)
   end
   return type(settings.transport) == "table" and transport.problem(settings.transport)
     or tls.problem(settings)
-    or settings.cluster and cluster.problem(settings.cluster)
+    or settings.cluster and cluster.problem(settings.cluster, #list_of(settings.listen) > 0, origins)
     or nil
 end
 
@@ -217,7 +212,7 @@ function M.new(given)
   node.events = emitter.new("node.events", NODE_EVENTS, function(name, count)
     cluster.listens(node, name, count)
   end)
-  local given_to_core = setmetatable({ cluster = cluster.for_core(settings) }, { __index = settings })
+  local given_to_core = setmetatable({ cluster = cluster.for_core(settings), readers = node.backend.readers }, { __index = settings })
   given_to_core.secret = shared_secret
   if type(settings.transport) == "table" then
     given_to_core.transport_box = transport.new(settings.transport)

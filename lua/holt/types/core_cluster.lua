@@ -195,7 +195,7 @@ function core.object_ends(box) end
 ---@param prefix? string Leave out other keys, if their codec is msgpack or raw.
 ---@param after? string A key as bytes.
 ---@param limit? integer
----@return function|nil next
+---@return function|nil next With `true` it also gives the revision of each entry.
 ---@return any ... For the loop; or the error.
 function core.object_pairs(box, is_raw, prefix, after, limit) end
 
@@ -220,6 +220,7 @@ function core.object_write(box, op, timeout, key, value, expected) end
 ---@return boolean|nil done false: a condition does not hold.
 ---@return any dones Or the number of that condition, or the error.
 ---@return (string|false)[]? bytes
+---@return integer? revision Of its entry; before version 4 it may be unknown.
 function core.command(node, timeout, is_silent, boxes, conditions, operations) end
 
 ---One operation without key and conditions, which all members support. If the task is canceled meanwhile, the `cause` of that error
@@ -241,6 +242,54 @@ function core.object_apply(box, op, timeout, value, ...) end
 ---@return boolean|nil done
 ---@return any found
 function core.object_claim(box, op, timeout, ...) end
+
+---The numbers of C by group and name, such as `condition.absent`: see runtime/binding/constants.c.
+---@type table<string, table<string, integer>>
+core.constants = {}
+
+---The places of those keys that `object_pairs` would give for a range, in its order.
+---@type fun(box: holt.Box, keys: string[], prefix?: string, after?: string, limit?: integer): integer[]
+function core.object_select(box, keys, prefix, after, limit) end
+
+---The numbers in the result of an operation. This function and the next ones are in runtime/binding/records.c.
+---@type fun(op: integer, bytes: string): integer, integer, integer
+function core.result_of(op, bytes) end
+
+---Number, fence, attempts, key, id, from, error, traceback and body in the result of a reserve.
+---@type fun(bytes: string): integer, integer, integer, string?, string?, string?, string?, string?, string
+function core.job_of(bytes) end
+
+---@type fun(value: string): string
+function core.holder_of(value) end
+
+---@type fun(number: integer): string
+function core.number_key(number) end
+
+---@type fun(key: string): integer
+function core.number_of_key(key) end
+
+---@type fun(job: integer): string
+function core.lease_key(job) end
+
+---@type fun(key: string): integer
+function core.priority_of_key(key) end
+
+---@type fun(id: integer, event: string): string
+function core.subscription_key(id, event) end
+
+---@type fun(key: string): string, integer
+function core.subscription_of(key) end
+
+---@type fun(id: integer): boolean
+function core.is_member_id(id) end
+
+---Key, value, revision and the next position.
+---@type fun(page: string, at: integer): string, string, integer, integer
+function core.page_entry(page, at) end
+
+---Key, value, the time at which it expires, whether `initial` has set it, and the next position.
+---@type fun(piece: string, at: integer): string, string, integer?, boolean, integer
+function core.view_entry(piece, at) end
 
 ---Describes each kind of object: its number, and the numbers of its operations by name.
 ---@return table<string, { number: integer, ops: table<string, integer> }>

@@ -5,7 +5,7 @@ local kinds = require("holt.collections.object.kinds")
 
 local M = {}
 
-local RAW = 0 -- HOLT_CODEC_RAW
+local RAW = core.constants.codec.raw
 local ANY = "object" -- in the place of a kind: whichever the object has
 
 ---@class holt.ServedTarget
@@ -45,6 +45,34 @@ function M.of(asker, text)
   known[node][text] = string.unpack("s1", text) ~= ANY and target or nil
   M.must(asker:may_read(target.name))
   return target
+end
+
+---The figures of queues, as `core.queue_figures` gives them, for a client. The number of a queue's dead letters is a figure of that
+---queue, also if the client may not read the queue that holds them. With `from` such a holder is named, so that reading it is denied.
+---@param asker holt.Asker
+---@param most integer
+---@param from? string
+---@return table[]
+function M.figures(asker, most, from)
+  if from then
+    M.must(asker:may_read(from))
+  end
+  local list, hidden = {}, {}
+  for _, queue in ipairs(core.queue_figures(asker.node, most, from)) do
+    if asker:may_read(queue.name, true) then
+      list[#list + 1] = queue
+    elseif from then
+      list[#list + 1] = { name = queue.name, letters = { [from] = queue.letters[from] } }
+    else
+      for origin, count in pairs(queue.letters) do
+        hidden[origin] = (hidden[origin] or 0) + count
+      end
+    end
+  end
+  for _, queue in ipairs(list) do
+    queue.letters[queue.name] = hidden[queue.name] or queue.letters[queue.name]
+  end
+  return list
 end
 
 ---Pass the results of a reader on, or raise its error.
