@@ -291,12 +291,8 @@ M.all = nodes.all
 -- Set while the process ends on purpose, as after a signal: code that still waits or writes then raises errors.
 M.is_ending = false
 
--- The errors of calls when this node closes, or when the other nodes close at the same time.
-local ENDS = { closed = true, canceled = true, unknown = true, no_quorum = true, no_responder = true, unreachable = true, timeout = true,
-  busy = true }
-
----Whether a raised value is one of these errors: as an error table, or as a text made from one. None is once code that held the loop
----was ended by an error: that one has to be told.
+---Whether a raised value is the error of a call when this node closes, or the other nodes close at the same time: as an error table, or as
+---a text made from one. None is once code that held the loop was ended by an error: that one has to be told.
 ---@param value any
 ---@return boolean
 function M.is_end(value)
@@ -304,7 +300,7 @@ function M.is_end(value)
     return false
   end
   for code in (M.is_ending and errors.text(value) or ""):gmatch("%[([%l_]+)%]") do
-    if ENDS[code] then
+    if errors.is_transient({ code = code }, "closed", "canceled", "no_responder", "unreachable") then
       return true
     end
   end

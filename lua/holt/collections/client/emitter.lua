@@ -3,6 +3,7 @@
 -- @module holt.collections.client.emitter
 local ask = require("holt.collections.client.ask")
 local core = require("holt.core")
+local errors = require("holt.errors")
 local moment = require("holt.collections.client.moment")
 local object = require("holt.collections.object")
 local targets = require("holt.collections.client.target")
@@ -12,7 +13,6 @@ local M = {}
 local PATIENCE = 3600 -- seconds until a question is asked anew
 local PROBE = 15 -- seconds in which the member must tell whether a namesake is gone
 local AGAIN = 1 -- seconds after a failure
-local IS_TRANSIENT = { unknown = true, no_quorum = true, timeout = true, busy = true }
 
 ---The subscriptions, as `list` of holt.collections.serving.emitters gives them.
 ---@param self holt.SharedEmitter
@@ -43,7 +43,7 @@ local function withdraw(self, id)
   local ops = { 1, object.ops("emitter").withdraw, core.number_key(id), false, false }
   while self.node:is_open() do
     local ok, err = core.command(self.node, self.timeout, false, { self[1] }, {}, ops)
-    if ok or not IS_TRANSIENT[err.code] then
+    if ok or not errors.is_transient(err) then
       return
     end
     core.sleep(AGAIN)

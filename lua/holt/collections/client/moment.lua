@@ -15,7 +15,6 @@ local M = {}
 
 local FEW_STAMPS = 16 -- so many go with each question, which saves a round trip when the member needs them
 local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
-local UNSERVED = { timeout = true, no_quorum = true, closed = true, busy = true }
 
 ---@class holt.Series
 ---@field node holt.Node
@@ -95,7 +94,7 @@ local function come_back(moment, has_returned, ...)
   local first, err = ...
   if not has_returned then
     error(first, 0)
-  elseif first == nil and err ~= nil and UNSERVED[err.code] then
+  elseif first == nil and errors.is_transient(err, "closed") then
     fail(moment, err)
   end
   return ...

@@ -10,7 +10,6 @@ local watches = require("holt.collections.watch")
 local M = {}
 
 local POLL_MAX = 60 -- seconds
-local UNSERVED = { timeout = true, no_quorum = true } -- a watch outlasts them
 local PAUSE = 0.05 -- seconds after a question that was refused at once
 
 ---@class holt.Polls
@@ -82,7 +81,7 @@ function Polls:advance(watch, seconds)
   local ok, err = pcall(watches.take, watch, list, upto)
   if ok then
     watch.has_looked = true
-  elseif not (errors.is(err) and UNSERVED[err.code]) then
+  elseif not errors.is_transient(err) then
     error(err, 0)
   end
 end

@@ -4,6 +4,7 @@
 -- - Another member becomes leader: the store gives it the answers of completed operations, and runs nothing twice.
 -- - The store has lost completed operations: all waiting ones end with `store_lost`.
 -- @module holt.collections.remote.serve
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local object = require("holt.collections.object")
 local words = require("holt.collections.remote.words")
@@ -123,7 +124,7 @@ function M.run(self)
     end
   end })
   self.desk = desk
-  local map, pause = { name = self.name }, PAUSE_MIN
+  local map, pauses = { name = self.name }, backoff.new(PAUSE_MIN, PAUSE_MAX, false)
   while not desk.is_finishing do
     if desk.is_stale then
       desk.is_stale, desk.next = false, nil
@@ -155,9 +156,11 @@ function M.run(self)
       if type(stop) == "table" then
         complain(self, desk, stop)
       end
-      pause = (not stop or #answers > 0) and PAUSE_MIN or math.min(2 * pause, PAUSE_MAX)
+      if not stop or #answers > 0 then
+        pauses:reset()
+      end
       if stop and stop ~= "lost" then
-        core.sleep(pause)
+        pauses:sleep()
       end
     end
   end
