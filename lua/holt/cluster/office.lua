@@ -5,6 +5,7 @@
 -- - Runs never overlap, neither those of one office, nor those of an office and its successor after a reload.
 -- @module holt.cluster.office
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 
@@ -35,7 +36,7 @@ local function run(self, before)
   end
   scope.await_formers(self.formers or {}, 0)
   self.formers, self.current = nil, core.current()
-  local ending <close> = setmetatable({}, { __close = function() self.current = nil end }) -- luacheck: ignore 211
+  local _ <close> = defer(function() self.current = nil end)
   self.f()
 end
 

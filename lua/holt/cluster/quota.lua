@@ -1,6 +1,7 @@
 --- The quota of the cluster's state: setting it, describing it, and the tasks that may write into its reserve.
 -- @module holt.cluster.quota
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local membership = require("holt.cluster.membership")
 local options = require("holt.util.options")
@@ -15,18 +16,12 @@ local LOOK, AGAIN = 0.01, 1 -- seconds between two looks at the quota, and betwe
 local ALERT_PERCENT = 80
 local REFUSAL = "the cluster's state is full" -- see holt_cluster_refusal
 
-local Mark = {
-  __close = function(mark)
-    core.reserve_tasks[mark.task] = nil
-  end,
-}
-
 ---Let the writes of the running task use the reserve above the quota, until the result is closed.
----@return table mark
+---@return holt.Guard
 function M.use_reserve()
-  local mark = setmetatable({ task = core.current() or false }, Mark)
-  core.reserve_tasks[mark.task] = true
-  return mark
+  local task = core.current() or false
+  core.reserve_tasks[task] = true
+  return defer(function() core.reserve_tasks[task] = nil end)
 end
 
 ---Whether the quota has refused a write with this error. A script can give the code `full` to errors of its own.

@@ -3,6 +3,7 @@
 local codec = require("holt.codec")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
@@ -388,22 +389,20 @@ local function deliver(self, event, ...)
   local listeners = self.listeners[event] or {}
   local work = { left = #listeners, over = core.gate() }
   self.running = self.running + #listeners
-  local one_less = setmetatable({}, {
-    __close = function()
-      self.running = self.running - 1
-      if self.running < RUNNING_MAX then
-        self.calm:open()
-      end
-      work.left = work.left - 1
-      if work.left == 0 then
-        work.over:open()
-      end
-    end,
-  })
+  local one_less = defer(function()
+    self.running = self.running - 1
+    if self.running < RUNNING_MAX then
+      self.calm:open()
+    end
+    work.left = work.left - 1
+    if work.left == 0 then
+      work.over:open()
+    end
+  end)
   for _, listener in ipairs(listeners) do
     self.received = self.received + 1
     local task = core.go(function(...)
-      local closing <close> = one_less -- luacheck: ignore 211
+      local _ <close> = one_less
       spawn.run(listener, listener.f, ...) -- one that raises becomes an error event, and counts
     end, ...)
     core.name_task(task, "listener", listener.f)

@@ -33,7 +33,7 @@ local PAUSE, LOOK = 0.1, 0.5 -- seconds after a failure; between two checks of t
 ---@param attempt fun(): boolean|nil, holt.Error?
 ---@return holt.Error? err One that lasts.
 local function persist(self, attempt)
-  local mark <close> = quota.use_reserve() -- luacheck: ignore 211
+  local _ <close> = quota.use_reserve()
   repeat
     local ok, err = core.cluster_wait(self.node, "ready", 60)
     if ok then

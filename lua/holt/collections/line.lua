@@ -94,7 +94,7 @@ end
 function Line:attempt(take, visibility, timeout, may_wait, _, deadline, is_over)
   local queue, rate = self.queue, self.rate
   self.turns = self.turns + 1
-  local turn <close> = self.turn -- luacheck: ignore 211
+  local _ <close> = self.turn
   local is_paced = rate > 0 and 1000 / rate > BURST
   if is_paced and may_wait then
     self.width = 1

@@ -11,6 +11,7 @@
 -- @module holt.collections.schedule
 local core = require("holt.core")
 local cron = require("holt.collections.cron")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
@@ -134,10 +135,10 @@ local function run(self, due)
   local gate = core.gate()
   core.name_task(core.go(function()
     local own = { current = core.current(), cancel = core.canceler() }
-    local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+    local _ <close> = defer(function()
       self.runs[own] = nil
       gate:open()
-    end })
+    end)
     self.runs[own] = true
     scope.as_work(self.f, due)
   end), "schedule", self.f)
@@ -181,7 +182,7 @@ local function catch_up(self, now)
       return false
     end
     local own = { current = core.current() } -- a due time that is claimed must run
-    local ending <close> = setmetatable({}, { __close = function() self.runs[own] = nil end }) -- luacheck: ignore 211
+    local _ <close> = defer(function() self.runs[own] = nil end)
     self.runs[own] = true
     local is_ours = claim(self, due)
     if not is_ours then
@@ -195,7 +196,7 @@ local function catch_up(self, now)
 end
 
 local function serve(self)
-  local mark <close> = quota.use_reserve() -- luacheck: ignore 211
+  local _ <close> = quota.use_reserve()
   scope.await_formers(self.formers or {}, 0)
   self.formers = nil
   while next(self.runs) do -- of this node's last term as leader
@@ -203,11 +204,11 @@ local function serve(self)
   end
   local context = { role = "work", scope = self.owner }
   local workers = self.queue and not self.is_closed and scope.within(context, self.queue.work, self.queue, self.f)
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     if workers then
       core.go_quiet(workers.close, workers) -- close waits for a run under way
     end
-  end })
+  end)
   while not self.is_closed and self.node:is_open() do
     local pause, now = AGAIN, wall()
     if catch_up(self, now) then -- the due time after `now` may have passed meanwhile

@@ -8,6 +8,7 @@
 -- @module holt.collections.semaphore
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local leases = require("holt.collections.lease")
@@ -166,9 +167,7 @@ local function let_go(hold, timeout)
   end
   local left = math.max(0, lease.ends - core.now()) -- then the lease expires
   finish(lease)
-  local leaving <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
-    leave(lease.door)
-  end })
+  local _ <close> = defer(leave, lease.door)
   return release(lease.door, lease.ticket, math.min(left, timeout or lease.door.timeout))
 end
 
@@ -432,9 +431,7 @@ local wait_in_line
 
 local function ask(node, name, limit, opts, deadline)
   local door = enter(node, name)
-  local leaving <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
-    leave(door)
-  end })
+  local _ <close> = defer(leave, door)
   local place <close> = node.backend.place(door, limit)
   if place and opts.wait > 0 then
     local has_turn, err = await_turn(door, place, deadline, opts)
@@ -454,15 +451,14 @@ local function ask(node, name, limit, opts, deadline)
   local outcome = err.outcome
   if outcome then
     err.outcome = function(of, seconds)
-      local later <close> = setmetatable({ door = enter(node, name) }, { __close = function(self)
-        leave(self.door)
-      end })
+      local later = enter(node, name)
+      local _ <close> = defer(leave, later)
       local done, number, its_fence = outcome(of, seconds)
       if done == nil then
         return nil, number
       end
-      local its_place <close> = node.backend.place(later.door, limit)
-      local lock, problem = take(later.door, its_place, asked, deadline, opts, done, number, its_fence)
+      local its_place <close> = node.backend.place(later, limit)
+      local lock, problem = take(later, its_place, asked, deadline, opts, done, number, its_fence)
       if lock or problem then
         return lock, problem
       end
@@ -563,10 +559,10 @@ function M.acquire(node, what, name, limit, opts, level)
   end
   scope.add_to(given.taker.scope, REQUEST, given, node)
   return whole(function()
-    local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+    local _ <close> = defer(function()
       scope.remove(given)
       given.done:open()
-    end })
+    end)
     return wait_in_line(node, name, limit, given, core.now() + given.wait)
   end, function(lock, err)
     lock = lock or (err and err.outcome and err:outcome(given.ttl))
@@ -589,7 +585,7 @@ function M.change_detached(node, name, lease, ttl)
     return nil, err
   end
   local door = enter(node, name)
-  local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
+  local _ <close> = defer(leave, door)
   return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } }, function(done)
     return done
   end)
@@ -602,7 +598,7 @@ end
 ---@return holt.Error? err Only at a client.
 function M.holders(node, name)
   local door = enter(node, name)
-  local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
+  local _ <close> = defer(leave, door)
   return node.backend.holders(door[1])
 end
 

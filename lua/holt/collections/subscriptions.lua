@@ -57,7 +57,7 @@ function M.listeners_of(shared, event)
   if not next_entry then
     return nil, view
   end
-  local closing <close> = view -- luacheck: ignore 211
+  local _ <close> = view
   local ids, names = {}, {}
   for _, id, name in next_entry do
     ids[#ids + 1], names[id] = id, name
@@ -70,7 +70,7 @@ end
 -- The cluster forgets the name of a client together with its subscriptions, so `names` keeps it for each subscription until `removed`.
 local function learn_names(self, only)
   local next_entry, view = open_view(self.emitter, only)
-  local closing <close> = next_entry and view or nil -- luacheck: ignore 211
+  local _ <close> = next_entry and view or nil
   for event, id, name in next_entry or function() end do
     self.names[event .. "\0" .. id] = name
   end

@@ -176,7 +176,7 @@ local function await(self, seconds)
   local waiter = setmetatable({ watch = self, prefix = self.prefix or "", gate = self.gate }, Waiter)
   self.map.watches:add(waiter, present)
   do
-    local waiting <close> = waiter -- luacheck: ignore 211
+    local _ <close> = waiter
     setmetatable(self, Waiting)
     self.waiter, self.revision, waiter.loop = waiter, nil, loop.suspend(self)
     self.gate:shut()

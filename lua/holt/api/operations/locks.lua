@@ -37,7 +37,7 @@ return {
         return (must(taken, err))
       end)
       if not lock or call.has_left then
-        local unwanted <close> = lock -- luacheck: ignore 211
+        local _ <close> = lock
         fail("closed", "lock '%s': the wait was cut short by a stop or a reload; ask again", request.name)
       end
       return { lease = lock:detach(), fence = lock.fence }

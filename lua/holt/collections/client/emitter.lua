@@ -3,6 +3,7 @@
 -- @module holt.collections.client.emitter
 local ask = require("holt.collections.client.ask")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local moment = require("holt.collections.client.moment")
 local object = require("holt.collections.object")
@@ -77,7 +78,7 @@ function M.subscribed(self, id, is_done)
     return
   end
   self.sentry = self.sentry or core.go_quiet(function()
-    local ending <close> = setmetatable({}, { __close = function() self.sentry = false end }) -- luacheck: ignore 211
+    local _ <close> = defer(function() self.sentry = false end)
     withdraw_namesakes(self)
     while next(self.listeners) and not self.closed do
       local has_ended, err = ask.call(self.node, PATIENCE, "emitters.await_end", self.name)

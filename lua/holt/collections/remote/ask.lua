@@ -1,6 +1,7 @@
 --- Requests to the store of a remote map: the request goes into the log, and its task waits until the answer is committed.
 -- @module holt.collections.remote.ask
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local object = require("holt.collections.object")
 local redis_codes = require("holt.redis.codes")
@@ -54,9 +55,9 @@ end
 -- Wait for the answer to a request in the log, and convert it to the results of the method.
 function await(self, question)
   self.asked[question.nonce] = question
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     self.asked[question.nonce] = nil
-  end })
+  end)
   while not question.answer do
     if self.closed then
       return object.fail(self, "closed", "this handle is closed")
@@ -105,9 +106,9 @@ function M.ask(self, method, verb, texts, opts, shape)
     numbers = { flags },
   }
   self.asked[question.nonce] = question -- the answer may arrive before this task continues
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     self.asked[question.nonce] = nil
-  end })
+  end)
   local results = table.pack(object.change(self, method, OP.ask, { timeout = opts.timeout, fence = opts.fence }, args, function(done, bytes)
     local number = core.result_of(OP.ask, bytes)
     if done then

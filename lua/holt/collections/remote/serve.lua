@@ -6,6 +6,7 @@
 -- @module holt.collections.remote.serve
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local object = require("holt.collections.object")
 local words = require("holt.collections.remote.words")
 
@@ -118,11 +119,11 @@ function M.run(self)
     return
   end
   local desk = { inbox = {}, gate = core.gate() }
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     if self.desk == desk then
       self.desk = nil
     end
-  end })
+  end)
   self.desk = desk
   local map, pauses = { name = self.name }, backoff.new(PAUSE_MIN, PAUSE_MAX, false)
   while not desk.is_finishing do

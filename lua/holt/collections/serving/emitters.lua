@@ -33,7 +33,7 @@ function M.later.list(asker, name, agreement, only)
     return nil, err
   end
   local next_entry, problem, _, view = core.object_pairs(box)
-  local closing <close> = view -- luacheck: ignore 211
+  local _ <close> = view
   if not next_entry then
     return nil, problem
   end

@@ -1,6 +1,7 @@
 --- The watches of clients: long polls, which wait in one index for each map. A change costs only for the watches that want it.
 -- @module holt.collections.serving.watches
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local targets = require("holt.collections.serving.targets")
 local watch_index = require("holt.collections.watch_index")
 
@@ -82,12 +83,6 @@ local function enter(target)
   return self
 end
 
-local Waiter = {
-  __close = function(waiter)
-    waiter.index:remove(waiter)
-  end,
-}
-
 ---@param target holt.ServedTarget
 ---@param present integer
 ---@param prefix? string
@@ -96,9 +91,9 @@ local Waiter = {
 local function await(target, present, prefix, seconds)
   local entered <close> = enter(target)
   local index = entered.index
-  local waiter = setmetatable({ index = index, prefix = prefix or "", gate = core.gate() }, Waiter)
+  local waiter = { prefix = prefix or "", gate = core.gate() }
   index:add(waiter, present)
-  local _ <close> = waiter
+  local _ <close> = defer(function() index:remove(waiter) end)
   waiter.gate:wait(seconds)
   return index:quiet_upto(waiter)
 end
