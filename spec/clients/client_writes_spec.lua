@@ -106,10 +106,10 @@ describe("a client process", function()
 end)
 
 describe("the revision of a client's write", function()
-  local SCRIPT = [[node = require("holt").node { cluster = { members = %d } } map = node:map("m")]]
+  local SCRIPT = [[node = require("holt").node { cluster = { %s } } map = node:map("m")]]
 
   test.sim("is that of its first try, when the session repeats the answer to err:outcome",
-    { script = test.write("revision.lua", SCRIPT:format(3)), nodes = 3, clients = 1, seeds = 1 }, function(s)
+    { script = test.write("revision.lua", SCRIPT:format("members = 3")), nodes = 3, clients = 1, seeds = 1 }, function(s)
       s:ready()
       local via = s:eval("c1", "assert(map:set('k', 0)) return node:status().cluster.via")
       s:delay(0.2, "c1")
@@ -124,11 +124,9 @@ describe("the revision of a client's write", function()
       assert.same({ true, 0, entry.revision }, s:eval("c1", "return { err:outcome(10) }"))
     end)
 
-  releases.one("HOLT_OLD", "is nil at an older member, whose entries and pages have revisions", function(older, newer)
-    test.executable = older
-    local old = test.start({ name = "old", script = SCRIPT:format(1) })
-    test.executable = newer
-    local client = test.start({ name = "c", script = SCRIPT:format(1), client = true, connect = { old } })
+  releases.one("HOLT_OLD", "is nil at an older member, whose entries and pages have revisions", function(program)
+    local old = test.start({ name = "old", script = SCRIPT:format("members = 1"), program = program })
+    local client = test.start({ name = "c", script = SCRIPT:format("client = true"), listen = false, connect = { old } })
     old:eval("assert(node:ready(30)) watch = map:watch()")
     assert.same({ true }, client:eval("return { map:set('k', 1, { with_revision = true, timeout = 30 }) }"))
     local entry = { key = "k", value = 1, revision = old:eval("return watch().revision") }
