@@ -184,8 +184,9 @@ describe("a transaction", function()
   end)
 
   it("reads, sets and adds to counters, after their initial number", function()
-    local counter = node:counter("c", { initial = 10 })
+    local counter
     assert.same({ true, 13, 6 }, { node:txn(function(t)
+      counter = node:counter("c", { initial = 10 })
       t:add(counter)
       t:add(counter, 2)
       local read = t:get(counter)
@@ -259,6 +260,29 @@ describe("a transaction", function()
         return t:get(member:map("m"), key)
       end)
     end) })
+  end)
+
+  it("that is optimistic needs no barrier to write, and answers from no older state", function()
+    local core, barriers = require("holt.core"), 0
+    local wait = core.cluster_wait
+    finally(function()
+      core.cluster_wait = wait
+    end)
+    function core.cluster_wait(at, what, ...)
+      barriers = barriers + (at == node and what == "barrier" and 1 or 0)
+      return wait(at, what, ...)
+    end
+    for expected, body in ipairs({
+      function(t) t:get(map, "a") end,
+      function(t) t:abort("no") end,
+      function(t) assert(t:get(map, "a") and barriers == 3) t:set(map, "a", 2) end,
+    }) do
+      assert(node:txn(function(t) t:set(map, "a", 1) end, { optimistic = true }))
+      assert.equal(expected - 1, barriers)
+      node:txn(body, { optimistic = true })
+      assert.equal(expected, barriers)
+    end
+    assert.equal(2, map:get("a"))
   end)
 
   it("sees what another node has just written, and makes no entry if it only reads", function()

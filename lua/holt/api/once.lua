@@ -73,7 +73,7 @@ function M.commit(call, handle, answer, body)
     end
     body(t)
     return t
-  end, { timeout = call.timeout or handle.timeout })
+  end, { timeout = call.timeout or handle.timeout, optimistic = true })
   if ok then
     return result
   elseif key and result.code == "contended" and must(records:entry(key)) then

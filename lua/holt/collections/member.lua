@@ -29,6 +29,12 @@ local M = {
 ---@type fun(name: string, seconds: number)
 function M.limit_read() end
 
+---Run `f(...)` once, on one state; it must not wait. Gives its packed results, or why its reads have failed.
+---@type fun(series: holt.Series, f: function, ...: any): table|nil, holt.Error?
+function M.attempt(_, f, ...)
+  return table.pack(core.unblockable(f, ...))
+end
+
 ---Run `f(map, keys)`, which gets these keys, on one state.
 ---@type fun(map: holt.Map, keys: any[], f: function): ...
 function M.with_keys(map, keys, f)

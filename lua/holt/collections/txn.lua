@@ -2,14 +2,14 @@
 -- draft; what it read becomes conditions, what it wrote operations of one entry. When a condition does not hold any
 -- more, the body runs again, until the deadline.
 --
--- The first read waits for a barrier. So a transaction that only reads needs no entry, and one that only writes needs no barrier.
+-- The body runs behind a barrier, so a transaction that only reads needs no entry. An optimistic one leaves the barrier out, since the
+-- conditions of its entry find a stale read; if it makes no entry, it runs again behind a barrier.
 -- @module holt.collections.txn
 local backlog = require("holt.collections.backlog")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local jobs = require("holt.collections.job")
-local moment = require("holt.collections.client.moment")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local ranges = require("holt.collections.range")
@@ -17,11 +17,10 @@ local ranges = require("holt.collections.range")
 local M = {}
 
 local IF = object.IF
-local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
+local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, optimistic = { "boolean" } }
 local SET_RULES = { map = { ttl = { "seconds" } }, record = {} }
 local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
 local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
-local UNREACHED = { no_quorum = true, timeout = true } -- the cluster has not got the entry
 local UNSUPPORTED = { wrong_version = true, invalid = true } -- a client hears the latter
 local WHOLE_SIZE = 256 -- entries, doubled with each run that was overtaken
 local GONE = {}
@@ -78,9 +77,6 @@ local function draft_of(self, handle, method, kinds, level)
   if handle.node ~= self.node then
     local text = "t:%s: %s '%s' is a handle of node '%s', this transaction is one of '%s'"
     error(text:format(method, handle.kind, handle.name, handle.node.name, self.node.name), level)
-  end
-  if READING[method] then
-    moment.begin(self.node)
   end
   local id = handle.kind .. "\0" .. handle.name
   local draft = self.drafts[id]
@@ -240,7 +236,6 @@ end
 
 local function number_of(self, draft)
   if not draft.number then
-    moment.begin(self.node)
     read_whole(self, draft)
     draft.number = must(core.object_number(draft.handle[1], core.constants.place.count))
   end
@@ -686,12 +681,13 @@ local function draft_all(t, body)
     return table.pack(body(t))
   end)
   t.is_over = true
-  if t.abortion or t.unready then
+  local is_canceled = errors.is(results) and results.code == "canceled"
+  t.needs_barrier = t.is_optimistic and not is_canceled and (not has_returned or t.abortion or #t.ops == 0)
+  if t.abortion or t.unready or t.needs_barrier then
     return nil
   elseif not has_returned then
     error(results, 0)
   elseif #t.ops == 0 then
-    moment.begin(t.node)
     for place = 1, #t.conditions // 5 do
       t.abortion = t.abortion or t.expected[place] and unmet(t.expected[place])
     end
@@ -699,10 +695,14 @@ local function draft_all(t, body)
   return results
 end
 
--- Send the draft as one entry. Returns as `conclude`.
+-- Send the draft as one entry, if it has writes. Returns as `conclude`.
 local function commit(t, deadline, body)
   local results = t.results
-  if results[1] == nil and results[2] ~= nil then
+  if t.abortion then
+    return failed(t, t.abortion)
+  elseif #t.ops == 0 then
+    return conclude(t, true)
+  elseif results[1] == nil and results[2] ~= nil then
     local where = debug.getinfo(body, "S")
     options.warn("node:txn: the body returned nil and an error, and its writes are committed; call t:abort(err) to write nothing",
       ("%s:%d"):format(where.short_src, where.linedefined))
@@ -716,43 +716,42 @@ end
 ---Run `body(t)`: its reads and writes happen at one moment, or not at all. Returns true and what the body returned.
 ---@param node holt.Node
 ---@param body fun(t: holt.Txn): ...
----@param opts? { timeout?: number, fence?: integer }
+---@param opts? { timeout?: number, fence?: integer, optimistic?: boolean }
 function M.run(node, body, opts)
   if type(body) ~= "function" then
     error(("node:txn: expected a function, got %s"):format(type(body)), options.script_level())
   end
   opts = options.check("node:txn", opts, RULES)
   local deadline = core.now() + (opts.timeout or core.patience(node.cluster_settings.request_timeout))
-  local series = { node = node, deadline = deadline, needs_barrier = true }
   local job = jobs.by_task[core.current() or false] or {} -- a body that is cut short cannot name the job that it would acknowledge
-  local overtaken, version = 0, math.huge -- what the members may support
-  local t, has_lost
+  local series, overtaken, version = { node = node, deadline = deadline }, 0, math.huge -- the version that the members may support
+  local is_optimistic = opts.optimistic and core.cluster_has_state(node)
+  local t, has_lost = { acks = {}, needs_barrier = not is_optimistic }, false
   repeat
-    if not node:is_open() then
+    local ok, err = true, nil
+    if t.unready then
+      ok, err = t.unready:ready(math.max(0, deadline - core.now()))
+    elseif t.needs_barrier then
+      is_optimistic, ok, err = false, core.cluster_wait(node, "barrier", math.max(0, deadline - core.now()))
+    end
+    job.barrier_error = not ok and err or nil
+    if not ok then
+      return failed(t, err)
+    elseif not node:is_open() then
       return errors.fail("closed", "node:txn: the node is closed")
     end
-    t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {},
-      extended = {}, is_nacked = {}, fences = {},
-      limits = {}, views = setmetatable({}, Views), fence = opts.fence, version = version, wanted = 0, overtaken = overtaken }, Txn)
-    local drafted, err = moment.attempt(series, draft_all, t, body)
-    t.results, job.barrier_error = drafted and drafted[1], err
+    t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {}, limits = {},
+      extended = {}, is_nacked = {}, fences = {}, views = setmetatable({}, Views), fence = opts.fence, version = version, wanted = 0,
+      overtaken = overtaken, is_optimistic = is_optimistic }, Txn)
+    ok, err = node.backend.attempt(series, draft_all, t, body)
+    t.results, job.barrier_error = ok and ok[1], err
     if err and err.code ~= "contended" and not (has_lost and err.code == "timeout") then
       return failed(t, err)
-    elseif not err and t.unready then
-      job.barrier_error = select(2, t.unready:ready(math.max(0, deadline - core.now())))
-      if job.barrier_error then
-        return failed(t, job.barrier_error)
-      end
-    elseif not err and t.abortion then
-      return failed(t, t.abortion)
-    elseif not err and #t.ops == 0 then
-      return conclude(t, true)
-    elseif not err then
+    elseif not (err or t.unready or t.needs_barrier) then
       local outcome = table.pack(commit(t, deadline, body))
-      if outcome[1] == nil and UNSUPPORTED[outcome[2].code] and t.wanted > 0 then
+      if outcome[1] == nil and not t.abortion and UNSUPPORTED[outcome[2].code] and t.wanted > 0 then
         version = t.wanted - 1 -- once more, with reads of counters, or delays in place of the times of day
       elseif outcome[1] ~= false then
-        job.barrier_error = not outcome[1] and series.needs_barrier and UNREACHED[outcome[2].code] and outcome[2] or nil
         return table.unpack(outcome, 1, outcome.n)
       end
     end

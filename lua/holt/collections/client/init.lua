@@ -20,6 +20,7 @@ return {
 
   readers = reads,
   limit_read = require("holt.collections.client.moment").limit,
+  attempt = require("holt.collections.client.moment").attempt,
   with_keys = reads.with_keys,
   with_contents = reads.with_contents,
   check = reads.check,

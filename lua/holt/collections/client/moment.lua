@@ -20,8 +20,6 @@ local UNSERVED = { timeout = true, no_quorum = true, closed = true, busy = true 
 ---@class holt.Series
 ---@field node holt.Node
 ---@field deadline? number Without one, each question has the time-out of its object.
----@field needs_barrier? boolean Before the first read.
----@field is_eager? boolean The barrier comes before the function, which cannot wait for it.
 ---@field reads? string[] Of the last run.
 ---@field target? holt.Target Of one of them.
 
@@ -108,46 +106,6 @@ local function call(target, timeout, ...)
   return blamed(target, ask.call(target.node, timeout, ...))
 end
 
----Call `f(...)`, which may wait, inside a moment.
----@param moment holt.Moment
----@param f function
----@return any ...
-local function wait(moment, f, ...)
-  if moment.failure then
-    error(moment.failure, 0)
-  end
-  current = nil
-  core.forbid_waits(false)
-  return come_back(moment, pcall(f, ...))
-end
-
----@param series holt.Series
----@return number seconds
-local function time_left(series)
-  return math.max(0, series.deadline - core.now())
-end
-
----@param series holt.Series
----@return true|nil ok
----@return holt.Error? err
-local function pass_barrier(series)
-  local ok, err = core.cluster_wait(series.node, "barrier", time_left(series))
-  series.needs_barrier = not ok
-  return ok, err
-end
-
----Before a read, also at a member: wait for the barrier, if the series needs one.
----@param node holt.Node
-function M.begin(node)
-  local moment = moment_of(node)
-  if moment and moment.series.needs_barrier then
-    local has_returned, ok, err = pcall(wait, moment, pass_barrier, moment.series)
-    if not (has_returned and ok) then
-      fail(moment, has_returned and err or ok)
-    end
-  end
-end
-
 ---ask.call about a target, also inside a moment.
 ---@param target holt.Target
 ---@param name string
@@ -156,8 +114,13 @@ function M.ask(target, name, ...)
   local moment, timeout = moment_of(target.node), take_timeout(target)
   if not moment then
     return call(target, timeout, name, ...)
+  elseif moment.failure then
+    error(moment.failure, 0)
   end
-  return wait(moment, call, target, moment.series.deadline and time_left(moment.series) or timeout, name, ...)
+  local deadline = moment.series.deadline
+  current = nil
+  core.forbid_waits(false)
+  return come_back(moment, pcall(call, target, deadline and math.max(0, deadline - core.now()) or timeout, name, ...))
 end
 
 ---The state that a moment reads is not available any more. Outside of one, raise the error.
@@ -177,7 +140,6 @@ end
 ---@return integer|nil count So many of the first reads have their reply.
 ---@return holt.Error? err
 local function fetch(moment, target, reads)
-  M.begin(target.node)
   local id, earlier = take_ids(#reads), moment.stamps
   local at, replies, stamps = M.ask(target, "reads.all", id, reads, moment.at, #earlier <= FEW_STAMPS and earlier or nil)
   if at == "unsure" then
@@ -256,12 +218,6 @@ end
 ---@return table|nil results As from table.pack.
 ---@return holt.Error? err
 function M.attempt(series, f, ...)
-  if series.needs_barrier and (series.is_eager or not core.cluster_has_state(series.node)) then
-    local ok, err = pass_barrier(series)
-    if not ok then
-      return nil, err
-    end
-  end
   local moment, outer, thread = { node = series.node, series = series, stamps = {}, replies = {} }, current, coroutine.create(pcall)
   current = moment
   core.forbid_waits(true)
@@ -276,11 +232,6 @@ function M.attempt(series, f, ...)
     error(results[2], 0)
   elseif not results[2] and (not moment.failure or (errors.is(results[3]) and results[3].code == "canceled")) then
     error(results[3], 0)
-  elseif moment.failure and moment.failure.code == "cannot_block" then -- the first read was in table.sort, or the like
-    series.is_eager = true
-    return nil, errors.new("contended", moment.failure.message)
-  elseif moment.failure and moment.failure.code == "canceled" then
-    error(moment.failure, 0)
   elseif moment.failure then
     return nil, moment.failure
   end
