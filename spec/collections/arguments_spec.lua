@@ -74,12 +74,14 @@ describe("a call of the shared objects", function()
 
   -- Arguments that fit the call, by the names of its parameters.
   local function arguments_for(item, object, event)
+    local held = item.name == "attach" and new_job() or item.name:find("_lock$") and node:lock(fresh())
     local by_name = { f = nothing, body = nothing, name = event or fresh(), text = "0 3 * * *", event = "e", node = "n1", key = "k",
       field = "k", keys = {}, entries = {}, fields = {}, new = { k = 1 }, timeout = PATIENCE, err = "no",
       options = { id = item.name == "every" and fresh() or nil },
+      id = "1", lease = held and held:detach(),
       object = node:map("m"), queue = node:queue("q"), counter = node:counter("c"),
       expected = item.name == "update_all_if" and { k = 1 } or 1,
-      job = item.class == "holt.Txn" and item.name == "ack" and new_job(), given = item.name == "import" and object:export() }
+      job = item.class == "holt.Txn" and new_job(), given = item.name == "import" and object:export() }
     local list, options_at = {}, nil
     for i, param in ipairs(item.params) do
       list[i], options_at = by_name[param.name] or 1, param.name == "options" and i or options_at

@@ -58,6 +58,19 @@ describe("a history", function()
       end)]], { faults = "network" }, judge("stock"))
   end)
 
+  it("knows that a transaction can end or shorten a lease", function()
+    passes([[
+      node = require("holt").node { cluster = { members = 3 } }
+      if node.name ~= "n1" or not node:ready() then return end
+      local jobs = node:queue("jobs")
+      assert(jobs:put("bread"))
+      local job = jobs:reserve()
+      assert(node:txn(function(t) t:nack(job, { delay = 0 }) end))
+      job = jobs:reserve { wait = 2 }
+      assert(node:txn(function(t) t:extend(job, 0.1) end))
+      assert(jobs:reserve { wait = 2 }:ack())]], { seeds = 1 }, judge("jobs"))
+  end)
+
   for what, call in pairs { ttl = "t:set(node:map('m'), 1, 1, { ttl = 1 })", cancel = "t:cancel(node:queue('q'), 1)" } do
     it("says that it cannot judge a transaction with " .. what, function()
       fails("uses " .. what, "node = require('holt').node { cluster = { members = 3 } } node:txn(function(t) " .. call .. " end)",

@@ -189,6 +189,15 @@ local STEPS = {
   ack = function(note, _, _, job) note("ack", job.number, job.fence) end,
 }
 
+-- These may shorten a lease, whether the transaction commits or not.
+function STEPS.nack(_, _, _, job)
+  tell("job", names[job.queue], "released", core.now(), job.number, job.fence)
+end
+
+function STEPS.extend(_, _, _, job)
+  tell("job", names[job.queue], "extended", job.number, job.fence, job.ends)
+end
+
 function STEPS.insert(note, is_done, found, _, key, value)
   note("read", key, found)
   return is_done and note("write", key, value)
@@ -214,7 +223,7 @@ local function watch_draft(t, steps)
     return function(_, subject, ...)
       local name = names[type(subject) == "table" and rawget(subject, "queue") or subject]
       local options = (method == "set" or method == "insert") and select(3, ...)
-      if name and (method == "clear" or method == "cancel" or method == "nack" or method == "extend") then
+      if name and (method == "clear" or method == "cancel") then
         tell("unrecordable", name, method)
       elseif name and type(options) == "table" and options.ttl then
         tell("unrecordable", name, "ttl")
