@@ -17,7 +17,7 @@ local function secret_of(name)
 end
 
 for _, place in ipairs { "member", "client" } do
-  describe("an operation at a " .. place, function()
+  describe("an operation at a " .. place .. (place == "client" and " #slow" or ""), function()
     local member, node, url
     cluster.guard(before_each, after_each)
     before_each(function()
@@ -202,7 +202,13 @@ for _, place in ipairs { "member", "client" } do
       assert.same({ 404, "not_found" }, (refusal("POST", "/queues/mail/cancel", { job = "m" }, nil, "worker")))
     end)
 
-    it("reports the progress of a watch whose prefix is quiet", function()
+    it("does not call a dead letter finished that a certificate could hide", function()
+      assert(node:queue("mail"):put("a job", { id = "m" }) and node:queue("mail"):reserve():ack())
+      local _, err = pcall(api.perform, node, "job_get", { name = "mail", job = "m" })
+      assert.matches(place == "client" and "or is a dead letter" or "has finished and left", err.message)
+    end)
+
+    it("reports the progress of a watch whose prefix is quiet #slow", function()
       local stream <close> = send("GET", "/maps/m/changes?prefix=mine/", nil, nil, nil, true)
       local revision, text = ok("PUT", "/maps/m/entries/other", { value = 1 }).revision, ""
       repeat
@@ -213,7 +219,7 @@ for _, place in ipairs { "member", "client" } do
   end)
 end
 
-describe("the API of a member that loses the others", function()
+describe("the API of a member that loses the others #slow", function()
   local nodes, leader, url
   setup(function()
     nodes = test.up { nodes = require("holt.topology").mesh { "a", "b", "c" }, script = test.write("outage.lua", [[

@@ -105,7 +105,7 @@ end
 ---Whether the node has the whole state itself. A client has none, and its certificate may hide objects.
 ---@return boolean
 function Call:is_at_member()
-  return self:cluster():role() ~= "client"
+  return self:cluster().backend.holds_state(self.node) == true
 end
 
 ---The options of a read.

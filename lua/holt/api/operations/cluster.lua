@@ -9,8 +9,7 @@ local fail, must = calls.fail, calls.must
 ---@param what string
 ---@return holt.Node
 local function member_for(call, what)
-  return call:is_at_member() and call.node
-    or fail("unsupported", "%s needs a member, and '%s' is a client; run it where a member runs", what, call.node.name)
+  return must(call:cluster().backend.holds_state(call.node, what)) and call.node
 end
 
 ---@type table<string, table>

@@ -45,7 +45,8 @@ return {
     request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin behind this position. Default 0.", 0),
       limit = schema.integer("At most so many. Default 100.", 1, 1000) }, "name"),
     answer = schema.object({
-      entries = schema.list("", schema.object({ position = schema.integer(""), hash = HASH, type = TYPE, payload = PAYLOAD, key = KEY,
+      entries = schema.list("", schema.object({ position = schema.integer(""), hash = HASH, type = TYPE, payload = PAYLOAD,
+        key = schema.bytes("What the entry is about."),
         node = schema.text("Its writer."), time = { type = "number", description = "Seconds since 1970, by the writer's clock." },
       }, "position", "hash", "type", "node", "time")),
       has_more = schema.boolean("Ask again, with the last position as `after`."),

@@ -6,7 +6,7 @@ local schema = require("holt.api.schema")
 
 local fail, must = calls.fail, calls.must
 local PAGE_BYTES = 1 << 20 -- of the entries in one list; the entry that passes it is the last
-local QUIET = 2 -- seconds without a change, after which a watch reports its progress and checks its member
+local QUIET = 5 -- seconds without a change, after which a watch reports its progress and checks its member
 
 local NAME, KEY = schema.text("The name of the map.", 255), schema.text("The key.", 4096)
 local VALUE = { description = "Any JSON value but null." }
@@ -100,14 +100,13 @@ local function feed(call, request, stream)
   local map, told = call:open("map", request), request.since
   local watch <close> = map:watch({ prefix = request.prefix, since = told, timeout = QUIET })
   local is_open = stream:send({}, { event = "ready", id = told })
-  while is_open and not map.closed do
+  while is_open and not (map.closed or watch.is_over) do
     local change = watch()
     if change then
       is_open = stream:send(schema.render(change, CHANGE), { id = watch.revision })
-    elseif watch.revision > told then
-      is_open = stream:send({}, { event = "progress", id = watch.revision })
-    elseif not call.node:ready(0) then
-      must(call.node:barrier()) -- it outlasts an election
+    else
+      is_open = watch.revision == told or stream:send({}, { event = "progress", id = watch.revision })
+      must(call.node:ready(QUIET)) -- it outlasts an election
     end
     told = watch.revision
   end
