@@ -4,7 +4,9 @@
 -- - Another member becomes leader: the store gives it the answers of completed operations, and runs nothing twice.
 -- - The store has lost completed operations: all waiting ones end with `store_lost`.
 -- @module holt.collections.remote.serve
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local object = require("holt.collections.object")
 local words = require("holt.collections.remote.words")
 
@@ -117,13 +119,13 @@ function M.run(self)
     return
   end
   local desk = { inbox = {}, gate = core.gate() }
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     if self.desk == desk then
       self.desk = nil
     end
-  end })
+  end)
   self.desk = desk
-  local map, pause = { name = self.name }, PAUSE_MIN
+  local map, pauses = { name = self.name }, backoff.new(PAUSE_MIN, PAUSE_MAX, false)
   while not desk.is_finishing do
     if desk.is_stale then
       desk.is_stale, desk.next = false, nil
@@ -155,9 +157,11 @@ function M.run(self)
       if type(stop) == "table" then
         complain(self, desk, stop)
       end
-      pause = (not stop or #answers > 0) and PAUSE_MIN or math.min(2 * pause, PAUSE_MAX)
+      if not stop or #answers > 0 then
+        pauses:reset()
+      end
       if stop and stop ~= "lost" then
-        core.sleep(pause)
+        pauses:sleep()
       end
     end
   end
