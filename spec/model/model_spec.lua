@@ -1,0 +1,99 @@
+-- Members, clients, the API and the shell against one model of the shared objects (objects.lua) and of rights (rules.lua).
+-- HOLT_SEED is the first seed, and HOLT_SEEDS says how many run.
+local cluster = require("spec.model.cluster")
+local crowd = require("spec.model.crowd")
+local holt = require("holt")
+local steps = require("spec.model.steps")
+local story = require("spec.model.story")
+
+local FIRST, COUNT = tonumber(os.getenv("HOLT_SEED")), tonumber(os.getenv("HOLT_SEEDS")) or 100
+if not FIRST then
+  FIRST, COUNT = 1, math.max(COUNT, 10) -- starting the processes costs more than ten seeds
+end
+local LANES = 4 -- seeds that run at a time
+
+local NO_MODEL = {
+  event_emit = "events are not shared objects",
+  event_subscribe = "events are not shared objects",
+  call_send = "calls are not shared objects",
+  journal_append = "journals are not in the cluster's log",
+  journal_read = "journals are not in the cluster's log",
+  object_member = "it is about the membership",
+  object_quota = "it is about the whole state",
+  object_transfer = "it carries exports and backups, in a form that is not public",
+}
+
+describe("the table of operations", function()
+  it("has a model for each row, or a reason", function()
+    local rows, wrong, has_model = require("holt.api").by_name, {}, {}
+    for _, way in ipairs(story.WAYS) do
+      for _, forms in pairs(way.forms) do
+        for _, form in ipairs(forms) do
+          has_model[form.row or way] = true
+        end
+      end
+    end
+    for name in pairs(rows) do
+      wrong[name] = not has_model[name] and not NO_MODEL[name] and "needs a form in spec/model/ways, or a reason in NO_MODEL" or nil
+    end
+    for name in pairs(NO_MODEL) do
+      wrong[name] = not rows[name] and "is in NO_MODEL, but not in the table" or has_model[name] and "has a model, and is in NO_MODEL" or nil
+    end
+    assert.same({}, wrong)
+  end)
+end)
+
+describe("every way to a shared object", function()
+  local running
+
+  setup(function()
+    local tokens = {}
+    for seed = FIRST, FIRST + COUNT - 1 do
+      local _, own = steps.cast(seed)
+      table.move(own, 1, #own, #tokens + 1, tokens)
+    end
+    running = cluster.start(tokens)
+  end)
+
+  ---Run `f(session, seed)` for each seed. Fails with the first story of each kind of fault.
+  local function for_seeds(count, f)
+    local next_seed, lanes, faults, seeds = FIRST, {}, {}, {}
+    for i = 1, LANES do
+      lanes[i] = holt.go(function()
+        local session <close> = cluster.session(running)
+        while next_seed < FIRST + count do
+          local seed = next_seed
+          next_seed = seed + 1
+          local ok, kind, told = xpcall(f, debug.traceback, session, seed)
+          if not ok then
+            kind, told = "an error", ("HOLT_SEED=%d HOLT_SEEDS=1: %s"):format(seed, tostring(kind))
+          end
+          if kind then
+            faults[#faults + 1] = not seeds[kind] and { kind, told } or nil
+            seeds[kind] = seeds[kind] or {}
+            table.insert(seeds[kind], seed)
+          end
+        end
+      end)
+    end
+    for _, lane in ipairs(lanes) do
+      assert(lane:join())
+    end
+    for i, fault in ipairs(faults) do
+      local list = seeds[fault[1]]
+      faults[i] = ("%s, with %d seeds (%s). %s"):format(fault[1], #list, table.concat(list, " ", 1, math.min(#list, 8)), fault[2])
+    end
+    if faults[1] then
+      error("\n" .. table.concat(faults, "\n\n"), 0)
+    end
+  end
+
+  it("gives the answers, the errors and the state of the model", function()
+    local seen = {}
+    for_seeds(COUNT, function(session, seed) return story.run(session, seed, seen) end)
+  end)
+
+  it("gives callers that work at once the answers of one order", function()
+    for_seeds(math.min(COUNT, 10 + COUNT // 5), crowd.run)
+  end)
+end)

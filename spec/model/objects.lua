@@ -1,0 +1,461 @@
+--- The model of shared objects: docs/use/collections.md in plain Lua. No time passes, so nothing expires.
+--
+-- An operation takes the world, its object and a step, and returns an outcome: a table of facts, or { error = code }.
+-- The ways (ways/) say how each of them asks for a step, and how it tells an outcome.
+local values = require("spec.model.values")
+
+local M = {}
+
+---Each has `kind`, `right` and `run`. `also(world, object, step)` gives the rights that it needs besides, by the name of the object.
+M.operations = {}
+
+local function define(kind, right, runs)
+  for name, run in pairs(runs) do
+    M.operations[name] = { kind = kind, right = right, run = run }
+  end
+end
+
+local function filter(list, is_kept)
+  local kept = {}
+  for _, item in ipairs(list) do
+    kept[#kept + 1] = is_kept(item) and item or nil
+  end
+  return kept
+end
+
+local function first_of(list, limit)
+  return table.move(list, 1, math.min(limit or #list, #list), 1, {}), #list > (limit or #list)
+end
+
+local function reset(object)
+  object.exists, object.fence = false, nil
+  object.entries = {} -- of a map: by key
+  object.jobs, object.ids, object.next, object.is_paused = {}, {}, 0, false -- of a queue
+  object.sum = 0 -- of a counter
+end
+
+---@param declared { name: string, kind: string, attempts?: integer, dead?: string }[]
+function M.new(declared)
+  local world = { objects = declared, by_name = {}, revisions = {}, fences = {}, leases = {}, turn = 0 }
+  for _, object in ipairs(declared) do
+    world.by_name[object.name], object.changes = object, {}
+    reset(object)
+  end
+  return world
+end
+
+---The revision of the step under way.
+local function revision(world)
+  world.revision = world.revision or values.unknown(world.revisions)
+  return world.revision
+end
+
+-- Locks and fences
+
+local function is_fenced(object, lease)
+  if lease and lease.fence ~= lease.object.newest and object.fence and object.fence.rank > lease.fence.rank then
+    return true
+  elseif lease and not (object.fence and object.fence.rank > lease.fence.rank) then
+    object.fence = lease.fence
+  end
+  return false
+end
+
+local function grant(world, object, step)
+  local lease = { object = object, owner = step.owner, slot = #world.leases + 1, text = values.unknown() }
+  world.leases[lease.slot] = lease
+  return lease
+end
+
+define("lock", "write", {
+  lock = function(world, lock, step)
+    if lock.lease then
+      return { error = "locked" }
+    end
+    lock.lease, lock.newest = grant(world, lock, step), values.unknown(world.fences)
+    lock.lease.fence = lock.newest
+    return { lease = lock.lease }
+  end,
+  prolong = function(_, lock, step)
+    return { done = lock.lease == step.lease }
+  end,
+  unlock = function(_, lock, step)
+    local done = lock.lease == step.lease
+    lock.lease = not done and lock.lease or nil
+    return { done = done }
+  end,
+})
+
+define("lock", "read", {
+  holders = function(_, lock)
+    return { count = lock.lease and 1 or 0 }
+  end,
+})
+
+-- Maps
+
+local function normal(key)
+  return math.type(key) == "float" and math.tointeger(key) or key
+end
+
+local function place_of(key)
+  return math.type(key) == "integer" and 1 or type(key) == "string" and 2 or key == false and 3 or key == true and 4 or 5
+end
+
+local function precedes(a, b)
+  if place_of(a) ~= place_of(b) then
+    return place_of(a) < place_of(b)
+  end
+  return a ~= b and a < b
+end
+
+local function has_prefix(key, prefix)
+  return prefix == nil or type(key) == "string" and key:sub(1, #prefix) == prefix
+end
+
+local function look(map, key)
+  return map.entries[normal(key)] or {}
+end
+
+---Set an entry, or remove it.
+local function write(world, map, key, value, ttl)
+  local old = look(map, key).value
+  if old == nil and value == nil then
+    return { done = false }
+  end
+  local entry = { key = normal(key), value = value, revision = revision(world), expires = ttl ~= nil }
+  entry.type = value == nil and "remove" or old == nil and "insert" or "update"
+  map.exists, map.entries[entry.key], map.changes[#map.changes + 1] = true, value ~= nil and entry or nil, entry
+  return { done = true, found = old, revision = entry.revision }
+end
+
+local function write_if(holds)
+  return function(world, map, step)
+    local entry = look(map, step.key)
+    return holds(entry, step) and write(world, map, step.key, step.value, step.ttl) or { done = false, found = entry.value }
+  end
+end
+
+local function has_value(entry, step)
+  return values.text(entry.value) == values.text(step.expected)
+end
+
+local function has_revision(entry, step)
+  return entry.revision == step.revision
+end
+
+local function wipe(world, map)
+  map.changes[#map.changes + 1] = next(map.entries) ~= nil and { type = "clear", revision = revision(world) } or nil
+  map.entries = {}
+end
+
+define("map", "write", {
+  set = function(world, map, step)
+    return is_fenced(map, step.lease) and { error = "fenced" } or write(world, map, step.key, step.value, step.ttl)
+  end,
+  remove = write_if(function() return true end),
+  insert = write_if(function(entry) return entry.value == nil end),
+  update_if = write_if(has_value),
+  remove_if = write_if(has_value),
+  update_at = write_if(has_revision),
+  remove_at = write_if(has_revision),
+  clear = function(world, map)
+    wipe(world, map)
+    map.exists = true
+    return {}
+  end,
+})
+
+define("map", "read", {
+  get = function(_, map, step)
+    return look(map, step.key)
+  end,
+  size = function(_, map)
+    local size = 0
+    for _ in pairs(map.entries) do
+      size = size + 1
+    end
+    return { size = size }
+  end,
+  list = function(_, map, step)
+    local list = {}
+    for key, entry in pairs(map.entries) do
+      list[#list + 1] = has_prefix(key, step.prefix) and (step.after == nil or precedes(normal(step.after), key)) and entry or nil
+    end
+    table.sort(list, function(a, b) return precedes(a.key, b.key) end)
+    local entries, has_more = first_of(list, step.limit)
+    return { entries = entries, has_more = has_more }
+  end,
+  watch = function(_, map, step)
+    return { changes = filter(map.changes, function(change)
+      return change.revision.rank > step.revision.rank and (change.type == "clear" or has_prefix(change.key, step.prefix))
+    end) }
+  end,
+})
+
+-- Counters
+
+define("counter", "write", {
+  add = function(_, counter, step)
+    local sum = counter.sum + step.amount
+    if (sum < counter.sum) ~= (step.amount < 0) then
+      return { error = "too_large" }
+    end
+    counter.exists, counter.sum = true, sum
+    return { sum = sum }
+  end,
+  assign = function(_, counter, step)
+    local old = counter.sum
+    counter.exists, counter.sum = true, step.amount
+    return { old = old }
+  end,
+})
+
+define("counter", "read", {
+  sum = function(_, counter)
+    return { sum = counter.sum }
+  end,
+})
+
+-- Queues. `jobs` has the order in which they were put; a ready job has a `turn`, which is its place in the line of its priority.
+
+local function blocker_of(queue, job)
+  local first = job.key and not job.from and filter(queue.jobs, function(other) return other.key == job.key and not other.from end)[1]
+  return first ~= job and first or nil
+end
+
+local function state_of(queue, job)
+  return job.lease and "leased" or blocker_of(queue, job) and "waiting" or job.is_delayed and "delayed" or "ready"
+end
+
+---Give each job that has become ready its place at the end of the line.
+local function line_up(world, queue)
+  for _, job in ipairs(queue.jobs) do
+    world.turn = world.turn + 1
+    job.turn = state_of(queue, job) == "ready" and (job.turn or world.turn) or nil
+  end
+end
+
+local function ready_jobs(queue)
+  local ready = filter(queue.jobs, function(job) return job.turn end)
+  table.sort(ready, function(a, b) return a.priority > b.priority or a.priority == b.priority and a.turn < b.turn end)
+  return ready
+end
+
+local function enter(world, queue, job)
+  job.queue, job.number, job.turn = queue, queue.next, nil
+  queue.exists, queue.next, queue.jobs[#queue.jobs + 1] = true, queue.next + 1, job
+  line_up(world, queue)
+  return job
+end
+
+local function leave(world, job)
+  job.lease, job.queue.jobs = nil, filter(job.queue.jobs, function(other) return other ~= job end)
+  line_up(world, job.queue)
+end
+
+local function letters_of(world, queue)
+  return filter(queue.dead and world.by_name[queue.dead].jobs or {}, function(job) return job.from == queue.name end)
+end
+
+local function find(world, queue, id)
+  local function has_id(job) return job.id == id end
+  return filter(queue.jobs, has_id)[1] or filter(letters_of(world, queue), has_id)[1]
+    or filter(queue.jobs, function(job) return job.number == id or not job.id and tostring(job.number) == id end)[1]
+end
+
+---A job as a caller of `queue` sees it now.
+local function view(queue, job)
+  return job and { id = job.id or tostring(job.number), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
+    state = job.queue == queue and state_of(queue, job) or "dead", priority = job.priority, attempts = job.attempts, error = job.error,
+    from = job.from, lease = job.lease }
+end
+
+local function put(world, queue, given)
+  if given.id and queue.ids[given.id] then
+    return { is_duplicate = true, id = given.id, number = queue.ids[given.id] }
+  end
+  local job = enter(world, queue, { body = given.body, id = given.id, key = given.key, priority = given.priority or 0, attempts = 0,
+    is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
+  if job.id then
+    queue.ids[job.id] = job.number
+  end
+  return { is_duplicate = false, id = job.id or tostring(job.number), number = job.number }
+end
+
+local function put_all(world, queue, step)
+  local results = {}
+  for i, job in ipairs(step.jobs) do
+    results[i] = put(world, queue, job)
+  end
+  return { jobs = results }
+end
+
+local function with_lease(act)
+  return function(world, queue, step)
+    local job = step.lease.job
+    local done = job.lease == step.lease
+    if done then
+      act(world, queue, job, step)
+    end
+    return { done = done }
+  end
+end
+
+---The dead letters that a retry puts back. The shell also looks for them in the dead letter queue of the queue that it names.
+local function retried(world, queue, step)
+  local letters = filter(ready_jobs(queue), function(job) return job.from end)
+  if step.is_wide and queue.dead then
+    letters = filter(ready_jobs(world.by_name[queue.dead]), function(job) return job.from == queue.name end)
+  end
+  return filter(letters, function(job) return world.by_name[job.from].exists and (step.id == nil or job == find(world, queue, step.id)) end)
+end
+
+local function empty(queue)
+  for _, job in ipairs(queue.jobs) do
+    job.lease = nil
+  end
+  queue.jobs, queue.ids = {}, {}
+end
+
+define("queue", "write", {
+  put = put_all,
+  push = put_all,
+  pop = function(world, queue)
+    local job = ready_jobs(queue)[1]
+    return job and (leave(world, job) or { body = job.body }) or {}
+  end,
+  reserve = function(world, queue, step)
+    local jobs = {}
+    if queue.exists and queue.dead then
+      world.by_name[queue.dead].exists = true
+    end
+    for i, job in ipairs((first_of(ready_jobs(queue), queue.is_paused and 0 or step.count))) do
+      job.lease, job.attempts, job.turn = grant(world, queue, step), job.attempts + 1, nil
+      job.lease.job, job.lease.fence, jobs[i] = job, values.unknown(world.fences), view(queue, job)
+    end
+    return { jobs = jobs }
+  end,
+  ack = with_lease(function(world, _, job) leave(world, job) end),
+  extend = with_lease(function() end),
+  nack = with_lease(function(world, queue, job, step)
+    job.lease, job.error, job.is_failing = nil, step.error, true
+    if queue.attempts and job.attempts >= queue.attempts then
+      leave(world, job)
+      job.from, job.is_failing = queue.name, false
+      enter(world, world.by_name[queue.dead], job)
+    else
+      job.is_delayed = step.delay ~= 0
+      line_up(world, queue)
+    end
+  end),
+  cancel = function(world, queue, step)
+    local job = find(world, queue, step.id)
+    local before = view(queue, job)
+    if job then
+      leave(world, job)
+      queue.ids[job.id or false] = nil
+    end
+    return { done = job ~= nil, job = before }
+  end,
+  promote = function(world, queue, step)
+    local job = find(world, queue, step.id)
+    local outcome = { done = job ~= nil and job.queue == queue and job.is_delayed, job = view(queue, job) }
+    if outcome.done then
+      job.is_delayed = false
+      line_up(world, queue)
+    end
+    return outcome
+  end,
+  retry = function(world, queue, step)
+    local letters = retried(world, queue, step)
+    for _, job in ipairs(letters) do
+      local home = world.by_name[job.from]
+      leave(world, job)
+      job.from, job.attempts, job.error, job.is_failing, job.is_delayed = nil, 0, nil, false, false
+      enter(world, home, job)
+    end
+    return { count = #letters }
+  end,
+  pause = function(_, queue, step)
+    queue.exists, queue.is_paused = true, step.is_paused
+    return {}
+  end,
+  purge = function(_, queue)
+    local count = #queue.jobs
+    empty(queue)
+    queue.exists = true
+    return { count = count }
+  end,
+})
+
+define("queue", "read", {
+  peek = function(_, queue)
+    return ready_jobs(queue)[1] or {}
+  end,
+  job = function(world, queue, step)
+    return { job = view(queue, find(world, queue, step.id)) }
+  end,
+  jobs = function(world, queue, step)
+    local all = step.state == "ready" and ready_jobs(queue) or step.state == "dead" and letters_of(world, queue)
+      or filter(queue.jobs, function(job)
+        return step.state == nil or step.state == state_of(queue, job) or step.state == "failing" and job.is_failing
+      end)
+    local jobs, has_more = first_of(all, step.limit)
+    for i, job in ipairs(jobs) do
+      jobs[i] = view(queue, job)
+    end
+    return { jobs = jobs, has_more = has_more }
+  end,
+  counts = function(world, queue)
+    local counts = { ready = 0, leased = 0, delayed = 0, waiting = 0, failing = 0, dead = #letters_of(world, queue), is_paused = queue.is_paused }
+    for _, job in ipairs(queue.jobs) do
+      local state = state_of(queue, job)
+      counts[state], counts.failing = counts[state] + 1, counts.failing + (job.is_failing and 1 or 0)
+    end
+    return counts
+  end,
+})
+
+-- Any kind
+
+define(nil, "write", {
+  destroy = function(world, object)
+    local existed = object.exists
+    wipe(world, object)
+    empty(object)
+    reset(object)
+    return { done = existed }
+  end,
+})
+
+---Whether an outcome is known, and the caller has the rights for the step.
+---@param may fun(right: string, name: string): boolean
+---@return boolean|nil is_allowed nil where the manual does not say.
+function M.allows(world, step, may)
+  local operation, object = M.operations[step.op], world.by_name[step.name]
+  if not may(operation.right, object.kind == "lock" and "lock:" .. step.name or step.name) then
+    return false
+  elseif step.op == "retry" then
+    for _, job in ipairs(retried(world, object, step)) do
+      if not (may("write", job.from) and may("write", job.queue.name)) then
+        return false
+      end
+    end
+  end
+  if object.dead and not may("write", object.dead) then
+    return nil
+  end
+  return true
+end
+
+function M.apply(world, step)
+  local operation, object = M.operations[step.op], world.by_name[step.name]
+  world.revision = nil
+  if operation.kind and operation.kind ~= object.kind then
+    return { error = "wrong_kind" }
+  end
+  return operation.run(world, object, step)
+end
+
+return M

@@ -1,0 +1,148 @@
+--- One seed: its steps go to the cluster and to the model, one after the other, until their answers differ.
+local objects = require("spec.model.objects")
+local rules = require("spec.model.rules")
+local steps = require("spec.model.steps")
+local values = require("spec.model.values")
+
+local api, script = require("spec.model.ways.api"), require("spec.model.ways.script")
+local shell, verb = require("spec.model.ways.shell"), require("spec.model.ways.verb")
+
+local M = {}
+
+M.WAYS = { script, api, shell, verb }
+
+local STEPS, LINES = 50, 14
+local VERBS_EVERY, VERBS = 20, 6 -- a process is dear: one seed in so many ends with so many verbs
+local STATE = { map = { op = "list", limit = 1000 }, queue = { op = "jobs" }, counter = { op = "sum" }, lock = { op = "holders" } }
+
+local Story = {}
+Story.__index = Story
+
+local function brief(text)
+  return (text:gsub("kkkk+", "kkk…"):gsub("vvvv+", "vvv…"))
+end
+
+---The script of each node opens a queue with dead letters before anything uses it there, so that its options hold for all ways.
+function Story:meet(node)
+  if self.has_met[node] then
+    return
+  end
+  self.has_met[node] = true
+  local opens = {}
+  for _, object in ipairs(self.world.objects) do
+    local options = { attempts = object.attempts, dead = object.dead, backoff = { min = steps.HOUR, max = steps.HOUR } }
+    opens[#opens + 1] = object.kind == "queue" and ("queue(%q, %s)"):format(object.name, values.text(options)) or nil
+  end
+  assert(script.send(self.session, { node = node, scope = self.seed }, table.concat(opens, " and ") .. " and true")[1])
+end
+
+---What the model expects of a call, and the outcome behind that. Nothing where the manual is silent.
+function Story:expect(call, form, step)
+  local way, object = call.way, self.world.by_name[step.name]
+  local is_allowed = objects.allows(self.world, step, function(right, name)
+    return rules.allow(call.node.rules, right, name) and rules.allow(call.token and call.token.rules or {}, right, name)
+  end)
+  if is_allowed == nil then
+    return nil
+  elseif not is_allowed and (step.is_stray or form.needs_object) then -- either reason is true
+    return values.either(way.failure("denied"), way.failure(step.is_stray and "wrong_kind" or "not_found")), {}
+  elseif not is_allowed or form.needs_object and not object.exists then
+    return way.failure(is_allowed and "not_found" or "denied"), {}
+  end
+  local outcome = objects.apply(self.world, step)
+  if objects.operations[step.op].right == "write" then -- a node that has written has applied all earlier writes
+    self.fresh = (step.op == "set" or step.op == "push" or step.op == "add") and not outcome.error and way ~= verb and call.node
+  end
+  return outcome.error and way.failure(outcome.error) or form.answer(outcome, step), outcome
+end
+
+---@return boolean was_taken
+function Story:take(call, form, step)
+  step.is_local = call.node == self.fresh and call.way ~= verb and self.dice:roll(2) == 1 or nil
+  local wanted, outcome = self:expect(call, form, step)
+  if not wanted then
+    return false
+  end
+  self:meet(call.node)
+  local request = form.ask(step, outcome)
+  local line = { call = call, step = step, told = call.way.tell(request) }
+  self.lines[#self.lines + 1], self.seen[form] = line, true
+  line.got = call.way.send(self.session, call, request)
+  if not values.matches(wanted, line.got) then
+    self.fault = { kind = ("%s by %s"):format(step.op, call.way.name), line = line, wanted = values.text(wanted) }
+  end
+  return true
+end
+
+function Story:take_any(ways)
+  local dice = self.dice
+  repeat
+    local call = { way = dice:pick(ways), node = dice:pick(self.nodes), scope = self.seed }
+    call.token = call.way.has_tokens and dice:pick(self.tokens) or nil
+    local step = steps.draw(dice, self.world, self.focus, call.way, call.way == script and call.node or call.way)
+    local form = step and dice:pick(call.way.forms[step.op])
+  until form and (not form.fits or form.fits(step)) and self:take(call, form, step)
+end
+
+---Compare all that the objects hold at a member and at a client.
+function Story:compare_state()
+  for _, object in ipairs(self.world.objects) do
+    local step = setmetatable({ name = object.name, kind = object.kind }, { __index = STATE[object.kind] })
+    if not self.fault then
+      self:take({ way = script, node = self.session.cluster.nodes[self.dice:roll(3)], scope = self.seed }, script.forms[step.op][1], step)
+    end
+  end
+end
+
+function Story:tidy()
+  local first, destroys = self.session.cluster.nodes[1], {}
+  for _, object in ipairs(self.world.objects) do
+    destroys[#destroys + 1] = object.kind ~= "lock" and ("%s(%q):destroy()"):format(object.kind, object.name) or nil
+  end
+  self:meet(first)
+  script.send(self.session, { node = first, scope = self.seed }, table.concat(destroys, ", "))
+  for node in pairs(self.has_met) do
+    script.send(self.session, { node = node, scope = self.seed }, "finish()")
+  end
+end
+
+---The last steps that concern objects of the faulty step's kind.
+function Story:tell()
+  local last, lines = self.fault.line, {}
+  for _, line in ipairs(self.lines) do
+    local call, step = line.call, line.step
+    local is_near = step.name == last.step.name or step.kind == "queue" and last.step.kind == "queue" or last.step.lease and step.kind == "lock"
+    if line == last or is_near and objects.operations[step.op].right == "write" then
+      lines[#lines + 1] = brief(("  %s at %s: %s  --> %s"):format(call.way.name, call.node.name, line.told, values.text(line.got)))
+    end
+  end
+  local text = { ("HOLT_SEED=%d HOLT_SEEDS=1, step %d:"):format(self.seed, #self.lines), table.unpack(lines, math.max(1, #lines - LINES)) }
+  text[#text + 1] = "  the model: " .. brief(self.fault.wanted)
+  for holder, held in pairs({ certificate = last.call.node.rules, token = last.call.token and last.call.token.rules }) do
+    text[#text + 1] = held[1] and ("  its %s: %s"):format(holder, table.concat(held, "; ")) or nil
+  end
+  local dead = self.world.by_name[last.step.name].dead
+  text[#text + 1] = dead and ("  its dead letters go to %s"):format(dead) or nil
+  return table.concat(text, "\n")
+end
+
+---@param seen table<table, true> Gets the forms that were used.
+---@return string|nil kind Of the fault.
+---@return string? story
+function M.run(session, seed, seen)
+  local declared, tokens = steps.cast(seed)
+  local dice, all = steps.dice(seed), session.cluster.nodes
+  local self = setmetatable({ session = session, seed = seed, dice = dice, world = objects.new(declared), tokens = tokens, seen = seen,
+    focus = dice:pick({ "map", "map", "queue", "queue", "queue", "lock" }), nodes = { dice:pick(all), dice:pick(all), all[dice:roll(3)] },
+    has_met = {}, lines = {} }, Story)
+  for count = 1, STEPS + (seed % VERBS_EVERY == 1 and VERBS or 0) do
+    if not self.fault then
+      self:take_any(count > STEPS and { verb } or { script, script, api, api, shell })
+    end
+  end
+  self:compare_state()
+  self:tidy()
+  return self.fault and self.fault.kind, self.fault and self:tell()
+end
+
+return M

@@ -1,0 +1,115 @@
+--- A script at a member or a client. A request is Lua code for agent.lua, and an answer is the list of its results.
+local HOUR = require("spec.model.steps").HOUR
+local values = require("spec.model.values")
+
+local ANY, list, text, with = values.ANY, values.list, values.text, values.with
+
+local M = { name = "script", speaks = "lua", has_options = true, forms = {} }
+
+function M.send(session, call, code)
+  return values.parse(assert(session:control(call.node, { op = "eval", code = ("perform(%s, %s)"):format(text(call.scope), text(code)) }))[1])
+end
+
+function M.tell(code)
+  return code
+end
+
+function M.failure(code)
+  return with({ error = code })
+end
+
+local function call(s, method, ...)
+  local words = {}
+  for i = 1, select("#", ...) do
+    words[i] = text((select(i, ...)))
+  end
+  if s.is_stray then
+    return ("once(%q, %q, %q, %s)"):format(s.kind, s.name, method, table.concat(words, ", "))
+  end
+  return ("%s(%q):%s(%s)"):format(s.kind, s.name, method, table.concat(words, ", "))
+end
+
+local function read(s, options)
+  options = options or {}
+  options.linearizable = not s.is_local or nil
+  return options
+end
+
+local function form(op, ask, answer)
+  M.forms[op] = M.forms[op] or {}
+  table.insert(M.forms[op], { ask = ask, answer = answer })
+end
+
+local function done_and_found(o) return { o.done, o.found } end
+local function done_or_found(o) return o.done and { true, ANY } or { false, o.found } end
+local function done(o) return { o.done } end
+local function yes() return { true } end
+
+form("set", function(s) return call(s, "set", s.key, s.value, { ttl = s.ttl, fence = s.lease and s.lease.fence.value }) end, done_and_found)
+form("insert", function(s) return call(s, "insert", s.key, s.value, { ttl = s.ttl }) end, done_and_found)
+form("remove", function(s) return call(s, "remove", s.key) end, done_and_found)
+form("update_if", function(s) return call(s, "update_if", s.key, s.value, s.expected, { ttl = s.ttl }) end, done_or_found)
+form("remove_if", function(s) return call(s, "remove_if", s.key, s.expected) end, done_or_found)
+form("clear", function(s) return call(s, "clear") end, yes)
+form("get", function(s) return call(s, "get", s.key, read(s)) end, function(o) return { o.value } end)
+form("get", function(s) return "assert(node:barrier()) and " .. call(s, "ttl_of", s.key) end,
+  function(o) return { o.expires and values.SOME or nil } end)
+form("size", function(s) return call(s, "size", read(s)) end, function(o) return { o.size } end)
+form("list", function(s) return ("all(nil, %s)"):format(call(s, "pairs", read(s, { prefix = s.prefix, after = s.after, limit = s.limit }))) end,
+  function(o) return { list(o.entries, function(entry) return { entry.key, entry.value } end) } end)
+form("watch", function(s, o)
+  local count = o.changes and #o.changes or 1
+  return ("assert(node:barrier()) and all(%d, %s)"):format(count,
+    call(s, "watch", { since = s.revision.value, prefix = s.prefix, timeout = count > 0 and 30 or 0 }))
+end, function(o)
+  return { list(o.changes, function(c) return with({ type = c.type, key = c.key, value = c.value, revision = c.revision }, "key value") end) }
+end)
+
+form("add", function(s) return call(s, "add", s.amount) end, function(o) return { o.sum } end)
+form("assign", function(s) return call(s, "set", s.amount) end, function(o) return { o.old } end)
+form("sum", function(s) return call(s, "get", read(s)) end, function(o) return { o.sum } end)
+
+form("lock", function(s, o) return ("hold(%d, node:lock(%q, { ttl = %d }))"):format(o.lease and o.lease.slot or 0, s.name, HOUR) end,
+  function(o) return { { fence = o.lease.fence } } end)
+form("prolong", function(s) return ("held[%d]:is_held()"):format(s.lease.slot) end, done)
+form("unlock", function(s) return ("held[%d]:close()"):format(s.lease.slot) end, done)
+form("holders", function(s) return ("assert(node:barrier()) and #assert(node:holders(%q))"):format(s.name) end, function(o) return { o.count } end)
+
+local function info(job)
+  return job and with({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from }, "key error from")
+end
+
+local function finished(o)
+  return o.done and { true } or M.failure("timeout")
+end
+
+form("put", function(s)
+  local job = s.jobs[1]
+  return call(s, "put", job.body, { id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at })
+end, function(o) return { not o.jobs[1].is_duplicate, o.jobs[1].number } end)
+form("push", function(s) return call(s, "push", s.jobs[1].body) end, yes)
+form("pop", function(s) return call(s, "pop") end, function(o) return { o.body } end)
+form("peek", function(s) return call(s, "peek", read(s)) end, function(o) return { o.body } end)
+form("reserve", function(s, o)
+  return ("hold(%d, %s)"):format(o.jobs and o.jobs[1] and o.jobs[1].lease.slot or 0, call(s, "reserve", { visibility = HOUR }))
+end, function(o)
+  local job = o.jobs[1]
+  return { job and { id = job.id, key = job.key, body = job.body, attempts = job.attempts, error = job.error, fence = job.lease.fence } }
+end)
+form("ack", function(s) return ("held[%d]:ack()"):format(s.lease.slot) end, finished)
+form("extend", function(s) return ("held[%d]:extend(%d)"):format(s.lease.slot, HOUR) end, finished)
+form("nack", function(s) return ("held[%d]:nack(%s)"):format(s.lease.slot, text({ delay = s.delay, error = s.error })) end, finished)
+form("cancel", function(s) return call(s, "cancel", s.id) end, done)
+form("promote", function(s) return call(s, "promote", s.id) end, done)
+form("retry", function(s) return call(s, "retry", { id = s.id }) end, function(o) return { o.count } end)
+form("pause", function(s) return call(s, s.is_paused and "pause" or "resume") end, yes)
+form("purge", function(s) return call(s, "clear") end, yes)
+form("job", function(s) return call(s, "get", s.id, read(s)) end, function(o) return { (info(o.job)) } end)
+form("jobs", function(s) return ("all(nil, %s)"):format(call(s, "jobs", read(s, { state = s.state }))) end,
+  function(o) return { list(o.jobs, info) } end)
+form("counts", function(s) return call(s, "counts", read(s)) end, function(o) return { with(o) } end)
+
+form("destroy", function(s) return call(s, "destroy") end, done)
+
+return M
