@@ -291,6 +291,22 @@ function Container:import(given, options) end
 ---@class holt.MapWriteOptions: holt.WriteOptions
 ---@field ttl? number Seconds until the entry expires; 0: never.
 
+---@class holt.MapSetOptions: holt.MapWriteOptions
+---@field with_revision? boolean Return the revision of this write as the third result; nil may stand for it until all members are updated.
+
+---@class holt.MapRemoveOptions: holt.WriteOptions
+---@field with_revision? boolean As for `set`.
+
+---@class holt.Entry
+---@field key any
+---@field value any
+---@field revision integer Of the write that set the value.
+
+---@class holt.Page
+---@field entries holt.Entry[]
+---@field has_more boolean Whether `limit` has left entries out.
+---@field revision integer The page shows the map at this revision: pass it as `since` to `watch`.
+
 ---Values by key, the same on all members.
 ---@class holt.Map: holt.Container
 local Map = {}
@@ -313,6 +329,19 @@ local Map = {}
 ---@return holt.Error? err no_quorum, timeout, closed
 function Map:get(key, options) end
 
+---The value of a key with its revision, or nil.
+---@param key any
+---@param options? holt.ReadOptions
+---@return holt.Entry|nil entry
+---@return holt.Error? err no_quorum, timeout, closed
+function Map:entry(key, options) end
+
+---Entries with their revisions in the order of their keys, all of one moment. For the next page, pass the last key as `after`.
+---@param options? holt.RangeOptions
+---@return holt.Page|nil page
+---@return holt.Error? err no_quorum, timeout, closed
+function Map:page(options) end
+
 ---The values of those keys that are there, by key.
 ---@param keys any[]
 ---@param options? holt.ReadOptions
@@ -323,17 +352,19 @@ function Map:get_all(keys, options) end
 ---Set the value of a key. Returns true, and the value before.
 ---@param key any
 ---@param value any
----@param options? holt.MapWriteOptions
+---@param options? holt.MapSetOptions
 ---@return boolean|nil done
 ---@return any found
+---@return integer? revision
 function Map:set(key, value, options) end
 
 ---Set the value of a key that is absent. Returns true; or false, and the value that is there.
 ---@param key any
 ---@param value any
----@param options? holt.MapWriteOptions
+---@param options? holt.MapSetOptions
 ---@return boolean|nil done
 ---@return any found
+---@return integer? revision
 function Map:insert(key, value, options) end
 
 ---Set the value of a key if it is `expected`. Returns true; or false, and the value that is there.
@@ -347,9 +378,10 @@ function Map:update_if(key, value, expected, options) end
 
 ---Remove a key. Returns true, and the value before; or false if it was absent.
 ---@param key any
----@param options? holt.WriteOptions
+---@param options? holt.MapRemoveOptions
 ---@return boolean|nil done
 ---@return any removed
+---@return integer? revision
 function Map:remove(key, options) end
 
 ---Remove a key if its value is `expected`. Returns true; or false, and the value that is there.
@@ -803,6 +835,7 @@ function Subscriptions:off(name, f) end
 
 ---What the function of `node:txn` gets. Its functions raise an error where those of the objects return one.
 ---@class holt.Txn
+---@field revision? integer After the commit: that of its entry. A transaction that only reads has none.
 local Txn = {}
 
 ---The value of a key or field.
@@ -811,19 +844,34 @@ local Txn = {}
 ---@return any value
 function Txn:get(object, key) end
 
+---The entry of a key, or nil. An entry that this transaction has written has no revision yet.
+---@param object holt.Map|holt.Record
+---@param key any
+---@return { key: any, value: any, revision?: integer }|nil
+function Txn:entry(object, key) end
+
+---Require that the stored entry has this revision, or with false that there is none. That reads nothing. If it does not hold, the
+---transaction ends with `contended` at once.
+---@param object holt.Map|holt.Record
+---@param key any
+---@param revision integer|false
+function Txn:expect(object, key, revision) end
+
 ---Set a key or field.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param value any
-function Txn:set(object, key, value) end
+---@param options? { ttl?: number } Of an entry of a map, as in `map:set`.
+function Txn:set(object, key, value, options) end
 
 ---Set a key or field that is absent. Returns true; or false, and the value that is there.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param value any
+---@param options? { ttl?: number } Of an entry of a map, as in `map:insert`.
 ---@return boolean done
 ---@return any found
-function Txn:insert(object, key, value) end
+function Txn:insert(object, key, value, options) end
 
 ---Remove a key or field. Returns true, and the value before; or false if it was absent.
 ---@param object holt.Map|holt.Record
@@ -857,7 +905,24 @@ function Txn:push(queue, ...) end
 ---@param queue holt.Queue
 ---@param item any
 ---@param options? holt.PutOptions
+---@return { id?: string, number?: integer, is_duplicate?: boolean } receipt Filled at the commit. A duplicate names the earlier job.
 function Txn:put(queue, item, options) end
+
+---Remove a job from this queue. This transaction does not see the effect.
+---@param queue holt.Queue
+---@param id string|integer
+---@return { is_done?: boolean } receipt Filled at the commit. False: there was no such job.
+function Txn:cancel(queue, id) end
+
+---End the delay of a job. This transaction does not see the effect.
+---@param queue holt.Queue
+---@param id string|integer
+---@return { is_done?: boolean } receipt Filled at the commit. False: there was no such job, or it had no delay.
+function Txn:promote(queue, id) end
+
+---Leave the body: nothing is written, and `node:txn` returns `nil, err`.
+---@param err any
+function Txn:abort(err) end
 
 ---Acknowledge a job together with the writes of this transaction: they happen exactly once. If the lease is lost, the transaction does
 ---nothing, and gives `timeout`.
