@@ -147,7 +147,7 @@ function M.run(session, seed)
     return time
   end
   local host, tasks, ways = new_caller(session, run, 0, script, nodes[1]), {}, trial.ways or { script, api, shell }
-  host.send(("map(%q):clear(), queue(%q):clear()"):format(run.names.map, run.names.queue))
+  host.send(("map(%q):clear(), queue(%q):resume()"):format(run.names.map, run.names.queue))
   for number = 1, CALLERS do
     local way, node = ways[number % #ways + 1], nodes[run.dice:roll(3)]
     tasks[number] = holt.go(pcall, function()

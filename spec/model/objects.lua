@@ -6,7 +6,7 @@ local values = require("spec.model.values")
 
 local M = {}
 
----Each has `kind`, `right` and `run`. `also(world, object, step)` gives the rights that it needs besides, by the name of the object.
+---Each has `kind`, `right` and `run`. Without a kind it takes any object.
 M.operations = {}
 
 local function define(kind, right, runs)
@@ -327,7 +327,7 @@ define("queue", "write", {
   end,
   reserve = function(world, queue, step)
     local jobs = {}
-    if queue.exists and queue.dead then
+    if queue.dead then -- also if there is no job
       world.by_name[queue.dead].exists = true
     end
     for i, job in ipairs((first_of(ready_jobs(queue), queue.is_paused and 0 or step.count))) do
@@ -372,7 +372,7 @@ define("queue", "write", {
     for _, job in ipairs(letters) do
       local home = world.by_name[job.from]
       leave(world, job)
-      job.from, job.attempts, job.error, job.is_failing, job.is_delayed = nil, 0, nil, false, false
+      job.from, job.attempts = nil, 0
       enter(world, home, job)
     end
     return { count = #letters }
@@ -384,7 +384,6 @@ define("queue", "write", {
   purge = function(_, queue)
     local count = #queue.jobs
     empty(queue)
-    queue.exists = true
     return { count = count }
   end,
 })
@@ -429,33 +428,85 @@ define(nil, "write", {
   end,
 })
 
----Whether an outcome is known, and the caller has the rights for the step.
+-- Transactions. A step has `parts`, which are steps; it may have a `guard`, an entry with the revision that it expects.
+
+local function run(world, step)
+  local operation, object = M.operations[step.op], world.by_name[step.name]
+  if operation.kind and operation.kind ~= object.kind then
+    return { error = "wrong_kind" }
+  end
+  return operation.run(world, object, step)
+end
+
+local function is_guard_broken(world, step)
+  return step.guard and not has_revision(look(world.by_name[step.guard.name], step.guard.key), step.guard)
+end
+
+define(nil, "write", {
+  txn = function(world, _, step)
+    if step.aborts or is_guard_broken(world, step) then
+      return { error = step.aborts and "canceled" or "contended" }
+    end
+    local parts = {}
+    for i, part in ipairs(step.parts) do
+      parts[i] = run(world, part)
+    end
+    return { parts = parts }
+  end,
+})
+
+-- Rights
+
+local ALWAYS_WRITES = { set = true, put = true, push = true, add = true }
+
+local function allows_txn(world, step, may)
+  local reads_all, writes_all, may_write, does_write = true, true, false, false
+  for _, part in ipairs({ step.guard or step.parts[1], table.unpack(step.parts) }) do
+    reads_all, writes_all = reads_all and may("read", part.name), writes_all and may("write", part.name)
+    may_write = may_write or part.op and M.operations[part.op].right == "write"
+    does_write = does_write or ALWAYS_WRITES[part.op]
+    if part.id and not may("write", world.by_name[part.name].dead or part.name) then
+      return nil
+    end
+  end
+  if writes_all or reads_all and not may_write then
+    return true
+  elseif (does_write or not may_write) and not step.aborts and not is_guard_broken(world, step) then
+    return false
+  end
+end
+
+local MOVES_LETTERS = { reserve = true, nack = true, cancel = true, retry = true }
+local SHOWS_LETTERS = { job = true, jobs = true, counts = true, promote = true }
+
+---Whether the caller has the rights for a step.
 ---@param may fun(right: string, name: string): boolean
 ---@return boolean|nil is_allowed nil where the manual does not say.
 function M.allows(world, step, may)
-  local operation, object = M.operations[step.op], world.by_name[step.name]
-  if not may(operation.right, object.kind == "lock" and "lock:" .. step.name or step.name) then
+  local right, object = M.operations[step.op].right, world.by_name[step.name]
+  local letters = step.op == "retry" and retried(world, object, step)
+  local finds_nothing = letters and not letters[1] or step.op == "destroy" and not object.exists
+  if step.op == "txn" then
+    return allows_txn(world, step, may)
+  elseif finds_nothing and not may("write", step.name) and may("read", step.name) then
+    return nil
+  elseif not may(right, object.kind == "lock" and "lock:" .. step.name or step.name) then
     return false
-  elseif step.op == "retry" then
-    for _, job in ipairs(retried(world, object, step)) do
-      if not (may("write", job.from) and may("write", job.queue.name)) then
-        return false
-      end
+  end
+  for _, job in ipairs(letters or {}) do
+    if not (may("write", job.from) and may("write", job.queue.name)) then
+      return false
     end
   end
-  if object.dead and not may("write", object.dead) then
+  if object.dead and (MOVES_LETTERS[step.op] and not may("write", object.dead) or SHOWS_LETTERS[step.op] and not may("read", object.dead)) then
     return nil
   end
   return true
 end
 
 function M.apply(world, step)
-  local operation, object = M.operations[step.op], world.by_name[step.name]
   world.revision = nil
-  if operation.kind and operation.kind ~= object.kind then
-    return { error = "wrong_kind" }
-  end
-  return operation.run(world, object, step)
+  return run(world, step)
 end
 
 return M

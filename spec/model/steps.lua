@@ -221,6 +221,27 @@ local DRAWS = {
   destroy = { 1, function(d) return d.object.kind ~= "lock" and {} end },
 }
 
+local PARTS = { map = { "set", "set", "insert", "remove", "get", "list", "size" }, counter = { "add", "sum" },
+  queue = { "put", "put", "push", "pop", "peek", "cancel", "promote" } }
+
+---One part for each of some objects; a write of a map may be read again.
+DRAWS.txn = { 6, function(d)
+  local step = { parts = {}, aborts = d.dice:roll(10) == 1 }
+  for _, object in ipairs(d.world.objects) do
+    local inner, op = setmetatable({ object = object }, { __index = d }), d.dice:rarely(3, PARTS[object.kind] or {})
+    for _, name in ipairs({ op, op and object.kind == "map" and d.dice:rarely(2, { "get", "list", "size" }) or nil }) do
+      local part = DRAWS[name][2](inner)
+      part.op, part.name, part.kind, part.lease = name, object.name, object.kind, nil
+      step.parts[#step.parts + 1] = (name ~= "add" or math.abs(object.sum + 0.0) + math.abs(part.amount + 0.0) < 2 ^ 62) and part or nil
+    end
+    if object == d.object and object.kind == "map" and d.dice:roll(2) == 1 then
+      step.guard = at_revision(keyed)(inner) or keyed(inner)
+      step.guard.name = object.name
+    end
+  end
+  return step.parts[1] and step
+end }
+
 local URN, CREATES = {}, { set = true, put = true, push = true, add = true }
 for name in pairs(objects.operations) do
   for _ = 1, DRAWS[name][1] do

@@ -11,7 +11,7 @@ local M = {}
 
 M.WAYS = { script, api, shell, verb }
 
-local STEPS, LINES = 50, 14
+local STEPS, LINES = 50, 10
 local VERBS_EVERY, VERBS = 20, 6 -- a process is dear: one seed in so many ends with so many verbs
 local STATE = { map = { op = "list", limit = 1000 }, queue = { op = "jobs" }, counter = { op = "sum" }, lock = { op = "holders" } }
 
@@ -50,22 +50,23 @@ function Story:expect(call, form, step)
     return way.failure(is_allowed and "not_found" or "denied"), {}
   end
   local outcome = objects.apply(self.world, step)
-  if objects.operations[step.op].right == "write" then -- a node that has written has applied all earlier writes
+  local has_written = objects.operations[step.op].right == "write"
+  if has_written then -- a node that has written has applied all earlier writes
     self.fresh = (step.op == "set" or step.op == "push" or step.op == "add") and not outcome.error and way ~= verb and call.node
   end
-  return outcome.error and way.failure(outcome.error) or form.answer(outcome, step), outcome
+  return outcome.error and way.failure(outcome.error) or form.answer(outcome, step), outcome, has_written and not outcome.error
 end
 
 ---@return boolean was_taken
 function Story:take(call, form, step)
   step.is_local = call.node == self.fresh and call.way ~= verb and self.dice:roll(2) == 1 or nil
-  local wanted, outcome = self:expect(call, form, step)
+  local wanted, outcome, has_written = self:expect(call, form, step)
   if not wanted then
     return false
   end
   self:meet(call.node)
   local request = form.ask(step, outcome)
-  local line = { call = call, step = step, told = call.way.tell(request) }
+  local line = { call = call, step = step, told = call.way.tell(request), has_written = has_written }
   self.lines[#self.lines + 1], self.seen[form] = line, true
   line.got = call.way.send(self.session, call, request)
   if not values.matches(wanted, line.got) then
@@ -106,13 +107,14 @@ function Story:tidy()
   end
 end
 
----The last steps that concern objects of the faulty step's kind.
+---The faulty step, behind the last writes that may matter to it.
 function Story:tell()
   local last, lines = self.fault.line, {}
   for _, line in ipairs(self.lines) do
     local call, step = line.call, line.step
-    local is_near = step.name == last.step.name or step.kind == "queue" and last.step.kind == "queue" or last.step.lease and step.kind == "lock"
-    if line == last or is_near and objects.operations[step.op].right == "write" then
+    local is_near = step.name == last.step.name or step.kind == "queue" and last.step.kind == "queue" or step.parts or last.step.parts
+      or last.step.lease and step.kind == "lock"
+    if line == last or is_near and line.has_written then
       lines[#lines + 1] = brief(("  %s at %s: %s  --> %s"):format(call.way.name, call.node.name, line.told, values.text(line.got)))
     end
   end

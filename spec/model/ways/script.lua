@@ -35,6 +35,14 @@ local function read(s, options)
   return options
 end
 
+local function range(s)
+  return { prefix = s.prefix, after = s.after, limit = s.limit }
+end
+
+local function put_options(job)
+  return { id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at }
+end
+
 local function form(op, ask, answer)
   M.forms[op] = M.forms[op] or {}
   table.insert(M.forms[op], { ask = ask, answer = answer })
@@ -42,21 +50,30 @@ end
 
 local function done_and_found(o) return { o.done, o.found } end
 local function done_or_found(o) return o.done and { true, ANY } or { false, o.found } end
+local function with_revision(o) return { o.done, o.found, o.revision or ANY } end
+local function entry(e) return { key = e.key, value = e.value, revision = e.revision } end
 local function done(o) return { o.done } end
 local function yes() return { true } end
 
 form("set", function(s) return call(s, "set", s.key, s.value, { ttl = s.ttl, fence = s.lease and s.lease.fence.value }) end, done_and_found)
 form("insert", function(s) return call(s, "insert", s.key, s.value, { ttl = s.ttl }) end, done_and_found)
 form("remove", function(s) return call(s, "remove", s.key) end, done_and_found)
+form("set", function(s) return call(s, "set", s.key, s.value, { ttl = s.ttl, fence = s.lease and s.lease.fence.value, with_revision = true }) end,
+  with_revision)
+form("insert", function(s) return call(s, "insert", s.key, s.value, { ttl = s.ttl, with_revision = true }) end, with_revision)
+form("remove", function(s) return call(s, "remove", s.key, { with_revision = true }) end, with_revision)
 form("update_if", function(s) return call(s, "update_if", s.key, s.value, s.expected, { ttl = s.ttl }) end, done_or_found)
 form("remove_if", function(s) return call(s, "remove_if", s.key, s.expected) end, done_or_found)
 form("clear", function(s) return call(s, "clear") end, yes)
 form("get", function(s) return call(s, "get", s.key, read(s)) end, function(o) return { o.value } end)
 form("get", function(s) return "assert(node:barrier()) and " .. call(s, "ttl_of", s.key) end,
   function(o) return { o.expires and values.SOME or nil } end)
+form("get", function(s) return call(s, "entry", s.key, read(s)) end, function(o) return { o.revision and entry(o) } end)
 form("size", function(s) return call(s, "size", read(s)) end, function(o) return { o.size } end)
-form("list", function(s) return ("all(nil, %s)"):format(call(s, "pairs", read(s, { prefix = s.prefix, after = s.after, limit = s.limit }))) end,
-  function(o) return { list(o.entries, function(entry) return { entry.key, entry.value } end) } end)
+form("list", function(s) return ("all(nil, %s)"):format(call(s, "pairs", read(s, range(s)))) end,
+  function(o) return { list(o.entries, function(e) return { e.key, e.value } end) } end)
+form("list", function(s) return call(s, "page", read(s, range(s))) end,
+  function(o) return { { entries = list(o.entries, entry), has_more = o.has_more, revision = values.SOME } } end)
 form("watch", function(s, o)
   local count = o.changes and #o.changes or 1
   return ("assert(node:barrier()) and all(%d, %s)"):format(count,
@@ -84,10 +101,8 @@ local function finished(o)
   return o.done and { true } or M.failure("timeout")
 end
 
-form("put", function(s)
-  local job = s.jobs[1]
-  return call(s, "put", job.body, { id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at })
-end, function(o) return { not o.jobs[1].is_duplicate, o.jobs[1].number } end)
+form("put", function(s) return call(s, "put", s.jobs[1].body, put_options(s.jobs[1])) end,
+  function(o) return { not o.jobs[1].is_duplicate, o.jobs[1].number } end)
 form("push", function(s) return call(s, "push", s.jobs[1].body) end, yes)
 form("pop", function(s) return call(s, "pop") end, function(o) return { o.body } end)
 form("peek", function(s) return call(s, "peek", read(s)) end, function(o) return { o.body } end)
@@ -109,6 +124,51 @@ form("job", function(s) return call(s, "get", s.id, read(s)) end, function(o) re
 form("jobs", function(s) return ("all(nil, %s)"):format(call(s, "jobs", read(s, { state = s.state }))) end,
   function(o) return { list(o.jobs, info) } end)
 form("counts", function(s) return call(s, "counts", read(s)) end, function(o) return { with(o) } end)
+
+local function part_call(part, method, ...)
+  local words = { ("%s(%q)"):format(part.kind or "map", part.name) }
+  for i = 1, select("#", ...) do
+    words[i + 1] = text((select(i, ...)))
+  end
+  return ("t:%s(%s)"):format(method, table.concat(words, ", "))
+end
+
+local function receipt(o) return { with({ is_done = o.done }) } end
+local function as_outside(op) return M.forms[op][1].answer end
+
+---What a transaction asks and gets, by the operation of a part.
+local PARTS = {
+  set = { function(p) return part_call(p, "set", p.key, p.value, { ttl = p.ttl }) end, function() return ANY end },
+  insert = { function(p) return part_call(p, "insert", p.key, p.value, { ttl = p.ttl }) end, done_and_found },
+  remove = { function(p) return part_call(p, "remove", p.key) end, done_and_found },
+  get = { function(p) return part_call(p, "get", p.key) end, as_outside("get") },
+  size = { function(p) return part_call(p, "size") end, as_outside("size") },
+  list = { function(p) return ("all(nil, %s)"):format(part_call(p, "pairs", range(p))) end, as_outside("list") },
+  add = { function(p) return part_call(p, "add", p.amount) end, function() return ANY end },
+  sum = { function(p) return part_call(p, "get") end, as_outside("sum") },
+  push = { function(p) return part_call(p, "push", p.jobs[1].body) end, function() return ANY end },
+  put = { function(p) return part_call(p, "put", p.jobs[1].body, put_options(p.jobs[1])) end, function(o) return { o.jobs[1] } end },
+  pop = { function(p) return part_call(p, "pop") end, as_outside("pop") },
+  peek = { function(p) return part_call(p, "peek") end, as_outside("peek") },
+  cancel = { function(p) return part_call(p, "cancel", p.id) end, receipt },
+  promote = { function(p) return part_call(p, "promote", p.id) end, receipt },
+}
+
+form("txn", function(s)
+  local parts, guard = {}, s.guard
+  for i, part in ipairs(s.parts) do
+    parts[i] = "{ " .. PARTS[part.op][1](part) .. " }"
+  end
+  return ("node:txn(function(t) %s local results = { %s } %s return results end)"):format(
+    guard and part_call(guard, "expect", guard.key, guard.revision and guard.revision.value or false) or "", table.concat(parts, ", "),
+    s.aborts and 't:abort({ code = "canceled" })' or "")
+end, function(o, s)
+  local results = {}
+  for i, part in ipairs(s.parts) do
+    results[i] = PARTS[part.op][2](o.parts[i])
+  end
+  return { true, results }
+end)
 
 form("destroy", function(s) return call(s, "destroy") end, done)
 
