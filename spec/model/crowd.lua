@@ -40,7 +40,7 @@ TRIALS["a history"] = {
   end,
   judge = function(run)
     local verdict, why = core.sim_judge(table.concat(run.notes, "\n") .. "\n")
-    return verdict and ("%s: %s"):format(verdict, why)
+    return verdict ~= "ok" and ("%s: %s"):format(verdict, why)
   end,
 }
 

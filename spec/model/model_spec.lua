@@ -55,6 +55,12 @@ describe("every way to a shared object", function()
     running = cluster.start(tokens)
   end)
 
+  teardown(function()
+    for _, node in ipairs(running.nodes) do
+      node.process:kill() -- a member that stops waits an election time-out for its leave
+    end
+  end)
+
   ---Run `f(session, seed)` for each seed. Fails with the first story of each kind of fault.
   local function for_seeds(count, f)
     local next_seed, lanes, faults, seeds = FIRST, {}, {}, {}

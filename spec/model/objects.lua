@@ -372,7 +372,7 @@ define("queue", "write", {
     for _, job in ipairs(letters) do
       local home = world.by_name[job.from]
       leave(world, job)
-      job.from, job.attempts = nil, 0
+      job.from, job.attempts, job.is_failing = nil, 0, true
       enter(world, home, job)
     end
     return { count = #letters }
@@ -485,7 +485,7 @@ local SHOWS_LETTERS = { job = true, jobs = true, counts = true, promote = true }
 function M.allows(world, step, may)
   local right, object = M.operations[step.op].right, world.by_name[step.name]
   local letters = step.op == "retry" and retried(world, object, step)
-  local finds_nothing = letters and not letters[1] or step.op == "destroy" and not object.exists
+  local finds_nothing = letters and not letters[1] or (step.op == "destroy" or step.op == "purge") and not object.exists
   if step.op == "txn" then
     return allows_txn(world, step, may)
   elseif finds_nothing and not may("write", step.name) and may("read", step.name) then
