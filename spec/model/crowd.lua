@@ -24,7 +24,16 @@ local FOUND = {
     insert = function(got) return got[1] == 412 and "other" or nil end },
 }
 
----Each trial has `round(caller, run)`, which callers repeat; and `judge(run)`, which names what is wrong.
+local function twice_in(numbers, what)
+  table.sort(numbers)
+  for i, number in ipairs(numbers) do
+    if number == numbers[i + 1] then
+      return ("two writes were told %s %d"):format(what, number)
+    end
+  end
+end
+
+---Each trial has `round(caller, run)`, which callers repeat; and `judge(run, host)`, which names what is wrong.
 local TRIALS = {}
 
 TRIALS["a history"] = {
@@ -47,16 +56,9 @@ TRIALS["a history"] = {
 TRIALS["the revision of a write"] = {
   ways = { api },
   round = function(caller, run)
-    table.insert(run.notes, caller.ask("set", "map", { key = "k", value = "the same" })[2].revision)
+    table.insert(run.notes, caller.ask("set", "map", { key = "k", value = "the same" })[2].revision or 0)
   end,
-  judge = function(run)
-    table.sort(run.notes)
-    for i = 1, CALLERS * ROUNDS do
-      if run.notes[i] == nil or run.notes[i] == run.notes[i - 1] then
-        return ("two writes were told the revision %s"):format(run.notes[i])
-      end
-    end
-  end,
+  judge = function(run) return twice_in(run.notes, "the revision") end,
 }
 
 TRIALS["the moment of a list"] = {
@@ -74,6 +76,22 @@ TRIALS["the moment of a list"] = {
     end
   end,
   judge = function(run) return run.notes[1] end,
+}
+
+TRIALS["a counter"] = {
+  ways = { api, script },
+  round = function(caller, run)
+    if caller.way == script and run.dice:roll(2) == 1 then
+      caller.send(("node:txn(function(t) t:add(counter(%q)) end)"):format(run.names.counter))
+    else
+      local got = caller.ask("add", "counter", { amount = 1 })
+      table.insert(run.notes, caller.way == api and got[2].value or got[1])
+    end
+  end,
+  judge = function(run, host)
+    local sum = host.ask("sum", "counter", {})[1]
+    return sum ~= CALLERS * ROUNDS and ("the sum is %d"):format(sum) or twice_in(run.notes, "the sum")
+  end,
 }
 
 TRIALS["a lock"] = {
@@ -163,7 +181,7 @@ function M.run(session, seed)
     local _, _, err = task:join()
     problem = problem or err
   end
-  problem = problem or trial.judge(run)
+  problem = problem or trial.judge(run, host)
   host.send(("map(%q):destroy(), queue(%q):destroy(), counter(%q):destroy()"):format(run.names.map, run.names.queue, run.names.counter))
   for i = 1, 3 do
     script.send(session, { node = nodes[i], scope = run.scope }, "finish()")

@@ -1,5 +1,6 @@
 -- Members, clients, the API and the shell against one model of the shared objects (objects.lua) and of rights (rules.lua).
 -- HOLT_SEED is the first seed, and HOLT_SEEDS says how many run.
+local api = require("holt.api")
 local cluster = require("spec.model.cluster")
 local crowd = require("spec.model.crowd")
 local holt = require("holt")
@@ -25,11 +26,12 @@ local NO_MODEL = {
 
 describe("the table of operations", function()
   it("has a model for each row, or a reason", function()
-    local rows, wrong, has_model = require("holt.api").by_name, {}, {}
+    local rows, wrong, has_model = api.by_name, {}, {}
     for _, way in ipairs(story.WAYS) do
       for _, forms in pairs(way.forms) do
         for _, form in ipairs(forms) do
-          has_model[form.row or way] = true
+          local row = rows[form.row] or api.by_method[form.method]
+          has_model[row and row.name or way] = true
         end
       end
     end

@@ -476,7 +476,7 @@ local function allows_txn(world, step, may)
   end
 end
 
-local MOVES_LETTERS = { reserve = true, nack = true, cancel = true, retry = true }
+local MOVES_LETTERS = { nack = true, cancel = true, retry = true }
 local SHOWS_LETTERS = { job = true, jobs = true, counts = true, promote = true }
 
 ---Whether the caller has the rights for a step.
@@ -498,7 +498,9 @@ function M.allows(world, step, may)
       return false
     end
   end
-  if object.dead and (MOVES_LETTERS[step.op] and not may("write", object.dead) or SHOWS_LETTERS[step.op] and not may("read", object.dead)) then
+  if step.op == "reserve" and object.dead and not may("write", object.dead) then
+    return false
+  elseif object.dead and (MOVES_LETTERS[step.op] and not may("write", object.dead) or SHOWS_LETTERS[step.op] and not may("read", object.dead)) then
     return nil
   end
   return true

@@ -6,16 +6,25 @@ local M = {}
 
 M.HOUR = 3600 -- of every delay, lease and time to live: none ends during a run
 
+local PAST, FUTURE = 1000000000, 4000000000 -- seconds since 1970
 local WORDS = { "pay", "mail", "conf" }
-local KEYS = { text = { "a", "a", "ab", "a/b", "b", "7", ".", "..", "../a", "a//b", "/", "a b+c", "%2F", "?x=1#y", "é", "a\0b", "a\n",
-  ("k"):rep(300), "" } }
-KEYS.json = { 7, -1, 300, math.maxinteger, false, true, 1.5, table.unpack(KEYS.text) }
-KEYS.lua = { 7.0, "\255", "a\200", table.unpack(KEYS.json) }
-local VALUES = { common = { 0, 1, 9, 9.0, -0.0, 0.1, 1e300, (1 << 53) + 1, math.mininteger, false, true, "", "x", "9", "null", "é\0\n\"\\",
-  ("v"):rep(3000), {}, { 1, "two", { three = 3.0 } }, { a = { b = false }, [""] = json.null }, { ["$type"] = "bytes", text = "x" } } }
-VALUES.text = { json.array(), { list = json.array() }, table.unpack(VALUES.common) }
-VALUES.json = VALUES.text
-VALUES.lua = { "\255\0", "\255\\x00", { blob = "\200" }, math.huge, table.unpack(VALUES.common) }
+
+local function joined(a, b)
+  return table.move(b, 1, #b, #a + 1, table.move(a, 1, #a, 1, {}))
+end
+
+local TEXT_KEYS = { "a", "a", "ab", "a/b", "b", "7", ".", "..", "../a", "a//b", "/", "a b+c", "%2F", "?x=1#y", "é", "a\0b", "a\n", "",
+  ("k"):rep(300) }
+local BYTE_KEYS, OTHER_KEYS = { "\255", "a\200" }, { 7, 7.0, -1, 300, math.maxinteger, false, true, 1.5 }
+local PLAIN_VALUES = { 0, 1, 9, 9.0, -0.0, 0.1, 1e300, (1 << 53) + 1, math.mininteger, false, true, "", "x", "9", "null", "é\0\n\"\\",
+  ("v"):rep(3000), {}, { 1, "two", { three = 3.0 } }, { a = { b = false }, [""] = json.null }, { ["$bytes"] = "/wA=" } }
+local LISTS, NOT_JSON = { json.array(), { list = json.array() } }, { "\255\0", "\255\\x00", { blob = "\200" }, math.huge }
+
+---By what a way speaks.
+local KEYS = { lua = joined(joined(TEXT_KEYS, BYTE_KEYS), OTHER_KEYS), json = joined(TEXT_KEYS, OTHER_KEYS),
+  http = joined(TEXT_KEYS, BYTE_KEYS) }
+local VALUES = { lua = joined(PLAIN_VALUES, NOT_JSON), json = joined(PLAIN_VALUES, LISTS),
+  http = joined(joined(PLAIN_VALUES, LISTS), NOT_JSON) }
 local IDS, AMOUNTS = { "j1", "j2", "j3", "a/b", "..", "é ?" }, { 1, 1, 5, -3, 0, 1 << 53, math.maxinteger, math.mininteger }
 
 local Dice = {}
@@ -137,6 +146,7 @@ local function job(d)
   local dice = d.dice
   local drawn = { body = value(d), id = dice:rarely(2, IDS), key = dice:rarely(3, { "k", "k", "é" }), priority = dice:rarely(4, { -100, 1, 100 }) }
   drawn.delay = dice:rarely(6, { M.HOUR })
+  drawn.at = not drawn.delay and dice:rarely(8, { PAST, FUTURE }) or nil
   return drawn
 end
 
@@ -178,7 +188,7 @@ local DRAWS = {
   get = { 5, keyed },
   size = { 1, plain },
   list = { 4, function(d)
-    local step = { prefix = prefix(d) or d.way.speaks == "text" and "" or nil, limit = d.dice:pick({ 1, 2, 100 }) }
+    local step = { prefix = prefix(d) or d.way.speaks == "http" and "" or nil, limit = d.dice:pick({ 1, 2, 100 }) }
     if d.dice:roll(3) == 1 then
       step.after = key(d)
     end

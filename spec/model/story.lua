@@ -57,20 +57,38 @@ function Story:expect(call, form, step)
   return outcome.error and way.failure(outcome.error) or form.answer(outcome, step), outcome, has_written and not outcome.error
 end
 
+---Some writes of the API have an Idempotency-Key, and go to a second node too. With a key, a job without an id would get a UUID.
+function Story:is_repeated(call, step)
+  for _, job in ipairs(step.jobs or {}) do
+    if not job.id then
+      return false
+    end
+  end
+  return call.way == api and objects.operations[step.op].right == "write" and not call.node.rules[1] and self.dice:roll(4) == 1
+end
+
 ---@return boolean was_taken
 function Story:take(call, form, step)
-  step.is_local = call.node == self.fresh and call.way ~= verb and self.dice:roll(2) == 1 or nil
+  step.is_local = call.node == self.fresh and objects.operations[step.op].right == "read" and call.way ~= verb and self.dice:roll(2) == 1 or nil
+  step.is_repeated = self:is_repeated(call, step)
   local wanted, outcome, has_written = self:expect(call, form, step)
   if not wanted then
     return false
   end
   self:meet(call.node)
   local request = form.ask(step, outcome)
-  local line = { call = call, step = step, told = call.way.tell(request), has_written = has_written }
-  self.lines[#self.lines + 1], self.seen[form] = line, true
-  line.got = call.way.send(self.session, call, request)
-  if not values.matches(wanted, line.got) then
-    self.fault = { kind = ("%s by %s"):format(step.op, call.way.name), line = line, wanted = values.text(wanted) }
+  local calls = { call }
+  if step.is_repeated then
+    request.key = ("%d-%d"):format(self.seed, #self.lines)
+    calls[2] = setmetatable({ node = self.session.cluster.nodes[self.dice:roll(3)] }, { __index = call })
+    self:meet(calls[2].node)
+  end
+  for _, one in ipairs(calls) do
+    local line = { call = one, step = step, told = call.way.tell(request), has_written = has_written }
+    self.lines[#self.lines + 1], self.seen[form], line.got = line, true, call.way.send(self.session, one, request)
+    if not self.fault and not values.matches(wanted, line.got) then
+      self.fault = { kind = ("%s by %s"):format(step.op, call.way.name), line = line, wanted = values.text(wanted) }
+    end
   end
   return true
 end

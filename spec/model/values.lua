@@ -1,4 +1,5 @@
 --- Values as text, and patterns for what an answer may be.
+local base64 = require("holt.base64")
 local json = require("holt.json")
 
 local M = {}
@@ -140,20 +141,51 @@ function M.unknown(series)
   return unknown
 end
 
----A value as JSON shows it.
-function M.shown(value)
+---A value as plain JSON shows it, and whether that loses something.
+local function plain(value)
   if type(value) == "string" and not utf8.len(value) then
-    return M.with({ ["$type"] = "bytes" })
+    return M.with({ ["$type"] = "bytes" }), true
   elseif math.type(value) == "float" and value - value ~= 0 then
-    return M.with({ ["$type"] = "float" })
+    return M.with({ ["$type"] = "float" }), true
   elseif type(value) ~= "table" or value == json.null or next(value) == nil then
-    return value
+    return value, false
   end
-  local copy = {}
+  local copy, is_lossy = {}, false
   for key, item in pairs(value) do
-    copy[key] = M.shown(item)
+    local form, is_item_lossy = plain(item)
+    copy[key], is_lossy = form, is_lossy or is_item_lossy
   end
-  return copy
+  return copy, is_lossy
+end
+
+function M.shown(value)
+  return (plain(value))
+end
+
+function M.needs_exact(value)
+  return (select(2, plain(value)))
+end
+
+---The exact form of a value, as docs/use/api.md has it, and whether it differs from the value. A table of $pairs has one entry.
+function M.exact(value)
+  if type(value) == "string" and not utf8.len(value) then
+    return { ["$bytes"] = base64.encode(value) }, true
+  elseif math.type(value) == "integer" and math.abs(value + 0.0) >= 2 ^ 53 then
+    return { ["$integer"] = tostring(value) }, true
+  elseif math.type(value) == "float" and value == math.floor(value) then
+    return { ["$float"] = value == math.huge and "inf" or json.encode(value) }, true
+  elseif type(value) ~= "table" or value == json.null or next(value) == nil then
+    return value, false
+  end
+  local copy, differs = {}, false
+  for key, item in pairs(value) do
+    local form, item_differs = M.exact(item)
+    if type(key) == "string" and key:find("^%$") then
+      return { ["$pairs"] = { { key, form } } }, item_differs
+    end
+    copy[key], differs = form, differs or item_differs
+  end
+  return copy, differs
 end
 
 return M

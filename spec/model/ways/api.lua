@@ -5,7 +5,7 @@ local values = require("spec.model.values")
 
 local list, shown, with = values.list, values.shown, values.with
 
-local M = { name = "api", speaks = "text", has_options = true, has_tokens = true, batch = 3, forms = {} }
+local M = { name = "api", speaks = "http", has_options = true, has_tokens = true, retries_widely = true, batch = 3, forms = {} }
 
 local STATUSES = { denied = 403, not_found = 404, locked = 409, fenced = 409, wrong_kind = 409, exists = 412, contended = 412, too_large = 413 }
 
@@ -24,17 +24,19 @@ local function render(request)
     query[#query + 1] = name .. "=" .. escape(value)
   end
   table.sort(query)
-  return "/v1" .. path .. (query[1] and "?" .. table.concat(query, "&") or ""), ""
+  return "/v1" .. path .. (query[1] and (path:find("?", 1, true) and "&" or "?") .. table.concat(query, "&") or ""), ""
 end
 
 function M.send(session, call, request)
   local target, body = render(request)
   local headers = ("Authorization: Bearer %s\r\n%s"):format(call.token.secret, request.header and request.header .. "\r\n" or "")
+  headers = headers .. (request.key and ("Idempotency-Key: %s\r\n"):format(request.key) or "")
   return session:http(call.node, request[1], target, headers, body, request.events)
 end
 
 function M.tell(request)
   return ("%s %s %s"):format(request[1], render(request)) .. (request.header and " " .. request.header or "")
+    .. (request.key and " Idempotency-Key: " .. request.key or "")
 end
 
 function M.failure(code)
@@ -45,13 +47,35 @@ local function ok(fields, absent)
   return { 200, with(fields, absent) }
 end
 
-local function form(op, row, ask, answer)
-  M.forms[op] = M.forms[op] or {}
-  table.insert(M.forms[op], { row = row, ask = ask, answer = answer })
+---The fields of an answer: those in `twins` have an exact form beside them where they need one. Those in `names` may be nil.
+local function exactly(fields, twins, names)
+  for name in twins:gmatch("%S+") do
+    local form, differs = values.exact(fields[name])
+    fields[name], fields[name .. "_exact"] = shown(fields[name]), differs and form or nil
+    names = ("%s %s %s_exact"):format(names or "", name, name)
+  end
+  return with(fields, names)
 end
 
+---The fields of a request, with the field `name` in its exact form if plain JSON cannot say it.
+local function sent(fields, name)
+  if values.needs_exact(fields[name]) then
+    fields[name], fields[name .. "_exact"] = nil, values.exact(fields[name])
+  end
+  return fields
+end
+
+local function form(op, row, ask, answer, more)
+  more = more or {}
+  more.row, more.ask, more.answer, M.forms[op] = row, ask, answer, M.forms[op] or {}
+  table.insert(M.forms[op], more)
+end
+
+---A key goes into the query if a path cannot carry it, and so does each key of two bytes.
 local function entry(method, s, fields, header)
-  return { method, ("/maps/%s/entries/%s"):format(s.name, escape(s.key)), fields, header = header }
+  local is_in_query = s.key == "" or #s.key == 2 or s.key:find("\0") or not utf8.len(s.key)
+  return { method, ("/maps/%s/%s%s"):format(s.name, is_in_query and "entry?key=" or "entries/", escape(s.key)), sent(fields, "value"),
+    header = header }
 end
 
 local function if_match(s)
@@ -70,20 +94,20 @@ form("remove", "map_remove", function(s) return entry("DELETE", s, {}) end, func
 form("remove_at", "map_remove", function(s) return entry("DELETE", s, {}, if_match(s)) end,
   function(o) return o.done and ok({}) or M.failure("contended") end)
 form("get", "map_get", function(s) return entry("GET", s, { stale = s.is_local }) end,
-  function(o) return o.value ~= nil and ok({ value = shown(o.value), revision = o.revision }) or M.failure("not_found") end)
+  function(o) return o.value ~= nil and { 200, exactly({ value = o.value, revision = o.revision }, "value") } or M.failure("not_found") end)
 form("list", "map_list", function(s)
   return { "GET", ("/maps/%s/entries"):format(s.name),
     { prefix = s.prefix ~= "" and s.prefix or nil, after = s.after, limit = s.limit, stale = s.is_local } }
 end, function(o)
   return ok({ has_more = o.has_more, revision = values.SOME,
-    entries = list(o.entries, function(e) return with({ key = shown(e.key), value = shown(e.value), revision = e.revision }) end) })
+    entries = list(o.entries, function(e) return exactly({ key = e.key, value = e.value, revision = e.revision }, "key value") end) })
 end)
 form("watch", "map_watch", function(s, o)
   return { "GET", ("/maps/%s/changes"):format(s.name), { since = s.revision.value, prefix = s.prefix ~= "" and s.prefix or nil },
     events = #(o.changes or {}) }
 end, function(o)
   return { 200, list(o.changes, function(c)
-    return with({ type = c.type, key = shown(c.key), value = shown(c.value), revision = c.revision }, "key value")
+    return exactly({ type = c.type, key = c.key, value = c.value, revision = c.revision }, "key value")
   end) }
 end)
 
@@ -101,13 +125,19 @@ form("prolong", "lock_extend", function(s) return post("locks", "extend", s, { l
 form("unlock", "lock_release", function(s) return post("locks", "release", s, { lease = s.lease.text.value }) end, held({}))
 
 for _, op in ipairs({ "put", "push" }) do
-  form(op, "job_put", function(s) return post("queues", "jobs", s, { jobs = s.jobs }) end,
-    function(o) return ok({ ids = list(o.jobs, function(job) return job.id end) }) end)
+  form(op, "job_put", function(s)
+    return post("queues", "jobs", s, { jobs = list(s.jobs, function(job)
+      return sent({ body = job.body, id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at }, "body")
+    end) })
+  end, function(o, s)
+    local duplicates = list(o.jobs, function(job) return job.is_duplicate end)
+    return ok({ ids = list(o.jobs, function(job) return job.id end), duplicates = s.is_repeated and values.either(duplicates) or duplicates })
+  end)
 end
 form("reserve", "job_reserve", function(s) return post("queues", "reserve", s, { count = s.count, visibility = HOUR }) end, function(o)
   return ok({ jobs = list(o.jobs, function(job)
-    return with({ lease = job.lease.text, fence = job.lease.fence, id = job.id, key = job.key, body = shown(job.body),
-      attempts = job.attempts, error = job.error }, "key error")
+    return exactly({ lease = job.lease.text, fence = job.lease.fence, id = job.id, key = job.key, body = job.body,
+      attempts = job.attempts, error = job.error }, "body", "key error")
   end) })
 end)
 for _, op in ipairs({ "ack", "nack", "extend" }) do
@@ -115,5 +145,35 @@ for _, op in ipairs({ "ack", "nack", "extend" }) do
     return post("queues", op, s, { leases = { s.lease.text.value }, error = s.error, delay = s.delay, visibility = op == "extend" and HOUR or nil })
   end, held({ lost = values.EMPTY }))
 end
+
+local function info(job)
+  return exactly({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from }, "body", "key error from")
+end
+
+local function steered(o)
+  return o.job and o.done ~= false and { 200, info(o.job) } or M.failure("not_found")
+end
+
+form("job", "job_get", function(s) return { "GET", ("/queues/%s/job"):format(s.name), { job = s.id, stale = s.is_local } } end, steered,
+  { needs_object = true })
+form("jobs", "job_list", function(s)
+  return { "GET", ("/queues/%s/jobs"):format(s.name), { state = s.state, count = s.limit, stale = s.is_local } }
+end, function(o) return ok({ jobs = list(o.jobs, info), has_more = o.has_more }) end, { needs_object = true })
+for _, op in ipairs({ "cancel", "promote" }) do
+  form(op, "job_" .. op, function(s) return post("queues", op, s, { job = s.id }) end, steered, { needs_object = true })
+end
+form("retry", "job_retry", function(s) return post("queues", "retry", s, { job = s.id }) end,
+  function(o) return o.count > 0 and ok({ count = 1 }) or M.failure("not_found") end,
+  { needs_object = true, fits = function(s) return s.id ~= nil end })
+form("retry", "job_retry_all", function(s) return post("queues", "retry_all", s, {}) end, function(o) return ok({ count = o.count }) end,
+  { needs_object = true, fits = function(s) return s.id == nil end })
+
+form("add", "counter_add", function(s) return post("counters", "add", s, { amount = s.amount }) end,
+  function(o) return ok({ value = o.sum }) end)
+form("assign", "counter_set", function(s) return { "PUT", "/counters/" .. s.name, { value = s.amount } } end,
+  function(o) return ok({ old = o.old }) end)
+form("sum", "counter_get", function(s) return { "GET", "/counters/" .. s.name, { stale = s.is_local } } end,
+  function(o) return ok({ value = o.sum }) end)
 
 return M

@@ -19,7 +19,7 @@ end
 ---All but `set` and `push` refuse an object that does not exist.
 local function form(op, method, fields, answer, fits)
   M.forms[op] = M.forms[op] or {}
-  table.insert(M.forms[op], { row = "object_" .. method, needs_object = op ~= "set" and op ~= "push", answer = answer, fits = fits,
+  table.insert(M.forms[op], { method = method, needs_object = op ~= "set" and op ~= "push", answer = answer, fits = fits,
     ask = function(s)
       local request = fields(s)
       request.op, request.method, request.name, request.is_local = "object", method, s.name, s.is_local
