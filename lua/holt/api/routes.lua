@@ -5,7 +5,6 @@
 -- - A long poll or a stream takes a waiting place of the server before its operation runs, so a refusal has changed nothing.
 -- - A token changes or goes: its long polls and streams end, and the client's next request meets the new rules.
 -- @module holt.api.routes
-local Connection = require("holt.http.connection")
 local api = require("holt.api")
 local calls = require("holt.api.call")
 local core = require("holt.core")
@@ -27,8 +26,6 @@ local KEY_MAX = 255
 local OUTDATED = errors.new("denied", "the token of this stream has changed, or is gone; connect again")
 local JSON = "application/json"
 local ERROR_HEADERS = { [401] = { ["WWW-Authenticate"] = 'Bearer realm="holt"' }, [503] = responses.RETRY_SOON }
-local STATUSES = setmetatable({ codec = 400, unsupported = 501, wrong_kind = 409, option_conflict = 409, compacted = 410 },
-  { __index = Connection.STATUSES })
 
 ---@class holt.api.Door What the routes of one server share.
 ---@field node holt.Node
@@ -170,7 +167,7 @@ end
 ---@return function
 local function stream_of(door, operation, fields, caller, is_outdated)
   return events(function(stream)
-    local call <close> = calls.new(door.node, caller)
+    local call <close> = calls.new(door.node, operation, caller)
     local connection, cancel = stream.connection, assert(core.canceler())
     local guarded = { send = function(_, value, opts)
       if is_outdated() then
@@ -223,7 +220,7 @@ local function conclude(ok, ...)
     return ...
   end
   local err = ...
-  local status = errors.is(err) and (err.http_status or STATUSES[err.code]) or error(err, 0)
+  local status = errors.is(err) and (err.http_status or places.STATUSES[err.code]) or error(err, 0)
   return status, error_body(err), ERROR_HEADERS[status]
 end
 
@@ -243,7 +240,7 @@ return function(node, settings)
     document = document or require("holt.api.openapi")()
     return 200, document, { ["Content-Type"] = JSON }
   end } }
-  for _, operation in ipairs(api.list) do
+  for _, operation in ipairs(api.routes) do
     local method, path, fields = places.of(operation)
     path = path:gsub("{key}$", "*key"):gsub("{(%a+)}", ":%1")
     routes[#routes + 1] = { method = method, path = path, handler = function(request, connection)
