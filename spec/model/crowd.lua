@@ -140,7 +140,7 @@ local function new_caller(session, run, number, way, node)
   local caller, call = { number = number, way = way, node = node }, { node = node, scope = run.scope, token = run.token }
   function caller.send(request)
     local got = way.send(session, call, request)
-    local code = got.error or way == api and got[2].code
+    local code = got.error or way == api and got[1] ~= 200 and (got[2].code or got[1])
     assert(not code or ANSWERS[code], ("%s at %s: %s --> %s"):format(way.name, node.name, way.tell(request), values.text(got)))
     return got
   end
