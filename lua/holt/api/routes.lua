@@ -92,9 +92,7 @@ local function read_fields(operation, fields, request)
     end
   end
   for name, text in pairs(request.query) do
-    if request.params[name] == "" then -- for the keys . and .., which clients take out of a path however they are encoded
-      request.params[name] = text
-    elseif fields[name] and fields[name] ~= "query" then
+    if fields[name] and fields[name] ~= "query" then
       refuse(400, "invalid", ("'%s' belongs in the %s, not in the query"):format(name, fields[name]))
     end
     found[name] = schema.from_text(text, properties[name])
