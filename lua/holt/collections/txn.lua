@@ -242,7 +242,7 @@ local function number_of(self, draft)
   if not draft.number then
     moment.begin(self.node)
     read_whole(self, draft)
-    draft.number = must(core.object_number(draft.handle[1], 1))
+    draft.number = must(core.object_number(draft.handle[1], core.constants.place.count))
   end
   return plus(draft, draft.number, draft.sum or 0)
 end
