@@ -35,7 +35,8 @@ describe("the table of operations", function()
         end
       end
     end
-    for name in pairs(rows) do
+    for _, row in ipairs(api.list) do
+      local name = row.name
       wrong[name] = not has_model[name] and not NO_MODEL[name] and "needs a form in spec/model/ways, or a reason in NO_MODEL" or nil
     end
     for name in pairs(NO_MODEL) do

@@ -217,7 +217,7 @@ define("counter", "read", {
   end,
 })
 
--- Queues. `jobs` has the order in which they were put; a ready job has a `turn`, which is its place in the line of its priority.
+-- Queues. `jobs` has the order in which they were put; `turn` is a job's place in the line of its priority.
 
 local function blocker_of(queue, job)
   local first = job.key and not job.from and filter(queue.jobs, function(other) return other.key == job.key and not other.from end)[1]
@@ -228,30 +228,25 @@ local function state_of(queue, job)
   return job.lease and "leased" or blocker_of(queue, job) and "waiting" or job.is_delayed and "delayed" or "ready"
 end
 
----Give each job that has become ready its place at the end of the line.
-local function line_up(world, queue)
-  for _, job in ipairs(queue.jobs) do
-    world.turn = world.turn + 1
-    job.turn = state_of(queue, job) == "ready" and (job.turn or world.turn) or nil
-  end
-end
-
 local function ready_jobs(queue)
-  local ready = filter(queue.jobs, function(job) return job.turn end)
+  local ready = filter(queue.jobs, function(job) return state_of(queue, job) == "ready" end)
   table.sort(ready, function(a, b) return a.priority > b.priority or a.priority == b.priority and a.turn < b.turn end)
   return ready
 end
 
+local function next_turn(world)
+  world.turn = world.turn + 1
+  return world.turn
+end
+
 local function enter(world, queue, job)
-  job.queue, job.number, job.turn = queue, queue.next, nil
-  queue.exists, queue.next, queue.jobs[#queue.jobs + 1] = true, queue.next + 1, job
-  line_up(world, queue)
+  job.queue, job.number, job.turn = queue, queue.next, next_turn(world)
+  queue.exists, queue.next, queue.jobs[#queue.jobs + 1], job.first_turn = true, queue.next + 1, job, job.turn
   return job
 end
 
-local function leave(world, job)
+local function leave(job)
   job.lease, job.queue.jobs = nil, filter(job.queue.jobs, function(other) return other ~= job end)
-  line_up(world, job.queue)
 end
 
 local function letters_of(world, queue)
@@ -321,9 +316,9 @@ end
 define("queue", "write", {
   put = put_all,
   push = put_all,
-  pop = function(world, queue)
+  pop = function(_, queue)
     local job = ready_jobs(queue)[1]
-    return job and (leave(world, job) or { body = job.body }) or {}
+    return job and (leave(job) or { body = job.body }) or {}
   end,
   reserve = function(world, queue, step)
     local jobs = {}
@@ -331,29 +326,28 @@ define("queue", "write", {
       world.by_name[queue.dead].exists = true
     end
     for i, job in ipairs((first_of(ready_jobs(queue), queue.is_paused and 0 or step.count))) do
-      job.lease, job.attempts, job.turn = grant(world, queue, step), job.attempts + 1, nil
+      job.lease, job.attempts = grant(world, queue, step), job.attempts + 1
       job.lease.job, job.lease.fence, jobs[i] = job, values.unknown(world.fences), view(queue, job)
     end
     return { jobs = jobs }
   end,
-  ack = with_lease(function(world, _, job) leave(world, job) end),
+  ack = with_lease(function(_, _, job) leave(job) end),
   extend = with_lease(function() end),
   nack = with_lease(function(world, queue, job, step)
     job.lease, job.error, job.is_failing = nil, step.error, true
     if queue.attempts and job.attempts >= queue.attempts then
-      leave(world, job)
+      leave(job)
       job.from, job.is_failing = queue.name, false
       enter(world, world.by_name[queue.dead], job)
     else
-      job.is_delayed = step.delay ~= 0
-      line_up(world, queue)
+      job.is_delayed, job.turn = step.delay ~= 0, next_turn(world)
     end
   end),
   cancel = function(world, queue, step)
     local job = find(world, queue, step.id)
     local before = view(queue, job)
     if job then
-      leave(world, job)
+      leave(job)
       queue.ids[job.id or false] = nil
     end
     return { done = job ~= nil, job = before }
@@ -362,8 +356,7 @@ define("queue", "write", {
     local job = find(world, queue, step.id)
     local outcome = { done = job ~= nil and job.queue == queue and job.is_delayed, job = view(queue, job) }
     if outcome.done then
-      job.is_delayed = false
-      line_up(world, queue)
+      job.is_delayed, job.turn = false, job.first_turn -- the place of its put, also after a failed attempt
     end
     return outcome
   end,
@@ -371,7 +364,7 @@ define("queue", "write", {
     local letters = retried(world, queue, step)
     for _, job in ipairs(letters) do
       local home = world.by_name[job.from]
-      leave(world, job)
+      leave(job)
       job.from, job.attempts, job.is_failing = nil, 0, true
       enter(world, home, job)
     end

@@ -188,4 +188,14 @@ function M.exact(value)
   return copy, differs
 end
 
+---An answer in JSON: the fields in `twins` have an exact form beside them where they need one. Those in `names` may be nil.
+function M.exactly(fields, twins, names)
+  for name in twins:gmatch("%S+") do
+    local form, differs = M.exact(fields[name])
+    fields[name], fields[name .. "_exact"] = M.shown(fields[name]), differs and form or nil
+    names = ("%s %s %s_exact"):format(names or "", name, name)
+  end
+  return M.with(fields, names)
+end
+
 return M

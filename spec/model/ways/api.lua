@@ -3,7 +3,7 @@ local HOUR = require("spec.model.steps").HOUR
 local json = require("holt.json")
 local values = require("spec.model.values")
 
-local list, shown, with = values.list, values.shown, values.with
+local exactly, list, with = values.exactly, values.list, values.with
 
 local M = { name = "api", speaks = "http", has_options = true, has_tokens = true, retries_widely = true, batch = 3, forms = {} }
 
@@ -45,16 +45,6 @@ end
 
 local function ok(fields, absent)
   return { 200, with(fields, absent) }
-end
-
----The fields of an answer: those in `twins` have an exact form beside them where they need one. Those in `names` may be nil.
-local function exactly(fields, twins, names)
-  for name in twins:gmatch("%S+") do
-    local form, differs = values.exact(fields[name])
-    fields[name], fields[name .. "_exact"] = shown(fields[name]), differs and form or nil
-    names = ("%s %s %s_exact"):format(names or "", name, name)
-  end
-  return with(fields, names)
 end
 
 ---The fields of a request, with the field `name` in its exact form if plain JSON cannot say it.
@@ -156,7 +146,7 @@ local function steered(o)
 end
 
 form("job", "job_get", function(s) return { "GET", ("/queues/%s/job"):format(s.name), { job = s.id, stale = s.is_local } } end, steered,
-  { needs_object = true })
+  { needs_object = true, fits = function(s) return type(s.id) == "string" end })
 form("jobs", "job_list", function(s)
   return { "GET", ("/queues/%s/jobs"):format(s.name), { state = s.state, count = s.limit, stale = s.is_local } }
 end, function(o) return ok({ jobs = list(o.jobs, info), has_more = o.has_more }) end, { needs_object = true })

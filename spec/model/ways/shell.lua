@@ -35,7 +35,7 @@ local function count(o) return { o.count } end
 local function is_whole(s) return s.prefix == nil and s.after == nil and s.limit == 100 end
 
 local function found(field)
-  return function(o) return { { found = o[field] ~= nil, value = shown(o[field]) } } end
+  return function(o) return { values.exactly({ found = o[field] ~= nil, value = o[field] }, "value") } end
 end
 
 local function info(job)
@@ -54,7 +54,7 @@ form("list", "key_range", function(s) return { prefix = s.prefix, after = s.afte
   function(o) return { list(o.entries, function(e) return shown(e.key) end) } end)
 form("list", "keys", plain, function(o) return { values.set(o.entries, function(e) return shown(e.key) end) } end, is_whole)
 form("list", "get", plain, function(o)
-  return { { found = true, value = values.set(o.entries, function(e) return shown({ e.key, e.value }) end) } }
+  return { with({ found = true, value = values.set(o.entries, function(e) return shown({ e.key, e.value }) end) }) }
 end, is_whole)
 form("sum", "get", plain, found("sum"))
 
