@@ -26,8 +26,8 @@ local function new_scope(id)
   end
   function scope.hold(slot, lease, err)
     scope.held[slot] = lease
-    return lease and { id = lease.id, key = lease.key, body = lease.body, attempts = lease.attempts, error = lease.error, fence = lease.fence },
-      err
+    return lease and { id = lease.id, key = lease.key, body = lease.body, attempts = lease.attempts, error = lease.error,
+      fence = lease.fence }, err
   end
   ---The rounds of a loop, at most `count`.
   function scope.all(count, ...)

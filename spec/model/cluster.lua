@@ -6,13 +6,15 @@ local test = require("holt.test")
 local M = {}
 
 local PATIENCE = 90 -- seconds; above the nodes' request_timeout
+
+---The first three may do everything. Verbs reach the cluster with --connect and the keys of the node that `is_remote`.
 local NODES = {
   { name = "m1", role = "member", rules = {} },
-  { name = "m2", role = "member", rules = {} },
-  { name = "free", role = "client", rules = {} },
-  { name = "narrow", role = "client", is_remote = true,
+  { name = "m2", role = "member", dials = 1, rules = {} },
+  { name = "free", role = "client", dials = 2, rules = {} },
+  { name = "narrow", role = "client", dials = 1, is_remote = true,
     rules = { "allow use model", "allow write mail.>", "allow write *.mail.*", "allow read pay.>", "allow write lock:conf.>" } },
-  { name = "barred", role = "client", rules = { "deny read pay.pay.>", "deny write *.conf.*", "deny read lock:mail.>" } },
+  { name = "barred", role = "client", dials = 2, rules = { "deny read pay.pay.>", "deny write *.conf.*", "deny read lock:mail.>" } },
 }
 
 local function keys(...)
@@ -35,8 +37,8 @@ function M.start(tokens)
       flags[j] = "--" .. rule:gsub(" ", "=", 1)
     end
     node.keys = keys("issue", folder, plan.name, table.unpack(flags))
-    node.process = test.start({ name = plan.name, file = "spec/model/agent.lua", args = { plan.role, path }, flags = { "--keys", node.keys },
-      listen = plan.role == "member" and ":0", connect = { i > 1 and nodes[i > 2 and i % 2 + 1 or 1].process or nil },
+    node.process = test.start({ name = plan.name, file = "spec/model/agent.lua", args = { plan.role, path },
+      flags = { "--keys", node.keys }, listen = plan.role == "member" and ":0", connect = { plan.dials and nodes[plan.dials].process },
       env = { LUA_PATH = "./?.lua;;" } })
     nodes[i] = node
   end
@@ -78,7 +80,8 @@ local function read_events(connection, is_chunked, count)
       events[#events + 1] = data and (name == nil or name == "error") and holt.json.decode(data) or nil
     else
       local size = is_chunked and tonumber(connection:read_line(PATIENCE) or "0", 16)
-      local piece = size and size > 0 and connection:read_exactly(size + 2, PATIENCE):sub(1, -3) or not size and connection:read(nil, PATIENCE)
+      local piece = size and size > 0 and connection:read_exactly(size + 2, PATIENCE):sub(1, -3)
+        or not size and connection:read(nil, PATIENCE)
       if not piece then
         break
       end
@@ -93,7 +96,8 @@ end
 function Session:http(node, method, target, headers, body, count)
   local connection = self.webs[node] or assert(holt.net.connect(node.address))
   self.webs[node] = connection
-  assert(connection:write(("%s %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n%s\r\n%s"):format(method, target, #body, headers, body)))
+  local request = "%s %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n%s\r\n%s"
+  assert(connection:write(request:format(method, target, #body, headers, body)))
   local head = assert(connection:read_until("\r\n\r\n", PATIENCE)):lower()
   local status, length = tonumber(head:match("^%S+ (%d+)")), tonumber(head:match("\ncontent%-length: (%d+)"))
   local text = length and assert(connection:read_exactly(length, PATIENCE))

@@ -33,7 +33,7 @@ local function twice_in(numbers, what)
   end
 end
 
----Each trial has `round(caller, run)`, which callers repeat; and `judge(run, host)`, which names what is wrong.
+---Callers repeat the `round` of a trial, which may set `run.problem`. Its `judge` returns a problem at the end.
 local TRIALS = {}
 
 TRIALS["a history"] = {
@@ -41,9 +41,9 @@ TRIALS["a history"] = {
     local op = run.dice:pick({ "get", "get", "set", "set", "insert", "remove", "push", "pop" })
     local found, key, id = FOUND[caller.way][op], run.dice:roll(2), run.tick()
     if found then
-      local takes_value, is_queue = op == "set" or op == "insert" or op == "push", op == "push" or op == "pop"
-      table.insert(run.notes, ("call %d %d %s %d %d%s"):format(id, caller.number, op, is_queue and 1 or key, id, takes_value and " " .. id or ""))
-      local got = caller.ask(op, is_queue and "queue" or "map", { key = "k" .. key, value = takes_value and id or nil, jobs = { { body = id } } })
+      local value, is_queue = (op == "set" or op == "insert" or op == "push") and id or nil, op == "push" or op == "pop"
+      table.insert(run.notes, ("call %d %d %s %d %d%s"):format(id, caller.number, op, is_queue and 1 or key, id, value and " " .. id or ""))
+      local got = caller.ask(op, is_queue and "queue" or "map", { key = "k" .. key, value = value, jobs = { { body = id } } })
       table.insert(run.notes, ("ok %d %d %s"):format(id, run.tick(), found(got)))
     end
   end,
@@ -70,12 +70,12 @@ TRIALS["the moment of a list"] = {
     else
       local page = caller.ask("list", "map", { limit = 4 })[2]
       for _, entry in ipairs(page.entries) do
-        local is_torn = entry.value ~= page.entries[1].value or entry.revision > page.revision
-        run.notes[1] = is_torn and ("a list at %s: %s"):format(caller.node.name, values.text(page)) or run.notes[1]
+        if entry.value ~= page.entries[1].value or entry.revision > page.revision then
+          run.problem = ("a list at %s: %s"):format(caller.node.name, values.text(page))
+        end
       end
     end
   end,
-  judge = function(run) return run.notes[1] end,
 }
 
 TRIALS["a counter"] = {
@@ -101,14 +101,15 @@ TRIALS["a lock"] = {
     local got = caller.ask("lock", "lock", {}, { lease = lease })
     local told = caller.way == api and got[2] or got[1] or {}
     if told.fence then
-      run.notes[1] = (run.holder or told.fence <= (run.fence or 0)) and ("the fence %d after %d"):format(told.fence, run.fence) or run.notes[1]
+      if run.holder or told.fence <= (run.fence or 0) then
+        run.problem = ("two holders at once, or in the wrong order: the fence %d after %d"):format(told.fence, run.fence)
+      end
       run.holder, run.fence, lease.text = caller, told.fence, { value = told.lease }
       caller.ask("get", "map", { key = "k" })
       run.holder = nil
       caller.ask("unlock", "lock", { lease = lease })
     end
   end,
-  judge = function(run) return run.notes[1] and "two holders at once, or in the wrong order: " .. run.notes[1] end,
 }
 
 TRIALS["jobs"] = {
@@ -125,7 +126,6 @@ TRIALS["jobs"] = {
       caller.ask("ack", "queue", { lease = lease })
     end
   end,
-  judge = function(run) return run.problem end,
 }
 
 local NAMES = {}
@@ -181,7 +181,7 @@ function M.run(session, seed)
     local _, _, err = task:join()
     problem = problem or err
   end
-  problem = problem or trial.judge(run, host)
+  problem = problem or run.problem or trial.judge and trial.judge(run, host)
   host.send(("map(%q):destroy(), queue(%q):destroy(), counter(%q):destroy()"):format(run.names.map, run.names.queue, run.names.counter))
   for i = 1, 3 do
     script.send(session, { node = nodes[i], scope = run.scope }, "finish()")

@@ -40,7 +40,8 @@ describe("the table of operations", function()
       wrong[name] = not has_model[name] and not NO_MODEL[name] and "needs a form in spec/model/ways, or a reason in NO_MODEL" or nil
     end
     for name in pairs(NO_MODEL) do
-      wrong[name] = not rows[name] and "is in NO_MODEL, but not in the table" or has_model[name] and "has a model, and is in NO_MODEL" or nil
+      wrong[name] = not rows[name] and "is in NO_MODEL, but not in the table"
+        or has_model[name] and "has a model, and is in NO_MODEL" or nil
     end
     assert.same({}, wrong)
   end)
@@ -100,6 +101,15 @@ describe("every way to a shared object", function()
   it("gives the answers, the errors and the state of the model", function()
     local seen = {}
     for_seeds(COUNT, function(session, seed) return story.run(session, seed, seen) end)
+    local unseen = {}
+    for _, way in ipairs(COUNT >= 100 and story.WAYS or {}) do
+      for op, forms in pairs(way.forms) do
+        for i, form in ipairs(forms) do
+          unseen[#unseen + 1] = not seen[form] and way.name ~= "verb" and ("%s by %s, form %d"):format(op, way.name, i) or nil
+        end
+      end
+    end
+    assert.same({}, unseen, "no step of these forms was allowed")
   end)
 
   it("gives callers that work at once the answers of one order", function()

@@ -400,7 +400,8 @@ define("queue", "read", {
     return { jobs = jobs, has_more = has_more }
   end,
   counts = function(world, queue)
-    local counts = { ready = 0, leased = 0, delayed = 0, waiting = 0, failing = 0, dead = #letters_of(world, queue), is_paused = queue.is_paused }
+    local counts = { ready = 0, leased = 0, delayed = 0, waiting = 0, failing = 0 }
+    counts.dead, counts.is_paused = #letters_of(world, queue), queue.is_paused
     for _, job in ipairs(queue.jobs) do
       local state = state_of(queue, job)
       counts[state], counts.failing = counts[state] + 1, counts.failing + (job.is_failing and 1 or 0)
@@ -469,8 +470,8 @@ local function allows_txn(world, step, may)
   end
 end
 
-local MOVES_LETTERS = { nack = true, cancel = true, retry = true }
-local SHOWS_LETTERS = { job = true, jobs = true, counts = true, promote = true }
+---What these operations may do to the dead letter queue. Without that right, one way refuses where another hides the letters.
+local LETTERS = { nack = "write", cancel = "write", retry = "write", job = "read", jobs = "read", counts = "read", promote = "read" }
 
 ---Whether the caller has the rights for a step.
 ---@param may fun(right: string, name: string): boolean
@@ -493,7 +494,7 @@ function M.allows(world, step, may)
   end
   if step.op == "reserve" and object.dead and not may("write", object.dead) then
     return false
-  elseif object.dead and (MOVES_LETTERS[step.op] and not may("write", object.dead) or SHOWS_LETTERS[step.op] and not may("read", object.dead)) then
+  elseif object.dead and LETTERS[step.op] and not may(LETTERS[step.op], object.dead) then
     return nil
   end
   return true

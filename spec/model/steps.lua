@@ -144,8 +144,8 @@ end
 
 local function job(d)
   local dice = d.dice
-  local drawn = { body = value(d), id = dice:rarely(2, IDS), key = dice:rarely(3, { "k", "k", "é" }), priority = dice:rarely(4, { -100, 1, 100 }) }
-  drawn.delay = dice:rarely(6, { M.HOUR })
+  local drawn = { body = value(d), id = dice:rarely(2, IDS), key = dice:rarely(3, { "k", "k", "é" }) }
+  drawn.priority, drawn.delay = dice:rarely(4, { -100, 1, 100 }), dice:rarely(6, { M.HOUR })
   drawn.at = not drawn.delay and dice:rarely(8, { PAST, FUTURE }) or nil
   return drawn
 end

@@ -12,7 +12,7 @@ local M = {}
 M.WAYS = { script, api, shell, verb }
 
 local STEPS, LINES = 50, 10
-local VERBS_EVERY, VERBS = 20, 6 -- a process is dear: one seed in so many ends with so many verbs
+local VERBS_EVERY, VERBS = 20, 4 -- a process is dear: one seed in so many ends with so many verbs
 local STATE = { map = { op = "list", limit = 1000 }, queue = { op = "jobs" }, counter = { op = "sum" }, lock = { op = "holders" } }
 
 local Story = {}
@@ -50,6 +50,7 @@ function Story:expect(call, form, step)
     return way.failure(is_allowed and "not_found" or "denied"), {}
   end
   local outcome = objects.apply(self.world, step)
+  self.seen[form] = true
   local has_written = objects.operations[step.op].right == "write"
   if has_written then -- a node that has written has applied all earlier writes
     self.fresh = (step.op == "set" or step.op == "push" or step.op == "add") and not outcome.error and way ~= verb and call.node
@@ -69,7 +70,8 @@ end
 
 ---@return boolean was_taken
 function Story:take(call, form, step)
-  step.is_local = call.node == self.fresh and objects.operations[step.op].right == "read" and call.way ~= verb and self.dice:roll(2) == 1 or nil
+  local may_be_local = call.node == self.fresh and objects.operations[step.op].right == "read" and call.way ~= verb
+  step.is_local = may_be_local and self.dice:roll(2) == 1 or nil
   step.is_repeated = self:is_repeated(call, step)
   local wanted, outcome, has_written = self:expect(call, form, step)
   if not wanted then
@@ -85,7 +87,7 @@ function Story:take(call, form, step)
   end
   for _, one in ipairs(calls) do
     local line = { call = one, step = step, told = call.way.tell(request), has_written = has_written }
-    self.lines[#self.lines + 1], self.seen[form], line.got = line, true, call.way.send(self.session, one, request)
+    self.lines[#self.lines + 1], line.got = line, call.way.send(self.session, one, request)
     if not self.fault and not values.matches(wanted, line.got) then
       self.fault = { kind = ("%s by %s"):format(step.op, call.way.name), line = line, wanted = values.text(wanted) }
     end
@@ -146,7 +148,7 @@ function Story:tell()
   return table.concat(text, "\n")
 end
 
----@param seen table<table, true> Gets the forms that were used.
+---@param seen table<table, true> Gets the forms of the steps that were allowed.
 ---@return string|nil kind Of the fault.
 ---@return string? story
 function M.run(session, seed, seen)

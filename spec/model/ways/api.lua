@@ -7,7 +7,8 @@ local exactly, list, with = values.exactly, values.list, values.with
 
 local M = { name = "api", speaks = "http", has_options = true, has_tokens = true, retries_widely = true, batch = 3, forms = {} }
 
-local STATUSES = { denied = 403, not_found = 404, locked = 409, fenced = 409, wrong_kind = 409, exists = 412, contended = 412, too_large = 413 }
+local STATUSES = { denied = 403, not_found = 404, locked = 409, fenced = 409, wrong_kind = 409,
+  exists = 412, contended = 412, too_large = 413 }
 
 local function escape(text)
   return (tostring(text):gsub("[^%w._-]", function(c) return ("%%%02X"):format(c:byte()) end))
@@ -121,7 +122,8 @@ for _, op in ipairs({ "put", "push" }) do
     end) })
   end, function(o, s)
     local duplicates = list(o.jobs, function(job) return job.is_duplicate end)
-    return ok({ ids = list(o.jobs, function(job) return job.id end), duplicates = s.is_repeated and values.either(duplicates) or duplicates })
+    return ok({ ids = list(o.jobs, function(job) return job.id end),
+      duplicates = s.is_repeated and values.either(duplicates) or duplicates })
   end)
 end
 form("reserve", "job_reserve", function(s) return post("queues", "reserve", s, { count = s.count, visibility = HOUR }) end, function(o)
@@ -132,7 +134,8 @@ form("reserve", "job_reserve", function(s) return post("queues", "reserve", s, {
 end)
 for _, op in ipairs({ "ack", "nack", "extend" }) do
   form(op, "job_" .. op, function(s)
-    return post("queues", op, s, { leases = { s.lease.text.value }, error = s.error, delay = s.delay, visibility = op == "extend" and HOUR or nil })
+    return post("queues", op, s, { leases = { s.lease.text.value }, error = s.error, delay = s.delay,
+      visibility = op == "extend" and HOUR or nil })
   end, held({ lost = values.EMPTY }))
 end
 

@@ -7,7 +7,8 @@ local ANY, list, text, with = values.ANY, values.list, values.text, values.with
 local M = { name = "script", speaks = "lua", has_options = true, forms = {} }
 
 function M.send(session, call, code)
-  return values.parse(assert(session:control(call.node, { op = "eval", code = ("perform(%s, %s)"):format(text(call.scope), text(code)) }))[1])
+  local request = { op = "eval", code = ("perform(%s, %s)"):format(text(call.scope), text(code)) }
+  return values.parse(assert(session:control(call.node, request))[1])
 end
 
 function M.tell(code)
@@ -58,8 +59,9 @@ local function yes() return { true } end
 form("set", function(s) return call(s, "set", s.key, s.value, { ttl = s.ttl, fence = s.lease and s.lease.fence.value }) end, done_and_found)
 form("insert", function(s) return call(s, "insert", s.key, s.value, { ttl = s.ttl }) end, done_and_found)
 form("remove", function(s) return call(s, "remove", s.key) end, done_and_found)
-form("set", function(s) return call(s, "set", s.key, s.value, { ttl = s.ttl, fence = s.lease and s.lease.fence.value, with_revision = true }) end,
-  with_revision)
+form("set", function(s)
+  return call(s, "set", s.key, s.value, { ttl = s.ttl, fence = s.lease and s.lease.fence.value, with_revision = true })
+end, with_revision)
 form("insert", function(s) return call(s, "insert", s.key, s.value, { ttl = s.ttl, with_revision = true }) end, with_revision)
 form("remove", function(s) return call(s, "remove", s.key, { with_revision = true }) end, with_revision)
 form("update_if", function(s) return call(s, "update_if", s.key, s.value, s.expected, { ttl = s.ttl }) end, done_or_found)
@@ -79,7 +81,9 @@ form("watch", function(s, o)
   return ("assert(node:barrier()) and all(%d, %s)"):format(count,
     call(s, "watch", { since = s.revision.value, prefix = s.prefix, timeout = count > 0 and 30 or 0 }))
 end, function(o)
-  return { list(o.changes, function(c) return with({ type = c.type, key = c.key, value = c.value, revision = c.revision }, "key value") end) }
+  return { list(o.changes, function(c)
+    return with({ type = c.type, key = c.key, value = c.value, revision = c.revision }, "key value")
+  end) }
 end)
 
 form("add", function(s) return call(s, "add", s.amount) end, function(o) return { o.sum } end)
@@ -90,7 +94,8 @@ form("lock", function(s, o) return ("hold(%d, node:lock(%q, { ttl = %d }))"):for
   function(o) return { { fence = o.lease.fence } } end)
 form("prolong", function(s) return ("held[%d]:is_held()"):format(s.lease.slot) end, done)
 form("unlock", function(s) return ("held[%d]:close()"):format(s.lease.slot) end, done)
-form("holders", function(s) return ("assert(node:barrier()) and #assert(node:holders(%q))"):format(s.name) end, function(o) return { o.count } end)
+form("holders", function(s) return ("assert(node:barrier()) and #assert(node:holders(%q))"):format(s.name) end,
+  function(o) return { o.count } end)
 
 local function info(job)
   return job and with({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
