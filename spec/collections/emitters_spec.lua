@@ -91,7 +91,7 @@ describe("three processes", function()
     assert.same({ {}, { "n3" }, "timeout" }, { n1:eval("local a, b, why = f:publish('y', 1) return a, b, why.n3.code") })
     local full = n1:eval([[
       for i = 1, 40 do
-        local ok, err = f:notify("y", ("x"):rep(1 << 20))
+        local ok, err = e:notify("y", ("x"):rep(1 << 20))
         if not ok then return { err.code, err.node } end
       end]])
     assert.same({ "stalled", "n3" }, full)

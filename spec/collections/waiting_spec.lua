@@ -91,11 +91,13 @@ describe("of many that wait", function()
     local waiting, other = follow(map, "a/", heard), map:watch({ prefix = "a/" })
     local task = holt.go(function() other() end)
     settle()
-    for _ = 1, 20 do
+    local revisions = {}
+    for i = 1, 20 do
       assert(map:set("b", large))
+      revisions[i] = i >= 17 and map:export().revision
     end
-    local revision = map:export().revision
-    test.wait_until("the watch has kept up", function() return waiting.revision == revision end)
+    local wanted = revisions[cluster.is_through_clients and 17 or 20] -- a client learns its place after each 2 MiB
+    test.wait_until("the watch has kept up", function() return waiting.revision >= wanted end)
     task:cancel()
     task:join()
     assert(map:set("a/1", "new"))
@@ -183,7 +185,7 @@ describe("of many that wait", function()
   end)
 end)
 
-describe("workers on every member #slow", function()
+describe("workers on every member", function()
   local SCRIPT = [[
     local holt = require "holt"
     node = holt.node { cluster = { members = %d } }
@@ -225,7 +227,8 @@ describe("workers on every member #slow", function()
   end
 
   for _, count in ipairs({ 3, 30 }) do
-    test.sim(("spend three entries of the log on a job, at %d members"):format(count), members(count, 2), function(s)
+    local name = ("spend three entries of the log on a job, at %d members%s"):format(count, count > 3 and " #slow" or "")
+    test.sim(name, members(count, 2), function(s)
       s:ready()
       s:wait_until("all are members", function() return s:count("#node:members() == " .. count) == count end, 60)
       one_at_a_time(s, 2, 2)
