@@ -192,20 +192,17 @@ for _, place in ipairs { "member", "client" } do
       assert.same({ 1, 0 }, { member:queue("mail"):size(), (member:queue("pay"):size()) })
     end)
 
-    it("hides a dead letter in a queue that the caller may not read, and does not call it finished", function()
+    it("denies a search among dead letters that the caller may not read, and does not call them finished", function()
       bury("mail", "m")
+      assert(node:queue("mail"):put("a job", { id = "ready" }))
       assert.equal("dead", ok("GET", "/queues/mail/job?job=m").state)
-      local found, message = refusal("GET", "/queues/mail/job?job=m", nil, nil, "support")
-      assert.same({ 404, "not_found" }, found)
-      assert.matches("or is a dead letter", message)
-      assert.same({}, ok("GET", "/queues/mail/jobs?state=dead", nil, nil, "support").jobs)
-      assert.same({ 404, "not_found" }, (refusal("POST", "/queues/mail/cancel", { job = "m" }, nil, "worker")))
-    end)
-
-    it("does not call a dead letter finished that a certificate could hide", function()
-      assert(node:queue("mail"):put("a job", { id = "m" }) and node:queue("mail"):reserve():ack())
-      local _, err = pcall(api.perform, node, "job_get", { name = "mail", job = "m" })
-      assert.matches(place == "client" and "or is a dead letter" or "has finished and left", err.message)
+      assert.equal("ready", ok("GET", "/queues/mail/job?job=ready", nil, nil, "support").state)
+      for _, path in ipairs { "job?job=m", "job?job=none", "jobs?state=dead" } do
+        assert.same({ 403, "denied" }, (refusal("GET", "/queues/mail/" .. path, nil, nil, "support")), path)
+      end
+      for _, path in ipairs { "cancel", "promote", "retry" } do
+        assert.same({ 403, "denied" }, (refusal("POST", "/queues/mail/" .. path, { job = "m" }, nil, "worker")), path)
+      end
     end)
 
     it("reports the progress of a watch whose prefix is quiet #slow", function()

@@ -1,5 +1,5 @@
 --- The operations of operators on queues: looking at jobs, and steering them. They work whatever the queue's codec.
--- A dead letter in a queue that the caller may not read is hidden from the caller, with a token as with a certificate.
+-- A search among a queue's dead letters needs the right to read each queue that holds some, with a token as with a certificate.
 -- @module holt.api.operations.backlog
 local backlog = require("holt.collections.backlog")
 local calls = require("holt.api.call")
@@ -28,10 +28,11 @@ local JOB = schema.object({
 }, "id", "number", "queue", "state", "body", "priority", "attempts")
 
 ---@param call holt.api.Call
----@param job holt.JobInfo
----@return boolean
-local function is_visible(call, job)
-  return job.state ~= "dead" or call:may("seen_letters", job.queue)
+---@param name string The queue whose dead letters are searched.
+local function reach_letters(call, name)
+  for _, holder in ipairs(call.caller.may and must(call.node:queues()) or {}) do
+    call:reach("searched_letters", holder.letters[name] and holder.name)
+  end
 end
 
 ---The first jobs in a state.
@@ -42,11 +43,11 @@ end
 local function list_jobs(call, request, most_bytes)
   local list, bytes = {}, 0
   for job in call:find(request, QUEUE):jobs(tables.merged(call:reading(request), { state = request.state, or_bytes = true })) do
-    if is_visible(call, job) and (#list >= request.count or bytes > most_bytes) then
+    call:reach("searched_letters", job.state == "dead" and job.queue or nil)
+    if #list >= request.count or bytes > most_bytes then
       return { jobs = list, has_more = true }
-    elseif is_visible(call, job) then
-      list[#list + 1], bytes = job, bytes + #must(jsonable.encode(jsonable.value(job)))
     end
+    list[#list + 1], bytes = job, bytes + #must(jsonable.encode(jsonable.value(job)))
   end
   return { jobs = list, has_more = false }
 end
@@ -59,15 +60,15 @@ local function find_job(call, request)
   local queue, id = call:find(request, QUEUE), request.job
   id = type(id) == "number" and math.tointeger(id) or id
   local job = must(queue:get(id, tables.merged(call:reading(request), { or_bytes = true })))
-  if job and is_visible(call, job) then
+  if type(id) == "string" and (not job or job.state == "dead") then
+    reach_letters(call, queue.name)
+  end
+  if job then
     return job, queue
   end
   local seconds = type(id) == "string" and math.ceil(must(queue:remembers(id))) or 0
   if seconds == 0 then
     fail("not_found", "queue '%s' has no job '%s'", queue.name, id)
-  elseif call.caller.may or not call:is_at_member() then
-    fail("not_found", "job '%s' has left queue '%s': it has finished, or is a dead letter in a queue that you may not read; its id is "
-      .. "remembered for %d s more", id, queue.name, seconds)
   end
   return fail("not_found", "job '%s' has finished and left queue '%s'; its id is remembered for %d s more", id, queue.name, seconds)
 end
@@ -116,26 +117,14 @@ local function retry_job(call, request)
   return { count = 1 }
 end
 
----The counts of the queues that the caller may read, with only the dead letters that it may see.
 ---@param call holt.api.Call
 ---@param request table
 ---@return holt.JobCounts[]
 local function list_queues(call, request)
-  local node, list, by_name = call:cluster(), json.array({}), {}
   if not request.stale then
-    must(node:barrier(call.timeout))
+    must(call:cluster():barrier(call.timeout))
   end
-  local all = must(node:queues({ timeout = call.timeout }))
-  for _, counts in ipairs(all) do
-    by_name[counts.name], list[#list + 1] = counts, call:may("seen_letters", counts.name) and counts or nil
-  end
-  for _, holder in ipairs(all) do
-    for origin, count in pairs(call:may("seen_letters", holder.name) and {} or holder.letters) do
-      local counts = by_name[origin] or { dead = count }
-      counts.dead = counts.dead - count
-    end
-  end
-  return list
+  return (must(call:cluster():queues({ timeout = call.timeout })))
 end
 
 ---All rights are checked before the first letter moves.
@@ -144,7 +133,7 @@ end
 ---@return table answer
 local function retry_all(call, request)
   local moves, count = {}, 0
-  call:find(request, QUEUE)
+  list_jobs(call, { name = request.name, state = "dead", count = 0 }, 0) -- a client's list of queues lacks those that it may not read
   for _, holder in ipairs(list_queues(call, request)) do
     for origin in pairs(holder.letters) do
       if holder.name == request.name or origin == request.name then
@@ -160,8 +149,8 @@ local function retry_all(call, request)
   return { count = count }
 end
 
-local READS = { name = "read", seen_letters = "read" }
-local MOVES = { name = "write", seen_letters = "read", dead_letters = "write", origin = "write" }
+local READS = { name = "read", searched_letters = "read" }
+local MOVES = { name = "write", searched_letters = "read", dead_letters = "write", origin = "write" }
 
 ---@type table<string, table>
 return {
@@ -184,13 +173,13 @@ return {
   },
   job_cancel = {
     route = "POST /v1/queues/{name}/cancel", method = "queue_cancel", verb = "queue cancel QUEUE ID", errors = { "not_found" },
-    rights = { name = "write", seen_letters = "read", dead_letters = "write" },
+    rights = { name = "write", searched_letters = "read", dead_letters = "write" },
     summary = "Remove one job, in any state, or its dead letter. Gives it as it was before.",
     request = ONE_JOB, answer = JOB, run = cancel,
   },
   job_promote = {
     route = "POST /v1/queues/{name}/promote", method = "queue_promote", verb = "queue promote QUEUE ID", errors = { "not_found" },
-    rights = { name = "write", seen_letters = "read" },
+    rights = { name = "write", searched_letters = "read" },
     summary = "End the delay of one job. Gives it as it was before; `behind` is the id of the earlier job of its key that still blocks it.",
     request = ONE_JOB, answer = JOB, run = promote,
   },
@@ -207,13 +196,14 @@ return {
     request = schema.object({ name = NAME }, "name"), answer = RETRIED, run = retry_all,
   },
   object_queues = {
-    method = "queues", verb = "queue list [QUEUE]", rights = READS, errors = { "not_found" },
+    method = "queues", verb = "queue list [QUEUE]", rights = { name = "read", listed = "read" }, errors = { "not_found" },
     summary = "The jobs of each queue, or of one: `name`, and what `queue:counts` gives.",
     request = schema.object({ name = NAME, stale = schema.STALE }), answer = {},
     run = function(call, request)
       local list = json.array({})
       for _, counts in ipairs(list_queues(call, request)) do
-        counts.letters, list[#list + 1] = nil, (request.name or counts.name) == counts.name and counts or nil
+        local is_wanted = (request.name or counts.name) == counts.name and call:may("listed", counts.name)
+        counts.letters, list[#list + 1] = nil, is_wanted and counts or nil
       end
       if request.name and #list == 0 then
         local _, err = pcall(call.find, call, request, QUEUE)
