@@ -226,6 +226,18 @@ describe("a transaction", function()
     end
   end)
 
+  it("has a fence only where it names one", function()
+    local old, new = assert(node:lock("a")).fence, assert(node:lock("b")).fence
+    assert(node:txn(function(t)
+      t:set(map, "a", 1)
+      t:fence(queue, new)
+    end, { fence = old }))
+    assert(node:txn(function(t)
+      t:set(map, "a", 2)
+    end))
+    assert.equal(2, map:get("a"))
+  end)
+
   it("gives entries a ttl", function()
     local brief = node:map("brief", { ttl = 5000 })
     assert(node:txn(function(t)

@@ -696,7 +696,7 @@ local function draft_all(t, body)
 end
 
 -- Send the draft as one entry, if it has writes. Returns as `conclude`.
-local function commit(t, deadline, body)
+local function commit(t, deadline, body, fence)
   local results = t.results
   if t.abortion then
     return failed(t, t.abortion)
@@ -709,7 +709,7 @@ local function commit(t, deadline, body)
   end
   pop_first(t)
   add_limits(t)
-  add_fence(t, t.fence)
+  add_fence(t, fence)
   return conclude(t, object.submit(t.node, deadline, false, t.boxes, t.conditions, t.ops))
 end
 
@@ -741,14 +741,14 @@ function M.run(node, body, opts)
       return errors.fail("closed", "node:txn: the node is closed")
     end
     t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {}, limits = {},
-      extended = {}, is_nacked = {}, fences = {}, views = setmetatable({}, Views), fence = opts.fence, version = version, wanted = 0,
+      extended = {}, is_nacked = {}, fences = {}, views = setmetatable({}, Views), version = version, wanted = 0,
       overtaken = overtaken, is_optimistic = is_optimistic }, Txn)
     ok, err = node.backend.attempt(series, draft_all, t, body)
     t.results, job.barrier_error = ok and ok[1], err
     if err and err.code ~= "contended" and not (has_lost and err.code == "timeout") then
       return failed(t, err)
     elseif not (err or t.unready or t.needs_barrier) then
-      local outcome = table.pack(commit(t, deadline, body))
+      local outcome = table.pack(commit(t, deadline, body, opts.fence))
       if outcome[1] == nil and not t.abortion and UNSUPPORTED[outcome[2].code] and t.wanted > 0 then
         version = t.wanted - 1 -- once more, with reads of counters, or delays in place of the times of day
       elseif outcome[1] ~= false then
