@@ -348,6 +348,40 @@ describe("a transaction", function()
   end)
 end)
 
+describe("a transaction of a client behind 40 ms", function()
+  it("reads one state though each of its round trips is overtaken by writes", function()
+    require("spec.helper.scenarios").passes([[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 3 } }
+      log, copy = node:map("log"), node:map("copy")
+      if node.name == "n1" then
+        holt.every(0.03, function()
+          node:txn(function(t)
+            local head = t:get(log, "head") or 0
+            t:remove(log, head)
+            t:set(log, head + 1, head + 1)
+            t:set(log, "head", head + 1)
+            t:set(copy, "head", head + 1)
+          end)
+        end)
+      end]], { seeds = 1, clients = 1 }, function(s)
+      s:run(3)
+      s:delay(0.04, "c1")
+      for key, most in pairs({ ["'head'"] = 2, head = 8 }) do -- the same keys in each run, or others
+        local runs, head, a, b = s:eval("c1", ([[
+          local runs = 0
+          local _, head, a, b = assert(node:txn(function(t)
+            runs = runs + 1
+            local head = t:get(log, "head")
+            return head, t:get(copy, "head"), t:get(log, %s)
+          end))
+          return runs, head, a, b]]):format(key))
+        assert.same({ head, head, true }, { a, b, runs > 1 and runs <= most })
+      end
+    end)
+  end)
+end)
+
 describe("a transaction beside a member of the last release", function()
   releases.one("HOLT_OLD", "adds to a counter, at a member and at a client", function(old)
     local function script(settings)

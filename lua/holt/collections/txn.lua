@@ -219,7 +219,7 @@ local function counter_of(self, handle, method, given)
   local draft, number = draft_of(self, handle, method, COUNTER, 4), math.tointeger(given)
   if not number then
     error(("t:%s: expected a whole number, got %s"):format(method, tostring(given)), 3)
-  elseif handle.is_beginning then -- its `initial` comes first
+  elseif handle.is_beginning and not self.awaited[handle] then -- its `initial` comes first
     self.unready = handle
     error(errors.new("again", ("t:%s: counter '%s' is not ready; the body runs again"):format(method, handle.name)), 0)
   end
@@ -726,11 +726,11 @@ function M.run(node, body, opts)
   local job = jobs.by_task[core.current() or false] or {} -- a body that is cut short cannot name the job that it would acknowledge
   local series, overtaken, version = { node = node, deadline = deadline }, 0, math.huge -- the version that the members may support
   local is_optimistic = opts.optimistic and core.cluster_has_state(node)
-  local t, has_lost = { acks = {}, needs_barrier = not is_optimistic }, false
+  local t, awaited, has_lost = { acks = {}, needs_barrier = not is_optimistic }, {}, false
   repeat
     local ok, err = true, nil
     if t.unready then
-      ok, err = t.unready:ready(math.max(0, deadline - core.now()))
+      awaited[t.unready], ok, err = true, t.unready:ready(math.max(0, deadline - core.now()))
     elseif t.needs_barrier then
       is_optimistic, ok, err = false, core.cluster_wait(node, "barrier", math.max(0, deadline - core.now()))
     end
@@ -742,7 +742,7 @@ function M.run(node, body, opts)
     end
     t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {}, limits = {},
       extended = {}, is_nacked = {}, fences = {}, views = setmetatable({}, Views), version = version, wanted = 0,
-      overtaken = overtaken, is_optimistic = is_optimistic }, Txn)
+      awaited = awaited, overtaken = overtaken, is_optimistic = is_optimistic }, Txn)
     ok, err = node.backend.attempt(series, draft_all, t, body)
     t.results, job.barrier_error = ok and ok[1], err
     if err and err.code ~= "contended" and not (has_lost and err.code == "timeout") then
