@@ -226,6 +226,18 @@ describe("a transaction", function()
     end
   end)
 
+  it("has a fence only where it names one", function()
+    local old, new = assert(node:lock("a")).fence, assert(node:lock("b")).fence
+    assert(node:txn(function(t)
+      t:set(map, "a", 1)
+      t:fence(queue, new)
+    end, { fence = old }))
+    assert(node:txn(function(t)
+      t:set(map, "a", 2)
+    end))
+    assert.equal(2, map:get("a"))
+  end)
+
   it("gives entries a ttl", function()
     local brief = node:map("brief", { ttl = 5000 })
     assert(node:txn(function(t)
@@ -333,6 +345,40 @@ describe("a transaction", function()
     for _, writer in ipairs(writers) do
       writer:join()
     end
+  end)
+end)
+
+describe("a transaction of a client behind 40 ms", function()
+  it("reads one state though each of its round trips is overtaken by writes", function()
+    require("spec.helper.scenarios").passes([[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 3 } }
+      log, copy = node:map("log"), node:map("copy")
+      if node.name == "n1" then
+        holt.every(0.03, function()
+          node:txn(function(t)
+            local head = t:get(log, "head") or 0
+            t:remove(log, head)
+            t:set(log, head + 1, head + 1)
+            t:set(log, "head", head + 1)
+            t:set(copy, "head", head + 1)
+          end)
+        end)
+      end]], { seeds = 1, clients = 1 }, function(s)
+      s:run(3)
+      s:delay(0.04, "c1")
+      for key, most in pairs({ ["'head'"] = 2, head = 8 }) do -- the same keys in each run, or others
+        local runs, head, a, b = s:eval("c1", ([[
+          local runs = 0
+          local _, head, a, b = assert(node:txn(function(t)
+            runs = runs + 1
+            local head = t:get(log, "head")
+            return head, t:get(copy, "head"), t:get(log, %s)
+          end))
+          return runs, head, a, b]]):format(key))
+        assert.same({ head, head, true }, { a, b, runs > 1 and runs <= most })
+      end
+    end)
   end)
 end)
 

@@ -219,7 +219,7 @@ local function counter_of(self, handle, method, given)
   local draft, number = draft_of(self, handle, method, COUNTER, 4), math.tointeger(given)
   if not number then
     error(("t:%s: expected a whole number, got %s"):format(method, tostring(given)), 3)
-  elseif handle.is_beginning then -- its `initial` comes first
+  elseif handle.is_beginning and not self.awaited[handle] then -- its `initial` comes first
     self.unready = handle
     error(errors.new("again", ("t:%s: counter '%s' is not ready; the body runs again"):format(method, handle.name)), 0)
   end
@@ -696,7 +696,7 @@ local function draft_all(t, body)
 end
 
 -- Send the draft as one entry, if it has writes. Returns as `conclude`.
-local function commit(t, deadline, body)
+local function commit(t, deadline, body, fence)
   local results = t.results
   if t.abortion then
     return failed(t, t.abortion)
@@ -709,7 +709,7 @@ local function commit(t, deadline, body)
   end
   pop_first(t)
   add_limits(t)
-  add_fence(t, t.fence)
+  add_fence(t, fence)
   return conclude(t, object.submit(t.node, deadline, false, t.boxes, t.conditions, t.ops))
 end
 
@@ -726,11 +726,11 @@ function M.run(node, body, opts)
   local job = jobs.by_task[core.current() or false] or {} -- a body that is cut short cannot name the job that it would acknowledge
   local series, overtaken, version = { node = node, deadline = deadline }, 0, math.huge -- the version that the members may support
   local is_optimistic = opts.optimistic and core.cluster_has_state(node)
-  local t, has_lost = { acks = {}, needs_barrier = not is_optimistic }, false
+  local t, awaited, has_lost = { acks = {}, needs_barrier = not is_optimistic }, {}, false
   repeat
     local ok, err = true, nil
     if t.unready then
-      ok, err = t.unready:ready(math.max(0, deadline - core.now()))
+      awaited[t.unready], ok, err = true, t.unready:ready(math.max(0, deadline - core.now()))
     elseif t.needs_barrier then
       is_optimistic, ok, err = false, core.cluster_wait(node, "barrier", math.max(0, deadline - core.now()))
     end
@@ -741,14 +741,14 @@ function M.run(node, body, opts)
       return errors.fail("closed", "node:txn: the node is closed")
     end
     t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {}, limits = {},
-      extended = {}, is_nacked = {}, fences = {}, views = setmetatable({}, Views), fence = opts.fence, version = version, wanted = 0,
-      overtaken = overtaken, is_optimistic = is_optimistic }, Txn)
+      extended = {}, is_nacked = {}, fences = {}, views = setmetatable({}, Views), version = version, wanted = 0,
+      awaited = awaited, overtaken = overtaken, is_optimistic = is_optimistic }, Txn)
     ok, err = node.backend.attempt(series, draft_all, t, body)
     t.results, job.barrier_error = ok and ok[1], err
     if err and err.code ~= "contended" and not (has_lost and err.code == "timeout") then
       return failed(t, err)
     elseif not (err or t.unready or t.needs_barrier) then
-      local outcome = table.pack(commit(t, deadline, body))
+      local outcome = table.pack(commit(t, deadline, body, opts.fence))
       if outcome[1] == nil and not t.abortion and UNSUPPORTED[outcome[2].code] and t.wanted > 0 then
         version = t.wanted - 1 -- once more, with reads of counters, or delays in place of the times of day
       elseif outcome[1] ~= false then
