@@ -166,7 +166,7 @@ function Call:wait(seconds, f)
     ended:open()
   end)
   local _ <close> = defer(task.cancel, task)
-  local watching <close> = watch(function() -- luacheck: ignore 211
+  local _ <close> = watch(function()
     self.has_left = true
     ended:open()
   end)

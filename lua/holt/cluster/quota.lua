@@ -19,7 +19,7 @@ local REFUSAL = "the cluster's state is full" -- see holt_cluster_refusal
 ---Let the writes of the running task use the reserve above the quota, until the result is closed.
 ---@return holt.Guard
 function M.use_reserve()
-  local task = core.current() or false
+  local task = core.current() or false ---@type any
   core.reserve_tasks[task] = true
   return defer(function() core.reserve_tasks[task] = nil end)
 end

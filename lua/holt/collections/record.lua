@@ -69,7 +69,7 @@ local function read_all(self)
   if not next_field then
     return nil, problem
   end
-  local all, closing <close> = {}, view -- luacheck: ignore 211
+  local all, _ <close> = {}, view
   for field, bytes in next_field do
     local good, value = core.object_decode(box_of(self, field), bytes)
     if not good then

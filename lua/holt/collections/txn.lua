@@ -477,7 +477,7 @@ local function entries_of(self, draft, range)
     if not next_entry then
       error(err, 0)
     end
-    local closing <close> = view -- luacheck: ignore 211
+    local _ <close> = view
     for bytes, value in next_entry do
       local _, key = core.object_decode(handle[1], bytes, true)
       local written = draft.values[bytes]

@@ -64,7 +64,7 @@ local function read_entries(self)
   if not next_entry then
     error(err, 0)
   end
-  local entries, closing <close> = {}, view -- luacheck: ignore 211
+  local entries, _ <close> = {}, view
   for key_bytes, value, revision in next_entry do
     entries[#entries + 1], entries[#entries + 2], entries[#entries + 3] = key_bytes, value, revision
   end
