@@ -21,12 +21,11 @@ local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local SET_RULES = { map = { ttl = { "seconds" } }, record = {} }
 local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
 local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
-local RANK = 0x80 -- first byte of the place of an item without a priority: HOLT__RANK
 local UNREACHED = { no_quorum = true, timeout = true } -- the cluster has not got the entry
 local UNSUPPORTED = { wrong_version = true, invalid = true } -- a client hears the latter
 local WHOLE_SIZE = 256 -- entries, doubled with each run that was overtaken
 local GONE = {}
-local OBJECTS_MAX = 255 -- as in runtime/collections/collections.h
+local OBJECTS_MAX = core.constants.limit.command_objects
 
 local function set_of(...)
   local set = {}
@@ -87,7 +86,7 @@ local function draft_of(self, handle, method, kinds, level)
   local draft = self.drafts[id]
   if not draft then
     if not READING[method] then -- a read finds an object of another kind by itself
-      self.check(handle[1])
+      self.node.backend.check(handle[1])
     end
     if #self.boxes == OBJECTS_MAX then
       error(("t:%s: a transaction takes at most %d objects; make several of it"):format(method, OBJECTS_MAX), level)
@@ -243,7 +242,7 @@ local function number_of(self, draft)
   if not draft.number then
     moment.begin(self.node)
     read_whole(self, draft)
-    draft.number = must(core.object_number(draft.handle[1], 1))
+    draft.number = must(core.object_number(draft.handle[1], core.constants.place.count))
   end
   return plus(draft, draft.number, draft.sum or 0)
 end
@@ -348,7 +347,7 @@ local function items_of(self, draft, is_first_enough)
     local place, item = draft.next_item()
     if place then
       items[#items + 1] = item
-      draft.behind = draft.behind + (place:byte(1) > RANK and 1 or 0)
+      draft.behind = draft.behind + (core.priority_of_key(place) < 0 and 1 or 0)
     else
       for _, pushed in ipairs(draft.pushed or {}) do
         add_item(draft, pushed)
@@ -387,7 +386,7 @@ function Txn:put(handle, item, opts)
   local given = table.move(args.texts, 1, #args.texts, #args.numbers + 1, args.numbers)
   self.wanted = math.max(self.wanted, args.op == "put_at" and 3 or 0)
   return job_operation(self, draft, args.op, must(core.object_encode(handle[1], item)), given, function(receipt, done, bytes)
-    receipt.number, receipt.is_duplicate = string.unpack("<I8", bytes), not done
+    receipt.number, receipt.is_duplicate = core.result_of(object.ops("queue").put, bytes), not done
     receipt.id = args.texts[2] ~= "" and args.texts[2] or tostring(receipt.number)
   end)
 end
@@ -411,7 +410,7 @@ local function lease_operation(self, method, job, arguments, is_last)
     error(("t:%s: expected a job of queue:reserve or queue:work, got %s"):format(method, type(job)), 3)
   end
   local draft = draft_of(self, job.queue, method, QUEUE, 4)
-  condition(self, draft, IF.leased, string.pack("<I8", job.number), job.fence)
+  condition(self, draft, IF.leased, core.lease_key(job.number), job.fence)
   self[is_last and "acks" or "extended"][#self.conditions // 5] = job
   job_operation(self, draft, method, false, arguments(job))
 end
@@ -735,7 +734,6 @@ function M.run(node, body, opts)
     t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {},
       extended = {}, is_nacked = {}, fences = {},
       limits = {}, views = setmetatable({}, Views), fence = opts.fence, version = version, wanted = 0, overtaken = overtaken }, Txn)
-    t.check = node.cluster_settings.is_client and require("holt.collections.client.reads").check or size_of
     local drafted, err = moment.attempt(series, draft_all, t, body)
     t.results, job.barrier_error = drafted and drafted[1], err
     if err and err.code ~= "contended" and not (has_lost and err.code == "timeout") then

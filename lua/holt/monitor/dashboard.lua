@@ -99,7 +99,7 @@ local function queues_of(status)
 end
 
 local function state(node, kept, rules)
-  local status, graph = privacy.status(node, rules), node.cluster_settings.is_client and {} or inspect.graph(node)
+  local status, graph = privacy.status(node, rules), inspect.graph(node)
   local readable = {}
   for _, queue in ipairs(status.queues or {}) do
     readable[#readable + 1] = rules:allow("read", queue.name) and queue or nil
@@ -116,9 +116,6 @@ end
 --- Objects ------------------------------------------------------------------------------------------------------------
 
 local function objects(node, word, rules)
-  if node.cluster_settings.is_client then
-    return { list = json.array(), count = 0 }
-  end
   local found, count = core.probe_objects(node, SEARCHED_MAX, true)
   local list = json.array()
   for i = 1, #found, 3 do
