@@ -159,8 +159,10 @@ describe("failing jobs", function()
     page:wait_text("#verdict", "All is well")
     a:eval(([[
       local letters = node:queue("letters", { backoff = 100, attempts = 2 })
-      for i = 1, 5 do assert(letters:put(i)) end
-      for i = 1, 4 do assert(letters:reserve():nack({ error = %q .. " \xff", delay = i == 1 and 0 or nil })) end
+      local function fail(delay) assert(letters:reserve({ wait = 600 }):nack({ error = %q .. " \xff", delay = delay })) end
+      assert(letters:put(1)) fail(0) fail()
+      for i = 2, 5 do assert(letters:put(i)) end
+      fail() fail()
       assert(letters:reserve() and letters:pause())]]):format(MARKUP))
     local text = webs.curl(a.url .. "/metrics")
     webs.output({ PROMTOOL, "check", "metrics" }, text)
