@@ -114,6 +114,7 @@ return function(node, name, opts)
   if not kind then
     about, err = look_up(node, name, opts)
     kind = about and about.kind or opts.default
+    err = not (err and err.code == "denied" and opts.default) and err or nil -- the handle's calls name the right that they lack
   end
   err = err or kind and kind_problem(name, kind, opts.kinds)
   if err then

@@ -79,6 +79,9 @@ end
 ---@param request { subject: string, args?: any[], own?: boolean }
 function operations.emit(context, request, peer)
   local node = node_of(context, request, peer)
+  if request.args and require("holt.api.schema").problem(request.args, { type = "array" }) then
+    error(errors.new("invalid", "emit may have \"args\", a list"), 0)
+  end
   local before = request.own and node:stats().no_peer
   require("holt.api").perform(node, "event_emit", { subject = request.subject, values = request.args })
   if before and node:stats().no_peer > before then
