@@ -8,6 +8,7 @@
 -- @module holt.collections.semaphore
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local leases = require("holt.collections.lease")
@@ -33,10 +34,6 @@ local RULES = {
 
 -- Locks have a separate namespace: a lock may have the same name as the map that it protects.
 local PREFIX = "lock:"
-
-local function at_client()
-  return require("holt.collections.client.lock")
-end
 
 local function ms(seconds)
   return math.ceil(math.min(seconds, FAR) * 1000)
@@ -71,10 +68,7 @@ local function enter(node, name)
       options = {},
     })
     door.label, door.waiting, door.users = name, {}, 0
-    door.is_at_client = node.cluster_settings.is_client
-    if not door.is_at_client then
-      object.follow(door)
-    end
+    node.backend.follow(door)
     node.doors[name] = door
   end
   door.users = door.users + 1
@@ -173,9 +167,7 @@ local function let_go(hold, timeout)
   end
   local left = math.max(0, lease.ends - core.now()) -- then the lease expires
   finish(lease)
-  local leaving <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
-    leave(lease.door)
-  end })
+  local _ <close> = defer(leave, lease.door)
   return release(lease.door, lease.ticket, math.min(left, timeout or lease.door.timeout))
 end
 
@@ -348,27 +340,12 @@ end
 --- Asking -------------------------------------------------------------------------------------------------------------
 
 local function turn_of(done, bytes)
-  return done, string.unpack("<I8I8", bytes)
-end
-
-local function holders_of(door, timeout)
-  if door.is_at_client then
-    return at_client().holders(door, timeout)
-  end
-  local list = {}
-  local next_holder, _, _, view = core.object_pairs(door[1])
-  if next_holder then
-    local closing <close> = view -- luacheck: ignore 211
-    for _, turn in next_holder do
-      list[#list + 1] = turn:sub(33)
-    end
-  end
-  return list
+  return done, core.result_of(OP.acquire, bytes)
 end
 
 -- "n2, this node (n1)"
 local function words_of_holders(door, names)
-  names = names or holders_of(door, LOOK) or {}
+  names = names or door.node.backend.holders(door[1], LOOK) or {}
   for i, name in ipairs(names) do
     if name == door.node.name then
       names[i] = ("this node (%s)"):format(name)
@@ -384,7 +361,7 @@ end
 -- Wait until `ticket`, requested at `asked`, gets a place. Its lease may have begun long before this node learns of it, so it is
 -- renewed at once. nil without an error: the lease began and expired unnoticed, and `ticket` is not in the queue.
 local function claim(door, ticket, asked, deadline, opts, place)
-  local key, gate, lock, is_gone = string.pack(">I8", ticket), core.gate(), nil, false
+  local key, gate, lock, is_gone = core.number_key(ticket), core.gate(), nil, false
   local may_have_come = core.now() >= asked + opts.ttl -- the lease may have begun and expired: then the local state does not show it
   door.waiting[key], opts.gate = gate, gate
   if place then
@@ -441,7 +418,7 @@ local function await_turn(door, place, deadline, opts)
   elseif place.has_reply then
     return true
   end
-  local holders, err = holders_of(door, opts.timeout)
+  local holders, err = door.node.backend.holders(door[1], opts.timeout)
   if not holders then
     return nil, err
   elseif #holders >= opts.limit then
@@ -454,10 +431,8 @@ local wait_in_line
 
 local function ask(node, name, limit, opts, deadline)
   local door = enter(node, name)
-  local leaving <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
-    leave(door)
-  end })
-  local place <close> = door.is_at_client and at_client().place(door, limit) or nil
+  local _ <close> = defer(leave, door)
+  local place <close> = node.backend.place(door, limit)
   if place and opts.wait > 0 then
     local has_turn, err = await_turn(door, place, deadline, opts)
     if not has_turn then
@@ -476,15 +451,14 @@ local function ask(node, name, limit, opts, deadline)
   local outcome = err.outcome
   if outcome then
     err.outcome = function(of, seconds)
-      local later <close> = setmetatable({ door = enter(node, name) }, { __close = function(self)
-        leave(self.door)
-      end })
+      local later = enter(node, name)
+      local _ <close> = defer(leave, later)
       local done, number, its_fence = outcome(of, seconds)
       if done == nil then
         return nil, number
       end
-      local its_place <close> = place and at_client().place(later.door, limit)
-      local lock, problem = take(later.door, its_place, asked, deadline, opts, done, number, its_fence)
+      local its_place <close> = node.backend.place(later, limit)
+      local lock, problem = take(later, its_place, asked, deadline, opts, done, number, its_fence)
       if lock or problem then
         return lock, problem
       end
@@ -585,10 +559,10 @@ function M.acquire(node, what, name, limit, opts, level)
   end
   scope.add_to(given.taker.scope, REQUEST, given, node)
   return whole(function()
-    local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+    local _ <close> = defer(function()
       scope.remove(given)
       given.done:open()
-    end })
+    end)
     return wait_in_line(node, name, limit, given, core.now() + given.wait)
   end, function(lock, err)
     lock = lock or (err and err.outcome and err:outcome(given.ttl))
@@ -611,7 +585,7 @@ function M.change_detached(node, name, lease, ttl)
     return nil, err
   end
   local door = enter(node, name)
-  local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
+  local _ <close> = defer(leave, door)
   return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } }, function(done)
     return done
   end)
@@ -624,8 +598,8 @@ end
 ---@return holt.Error? err Only at a client.
 function M.holders(node, name)
   local door = enter(node, name)
-  local leaving <close> = setmetatable({}, { __close = function() leave(door) end }) -- luacheck: ignore 211
-  return holders_of(door)
+  local _ <close> = defer(leave, door)
+  return node.backend.holders(door[1])
 end
 
 object.finish(Lock, "lock", "fence")

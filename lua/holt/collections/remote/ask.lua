@@ -1,6 +1,7 @@
 --- Requests to the store of a remote map: the request goes into the log, and its task waits until the answer is committed.
 -- @module holt.collections.remote.ask
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local object = require("holt.collections.object")
 local redis_codes = require("holt.redis.codes")
@@ -9,8 +10,8 @@ local words = require("holt.collections.remote.words")
 local M = {}
 
 local OP = object.ops("remote_map")
-local BUSY, WAITS = 1, 3 -- enum holt_remote_refusal
-local WRITES, RESETS = 1, 2 -- enum holt_remote_flag
+local BUSY, WAITS = core.constants.remote_refusal.busy, core.constants.remote_refusal.waits
+local WRITES, RESETS = core.constants.remote_flag.writes, core.constants.remote_flag.clears
 
 local function lost(self)
   return object.fail(self, "store_lost", "its store has lost what was done (wiped, an old copy, or another database); "
@@ -26,7 +27,7 @@ local function look_up(self, question)
   end)
   if ok then
     question.answer = bytes
-  elseif ok == false and string.unpack(">I8", bytes) ~= WAITS then
+  elseif ok == false and core.result_of(OP.result, bytes) ~= WAITS then
     question.is_forgotten = true
   end
 end
@@ -54,9 +55,9 @@ end
 -- Wait for the answer to a request in the log, and convert it to the results of the method.
 function await(self, question)
   self.asked[question.nonce] = question
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     self.asked[question.nonce] = nil
-  end })
+  end)
   while not question.answer do
     if self.closed then
       return object.fail(self, "closed", "this handle is closed")
@@ -105,11 +106,11 @@ function M.ask(self, method, verb, texts, opts, shape)
     numbers = { flags },
   }
   self.asked[question.nonce] = question -- the answer may arrive before this task continues
-  local ending <close> = setmetatable({}, { __close = function() -- luacheck: ignore 211
+  local _ <close> = defer(function()
     self.asked[question.nonce] = nil
-  end })
+  end)
   local results = table.pack(object.change(self, method, OP.ask, { timeout = opts.timeout, fence = opts.fence }, args, function(done, bytes)
-    local number = string.unpack(">I8", bytes)
+    local number = core.result_of(OP.ask, bytes)
     if done then
       question.index = number
       return await(self, question)
