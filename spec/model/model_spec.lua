@@ -11,7 +11,7 @@ local FIRST, COUNT = tonumber(os.getenv("HOLT_SEED")), tonumber(os.getenv("HOLT_
 if not FIRST then
   FIRST, COUNT = 1, math.max(COUNT, 10) -- starting the processes costs more than ten seeds
 end
-local LANES = 4 -- seeds that run at a time
+local LANES = 16 -- seeds that run at a time
 
 local NO_MODEL = {
   event_emit = "events are not shared objects",

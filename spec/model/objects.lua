@@ -145,7 +145,7 @@ local function has_revision(entry, step)
 end
 
 local function wipe(world, map)
-  map.changes[#map.changes + 1] = next(map.entries) ~= nil and { type = "clear", revision = revision(world) } or nil
+  map.changes[#map.changes + 1] = map.exists and map.kind == "map" and { type = "clear", revision = revision(world) } or nil
   map.entries = {}
 end
 
@@ -160,8 +160,8 @@ define("map", "write", {
   update_at = write_if(has_revision),
   remove_at = write_if(has_revision),
   clear = function(world, map)
-    wipe(world, map)
     map.exists = true
+    wipe(world, map)
     return {}
   end,
 })
@@ -205,6 +205,9 @@ define("counter", "write", {
     return { sum = sum }
   end,
   assign = function(_, counter, step)
+    if is_fenced(counter, step.lease) then
+      return { error = "fenced" }
+    end
     local old = counter.sum
     counter.exists, counter.sum = true, step.amount
     return { old = old }

@@ -138,6 +138,15 @@ local function leased(d)
   return own[1] and { lease = d.dice:roll(3) > 1 and own[#own] or d.dice:pick(own) }
 end
 
+---Half of these steps have the fence of a holder of the lock, present or past.
+local function fenced(draw)
+  return function(d)
+    local step = draw(d)
+    step.lease = d.way.has_options and d.dice:rarely(2, leases(d, function(lease) return lease.object.kind == "lock" end)) or nil
+    return step
+  end
+end
+
 local function prefix(d)
   return d.dice:rarely(2, { "", "a", "a/", ".", "é" })
 end
@@ -173,11 +182,7 @@ end
 
 ---By operation: how often, and its fields; no fields if the world has nothing to do it with.
 local DRAWS = {
-  set = { 8, function(d)
-    local step = written(d)
-    step.lease = d.way.has_options and d.dice:rarely(2, leases(d, function(lease) return lease.object.kind == "lock" end)) or nil
-    return step
-  end },
+  set = { 8, fenced(written) },
   insert = { 2, written },
   remove = { 2, keyed },
   update_if = { 2, expecting(written) },
@@ -196,7 +201,7 @@ local DRAWS = {
   end },
   watch = { 3, at_revision(function(d) return { prefix = prefix(d) } end) },
   add = { 4, amount },
-  assign = { 1, amount },
+  assign = { 2, fenced(amount) },
   sum = { 2, plain },
   lock = { 4, plain },
   prolong = { 2, leased },

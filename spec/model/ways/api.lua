@@ -164,7 +164,8 @@ form("retry", "job_retry_all", function(s) return post("queues", "retry_all", s,
 
 form("add", "counter_add", function(s) return post("counters", "add", s, { amount = s.amount }) end,
   function(o) return ok({ value = o.sum }) end)
-form("assign", "counter_set", function(s) return { "PUT", "/counters/" .. s.name, { value = s.amount } } end,
+form("assign", "counter_set",
+  function(s) return { "PUT", "/counters/" .. s.name, { value = s.amount, fence = s.lease and s.lease.fence.value } } end,
   function(o) return ok({ old = o.old }) end)
 form("sum", "counter_get", function(s) return { "GET", "/counters/" .. s.name, { stale = s.is_local } } end,
   function(o) return ok({ value = o.sum }) end)

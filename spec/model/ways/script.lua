@@ -87,7 +87,8 @@ end, function(o)
 end)
 
 form("add", function(s) return call(s, "add", s.amount) end, function(o) return { o.sum } end)
-form("assign", function(s) return call(s, "set", s.amount) end, function(o) return { o.old } end)
+form("assign", function(s) return call(s, "set", s.amount, { fence = s.lease and s.lease.fence.value }) end,
+  function(o) return { o.old } end)
 form("sum", function(s) return call(s, "get", read(s)) end, function(o) return { o.sum } end)
 
 form("lock", function(s, o) return ("hold(%d, node:lock(%q, { ttl = %d }))"):format(o.lease and o.lease.slot or 0, s.name, HOUR) end,
