@@ -184,8 +184,9 @@ describe("a transaction", function()
   end)
 
   it("reads, sets and adds to counters, after their initial number", function()
-    local counter = node:counter("c", { initial = 10 })
+    local counter
     assert.same({ true, 13, 6 }, { node:txn(function(t)
+      counter = node:counter("c", { initial = 10 })
       t:add(counter)
       t:add(counter, 2)
       local read = t:get(counter)
@@ -225,6 +226,18 @@ describe("a transaction", function()
     end
   end)
 
+  it("has a fence only where it names one", function()
+    local old, new = assert(node:lock("a")).fence, assert(node:lock("b")).fence
+    assert(node:txn(function(t)
+      t:set(map, "a", 1)
+      t:fence(queue, new)
+    end, { fence = old }))
+    assert(node:txn(function(t)
+      t:set(map, "a", 2)
+    end))
+    assert.equal(2, map:get("a"))
+  end)
+
   it("gives entries a ttl", function()
     local brief = node:map("brief", { ttl = 5000 })
     assert(node:txn(function(t)
@@ -259,6 +272,29 @@ describe("a transaction", function()
         return t:get(member:map("m"), key)
       end)
     end) })
+  end)
+
+  it("that is optimistic needs no barrier to write, and answers from no older state", function()
+    local core, barriers = require("holt.core"), 0
+    local wait = core.cluster_wait
+    finally(function()
+      core.cluster_wait = wait
+    end)
+    function core.cluster_wait(at, what, ...)
+      barriers = barriers + (at == node and what == "barrier" and 1 or 0)
+      return wait(at, what, ...)
+    end
+    for expected, body in ipairs({
+      function(t) t:get(map, "a") end,
+      function(t) t:abort("no") end,
+      function(t) assert(t:get(map, "a") and barriers == 3) t:set(map, "a", 2) end,
+    }) do
+      assert(node:txn(function(t) t:set(map, "a", 1) end, { optimistic = true }))
+      assert.equal(expected - 1, barriers)
+      node:txn(body, { optimistic = true })
+      assert.equal(expected, barriers)
+    end
+    assert.equal(2, map:get("a"))
   end)
 
   it("sees what another node has just written, and makes no entry if it only reads", function()
@@ -309,6 +345,40 @@ describe("a transaction", function()
     for _, writer in ipairs(writers) do
       writer:join()
     end
+  end)
+end)
+
+describe("a transaction of a client behind 40 ms", function()
+  it("reads one state though each of its round trips is overtaken by writes", function()
+    require("spec.helper.scenarios").passes([[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 3 } }
+      log, copy = node:map("log"), node:map("copy")
+      if node.name == "n1" then
+        holt.every(0.03, function()
+          node:txn(function(t)
+            local head = t:get(log, "head") or 0
+            t:remove(log, head)
+            t:set(log, head + 1, head + 1)
+            t:set(log, "head", head + 1)
+            t:set(copy, "head", head + 1)
+          end)
+        end)
+      end]], { seeds = 1, clients = 1 }, function(s)
+      s:run(3)
+      s:delay(0.04, "c1")
+      for key, most in pairs({ ["'head'"] = 2, head = 8 }) do -- the same keys in each run, or others
+        local runs, head, a, b = s:eval("c1", ([[
+          local runs = 0
+          local _, head, a, b = assert(node:txn(function(t)
+            runs = runs + 1
+            local head = t:get(log, "head")
+            return head, t:get(copy, "head"), t:get(log, %s)
+          end))
+          return runs, head, a, b]]):format(key))
+        assert.same({ head, head, true }, { a, b, runs > 1 and runs <= most })
+      end
+    end)
   end)
 end)
 

@@ -17,7 +17,7 @@ local function secret_of(name)
 end
 
 for _, place in ipairs { "member", "client" } do
-  describe("an operation at a " .. place, function()
+  describe("an operation at a " .. place .. (place == "client" and " #slow" or ""), function()
     local member, node, url
     cluster.guard(before_each, after_each)
     before_each(function()
@@ -192,17 +192,20 @@ for _, place in ipairs { "member", "client" } do
       assert.same({ 1, 0 }, { member:queue("mail"):size(), (member:queue("pay"):size()) })
     end)
 
-    it("hides a dead letter in a queue that the caller may not read, and does not call it finished", function()
+    it("denies a search among dead letters that the caller may not read, and does not call them finished", function()
       bury("mail", "m")
+      assert(node:queue("mail"):put("a job", { id = "ready" }))
       assert.equal("dead", ok("GET", "/queues/mail/job?job=m").state)
-      local found, message = refusal("GET", "/queues/mail/job?job=m", nil, nil, "support")
-      assert.same({ 404, "not_found" }, found)
-      assert.matches("or is a dead letter", message)
-      assert.same({}, ok("GET", "/queues/mail/jobs?state=dead", nil, nil, "support").jobs)
-      assert.same({ 404, "not_found" }, (refusal("POST", "/queues/mail/cancel", { job = "m" }, nil, "worker")))
+      assert.equal("ready", ok("GET", "/queues/mail/job?job=ready", nil, nil, "support").state)
+      for _, path in ipairs { "job?job=m", "job?job=none", "jobs?state=dead" } do
+        assert.same({ 403, "denied" }, (refusal("GET", "/queues/mail/" .. path, nil, nil, "support")), path)
+      end
+      for _, path in ipairs { "cancel", "promote", "retry" } do
+        assert.same({ 403, "denied" }, (refusal("POST", "/queues/mail/" .. path, { job = "m" }, nil, "worker")), path)
+      end
     end)
 
-    it("reports the progress of a watch whose prefix is quiet", function()
+    it("reports the progress of a watch whose prefix is quiet #slow", function()
       local stream <close> = send("GET", "/maps/m/changes?prefix=mine/", nil, nil, nil, true)
       local revision, text = ok("PUT", "/maps/m/entries/other", { value = 1 }).revision, ""
       repeat
@@ -213,7 +216,7 @@ for _, place in ipairs { "member", "client" } do
   end)
 end
 
-describe("the API of a member that loses the others", function()
+describe("the API of a member that loses the others #slow", function()
   local nodes, leader, url
   setup(function()
     nodes = test.up { nodes = require("holt.topology").mesh { "a", "b", "c" }, script = test.write("outage.lua", [[
