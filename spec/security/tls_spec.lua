@@ -249,7 +249,7 @@ describe("a cluster", function()
       replace(i)
     end
     for i, node in ipairs(list) do
-      assert.equal(total, node:eval("return node:counter('writes'):get()"))
+      assert.equal(total, node:eval("return node:counter('writes'):get({ linearizable = true })"))
       assert.equal("n" .. i % 3 + 1, node:eval(("return node:call('whoami.n%d')"):format(i % 3 + 1)))
       for _, peer in ipairs(node:eval("return node:status().peers")) do
         assert.is_true(peer.encrypted or not peer.up)

@@ -188,7 +188,7 @@ static void names_its_tables(struct machine *m) {
   open_kv(m);
   assert_int_equal(holt_kv_table(m->kv, "others", &other, &m->err), 0);
   assert_int_equal(holt_kv_each_table(m->kv, note_table, text), 0);
-  assert_true(strcmp(text, "others things ") == 0 || strcmp(text, "things others ") == 0);
+  assert_string_equal(text, "others things ");
 }
 
 static void is_there_again_after_a_close(struct machine *m) {
