@@ -223,9 +223,9 @@ function Node:release_lock(name, lease) end
 function Node:holders(name) end
 
 ---Run `body(t)`: its reads and writes happen at one moment, or not at all. It may not wait, and can run several times.
+---`optimistic` saves the round trip before the body, whose first run may then read an older state.
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer, optimistic?: boolean } The fence applies to each object that the transaction writes.
----`optimistic` saves the round trip before the body, whose first run may then read an older state.
 ---@return true|nil ok
 ---@return any ... What the body returned; or the error: contended, no_quorum, unknown, fenced, too_large, or that of `t:abort`.
 function Node:txn(body, options) end
