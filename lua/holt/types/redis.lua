@@ -86,8 +86,8 @@ function Redis:close() end
 ---@return holt.RemoteMap
 function Node:remote_map(name, options) end
 
----A map whose entries live in a store outside of the cluster. It lacks `touch`, `ttl_of`, `watch`, `export` and `import`, and tells no
----`expire`.
+---A map whose entries live in a store outside of the cluster. It lacks `entry`, `page`, `touch`, `ttl_of`, `watch`, `export` and
+---`import`, and tells no `expire`.
 ---@class holt.RemoteMap: holt.Map
 local RemoteMap = {}
 
