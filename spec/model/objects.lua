@@ -386,7 +386,7 @@ define("queue", "write", {
 
 define("queue", "read", {
   peek = function(_, queue)
-    return ready_jobs(queue)[1] or {}
+    return { body = (ready_jobs(queue)[1] or {}).body }
   end,
   job = function(world, queue, step)
     return { job = view(queue, find(world, queue, step.id)) }
@@ -483,10 +483,11 @@ function M.allows(world, step, may)
   local right, object = M.operations[step.op].right, world.by_name[step.name]
   local letters = step.op == "retry" and retried(world, object, step)
   local finds_nothing = letters and not letters[1] or (step.op == "destroy" or step.op == "purge") and not object.exists
+    or step.op == "remove_at" and look(object, step.key).value == nil
   if step.op == "txn" then
     return allows_txn(world, step, may)
   elseif finds_nothing and not may("write", step.name) and may("read", step.name) then
-    return nil
+    return nil -- a reader may be told that there is nothing to do
   elseif not may(right, object.kind == "lock" and "lock:" .. step.name or step.name) then
     return false
   end
