@@ -68,7 +68,7 @@ form("update_if", function(s) return call(s, "update_if", s.key, s.value, s.expe
 form("remove_if", function(s) return call(s, "remove_if", s.key, s.expected) end, done_or_found)
 form("clear", function(s) return call(s, "clear") end, yes)
 form("get", function(s) return call(s, "get", s.key, read(s)) end, function(o) return { o.value } end)
-form("get", function(s) return "assert(node:barrier()) and " .. call(s, "ttl_of", s.key) end,
+form("get", function(s) return ("select(2, assert(node:barrier()), %s)"):format(call(s, "ttl_of", s.key)) end,
   function(o) return { o.expires and values.SOME or nil } end)
 form("get", function(s) return call(s, "entry", s.key, read(s)) end, function(o) return { o.revision and entry(o) } end)
 form("size", function(s) return call(s, "size", read(s)) end, function(o) return { o.size } end)
