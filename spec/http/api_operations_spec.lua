@@ -210,8 +210,8 @@ for _, place in ipairs { "member", "client" } do
       local revision, text = ok("PUT", "/maps/m/entries/other", { value = 1 }).revision, ""
       repeat
         text = text .. assert(stream:read())
-      until text:find("progress") and tonumber(text:match(".*id: (%d+)\n") or 0) >= revision
-      assert.not_matches("insert", text)
+      until tonumber(text:match(".*\n\nid: (%d+)\n\n") or 0) >= revision
+      assert.equal(1, select(2, text:gsub("data:", ""))) -- only `ready` is an event
     end)
   end)
 end

@@ -170,6 +170,8 @@ local function stream_of(door, operation, fields, caller, is_outdated)
     local guarded = { send = function(_, value, opts)
       if is_outdated() then
         error(OUTDATED, 0)
+      elseif value == nil then -- only an id
+        return stream:_advance(opts.id)
       end
       return stream:send(type(value) == "string" and value or calls.must(jsonable.encode(value)), opts)
     end }

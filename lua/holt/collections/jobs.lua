@@ -263,6 +263,32 @@ local function take_more(self, list, most, timeout)
   end
 end
 
+-- Put back at most `most` dead letters of the queue `from`, or with "" of any queue.
+local function send_back(self, from, most, opts)
+  local args = { numbers = { most }, texts = { from } }
+  return object.change(self, "retry", OP.retry, opts.timeout and { timeout = opts.timeout }, args, function(_, bytes)
+    return core.result_of(OP.retry, bytes)
+  end)
+end
+
+-- The queues whose letters a retry moves. Each move names its queue, so that the right to it is checked whatever letters arrive
+-- meanwhile. The retry of no letter checks all rights before the first move, and brings the member up to date.
+local function origins_of(self, opts)
+  local figures, err = send_back(self, opts.from or "", 0, opts)
+  if figures then
+    figures, err = core.object_jobs(self[1])
+  end
+  if not figures then
+    return nil, err
+  end
+  local origins = {}
+  for name, count in pairs(figures.letters) do
+    origins[#origins + 1] = ((opts.from or "") == "" or name == opts.from) and { name = name, left = count } or nil
+  end
+  table.sort(origins, function(a, b) return a.name < b.name end)
+  return origins
+end
+
 ---Add these methods to a class of queues.
 ---@param Queue table
 function M.extend(Queue)
@@ -351,21 +377,19 @@ function M.extend(Queue)
       local id = type(opts.id) == "number" and math.tointeger(opts.id) or opts.id
       return backlog.retry(self.node, self.name, id, opts.from, opts.timeout or core.patience(self.timeout))
     end
-    local all, left = 0, math.maxinteger
-    repeat
-      local count, err = object.change(self, "retry", OP.retry, opts.timeout and { timeout = opts.timeout }, {
-        numbers = { left },
-        texts = { opts.from or "" },
-      }, function(_, bytes)
-        return core.result_of(OP.retry, bytes)
-      end)
-      if not count then
-        return nil, err
-      end
-      -- Letters that fail again meanwhile are queued after the original ones, and stay.
-      left = all == 0 and core.object_size(self[1]) or left - count
-      all = all + count
-    until count < RETRIES_MAX or left <= 0
+    local all, origins, err = 0, origins_of(self, opts)
+    if not origins then
+      return nil, err
+    end
+    for _, origin in ipairs(origins) do
+      repeat
+        local count, problem = send_back(self, origin.name, origin.left, opts)
+        if not count then
+          return nil, problem
+        end
+        all, origin.left = all + count, origin.left - count -- letters that fail again meanwhile are queued behind, and stay
+      until count < RETRIES_MAX or origin.left <= 0
+    end
     return all
   end
 

@@ -56,6 +56,14 @@ function Stream:send(value, opts)
   return write_body(self, table.concat(lines, "\n"))
 end
 
+---Set the client's last event id without an event.
+---@param id integer
+---@return true|nil ok
+---@return holt.Error? err
+function Stream:_advance(id)
+  return write_body(self, ("id: %d\n\n"):format(id))
+end
+
 local function watch(self)
   repeat
     local _, err = self.connection.stream:read(nil, QUIET)

@@ -105,7 +105,7 @@ local function feed(call, request, stream)
     if change then
       is_open = stream:send(schema.render(change, CHANGE), { id = watch.revision })
     else
-      is_open = watch.revision == told or stream:send({}, { event = "progress", id = watch.revision })
+      is_open = watch.revision == told or stream:send(nil, { id = watch.revision })
       must(call.node:ready(QUIET)) -- it outlasts an election
     end
     told = watch.revision
