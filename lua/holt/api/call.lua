@@ -36,6 +36,7 @@ local shared = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, tabl
 ---@param code string
 ---@param format string
 ---@param ... any
+---@return any nothing It raises.
 function M.fail(code, format, ...)
   error(errors.new(code, format:format(...)), 0)
 end

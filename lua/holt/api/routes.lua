@@ -117,7 +117,7 @@ local function caller_of(door, request, connection)
   local caller = { wait_max = door.settings.handler_timeout * 2 / 3 }
   local function is_outdated()
     local settings = connection.server.settings
-    return not settings.api or settings.api_tokens ~= door.settings.api_tokens or token ~= nil and door.find_token(secret) ~= token
+    return not settings.api or settings.api_tokens ~= door.settings.api_tokens or token ~= nil and door.find_token(secret or "") ~= token
   end
   if token then
     function caller.may(right, name)
@@ -128,7 +128,9 @@ local function caller_of(door, request, connection)
     local watcher = connection:watch_departure(leave)
     door.waits[leave] = true
     function connection.recheck()
-      return is_outdated() and leave()
+      if is_outdated() then
+        leave()
+      end
     end
     if door.is_draining then
       leave()
@@ -164,7 +166,7 @@ end
 ---@param is_outdated fun(): boolean
 ---@return function
 local function stream_of(door, operation, fields, caller, is_outdated)
-  return events(function(stream)
+  return events(function(stream) ---@cast stream any
     local call <close> = calls.new(door.node, operation, caller)
     local connection, cancel = stream.connection, assert(core.canceler())
     local guarded = { send = function(_, value, opts)

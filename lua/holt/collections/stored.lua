@@ -54,7 +54,7 @@ end
 local function look_up(node, name, opts)
   local view, about = core.object_view(node, name)
   if not view and not about then
-    local ok, err = true, nil
+    local ok, err = true, nil ---@type boolean|nil, holt.Error|nil
     if opts.linearizable ~= false then
       ok, err = node:barrier(opts.timeout)
     elseif not core.cluster_has_state(node) then

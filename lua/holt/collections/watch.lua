@@ -21,6 +21,7 @@ local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = 
 
 ---@class holt.Watch
 ---@field revision integer All changes up to this revision were returned: pass it as `since` to resume later, on any member.
+---@field waiter? table While a task waits for a change.
 local Watch = {}
 Watch.__index = Watch
 

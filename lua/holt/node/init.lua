@@ -50,6 +50,9 @@ local set_watch = watchdog.set_watch
 ---@field events holt.Emitter
 ---@field cluster_settings table Of a node with a cluster.
 ---@field backend holt.Backend
+---@field objects_open table<string, table[]> The handles of shared objects, by kind and name.
+---@field emitter_id? integer
+---@field is_tidy? boolean It has withdrawn what an earlier start left in the shared objects.
 local Node = {}
 Node.__index = Node
 for _, part in ipairs({ cluster, links, pubsub, requests, shutdown, status }) do -- links.methods.ready replaces the cluster's

@@ -99,7 +99,7 @@ local function finish(call, request, step, argument)
         end
       end
     end)
-    if committed or not err.is_lost then
+    if committed or not (err and err.is_lost) then
       return must(committed, err) and answer
     end
     sift(held)

@@ -44,7 +44,7 @@ M.counts = {
   usage = "queue counts QUEUE",
   flags = { AS_OBJECT },
   show = function(list, values)
-    local counts = list[1]
+    local counts = list[1] ---@type table<string, any>
     if values.json then
       return print_json(counts)
     end
@@ -115,6 +115,7 @@ M.get = {
     { "holt queue get mail m-17 --json --node n1 | jq -r .state", "for programs" },
   },
   flags = { AS_OBJECT },
+  ---@param job table<string, any>
   show = function(job, values)
     if values.json then
       return print_json(job)
