@@ -15,7 +15,8 @@ return {
     .. "A loop of a client has lost the state that it read: begin it again.",
   connection_refused = "No program listens at that address. Start the other node, or check the address; holt goes on dialling.",
   connection_reset = "The other side ended or was restarted, or something between cut the connection. holt dials again.",
-  contended = "Others changed what the operation had looked at, each time before it was done. Try again, or give it more time.",
+  contended = "Others changed what the operation had looked at, each time before it was done. Try again, or give it more time. "
+    .. "After If-Match or t:expect, read the entry again first: it has another revision.",
   corrupt = "A file was damaged after it had been written; the message names it. Keep the file for the investigation, check the disk. "
     .. "A journal gets damaged entries back from linked holders; `holt journal verify` names those that are left.",
   denied = "The rules in the certificate of that node do not allow it. `holt keys show NAME` lists them.",
@@ -56,7 +57,8 @@ return {
   option_conflict = "All members must agree on an object's codecs; the first write decided them. Give the same options here. "
     .. "A journal keeps the schema or codec that it was made with: leave the option out.",
   permission = "The user who runs the node may not do this. Check owner and mode of the file or folder, and whether the disk is mounted "
-    .. "read-only; ports below 1024 are root's. Nothing was changed.",
+    .. "read-only; ports below 1024 are root's. From the API it means that the token is missing, or is not in the node's file of tokens. "
+    .. "Nothing was changed.",
   protocol = "The other side sent what no holt of this version sends. Is it one? The message tells what was wrong; the link was closed.",
   remote_error = "The handler at the other node raised an error; the message has its text. The fault is there.",
   replaced = "The same node has connected anew; the older connection was closed. Nothing is lost.",
