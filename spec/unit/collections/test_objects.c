@@ -285,6 +285,56 @@ static void a_member_that_restarts_from_snapshots_answers_any_command_as_one_tha
   assert_true(ended > 1000);
 }
 
+/* Add to a counter on condition that the sum fits. The type of the answer. */
+static uint8_t add_if_it_fits(struct replica *r, int64_t amount) {
+  struct holt_writer out = {0};
+  struct holt_command command;
+  holt_command_begin(&command, &out, false);
+  uint8_t counter = holt_command_object(&command, HOLT_KIND_COUNTER, "sum", holt_buf(NULL, 0));
+  holt_command_condition(&command, counter, HOLT_IF_FITS, holt_buf(NULL, 0), holt_buf(NULL, 0),
+                         (uint64_t)amount);
+  holt_command_op_args(&command, counter, HOLT_OP_COUNT_ADD,
+                       &(struct holt_op_args){.numbers = {(uint64_t)amount}});
+  holt_command_end(&command);
+  r->answer.len = 0;
+  replica_pass(r, 0);
+  holt_collections_apply(r->c, r->revision, holt_buf(out.data, out.len), &r->answer);
+  holt_writer_free(&out);
+  assert_int_equal(holt_answer_read(&r->read, holt_buf(r->answer.data, r->answer.len)), 0);
+  return (uint8_t)r->read.type;
+}
+
+static void a_sum_fits_up_to_each_end_of_64_bits(void **state) {
+  (void)state;
+  static const struct {
+    int64_t amount, sum;
+    uint8_t answer;
+  } STEPS[] = {
+      {INT64_MAX, INT64_MAX, HOLT_ANSWER_DONE}, /* the counter does not exist yet */
+      {1, INT64_MAX, HOLT_ANSWER_CONFLICT},      {0, INT64_MAX, HOLT_ANSWER_DONE},
+      {INT64_MIN, -1, HOLT_ANSWER_DONE},         {INT64_MIN, -1, HOLT_ANSWER_CONFLICT},
+      {-INT64_MAX, INT64_MIN, HOLT_ANSWER_DONE}, {-1, INT64_MIN, HOLT_ANSWER_CONFLICT},
+  };
+  struct replica r = replica_new(4);
+  for (size_t i = 0; i < sizeof STEPS / sizeof STEPS[0]; i++) {
+    assert_int_equal(add_if_it_fits(&r, STEPS[i].amount), STEPS[i].answer);
+    assert_true((int64_t)holt_collections_find(r.c, "sum")->numbers[0] == STEPS[i].sum);
+  }
+  replica_free(&r);
+}
+
+static void the_condition_that_a_sum_fits_is_invalid_before_version_4(void **state) {
+  (void)state;
+  struct replica r = replica_new(3);
+  assert_int_equal(add_if_it_fits(&r, 1), HOLT_ANSWER_ERROR);
+  assert_int_equal(r.read.code, HOLT_EINVAL);
+  assert_int_equal(r.read.at, 0);
+  assert_int_equal(holt_collections_count(r.c), 0);
+  holt_collections_set_version(r.c, 4);
+  assert_int_equal(add_if_it_fits(&r, 1), HOLT_ANSWER_DONE);
+  replica_free(&r);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_million_locks_that_were_taken_once_leave_next_to_nothing),
@@ -297,6 +347,8 @@ int main(void) {
       cmocka_unit_test(a_destroyed_queue_leaves_no_alarm),
       cmocka_unit_test(a_big_object_is_freed_in_pieces_and_a_frozen_state_keeps_it),
       cmocka_unit_test(a_member_that_restarts_from_snapshots_answers_any_command_as_one_that_does_not),
+      cmocka_unit_test(a_sum_fits_up_to_each_end_of_64_bits),
+      cmocka_unit_test(the_condition_that_a_sum_fits_is_invalid_before_version_4),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
