@@ -226,6 +226,23 @@ describe("a transaction", function()
     end
   end)
 
+  it("gives the same error for a sum that does not fit if it has read the counter, also if the body catches it", function()
+    local counter = node:counter("c")
+    assert(counter:set(math.maxinteger - 1))
+    for _, body in ipairs({
+      function(t) t:get(counter) t:add(counter, 2) end,
+      function(t) t:add(counter, 2) pcall(t.get, t, counter) end,
+      function(t) t:set(counter, 1) pcall(t.add, t, counter, math.maxinteger) end,
+    }) do
+      local ok, err = node:txn(function(t)
+        t:set(map, "a", 1)
+        body(t)
+      end)
+      assert.same({ nil, "too_large" }, { ok, err and err.code })
+    end
+    assert.same({ nil, math.maxinteger - 1 }, { map:get("a", { linearizable = true }), counter:get() })
+  end)
+
   it("has a fence only where it names one", function()
     local old, new = assert(node:lock("a")).fence, assert(node:lock("b")).fence
     assert(node:txn(function(t)

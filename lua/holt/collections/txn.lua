@@ -230,8 +230,9 @@ local function too_large(handle)
   return select(2, object.fail(handle, "too_large", "the sum does not fit into 64 bits"))
 end
 
-local function plus(draft, a, b)
-  return (b < 0) == (a + b < a) and a + b or error(too_large(draft.handle), 0)
+-- A sum that does not fit ends the transaction, as it does at the commit.
+local function plus(self, draft, a, b)
+  return (b < 0) == (a + b < a) and a + b or self:abort(too_large(draft.handle))
 end
 
 local function number_of(self, draft)
@@ -239,7 +240,7 @@ local function number_of(self, draft)
     read_whole(self, draft)
     draft.number = must(core.object_number(draft.handle[1], core.constants.place.count))
   end
-  return plus(draft, draft.number, draft.sum or 0)
+  return plus(self, draft, draft.number, draft.sum or 0)
 end
 
 ---Add a whole number, by default 1, to a counter. That reads nothing, so it conflicts with nothing.
@@ -249,7 +250,7 @@ function Txn:add(handle, amount)
     draft.args = {}
     operation(self, draft, "add", false, false, draft.args)
   end
-  draft.sum = plus(draft, draft.sum or 0, number)
+  draft.sum = plus(self, draft, draft.sum or 0, number)
   draft.args[1] = draft.sum
   if draft.number or self.version < 4 then -- older members cannot check that the sum fits
     number_of(self, draft)
