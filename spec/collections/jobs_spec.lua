@@ -622,4 +622,13 @@ describe("a counter", function()
     assert(hits:set(math.mininteger))
     cluster.expect({ "update 1", "update 10", "update -5", "update " .. math.mininteger }, told)
   end)
+
+  it("takes false for no options, as a queue and its jobs do", function()
+    local node = cluster.start(1)[1]
+    local queue = node:queue("q")
+    assert.equal(2, node:counter("hits"):add(2, false))
+    assert(queue:put("x"))
+    assert.is_true(assert(queue:reserve()):extend(60, false))
+    assert.is_true(queue:pause(false))
+  end)
 end)

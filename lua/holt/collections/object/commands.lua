@@ -156,7 +156,7 @@ end
 ---@param args table key, value, numbers, texts, beside, also, box, is_held; each may be absent
 ---@param shape fun(done: boolean, bytes: string|false, revision: integer?): ...
 function M.change(self, method, op, opts, args, shape)
-  opts = opts == nil and NONE or options.check(self.kind .. ":" .. method, opts, arguments.WRITE_RULES)
+  opts = opts and options.check(self.kind .. ":" .. method, opts, arguments.WRITE_RULES) or NONE
   if self.closed and not args.is_held then
     return errors.fail("closed", CLOSED:format(self.kind, self.name))
   end
