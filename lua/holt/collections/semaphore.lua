@@ -595,7 +595,7 @@ end
 ---@param node holt.Node
 ---@param name string
 ---@return string[]|nil
----@return holt.Error? err Only at a client.
+---@return holt.Error? err
 function M.holders(node, name)
   local door = enter(node, name)
   local _ <close> = defer(leave, door)

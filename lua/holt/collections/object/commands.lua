@@ -349,7 +349,10 @@ function M.compare_and(self, box, op, key, value, expected, timeout, more)
     end
     if done == nil then
       return later(problem, function(is_done, why)
-        return is_done, not is_done and why or nil
+        if is_done then
+          return true
+        end
+        return is_done, why
       end)
     elseif done then
       return true
