@@ -5,7 +5,8 @@ local values = require("spec.model.values")
 local cluster = arg[1] == "client" and { name = "model", client = true } or { name = "model", members = 2 }
 cluster.election_timeout = arg[1] == "member" and 10 or nil -- no step meets an election, however busy the machine is
 local node = holt.node({ cluster = cluster, request_timeout = 60 })
-local web = node:http({ listen = "127.0.0.1:0", api_tokens = arg[2] })
+-- A caller keeps its connections for the whole run, also those that it seldom uses.
+local web = node:http({ listen = "127.0.0.1:0", api_tokens = arg[2], idle_timeout = 3600, handler_timeout = 80 })
 local scopes = {}
 
 ---What the code of one seed sees. Its handles and leases last until it calls `finish()`.
