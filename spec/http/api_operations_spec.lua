@@ -269,6 +269,23 @@ describe("the API of a member that loses the others #slow", function()
   end)
 end)
 
+describe("a request with a key", function()
+  cluster.guard(before_each, after_each)
+
+  it("leaves no task behind if its answer is too large to be kept", function()
+    local node, core = cluster.start(1, { max_entry_bytes = 4096 })[1], require("holt.core")
+    node:serve("large", function() return ("x"):rep(8192) end)
+    local function call()
+      return api.run(node, api.by_name.call_send, { subject = "large" }, { key = "k", fingerprint = "f" })
+    end
+    assert(node:counter("n"):add())
+    local before = core.task_count()
+    assert.equal(8192, #call().values[1])
+    assert.equal("unknown", select(2, pcall(call)).code)
+    test.wait_until("its tasks end", function() return core.task_count() <= before end)
+  end)
+end)
+
 describe("the OpenAPI document", function()
   it("names each code of each operation under a status", function()
     local paths = holt.json.decode(require("holt.api.openapi")()).paths

@@ -82,20 +82,28 @@ function M.commit(call, handle, answer, body)
   return nil, result
 end
 
+---Whether the result of a write calls for another attempt. A record that is too large stays so, and its repeats get `unknown`.
+---@param done boolean|nil
+---@param err? any
+---@return boolean
+local function is_pending(done, err)
+  return done == nil and err.code ~= "too_large"
+end
+
 ---Repeat a write of a record until the cluster has taken it, or the record has expired.
 ---@param node holt.Node
 ---@param write fun(): boolean|nil
 local function insist(node, write)
   local pauses, deadline = backoff.new(), core.now() + REMEMBER
   repeat
-  until not node:is_open() or write() ~= nil or not pauses:sleep(deadline)
+  until not node:is_open() or not is_pending(write()) or not pauses:sleep(deadline)
 end
 
 ---Write a record; if that fails, go on trying in a task.
 ---@param node holt.Node
 ---@param write fun(): boolean|nil
 local function settle(node, write)
-  if write() == nil then
+  if is_pending(write()) then
     core.go_quiet(insist, node, write)
   end
 end
