@@ -111,7 +111,9 @@ for _, place in ipairs { "member", "client" } do
     it("keeps the fence of a repeatable write to its own map", function()
       ok("PUT", "/maps/a/entries/k", { value = 1, fence = 900 }, { ["Idempotency-Key"] = "1" })
       ok("PUT", "/maps/b/entries/k", { value = 1, fence = 800 }, { ["Idempotency-Key"] = "2" })
-      assert.same({ 409, "fenced" }, (refusal("DELETE", "/maps/a/entries/none?fence=800", nil, { ["Idempotency-Key"] = "3" })))
+      local status, message = refusal("DELETE", "/maps/a/entries/none?fence=800", nil, { ["Idempotency-Key"] = "3" })
+      assert.same({ 409, "fenced" }, status)
+      assert.matches("^map 'a': ", message)
     end)
 
     it("gives and takes exact values, in maps, jobs and calls", function()

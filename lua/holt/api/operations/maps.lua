@@ -3,6 +3,7 @@
 local calls = require("holt.api.call")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
+local tables = require("holt.util.tables")
 
 local fail, must = calls.fail, calls.must
 local PAGE_BYTES = 1 << 20 -- of the entries in one list; the entry that passes it is the last
@@ -22,6 +23,23 @@ local CHANGE = schema.object({ type = schema.text("insert, update, remove, expir
 local function revision_of(tag)
   return math.tointeger(tonumber(tag:gsub("^W/", ""):match('^"?(%d+)"?$') or ""))
     or fail("invalid", 'If-Match takes one ETag of this API, such as "17"')
+end
+
+---@param a any
+---@param b any
+---@return boolean
+local function is_same(a, b)
+  return a == b or type(a) == "table" and type(b) == "table" and tables.equal(a, b, is_same)
+end
+
+---Members before version 4 do not tell a client the revision of its write. The entry tells it, while it has the written value.
+---@param call holt.api.Call
+---@param map any
+---@param request table
+---@return integer|nil
+local function read_revision(call, map, request)
+  local entry = request.value ~= nil and not call.caller.is_shell and map:entry(request.key, call:reading(request))
+  return entry and is_same(entry.value, request.value) and entry.revision or nil
 end
 
 ---A write that has a condition or a record.
@@ -54,8 +72,10 @@ local function write_in_txn(call, map, request)
     local entry, unread = map:entry(key)
     local state = entry and "has the revision " .. entry.revision or unread and "does not meet the condition" or "has no entry"
     fail(revision and "contended" or "exists", "map '%s': the key %q %s", map.name, key, state)
+  elseif err and err.code == "fenced" then
+    fail("fenced", "map '%s': %s", map.name, (err.message:gsub("^node:txn: ", "")))
   end
-  return { revision = must(committed, err).revision }
+  return { revision = must(committed, err).revision or read_revision(call, map, request) }
 end
 
 ---Write or remove an entry. A plain write also tells the shell what was there.
@@ -73,7 +93,7 @@ local function write(call, request)
     return { is_done = is_done, old = old }
   end
   local _, old, revision = must(map:set(request.key, request.value, opts))
-  return { revision = revision, old = old }
+  return { revision = revision or read_revision(call, map, request), old = old }
 end
 
 ---Refuse a watch that cannot begin, while the status can still say so.
