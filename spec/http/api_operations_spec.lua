@@ -111,7 +111,9 @@ for _, place in ipairs { "member", "client" } do
     it("keeps the fence of a repeatable write to its own map", function()
       ok("PUT", "/maps/a/entries/k", { value = 1, fence = 900 }, { ["Idempotency-Key"] = "1" })
       ok("PUT", "/maps/b/entries/k", { value = 1, fence = 800 }, { ["Idempotency-Key"] = "2" })
-      assert.same({ 409, "fenced" }, (refusal("DELETE", "/maps/a/entries/none?fence=800", nil, { ["Idempotency-Key"] = "3" })))
+      local status, message = refusal("DELETE", "/maps/a/entries/none?fence=800", nil, { ["Idempotency-Key"] = "3" })
+      assert.same({ 409, "fenced" }, status)
+      assert.matches("^map 'a': ", message)
     end)
 
     it("gives and takes exact values, in maps, jobs and calls", function()
@@ -266,6 +268,23 @@ describe("the API of a member that loses the others #slow", function()
       text = text .. piece
     end
     assert.matches("event: error\n", text)
+  end)
+end)
+
+describe("a request with a key", function()
+  cluster.guard(before_each, after_each)
+
+  it("leaves no task behind if its answer is too large to be kept", function()
+    local node, core = cluster.start(1, { max_entry_bytes = 4096 })[1], require("holt.core")
+    node:serve("large", function() return ("x"):rep(8192) end)
+    local function call()
+      return api.run(node, api.by_name.call_send, { subject = "large" }, { key = "k", fingerprint = "f" })
+    end
+    assert(node:counter("n"):add())
+    local before = core.task_count()
+    assert.equal(8192, #call().values[1])
+    assert.equal("unknown", select(2, pcall(call)).code)
+    test.wait_until("its tasks end", function() return core.task_count() <= before end)
   end)
 end)
 
