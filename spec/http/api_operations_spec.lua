@@ -108,6 +108,24 @@ for _, place in ipairs { "member", "client" } do
       end
     end)
 
+    it("removes a key with an Idempotency-Key while others keep writing it", function()
+      local hot, is_over, writers = member:map("hot"), false, {}
+      for i = 1, 8 do
+        writers[i] = holt.go(function()
+          while not is_over do
+            assert(hot:set("k", i))
+          end
+        end)
+      end
+      finally(function()
+        is_over = true
+        for _, writer in ipairs(writers) do writer:join() end
+      end)
+      for i = 1, 3 do
+        ok("DELETE", "/maps/hot/entries/k", nil, { ["Idempotency-Key"] = "d" .. i })
+      end
+    end)
+
     it("keeps the fence of a repeatable write to its own map", function()
       ok("PUT", "/maps/a/entries/k", { value = 1, fence = 900 }, { ["Idempotency-Key"] = "1" })
       ok("PUT", "/maps/b/entries/k", { value = 1, fence = 800 }, { ["Idempotency-Key"] = "2" })

@@ -324,6 +324,13 @@ function Txn:remove(handle, key)
   return true, found
 end
 
+---Take a key out, if it is there. That reads nothing, so it conflicts with nothing.
+function Txn:discard(handle, key)
+  local draft, bytes = key_of(self, handle, "discard", key, KEYED)
+  operation(self, draft, "remove", bytes, false)
+  draft.values[bytes] = GONE
+end
+
 -- Insert a pushed item before those of a lower priority.
 local function add_item(draft, item)
   local behind = math.min(draft.behind, #draft.items - draft.first + 1)

@@ -968,6 +968,11 @@ function Txn:insert(object, key, value, options) end
 ---@return any removed
 function Txn:remove(object, key) end
 
+---Remove a key or field, if it is there. Unlike `t:remove` it reads nothing, so other writers of the key do not make the body run again.
+---@param object holt.Map|holt.Record
+---@param key any
+function Txn:discard(object, key) end
+
 ---Iterate over keys and values, or places and items. `prefix`, `after` and `limit` select keys as in `map:pairs`; the transaction
 ---reads the whole object all the same. A queue ignores them, with a warning.
 ---@param object holt.Map|holt.Record|holt.Queue

@@ -65,7 +65,7 @@ local function write_in_txn(call, map, request)
     if is_set then
       t:set(map, key, request.value, { ttl = request.ttl })
     else
-      t:remove(map, key)
+      t:discard(map, key)
     end
   end)
   if err and err.code == "contended" and (revision or request.if_none_match) then
