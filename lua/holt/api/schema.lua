@@ -179,7 +179,7 @@ function M.problem(value, schema, place, is_lenient)
   if type(kind) == "table" then
     kind = has_type(value, kind[2]) and kind[2] or kind[1]
   end
-  if kind and not has_type(value, kind) then
+  if kind and not has_type(value, kind) and not (is_lenient and kind == "boolean") then -- the shell's flags are true unless false
     return ("'%s' must be %s"):format(place, WORDS[kind])
   elseif kind == "object" then
     return object_problem(value, schema, place, is_lenient)

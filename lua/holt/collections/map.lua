@@ -108,7 +108,7 @@ function Map:entry(key, opts)
   if not revision then
     return nil, value
   end
-  return { key = key, value = value, revision = revision }
+  return { key = math.type(key) == "float" and math.tointeger(key) or key, value = value, revision = revision }
 end
 
 local function get_each(self, keys)
