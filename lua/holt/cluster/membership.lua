@@ -117,7 +117,7 @@ function Node:is_leader()
   return core.cluster_is_leader(self)
 end
 
----"follower", "candidate", "leader", "learner", or "none" outside of a cluster.
+---"follower", "candidate", "leader", "learner", "client", or "none" outside of a cluster.
 function Node:role()
   check_member(self, "role", 2)
   local status, err = core.cluster_status(self)

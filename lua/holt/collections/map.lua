@@ -96,7 +96,7 @@ function Map:get(key, opts, extra)
 end
 
 ---The entry under a key, or nil.
----@return holt.Entry|nil
+---@return holt.MapEntry|nil
 ---@return holt.Error? err
 function Map:entry(key, opts)
   check_key(self, "entry", key)

@@ -55,8 +55,8 @@ local function close(node, folders)
 end
 
 ---Take nothing new, let work under way end, give back jobs and locks, and wait until peers have acknowledged all events, including peers
----that are still being dialled or briefly away: all within `drain_timeout`. Then say goodbye, close, and release the data folder for the
----next node.
+---that are still being dialled or briefly away. When `drain_timeout` is over, each remaining step still gets a second. Then say goodbye,
+---close, and release the data folder for the next node.
 function Node:close()
   local closing = self[CLOSING]
   if closing and closing:status() == "done" then

@@ -7,7 +7,8 @@ local Node = {}
 
 ---The option `cluster` of `holt.node`. It needs `members` or `join`.
 ---@class holt.ClusterOptions
----@field name? string Nodes of other clusters are refused. Default "default".
+---Nodes with different cluster names stay linked, but do not form a cluster; both sides say so.
+---@field name? string Default "default".
 ---@field members? integer Begin the cluster as soon as so many new nodes have met.
 ---@field join? string|string[] Join the cluster whose members listen at these addresses.
 ---A member stands for election after a silence of this length, or up to twice as long, by chance.
@@ -88,8 +89,8 @@ function Node:leader() end
 ---@return boolean
 function Node:is_leader() end
 
----The part of this node in its cluster.
----@return "follower"|"candidate"|"leader"|"learner"|"none"|nil
+---The role of this node in its cluster: "client" at a client, and "none" while the node is no member.
+---@return "follower"|"candidate"|"leader"|"learner"|"client"|"none"|nil
 ---@return holt.Error? err closed
 function Node:role() end
 
@@ -342,13 +343,13 @@ function Container:import(given, options) end
 ---@class holt.MapRemoveOptions: holt.WriteOptions
 ---@field with_revision? boolean As for `set`.
 
----@class holt.Entry
+---@class holt.MapEntry
 ---@field key any
 ---@field value any
 ---@field revision integer Of the write that set the value.
 
 ---@class holt.Page
----@field entries holt.Entry[]
+---@field entries holt.MapEntry[]
 ---@field has_more boolean Whether `limit` has left entries out.
 ---@field revision integer The page shows the map at this revision: pass it as `since` to `watch`.
 
@@ -377,7 +378,7 @@ function Map:get(key, options) end
 ---The value of a key with its revision, or nil.
 ---@param key any
 ---@param options? holt.ReadOptions
----@return holt.Entry|nil entry
+---@return holt.MapEntry|nil entry
 ---@return holt.Error? err no_quorum, timeout, closed
 function Map:entry(key, options) end
 

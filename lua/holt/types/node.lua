@@ -42,12 +42,12 @@
 ---@field max_objects? integer Default 1000000.
 ---Open connections that other nodes began, with or without a finished handshake. Further ones are closed at once.
 ---@field max_connections? integer Default: `max_peers`, `max_handshakes` and, at a member, `max_clients` together.
----Of those, from one address (of IPv6: from one /64).
+---Open connections from one address (of IPv6: from one /64).
 ---@field max_connections_per_host? integer Default: `max_connections`.
----@field max_handshakes? integer Of those, with an unfinished handshake; at a member 1600 unless set. Default 800.
----@field max_handshakes_per_host? integer Of those, from one address (of IPv6: from one /64); at a member 1000 unless set. Default 500.
+---@field max_handshakes? integer Connections with an unfinished handshake; at a member 1600 unless set. Default 800.
+---@field max_handshakes_per_host? integer Unfinished handshakes from one address or IPv6 /64; at a member 1000 unless set. Default 500.
 ---@field handshake_rate? integer New connections in a second; at a member 4000 unless set. Default 1000.
----@field handshake_rate_per_host? integer Of those, from one address; at a member 2000 unless set. Default 500.
+---@field handshake_rate_per_host? integer New connections in a second from one address; at a member 2000 unless set. Default 500.
 ---@field flood_rate? integer Frames a second that are read from a peer if they carry nothing or ignore flow control. Default 2000.
 ---@field handshake_timeout? number A node that dials this one has so long to finish the handshake. Default 10.
 ---Bytes that all links hold together. Half is for kept events: the oldest events for peers that are away go first. Half is for frames that
@@ -56,8 +56,8 @@
 ---@field frame_max? integer Bytes of the largest event or message that is accepted. Default 8 MiB.
 ---@field backoff_min? number First wait before an address is dialled again; it doubles each time. Default 0.1.
 ---@field backoff_max? number Longest such wait. Default 30.
----`node:close` waits at most so long for acknowledgements, for peers that are being dialled or briefly away, and for handlers that answer.
----@field drain_timeout? number How long a stop waits for work under way and for peers. Default 5.
+---How long a stop or `node:close` waits for work under way, for acknowledgements, and for peers that are being dialled or briefly away.
+---@field drain_timeout? number Each later step of the stop still gets a second: docs/run/reload.md. Default 5.
 ---Warn, and tell `slow_handler`, if Lua code holds the loop this long; 0: never. Of several nodes in one process the smallest value counts.
 ---@field handler_warning? number Default 0.1.
 ---@field request_timeout? number `node:call` and operations on shared objects wait so long by default. Default 5.
@@ -165,8 +165,9 @@ function Node:connect(address, options) end
 ---@return holt.Error? err closed
 function Node:disconnect() end
 
----Close the node. Within `drain_timeout` it takes nothing new, lets its handlers and jobs end, gives back its locks and jobs, and waits
----until peers have acknowledged all events; also peers that are being dialled, or were lost a moment ago. A second call closes at once.
+---Close the node. It takes nothing new, lets its handlers and jobs end, gives back its locks and jobs, and waits
+---until peers have acknowledged all events; also peers that are being dialled, or were lost a moment ago. When `drain_timeout` is over,
+---each remaining step still gets a second. A second call closes at once.
 ---With `unreachable` the node is closed, and `err.undelivered` events were not acknowledged, counted for each peer; `dropped` reports
 ---them too.
 ---@return true|nil ok
