@@ -19,7 +19,8 @@ local PAGES = {
   { "node", "Nodes and peers", { "node", "schedule" },
     "Events and requests between nodes, links, schedules. Options: [Settings](settings.md)." },
   { "collections", "Clusters and shared objects", { "cluster", "held", "redis" },
-    "Objects that the members of a cluster share. How to use them: [Shared objects](../use/collections.md)." },
+    "Objects that the members of a cluster share. How to use them: [A cluster](../use/cluster.md), [Maps](../use/maps.md), "
+      .. "[Jobs](../use/jobs.md), [Locks](../use/locks.md), [Transactions](../use/transactions.md)." },
   { "journal", "Journals", { "journal" },
     "Durable, signed events that every holder ends up with. How to use them: [Journals](../use/journal.md)." },
   { "http", "HTTP", { "http" }, "Client, server, WebSockets and server-sent events. How to use them: [HTTP](../use/http.md)." },

@@ -1,4 +1,4 @@
---- The model of shared objects: docs/use/collections.md in plain Lua. No time passes, so nothing expires.
+--- The model of shared objects: what the manual says of them, in plain Lua. No time passes, so nothing expires.
 --
 -- An operation takes the world, its object and a step, and returns an outcome: a table of facts, or { error = code }.
 -- The ways (ways/) say how each of them asks for a step, and how it tells an outcome.

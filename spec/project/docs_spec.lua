@@ -89,10 +89,27 @@ WORDS["docs/run/members.md"] = {
   end,
 }
 
-WORDS["docs/use/collections.md"] = {
+-- "The code runs at the prompt of a member of a cluster": that of the first two blocks of its page.
+local function start_cluster(reader)
+  reader:follow({ table.unpack(pages.blocks("docs/use/cluster.md"), 1, 2) })
+  reader:paste("assert(node:ready(30))\n")
+end
+
+local function has_answers(count)
+  return function(reader)
+    assert.is_true(reader.answers >= count)
+  end
+end
+
+WORDS["docs/use/cluster.md"] = { finish = has_answers(5) }
+WORDS["docs/use/maps.md"] = { begin = start_cluster, finish = has_answers(25) }
+WORDS["docs/use/jobs.md"] = { begin = start_cluster, finish = has_answers(10) }
+WORDS["docs/use/locks.md"] = { begin = start_cluster }
+WORDS["docs/use/transactions.md"] = { begin = start_cluster }
+WORDS["docs/use/objects.md"] = {
+  begin = start_cluster,
   finish = function(reader)
     assert.same({ 0, "12" }, { reader:try("holt get stock apple --node n3") })
-    assert.is_true(reader.answers > 30)
   end,
 }
 

@@ -1,6 +1,6 @@
 ---@meta holt.cluster
 -- luacheck: ignore 241
--- Clusters and the objects that their members share. See docs/use/collections.md and docs/reference/guarantees.md.
+-- Clusters and the objects that their members share. See docs/use/cluster.md and docs/reference/guarantees.md.
 
 ---@class holt.Node
 local Node = {}
@@ -17,8 +17,10 @@ local Node = {}
 ---`false`: the member votes but does not stand for election, unless it alone holds committed entries; then it leads until it has passed
 ---them on. At most half of the voters; more are refused.
 ---@field can_lead? boolean Default true.
----@field voter? boolean false: this node receives everything, but does not vote.
----@field priority? integer 0 to 10: members with the highest number stand for election first.
+---`false`: a learner, which receives everything and has no vote. This is settled as the node joins. A voter that restarts with `false`
+---keeps its vote, and says so; remove it, and it rejoins as a learner.
+---@field voter? boolean Default true.
+---@field priority? integer 0 to 10: members with the highest number stand for election first. Default 0.
 ---Replace the log by a snapshot after so many entries. Without this option a member with a data folder also waits until its log is as
 ---large as its state.
 ---@field snapshot_threshold? integer Default 100000.

@@ -1,6 +1,6 @@
 ---@meta holt.held
 -- luacheck: ignore 241
--- Jobs, locks, counters and watches. See docs/use/collections.md.
+-- Jobs, locks, counters and watches. See docs/use/jobs.md, docs/use/locks.md and docs/use/maps.md.
 
 ---An item of a queue that is leased to this node.
 ---@class holt.Job

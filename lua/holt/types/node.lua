@@ -69,7 +69,7 @@
 ---Each neighbour has to prove that it knows this text of 16 bytes or more. The same as `secret` in `cluster`. Better in a file: the flag
 ---`--secret-file`.
 ---@field secret? string
----@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/collections.md.
+---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/cluster.md.
 ---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
 ---@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
 ---@field http? string Serve the dashboard, /metrics, /health, /ready and /status at this address. Includes `trace`.
