@@ -7,7 +7,7 @@
  * the state: that waits for the next turn of the common kind. Everything else goes on.
  * - A broken invariant or a failed disk ends membership, never the process: reads go on, writes are refused.
  * - Both sides detect data that was replaced by an older copy. A member that a leader tells to drop committed
- *   entries stops for good and keeps its files (docs/run/operations.md); a member that lacks entries which it
+ *   entries stops for good and keeps its files (docs/run/backup.md); a member that lacks entries which it
  *   acknowledged rejoins under a new id.
  */
 #include "cluster/cluster.h"
@@ -158,7 +158,7 @@ static void fail_overruled(struct holt_cluster *c) {
       &c->damage, HOLT_EROLLEDBACK,
       "the cluster has gone on without entries that this member knows to be committed: another member "
       "came back with an older copy of its data. This one has stopped and keeps everything, so that "
-      "what the others lost can be read here; docs/run/operations.md says how to go on (rolled_back)");
+      "what the others lost can be read here; docs/run/backup.md says how to go on (rolled_back)");
   tell_damage(c);
   c->state = STATE_FAILED;
   holt__requests_fail(c, HOLT_EROLLEDBACK);

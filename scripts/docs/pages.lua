@@ -323,6 +323,59 @@ local function verbs()
   return list
 end
 
+-- Flags that several verbs take, with a verb that takes them all. The page describes each group once.
+local SHARED_FLAGS = {
+  { title = "Flags to ask a node", verb = "get", "node", "control", "timeout" },
+  { title = "Flags to dial a member", verb = "get", "connect", "keys", "secret-file", "channel", "cluster-name", "transport" },
+  { title = "Flags to find fewer nodes", verb = "ps", "topology", "sockets" },
+  { title = "Flags to open a journal", verb = "journal.export", "db", "name", "schema", "codec" },
+  { title = "Flags to link holders", verb = "journal",
+    "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure" },
+}
+
+local function flag_row(flag)
+  return ("| %s`--%s%s` | %s |"):format(flag[2] and ("`-%s`, "):format(flag[2]) or "", flag[1],
+    flag.value and " " .. in_cell(flag.value) or "", in_cell(flag.help))
+end
+
+local function group_rows(group)
+  local flags, rows = flags_of(require("holt.cli." .. group.verb)), {}
+  for i, name in ipairs(group) do
+    rows[i] = flag_row(flags[name:gsub("-", "_")])
+  end
+  return rows
+end
+
+-- The rows of a verb's own flags, and links to the shared ones. A flag is shared only if its whole row is that of the group.
+local function flag_lines(verb)
+  local is_own, links, rows, lines = {}, {}, {}, {}
+  for _, flag in ipairs(verb.flags) do
+    is_own[flag_row(flag)] = not flag.is_hidden
+  end
+  for _, group in ipairs(SHARED_FLAGS) do
+    local names = {}
+    for i, row in ipairs(group_rows(group)) do
+      if is_own[row] then
+        names[#names + 1], is_own[row] = "`--" .. group[i] .. "`", false
+      end
+    end
+    if #names > 0 then
+      local words = #names == #group and "the " .. group.title:lower() or table.concat(names, ", ")
+      links[#links + 1] = ("[%s](#%s)"):format(words, markdown.anchor(group.title))
+    end
+  end
+  for _, flag in ipairs(verb.flags) do
+    rows[#rows + 1] = is_own[flag_row(flag)] and flag_row(flag) or nil
+  end
+  if #rows > 0 then
+    add(lines, "| | |", "|---|---|", rows, "")
+  end
+  if #links > 0 then
+    add(lines, (#rows > 0 and "Also takes " or "Takes ") .. table.concat(links, " and ") .. ".", "")
+  end
+  return lines
+end
+
 local function commands_page()
   local lines = begin("The command line", "Each verb says the same with `--help`. Standard output is data, standard error is for people.")
   add(lines, prose.commands .. " Exit codes: "
@@ -332,17 +385,10 @@ local function commands_page()
     for line in verb.usage:gmatch("[^\n]+") do
       usage[#usage + 1] = "    " .. line:match("^%s*(.-)$")
     end
-    add(lines, "## holt " .. verb.name, "", in_cell(verb.summary):gsub("\\|", "|"), "", usage, "")
-    local flags = {}
-    for _, flag in ipairs(verb.flags) do
-      if not flag.is_hidden then
-        flags[#flags + 1] = ("| %s`--%s%s` | %s |"):format(flag[2] and ("`-%s`, "):format(flag[2]) or "", flag[1],
-          flag.value and " " .. in_cell(flag.value) or "", in_cell(flag.help))
-      end
-    end
-    if #flags > 0 then
-      add(lines, "| | |", "|---|---|", flags, "")
-    end
+    add(lines, "## holt " .. verb.name, "", in_cell(verb.summary):gsub("\\|", "|"), "", usage, "", flag_lines(verb))
+  end
+  for _, group in ipairs(SHARED_FLAGS) do
+    add(lines, "## " .. group.title, "", "| | |", "|---|---|", group_rows(group), "")
   end
   return lines
 end

@@ -67,7 +67,7 @@ describe("an older copy of a member's folder", function()
       n2:wait_for("told[1] == 'rolled_back'")
       local cluster = n2:eval("return node:status().cluster")
       assert.equal("failed", cluster.state)
-      assert.matches("docs/run/operations.md", cluster.problem, 1, true)
+      assert.matches("docs/run/backup.md", cluster.problem, 1, true)
       n2:wait_for("map:get('ada') == 3") -- to be written again
       assert.matches("error: n2: .-%[rolled_back%]", n2:output())
       n2:kill()

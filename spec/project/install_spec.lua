@@ -199,7 +199,7 @@ describe("the service", function()
 
   it("has its data copied by the documented commands, though its folder is a symbolic link", function()
     local count = 0
-    for source in (read("docs/run/operations.md") .. read("docs/start/install.md")):gmatch("cp %-a (%S+) ") do
+    for source in (read("docs/run/backup.md") .. read("docs/start/install.md")):gmatch("cp %-a (%S+) ") do
       local folder = nodes.folder() .. "/" .. count
       local link = folder .. "/" .. source:gsub("/%.$", "")
       assert.equal("data", output_of(("cd %s && mkdir -p %s.private $(dirname %s) && echo data > %s.private/file && ln -s %s.private %s"

@@ -19,6 +19,14 @@ describe("docs/reference", function()
     end
   end)
 
+  it("has the flags that verbs share once, and a link to them at each verb that takes them", function()
+    local page = texts["command-line.md"]
+    assert.equal(1, select(2, page:gsub("or dial host:port of a member", "")))
+    assert.matches("(#flags-to-dial-a-member)", page:match("## holt push\n(.-)\n## "), 1, true)
+    assert.not_matches("(#flags-to-dial-a-member)", page:match("## holt backup\n(.-)\n## "), 1, true)
+    assert.matches("[`--node`, `--control`](#flags-to-ask-a-node)", page:match("## holt repl\n(.-)\n## "), 1, true)
+  end)
+
   it("has each error code with what to do", function()
     for _, item in ipairs(core.error_list()) do
       assert.is_truthy(explain.ways[item[1]], item[1] .. " has no entry in WAY_OUT of lua/holt/util/advice.lua")

@@ -61,7 +61,7 @@ return {
   remote_error = "The handler at the other node raised an error; the message has its text. The fault is there.",
   replaced = "The same node has connected anew; the older connection was closed. Nothing is lost.",
   revoked = "The cluster's authority has taken the certificate back. `holt keys issue NAME` makes a new one, if the node is to return.",
-  rolled_back = "A data folder was replaced by an older copy of itself. Keep all; docs/run/operations.md tells how to bring it back.",
+  rolled_back = "A data folder was replaced by an older copy of itself. Keep all; docs/run/backup.md tells how to bring it back.",
   schema = "The value or the bytes do not fit the schema, or the schema itself is not in order; the message names the place.",
   schema_conflict = "Entries that are here could be read wrongly with this schema. Add fields in place of changing them; or let "
     .. "`holt journal check NEW.proto --db FOLDER` look at every entry: it names the first one concerned; --accept takes what reads all.",
