@@ -158,7 +158,7 @@ static bool say_lost(struct holt_cluster *c, char *out, size_t cap) {
   if (voters == 0 || lost.count * 2 < voters) return false;
   snprintf(out, cap,
            "%s came back without %s state, and the rest of the %u voters of the cluster '%s' is no majority: "
-           "it cannot go on; what it holds can be read here; to begin anew restart all its nodes without "
+           "it cannot go on; what it holds can be read here; to start over restart all its nodes without "
            "their data",
            lost.text, lost.count == 1 ? "its" : "their", voters, c->name);
   return true;

@@ -181,7 +181,7 @@ void holt__journals_look_damage(struct holt_journal *j) {
   if (j->all->is_damage_told || !holt_kv_is_damaged(j->all->kv)) return;
   j->all->is_damage_told = true;
   holt_err_set(&err, HOLT_ECORRUPT,
-               "the store in '%s' has damaged pages: start the node again, and it is made anew from what can "
+               "the store in '%s' has damaged pages: start the node again, and it is rebuilt from what can "
                "be read; the rest comes from linked holders",
                holt_kv_path(j->all->kv));
   holt__journal_tell(j, HOLT_JOURNAL_DISK_ERROR, "", 0, &err);

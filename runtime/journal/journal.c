@@ -153,7 +153,7 @@ static int load_dag(struct holt_journal *j, struct holt_err *err) {
     return holt_err_set(
         err, rc,
         "journal '%s': what is kept about its authors is damaged; begin again (the store in '%s' is "
-        "made anew from what can be read)",
+        "rebuilt from what can be read)",
         j->name, holt_kv_path(j->all->kv));
   return 0;
 }

@@ -710,12 +710,12 @@ struct holt_stream *holt__tls_stream_new(struct holt_tls *tls, struct holt_strea
  * to its end. */
 static int judge(struct tls_stream *s, bool has_new_rules, struct holt_err *err) {
   if (s->state == SHAKING)
-    return holt_err_set(err, HOLT_ERESET, "this node took new keys during the TLS handshake; it begins anew");
+    return holt_err_set(err, HOLT_ERESET, "this node took new keys during the TLS handshake; it starts over");
   if (s->state != UP) return 0;
   int rc = holt__tls_judge_again(s->tls->keys, SSL_get0_peer_certificate(s->ssl),
                                  SSL_get_peer_cert_chain(s->ssl), err);
   if (rc != 0 || !has_new_rules) return rc;
-  return holt_err_set(err, HOLT_ERESET, "this node's certificate has new rules; the link begins anew");
+  return holt_err_set(err, HOLT_ERESET, "this node's certificate has new rules; the link starts over");
 }
 
 void holt__tls_streams_judge(struct holt_tls *tls, bool has_new_rules) {

@@ -72,6 +72,6 @@ describe("odd use of a restart", function()
       return told
     end)
     assert.equal("invalid", told.code)
-    assert.matches("voter = false has no effect: 'again' is a member that votes; take it out", told.message, 1, true)
+    assert.matches("voter = false has no effect: 'again' is a member that votes; remove it", told.message, 1, true)
   end)
 end)

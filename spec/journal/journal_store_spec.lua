@@ -125,7 +125,7 @@ describe("the journal of an older release that was killed", function()
       local is_leaf = page:byte(11) == 2
       return is_leaf and page:find("entry number 00[01]60") and ("\255"):rep(4096)
     end)))
-    assert.matches("made anew.*journal.damaged%-1", verify().stderr)
+    assert.matches("rebuilt.*journal.damaged%-1", verify().stderr)
     assert.equal(400 - 39, count()) -- those of two pages
     assert.is_truthy(holt.file.stat(data() .. "/journal.damaged-1/redo"))
   end)

@@ -106,7 +106,7 @@ describe("a service manager", function()
     local node = run(MARK .. opening .. "mark('opens') assert(node:journal('j', { codec = 'raw' })) mark('is open')",
       { WATCHDOG_USEC = "2000" })
     manager:wait_output("READY=1.*READY=1.*opens\n" .. SIGNS .. ".*is open")
-    node:wait_output("made anew")
+    node:wait_output("rebuilt")
   end)
 
   it("expects no signs of life of another process", function()

@@ -8,7 +8,7 @@ local transfer = require("holt.cli.lib.transfer")
 local writing = require("holt.cli.lib.entries.write")
 
 local ELSEWHERE = {
-  emitter = "its subscriptions belong to nodes, which make them anew",
+  emitter = "its subscriptions belong to nodes, which subscribe again as they start",
   semaphore = "the holders of locks are valid only in their own cluster",
   remote_map = "its entries are in the store behind it",
 }

@@ -54,7 +54,7 @@ return {
   name = "recover",
   usage = "holt recover FOLDER [--yes]",
   summary = "The majority of a cluster is gone for good: begin a new cluster with what a survivor has. Without --yes it only tells what "
-    .. "is there. The survivor's node is stopped meanwhile.",
+    .. "the folder holds. The survivor's node is stopped meanwhile.",
   examples = {
     { "holt recover data/n1", "what does it hold, and what may be lost?" },
     { "holt recover data/n1 --yes", "do it; start n1 again, and the others with empty folders" },

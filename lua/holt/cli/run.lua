@@ -57,7 +57,7 @@ local verb = {
     { "frame-max", value = "BYTES", help = "the largest event or message taken (8 MiB)", kind = "integer" },
     { "max-clients", value = "COUNT", help = "clients that a member serves at a time (10000)", kind = "integer" },
     { "max-away", value = "COUNT", help = "nodes that are away and that events are kept for (1000)", kind = "integer" },
-    { "backoff-min", value = "SECONDS", help = "first wait before dialling anew (0.1)", kind = "seconds" },
+    { "backoff-min", value = "SECONDS", help = "first wait before dialling again (0.1)", kind = "seconds" },
     { "backoff-max", value = "SECONDS", help = "longest such wait (30)", kind = "seconds" },
     { "request-timeout", value = "SECONDS", help = "how long a call waits when it is not told (5)", kind = "seconds" },
     { "handler-warning", value = "SECONDS", help = "warn when a handler holds the loop this long; 0: never (0.1)", kind = "seconds" },

@@ -49,7 +49,7 @@ end
 -- A member that votes was started again with voter = false, which it cannot become by itself.
 local function look_at_vote(node)
   if node.cluster_settings.voter == false and node:role() ~= "learner" then
-    local text = "voter = false has no effect: '%s' is a member that votes; take it out (holt member remove %s): it joins anew without"
+    local text = "voter = false has no effect: '%s' is a member that votes; remove it (holt member remove %s): it joins again without"
     complain(node, "error", errors.new("invalid", text:format(node.name, node.name)))
   end
 end

@@ -18,7 +18,7 @@ local M = {
   may_lead = true,
   words = { -- level and text for the log; a text gets the name of the cluster
     joined = { "info", "joined the cluster '%s'" },
-    rejoining = { "info", "was taken out of the cluster '%s', and joins anew" },
+    rejoining = { "info", "was taken out of the cluster '%s', and joins again" },
     waiting = { "warn", "is not in the cluster '%s' yet: %s" },
   },
 }

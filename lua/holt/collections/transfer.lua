@@ -125,7 +125,7 @@ end
 function actions.read(_, request)
   local view = open[request.view]
   if not view then
-    fail("not_found", "this export is over: nothing was asked for %d s, or the node has begun anew", IDLE)
+    fail("not_found", "this export is over: nothing was asked for %d s, or the node has restarted", IDLE)
   end
   view.used = core.now()
   local bytes, is_beside = view.source:read(PIECE)

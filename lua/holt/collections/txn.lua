@@ -206,7 +206,7 @@ end
 
 local function check_value(method, value)
   if value == nil then
-    error(("t:%s: the value is nil; holt.null stands for nothing that is there"):format(method), 3)
+    error(("t:%s: the value is nil; to store an empty value, pass holt.null"):format(method), 3)
   end
 end
 

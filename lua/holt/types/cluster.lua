@@ -152,7 +152,7 @@ function Node:object(name, options) end
 ---@return holt.Error? err not_found, locked, no_quorum, unknown, timeout, closed
 function Node:destroy(name, options) end
 
----Run `f()` in a task while this node leads. The task is canceled when leadership ends, and begun anew with the next.
+---Run `f()` in a task while this node leads. The task is canceled when leadership ends, and started again with the next.
 ---A client never leads, and logs a warning.
 ---@param f fun()
 ---@return holt.Office
@@ -366,7 +366,7 @@ local Map = {}
 ---| "remove" # (key, value) An entry is gone.
 ---| "expire" # (key, value) An entry is gone because its `ttl` is over.
 ---| "clear" # () All entries are gone.
----| "resync" # (missed) Listeners missed changes: read the map anew. `missed` is nil if the number is not known.
+---| "resync" # (missed) Listeners missed changes: read the map again. `missed` is nil if the number is not known.
 ---| "destroy" # () The object was removed from the cluster.
 ---| "close" # () This handle is closed.
 
@@ -409,7 +409,7 @@ function Map:get_all(keys, options) end
 ---@return integer? revision
 function Map:set(key, value, options) end
 
----Set the value of a key that is absent. Returns true; or false, and the value that is there.
+---Set the value of a key that is absent. Returns true; or false, and the present value.
 ---@param key any
 ---@param value any
 ---@param options? holt.MapSetOptions
@@ -418,7 +418,7 @@ function Map:set(key, value, options) end
 ---@return integer? revision
 function Map:insert(key, value, options) end
 
----Set the value of a key if it is `expected`. Returns true; or false, and the value that is there.
+---Set the value of a key if it is `expected`. Returns true; or false, and the present value.
 ---@param key any
 ---@param value any
 ---@param expected any
@@ -435,7 +435,7 @@ function Map:update_if(key, value, expected, options) end
 ---@return integer? revision
 function Map:remove(key, options) end
 
----Remove a key if its value is `expected`. Returns true; or false, and the value that is there.
+---Remove a key if its value is `expected`. Returns true; or false, and the present value.
 ---@param key any
 ---@param expected any
 ---@param options? holt.WriteOptions
@@ -706,7 +706,7 @@ local Record = {}
 ---| "update" # (field, old, new) Another value.
 ---| "remove" # (field, value) A field is gone.
 ---| "clear" # () All fields are gone.
----| "resync" # (missed) Listeners missed changes: read the record anew. `missed` is nil if the number is not known.
+---| "resync" # (missed) Listeners missed changes: read the record again. `missed` is nil if the number is not known.
 ---| "destroy" # () The object was removed from the cluster.
 ---| "close" # () This handle is closed.
 
@@ -736,7 +736,7 @@ function Record:pairs(options) end
 ---@return any found
 function Record:set(field, value, options) end
 
----Set a field that is absent. Returns true; or false, and the value that is there.
+---Set a field that is absent. Returns true; or false, and the present value.
 ---@param field string
 ---@param value any
 ---@param options? holt.WriteOptions
@@ -744,7 +744,7 @@ function Record:set(field, value, options) end
 ---@return any found
 function Record:insert(field, value, options) end
 
----Set a field if it is `expected`. Returns true; or false, and the value that is there.
+---Set a field if it is `expected`. Returns true; or false, and the present value.
 ---@param field string
 ---@param value any
 ---@param expected any
@@ -955,7 +955,7 @@ function Txn:expect(object, key, revision) end
 ---@param options? { ttl?: number } Of an entry of a map, as in `map:set`.
 function Txn:set(object, key, value, options) end
 
----Set a key or field that is absent. Returns true; or false, and the value that is there.
+---Set a key or field that is absent. Returns true; or false, and the present value.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param value any

@@ -217,7 +217,7 @@ function Node:settings() end
 ---| "closed" # () The node is closed.
 ---| "joined" # () Cluster: this node is a member.
 ---| "left" # () Cluster: this node has left by `node:leave`.
----| "rejoining" # () Cluster: this node was taken out, and joins anew.
+---| "rejoining" # () Cluster: this node was removed, and joins again.
 ---| "follower" # () Cluster: this node follows a leader.
 ---| "candidate" # () Cluster: this node stands for election.
 ---| "leader" # () Cluster: this node leads.

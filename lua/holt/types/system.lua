@@ -213,7 +213,7 @@ function File:close() end
 
 ---@class holt.MetricOptions
 ---@field help? string A sentence about it.
----@field buckets? number[] Upper bounds of a histogram; other ones start it anew. Default: 0.005 to 10.
+---@field buckets? number[] Upper bounds of a histogram; other bounds reset it. Default: 0.005 to 10.
 ---@field max_series? integer Sets of labels; further ones are dropped with a warning. Default 1000.
 
 ---Get or make a metric of this process, for /metrics. The name of a counter gets `_total`.

@@ -23,10 +23,10 @@ return {
     .. "the size of a file (ulimit -f): the message says which. A member of a cluster then goes on by itself; else try again.",
   duplicate = "One link between two nodes is enough; this one was closed, the other stays. Nothing is lost.",
   end_of_stream = "The other side has said all it had to say. For a reader that is the end; for a link, holt dials again.",
-  exists = "Choose another name or folder, or take away what is there.",
+  exists = "Choose another name or folder, or remove the existing one.",
   expired = "Renew the certificate with `holt keys renew NAME`, and copy its file to the node, which takes it without a restart. "
     .. "Or a clock is wrong: compare `date` on both machines.",
-  fenced = "The lock was lost and another holder has written since. Stop what you do in its name, and take the lock anew.",
+  fenced = "The lock was lost and another holder has written since. Stop the work that the lock protects, and take the lock again.",
   foreign = "The other node, or the data directory, is of another cluster; or the directory is another node's. The message names both.",
   full = "The shared objects have reached the cluster's quota, and nothing was done. Reads, removals and workers go on. "
     .. "node:objects() shows their sizes: remove entries, or start workers. If the members have the memory, raise the quota with "
@@ -34,7 +34,7 @@ return {
   insecure = "Outside this machine holt needs --keys FILE (docs/run/security.md), or insecure = true where the network is safe.",
   internal = "A fault in holt. Please tell how it came about, with the message and what stands in the log.",
   invalid = "The message says which argument or option is wrong, and what is expected.",
-  io = "Disk or network failed; the message has the system's word. After a failed write start the node anew: its disk is in doubt.",
+  io = "Disk or network failed; the message has the system's error. After a failed write, restart the node: its disk is in doubt.",
   limit = "More was asked for than the node takes at a time; the message names the limit and its option. Wait, or raise it.",
   locked = "Of a lock or semaphore: others hold it; `wait = SECONDS` waits for it. Of a data directory: another process has it open. "
     .. "Stop that process, or give this node another directory. Of a journal: another program holds the write lock of its database; "
@@ -58,17 +58,17 @@ return {
   permission = "The user who runs the node may not do this. Check owner and mode of the file or folder, and whether the disk is mounted "
     .. "read-only; ports below 1024 are root's. Nothing was changed.",
   protocol = "The other side sent what no holt of this version sends. Is it one? The message tells what was wrong; the link was closed.",
-  remote_error = "The handler at the other node raised an error; the message has its text. The fault is there.",
-  replaced = "The same node has connected anew; the older connection was closed. Nothing is lost.",
+  remote_error = "The handler at the other node raised an error; the message has its text. Look for the fault in that handler.",
+  replaced = "The same node has connected again; the older connection was closed. Nothing is lost.",
   revoked = "The cluster's authority has taken the certificate back. `holt keys issue NAME` makes a new one, if the node is to return.",
-  rolled_back = "A data folder was replaced by an older copy of itself. Keep all; docs/run/backup.md tells how to bring it back.",
+  rolled_back = "A data folder was replaced by an older copy of itself. Keep all folders; docs/run/backup.md says how to go on.",
   schema = "The value or the bytes do not fit the schema, or the schema itself is not in order; the message names the place.",
   schema_conflict = "Entries that are here could be read wrongly with this schema. Add fields in place of changing them; or let "
     .. "`holt journal check NEW.proto --db FOLDER` look at every entry: it names the first one concerned; --accept takes what reads all.",
   script_error = "The script raised an error; the message names file and line.",
   self_connect = "The node dialled its own address. Take it out of connect.",
   stalled = "The peer is alive but takes nothing: it is overloaded, paused or its handlers wait. Look at it there.",
-  store_lost = "A remote map's store was wiped, or is an older copy. map:resume() goes on with what it has; map:clear() begins anew.",
+  store_lost = "A remote map's store was wiped, or is an older copy. map:resume() goes on with what it has; map:clear() empties it.",
   timeout = "No answer in time. It may still have been done; ask again if doing it twice is harmless.",
   too_many_files = "The process or the system has no file descriptor left. Raise the limit (ulimit -n, LimitNOFILE=), or use fewer links.",
   too_large = "One event may have as many bytes as a frame, an entry of a journal max_entry_bytes (1 MiB). Send it in pieces, "

@@ -5,8 +5,8 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "journal compact",
   usage = "holt journal compact --db FOLDER [--name NAME]",
-  summary = "Give the disk back what deleted entries took: the folder's file never shrinks by itself. It is written anew beside the old "
-    .. "one (which takes room meanwhile) and then put in its place; killed at any point, one of both is there. While a node has the "
+  summary = "Give the disk back what deleted entries took: the folder's file never shrinks by itself. A new file is written beside the "
+    .. "old file, which takes room, and then replaces it; a kill at any point leaves one complete file. While a node has the "
     .. "folder open, call log:compact() there: it goes on meanwhile.",
   examples = {
     { "holt journal compact --db data", "says how much the disk got back" },

@@ -136,7 +136,7 @@ local function conclude(self)
   end
   if is_given_up then
     host.tell(self, "bad", ("given up: it ended %d times in a row before it was ready; mend the cause above%s"):format(restarts.TRIES,
-      host.is_watching and ", then it comes back" or ", then start holt up anew"))
+      host.is_watching and ", then it comes back" or ", then start holt up again"))
   end
   self.has_failed = not delay and not is_ok
   return delay

@@ -60,7 +60,7 @@ function Session:ask(method, request, timeout)
   end
   local err = core.mark_err(answer.error)
   if err.code == "invalid" and err.message:find("^there is no op") then
-    err.message = "this node runs an older holt, which has no sessions; start it anew with this one"
+    err.message = "this node runs an older holt, which has no sessions; restart it with this release"
   end
   return nil, err
 end

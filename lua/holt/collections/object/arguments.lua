@@ -23,7 +23,7 @@ end
 
 function M.check_value(self, method, value, what)
   if value == nil then
-    error(("%s:%s: the %s is nil; holt.null stands for nothing that is there"):format(self.kind, method, what or "value"), 3)
+    error(("%s:%s: the %s is nil; to store an empty value, pass holt.null"):format(self.kind, method, what or "value"), 3)
   end
 end
 

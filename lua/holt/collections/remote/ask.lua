@@ -15,7 +15,7 @@ local WRITES, RESETS = core.constants.remote_flag.writes, core.constants.remote_
 
 local function lost(self)
   return object.fail(self, "store_lost", "its store has lost what was done (wiped, an old copy, or another database); "
-    .. "resume goes on with what the store has, clear begins anew")
+    .. "resume goes on with what the store has, clear empties it")
 end
 
 -- Fetch a result from the cluster after its event was missed.

@@ -104,7 +104,7 @@ end
 
 local function lost(self, desk)
   local text = "%s: remote_map '%s' is stopped: its store has lost what was done (wiped, an old copy, or another database); "
-    .. "resume goes on with what the store has, clear begins anew"
+    .. "resume goes on with what the store has, clear empties it"
   core.log("error", text:format(self.node.name, self.name))
   object.change(self, "serve", OP.lost, { timeout = REPORT_TIMEOUT }, { numbers = { desk.next } }, function() end)
   desk.next = nil
