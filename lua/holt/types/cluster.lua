@@ -1,13 +1,14 @@
 ---@meta holt.cluster
 -- luacheck: ignore 241
--- Clusters and the objects that their members share. See docs/use/collections.md and docs/reference/guarantees.md.
+-- Clusters and the objects that their members share. See docs/use/cluster.md and docs/reference/guarantees.md.
 
 ---@class holt.Node
 local Node = {}
 
 ---The option `cluster` of `holt.node`. It needs `members` or `join`.
 ---@class holt.ClusterOptions
----@field name? string Nodes of other clusters are refused. Default "default".
+---Nodes with different cluster names stay linked, but do not form a cluster; both sides say so.
+---@field name? string Default "default".
 ---@field members? integer Begin the cluster as soon as so many new nodes have met.
 ---@field join? string|string[] Join the cluster whose members listen at these addresses.
 ---A member stands for election after a silence of this length, or up to twice as long, by chance.
@@ -16,8 +17,10 @@ local Node = {}
 ---`false`: the member votes but does not stand for election, unless it alone holds committed entries; then it leads until it has passed
 ---them on. At most half of the voters; more are refused.
 ---@field can_lead? boolean Default true.
----@field voter? boolean false: this node receives everything, but does not vote.
----@field priority? integer 0 to 10: members with the highest number stand for election first.
+---`false`: a learner, which receives everything and has no vote. This is settled as the node joins. A voter that restarts with `false`
+---keeps its vote, and says so; remove it, and it rejoins as a learner.
+---@field voter? boolean Default true.
+---@field priority? integer 0 to 10: members with the highest number stand for election first. Default 0.
 ---Replace the log by a snapshot after so many entries. Without this option a member with a data folder also waits until its log is as
 ---large as its state.
 ---@field snapshot_threshold? integer Default 100000.
@@ -88,8 +91,8 @@ function Node:leader() end
 ---@return boolean
 function Node:is_leader() end
 
----The part of this node in its cluster.
----@return "follower"|"candidate"|"leader"|"learner"|"none"|nil
+---The role of this node in its cluster: "client" at a client, and "none" while the node is no member.
+---@return "follower"|"candidate"|"leader"|"learner"|"client"|"none"|nil
 ---@return holt.Error? err closed
 function Node:role() end
 
@@ -149,7 +152,7 @@ function Node:object(name, options) end
 ---@return holt.Error? err not_found, locked, no_quorum, unknown, timeout, closed
 function Node:destroy(name, options) end
 
----Run `f()` in a task while this node leads. The task is canceled when leadership ends, and begun anew with the next.
+---Run `f()` in a task while this node leads. The task is canceled when leadership ends, and started again with the next.
 ---A client never leads, and logs a warning.
 ---@param f fun()
 ---@return holt.Office
@@ -342,13 +345,13 @@ function Container:import(given, options) end
 ---@class holt.MapRemoveOptions: holt.WriteOptions
 ---@field with_revision? boolean As for `set`.
 
----@class holt.Entry
+---@class holt.MapEntry
 ---@field key any
 ---@field value any
 ---@field revision integer Of the write that set the value.
 
 ---@class holt.Page
----@field entries holt.Entry[]
+---@field entries holt.MapEntry[]
 ---@field has_more boolean Whether `limit` has left entries out.
 ---@field revision integer The page shows the map at this revision: pass it as `since` to `watch`.
 
@@ -363,7 +366,7 @@ local Map = {}
 ---| "remove" # (key, value) An entry is gone.
 ---| "expire" # (key, value) An entry is gone because its `ttl` is over.
 ---| "clear" # () All entries are gone.
----| "resync" # (missed) Listeners missed changes: read the map anew. `missed` is nil if the number is not known.
+---| "resync" # (missed) Listeners missed changes: read the map again. `missed` is nil if the number is not known.
 ---| "destroy" # () The object was removed from the cluster.
 ---| "close" # () This handle is closed.
 
@@ -377,7 +380,7 @@ function Map:get(key, options) end
 ---The value of a key with its revision, or nil.
 ---@param key any
 ---@param options? holt.ReadOptions
----@return holt.Entry|nil entry
+---@return holt.MapEntry|nil entry
 ---@return holt.Error? err no_quorum, timeout, closed
 function Map:entry(key, options) end
 
@@ -406,7 +409,7 @@ function Map:get_all(keys, options) end
 ---@return integer? revision
 function Map:set(key, value, options) end
 
----Set the value of a key that is absent. Returns true; or false, and the value that is there.
+---Set the value of a key that is absent. Returns true; or false, and the present value.
 ---@param key any
 ---@param value any
 ---@param options? holt.MapSetOptions
@@ -415,7 +418,7 @@ function Map:set(key, value, options) end
 ---@return integer? revision
 function Map:insert(key, value, options) end
 
----Set the value of a key if it is `expected`. Returns true; or false, and the value that is there.
+---Set the value of a key if it is `expected`. Returns true; or false, and the present value.
 ---@param key any
 ---@param value any
 ---@param expected any
@@ -432,7 +435,7 @@ function Map:update_if(key, value, expected, options) end
 ---@return integer? revision
 function Map:remove(key, options) end
 
----Remove a key if its value is `expected`. Returns true; or false, and the value that is there.
+---Remove a key if its value is `expected`. Returns true; or false, and the present value.
 ---@param key any
 ---@param expected any
 ---@param options? holt.WriteOptions
@@ -703,7 +706,7 @@ local Record = {}
 ---| "update" # (field, old, new) Another value.
 ---| "remove" # (field, value) A field is gone.
 ---| "clear" # () All fields are gone.
----| "resync" # (missed) Listeners missed changes: read the record anew. `missed` is nil if the number is not known.
+---| "resync" # (missed) Listeners missed changes: read the record again. `missed` is nil if the number is not known.
 ---| "destroy" # () The object was removed from the cluster.
 ---| "close" # () This handle is closed.
 
@@ -733,7 +736,7 @@ function Record:pairs(options) end
 ---@return any found
 function Record:set(field, value, options) end
 
----Set a field that is absent. Returns true; or false, and the value that is there.
+---Set a field that is absent. Returns true; or false, and the present value.
 ---@param field string
 ---@param value any
 ---@param options? holt.WriteOptions
@@ -741,7 +744,7 @@ function Record:set(field, value, options) end
 ---@return any found
 function Record:insert(field, value, options) end
 
----Set a field if it is `expected`. Returns true; or false, and the value that is there.
+---Set a field if it is `expected`. Returns true; or false, and the present value.
 ---@param field string
 ---@param value any
 ---@param expected any
@@ -952,7 +955,7 @@ function Txn:expect(object, key, revision) end
 ---@param options? { ttl?: number } Of an entry of a map, as in `map:set`.
 function Txn:set(object, key, value, options) end
 
----Set a key or field that is absent. Returns true; or false, and the value that is there.
+---Set a key or field that is absent. Returns true; or false, and the present value.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param value any
