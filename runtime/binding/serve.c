@@ -64,6 +64,26 @@ static void fail(struct serving *serving, const char *message) {
 
 /* --- One handler ---------------------------------------------------------------------------------- */
 
+/* An error `unknown` has the method `outcome`, which cannot be sent: a copy without it takes its place. */
+static void drop_outcome(lua_State *L, int at) {
+  luaL_checkstack(L, 5, NULL);
+  if (!lua_istable(L, at) || luaL_getmetafield(L, at, "__name") == LUA_TNIL) return;
+  bool is_error = lua_type(L, -1) == LUA_TSTRING && strcmp(lua_tostring(L, -1), "holt.error") == 0;
+  lua_pop(L, 1);
+  if (!is_error) return;
+  lua_newtable(L);
+  for (lua_pushnil(L); lua_next(L, at) != 0; lua_pop(L, 1)) {
+    lua_pushvalue(L, -2);
+    lua_pushvalue(L, -2);
+    lua_rawset(L, -5);
+  }
+  lua_pushnil(L);
+  lua_setfield(L, -2, "outcome");
+  lua_getmetatable(L, at);
+  lua_setmetatable(L, -2);
+  lua_replace(L, at);
+}
+
 /* The handler's results lie from place 2 on. */
 static int reply(lua_State *L, int status, lua_KContext context) {
   (void)status;
@@ -84,6 +104,7 @@ static int reply(lua_State *L, int status, lua_KContext context) {
   if (holt_request_left_ms(request) > 0) {
     codec = request->codec;
     if (!holt__codec_is_known(node, codec)) codec = holt__codec_of(node, holt_buf_text(request->subject));
+    if (lua_gettop(L) >= 3) drop_outcome(L, 3);
     int rc = holt__values_encode(L, node, codec, 2, "what the handler returned", 1, &payload, &err);
     if (rc > 0) {
       lua_settop(L, 3);
