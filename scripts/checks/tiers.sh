@@ -10,7 +10,7 @@ slow=(
   'spec/clients/(again_remote|client_(fleet|histories|kit|verbs|workers))_spec.lua'
   'spec/cluster/(deploys|disk|faults|formation|joiner|log_memory|members|old_copy|rolling|snapshot_rate|survival|synced)_spec.lua'
   'spec/collections/(carry|redis|remote_map|remote_map_leader)_spec.lua'
-  'spec/compat/(journal_upgrade|mixed|upgrade)_spec.lua'
+  'spec/compat/(api_upgrade|journal_upgrade|mixed|upgrade|verbs)_spec.lua'
   'spec/http/(generated|monitor|nginx)_spec.lua'
   'spec/journal/journal_(beside|cli|damage|disk|health|key|store|tool)_spec.lua'
   'spec/kit/(bench|data|sim)_spec.lua'

@@ -10,6 +10,7 @@ local LEFT_OUT = { ["holt.exit"] = true, ["holt.run"] = true, ["Node:leave"] = t
 for name in ("PostgresTransaction:query PostgresTransaction:execute PostgresTransaction:rows PostgresListener:close"):gmatch("%S+") do
   LEFT_OUT[name] = true -- their objects need a server
 end
+LEFT_OUT["Txn:abort"] = true -- it raises the value that it is given
 local ENDS = { close = true, destroy = true } -- tried last
 
 local function nothing() end

@@ -197,7 +197,7 @@ local DRAWS = {
     if d.dice:roll(3) == 1 then
       step.after = key(d)
     end
-    return step
+    return d.way.name == "shell" and step.limit == 100 and { limit = 100 } or step -- two of its forms list only whole maps
   end },
   watch = { 3, at_revision(function(d) return { prefix = prefix(d) } end) },
   add = { 4, amount },
