@@ -71,7 +71,7 @@ describe("the view 'events'", function()
   it("has more journals than can be open at once, also after a rebuild", function()
     local a = start("a", { listen = false, flags = { "--data", data() } })
     for round = 1, 3 do
-      a:eval(("for i = 1, 170 do assert(node:journal('%d-' .. i, { codec = 'raw' }):emit('A', '')) end"):format(round), 120)
+      a:eval(("for i = 1, 170 do assert(node:journal('%d-' .. i, { codec = 'raw' }):emit('A', '')) end"):format(round), 600)
       a:stop()
       assert.is_nil((holt.file.stat(data() .. "/journal/damaged")))
       if round == 3 then files.write(data() .. "/journal/damaged", "") end

@@ -161,6 +161,7 @@ local ELSEWHERE = {
   ["docs/run/topology.md"] = "below",
 }
 
+-- One page shows the warning "held the loop"; these words make the runner leave it on.
 describe("the documentation", function()
   local paths = {}
   for _, path in ipairs(pages.all()) do
