@@ -10,7 +10,7 @@
 # shellcheck disable=SC2034 # for the caller
 ALONE='/(crowd|faults|install|rolling|watchdog)_spec'
 
-test_jobs=${HOLT_TEST_JOBS:-$((3 * $(nproc)))} # most specs mostly wait
+test_jobs=${HOLT_TEST_JOBS:-$((2 * $(nproc)))}
 test_limit=900 # seconds
 passed=0
 failed=0

@@ -20,7 +20,13 @@ local SENDER = [[
   function send(count)
     holt.go(function()
       for n = 1, count do
-        assert(node:emit("number", n))
+        repeat -- a busy machine can keep the receiver from running for a second
+          local ok, err = node:emit("number", n)
+          if not ok then
+            assert(err.code == "stalled", err)
+            holt.sleep(0.01)
+          end
+        until ok
         sent = n
       end
     end)
