@@ -118,7 +118,7 @@ describe("an MQTT client", function()
     assert.equal("kept\n", broker:run("sub", "-V", "5", "-c", "-i", "cut", "-q", "1", "-t", "slow", "-C", "1"))
   end)
 
-  it("keeps no process alive when it is idle", function()
+  it("keeps no process alive when it is idle #unsanitized", function()
     local collected = broker:collect("idle")
     local path = test.write("idle.lua", ("assert(require('holt').mqtt(%q):publish('idle', 'x', { wait = false }))"):format(broker.url))
     assert.equal(0, assert(holt.process.run({ test.executable, "run", path }, { timeout = PATIENCE })).code)
@@ -235,7 +235,7 @@ describe("an MQTT client", function()
     assert.equal(0, leader:eval("elections"))
   end)
 
-  it("checks the broker's certificate and name, and tells a wrong password", function()
+  it("checks the broker's certificate and name, and tells a wrong password #unsanitized", function()
     local keys, passwords = test.folder() .. "/broker.pem", test.folder() .. "/passwords"
     assert(holt.process.run({ "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
       "/CN=broker", "-addext", "subjectAltName=DNS:localhost", "-keyout", keys, "-out", keys }))

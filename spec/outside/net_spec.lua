@@ -102,14 +102,14 @@ describe("a connection", function()
     b:close()
   end)
 
-  it("keeps no process alive while it is idle", function()
+  it("keeps no process alive while it is idle #unsanitized", function()
     local server <close> = net.listen(":0", echo)
     local script = test.write("idle.lua", 'c = require("holt.net").connect(...) c:write("hi\\n") print(c:read_line())')
     local result = assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = PATIENCE }))
     assert.equal("hi\n", result.stdout)
   end)
 
-  it("keeps no process alive after a canceled read", function()
+  it("keeps no process alive after a canceled read #unsanitized", function()
     local server <close> = net.listen(":0", echo)
     local script = test.write("canceled.lua", [[
       local holt = require "holt"
@@ -253,7 +253,7 @@ describe("TLS", function()
     assert.not_equal("timeout", code_of(silent:read(1, PATIENCE)))
   end)
 
-  it("trusts the authorities of the system", function()
+  it("trusts the authorities of the system #unsanitized", function()
     local server <close> = net.listen(":0", { tls = file("localhost") }, echo)
     local script = test.write("trust.lua",
       'print(assert(require("holt.net").connect(..., { tls = { name = "localhost" } })):tls().version)')

@@ -128,7 +128,7 @@ describe("holt.postgres", function()
     assert.equal(tostring(count), server:psql("select count(*) from t"))
   end)
 
-  it("bounds a result, and reads a large one through a cursor", function()
+  it("bounds a result, and reads a large one through a cursor #unsanitized", function()
     local small, sql = client(nil, { max_bytes = 200000 }), "select generate_series(1, $1) n"
     assert.equal("too_large", code_of(small:query(sql, 1000000000)))
     assert.equal(20000 * 20001 // 2, small:transaction(function(tx)
@@ -330,7 +330,7 @@ describe("holt.postgres", function()
     assert.same({ {}, "lost" }, { store:run(map, { { verb = "get", texts = { "k" }, step = 1 } }) })
   end)
 
-  it("frees a remote map of a leader that stalls while the server sends it a large answer", function()
+  it("frees a remote map of a leader that stalls while the server sends it a large answer #unsanitized", function()
     local store = require("holt.collections.remote.postgres").new(db)
     local map = { name = "stall", id = 1, sure = 0 }
     local set = { verb = "set", texts = { "k", "v" }, step = 1, begins = true }
@@ -453,7 +453,7 @@ describe("holt.postgres", function()
     end)
   end)
 
-  it("lets a script end whose client is idle", function()
+  it("lets a script end whose client is idle #unsanitized", function()
     local script = test.write("idle.lua", "db = require('holt').postgres(...) print(db:query('select 7 n')[1].n)")
     assert.equal("7\n", assert(holt.process.run({ test.executable, "run", script, "--", server.url }, { timeout = PATIENCE })).stdout)
   end)
