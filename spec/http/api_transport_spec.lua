@@ -22,7 +22,9 @@ describe("the way to the API", function()
   local member, url
 
   local function write_tokens(guest)
-    return test.write("transport/tokens", ("admin %s\n%s\n"):format(ADMIN, guest or "guest " .. GUEST))
+    local path = test.folder() .. "/transport/tokens" -- replaced in one step, or the node may read it empty
+    assert(os.rename(test.write("transport/tokens.new", ("admin %s\n%s\n"):format(ADMIN, guest or "guest " .. GUEST)), path))
+    return path
   end
 
   setup(function()
