@@ -27,7 +27,7 @@ enum {
   APPEND_BYTES = 128 << 10,
   HELD_BYTES_MAX = 64 << 20
 };
-enum { BACKLOG_MAX = 65536, BEGIN_AGAIN_MS = 1000 };
+enum { BACKLOG_MAX = 65536, BEGIN_AGAIN_MS = 1000, REPEAT_MAX_MS = 1000 };
 enum { WAITING_FIRST_MS = 10000, WAITING_EVERY_MS = 60000 }; /* HOLT_CLUSTER_WAITING */
 
 struct holt_cluster_config holt_cluster_defaults(void) {
@@ -46,6 +46,10 @@ struct holt_cluster_config holt_cluster_defaults(void) {
 
 uint64_t holt__cluster_now(const struct holt_cluster *c) {
   return holt_env_now_ms(c->env);
+}
+
+uint64_t holt__cluster_repeat_ms(const struct holt_cluster *c) {
+  return c->config.election_ms < REPEAT_MAX_MS ? c->config.election_ms : REPEAT_MAX_MS;
 }
 
 /* --- Telling ------------------------------------------------------------------------------------------- */

@@ -458,6 +458,8 @@ bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes);
  */
 
 uint64_t holt__cluster_now(const struct holt_cluster *c);
+/* The time after which a question without an answer is repeated: the election time-out, at most a second. */
+uint64_t holt__cluster_repeat_ms(const struct holt_cluster *c);
 void holt__cluster_tell(struct holt_cluster *c, enum holt_cluster_event event, const char *text,
                         const char *old, uint64_t number);
 void holt__cluster_tell_error(struct holt_cluster *c, enum holt_cluster_event event,

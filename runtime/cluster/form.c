@@ -280,7 +280,7 @@ static void send_join(struct holt_cluster *c, struct holt__neighbour *member) {
 static void ask_join(struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c);
   struct holt__neighbour *member = holt__form_member(c);
-  if (!member || (c->join_asked_ms != 0 && now < c->join_asked_ms + c->config.election_ms)) return;
+  if (!member || (c->join_asked_ms != 0 && now < c->join_asked_ms + holt__cluster_repeat_ms(c))) return;
   c->join_asked_ms = now;
   send_join(c, member);
 }
@@ -288,7 +288,7 @@ static void ask_join(struct holt_cluster *c) {
 /* Other settings than it began with: it asks for them as it once asked to be let in. */
 static void ask_change(struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c);
-  if (c->is_change_refused || c->leader == 0 || now < c->join_asked_ms + c->config.election_ms) return;
+  if (c->is_change_refused || c->leader == 0 || now < c->join_asked_ms + holt__cluster_repeat_ms(c)) return;
   if (!holt__member_is_changed(c)) return;
   c->join_asked_ms = now;
   struct holt__neighbour *leader = holt__form_by_id(c, c->leader);

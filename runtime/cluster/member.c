@@ -438,7 +438,7 @@ void holt__member_tick(struct holt_cluster *c) {
   if (c->is_out) holt__member_gone(c);
   watch_silence(c);
   uint64_t now = holt__cluster_now(c);
-  if (c->work_asked_ms == 0 || now >= c->work_asked_ms + c->config.election_ms / 4) {
+  if (c->work_asked_ms == 0 || now >= c->work_asked_ms + holt__cluster_repeat_ms(c) / 4) {
     c->work_asked_ms = now;
     label_founders(c);
     demote_narrow(c);

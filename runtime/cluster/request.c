@@ -136,7 +136,7 @@ static void propose_own(struct holt_cluster *c, const struct holt_writer *data) 
 /* Nobody answers these proposals, and one done twice does no harm: asked again until the log says so. */
 static bool is_due(uint64_t *asked_ms, const struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c);
-  if (*asked_ms != 0 && now < *asked_ms + c->config.election_ms / ASKED_AGAIN) return false;
+  if (*asked_ms != 0 && now < *asked_ms + holt__cluster_repeat_ms(c) / ASKED_AGAIN) return false;
   *asked_ms = now;
   return true;
 }
@@ -536,7 +536,7 @@ static void bury_orphans(struct holt_cluster *c) {
 static void repeat_reads(struct holt_cluster *c, uint64_t now) {
   for (struct holt_list *at = c->reads.next; at != &c->reads && may_propose(c); at = at->next) {
     struct holt__read *read = HOLT_CONTAINER(at, struct holt__read, node);
-    if (read->is_sent && !read->is_indexed && now >= read->sent_ms + c->config.election_ms)
+    if (read->is_sent && !read->is_indexed && now >= read->sent_ms + holt__cluster_repeat_ms(c))
       send_read(c, read);
   }
 }

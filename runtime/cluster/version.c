@@ -57,7 +57,7 @@ static void raise(struct holt_cluster *c) {
   const struct holt__neighbour *oldest;
   uint64_t now = holt__cluster_now(c);
   if (holt_collections_version(c->machine.collections) == HOLT_COLLECTIONS_VERSION) return;
-  if (c->version_asked_ms != 0 && now < c->version_asked_ms + c->config.election_ms) return;
+  if (c->version_asked_ms != 0 && now < c->version_asked_ms + holt__cluster_repeat_ms(c)) return;
   uint8_t version = known_by_all(c, &oldest);
   if (version <= holt_collections_version(c->machine.collections)) return;
   c->version_asked_ms = now;

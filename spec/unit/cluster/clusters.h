@@ -34,6 +34,7 @@ struct room {
   uint32_t segment_bytes, keep_entries;                                    /* of logs; 0: as usual */
   void (*on_cluster)(void *arg, const struct holt_cluster_notice *notice); /* NULL: only printed */
   uint32_t block_bytes;
+  uint64_t election_ms; /* of the nodes that start from now on; 0: as usual */
   struct station stations[NODES_MAX];
   int count;
 };
@@ -104,6 +105,7 @@ static inline void start(struct room *room, int i, uint32_t members) {
   config.cluster.keep_entries = room->keep_entries;
   config.cluster.block_bytes = room->block_bytes;
   if (room->snapshot_entries) config.cluster.snapshot_entries = room->snapshot_entries;
+  if (room->election_ms) config.cluster.election_ms = room->election_ms;
   struct holt_err err;
   char address[32];
   if (holt_node_new(s->env, &config, &node_ops, s, &s->node, &err) != 0)

@@ -163,6 +163,20 @@ static int wait_for_any(struct room *room, const char *word) {
 }
 
 /* What the log says of that node, at each. */
+/* The leader admits one node at a time, and does not answer the others. */
+static void nodes_that_join_together_do_not_wait_for_a_long_election_timeout(void **state) {
+  (void)state;
+  for (uint64_t seed = 1; seed <= 5; seed++) {
+    struct room *room = room_new(seed);
+    for (int i = 0; i < 3; i++) start(room, i, 3);
+    for (int i = 0; i < 3; i++) ready(room, i, 5000);
+    room->election_ms = 60000;
+    for (int i = 3; i < 6; i++) start(room, i, 3);
+    for (int i = 3; i < 6; i++) ready(room, i, 10000);
+    room_free(room);
+  }
+}
+
 static void assert_settings(struct room *room, int i, bool can_lead) {
   for (int at = 0; at < 3; at++) {
     struct holt_cluster_status s = status_of(room, at);
@@ -601,6 +615,7 @@ int main(void) {
       cmocka_unit_test(a_node_that_missed_a_pledge_begins_with_who_saw_them_all),
       cmocka_unit_test(who_knows_each_other_by_hearsay_meets_again_after_a_long_parting),
       cmocka_unit_test(who_has_voided_a_set_takes_no_part_in_it),
+      cmocka_unit_test(nodes_that_join_together_do_not_wait_for_a_long_election_timeout),
       cmocka_unit_test(settings_may_change_between_pledge_and_begin),
       cmocka_unit_test(a_member_that_starts_with_other_settings_gets_them_or_is_told),
       cmocka_unit_test(who_cannot_be_led_does_not_even_pledge_and_says_why),
