@@ -184,6 +184,7 @@ void holt__watch_give_back(struct holt_script *script) {
 void holt__watch_start(struct holt_script *script) {
   struct holt__watch *watch = &script->watch;
   if (script->is_closing || script->env == NULL) return; /* without an env nothing is held up */
+  if (watch->since_ns == 0) watch->since_ns = holt_env_clock_ns(script->env); /* no tick has seen a run yet */
   watch->is_ticking = true;
   holt_env_tick(script->env, watch->tick_ms, on_tick, script);
 }

@@ -4,6 +4,7 @@ local mosquitto = require("spec.helper.mosquitto")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
+local CHILD = { timeout = PATIENCE, env = { LD_PRELOAD = false } } -- a program has its own sanitizer, or none
 
 local function code_of(ok, err)
   return ok or err.code
@@ -118,10 +119,10 @@ describe("an MQTT client", function()
     assert.equal("kept\n", broker:run("sub", "-V", "5", "-c", "-i", "cut", "-q", "1", "-t", "slow", "-C", "1"))
   end)
 
-  it("keeps no process alive when it is idle #unsanitized", function()
+  it("keeps no process alive when it is idle", function()
     local collected = broker:collect("idle")
     local path = test.write("idle.lua", ("assert(require('holt').mqtt(%q):publish('idle', 'x', { wait = false }))"):format(broker.url))
-    assert.equal(0, assert(holt.process.run({ test.executable, "run", path }, { timeout = PATIENCE })).code)
+    assert.equal(0, assert(holt.process.run({ test.executable, "run", path }, CHILD)).code)
     assert.same({ "idle x" }, collected(1))
   end)
 
@@ -235,11 +236,11 @@ describe("an MQTT client", function()
     assert.equal(0, leader:eval("elections"))
   end)
 
-  it("checks the broker's certificate and name, and tells a wrong password #unsanitized", function()
+  it("checks the broker's certificate and name, and tells a wrong password", function()
     local keys, passwords = test.folder() .. "/broker.pem", test.folder() .. "/passwords"
     assert(holt.process.run({ "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
-      "/CN=broker", "-addext", "subjectAltName=DNS:localhost", "-keyout", keys, "-out", keys }))
-    assert(holt.process.run({ "mosquitto_passwd", "-c", "-b", passwords, "ada", "s3cret" }))
+      "/CN=broker", "-addext", "subjectAltName=DNS:localhost", "-keyout", keys, "-out", keys }, CHILD))
+    assert(holt.process.run({ "mosquitto_passwd", "-c", "-b", passwords, "ada", "s3cret" }, CHILD))
     local secure = mosquitto.start(("certfile %s\nkeyfile %s\npassword_file %s"):format(keys, keys, passwords))
     local function try(host, password, tls)
       local client <close> = holt.mqtt(("mqtts://ada:%s@%s:%d"):format(password, host, secure.port), { tls = tls, timeout = 1 })

@@ -3,6 +3,7 @@ local net = require("holt.net")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
+local CHILD = { timeout = PATIENCE, env = { LD_PRELOAD = false } } -- a program has its own sanitizer, or none
 local PROGRAM = os.getenv("HOLT_PROGRAM") or "build/release/holt"
 
 local function code_of(result, err)
@@ -102,21 +103,21 @@ describe("a connection", function()
     b:close()
   end)
 
-  it("keeps no process alive while it is idle #unsanitized", function()
+  it("keeps no process alive while it is idle", function()
     local server <close> = net.listen(":0", echo)
     local script = test.write("idle.lua", 'c = require("holt.net").connect(...) c:write("hi\\n") print(c:read_line())')
-    local result = assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = PATIENCE }))
+    local result = assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, CHILD))
     assert.equal("hi\n", result.stdout)
   end)
 
-  it("keeps no process alive after a canceled read #unsanitized", function()
+  it("keeps no process alive after a canceled read", function()
     local server <close> = net.listen(":0", echo)
     local script = test.write("canceled.lua", [[
       local holt = require "holt"
       c = holt.net.connect(...)
       local task = holt.go(c.read, c)
       holt.go(task.cancel, task)]])
-    assert.equal(0, assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, { timeout = PATIENCE })).code)
+    assert.equal(0, assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, CHILD)).code)
   end)
 
   it("delivers what was written before close, also if the other side goes on talking", function()
@@ -253,12 +254,12 @@ describe("TLS", function()
     assert.not_equal("timeout", code_of(silent:read(1, PATIENCE)))
   end)
 
-  it("trusts the authorities of the system #unsanitized", function()
+  it("trusts the authorities of the system", function()
     local server <close> = net.listen(":0", { tls = file("localhost") }, echo)
     local script = test.write("trust.lua",
       'print(assert(require("holt.net").connect(..., { tls = { name = "localhost" } })):tls().version)')
     local result = assert(holt.process.run({ "env", "SSL_CERT_FILE=" .. file("ca"), PROGRAM, "run", script, "--", server.address },
-      { timeout = PATIENCE }))
+      CHILD))
     assert.equal("TLSv1.3\n", result.stdout)
   end)
 

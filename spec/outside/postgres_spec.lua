@@ -4,6 +4,7 @@ local postgres = require("spec.helper.postgres")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
+local CHILD = { timeout = PATIENCE, env = { LD_PRELOAD = false } } -- a program has its own sanitizer, or none
 
 describe("holt.postgres", function()
   local server, db, clients
@@ -128,7 +129,7 @@ describe("holt.postgres", function()
     assert.equal(tostring(count), server:psql("select count(*) from t"))
   end)
 
-  it("bounds a result, and reads a large one through a cursor #unsanitized", function()
+  it("bounds a result, and reads a large one through a cursor", function()
     local small, sql = client(nil, { max_bytes = 200000 }), "select generate_series(1, $1) n"
     assert.equal("too_large", code_of(small:query(sql, 1000000000)))
     assert.equal(20000 * 20001 // 2, small:transaction(function(tx)
@@ -330,7 +331,7 @@ describe("holt.postgres", function()
     assert.same({ {}, "lost" }, { store:run(map, { { verb = "get", texts = { "k" }, step = 1 } }) })
   end)
 
-  it("frees a remote map of a leader that stalls while the server sends it a large answer #unsanitized", function()
+  it("frees a remote map of a leader that stalls while the server sends it a large answer", function()
     local store = require("holt.collections.remote.postgres").new(db)
     local map = { name = "stall", id = 1, sure = 0 }
     local set = { verb = "set", texts = { "k", "v" }, step = 1, begins = true }
@@ -349,7 +350,7 @@ describe("holt.postgres", function()
       end
       require("holt.collections.remote.postgres").new(db):run({ name = "stall", id = 1, sure = 1 },
         { { verb = "get", texts = { "k" }, step = 1 } })]])
-    local leader = assert(require("holt.core").spawn({ test.executable, "run", script, "--", server.url }))
+    local leader = assert(require("holt.core").spawn({ test.executable, "run", script, "--", server.url, env = CHILD.env }))
     finally(function()
       leader:kill("KILL")
       leader:wait(PATIENCE)
@@ -453,9 +454,9 @@ describe("holt.postgres", function()
     end)
   end)
 
-  it("lets a script end whose client is idle #unsanitized", function()
+  it("lets a script end whose client is idle", function()
     local script = test.write("idle.lua", "db = require('holt').postgres(...) print(db:query('select 7 n')[1].n)")
-    assert.equal("7\n", assert(holt.process.run({ test.executable, "run", script, "--", server.url }, { timeout = PATIENCE })).stdout)
+    assert.equal("7\n", assert(holt.process.run({ test.executable, "run", script, "--", server.url }, CHILD)).stdout)
   end)
 
   -- The rows of the lifecycle matrix. A handler of a notification is in a transaction while each event comes.
