@@ -131,6 +131,10 @@ describe("holt.postgres", function()
 
   it("bounds a result, and reads a large one through a cursor", function()
     local small, sql = client(nil, { max_bytes = 200000 }), "select generate_series(1, $1) n"
+    local connection = require("holt.postgres.connection")
+    local grace = connection.GRACE
+    connection.GRACE = PATIENCE -- the server's confirmation comes behind megabytes of rows
+    finally(function() connection.GRACE = grace end)
     assert.equal("too_large", code_of(small:query(sql, 1000000000)))
     assert.equal(20000 * 20001 // 2, small:transaction(function(tx)
       local sum = 0
