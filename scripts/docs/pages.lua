@@ -18,7 +18,7 @@ local PAGES = {
   { "holt", "Tasks, time, errors, log, values", { "holt" }, "All that is not about a node. Nodes: [Nodes and peers](node.md)." },
   { "node", "Nodes and peers", { "node", "schedule" },
     "Events and requests between nodes, links, schedules. Options: [Settings](settings.md)." },
-  { "collections", "Clusters and shared objects", { "cluster", "held", "redis" },
+  { "collections", "Clusters and shared objects", { "cluster", "jobs", "held", "redis" },
     "Objects that the members of a cluster share. How to use them: [A cluster](../use/cluster.md), [Maps](../use/maps.md), "
       .. "[Jobs](../use/jobs.md), [Locks](../use/locks.md), [Transactions](../use/transactions.md)." },
   { "journal", "Journals", { "journal" },
