@@ -3,8 +3,10 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local schemas = require("holt.schema")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -135,10 +137,7 @@ end
 ---@return { default: integer, customs: table<integer, table>, subjects: { [1]: string, [2]: integer }[] }
 function M.plan(settings, level)
   level = level + 1
-  local ids, customs = {}, { [M.ids.json] = M.json }
-  for name, id in pairs(M.ids) do
-    ids[name] = id
-  end
+  local ids, customs = tables.merged(M.ids), { [M.ids.json] = M.json }
   local function register(name, codec, depth) -- `depth` functions lie between this one and plan
     codec = custom(name, codec, level + depth + 2)
     if customs[codec.id] then
@@ -163,20 +162,8 @@ function M.plan(settings, level)
       if codec == "protobuf" and not ids[codec] then
         error(("holt.node: %s names the codec 'protobuf', which needs the option 'schema'"):format(what), level + 1)
       elseif not ids[codec] then
-        local known = {}
-        for name in pairs(ids) do
-          known[#known + 1] = name
-        end
-        table.sort(known)
-        local near = options.nearest(codec, known)
-        error(
-          ("holt.node: %s names the codec '%s', which is not known%s"):format(
-            what,
-            codec,
-            near and (", did you mean '%s'?"):format(near) or ("; there are: " .. table.concat(known, ", "))
-          ),
-          level + 1
-        )
+        local hint = options.suggest(codec, lists.keys(ids))
+        error(("holt.node: %s names the codec '%s', which is not known%s"):format(what, codec, hint), level + 1)
       end
       return ids[codec]
     end

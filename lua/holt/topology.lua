@@ -4,6 +4,7 @@
 local config = require("holt.node.config")
 local errors = require("holt.errors")
 local merged = require("holt.util.tables").merged
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local text = require("holt.util.text")
 
@@ -74,10 +75,6 @@ local function names_of(what, names)
   return nodes, clients
 end
 
-local function with(nodes, clients)
-  return table.move(clients, 1, #clients, #nodes + 1, nodes)
-end
-
 local function join(nodes, from, to)
   table.insert(nodes[from].connect, nodes[to].name)
 end
@@ -90,7 +87,7 @@ function M.chain(names)
   for i = 1, #nodes - 1 do
     join(nodes, i, i + 1)
   end
-  return with(nodes, clients)
+  return lists.joined(nodes, clients)
 end
 
 ---A chain whose last node dials the first.
@@ -104,7 +101,7 @@ function M.ring(names)
   if #nodes > 2 then
     join(nodes, #nodes, 1)
   end
-  return with(nodes, clients)
+  return lists.joined(nodes, clients)
 end
 
 ---All others dial the first.
@@ -115,7 +112,7 @@ function M.star(names)
   for i = 2, #nodes do
     join(nodes, i, 1)
   end
-  return with(nodes, clients)
+  return lists.joined(nodes, clients)
 end
 
 ---Every two nodes have a link.
@@ -128,7 +125,7 @@ function M.mesh(names)
       join(nodes, i, j)
     end
   end
-  return with(nodes, clients)
+  return lists.joined(nodes, clients)
 end
 
 ---The first is the root; each node dials its parent.
@@ -142,7 +139,7 @@ function M.tree(names, opts)
   for i = 2, #nodes do
     join(nodes, i, (i - 2) // branches + 1)
   end
-  return with(nodes, clients)
+  return lists.joined(nodes, clients)
 end
 
 local RESTART = { "string", values = { "always", "on-failure", "never" } }
@@ -302,11 +299,7 @@ function M.resolve(file, path)
       if other and other.is_client then
         return fail("node '%s' connects to '%s', which is a client and does not listen; name a member", node.name, wanted)
       elseif not other and not wanted:find(":", 1, true) then
-        local known = {}
-        for name in pairs(by_name) do
-          known[#known + 1] = name
-        end
-        local near = options.nearest(wanted, known)
+        local near = options.nearest(wanted, lists.keys(by_name))
         return fail("node '%s' connects to '%s', which is neither a node of this file%s nor an address", node.name,
           wanted, near and (" (did you mean '" .. near .. "'?)") or "")
       end
@@ -407,11 +400,8 @@ end
 function M.settings(topology, name)
   local node = topology.by_name[name]
   if not node then
-    local known = {}
-    for _, other in ipairs(topology.nodes) do
-      known[#known + 1] = other.name
-    end
-    return errors.fail("not_found", ("%s has no node '%s'; there are: %s"):format(topology.path, name, table.concat(known, ", ")))
+    local known = table.concat(lists.pluck(topology.nodes, "name"), ", ")
+    return errors.fail("not_found", ("%s has no node '%s'; there are: %s"):format(topology.path, name, known))
   end
   return merged(node.options, { name = node.name, listen = node.listen, connect = node.connect, client = node.is_client or nil })
 end

@@ -2,6 +2,7 @@
 -- @module holt.cluster.membership
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 
@@ -129,10 +130,7 @@ end
 
 -- An error `not_found` that names who is there.
 local function fail_no_member(self, method, name)
-  local names = {}
-  for _, member in ipairs(self:members() or {}) do
-    names[#names + 1] = member.name
-  end
+  local names = lists.pluck(self:members() or {}, "name")
   return errors.fail("not_found", ("%s: no member is named '%s'; there are: %s"):format(method, name, table.concat(names, ", ")))
 end
 

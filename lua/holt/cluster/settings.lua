@@ -1,6 +1,7 @@
 --- The option `cluster` of a node: its rules, and what the C side and the node keep of it.
 -- @module holt.cluster.settings
 local options = require("holt.util.options")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -61,10 +62,7 @@ function M.merge(settings)
   if not settings.client and not (settings.cluster and (settings.cluster_name or settings.client == false)) then
     return
   end
-  local merged = {}
-  for name, value in pairs(settings.cluster or { name = "" }) do
-    merged[name] = value
-  end
+  local merged = tables.merged(settings.cluster or { name = "" })
   for _, name in ipairs(settings.client and OF_MEMBERS or {}) do
     merged[name] = nil
   end
@@ -84,22 +82,8 @@ function M.for_core(settings)
     return nil
   end
   local advertise = settings.advertise
-  return {
-    name = given.name,
-    members = given.members,
-    client = given.client,
-    client_timeout = given.client_timeout,
-    election_timeout = given.election_timeout,
-    heartbeat = given.heartbeat,
-    can_lead = given.can_lead,
-    voter = given.voter,
-    priority = given.priority,
-    snapshot_threshold = given.snapshot_threshold,
-    max_entry_bytes = given.max_entry_bytes,
-    max_state_bytes = given.max_state_bytes,
-    address = type(advertise) == "table" and advertise[1] or advertise or "",
-    directory = settings.data,
-  }
+  local own = { address = type(advertise) == "table" and advertise[1] or advertise or "", directory = settings.data }
+  return setmetatable(own, { __index = given })
 end
 
 ---Begin: after the C side has made the node.

@@ -4,6 +4,7 @@ local codec = require("holt.codec")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local schemas = require("holt.schema")
 local tables = require("holt.util.tables")
@@ -129,21 +130,8 @@ function M.resolve(what, name, given, known, level)
   elseif known[given] then
     return custom(what, name, known[given], level + 1)
   end
-  local names = { "raw", "msgpack", "json" }
-  for other in pairs(known) do
-    names[#names + 1] = other
-  end
-  table.sort(names)
-  local near = options.nearest(tostring(given), names)
-  error(
-    ("%s: option '%s' names the codec '%s', which is not known%s"):format(
-      what,
-      name,
-      tostring(given),
-      near and (", did you mean '%s'?"):format(near) or ("; there are: " .. table.concat(names, ", "))
-    ),
-    level + 1
-  )
+  local hint = options.suggest(tostring(given), lists.keys(tables.merged(BUILT_IN, known)))
+  error(("%s: option '%s' names the codec '%s', which is not known%s"):format(what, name, tostring(given), hint), level + 1)
 end
 
 ---What all members must agree on, as bytes: two ids, then a codec of its own for each field that has one.
@@ -152,12 +140,8 @@ end
 ---@param fields? table<string, holt.ObjectCodec>
 ---@return string
 function M.agreement(key, value, fields)
-  local parts, names = { string.char(key.id, value.id) }, {}
-  for name in pairs(fields or {}) do
-    names[#names + 1] = name
-  end
-  table.sort(names)
-  for _, name in ipairs(names) do
+  local parts = { string.char(key.id, value.id) }
+  for _, name in ipairs(lists.keys(fields or {})) do
     parts[#parts + 1] = string.pack("<Bs1", fields[name].id, name)
   end
   return table.concat(parts)

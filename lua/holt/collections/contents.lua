@@ -2,6 +2,7 @@
 -- pause; the expiry of entries, and the keys that `initial` has set. `object:export()` and `holt export` share these forms.
 -- @module holt.collections.contents
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 
@@ -293,9 +294,8 @@ local KNOWN = {
 ---@param handle holt.Object
 ---@param given table
 function M.check(handle, given)
-  local known = {}
+  local known = lists.set(KNOWN[handle.kind])
   for _, name in ipairs(KNOWN[handle.kind]) do
-    known[name] = true
     if LISTS[name] and given[name] ~= nil then
       object.check_export(handle, given, name, LISTS[name], 5)
     end

@@ -7,20 +7,6 @@ local object = require("holt.collections.object")
 local registry = require("holt.collections.registry")
 
 ---@param node holt.Node
----@param name any
----@return string|nil kind
----@return holt.Error? err
-local function kind_of(node, name)
-  local list, err = core.cluster_objects(node, tostring(name), true)
-  for _, found in ipairs(list or {}) do
-    if found.name == name then
-      return found.kind
-    end
-  end
-  return nil, err
-end
-
----@param node holt.Node
 ---@param request { name: string, is_forced?: boolean, timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err
@@ -31,7 +17,8 @@ return function(node, request)
   if not ok then
     return nil, err
   end
-  local kind, problem = kind_of(node, name)
+  local found, problem = registry.find(node, name, true)
+  local kind = found and found.kind
   if problem then
     return nil, problem
   elseif not kind then

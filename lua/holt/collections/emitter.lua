@@ -5,6 +5,7 @@ local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local outbox = require("holt.collections.outbox")
@@ -13,6 +14,7 @@ local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
 local stale = require("holt.collections.stale")
 local subscriptions = require("holt.collections.subscriptions")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -362,12 +364,7 @@ function Emitter:has_subscribers(event, opts)
     return #members > 0
   end
   local id = core.cluster_self(self.node)
-  for _, member in ipairs(members) do
-    if member == id then
-      return true
-    end
-  end
-  return false
+  return lists.find(members, id) ~= nil
 end
 
 -- Wait until few enough listeners run here, for events whose sender waits for none of them: true | nil, err
@@ -626,11 +623,7 @@ Emitter.__close = Emitter.close
 
 ---Counters: subscriptions, received, sent (taken by a listener), dropped (of notify: did not get there, or nobody can tell).
 function Emitter:stats()
-  local count = 0
-  for _ in pairs(self.listeners) do
-    count = count + 1
-  end
-  return { subscriptions = count, received = self.received, sent = self.sent, dropped = self.dropped }
+  return { subscriptions = tables.count(self.listeners), received = self.received, sent = self.sent, dropped = self.dropped }
 end
 
 function Emitter.internal.export_into(self, result)

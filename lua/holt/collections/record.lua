@@ -7,6 +7,7 @@ local errors = require("holt.errors")
 local initial = require("holt.collections.initial")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -152,10 +153,7 @@ local function fields_of(self, op, given)
   for field, value in pairs(given) do
     list[#list + 1] = { op = op, key = field, value = value, box = box_of(self, field) }
   end
-  table.sort(list, function(a, b)
-    return a.key < b.key
-  end)
-  return list
+  return tables.sort_by(list, "key")
 end
 
 ---Set each field that is not there: true, or false and those that were.
@@ -262,9 +260,7 @@ function Record.internal.export_into(self, result)
   for field, value in self:pairs() do
     table.insert(result.entries, { field, value })
   end
-  table.sort(result.entries, function(a, b)
-    return a[1] < b[1]
-  end)
+  tables.sort_by(result.entries, 1)
   contents.export_marks(self, result)
 end
 

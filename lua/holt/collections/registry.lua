@@ -2,6 +2,8 @@
 --
 -- Handles outlive a reload, but code that names no options gets only a handle that its own run of the script has asked for.
 -- @module holt.collections.registry
+local core = require("holt.core")
+local lists = require("holt.util.lists")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -48,15 +50,9 @@ end
 
 ---A handle was closed.
 function M.forget(object)
-  local list = object.node.objects_open[object.kind .. "\0" .. object.name] or {}
-  for i, other in ipairs(list) do
-    if other == object then
-      table.remove(list, i)
-    end
-  end
-  if #list == 0 then
-    object.node.objects_open[object.kind .. "\0" .. object.name] = nil
-  end
+  local open, id = object.node.objects_open, object.kind .. "\0" .. object.name
+  lists.remove(open[id] or {}, object)
+  open[id] = open[id] and open[id][1] and open[id]
 end
 
 ---Open handles of a kind, of one name or of all.
@@ -71,6 +67,17 @@ function M.open_objects(node, kind, name)
     end
   end
   return all
+end
+
+---An object of the cluster, as `node:objects` lists it. A client that may not read it does not find it; with `is_needed` it is told so.
+---@param node holt.Node
+---@param name string
+---@param is_needed? boolean
+---@return table|nil
+---@return holt.Error? err
+function M.find(node, name, is_needed)
+  local list, err = core.cluster_objects(node, name, is_needed)
+  return lists.find_by(list or {}, "name", name), err
 end
 
 ---Close all handles of a node.

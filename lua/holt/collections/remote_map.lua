@@ -16,6 +16,7 @@ local redis = require("holt.redis")
 local registry = require("holt.collections.registry")
 local scope = require("holt.script.scope")
 local serve = require("holt.collections.remote.serve")
+local tables = require("holt.util.tables")
 local words = require("holt.collections.remote.words")
 
 local M = {}
@@ -41,10 +42,8 @@ local EVENTS = { "insert", "update", "remove", "clear", "resync", "close" }
 ---@field store? table Runs the operations when this node leads.
 local RemoteMap = object.class({ "ready", "on", "once", "off", "destroy", "close" })
 
-for _, part in ipairs({ "read", "write" }) do
-  for name, method in pairs(require("holt.collections.remote." .. part)) do
-    RemoteMap[name] = method
-  end
+for name, method in pairs(tables.merged(require("holt.collections.remote.read"), (require("holt.collections.remote.write")))) do
+  RemoteMap[name] = method
 end
 
 --- Changes from the cluster --------------------------------------------------------------------------------------------

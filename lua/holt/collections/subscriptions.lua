@@ -2,6 +2,7 @@
 -- @module holt.collections.subscriptions
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
+local lists = require("holt.util.lists")
 local loop = require("holt.util.loop")
 local object = require("holt.collections.object")
 
@@ -189,15 +190,11 @@ end
 
 ---The nodes that listen to an event, or to anything at all.
 function Subscriptions:nodes(event)
-  local seen, list = {}, {}
+  local seen = {}
   for name, node in self:pairs() do
-    if (event == nil or name == event) and not seen[node] then
-      seen[node] = true
-      list[#list + 1] = node
-    end
+    seen[node] = seen[node] or event == nil or name == event or nil
   end
-  table.sort(list)
-  return list
+  return lists.keys(seen)
 end
 
 ---Run `f(event, node, meta)` when a subscription was `added` or `removed`, `f(event, node, new, old)` when `updated`.

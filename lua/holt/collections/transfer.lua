@@ -7,6 +7,7 @@ local errors = require("holt.errors")
 local maps = require("holt.collections.map")
 local object = require("holt.collections.object")
 local schedule = require("holt.collections.schedule")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -48,10 +49,7 @@ local function watch(node)
 end
 
 local function keep(node, source)
-  local count = 0
-  for _ in pairs(open) do
-    count = count + 1
-  end
+  local count = tables.count(open)
   if count >= OPEN_MAX then
     source:close()
     fail("busy", "%d exports and backups are under way at this node; try again when one has ended", count)

@@ -4,6 +4,7 @@
 -- @module holt.control.complete
 local core = require("holt.core")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -83,8 +84,7 @@ end
 
 local function subjects_of(node, prefix)
   local list = core.node_subjects(node)
-  local served = node.backend.further_subjects(node, prefix)
-  return table.move(served, 1, #served, #list + 1, list)
+  return lists.joined(list, node.backend.further_subjects(node, prefix))
 end
 
 -- The names of the events that an object has: node.events and its like.
@@ -100,13 +100,9 @@ local function quoted_words(node, object, method, partial, quote)
       found[name] = name .. quote
     end
   end
-  local events = OF_EVENTS[method] and events_of(object)
-  if events then
-    for _, name in ipairs(events) do
-      offer(name)
-    end
-  elseif method == "journal" then
-    for _, name in ipairs(journals(node)) do
+  local choices = OF_EVENTS[method] and events_of(object) or method == "journal" and journals(node)
+  if choices then
+    for _, name in ipairs(choices) do
       offer(name)
     end
   elseif OF_SUBJECTS[method] then

@@ -8,6 +8,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local lists = require("holt.util.lists")
 local log = require("holt.log")
 local options = require("holt.util.options")
 local session = require("holt.control.session")
@@ -126,15 +127,6 @@ function operations.stop(context)
   return true
 end
 
-local function known_operations()
-  local names = {}
-  for name in pairs(operations) do
-    names[#names + 1] = name
-  end
-  table.sort(names)
-  return names
-end
-
 -- --- Requests ---------------------------------------------------------------------------------------------------
 
 local function run(context, request, peer)
@@ -145,9 +137,9 @@ local function run(context, request, peer)
     request.id, request.op, request.own = nil, nil, nil
     return require("holt.api").run(node, shared, json.keep_lists(request))
   elseif not operation then
-    local near = type(request.op) == "string" and options.nearest(request.op, known_operations())
+    local near = type(request.op) == "string" and options.nearest(request.op, lists.keys(operations))
     error(errors.new("invalid", ("there is no op %q%s; there are: %s"):format(tostring(request.op),
-      near and (", did you mean '" .. near .. "'?") or "", table.concat(known_operations(), ", "))), 0)
+      near and (", did you mean '" .. near .. "'?") or "", table.concat(lists.keys(operations), ", "))), 0)
   end
   return operation(context, request, peer)
 end

@@ -4,9 +4,11 @@
 local codec = require("holt.codec")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 local schemas = require("holt.schema")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -84,8 +86,7 @@ local function understand(name, given)
     if BUILT_IN[given] then
       return BUILT_IN[given]
     end
-    local near = options.nearest(given, { "raw", "msgpack", "json" })
-    return nil, ("'%s' is no codec%s"):format(given, near and (", did you mean '%s'?"):format(near) or "; there are: json, msgpack, raw")
+    return nil, ("'%s' is no codec%s"):format(given, options.suggest(given, lists.keys(BUILT_IN)))
   elseif schemas.is_message(given) then
     return given
   elseif type(given) ~= "table" then
@@ -116,12 +117,9 @@ local function pairs_of(given)
     end
     return list
   end
-  for name, item in pairs(given) do
-    list[#list + 1] = { name, item }
+  for i, name in ipairs(tables.keys(given)) do
+    list[i] = { name, given[name] }
   end
-  table.sort(list, function(a, b)
-    return tostring(a[1]) < tostring(b[1])
-  end)
   return list
 end
 
@@ -322,26 +320,11 @@ end
 ---The names of all messages that have a codec, sorted.
 ---@return string[]
 function Codecs:names()
-  local seen, list = {}, {}
-  local function note(name)
-    if not seen[name] then
-      seen[name] = true
-      list[#list + 1] = name
-    end
-  end
+  local names = tables.merged(self.registered, lists.set(self.schema and self.schema:names() or {}))
   for name, item in pairs(self.own) do
-    if item then
-      note(name)
-    end
+    names[name] = item or nil
   end
-  for name in pairs(self.registered) do
-    note(name)
-  end
-  for _, name in ipairs(self.schema and self.schema:names() or {}) do
-    note(name)
-  end
-  table.sort(list)
-  return list
+  return lists.keys(names)
 end
 
 local Messages = {}

@@ -2,6 +2,8 @@
 -- Pure. Additions are compatible: messages, fields, values of enums; so are another name of a field and a wider type. The value that
 -- a field has when an entry lacks it must stay the same, too, because proto3 does not write zeros.
 -- @module holt.journal.compatible
+local lists = require("holt.util.lists")
+
 local M = {}
 
 local MOST = 5 -- problems that are told
@@ -40,8 +42,7 @@ end
 
 -- The fields of a message, extensions included.
 local function fields_of(message)
-  local list = table.move(message.fields, 1, #message.fields, 1, {})
-  return table.move(message.extensions or {}, 1, #(message.extensions or {}), #list + 1, list)
+  return lists.joined(message.fields, message.extensions)
 end
 
 local function type_text(field)

@@ -6,6 +6,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local group = require("holt.journal.group")
+local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
@@ -107,12 +108,7 @@ local function remove(log, handler)
   if handler.reader then
     handler.reader:close()
   end
-  for i, other in ipairs(log.handlers) do
-    if other == handler then
-      table.remove(log.handlers, i)
-      break
-    end
-  end
+  lists.remove(log.handlers, handler)
 end
 
 local function handle_all(log, handler)

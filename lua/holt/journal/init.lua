@@ -11,6 +11,7 @@ local peers = require("holt.journal.peers")
 local reader = require("holt.journal.reader")
 local reload = require("holt.script.reload")
 local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -177,10 +178,7 @@ function Log:heads()
   if not list then
     return nil, err
   end
-  table.sort(list, function(a, b)
-    return a.author < b.author
-  end)
-  return list
+  return tables.sort_by(list, "author")
 end
 
 ---Figures: see docs/use/journal.md.
@@ -391,15 +389,12 @@ function M.open(node, name, given, addresses, level)
     handlers = {},
     cursors_used = {},
     closed = false,
-    given = {},
+    given = tables.merged(given), -- a copy: the script may change its table
     run = (scope.current() or {}).number,
     announces = given.announce ~= false,
     redials = given.redial ~= false and not node.cluster_settings.is_client, -- a client has one link
     events = emitter.new("log.events", EVENTS),
   }, Log)
-  for key, value in pairs(given) do -- a copy: the script may change its table
-    log.given[key] = value
-  end
   local ok
   ok, log.codecs, err = pcall(require("holt.journal.payloads").new, box, name, given)
   if not ok or not log.codecs then

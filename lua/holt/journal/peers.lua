@@ -1,6 +1,7 @@
 --- Who is told of a journal's holder, and whom it dials: the entry `EventPeer` at listening, and the peers known from before.
 -- @module holt.journal.peers
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -73,11 +74,7 @@ end
 ---@param log holt.Log
 ---@return string[]
 function M.known(log)
-  local list = {}
-  for address in (core.journal_note(log[1], "peers") or ""):gmatch("[^\n]+") do
-    list[#list + 1] = address
-  end
-  return list
+  return lists.matches(core.journal_note(log[1], "peers") or "", "[^\n]+")
 end
 
 local function store(log, list)
@@ -88,16 +85,10 @@ end
 ---@param log holt.Log
 ---@param address string
 function M.remember(log, address)
-  if address == "" or not log.redials then
+  local list = address ~= "" and log.redials and M.known(log)
+  if not list or lists.find(list, address) then
     return
-  end
-  local list = M.known(log)
-  for _, known in ipairs(list) do
-    if known == address then
-      return
-    end
-  end
-  if #list >= KNOWN_MAX then
+  elseif #list >= KNOWN_MAX then
     table.remove(list, 1)
   end
   list[#list + 1] = address
@@ -108,14 +99,9 @@ end
 ---@param log holt.Log
 ---@param address string
 function M.forget(log, address)
-  local kept, list = {}, M.known(log)
-  for _, known in ipairs(list) do
-    if known ~= address then
-      kept[#kept + 1] = known
-    end
-  end
-  if #kept < #list then
-    store(log, kept)
+  local list = M.known(log)
+  if lists.remove(list, address) then
+    store(log, list)
   end
 end
 

@@ -2,6 +2,7 @@
 -- The first node that a process makes takes the flags, the environment and the launcher's file; further ones are the
 -- script's alone.
 -- @module holt.node.config
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local paths = require("holt.util.paths")
 local secret = require("holt.util.secret")
@@ -82,19 +83,11 @@ function M.set_layer(name, values)
   layers[name] = options.check("settings from the " .. (name == "flags" and "command line" or "file"), values, M.rules)
 end
 
-local function words(text)
-  local list = {}
-  for word in text:gmatch("[^,%s]+") do
-    list[#list + 1] = word
-  end
-  return list
-end
-
 -- The text of a HOLT_* variable as a value of its option.
 local function parse(variable, text, rule)
   local kind = rule[1]
   if kind == "string|list" then
-    return words(text)
+    return lists.matches(text, "[^,%s]+")
   elseif kind == "boolean" then
     local value = ({ ["1"] = true, ["true"] = true, yes = true, ["0"] = false, ["false"] = false, no = false })[text]
     if value == nil then

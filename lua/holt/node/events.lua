@@ -6,8 +6,10 @@ local errors = require("holt.errors")
 local hints = require("holt.script.hints")
 local journal = require("holt.journal")
 local links = require("holt.node.links")
+local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
 local peers = require("holt.link.peers")
+local tables = require("holt.util.tables")
 local watchdog = require("holt.node.watchdog")
 
 local M = {}
@@ -18,10 +20,10 @@ local open_nodes = nodes.open
 local announce, watch_keys = links.announce, links.watch_keys
 local set_watch = watchdog.set_watch
 
-local NODE_EVENTS = { "listening", "peer_connected", "peer_disconnected", "gap", "dropped", "error", "slow_handler", "closed" }
-table.move(cluster.EVENTS, 1, #cluster.EVENTS, #NODE_EVENTS + 1, NODE_EVENTS)
+M.NODE_EVENTS = lists.joined({ "listening", "peer_connected", "peer_disconnected", "gap", "dropped", "error", "slow_handler", "closed" },
+  cluster.EVENTS)
 
-local tells = {}
+local tells = tables.merged(peers.tells, cluster.tells)
 
 function tells.gap(node, _, told)
   for _, peer in pairs(node[peers.KEY]) do
@@ -75,12 +77,6 @@ function tells.closed(node)
   node.events:fire("closed")
 end
 
-for name, tell in pairs(peers.tells) do
-  tells[name] = tell
-end
-for name, tell in pairs(cluster.tells) do
-  tells[name] = tell
-end
 for name, tell in pairs(journal.tells) do
   tells["journal_" .. name] = tell
 end
@@ -125,7 +121,6 @@ function M.raised(value, traceback, what, owner)
   return heard
 end
 
-M.NODE_EVENTS = NODE_EVENTS
 M.dispatch = dispatch
 
 return M

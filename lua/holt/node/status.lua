@@ -7,8 +7,10 @@ local fields = require("holt.node.fields")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local links = require("holt.node.links")
+local lists = require("holt.util.lists")
 local peers = require("holt.link.peers")
 local peers_of = require("holt.monitor.peers")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -64,22 +66,18 @@ end
 ---@param node holt.Node
 ---@return { name: string, patterns: string[] }[]
 local function groups_of(node)
-  local list, by_name, seen = {}, {}, {}
+  local by_name, groups = {}, {}
   for _, handler in ipairs(core.node_subscriptions(node)) do
     local name = handler.group --[[@as string]]
     if not by_name[name] then
       by_name[name] = { name = name, patterns = {} }
-      list[#list + 1] = by_name[name]
+      groups[#groups + 1] = by_name[name]
     end
-    if not seen[handler.pattern .. " " .. name] then
-      seen[handler.pattern .. " " .. name] = true
+    if not lists.find(by_name[name].patterns, handler.pattern) then
       table.insert(by_name[name].patterns, handler.pattern)
     end
   end
-  table.sort(list, function(a, b)
-    return a.name < b.name
-  end)
-  return list
+  return tables.sort_by(groups, "name")
 end
 
 ---The clients that are linked to a member, by name.
@@ -91,10 +89,7 @@ function M.clients_of(node)
     list[#list + 1] = peer.up and peer or nil
     peer.address, peer.number, peer.client = (node[peers.KEY][peer.number] or {}).place or "", nil, nil
   end
-  table.sort(list, function(a, b)
-    return a.name < b.name
-  end)
-  return codec.array(list)
+  return codec.array(tables.sort_by(list, "name"))
 end
 
 ---What `holt status --json` shows.

@@ -2,6 +2,7 @@
 -- @module holt.script.emitter
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local lists = require("holt.util.lists")
 local log = require("holt.log")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -60,21 +61,8 @@ local function check(self, method, name, f, is_optional, level)
   if type(name) ~= "string" then
     error(("%s:%s: expected the name of an event, got %s"):format(self.what, method, type(name)), level)
   end
-  local is_known = false
-  for _, known in ipairs(self.names) do
-    is_known = is_known or known == name
-  end
-  if not is_known then
-    local near = options.nearest(name, self.names)
-    error(
-      ("%s:%s: there is no event '%s'%s"):format(
-        self.what,
-        method,
-        name,
-        near and (", did you mean '%s'?"):format(near) or ("; there are: " .. table.concat(self.names, ", "))
-      ),
-      level
-    )
+  if not lists.find(self.names, name) then
+    error(("%s:%s: there is no event '%s'%s"):format(self.what, method, name, options.suggest(name, self.names)), level)
   end
   if type(f) ~= "function" and not (is_optional and f == nil) then
     error(("%s:%s: the handler must be a function, got %s"):format(self.what, method, type(f)), level)

@@ -10,6 +10,7 @@
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -252,13 +253,7 @@ function M.unserve(node, service)
     served[node][service.subject] = nil
     return core.node_unserve(node, service.number)
   end
-  local noted = service.scope.state == "preparing" and service.noted or {}
-  for i, other in ipairs(noted) do
-    if other == service then
-      return table.remove(noted, i) ~= nil
-    end
-  end
-  return false
+  return service.scope.state == "preparing" and lists.remove(service.noted, service) ~= nil
 end
 
 local SERVICE = scope.kind({
@@ -307,10 +302,8 @@ function M.serve(node, subject, f, concurrency)
     local number, err = serve(node, service)
     return number and service, err
   end
-  for _, other in ipairs(noted) do
-    if other.subject == subject then
-      return errors.fail("exists", ("this script serves '%s' twice; close the first handle before"):format(subject))
-    end
+  if lists.find_by(noted, "subject", subject) then
+    return errors.fail("exists", ("this script serves '%s' twice; close the first handle before"):format(subject))
   end
   table.insert(noted, service)
   return service

@@ -1,5 +1,7 @@
 --- The registry of the open nodes of this Lua state, so that an error of a task reaches their listeners.
 -- @module holt.script.nodes
+local tables = require("holt.util.tables")
+
 local M = {}
 
 ---@type table<holt.Node, true>
@@ -12,10 +14,7 @@ function M.all()
   for node in pairs(M.open) do
     list[#list + 1] = node
   end
-  table.sort(list, function(a, b)
-    return a.name < b.name
-  end)
-  return list
+  return tables.sort_by(list, "name")
 end
 
 return M

@@ -8,6 +8,7 @@
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local loader = require("holt.script.loader")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
@@ -22,16 +23,8 @@ local script ---@type { path: string, arguments: string[] }|nil
 local active ---@type holt.Scope|nil The run of the script, once its top level has returned.
 local preparing ---@type holt.Scope|nil The run of a reload under way.
 
-local function shallow(values)
-  local copy = {}
-  for key, value in pairs(values) do
-    copy[key] = value
-  end
-  return copy
-end
-
 local function restore(values, before)
-  for key in pairs(shallow(values)) do
+  for key in pairs(tables.merged(values)) do
     values[key] = before[key]
   end
   for key, value in pairs(before) do
@@ -92,17 +85,9 @@ local function claim(record, run)
 end
 
 local function changed_options(before, now)
-  local names = {}
-  for _, options in ipairs({ before, now }) do
-    for name in pairs(options) do
-      if not names[name] and not M.is_alike(before[name], now[name]) then
-        names[name] = true
-        names[#names + 1] = name
-      end
-    end
-  end
-  table.sort(names)
-  return table.concat(names, ", ")
+  return table.concat(lists.filter(lists.keys(tables.merged(before, now)), function(name)
+    return not M.is_alike(before[name], now[name])
+  end), ", ")
 end
 
 ---The node that the former run made under these options; nil when a new one has to be made. Options that changed are told.
@@ -136,7 +121,7 @@ function M.made(node, given)
       table.remove(made, i)
     end
   end
-  made[#made + 1] = { node = node, given = shallow(given), maker = run }
+  made[#made + 1] = { node = node, given = tables.merged(given), maker = run }
   claim(made[#made], run)
 end
 
@@ -186,7 +171,7 @@ local function prepare(run, chunk)
 end
 
 local function reload(new, chunk)
-  local old, globals, modules = active, shallow(_G), shallow(package.loaded)
+  local old, globals, modules = active, tables.merged(_G), tables.merged(package.loaded)
   local look_back = loader.look_again(script.path)
   local ok, err = prepare(new, chunk)
   preparing = nil

@@ -10,6 +10,8 @@
 -- @module holt.script.scope
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -221,12 +223,7 @@ end
 ---@param kind holt.ResourceKind
 ---@return holt.ResourceKind
 function M.kind(kind)
-  for _, name in ipairs(M.KINDS) do
-    if name == kind.name then
-      return kind
-    end
-  end
-  error(("'%s' is not in scope.KINDS"):format(kind.name), 2)
+  return lists.find(M.KINDS, kind.name) and kind or error(("'%s' is not in scope.KINDS"):format(kind.name), 2)
 end
 
 ---Register a resource with this scope. It starts at once if the scope is active.
@@ -320,10 +317,7 @@ function M.select(is_wanted)
   for _, entry in pairs(entries) do
     list[#list + 1] = is_wanted(entry) and entry or nil
   end
-  table.sort(list, function(a, b)
-    return a.serial < b.serial
-  end)
-  return list
+  return tables.sort_by(list, "serial")
 end
 
 ---The top level has succeeded: its resources start, in the order in which it opened them.
@@ -349,13 +343,13 @@ end
 ---@param wanted? any The search ends at this one.
 ---@return table<any, true>
 function M.stashed(wanted)
-  local tables, seen = { require("holt.script.stash") }, {}
-  while tables[1] do
-    for _, found in next, table.remove(tables) do
+  local left, seen = { require("holt.script.stash") }, {}
+  while left[1] do
+    for _, found in next, table.remove(left) do
       if rawequal(found, wanted) then
         return { [found] = true }
       elseif type(found) == "table" and not seen[found] then
-        tables[#tables + 1], seen[found] = not getmetatable(found) and found or nil, true
+        left[#left + 1], seen[found] = not getmetatable(found) and found or nil, true
       end
     end
   end

@@ -1,5 +1,8 @@
 --- Options tables: unknown keys refused by name, with the nearest known one; wrong types say what was expected.
 -- @module holt.util.options
+local lists = require("holt.util.lists")
+local tables = require("holt.util.tables")
+
 local M = {}
 
 ---The table `holt`, which registers itself here: messages about misuse recognise it and suggest its functions.
@@ -47,6 +50,15 @@ function M.nearest(word, known)
     return best
   end
   return nil
+end
+
+---The end of a message about a word that is not known: the nearest known word, or else all of them.
+---@param word string
+---@param known string[]
+---@return string
+function M.suggest(word, known)
+  local near = M.nearest(word, known)
+  return near and (", did you mean '%s'?"):format(near) or "; there are: " .. table.concat(known, ", ")
 end
 
 ---@class holt.OptionRule
@@ -135,12 +147,7 @@ function M.problem(name, value, rule)
     return ("option '%s' must be %s, but it is %s%s"):format(name, table.concat(expected, " or "),
       describe(value, rule.is_hidden), rule.example and "; write for example " .. rule.example or "")
   end
-  if rule.values and type(value) == "string" then
-    for _, allowed in ipairs(rule.values) do
-      if value == allowed then
-        return nil
-      end
-    end
+  if rule.values and type(value) == "string" and not lists.find(rule.values, value) then
     local near = M.nearest(value, rule.values)
     return ("option '%s' cannot be %q%s; it may be: %s"):format(
       name,
@@ -176,32 +183,13 @@ function M.problems(options, rules)
   if are_fitting(options, rules) then
     return nil
   end
-  local names = {}
-  for name in pairs(options) do
-    names[#names + 1] = name
-  end
-  table.sort(names, function(a, b)
-    return tostring(a) < tostring(b)
-  end)
-  for _, name in ipairs(names) do
+  for _, name in ipairs(tables.keys(options)) do
     local rule = rules[name]
     if not rule then
       if type(name) ~= "string" then
         return ("options are named; %s is not a name"):format(describe(name))
       end
-      local known = {}
-      for known_name in pairs(rules) do
-        known[#known + 1] = known_name
-      end
-      table.sort(known)
-      if #known == 0 then
-        return ("unknown option '%s'; it takes none"):format(name)
-      end
-      local near = M.nearest(name, known)
-      return ("unknown option '%s'%s"):format(
-        name,
-        near and (", did you mean '%s'?"):format(near) or ("; there are: " .. table.concat(known, ", "))
-      )
+      return ("unknown option '%s'%s"):format(name, next(rules) and M.suggest(name, lists.keys(rules)) or "; it takes none")
     end
     local problem = M.problem(name, options[name], rule)
     if problem then

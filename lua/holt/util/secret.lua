@@ -3,6 +3,7 @@
 -- The reader warns of bytes that editors and shells add. It leaves them in a secret or a password: the other side may have them too.
 -- @module holt.util.secret
 local core = require("holt.core")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -115,12 +116,7 @@ function M.take(settings, origins)
     settings.secret = M.HIDDEN
   end
   if shared then
-    local shown = {}
-    for name, value in pairs(cluster) do
-      shown[name] = value
-    end
-    shown.secret = M.HIDDEN
-    settings.cluster = shown
+    settings.cluster = tables.merged(cluster, { secret = M.HIDDEN })
   end
   if shared and (not own or (RANK[origins.cluster] or 1) > (RANK[origins.secret] or 1)) then
     return type(shared) == "string" and M.read("secret", { option = "cluster.secret", text = shared }) or shared

@@ -1,4 +1,4 @@
---- Plain tables: compared and merged. Pure.
+--- Plain tables: compared, merged, counted and sorted. Pure.
 -- @module holt.util.tables
 local M = {}
 
@@ -33,6 +33,38 @@ function M.merged(...)
     end
   end
   return result
+end
+
+---@param t table
+---@return integer count Of its keys.
+function M.count(t)
+  local count = 0
+  for _ in pairs(t) do
+    count = count + 1
+  end
+  return count
+end
+
+---The keys of a table, of any types, in the order of their texts.
+---@param t table
+---@return any[]
+function M.keys(t)
+  local keys = {}
+  for key in pairs(t) do
+    keys[#keys + 1] = key
+  end
+  table.sort(keys, function(a, b) return tostring(a) < tostring(b) end)
+  return keys
+end
+
+---Sort a list by one field of its items, and return it.
+---@generic T: table
+---@param list T
+---@param field string|integer
+---@return T
+function M.sort_by(list, field)
+  table.sort(list, function(a, b) return a[field] < b[field] end)
+  return list
 end
 
 return M

@@ -4,6 +4,7 @@
 -- fit earlier ones the member gives *stamps*, which say what was read at which revision: see holt.collections.client.moment.
 -- @module holt.collections.serving.reads
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local targets = require("holt.collections.serving.targets")
 local views = require("holt.collections.serving.views")
 local watches = require("holt.collections.serving.watches")
@@ -42,17 +43,6 @@ for _, name in ipairs({ "queue_job", "queue_first_of_key", "queue_remembers" }) 
   end
 end
 
----@param asker holt.Asker
----@param list { name: string }[]
----@return table[]
-local function readable(asker, list)
-  local allowed = {}
-  for _, found in ipairs(list) do
-    allowed[#allowed + 1] = asker:may_read(found.name, true) and found or nil
-  end
-  return allowed
-end
-
 -- Readers without a target.
 ---@type table<string, fun(asker: holt.Asker, ...: any): table[]>
 local LISTS = {
@@ -60,11 +50,9 @@ local LISTS = {
     if name and is_needed then
       must(asker:may_read(name))
     end
-    local list = {}
-    for _, found in ipairs(must(core.cluster_objects(asker.node))) do
-      list[#list + 1] = (not name or found.name == name) and found or nil
-    end
-    return readable(asker, list)
+    return lists.filter(must(core.cluster_objects(asker.node)), function(found)
+      return (not name or found.name == name) and asker:may_read(found.name, true)
+    end)
   end,
   queue_figures = targets.figures,
 }
