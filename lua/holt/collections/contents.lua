@@ -195,18 +195,6 @@ end
 
 --- object:export() and object:import() -------------------------------------------------------------------------------
 
----@param handle holt.Object
----@param bytes string
----@param is_key? boolean
----@return any
-local function decoded(handle, bytes, is_key)
-  local ok, value = core.object_decode(handle[1], bytes, is_key)
-  if not ok then
-    error(value, 0)
-  end
-  return value
-end
-
 ---Add `ttls` and `initial` to the export of a map or record, if it has any.
 ---@param handle holt.Map|holt.Record
 ---@param result table
@@ -221,10 +209,10 @@ function M.export_marks(handle, result)
     local bytes, is_removed = view:read(PIECE)
     M.each_entry(bytes, is_removed, about.now, function(key, value, ttl, is_initial)
       if value and (ttl or default) then
-        ttls[#ttls + 1] = { decoded(handle, key, true), ttl or default }
+        ttls[#ttls + 1] = { object.decoded(handle[1], key, true), ttl or default }
       end
       if is_initial then
-        initial[#initial + 1] = decoded(handle, key, true)
+        initial[#initial + 1] = object.decoded(handle[1], key, true)
       end
     end)
   until bytes == ""
@@ -247,7 +235,7 @@ function M.export_jobs(queue, result)
     table.move(list, 1, #list, #ids + 1, ids)
   end
   for _, job in ipairs(jobs) do
-    job.body = decoded(queue, job.body)
+    job.body = object.decoded(queue[1], job.body)
   end
   result.jobs, result.ids, result.next, result.paused = jobs[1] and jobs, ids[1] and ids, about.next, about.is_paused or nil
 end

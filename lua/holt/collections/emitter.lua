@@ -6,6 +6,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local outbox = require("holt.collections.outbox")
@@ -696,15 +697,9 @@ local function handle(node, request)
   local name, event, bytes, wants_answer = table.unpack(request or {}, 1, 4) -- a probe may have no request
   for _, self in ipairs(registry.open_objects(node, "emitter", name)) do
     if self.listeners[event] then
-      local values = table.pack((self.payloads[event] or codec.msgpack).decode(bytes))
-      if not values[1] then
-        error(values[2], 0)
-      end
+      local values = table.pack(must((self.payloads[event] or codec.msgpack).decode(bytes)))
       if not wants_answer then
-        local room, busy = room_to_run(self, core.event().left or self.timeout)
-        if not room then
-          error(busy, 0)
-        end
+        must(room_to_run(self, core.event().left or self.timeout))
       end
       local work = deliver(self, event, table.unpack(values, 2, values.n))
       if wants_answer then

@@ -10,6 +10,7 @@
 -- Every node loads its backend, so a backend requires the modules of the objects only when it needs them.
 -- @module holt.collections.member
 local core = require("holt.core")
+local must = require("holt.util.must")
 
 ---@class holt.Backend
 ---@field readers? table<string, function> They take the place of the readers of `core` with the same names.
@@ -50,10 +51,7 @@ end
 ---Raise if a handle does not fit its object.
 ---@param box holt.Box
 function M.check(box)
-  local size, err = core.object_size(box)
-  if not size then
-    error(err, 0)
-  end
+  must(core.object_size(box))
 end
 
 ---The names of the holders of a lock.

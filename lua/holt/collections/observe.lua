@@ -3,6 +3,8 @@
 -- @module holt.collections.observe
 local core = require("holt.core")
 local errors = require("holt.errors")
+local must = require("holt.util.must")
+local registry = require("holt.collections.registry")
 
 local M = {}
 
@@ -87,10 +89,7 @@ local function watch_events(node, pattern, tell)
       tell({ type = "event", subject = subject, origin = node.name }, select("#", ...), ...)
     end
   end
-  local ok, err = node:on(pattern, on_event)
-  if not ok then
-    error(err, 0)
-  end
+  must(node:on(pattern, on_event))
   open_tap(node, on_own)
   return function()
     close_tap(node, on_own)
@@ -98,28 +97,12 @@ local function watch_events(node, pattern, tell)
   end, { what = "events", name = pattern }
 end
 
--- The object of this name, as node:objects lists it. A client that may not read it does not find it; with `is_needed` it is told so.
-local function find(node, name, is_needed)
-  if not node.cluster_settings.has_cluster then
-    return nil
-  end
-  local list, err = core.cluster_objects(node, name, is_needed)
-  for _, found in ipairs(list or error(err, 0)) do
-    if found.name == name then
-      return found
-    end
-  end
-end
-
 local function watch_object(node, found, tell)
   if not KINDS[found.kind] then
     local hint = found.kind == "emitter" and "subscribe to it in a script" or "node:holders lists its holders"
     error(errors.new("unsupported", ("%s '%s' has no changes to watch; %s"):format(found.kind, found.name, hint)), 0)
   end
-  local handle, is_new = node:object(found.name, { linearizable = false })
-  if not handle then
-    error(is_new, 0)
-  end
+  local handle, is_new = must(node:object(found.name, { linearizable = false }))
   local handlers = {}
   for _, name in ipairs(handle.spec.events) do
     local fields = KINDS[found.kind][name] or {}
@@ -151,7 +134,8 @@ function M.start(node, request, tell)
   if type(name) ~= "string" then
     error(errors.new("invalid", "watch needs \"name\", a pattern or an object"), 0)
   end
-  local found = request.only ~= "events" and find(node, name, request.only == "object")
+  local may_be_object = request.only ~= "events" and node.cluster_settings.has_cluster
+  local found = may_be_object and must(registry.find(node, name, request.only == "object"))
   if not found and request.only == "object" then
     error(errors.new("not_found", ("there is no object '%s'"):format(name)), 0)
   end

@@ -2,6 +2,7 @@
 -- @module holt.collections.range
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
+local must = require("holt.util.must")
 local options = require("holt.util.options")
 
 local M = {}
@@ -24,11 +25,8 @@ function M.new(handle, what, opts)
     error(text:format(what), options.script_level())
   elseif after ~= after then
     error(("%s: option 'after' is not a number (NaN); give the last key of the page before"):format(what), options.script_level())
-  elseif after == nil then
-    return { prefix = opts.prefix, limit = opts.limit }
   end
-  local bytes, err = core.object_encode(handle[1], after, true)
-  return { prefix = opts.prefix, after = bytes or error(err, 0), limit = opts.limit }
+  return { prefix = opts.prefix, after = after ~= nil and must(core.object_encode(handle[1], after, true)) or nil, limit = opts.limit }
 end
 
 ---The entries that lie in a range, in its order.

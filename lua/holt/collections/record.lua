@@ -5,6 +5,7 @@ local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local initial = require("holt.collections.initial")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
@@ -93,11 +94,7 @@ end
 ---For each field and its value, as they were when the loop began.
 function Record:pairs(opts)
   object.must_prepare(self, "pairs", opts)
-  local all, err = read_all(self)
-  if not all then
-    error(err, 0)
-  end
-  return next, all, nil
+  return next, must(read_all(self)), nil
 end
 
 local function write_fenced(self, method, opts, field, value)

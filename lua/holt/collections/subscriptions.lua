@@ -4,6 +4,7 @@ local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local lists = require("holt.util.lists")
 local loop = require("holt.util.loop")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 
 local M = {}
@@ -36,16 +37,8 @@ local function open_view(shared, only)
   end, view
 end
 
-local function must_view(self, only)
-  local next_entry, view = open_view(self.emitter, only)
-  if not next_entry then
-    error(view, 0)
-  end
-  return next_entry, view
-end
-
 local function each(self, only)
-  return loop.over(must_view(self, only))
+  return loop.over(must(open_view(self.emitter, only)))
 end
 
 ---The ids of the nodes that listen to an event, and their names by id.
@@ -156,7 +149,7 @@ end
 
 ---For each event, node and metadata, as they were when the loop began.
 function Subscriptions:pairs()
-  local next_entry, view = must_view(self, { has_meta = true })
+  local next_entry, view = must(open_view(self.emitter, { has_meta = true }))
   return loop.over(function()
     local event, _, name, meta = next_entry()
     if event ~= nil then

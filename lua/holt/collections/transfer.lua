@@ -5,6 +5,7 @@ local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local maps = require("holt.collections.map")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local schedule = require("holt.collections.schedule")
 local tables = require("holt.util.tables")
@@ -20,13 +21,6 @@ local open, last_id = {}, 0
 
 local function fail(code, format, ...)
   error(errors.new(code, format:format(...)), 0)
-end
-
-local function must(value, err)
-  if value == nil then
-    error(err, 0)
-  end
-  return value
 end
 
 --- Out ---------------------------------------------------------------------------------------------------------------
@@ -235,11 +229,9 @@ end
 local function advance(map, id, claim, timeout)
   local deadline = core.now() + timeout
   repeat
-    local found, err = map:get(id, { linearizable = true, timeout = timeout })
+    local found = must(map:get(id, { linearizable = true, timeout = timeout }))
     local done
-    if err then
-      error(err, 0)
-    elseif found == nil then
+    if found == nil then
       done = must(map:insert(id, claim, { timeout = timeout }))
     else
       done = due_of(found) >= due_of(claim) or must(map:update_if(id, claim, found, { timeout = timeout }))
@@ -255,12 +247,7 @@ local function write_claims(step)
   local map <close> = maps.new(step.node, schedule.MAP, nil, 1)
   for i, item in ipairs(step.items) do
     if item[1] == "set" then
-      local has_id, id = core.object_decode(map[1], item[2], true)
-      local has_claim, claim = core.object_decode(map[1], item[3])
-      if not (has_id and has_claim) then
-        error(has_id and claim or id, 0)
-      end
-      advance(map, id, claim, step.timeout)
+      advance(map, object.decoded(map[1], item[2], true), object.decoded(map[1], item[3]), step.timeout)
       step.items[i] = { "create" }
     end
   end

@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local loop = require("holt.util.loop")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -29,11 +30,7 @@ local function value_of(self, bytes, is_key)
   if not bytes then
     return nil
   end
-  local ok, value = core.object_decode(self.map[1], bytes, is_key)
-  if not ok then
-    error(value, 0)
-  end
-  return value
+  return object.decoded(self.map[1], bytes, is_key)
 end
 
 local function is_wanted(self, key)
@@ -61,10 +58,7 @@ end
 
 -- Key, value and revision of each entry with the prefix, and the revision of that state.
 local function read_entries(self)
-  local next_entry, err, _, view, upto = core.object_pairs(self.map[1], true, self.prefix)
-  if not next_entry then
-    error(err, 0)
-  end
+  local next_entry, _, _, view, upto = must(core.object_pairs(self.map[1], true, self.prefix))
   local entries, _ <close> = {}, view
   for key_bytes, value, revision in next_entry do
     entries[#entries + 1], entries[#entries + 2], entries[#entries + 3] = key_bytes, value, revision
@@ -225,10 +219,7 @@ local WATCH = scope.kind({
 ---@return holt.Watch
 function M.new(map, opts)
   opts = options.check("map:watch", opts, RULES)
-  local has_room, problem = core.subscription_room(map.node)
-  if not has_room then
-    error(problem, 0)
-  end
+  must(core.subscription_room(map.node))
   map.watches = map.watches or map.node.backend.watches(map)
   local self = setmetatable({
     map = map,
@@ -250,11 +241,7 @@ function M.new(map, opts)
   elseif opts.resync then
     self.next, self.is_listing = list_again(self), true
   else
-    local _, now = core.object_past(map[1])
-    if type(now) ~= "number" then
-      error(now, 0)
-    end
-    self.next = now
+    self.next = select(2, must(core.object_past(map[1])))
   end
   self.revision = opts.since or (opts.resync and 0) or self.next
   return self, nil, loop.FIRST -- leaving the loop closes the watch

@@ -15,6 +15,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local must = require("holt.util.must")
 local places = require("holt.journal.place")
 local reader = require("holt.journal.reader")
 
@@ -256,17 +257,13 @@ local function take_turn(self)
   while idle_alone(self) do
     core.sleep(AGAIN)
   end
-  local lock <close>, err = log.node:lock("holt.group." .. self.id, LOCK)
-  if not lock then
-    error(err, 0)
-  end
+  local lock <close> = must(log.node:lock("holt.group." .. self.id, LOCK))
   handler.lock = lock
   local _ <close> = defer(function() handler.is_waiting = false end)
   local has_begun = place:load()
   handler.is_waiting = false
   if not has_begun then
-    local from, problem = reader.resolve(log, handler.from, handler.what, 1)
-    place:pass(from or error(problem, 0))
+    place:pass((must(reader.resolve(log, handler.from, handler.what, 1))))
   end
   save(self, lock)
   self.position = place:find_start()

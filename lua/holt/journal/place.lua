@@ -8,6 +8,7 @@
 -- - Retention has dropped the entries of an author: its record goes, after a margin for members that drop them later.
 -- @module holt.journal.place
 local core = require("holt.core")
+local must = require("holt.util.must")
 local quota = require("holt.cluster.quota")
 
 local M = {}
@@ -124,11 +125,7 @@ end
 ---@return integer
 function Place:find_start()
   local box = self.log[1]
-  local first, next_one = core.journal_bounds(box)
-  if not first then
-    error(next_one, 0)
-  end
-  local start = next_one --[[@as integer]]
+  local first, start = must(core.journal_bounds(box))
   for _, head in ipairs(core.journal_authors(box) or {}) do
     self.forked[head.author] = head.forked or nil
     local done = self.sequences[head.author] or OPENING

@@ -11,7 +11,7 @@ local M = {}
 
 local PAGE, PAGE_MAX = 32 << 10, 512 << 10 -- bytes of a loop's second page, and of later ones, which double while they come quickly
 
-local encode, decode = core.msgpack_encode, core.msgpack_decode
+local encode, decode, decoded = core.msgpack_encode, core.msgpack_decode, object.decoded
 
 ---@param target holt.Target
 ---@param reader string
@@ -36,18 +36,6 @@ end
 local function read(target, reader, ...)
   views.tidy()
   return results(moment.read(target, read_of(target, reader, ...)))
-end
-
----@param box holt.Box
----@param bytes string
----@param is_key? boolean
----@return any
-local function decoded(box, bytes, is_key)
-  local ok, value = core.object_decode(box, bytes, is_key)
-  if not ok then
-    error(value, 0)
-  end
-  return value
 end
 
 ---@param box holt.Box

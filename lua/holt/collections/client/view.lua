@@ -4,6 +4,7 @@ local ask = require("holt.collections.client.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local moment = require("holt.collections.client.moment")
+local must = require("holt.util.must")
 
 local M = {}
 
@@ -21,16 +22,6 @@ local LOST = "%s has changed, and the state that this loop or export reads is go
 ---@field is_closed boolean
 local View = {}
 View.__index = View
-
----@param is_held boolean|nil
----@return boolean is_held
----@return any ...
-local function must(is_held, ...)
-  if is_held == nil then
-    error(..., 0)
-  end
-  return is_held, ...
-end
 
 ---@param method string
 ---@param bytes integer

@@ -2,6 +2,7 @@
 -- @module holt.collections.object.arguments
 local core = require("holt.core")
 local kinds = require("holt.collections.object.kinds")
+local must = require("holt.util.must")
 local options = require("holt.util.options")
 
 local M = {}
@@ -122,10 +123,7 @@ end
 
 ---The same for an iterator, which raises.
 function M.must_prepare(self, method, opts, level)
-  local ok, err = M.prepare(self, method, opts, 1 + (level or 0))
-  if not ok then
-    error(err, 0)
-  end
+  must(M.prepare(self, method, opts, 1 + (level or 0)))
 end
 
 return M

@@ -5,6 +5,7 @@ local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local kinds = require("holt.collections.object.kinds")
+local must = require("holt.util.must")
 local options = require("holt.util.options")
 
 local M = {}
@@ -288,6 +289,16 @@ function M.decode(box, bytes)
   if ok then
     return value
   end
+end
+
+---The key or value that bytes stand for; raises `codec`.
+---@param box holt.Box
+---@param bytes string
+---@param is_key? boolean
+---@return any
+function M.decoded(box, bytes, is_key)
+  local _, value = must(core.object_decode(box, bytes, is_key))
+  return value
 end
 
 ---Values of the answers by key, of those that have one.

@@ -7,6 +7,7 @@
 -- @module holt.collections.remote.functions
 local core = require("holt.core")
 local errors = require("holt.errors")
+local must = require("holt.util.must")
 local words = require("holt.collections.remote.words")
 
 local M = {}
@@ -50,16 +51,11 @@ end
 
 -- Convert between the bytes in the log and the Lua values of the functions.
 local function decoded(self, bytes, is_key)
-  local ok, value = core.object_decode(self.object.coded, bytes, is_key)
-  if not ok then
-    error(value, 0)
-  end
-  return value
+  return (select(2, must(core.object_decode(self.object.coded, bytes, is_key))))
 end
 
 local function encoded(self, value, is_key)
-  local bytes, err = core.object_encode(self.object.coded, value, is_key)
-  return bytes or error(err, 0)
+  return (must(core.object_encode(self.object.coded, value, is_key)))
 end
 
 local function get(self, key)

@@ -1,6 +1,7 @@
 --- The read methods of a remote map.
 -- @module holt.collections.remote.read
 local asking = require("holt.collections.remote.ask")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 
@@ -112,24 +113,16 @@ local function read_page(self, method, cursor, has_values, opts)
   end
   local found, err = page(has_values)
   if not found and err.code == "too_large" and has_values then -- then read the values one by one
-    found, err = page(false)
+    found = must(page(false))
     local keys = {}
-    for i = 2, #(found or {}), 2 do
+    for i = 2, #found, 2 do
       keys[#keys + 1] = found[i]
     end
-    local values
-    if found then
-      values, err = fetch_all(self, method, keys, opts)
-    end
-    for i, value in ipairs(values or {}) do
+    for i, value in ipairs(must(fetch_all(self, method, keys, opts))) do
       found[2 * i + 1] = value
     end
-    found = values and found
   end
-  if not found then
-    error(err, 0)
-  end
-  return found, found[1] ~= "0" and found[1] or nil
+  return must(found, err), found[1] ~= "0" and found[1] or nil
 end
 
 -- Loop over pages. A store may return a key twice if it grows meanwhile; this loop gives it once.
@@ -149,18 +142,11 @@ local function loop(self, method, has_values, opts)
       at = at + 2
       if not seen[key] and (value or not has_values) then
         seen[key] = true
-        local decoded, err = decode(self, key, true)
-        if err then
-          error(err, 0)
-        end
+        key = object.decoded(self.coded, key, true)
         if not has_values then
-          return decoded
+          return key
         end
-        value, err = decode(self, value)
-        if err then
-          error(err, 0)
-        end
-        return decoded, value
+        return key, object.decoded(self.coded, value)
       end
     end
   end

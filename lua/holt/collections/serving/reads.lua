@@ -5,6 +5,7 @@
 -- @module holt.collections.serving.reads
 local core = require("holt.core")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local targets = require("holt.collections.serving.targets")
 local views = require("holt.collections.serving.views")
 local watches = require("holt.collections.serving.watches")
@@ -15,7 +16,7 @@ local READS_MAX, REPLY_BYTES = 4096, 4 << 20 -- of one question; the client asks
 local JOBS_MAX = 10000
 local CHANGE_FIELDS = 5 -- in a list of core.object_past
 
-local encode, decode, must = core.msgpack_encode, core.msgpack_decode, targets.must
+local encode, decode = core.msgpack_encode, core.msgpack_decode
 
 ---@alias holt.ServedReader fun(asker: holt.Asker, id: integer, target: holt.ServedTarget, ...: any): ...
 

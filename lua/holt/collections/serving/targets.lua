@@ -2,6 +2,7 @@
 -- @module holt.collections.serving.targets
 local core = require("holt.core")
 local kinds = require("holt.collections.object.kinds")
+local must = require("holt.util.must")
 
 local M = {}
 
@@ -43,7 +44,7 @@ function M.of(asker, text)
   known[node] = known[node] or setmetatable({}, { __mode = "v" })
   local target = known[node][text] or new(node, text)
   known[node][text] = string.unpack("s1", text) ~= ANY and target or nil
-  M.must(asker:may_read(target.name))
+  must(asker:may_read(target.name))
   return target
 end
 
@@ -55,7 +56,7 @@ end
 ---@return table[]
 function M.figures(asker, most, from)
   if from then
-    M.must(asker:may_read(from))
+    must(asker:may_read(from))
   end
   local list, hidden = {}, {}
   for _, queue in ipairs(core.queue_figures(asker.node, most, from)) do
@@ -75,21 +76,11 @@ function M.figures(asker, most, from)
   return list
 end
 
----Pass the results of a reader on, or raise its error.
----@return any ...
-function M.must(...)
-  local first, err = ...
-  if first == nil and err ~= nil then
-    error(err, 0)
-  end
-  return ...
-end
-
 ---The revision of the last change of an object; 0: it does not exist.
 ---@param target holt.ServedTarget
 ---@return integer
 function M.revision(target)
-  return (select(2, M.must(core.object_size(target.box))))
+  return (select(2, must(core.object_size(target.box))))
 end
 
 return M

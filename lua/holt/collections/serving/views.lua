@@ -4,6 +4,7 @@
 -- find its view has it opened again, which works while the object is unchanged.
 -- @module holt.collections.serving.views
 local core = require("holt.core")
+local must = require("holt.util.must")
 local targets = require("holt.collections.serving.targets")
 
 local M = { now = {}, later = {} }
@@ -11,8 +12,6 @@ local M = { now = {}, later = {} }
 M.VIEWS_MAX = 64 -- of one client
 M.IDLE = 300 -- seconds
 local FIRST_PAGE, PAGE_MAX = 16 << 10, 3 << 20 -- bytes
-
-local must = targets.must
 
 ---@class holt.HeldView
 ---@field view any

@@ -2,6 +2,7 @@
 -- @module holt.collections.serving.watches
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local must = require("holt.util.must")
 local targets = require("holt.collections.serving.targets")
 local watch_index = require("holt.collections.watch_index")
 
@@ -12,8 +13,6 @@ local REPLY_BYTES = 256 << 10 -- a reply ends with the revision that passes this
 local WAIT_MAX = 3600 -- seconds
 -- All waiters learn their place after so many bytes of changes, well before the members drop those: a client may have to move.
 local PROGRESS_BYTES, CHANGE_BYTES = 2 << 20, 256
-
-local must = targets.must
 
 ---core.object_past, with a list of bounded size, which is empty only if no wanted change is left.
 ---@param target holt.ServedTarget
