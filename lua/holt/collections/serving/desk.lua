@@ -10,6 +10,7 @@ local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -27,7 +28,7 @@ local SPARE_MAX = 63 -- turns beyond the room, after lapses
 
 ---@class holt.Desk
 ---@field node holt.Node
----@field box userdata
+---@field box holt.Box
 ---@field about any What the rules need to know beside the object.
 ---@field needed_until number The desk stays until then, also without waiters. A lapse resets it.
 ---@field users integer It also stays while this is above 0.
@@ -144,18 +145,14 @@ function Desk:dismiss()
   end
 end
 
----A box for an object that the client may read. The caller closes it.
+---A box for an object; raises if the client may not read it. The caller closes it.
 ---@param asker holt.Asker
 ---@param rules { kind: string, codec?: holt.ObjectCodec }
 ---@param name any
 ---@param agreement? string The codecs that the object must have.
----@return userdata|nil
----@return holt.Error? err
+---@return holt.Box
 function M.box(asker, rules, name, agreement)
-  local ok, err = asker:may_read(name)
-  if not ok then
-    return nil, err
-  end
+  must(asker:may_read(name))
   local node, codec = asker.node, (rules.codec or codecs.raw).core
   return core.object_new(node, object.number(rules.kind), name, agreement or "", codec, codec, node.cluster_settings.request_timeout)
 end
@@ -171,23 +168,19 @@ function M.find(asker, rules, name, key)
   return desk and asker:may_read(name, true) and desk or nil
 end
 
----Find or make a desk. The caller must wait at it, or count as its user, before it yields.
+---Find or make a desk; raises as `box` does. The caller must wait at it, or count as its user, before it yields.
 ---@param asker holt.Asker
 ---@param rules holt.DeskRules
 ---@param name string
 ---@param key string|integer
 ---@param about any
----@return holt.Desk|nil
----@return holt.Error? err
+---@return holt.Desk
 function M.open(asker, rules, name, key, about)
   local found = M.find(asker, rules, name, key)
   if found then
     return found
   end
-  local box, err = M.box(asker, rules, name)
-  if not box then
-    return nil, err
-  end
+  local box = M.box(asker, rules, name)
   local node, whole_key = asker.node, ("%s\0%s\0"):format(rules.kind, name) .. key
   local desk = setmetatable({ node = node, box = box, rules = rules, about = about, needed_until = 0, users = 0, grants = wait_queue.new(),
     by_id = {}, turns = 0, spare = 0, gate = core.gate() }, Desk)

@@ -2,6 +2,7 @@
 -- @module holt.collections.serving.emitters
 local core = require("holt.core")
 local desks = require("holt.collections.serving.desk")
+local must = require("holt.util.must")
 local subscriptions = require("holt.collections.subscriptions")
 
 local M = { later = {} }
@@ -25,19 +26,10 @@ local RULES = {
 ---@param name string
 ---@param agreement string
 ---@param only { event?: string, node?: string, id?: integer, has_meta?: boolean }
----@return any[]|nil
----@return holt.Error? err
+---@return any[]
 function M.later.list(asker, name, agreement, only)
-  local box, err = desks.box(asker, RULES, name, agreement)
-  if not box then
-    return nil, err
-  end
-  local next_entry, problem, _, view = core.object_pairs(box)
-  local _ <close> = view
-  if not next_entry then
-    return nil, problem
-  end
-  local list = {}
+  local next_entry, _, _, view = must(core.object_pairs(desks.box(asker, RULES, name, agreement)))
+  local list, _ <close> = {}, view
   for event, id, meta in next_entry do
     if event == (only.event or event) and id == (only.id or id) then
       local node, n = core.cluster_member(asker.node, id) or false, #list
@@ -56,10 +48,7 @@ end
 ---@return boolean|nil
 ---@return holt.Error? err
 function M.later.is_gone(asker, name, id)
-  local ok, err = asker:may_read(name)
-  if not ok then
-    return nil, err
-  end
+  must(asker:may_read(name))
   local node, subject = asker.node, subscriptions.SUBJECT:format(id)
   if core.node_call_patiently(node, subject, ROUTE, { name, "", "", false }) ~= nil then
     return false
@@ -74,14 +63,9 @@ end
 ---Wait until the emitter does not exist, so that a subscriber need not follow the subscriptions of all others.
 ---@param asker holt.Asker
 ---@param name string
----@return true|nil
----@return holt.Error? err
+---@return true
 function M.later.await_end(asker, name)
-  local desk, err = desks.open(asker, RULES, name, "")
-  if not desk then
-    return nil, err
-  end
-  desk:wait(asker, "", 1)
+  desks.open(asker, RULES, name, ""):wait(asker, "", 1)
   return true
 end
 

@@ -2,7 +2,7 @@
 --
 -- - A function of the part's table `now` runs at once, and must not wait. One of `later` runs in a task, which is canceled when the
 --   client withdraws its question or goes.
--- - Each gets the asker, then the client's arguments, which may be anything. It returns values, or nil and an error table.
+-- - Each gets the asker, then the client's arguments, which may be anything. It returns values; it fails by raising or returning an error.
 -- - The client is behind with taking its replies: its further questions wait, in their order.
 -- @module holt.collections.serving
 local core = require("holt.core")

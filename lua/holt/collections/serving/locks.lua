@@ -10,7 +10,7 @@ local M = { now = {}, later = {} }
 local AHEAD_MAX = 16 -- tickets of one line that wait in the log
 
 -- Whether a ticket has left the log's line. Tickets leave it in their order, so a later holder proves that.
----@param box userdata
+---@param box holt.Box
 ---@param ticket integer
 ---@return boolean
 local function has_come(box, ticket)
@@ -43,15 +43,12 @@ local RULES = {
 ---@param asker holt.Asker
 ---@param name string
 ---@param limit integer
----@return holt.Desk|nil
----@return holt.Error? err
+---@return holt.Desk
 local function open(asker, name, limit)
   desks.check_count(limit, 1)
-  local desk, err = desks.open(asker, RULES, name, "", { tickets = {} })
-  if desk then
-    desk.about.limit = math.min(limit, math.maxinteger // 2)
-  end
-  return desk, err
+  local desk = desks.open(asker, RULES, name, "", { tickets = {} })
+  desk.about.limit = math.min(limit, math.maxinteger // 2)
+  return desk
 end
 
 ---Wait until the client may take a ticket.
@@ -59,14 +56,9 @@ end
 ---@param name string
 ---@param limit integer
 ---@param id integer
----@return integer|nil
----@return holt.Error? err
+---@return integer
 function M.later.wait(asker, name, limit, id)
-  local desk, err = open(asker, name, limit)
-  if not desk then
-    return nil, err
-  end
-  return desk:wait(asker, id, 1)
+  return open(asker, name, limit):wait(asker, id, 1)
 end
 
 ---The client needs its turn no more.
@@ -86,15 +78,10 @@ end
 ---@param limit integer
 ---@param id integer
 ---@param ticket integer
----@return true|nil
----@return holt.Error? err
+---@return true
 function M.later.follow(asker, name, limit, id, ticket)
   desks.check_count(ticket, 1)
-  local desk, err = open(asker, name, limit)
-  if not desk then
-    return nil, err
-  end
-  local gate = core.gate()
+  local desk, gate = open(asker, name, limit), core.gate()
   desk.about.tickets[gate], desk.users = ticket, desk.users + 1
   local _ <close> = defer(function()
     desk.about.tickets[gate], desk.users = nil, desk.users - 1
@@ -111,11 +98,7 @@ end
 ---@return string[]|nil
 ---@return holt.Error? err
 function M.later.holders(asker, name)
-  local box, err = desks.box(asker, RULES, name)
-  if not box then
-    return nil, err
-  end
-  return asker.node.backend.holders(box)
+  return asker.node.backend.holders(desks.box(asker, RULES, name))
 end
 
 return M

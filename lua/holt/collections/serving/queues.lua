@@ -41,16 +41,11 @@ local RULES = {
 ---@param rate integer
 ---@param id integer
 ---@param wanted integer
----@return integer|nil
----@return holt.Error? err
+---@return integer
 function M.later.wait(asker, name, rate, id, wanted)
   desks.check_count(rate, POP)
   desks.check_count(wanted, 1)
-  local desk, err = desks.open(asker, RULES, name, rate, rate)
-  if not desk then
-    return nil, err
-  end
-  return desk:wait(asker, id, wanted)
+  return desks.open(asker, RULES, name, rate, rate):wait(asker, id, wanted)
 end
 
 ---@param asker holt.Asker

@@ -30,13 +30,9 @@ local RULES = {
 ---@param id string
 ---@param due? integer
 ---@param plan? string
----@return boolean|nil
----@return holt.Error? err
+---@return boolean
 function M.later.wait(asker, id, due, plan)
-  local desk, err = desks.open(asker, RULES, MAP, table.concat({ id, due or "", plan or "" }, "\0"), { id = id, due = due, plan = plan })
-  if not desk then
-    return nil, err
-  end
+  local desk = desks.open(asker, RULES, MAP, table.concat({ id, due or "", plan or "" }, "\0"), { id = id, due = due, plan = plan })
   return desk:wait(asker, id, 1) > 0
 end
 
