@@ -1,5 +1,6 @@
 --- Files, without holding the loop: `holt.file`. Worker threads do the work while the task waits.
 -- @module holt.file
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
@@ -45,12 +46,6 @@ local function check_path(name, path)
   if type(path) ~= "string" or path:find("\0", 1, true) then
     local found = type(path) == "string" and "one with a zero byte" or type(path)
     error(("holt.file.%s: the path must be a string, got %s"):format(name, found), 3)
-  end
-end
-
-local function check_text(what, text)
-  if type(text) ~= "string" then
-    error(("%s: expected a string to write, got %s"):format(what, type(text)), 3)
   end
 end
 
@@ -129,7 +124,7 @@ end
 
 function File:write(text)
   check_mode(self, "write", false)
-  check_text("file:write", text)
+  arguments.expect("file:write", text, "string", "a string to write")
   local _ <close> = self.turns:acquire()
   return done(call("write", self.path, "write", self.descriptor, text))
 end
@@ -195,7 +190,7 @@ end
 ---@return true|nil, holt.Error?
 function M.write(path, text)
   check_path("write", path)
-  check_text("holt.file.write", text)
+  arguments.expect("holt.file.write", text, "string", "a string to write")
   local _ <close> = turn_to_write(path)
   return done(call("write", path, "replace", path, text))
 end
@@ -205,7 +200,7 @@ end
 ---@return true|nil, holt.Error?
 function M.append(path, text)
   check_path("append", path)
-  check_text("holt.file.append", text)
+  arguments.expect("holt.file.append", text, "string", "a string to write")
   local _ <close> = turn_to_write(path)
   local _ <close> = descriptors:acquire()
   local file <close>, err = M.open(path, "a")

@@ -1,6 +1,7 @@
 --- Schemas: protobuf messages from a .proto text or file, read at run time.
 -- The C side never touches a file: it says which import it lacks, and this module reads it.
 -- @module holt.schema
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
@@ -40,9 +41,7 @@ function Message:__tostring()
 end
 
 local function check_bytes(what, bytes)
-  if type(bytes) ~= "string" then
-    error(("%s: expected bytes, a string, got %s"):format(what, type(bytes)), 3)
-  end
+  arguments.expect(what, bytes, "string", "bytes, a string")
 end
 
 local function new_message(schema, number, described)
@@ -98,10 +97,7 @@ end
 ---@return holt.Message|nil
 ---@return holt.Error? err `schema`
 function Schema:message(name)
-  if type(name) ~= "string" then
-    error(("schema:message: the name must be a string, got %s"):format(type(name)), 2)
-  end
-  local number, err = self.handle:find(name)
+  local number, err = self.handle:find(arguments.string("schema:message", "name", name))
   if not number then
     return nil, err
   end

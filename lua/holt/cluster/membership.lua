@@ -1,5 +1,6 @@
 --- Membership and leadership: the methods with which a node joins, leaves, leads and waits for its cluster.
 -- @module holt.cluster.membership
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
@@ -25,10 +26,7 @@ M.check_member = check_member
 
 local function seconds(self, method, timeout, default)
   check_member(self, method, 3)
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
-    error(("node:%s: the timeout must be a number of seconds, got %s"):format(method, tostring(timeout)), 3)
-  end
-  return timeout or default or self.cluster_settings.request_timeout
+  return arguments.timeout("node:" .. method, timeout) or default or self.cluster_settings.request_timeout
 end
 
 ---Wait until this node is a member, and a leader is known that has committed in its term.
@@ -55,7 +53,6 @@ end
 
 ---Leave the cluster: a leader hands over first. True once the others have agreed.
 function Node:leave(timeout)
-  check_member(self, "leave", 2)
   timeout = seconds(self, "leave", timeout)
   local refused, err = fail_unled(self, "leave", self.name)
   if refused then
@@ -67,11 +64,8 @@ end
 ---Dial members and be one of theirs again.
 function Node:join(addresses)
   check_member(self, "join", 2)
-  if type(addresses) == "string" then
-    addresses = { addresses }
-  elseif type(addresses) ~= "table" then
-    error(("node:join: expected an address or a list of them, got %s"):format(type(addresses)), 2)
-  end
+  addresses = type(addresses) == "string" and { addresses } or addresses
+  arguments.expect("node:join", addresses, "table", "an address or a list of them")
   for place, address in ipairs(addresses) do
     if type(address) ~= "string" then
       error(("node:join: address %d must be a string such as \"127.0.0.1:7001\", got %s"):format(place, type(address)), 2)
@@ -137,8 +131,8 @@ end
 ---Hand leadership to that member, or to the best one.
 function Node:transfer(name, opts)
   check_member(self, "transfer", 2)
-  if name ~= nil and type(name) ~= "string" then
-    error(("node:transfer: expected a member's name, got %s"):format(type(name)), 2)
+  if name ~= nil then
+    arguments.expect("node:transfer", name, "string", "a member's name")
   end
   local timeout = options.check("node:transfer", opts, TRANSFER_RULES).timeout
   local status = core.cluster_status(self)
@@ -158,9 +152,7 @@ end
 ---Take a member out of the cluster, one that is gone for good.
 function Node:remove_member(name, opts)
   check_member(self, "remove_member", 2)
-  if type(name) ~= "string" then
-    error(("node:remove_member: expected a member's name, got %s"):format(type(name)), 2)
-  end
+  arguments.expect("node:remove_member", name, "string", "a member's name")
   local timeout = options.check("node:remove_member", opts, TRANSFER_RULES).timeout
   local refused, why = fail_unled(self, "remove_member", name)
   if refused then
@@ -176,9 +168,7 @@ end
 ---Run `f()` in a task while this node leads; it is canceled when leadership ends, and begun anew with the next.
 function Node:on_leader(f)
   check_member(self, "on_leader", 2)
-  if type(f) ~= "function" then
-    error(("node:on_leader: expected a function, got %s"):format(type(f)), 2)
-  end
+  arguments.expect("node:on_leader", f, "function")
   if not self:is_open() then
     return errors.fail("closed", "on_leader: the node is closed")
   end

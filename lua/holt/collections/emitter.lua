@@ -1,5 +1,6 @@
 --- Shared emitters: `node:emitter(name)`. Who listens to what is replicated; events go straight to those who do.
 -- @module holt.collections.emitter
+local arguments = require("holt.util.arguments")
 local codec = require("holt.codec")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
@@ -44,12 +45,6 @@ local function check_event(method, event)
   if type(event) ~= "string" or event == "" or event:find("\0", 1, true) then
     local got = event == "" and "an empty one" or tostring(event)
     error(("emitter:%s: an event is named by a string without zero bytes, got %s"):format(method, got), 3)
-  end
-end
-
-local function check_handler(method, f)
-  if type(f) ~= "function" then
-    error(("emitter:%s: the handler must be a function, got %s"):format(method, type(f)), 3)
   end
 end
 
@@ -294,7 +289,7 @@ local SUBSCRIBER = scope.kind({
 ---Run `f(...)` at each event of this name that anybody publishes. The first listener is made known to all members.
 function Emitter:subscribe(event, f, opts)
   check_event("subscribe", event)
-  check_handler("subscribe", f)
+  arguments.handler("emitter:subscribe", f)
   opts = options.check("emitter:subscribe", opts, SUBSCRIBE_RULES)
   local owner = scope.current() or scope.process
   local listener = { f = f, emitter = self, event = event, what = "listener", owner = owner, node = self.node } -- a holt.Spawner

@@ -1,6 +1,7 @@
 --- Handlers of a journal's entries: each is a task with a reader of its own, so that a slow one holds up nobody else and
 -- nothing waits in memory. With a cursor or a group an entry counts as handled when the handler has returned.
 -- @module holt.journal.handlers
+local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -223,11 +224,8 @@ local HANDLER = scope.kind({
 ---@param given table|nil
 function M.add(log, method, name, f, given)
   local what = "log:" .. method
-  if type(name) ~= "string" then
-    error(("%s: expected the name of a message, got %s"):format(what, type(name)), 3)
-  elseif type(f) ~= "function" then
-    error(("%s: the handler must be a function, got %s"):format(what, type(f)), 3)
-  end
+  arguments.expect(what, name, "string", "the name of a message")
+  arguments.handler(what, f)
   given = options.check(what, given, RULES)
   reader.check_key(given.key, what, 3)
   if given.group then
@@ -280,9 +278,7 @@ end
 ---@param f function|nil
 ---@return boolean
 function M.remove(log, name, f)
-  if type(name) ~= "string" then
-    error(("log:off: expected the name of a message, got %s"):format(type(name)), 3)
-  end
+  arguments.expect("log:off", name, "string", "the name of a message")
   local found = false
   for _, handler in ipairs({ table.unpack(log.handlers) }) do
     if handler.name == name and (f == nil or handler.f == f) and not (found and f) then

@@ -1,6 +1,7 @@
 --- Journals: durable, signed events that every holder ends up with. The work is done by runtime/journal; this module opens
 -- them, checks what is given, and gives entries to handlers and readers.
 -- @module holt.journal
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
@@ -68,9 +69,7 @@ local emit = core.journal_emit
 ---Write an entry: its hash once it is on the disk, and with `holders = n` at so many others. A message that the schema
 ---refuses: nil and an error (`schema`) that names the field.
 function Log:emit(name, message, opts)
-  if type(name) ~= "string" then
-    error(("log:emit: expected the name of a message, got %s"):format(type(name)), 2)
-  end
+  arguments.expect("log:emit", name, "string", "the name of a message")
   local bytes, full = self.codecs:encode_users(name, message)
   if not bytes then
     return nil, full
@@ -102,8 +101,7 @@ end
 
 ---Take a handler away; without one all of that name. Whether there was one.
 function Log:off(name, f)
-  local found = handlers.remove(self, name, f)
-  return found
+  return handlers.remove(self, name, f)
 end
 
 ---Read entries: `for entry in log:read { from = "start", follow = true, cursor = "audit" } do`.
@@ -232,9 +230,8 @@ end
 
 ---Wait until the journal is open and live.
 function Log:ready(timeout)
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
-    error(("log:ready: the timeout must be a number of seconds, got %s"):format(tostring(timeout)), 2)
-  elseif self.closed then
+  arguments.timeout("log:ready", timeout)
+  if self.closed then
     return errors.fail("closed", ("the journal '%s' is closed"):format(self.name))
   end
   return true
@@ -242,8 +239,7 @@ end
 
 ---Addresses that are dialled at each start, because a connection to them stood once.
 function Log:known_peers()
-  local list = peers.known(self)
-  return list
+  return peers.known(self)
 end
 
 --- Life --------------------------------------------------------------------------------------------------------------

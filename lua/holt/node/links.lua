@@ -1,5 +1,6 @@
 --- A node's links: listening, dialling, the address that it advertises, and waiting for peers.
 -- @module holt.node.links
+local arguments = require("holt.util.arguments")
 local cluster = require("holt.cluster")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -152,15 +153,9 @@ local function unlinked(node)
   return #list > 0 and table.concat(list, ", ") or nil
 end
 
-local function check_timeout(method, timeout)
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
-    error(("node:%s: the timeout must be a number of seconds, got %s"):format(method, tostring(timeout)), 3)
-  end
-end
-
 ---Wait until this node and all that it is connected with know each other's subscriptions.
 function Node:flush(timeout)
-  check_timeout("flush", timeout)
+  arguments.timeout("node:flush", timeout)
   local deadline = core.now() + (timeout or self[SETTINGS].request_timeout or REQUEST_TIMEOUT)
   while self:is_open() and is_dialling(self) do
     if core.now() >= deadline then
@@ -177,7 +172,7 @@ function Node:ready(timeout)
   if self.cluster_settings.has_cluster then
     return cluster.methods.ready(self, timeout)
   end
-  check_timeout("ready", timeout)
+  arguments.timeout("node:ready", timeout)
   local deadline = core.now() + (timeout or READY_TIMEOUT)
   while self:is_open() do
     local missing, lost = unlinked(self), given_up(self)

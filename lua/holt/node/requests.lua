@@ -41,27 +41,16 @@ function Service:__tostring()
   return ("holt.service (%s)"):format(self.subject)
 end
 
-local function check_service(subject, f)
-  check_subject("serve", "subject", subject, false)
-  check_handler("serve", f)
-end
-
 ---Answer requests for a subject: what `f(request)` returns is the reply, what it raises is the caller's error.
 function Node:serve(subject, f, opts)
-  check_service(subject, f)
+  check_subject("node:serve", "subject", subject, false)
+  check_handler("node:serve", f)
   local concurrency = options.check("node:serve", opts, SERVE_RULES).concurrency
   local served, err = handlers.serve(self, subject, f, concurrency)
   if not served then
     return nil, err
   end
   return setmetatable({ node = self, subject = subject, served = served }, Service)
-end
-
-local function check_call(subject, count, opts)
-  check_subject("call", "subject", subject, false)
-  if count > 2 or (opts ~= nil and type(opts) ~= "table") then
-    error("node:call: takes a subject, one request and a table of options; put several values into one table", 3)
-  end
 end
 
 local WAYS_KNOWN = 0.5 -- seconds that this node needs after a link came up to learn which services it reaches
@@ -109,7 +98,10 @@ end
 function Node:call(subject, ...)
   local count = select("#", ...)
   local request, opts = ...
-  check_call(subject, count, opts)
+  check_subject("node:call", "subject", subject, false)
+  if count > 2 or (opts ~= nil and type(opts) ~= "table") then
+    error("node:call: takes a subject, one request and a table of options; put several values into one table", 2)
+  end
   local timeout = opts ~= nil and options.check("node:call", opts, CALL_RULES).timeout
     or self[SETTINGS].request_timeout
     or REQUEST_TIMEOUT

@@ -11,6 +11,7 @@
 -- - A reload succeeds: the former run. Its background tasks are canceled at once; its work has no time limit.
 -- - A reload is refused: the new run, from step 4 on.
 -- @module holt.script.drain
+local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -175,9 +176,7 @@ local HOOK = scope.kind({
 ---Run `f` when this run of the script ends.
 ---@param f fun(reason: "stop"|"reload")
 function M.on_stop(f)
-  if type(f) ~= "function" then
-    error(("holt.on_stop: expected a function, got %s"):format(type(f)), 2)
-  end
+  arguments.expect("holt.on_stop", f, "function")
   scope.add(HOOK, { f = f })
 end
 

@@ -1,5 +1,7 @@
 --- holt.mark: names a path of a script, so that a simulation can tell whether it was taken.
 -- @module holt.script.marks
+local arguments = require("holt.util.arguments")
+
 local M = {}
 
 ---Set within the nodes of a simulation.
@@ -8,9 +10,8 @@ M.on_mark = nil
 
 ---@param name string
 function M.mark(name)
-  if type(name) ~= "string" then
-    error(("holt.mark: the name must be a string, got %s"):format(type(name)), 2)
-  elseif M.on_mark then
+  arguments.string("holt.mark", "name", name)
+  if M.on_mark then
     M.on_mark(name)
   end
 end

@@ -1,5 +1,6 @@
 --- Time and tasks: after, every, all, race, on top of the scheduler's go and gate.
 -- @module holt.script.tasks
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local options = require("holt.util.options")
@@ -13,18 +14,11 @@ local go, sleep, now = core.go, core.sleep, core.now
 local function check_seconds(what, seconds, is_zero_allowed)
   if seconds == options.api then
     error(("%s: call it with a dot, not with a colon: %s(seconds, f)"):format(what, what), 3)
-  elseif type(seconds) ~= "number" then
-    error(("%s: expected a number of seconds, got %s"):format(what, type(seconds)), 3)
   end
+  arguments.expect(what, seconds, "number", "a number of seconds")
   if seconds ~= seconds or seconds < 0 or (seconds == 0 and not is_zero_allowed) then
     local bound = is_zero_allowed and "not be negative" or "be more than 0"
     error(("%s: seconds must %s, got %s"):format(what, bound, seconds), 3)
-  end
-end
-
-local function check_function(what, f)
-  if type(f) ~= "function" then
-    error(("%s: expected a function, got %s"):format(what, type(f)), 3)
   end
 end
 
@@ -98,12 +92,12 @@ end
 ---@return holt.Timer
 function M.after(seconds, f, ...)
   check_seconds("holt.after", seconds, true)
-  check_function("holt.after", f)
-  local count, arguments = select("#", ...), { ... }
+  arguments.expect("holt.after", f, "function")
+  local count, values = select("#", ...), { ... }
   return new_timer("holt.after", f, function(timer)
     if await(timer, seconds) then
       timer.is_waiting, timer.is_over = false, true
-      spawn.run(timer.spawner, f, table.unpack(arguments, 1, count))
+      spawn.run(timer.spawner, f, table.unpack(values, 1, count))
     end
   end)
 end
@@ -126,7 +120,7 @@ local SERIES = scope.kind({
 ---@return holt.Timer
 function M.every(seconds, f)
   check_seconds("holt.every", seconds, false)
-  check_function("holt.every", f)
+  arguments.expect("holt.every", f, "function")
   local series = { seconds = seconds, formers = {} }
   if (scope.context() or {}).role == "top" then
     scope.add(SERIES, series, nil, tostring(seconds))
@@ -160,9 +154,7 @@ function M.every(seconds, f)
 end
 
 local function check_functions(what, functions)
-  if type(functions) ~= "table" then
-    error(("%s: expected a list of functions, got %s"):format(what, type(functions)), 3)
-  end
+  arguments.expect(what, functions, "table", "a list of functions")
   for i, f in ipairs(functions) do
     if type(f) ~= "function" then
       error(("%s: item %d must be a function, but it is a %s"):format(what, i, type(f)), 3)

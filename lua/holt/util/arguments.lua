@@ -30,4 +30,33 @@ function M.string(what, name, value)
   return value
 end
 
+---"node:join: expected a list, got nil"
+---@param what string
+---@param value any
+---@param kind type Its type in Lua.
+---@param words? string What is expected; by default "a" and that type.
+function M.expect(what, value, kind, words)
+  if type(value) ~= kind then
+    M.refuse(what, "expected %s, got %s", words or "a " .. kind, type(value))
+  end
+end
+
+---@param what string
+---@param f any
+function M.handler(what, f)
+  if type(f) ~= "function" then
+    M.refuse(what, "the handler must be a function, got %s", type(f))
+  end
+end
+
+---@param what string
+---@param timeout any
+---@return number|nil timeout
+function M.timeout(what, timeout)
+  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
+    M.refuse(what, "the timeout must be a number of seconds, got %s", tostring(timeout))
+  end
+  return timeout
+end
+
 return M

@@ -1,6 +1,7 @@
 --- The base class of shared objects: ready, listeners, size, export and import, destroy, close.
 -- @module holt.collections.object.class
 local arguments = require("holt.collections.object.arguments")
+local check_timeout = require("holt.util.arguments").timeout
 local commands = require("holt.collections.object.commands")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
@@ -32,10 +33,7 @@ local Object = {}
 ---Wait until the state is taken over from the others, and what `initial` says is in.
 ---@param timeout? number
 function Object:ready(timeout)
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
-    error(("%s:ready: the timeout must be a number of seconds, got %s"):format(self.kind, tostring(timeout)), 2)
-  end
-  timeout = timeout or core.patience(self.timeout)
+  timeout = check_timeout(self.kind .. ":ready", timeout) or core.patience(self.timeout)
   if self.closed then
     return errors.fail("closed", CLOSED:format(self.kind, self.name))
   end

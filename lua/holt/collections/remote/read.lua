@@ -1,5 +1,6 @@
 --- The read methods of a remote map.
 -- @module holt.collections.remote.read
+local arguments = require("holt.util.arguments")
 local asking = require("holt.collections.remote.ask")
 local must = require("holt.util.must")
 local object = require("holt.collections.object")
@@ -96,9 +97,7 @@ end
 
 ---Wait until all earlier operations, from any member, are done.
 function RemoteMap:sync(timeout)
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout ~= timeout or timeout < 0) then
-    error(("remote_map:sync: the timeout must be a number of seconds, got %s"):format(tostring(timeout)), 2)
-  end
+  arguments.timeout("remote_map:sync", timeout)
   return ask(self, "sync", "sync", {}, { timeout = timeout }, function()
     return true
   end)
