@@ -125,7 +125,7 @@ end
 ---@param name "lost"
 ---@param f function
 function Lock:on(name, f)
-  emitter.add(self.events, "on", name, f, 3)
+  self.events:on(name, f)
   return self
 end
 

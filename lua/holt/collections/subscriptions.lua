@@ -190,22 +190,7 @@ function Subscriptions:nodes(event)
   return lists.keys(seen)
 end
 
----Run `f(event, node, meta)` when a subscription was `added` or `removed`, `f(event, node, new, old)` when `updated`.
-function Subscriptions:on(name, f)
-  emitter.add(self.handlers, "on", name, f, 3)
-  return self
-end
-
----The same, for the next time only.
-function Subscriptions:once(name, f)
-  emitter.add(self.handlers, "once", name, f, 3)
-  return self
-end
-
----Take a handler away; without one all of that name.
-function Subscriptions:off(name, f)
-  return self.handlers:off(name, f)
-end
+emitter.delegate(Subscriptions, "handlers")
 
 object.finish(Subscriptions, "subscriptions", "handlers")
 

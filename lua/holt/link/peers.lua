@@ -56,23 +56,7 @@ M.GIVEN_UP = {}
 local Peer = {}
 Peer.__index = Peer
 
----Listen to an event of this peer: connect peerid initialized acknowledge disconnect backoff reconnect gap dropped
----close.
-function Peer:on(name, f)
-  emitter.add(self.events, "on", name, f, 3)
-  return self
-end
-
----The same, for the next event only.
-function Peer:once(name, f)
-  emitter.add(self.events, "once", name, f, 3)
-  return self
-end
-
----Remove a handler; without one, all handlers of that event.
-function Peer:off(name, f)
-  return self.events:off(name, f)
-end
+emitter.delegate(Peer, "events")
 
 ---Stop dialling, close the link, drop the buffered events. False if it is closed already.
 function Peer:close()

@@ -1,5 +1,6 @@
 --- What the runtime itself has to say: `on`, `once`, `off` for named events. Each handler runs in a task of its own.
 -- @module holt.script.emitter
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local lists = require("holt.util.lists")
@@ -27,20 +28,19 @@ function M.new(what, names, on_change)
   return setmetatable({ handlers = {}, names = names, what = what, on_change = on_change }, Emitter)
 end
 
+local function set_handlers(self, name, list)
+  self.handlers[name] = list
+  if self.on_change then
+    self.on_change(name, #list)
+  end
+end
+
 -- Take away the handlers of a run of the script.
 local function forget(self, run)
   for name, list in pairs(self.handlers) do
-    local kept = {}
-    for _, handler in ipairs(list) do
-      if handler.owner ~= run then
-        kept[#kept + 1] = handler
-      end
-    end
+    local kept = lists.filter(list, function(handler) return handler.owner ~= run end)
     if #kept < #list then
-      self.handlers[name] = kept
-      if self.on_change then
-        self.on_change(name, #kept)
-      end
+      set_handlers(self, name, kept)
     end
   end
 end
@@ -56,38 +56,42 @@ local LISTENER = scope.kind({
   end,
 })
 
--- Misuse is told at the line that is `level` calls further out.
-local function check(self, method, name, f, is_optional, level)
-  if type(name) ~= "string" then
-    error(("%s:%s: expected the name of an event, got %s"):format(self.what, method, type(name)), level)
-  end
+local function check_name(self, what, name)
+  arguments.expect(what, name, "string", "the name of an event")
   if not lists.find(self.names, name) then
-    error(("%s:%s: there is no event '%s'%s"):format(self.what, method, name, options.suggest(name, self.names)), level)
-  end
-  if type(f) ~= "function" and not (is_optional and f == nil) then
-    error(("%s:%s: the handler must be a function, got %s"):format(self.what, method, type(f)), level)
+    arguments.refuse(what, "there is no event '%s'%s", name, options.suggest(name, self.names))
   end
 end
 
----Add a handler for an object that holds this emitter: misuse is told at the line of that object's caller.
 ---@param self holt.Emitter
 ---@param method "on"|"once"
 ---@param name string
 ---@param f function
----@param level integer 3 when called by a method that the user called.
-function M.add(self, method, name, f, level)
-  check(self, method, name, f, false, level + 1)
-  local is_once = method == "once"
-  local list = self.handlers[name] or {}
-  self.handlers[name] = list
-  local run = scope.current()
+local function add(self, method, name, f)
+  local what, is_once = self.what .. ":" .. method, method == "once"
+  check_name(self, what, name)
+  arguments.handler(what, f)
+  local list, run = self.handlers[name] or {}, scope.current()
   run = run and (run.state == "preparing" or run.state == "active") and run or nil
   list[#list + 1] = { f = f, is_once = is_once, what = "listener", owner = run or scope.process, node = self.node } -- a holt.Spawner
   if run then
     scope.group(run, LISTENER).members[self] = true
   end
-  if self.on_change then
-    self.on_change(name, #list)
+  set_handlers(self, name, list)
+end
+
+---Give a class the methods `on`, `once` and `off` of the emitter that each of its objects has.
+---@param class table
+---@param field string Holds that emitter.
+function M.delegate(class, field)
+  for _, method in ipairs({ "on", "once" }) do
+    class[method] = function(self, name, f)
+      add(self[field], method, name, f)
+      return self
+    end
+  end
+  function class:off(name, f)
+    return self[field]:off(name, f)
   end
 end
 
@@ -96,7 +100,7 @@ end
 ---@param f function
 ---@return holt.Emitter self
 function Emitter:on(name, f)
-  M.add(self, "on", name, f, 3)
+  add(self, "on", name, f)
   return self
 end
 
@@ -105,7 +109,7 @@ end
 ---@param f function
 ---@return holt.Emitter self
 function Emitter:once(name, f)
-  M.add(self, "once", name, f, 3)
+  add(self, "once", name, f)
   return self
 end
 
@@ -114,7 +118,10 @@ end
 ---@param f? function
 ---@return boolean found
 function Emitter:off(name, f)
-  check(self, "off", name, f, true, 3)
+  check_name(self, self.what .. ":off", name)
+  if f ~= nil then
+    arguments.handler(self.what .. ":off", f)
+  end
   local found, kept = false, {}
   for _, handler in ipairs(self.handlers[name] or {}) do
     if (f == nil or handler.f == f) and not (found and f) then
@@ -123,16 +130,22 @@ function Emitter:off(name, f)
       kept[#kept + 1] = handler
     end
   end
-  self.handlers[name] = kept
-  if self.on_change then
-    self.on_change(name, #kept)
-  end
+  set_handlers(self, name, kept)
   return found
 end
 
--- Handlers of a reload that has not succeeded yet hear nothing.
-local function is_silent(handler)
-  return handler.owner.state == "preparing"
+-- The handlers that hear an event now; those of `once` are taken away. Handlers of a reload that has not succeeded yet hear nothing.
+local function take_hearers(self, name)
+  local list, hearers, kept = self.handlers[name] or {}, {}, {}
+  for _, handler in ipairs(list) do
+    local is_silent = handler.owner.state == "preparing"
+    hearers[#hearers + 1] = not is_silent and handler or nil
+    kept[#kept + 1] = (is_silent or not handler.is_once) and handler or nil
+  end
+  if #kept < #list then
+    set_handlers(self, name, kept)
+  end
+  return hearers
 end
 
 ---Whether somebody listens.
@@ -151,24 +164,14 @@ end
 ---@param ... any
 ---@return boolean heard
 function Emitter:fire(name, ...)
-  local list = self.handlers[name]
-  if not list or #list == 0 then
+  if not self:has(name) then
     return false
   end
   -- Errors in these handlers are only logged: a handler of `error` must not cause another error event, and one of `dropped` may read
   -- the name of a missing peer.
   local tell = name == "error" and log.error or name == "dropped" and (...) == nil and log.info
-  local kept, is_changed, is_heard = {}, false, false
-  for _, handler in ipairs(list) do
-    if is_silent(handler) then
-      kept[#kept + 1] = handler
-      goto continue
-    elseif handler.is_once then
-      is_changed = true
-    else
-      kept[#kept + 1] = handler
-    end
-    is_heard = true
+  local hearers = take_hearers(self, name)
+  for _, handler in ipairs(hearers) do
     if tell then
       core.go_quiet(function(...)
         local ok, problem = xpcall(handler.f, debug.traceback, ...)
@@ -179,39 +182,18 @@ function Emitter:fire(name, ...)
     else
       core.name_task(core.go(spawn.run, handler, handler.f, ...), "task", handler.f)
     end
-    ::continue::
   end
-  if is_changed then
-    self.handlers[name] = kept
-    if self.on_change then
-      self.on_change(name, #kept)
-    end
-  end
-  return is_heard
+  return #hearers > 0
 end
 
 --- A bound for handlers that are slow ------------------------------------------------------------------------------
 
 -- Run the handlers of one event, counted.
 local function begin(self, name, ...)
-  local bound, list = self.bounded, self.handlers[name] or {}
-  local kept, is_changed = {}, false
-  for _, handler in ipairs(list) do
-    if handler.is_once and not is_silent(handler) then
-      is_changed = true
-    else
-      kept[#kept + 1] = handler
-    end
-    if not is_silent(handler) then
-      bound.running = bound.running + 1
-      core.name_task(core.go(bound.run, handler, ...), "task", handler.f)
-    end
-  end
-  if is_changed then
-    self.handlers[name] = kept
-    if self.on_change then
-      self.on_change(name, #kept)
-    end
+  local bound = self.bounded
+  for _, handler in ipairs(take_hearers(self, name)) do
+    bound.running = bound.running + 1
+    core.name_task(core.go(bound.run, handler, ...), "task", handler.f)
   end
 end
 

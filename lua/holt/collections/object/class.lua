@@ -4,7 +4,6 @@ local arguments = require("holt.collections.object.arguments")
 local check_timeout = require("holt.util.arguments").timeout
 local commands = require("holt.collections.object.commands")
 local core = require("holt.core")
-local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local handle = require("holt.collections.object.handle")
 local kinds = require("holt.collections.object.kinds")
@@ -57,24 +56,23 @@ function Object:ready(timeout)
   return true
 end
 
----Run `f` at each event of this name, on every member, after it was applied.
-function Object:on(name, f)
+local function listen(self, method, name, f)
   local has_room, err = core.subscription_room(self.node)
   if not has_room then
     return nil, err
   end
-  emitter.add(self.events, "on", name, f, 3)
+  self.events[method](self.events, name, f)
   return self
+end
+
+---Run `f` at each event of this name, on every member, after it was applied.
+function Object:on(name, f)
+  return listen(self, "on", name, f)
 end
 
 ---The same, for the next one only.
 function Object:once(name, f)
-  local has_room, err = core.subscription_room(self.node)
-  if not has_room then
-    return nil, err
-  end
-  emitter.add(self.events, "once", name, f, 3)
-  return self
+  return listen(self, "once", name, f)
 end
 
 ---Take a handler away; without one all of that name.
