@@ -65,13 +65,7 @@ end
 ---@return integer|nil
 ---@return holt.Error? err
 function Counter:get(opts)
-  if opts ~= nil then
-    local ok, err = object.prepare(self, "get", opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  return core.object_number(self[1], COUNT)
+  return object.read(self, "get", opts, core.object_number, self[1], COUNT)
 end
 
 function Counter.internal.export_into(self, result)

@@ -59,19 +59,6 @@ local function start(self, attempt)
 end
 
 ---@param self holt.Object
----@param list table[]
----@return boolean|nil
----@return holt.Error? err
-local function run(self, list)
-  if #list == 0 then
-    return true
-  end
-  return object.run(self, list, self.timeout, function()
-    return true
-  end)
-end
-
----@param self holt.Object
 ---@param entries holt.InitialEntry[]
 local function mark_later(self, entries)
   while core.object_marks(self[1]) == false do
@@ -83,7 +70,7 @@ local function mark_later(self, entries)
   end
   if not self.closed then
     persist(self, function()
-      return run(self, list)
+      return object.run(self, list, self.timeout)
     end)
   end
 end
@@ -113,7 +100,10 @@ local function set_entries(self, entries, keys)
       list[#list + 1] = { op = OP.mark_initial, key = entry.key }
     end
   end
-  local ok, err = run(self, list)
+  local ok, err = true, nil ---@type boolean|nil, holt.Error|nil
+  if list[1] then
+    ok, err = object.run(self, list, self.timeout)
+  end
   if ok and not marks then
     core.go_quiet(mark_later, self, entries)
   end

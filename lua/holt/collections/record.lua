@@ -5,6 +5,7 @@ local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local initial = require("holt.collections.initial")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
@@ -34,6 +35,11 @@ local function box_of(self, field)
   return self.views[field] or self[1]
 end
 
+-- Whether equal values of the field have equal bytes, so that the log can compare them.
+local function is_canonical(self, field)
+  return (self.spec.fields[field] or self.spec.value).canonical and not self.equal
+end
+
 local function check_field(method, field)
   if type(field) ~= "string" then
     error(("record:%s: a field is named by a string, got %s"):format(method, type(field)), 3)
@@ -55,14 +61,8 @@ function Record:get(field, opts, extra)
     object.check_key(self, "get", field)
   end
   check_field("get", field)
-  if opts ~= nil or extra ~= nil then
-    options.surplus("record:get", extra)
-    local ok, err = object.prepare(self, "get", opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  return core.object_get(box_of(self, field), field)
+  options.surplus("record:get", extra)
+  return object.read(self, "get", opts, core.object_get, box_of(self, field), field)
 end
 
 -- All fields, of one moment.
@@ -84,11 +84,7 @@ end
 
 ---All fields, of one moment.
 function Record:get_all(opts)
-  local ok, err = object.prepare(self, "get_all", opts)
-  if not ok then
-    return nil, err
-  end
-  return read_all(self)
+  return object.read(self, "get_all", opts, read_all, self)
 end
 
 ---For each field and its value, as they were when the loop began.
@@ -97,30 +93,26 @@ function Record:pairs(opts)
   return next, must(read_all(self)), nil
 end
 
-local function write_fenced(self, method, opts, field, value)
-  return object.write_more(self, method, OP[method], opts, { key = field, value = value, box = box_of(self, field) })
+local function write_field(self, method, opts, field, value)
+  local timeout, box = object.timeout(self, method, opts), box_of(self, field)
+  if object.fence(opts) then
+    return object.write_more(self, method, OP[method], opts, { key = field, value = value, box = box })
+  end
+  return write(box, OP[method], timeout, field, value)
 end
 
 ---Set a field: true and what was there.
 function Record:set(field, value, opts)
   check_field("set", field)
   object.check_value(self, "set", value)
-  local timeout = object.timeout(self, "set", opts)
-  if object.fence(opts) then
-    return write_fenced(self, "set", opts, field, value)
-  end
-  return write(box_of(self, field), OP.set, timeout, field, value)
+  return write_field(self, "set", opts, field, value)
 end
 
 ---Set it if it is not there: true, or false and what is there.
 function Record:insert(field, value, opts)
   check_field("insert", field)
   object.check_value(self, "insert", value)
-  local timeout = object.timeout(self, "insert", opts)
-  if object.fence(opts) then
-    return write_fenced(self, "insert", opts, field, value)
-  end
-  return write(box_of(self, field), OP.insert, timeout, field, value)
+  return write_field(self, "insert", opts, field, value)
 end
 
 ---Set it if it is `expected`: true, or false and what is there.
@@ -129,7 +121,7 @@ function Record:update_if(field, value, expected, opts)
   object.check_value(self, "update_if", value)
   object.check_value(self, "update_if", expected, "expected value")
   local timeout, box, fence = object.timeout(self, "update_if", opts), box_of(self, field), object.fence(opts)
-  if not fence and (self.canonical[field] == nil and self.is_canonical or self.canonical[field]) then
+  if not fence and is_canonical(self, field) then
     return write(box, OP.update_if, timeout, field, value, expected)
   end
   return object.compare_and(self, box, "set", field, value, expected, timeout, fence and { fence = fence })
@@ -138,11 +130,7 @@ end
 ---Take a field out: true and what was there, or false.
 function Record:remove(field, opts)
   check_field("remove", field)
-  local timeout = object.timeout(self, "remove", opts)
-  if object.fence(opts) then
-    return write_fenced(self, "remove", opts, field)
-  end
-  return write(box_of(self, field), OP.remove, timeout, field)
+  return write_field(self, "remove", opts, field)
 end
 
 local function fields_of(self, op, given)
@@ -158,13 +146,8 @@ function Record:insert_all(given, opts)
   check_fields(self, "insert_all", given)
   local list = fields_of(self, OP.insert, given)
   return object.run(self, list, object.timeout(self, "insert_all", opts), function(done, bytes)
-    local refused, is_any = {}, false
-    for i = 1, #list do
-      refused[i] = not done[i]
-      is_any = is_any or refused[i]
-    end
-    if is_any then
-      return false, object.by_key(list, bytes, self[1], refused)
+    if lists.find(done, false) then
+      return false, object.by_key(list, bytes, self[1])
     end
     return true
   end, false, true, object.fence(opts))
@@ -185,12 +168,8 @@ local function conditions_on(self, expected)
   local list = {}
   for field, value in pairs(expected) do
     local box = box_of(self, field)
-    local is_canonical = self.canonical[field]
-    if is_canonical == nil then
-      is_canonical = self.is_canonical
-    end
     local n = #list
-    if is_canonical then
+    if is_canonical(self, field) then
       local bytes, err = core.object_encode(box, value)
       if not bytes then
         return nil, err
@@ -322,9 +301,8 @@ function M.new(node, name, given, level)
     events = EVENTS,
     options = given,
   })
-  self.needs_looking, self.canonical, self.views = needs_looking, {}, {}
+  self.needs_looking, self.views = needs_looking, {}
   for field, codec in pairs(fields) do
-    self.canonical[field] = codec.canonical and not given.equal
     self.views[field] = object.view(self, codecs.raw, codec)
   end
   self.watched = object.view(self, codecs.raw, codecs.raw)

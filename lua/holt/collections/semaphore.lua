@@ -140,9 +140,7 @@ local function finish(lease)
 end
 
 local function release(door, ticket, timeout)
-  return object.change(door, "close", OP.release, { timeout = timeout }, { numbers = { ticket } }, function(done)
-    return done
-  end)
+  return object.change(door, "close", OP.release, { timeout = timeout }, { numbers = { ticket } })
 end
 
 -- Release it without waiting for the answer; if that fails, the lease expires.
@@ -282,10 +280,7 @@ local function renew(lease)
     if lease.is_over or left <= 0 then
       break
     end
-    local numbers = { lease.ticket, ms(lease.ttl) }
-    local done = object.change(lease.door, "renew", OP.renew, { timeout = left }, { numbers = numbers }, function(ok)
-      return ok
-    end)
+    local done = object.change(lease.door, "renew", OP.renew, { timeout = left }, { numbers = { lease.ticket, ms(lease.ttl) } })
     if done then
       extend(lease, asked + lease.ttl)
       pause = lease.ttl / RENEWALS
@@ -586,9 +581,7 @@ function M.change_detached(node, name, lease, ttl)
   end
   local door = enter(node, name)
   local _ <close> = defer(leave, door)
-  return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } }, function(done)
-    return done
-  end)
+  return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } })
 end
 
 ---The names of the nodes that hold it, as this member, or the member of this client, knows them.

@@ -129,11 +129,7 @@ end
 
 ---How many subscriptions there are: one for each event and node.
 function Subscriptions:size()
-  local count, err = core.object_size(self.emitter[1])
-  if not count then
-    return nil, err
-  end
-  return count
+  return object.count(self.emitter[1])
 end
 
 ---The events that somebody listens to.

@@ -68,7 +68,7 @@ end
 ---@param name string
 ---@param f function
 local function add(self, method, name, f)
-  local what, is_once = self.what .. ":" .. method, method == "once"
+  local what, is_once = ("%s:%s"):format(self.what, method), method == "once"
   check_name(self, what, name)
   arguments.handler(what, f)
   local list, run = self.handlers[name] or {}, scope.current()
@@ -118,9 +118,10 @@ end
 ---@param f? function
 ---@return boolean found
 function Emitter:off(name, f)
-  check_name(self, self.what .. ":off", name)
+  local what = ("%s:off"):format(self.what)
+  check_name(self, what, name)
   if f ~= nil then
-    arguments.handler(self.what .. ":off", f)
+    arguments.handler(what, f)
   end
   local found, kept = false, {}
   for _, handler in ipairs(self.handlers[name] or {}) do

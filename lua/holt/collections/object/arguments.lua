@@ -121,6 +121,17 @@ function M.prepare(self, method, opts, level)
   return true
 end
 
+---`read(...)` after `prepare`; or nil and why not.
+function M.read(self, method, opts, read, ...)
+  if opts ~= nil then
+    local ok, err = M.prepare(self, method, opts)
+    if not ok then
+      return nil, err
+    end
+  end
+  return read(...)
+end
+
 ---The same for an iterator, which raises.
 function M.must_prepare(self, method, opts, level)
   must(M.prepare(self, method, opts, 1 + (level or 0)))

@@ -106,30 +106,26 @@ function Object:__tostring()
   return ("holt.%s (%s)"):format(self.kind, self.name)
 end
 
----How many entries or items there are.
-function Object:size(opts)
-  if opts ~= nil then
-    local ok, err = arguments.prepare(self, "size", opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  local count, err = core.object_size(self[1])
+---How many entries or items an object has.
+---@param box holt.Box
+---@return integer|nil
+---@return holt.Error? err
+function M.count(box)
+  local count, err = core.object_size(box)
   if not count then
-    return nil, err
+    return nil, err --[[@as holt.Error]]
   end
   return count
 end
 
+---How many entries or items there are.
+function Object:size(opts)
+  return arguments.read(self, "size", opts, M.count, self[1])
+end
+
 ---Whether there is none.
 function Object:is_empty(opts)
-  if opts ~= nil then
-    local ok, err = arguments.prepare(self, "is_empty", opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  local count, err = core.object_size(self[1])
+  local count, err = arguments.read(self, "is_empty", opts, M.count, self[1])
   if not count then
     return nil, err
   end
@@ -161,9 +157,7 @@ function Object:destroy(opts)
     return false
   end
   local given = { timeout = math.max(0, deadline - core.now()), fence = arguments.fence(opts) }
-  return commands.change(self, "destroy", kinds.ops(self.kind).destroy, given, {}, function(done)
-    return done
-  end)
+  return commands.change(self, "destroy", kinds.ops(self.kind).destroy, given, {})
 end
 
 ---The results of a read under pcall. Loops raise when a value cannot be decoded, or a client's read fails: that becomes nil, err.
@@ -203,9 +197,7 @@ function Object:import(given, opts)
   opts = options.check(self.kind .. ":import", opts, IMPORT_RULES)
   local function write(has_old_members)
     local list = self.internal.import_list(self, given, has_old_members)
-    return commands.run(self, list, opts.timeout or core.patience(self.timeout), function()
-      return true
-    end, not opts.events, true, opts.fence)
+    return commands.run(self, list, opts.timeout or core.patience(self.timeout), nil, not opts.events, true, opts.fence)
   end
   local ok, err = write(false)
   if ok or err.code ~= "wrong_version" then

@@ -31,21 +31,29 @@ local function later(err, f)
 end
 M.later = later
 
+-- The key and the value of an operation as bytes, false for one that it lacks; or nil and why not.
+local function encode(self, item)
+  local key, value, err = false, false, nil
+  if item.key ~= nil then
+    key, err = core.object_encode(self[1], item.key, true)
+  end
+  if item.value ~= nil and key ~= nil then
+    value, err = core.object_encode(item.box or self[1], item.value)
+  end
+  if key == nil or value == nil then
+    return nil, err
+  end
+  return key, value
+end
+
 ---Key and value of each operation as bytes, or nil and why not: before the first is sent, so that nothing is done then.
 function M.encoded(self, list)
-  local box, keys, values = self[1], {}, {}
+  local keys, values = {}, {}
   for i, item in ipairs(list) do
-    local key, value, err = false, false, nil
-    if item.key ~= nil then
-      key, err = core.object_encode(box, item.key, true)
+    keys[i], values[i] = encode(self, item)
+    if keys[i] == nil then
+      return nil, values[i]
     end
-    if item.value ~= nil and key ~= nil then
-      value, err = core.object_encode(item.box or box, item.value)
-    end
-    if key == nil or value == nil then
-      return nil, err
-    end
-    keys[i], values[i] = key, value
   end
   return keys, values
 end
@@ -136,6 +144,14 @@ end
 
 local NONE = {}
 
+local function whether_done(done)
+  return done
+end
+
+local function succeeded()
+  return true
+end
+
 -- What M.change returns for the results of its command, whose operation is at `place`.
 local function changed(self, shape, place, fence, ok, done, bytes, revision)
   if ok then
@@ -155,22 +171,16 @@ end
 ---@param op integer
 ---@param opts? { timeout?: number, fence?: integer }
 ---@param args table key, value, numbers, texts, beside, also, box, is_held; each may be absent
----@param shape fun(done: boolean, bytes: string|false, revision: integer?): ...
+---@param shape? fun(done: boolean, bytes: string|false, revision: integer?): ... By default the result is `done`.
 function M.change(self, method, op, opts, args, shape)
   opts = opts and options.check(self.kind .. ":" .. method, opts, arguments.WRITE_RULES) or NONE
   if self.closed and not args.is_held then
     return errors.fail("closed", CLOSED:format(self.kind, self.name))
   end
   local deadline = core.now() + (opts.timeout or core.patience(self.timeout))
-  local key, value, err = false, false, nil
-  if args.key ~= nil then
-    key, err = core.object_encode(self[1], args.key, true)
-  end
-  if args.value ~= nil and key ~= nil then
-    value, err = core.object_encode(args.box or self[1], args.value)
-  end
-  if key == nil or value == nil then
-    return nil, err
+  local key, value = encode(self, args)
+  if key == nil then
+    return nil, value
   end
   local given, texts = args.numbers or NONE, args.texts
   if texts then
@@ -187,6 +197,7 @@ function M.change(self, method, op, opts, args, shape)
   end
   self.alone = self.alone or { self[1] }
   local boxes = args.beside and { self[1], beside(self, args.beside) } or self.alone
+  shape = shape or whether_done
   return changed(self, shape, opts.fence and 2 or 1, opts.fence, M.submit(self.node, deadline, false, boxes, conditions, ops))
 end
 
@@ -209,13 +220,14 @@ end
 ---later step fails, err.done says how many of them were done. `also` of one: { op, arguments } of a second one on its key.
 ---@param list table[]
 ---@param timeout number
----@param shape fun(done: boolean[], bytes: (string|false)[], list: table[]): ... What the answers come to.
+---@param shape? fun(done: boolean[], bytes: (string|false)[], list: table[]): ... What the answers come to; by default true.
 function M.run(self, list, timeout, shape, is_silent, is_whole, fence)
   local keys, values = M.encoded(self, list)
   if not keys then
     return nil, values
   end
   local all_done, all_bytes, boxes, places = {}, {}, { self[1] }, {}
+  shape = shape or succeeded
   local go_on -- from that operation on
 
   local function take(first, last, done, answers)
@@ -302,10 +314,10 @@ function M.decoded(box, bytes, is_key)
 end
 
 ---Values of the answers by key, of those that have one.
-function M.by_key(list, bytes, box, wanted)
+function M.by_key(list, bytes, box)
   local result = {}
   for i, item in ipairs(list) do
-    if bytes[i] and (wanted == nil or wanted[i]) then
+    if bytes[i] then
       result[item.key] = M.decode(item.box or box, bytes[i])
     end
   end
@@ -319,16 +331,9 @@ end
 function M.compare_and(self, box, op, key, value, expected, timeout, more)
   local deadline = core.now() + timeout
   local equal = self.equal or codecs.same
-  local key_bytes, key_err = core.object_encode(box, key, true)
-  if not key_bytes then
-    return nil, key_err
-  end
-  local value_bytes, value_err = false
-  if op == "set" then
-    value_bytes, value_err = core.object_encode(box, value)
-    if not value_bytes then
-      return nil, value_err
-    end
+  local key_bytes, value_bytes = encode(self, { key = key, value = value, box = box })
+  if key_bytes == nil then
+    return nil, value_bytes
   end
   local fence = more and more.fence
   repeat
