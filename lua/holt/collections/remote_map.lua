@@ -105,23 +105,18 @@ function RemoteMap.internal.changed(self, type, key, old, new, count)
     if has_listeners and asked.is_write and (asked.flags & words.SILENT == 0 or asked.begins and asked.verb ~= "clear") then
       tell(self, asked, new)
     end
-  elseif type == "clear" then -- the map is destroyed, and the operations that waited with it
-    for _, question in pairs(self.asked) do
-      question.is_missed, question.was_destroyed = true, true
-      question.gate:open()
-    end
-    if self.desk then
-      serve.destroyed(self.desk)
-    end
   else
+    local is_destroyed = type == "clear" -- and the operations that waited with it
     for _, question in pairs(self.asked) do
-      question.is_missed = true
+      question.is_missed, question.was_destroyed = true, question.was_destroyed or is_destroyed
       question.gate:open()
     end
     if self.desk then
-      serve.missed(self.desk)
+      serve.missed(self.desk, is_destroyed)
     end
-    self.events:miss(type == "resync" and count or nil)
+    if not is_destroyed then
+      self.events:miss(type == "resync" and count or nil)
+    end
   end
 end
 

@@ -79,7 +79,10 @@ function await(self, question)
     local code = texts:find("^TOOLARGE") and "too_large" or redis_codes.of(texts)
     return object.fail(self, code, "its store refused: %s", texts)
   end
-  return question.shape(done, texts)
+  if question.shape then
+    return question.shape(done, texts)
+  end
+  return true
 end
 
 ---Run one operation on the store, and return `shape(done, texts)` of its answer.
@@ -88,7 +91,7 @@ end
 ---@param verb string
 ---@param texts string[]
 ---@param opts? { timeout?: number, fence?: integer }
----@param shape fun(done: boolean[], texts: (string|false)[]): ...
+---@param shape? fun(done: boolean[], texts: (string|false)[]): ... Without it the result is true.
 function M.ask(self, method, verb, texts, opts, shape)
   opts = opts or {}
   local question = {
@@ -143,19 +146,19 @@ function M.fetch(self, method, keys, opts)
   end)
 end
 
----Encode keys and values: `list` has each value, followed by whether it is a key. Or nil and the error.
+---The texts of a request, or nil and the error.
 ---@param self holt.RemoteMap
----@param list any[]
+---@param list any[] Entries, one after the other: each is a key, followed by its values.
+---@param width integer The items of one entry.
 ---@return string[]|nil
 ---@return holt.Error? err
-function M.encode(self, list)
-  local texts = {}
-  for i = 1, #list, 2 do
-    local bytes, err = core.object_encode(self.coded, list[i], list[i + 1])
-    if not bytes then
+function M.encode(self, list, width)
+  local texts, err = {}, nil
+  for i, item in ipairs(list) do
+    texts[i], err = core.object_encode(self.coded, item, (i - 1) % width == 0)
+    if err then
       return nil, err
     end
-    texts[#texts + 1] = bytes
   end
   return texts
 end
@@ -171,6 +174,23 @@ function M.decode(self, bytes, is_key)
     return nil, value
   end
   return value
+end
+
+---The values that were found for these keys, by key; and the error of the first one that cannot be read.
+---@param self holt.RemoteMap
+---@param keys any[]
+---@param found (string|false)[]
+---@return table
+---@return holt.Error? err
+function M.by_key(self, keys, found)
+  local result, first = {}, nil
+  for i, key in ipairs(keys) do
+    if found[i] then
+      local value, err = M.decode(self, found[i])
+      result[key], first = value, first or err
+    end
+  end
+  return result, first
 end
 
 return M

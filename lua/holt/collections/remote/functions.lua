@@ -59,7 +59,7 @@ local function encoded(self, value, is_key)
 end
 
 local function get(self, key)
-  local value = self.functions.get(key)
+  local value = self.functions.get(decoded(self, key, true))
   return value ~= nil and encoded(self, value)
 end
 
@@ -70,12 +70,7 @@ function reads.sync()
 end
 
 function reads.get(self, texts)
-  local parts = {}
-  for i, key in ipairs(texts) do
-    local value = get(self, decoded(self, key, true))
-    parts[i] = words.entry(value ~= false, value)
-  end
-  return table.concat(parts)
+  return words.found(texts, function(key) return get(self, key) end)
 end
 
 function reads.size(self)
@@ -95,7 +90,7 @@ function reads.page(self, texts)
   table.sort(list)
   local parts = { words.entry(true, #list > most and "+" .. list[most] or "0") }
   for i = 1, math.min(most, #list) do
-    local value = has_values and get(self, decoded(self, list[i], true))
+    local value = has_values and get(self, list[i])
     if not has_values or value then -- the entry may have been removed meanwhile
       parts[#parts + 1] = words.entry(true, list[i]) .. words.entry(true, value)
     end
@@ -104,25 +99,18 @@ function reads.page(self, texts)
 end
 
 local function write(self, asked)
-  local functions, texts = self.functions, asked.texts
+  local functions = self.functions
   if asked.verb == "clear" then
     functions.clear()
     return words.entry(true)
   end
-  local parts, width, verb = {}, words.WRITES[asked.verb], asked.verb
-  for i = 1, #texts, width do
-    local key = decoded(self, texts[i], true)
-    local old = get(self, key)
-    local is_if = verb == "update_if" or verb == "remove_if"
-    local does = verb == "set" or (verb == "insert" and not old) or (verb == "remove" and old) or (is_if and old == texts[i + width - 1])
-    if does and (verb == "remove" or verb == "remove_if") then
-      functions.remove(key)
-    elseif does then
-      functions.set(key, decoded(self, texts[i + 1]))
+  return words.write(asked, function(key) return get(self, key) end, function(key, value)
+    if value then
+      functions.set(decoded(self, key, true), decoded(self, value))
+    else
+      functions.remove(decoded(self, key, true))
     end
-    parts[#parts + 1] = words.entry(does, not (does and is_if) and old)
-  end
-  return table.concat(parts)
+  end)
 end
 
 -- The answer of `f`, or its error, which is returned to the caller.

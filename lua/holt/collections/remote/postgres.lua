@@ -91,11 +91,7 @@ function reads.sync()
 end
 
 function reads.get(batch, texts)
-  local parts = {}
-  for i, key in ipairs(texts) do
-    parts[i] = words.entry(batch.values[key] and true or false, batch.values[key])
-  end
-  return table.concat(parts)
+  return words.found(texts, function(key) return batch.values[key] end)
 end
 
 function reads.size(batch)
@@ -119,22 +115,14 @@ end
 ---@param asked holt.RemoteAsked
 ---@return string answer
 local function write(batch, asked)
-  local texts, verb = asked.texts, asked.verb
-  if verb == "clear" then
+  if asked.verb == "clear" then
     batch.values, batch.changed = {}, {}
     query(batch, CLEAR)
     return words.entry(true)
   end
-  local parts, width, is_if = {}, words.WRITES[verb], verb == "update_if" or verb == "remove_if"
-  for i = 1, width > 0 and #texts or 0, math.max(width, 1) do
-    local key, old = texts[i], batch.values[texts[i]]
-    local does = verb == "set" or (verb == "insert" and not old) or (verb == "remove" and old) or (is_if and old == texts[i + width - 1])
-    if does then
-      batch.values[key], batch.changed[key] = verb ~= "remove" and verb ~= "remove_if" and texts[i + 1], true
-    end
-    parts[#parts + 1] = words.entry(does and true or false, not (does and is_if) and old)
-  end
-  return width > 0 and table.concat(parts) or words.entry(true)
+  return words.write(asked, function(key) return batch.values[key] end, function(key, value)
+    batch.values[key], batch.changed[key] = value, true
+  end)
 end
 
 -- The map's last step, and the answers up to it, by step. It locks them.

@@ -37,7 +37,7 @@ end
 function RemoteMap:get(key, opts)
   object.check_key(self, "get", key)
   opts = read_options("get", opts)
-  local texts, err = encode(self, { key, true })
+  local texts, err = encode(self, { key }, 1)
   if not texts then
     return nil, err
   end
@@ -54,11 +54,7 @@ end
 function RemoteMap:get_all(keys, opts)
   object.check_keys(self, "get_all", keys)
   opts = read_options("get_all", opts)
-  local list = {}
-  for i, key in ipairs(keys) do
-    list[2 * i - 1], list[2 * i] = key, true
-  end
-  local texts, err = encode(self, list)
+  local texts, err = encode(self, keys, 1)
   if not texts then
     return nil, err
   end
@@ -67,14 +63,9 @@ function RemoteMap:get_all(keys, opts)
   if not found then
     return nil, err
   end
-  local result = {}
-  for i, key in ipairs(keys) do
-    if found[i] then
-      result[key], err = decode(self, found[i])
-      if err then
-        return nil, err
-      end
-    end
+  local result, problem = asking.by_key(self, keys, found)
+  if problem then
+    return nil, problem
   end
   return result
 end
@@ -98,9 +89,7 @@ end
 ---Wait until all earlier operations, from any member, are done.
 function RemoteMap:sync(timeout)
   arguments.timeout("remote_map:sync", timeout)
-  return ask(self, "sync", "sync", {}, { timeout = timeout }, function()
-    return true
-  end)
+  return ask(self, "sync", "sync", {}, { timeout = timeout })
 end
 
 -- The next page: bytes of keys and values in turn, and the cursor for the next page; nil at the end.

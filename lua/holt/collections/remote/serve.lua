@@ -188,15 +188,9 @@ end
 
 ---Some events were missed: ask the cluster.
 ---@param desk holt.RemoteDesk
-function M.missed(desk)
-  desk.is_stale, desk.is_destroyed = true, false
-  desk.gate:open()
-end
-
----The map was destroyed: wait for the first operation of its next life.
----@param desk holt.RemoteDesk
-function M.destroyed(desk)
-  desk.is_stale, desk.is_destroyed = true, true
+---@param is_destroyed boolean The map was destroyed: wait for the first operation of its next life before that.
+function M.missed(desk, is_destroyed)
+  desk.is_stale, desk.is_destroyed = true, is_destroyed
   desk.gate:open()
 end
 

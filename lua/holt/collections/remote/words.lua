@@ -57,6 +57,38 @@ function M.refusal(text)
   return "\2" .. text
 end
 
+---The answer of `get` for these keys.
+---@param keys string[]
+---@param get fun(key: string): string|false|nil
+---@return string
+function M.found(keys, get)
+  local parts = {}
+  for i, key in ipairs(keys) do
+    local value = get(key)
+    parts[i] = M.entry(value and true or false, value)
+  end
+  return table.concat(parts)
+end
+
+---Carry out a write of entries, and return its answer.
+---@param asked holt.RemoteAsked
+---@param get fun(key: string): string|false|nil
+---@param put fun(key: string, value: string|false) False: remove the entry.
+---@return string
+function M.write(asked, get, put)
+  local parts, texts, verb, width = {}, asked.texts, asked.verb, M.WRITES[asked.verb]
+  local is_if = verb == "update_if" or verb == "remove_if"
+  for i = 1, #texts, width do
+    local old = get(texts[i])
+    local does = verb == "set" or (verb == "insert" and not old) or (verb == "remove" and old) or (is_if and old == texts[i + width - 1])
+    if does then
+      put(texts[i], verb ~= "remove" and verb ~= "remove_if" and texts[i + 1])
+    end
+    parts[#parts + 1] = M.entry(does and true or false, not (does and is_if) and old)
+  end
+  return table.concat(parts)
+end
+
 ---@param bytes string
 ---@return boolean[]|nil done
 ---@return (string|false)[]|string texts Or the store's message for a refusal.

@@ -3,8 +3,10 @@
 local asking = require("holt.collections.remote.ask")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
+local tables = require("holt.util.tables")
 local words = require("holt.collections.remote.words")
 
 local ask, fetch, encode, decode = asking.ask, asking.fetch, asking.encode, asking.decode
@@ -15,7 +17,7 @@ local RemoteMap = {}
 -- An operation on one key: true and the previous value, or false and the present value.
 local function write(self, method, list, opts)
   opts = options.check("remote_map:" .. method, opts, object.WRITE_RULES)
-  local texts, err = encode(self, list)
+  local texts, err = encode(self, list, #list)
   if not texts then
     return nil, err
   end
@@ -31,25 +33,32 @@ end
 function RemoteMap:set(key, value, opts)
   object.check_key(self, "set", key)
   object.check_value(self, "set", value)
-  return write(self, "set", { key, true, value, false }, opts)
+  return write(self, "set", { key, value }, opts)
 end
 
 ---Set the value if the key does not exist: true, or false and the present value.
 function RemoteMap:insert(key, value, opts)
   object.check_key(self, "insert", key)
   object.check_value(self, "insert", value)
-  return write(self, "insert", { key, true, value, false }, opts)
+  return write(self, "insert", { key, value }, opts)
 end
 
 ---Remove a key: true and the previous value, or false.
 function RemoteMap:remove(key, opts)
   object.check_key(self, "remove", key)
-  return write(self, "remove", { key, true }, opts)
+  return write(self, "remove", { key }, opts)
 end
 
--- For codecs that may encode equal values differently, and for `equal`: read the value, compare it here, and use the bytes that
--- were found as the condition.
-local function compare_and(self, method, texts, expected, opts)
+-- A write under a condition. For codecs that may encode equal values differently, and for `equal`: read the value, compare it here,
+-- and use the bytes that were found as the condition.
+local function write_if(self, method, entry, expected, opts)
+  if self.is_canonical then
+    return write(self, method, lists.joined(entry, { expected }), opts)
+  end
+  local texts, problem = encode(self, entry, #entry)
+  if not texts then
+    return nil, problem
+  end
   opts = options.check("remote_map:" .. method, opts, object.WRITE_RULES)
   local deadline = core.now() + (opts.timeout or core.patience(self.timeout))
   repeat
@@ -67,7 +76,7 @@ local function compare_and(self, method, texts, expected, opts)
     elseif not (self.equal or codecs.same)(value, expected) then
       return false, value
     end
-    texts[method == "update_if" and 3 or 2] = found[1]
+    texts[#entry + 1] = found[1]
     left.timeout = math.max(0, deadline - core.now())
     local ok
     ok, err = ask(self, method, method, texts, left, function(done)
@@ -85,39 +94,19 @@ function RemoteMap:update_if(key, value, expected, opts)
   object.check_key(self, "update_if", key)
   object.check_value(self, "update_if", value)
   object.check_value(self, "update_if", expected, "expected value")
-  if self.is_canonical then
-    return write(self, "update_if", { key, true, value, false, expected, false }, opts)
-  end
-  local texts, err = encode(self, { key, true, value, false })
-  if not texts then
-    return nil, err
-  end
-  return compare_and(self, "update_if", texts, expected, opts)
+  return write_if(self, "update_if", { key, value }, expected, opts)
 end
 
 ---Remove the key if its value equals `expected`: true, or false and the present value.
 function RemoteMap:remove_if(key, expected, opts)
   object.check_key(self, "remove_if", key)
   object.check_value(self, "remove_if", expected, "expected value")
-  if self.is_canonical then
-    return write(self, "remove_if", { key, true, expected, false }, opts)
-  end
-  local texts, err = encode(self, { key, true })
-  if not texts then
-    return nil, err
-  end
-  return compare_and(self, "remove_if", texts, expected, opts)
+  return write_if(self, "remove_if", { key }, expected, opts)
 end
 
 ---Remove all entries. This also resets a map whose store has lost data.
 function RemoteMap:clear(opts)
-  return ask(self, "clear", "clear", {}, options.check("remote_map:clear", opts, object.WRITE_RULES), function()
-    return true
-  end)
-end
-
-local function succeeded()
-  return true
+  return ask(self, "clear", "clear", {}, options.check("remote_map:clear", opts, object.WRITE_RULES))
 end
 
 ---After `store_lost`: go on with the entries that the store has.
@@ -126,7 +115,7 @@ function RemoteMap:resume(opts)
   local ok, err
   for _ = 1, 2 do -- the first round may be the operation that discovers the loss
     ok, err = ask(self, "resume", "set", {}, opts, function() -- a write of no entries, which members of every release can run
-      return ask(self, "resume", "sync", {}, { timeout = opts.timeout }, succeeded)
+      return ask(self, "resume", "sync", {}, { timeout = opts.timeout })
     end)
     if ok then
       return true
@@ -137,10 +126,15 @@ function RemoteMap:resume(opts)
   return nil, err
 end
 
--- Write many keys, in as many steps as their size requires. `keys`: in order; `texts`: `width` for each. `shape(done, found)` gets
--- the answers of all steps.
-local function write_all(self, method, verb, keys, texts, opts, shape)
-  local width = words.WRITES[verb]
+-- Write many keys, in as many steps as their size requires: true and the previous values by key. An insert gives true, or false and the
+-- present values. `list` has the entries of `keys`, in their order.
+local function write_all(self, verb, keys, list, opts)
+  local method, width = verb .. "_all", words.WRITES[verb]
+  opts = options.check("remote_map:" .. method, opts, object.WRITE_RULES)
+  local texts, problem = encode(self, list, width)
+  if not texts then
+    return nil, problem
+  end
   local all_done, all_found = {}, {}
   local function go_on()
     local from, bytes, step = #all_done * width + 1, 0, {}
@@ -150,8 +144,10 @@ local function write_all(self, method, verb, keys, texts, opts, shape)
         step[#step + 1] = texts[i]
       end
     end
-    if #step == 0 then
-      return shape(all_done, all_found)
+    if #step == 0 and verb == "insert" and not lists.find(all_done, false) then
+      return true
+    elseif #step == 0 then
+      return verb ~= "insert", (asking.by_key(self, keys, all_found))
     end
     local results = table.pack(ask(self, method, verb, step, opts, function(done, found)
       table.move(done, 1, #done, #all_done + 1, all_done)
@@ -168,78 +164,33 @@ local function write_all(self, method, verb, keys, texts, opts, shape)
   return go_on()
 end
 
--- The keys of a table in an order that is the same each time, and the texts of its entries.
-local function entries(self, given)
-  local keys, list = {}, {}
-  for key in pairs(given) do
-    keys[#keys + 1] = key
-  end
-  table.sort(keys, function(a, b)
-    return tostring(a) < tostring(b)
-  end)
+-- The keys of a table in an order that is the same each time, and each of them followed by its value.
+local function entries(given)
+  local keys, list = tables.keys(given), {}
   for i, key in ipairs(keys) do
-    table.move({ key, true, given[key], false }, 1, 4, 4 * i - 3, list)
+    list[2 * i - 1], list[2 * i] = key, given[key]
   end
-  local texts, err = encode(self, list)
-  return texts and keys, texts or err
-end
-
-local function by_key(self, keys, found)
-  local result = {}
-  for i, key in ipairs(keys) do
-    if found[i] then
-      result[key] = decode(self, found[i])
-    end
-  end
-  return result
+  return keys, list
 end
 
 ---Set all entries of a table: true and the previous values by key.
 function RemoteMap:set_all(given, opts)
   object.check_table(self, "set_all", given)
-  opts = options.check("remote_map:set_all", opts, object.WRITE_RULES)
-  local keys, texts = entries(self, given)
-  if not keys then
-    return nil, texts
-  end
-  return write_all(self, "set_all", "set", keys, texts, opts, function(_, found)
-    return true, by_key(self, keys, found)
-  end)
+  local keys, list = entries(given)
+  return write_all(self, "set", keys, list, opts)
 end
 
 ---Add the entries whose keys do not exist: true, or false and the present values by key.
 function RemoteMap:insert_all(given, opts)
   object.check_table(self, "insert_all", given)
-  opts = options.check("remote_map:insert_all", opts, object.WRITE_RULES)
-  local keys, texts = entries(self, given)
-  if not keys then
-    return nil, texts
-  end
-  return write_all(self, "insert_all", "insert", keys, texts, opts, function(done, found)
-    for i = 1, #keys do
-      if not done[i] then
-        return false, by_key(self, keys, found)
-      end
-    end
-    return true
-  end)
+  local keys, list = entries(given)
+  return write_all(self, "insert", keys, list, opts)
 end
 
 ---Remove several keys: true and the previous values by key.
 function RemoteMap:remove_all(keys, opts)
   object.check_keys(self, "remove_all", keys)
-  opts = options.check("remote_map:remove_all", opts, object.WRITE_RULES)
-  local list = {}
-  for i, key in ipairs(keys) do
-    list[2 * i - 1], list[2 * i] = key, true
-  end
-  local texts, err = encode(self, list)
-  if not texts then
-    return nil, err
-  end
-  return write_all(self, "remove_all", "remove", keys, texts, opts, function(_, found)
-    return true, by_key(self, keys, found)
-  end)
+  return write_all(self, "remove", keys, keys, opts)
 end
 
 return RemoteMap
