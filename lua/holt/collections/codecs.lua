@@ -26,44 +26,28 @@ local RULES = {
 }
 
 local ID = core.constants.codec
+
+-- A codec in Lua. `decode` gives true and the value, or nil and an error.
+local function new(id, is_canonical, encode, decode)
+  return { id = id, canonical = is_canonical, core = { id = id, encode = encode, decode = decode } }
+end
+
+-- The same for functions whose `decode` gives the value, or nil and an error.
+local function of_functions(id, is_canonical, functions)
+  return new(id, is_canonical, functions.encode, function(bytes)
+    local value, err = functions.decode(bytes)
+    if value == nil then
+      return nil, err
+    end
+    return true, value
+  end)
+end
+
 local RAW = { id = ID.raw, canonical = true, core = ID.raw }
 local MSGPACK = { id = ID.msgpack, canonical = true, core = ID.msgpack }
-local JSON = {
-  id = ID.json,
-  canonical = false,
-  core = {
-    id = ID.json,
-    encode = json.encode,
-    decode = function(bytes)
-      local value, err = json.decode(bytes)
-      if err then
-        return nil, err
-      end
-      return true, value
-    end,
-  },
-}
+local JSON = of_functions(ID.json, false, json)
 M.raw, M.msgpack, M.json = RAW, MSGPACK, JSON
 local BUILT_IN = { raw = RAW, msgpack = MSGPACK, json = JSON }
-
--- A message of a schema: equal values have equal bytes, and it says itself what is wrong.
-local function of_message(message)
-  return {
-    id = codec.protobuf_id,
-    canonical = true,
-    core = {
-      id = codec.protobuf_id,
-      encode = message.encode,
-      decode = function(bytes)
-        local value, err = message.decode(bytes)
-        if value == nil then
-          return nil, err
-        end
-        return true, value
-      end,
-    },
-  }
-end
 
 local function wrap(name, given)
   return function(...)
@@ -92,9 +76,7 @@ local function custom(what, name, given, level)
   if problem then
     error(("%s: %s: %s"):format(what, name, problem), level + 1)
   end
-  local encode, decode = wrap(name, fields)
-  local id = fields.id or 16
-  return { id = id, canonical = fields.canonical == true, core = { id = id, encode = encode, decode = decode } }
+  return new(fields.id or codec.first_custom_id, fields.canonical == true, wrap(name, fields))
 end
 
 local Unknown = {}
@@ -106,7 +88,7 @@ function M.unknown(id)
   local function refuse()
     return errors.fail("codec", ("this node does not have the codec with the id %d; open the object in the script"):format(id))
   end
-  return setmetatable({ id = id, canonical = true, core = { id = id, encode = refuse, decode = refuse } }, Unknown)
+  return setmetatable(new(id, true, refuse, refuse), Unknown)
 end
 
 ---The codec that an option means: a name, or a table { encode, decode, id?, canonical? }.
@@ -122,7 +104,7 @@ function M.resolve(what, name, given, known, level)
   elseif getmetatable(given) == Unknown then
     return given --[[@as holt.ObjectCodec]]
   elseif schemas.is_message(given) then
-    return of_message(given)
+    return of_functions(codec.protobuf_id, true, given) -- equal values have equal bytes, and it says itself what is wrong
   elseif type(given) == "table" then
     return custom(what, name, given, level + 1)
   elseif BUILT_IN[given] then

@@ -52,6 +52,14 @@ local function closed(self)
   return errors.fail("closed", ("this handle of emitter '%s' is closed"):format(self.name))
 end
 
+-- Why this handle has no subscription to the event.
+local function fail_unsubscribed(self, event)
+  if self.closed then
+    return closed(self)
+  end
+  return errors.fail("not_subscribed", ("emitter '%s': this node does not listen to '%s'"):format(self.name, event))
+end
+
 -- One operation on this node's own subscription to an event: done, found | nil, err
 local function own(self, op, event, meta, expected, timeout)
   local id = core.cluster_self(self.node)
@@ -309,12 +317,8 @@ end
 function Emitter:unsubscribe(event, f, opts)
   check_event("unsubscribe", event)
   local timeout = object.timeout(self, "unsubscribe", opts)
-  if self.closed then
-    return closed(self)
-  end
-  local list = self.listeners[event]
-  if not list then
-    return errors.fail("not_subscribed", ("emitter '%s': this node does not listen to '%s'"):format(self.name, event))
+  if self.closed or not self.listeners[event] then
+    return fail_unsubscribed(self, event)
   end
   return unsubscribe(self, event, f and function(listener)
     return listener.f == f
@@ -326,11 +330,8 @@ end
 function Emitter:update_meta(event, meta, ...)
   check_event("update_meta", event)
   options.surplus("emitter:update_meta", (select(2, ...)))
-  if self.closed then
-    return closed(self)
-  end
-  if not self.listeners[event] then
-    return errors.fail("not_subscribed", ("emitter '%s': this node does not listen to '%s'"):format(self.name, event))
+  if self.closed or not self.listeners[event] then
+    return fail_unsubscribed(self, event)
   end
   local op = select("#", ...) > 0 and OP.update_if or OP.update
   local done, found = own(self, op, event, meta, (...), self.timeout)
@@ -409,23 +410,22 @@ local function finish(work)
   end
 end
 
-local function encode(self, method, event, ...)
-  local bytes, err = (self.payloads[event] or codec.msgpack).encode(...)
-  if not bytes then
-    err.message = ("emitter:%s: '%s': %s"):format(method, event, err.message)
-    return nil, err
+-- The bytes of an event, if they fit into one frame; then the ids of the nodes that listen to it, and their names by id.
+local function prepare(self, method, event, ...)
+  if self.closed then
+    return closed(self)
   end
-  return bytes
-end
-
--- The bytes of an event, if they fit into one frame.
-local function payload(self, method, event, ...)
+  local members, names = listeners_of(self, event)
+  if not members then
+    return nil, names
+  end
   local frame_max = core.node_frame_max(self.node)
   if not frame_max then
     return closed(self)
   end
-  local bytes, err = encode(self, method, event, ...)
+  local bytes, err = (self.payloads[event] or codec.msgpack).encode(...)
   if not bytes then
+    err.message = ("emitter:%s: '%s': %s"):format(method, event, err.message)
     return nil, err
   end
   local total = #bytes + #self.name + #event + FRAME_REST
@@ -433,7 +433,7 @@ local function payload(self, method, event, ...)
     local text = "emitter:%s: '%s' has %d bytes, at most %d fit into a frame; send it in pieces, or send where it can be fetched"
     return errors.fail("too_large", text:format(method, event, total, frame_max))
   end
-  return bytes
+  return bytes, members, names
 end
 
 local function outbox_of(node, id)
@@ -490,16 +490,9 @@ end
 ---those that did not answer, and why not, by name.
 function Emitter:publish(event, ...)
   check_event("publish", event)
-  if self.closed then
-    return closed(self)
-  end
-  local members, names = listeners_of(self, event)
-  if not members then
-    return nil, names
-  end
-  local bytes, err = payload(self, "publish", event, ...)
+  local bytes, members, names = prepare(self, "publish", event, ...)
   if not bytes then
-    return nil, err
+    return nil, members
   end
   local self_id, handled, silent, why, calls = core.cluster_self(self.node), {}, {}, {}, {}
   local deadline = core.now() + self.timeout
@@ -536,16 +529,9 @@ end
 ---The same without waiting for handlers: whether anybody listens. It waits for room for the event, as `emit` does.
 function Emitter:notify(event, ...)
   check_event("notify", event)
-  if self.closed then
-    return closed(self)
-  end
-  local members, names = listeners_of(self, event)
-  if not members then
-    return nil, names
-  end
-  local bytes, err = payload(self, "notify", event, ...)
+  local bytes, members, names = prepare(self, "notify", event, ...)
   if not bytes then
-    return nil, err
+    return nil, members
   end
   local self_id, lost = core.cluster_self(self.node), nil
   local deadline = core.now() + self.timeout

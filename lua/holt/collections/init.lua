@@ -105,40 +105,12 @@ local function open(self, kind, name, given)
   return object
 end
 
----A shared map, got or created: the first write creates it for everyone.
-function Node:map(name, opts)
-  local map = open(self, "map", name, opts)
-  return map
-end
-
----A shared queue.
-function Node:queue(name, opts)
-  local queue = open(self, "queue", name, opts)
-  return queue
-end
-
----A shared record.
-function Node:record(name, opts)
-  local record = open(self, "record", name, opts)
-  return record
-end
-
----A shared emitter.
-function Node:emitter(name, opts)
-  local shared = open(self, "emitter", name, opts)
-  return shared
-end
-
----A shared counter.
-function Node:counter(name, opts)
-  local counter = open(self, "counter", name, opts)
-  return counter
-end
-
----A map whose entries live in a store outside of the cluster, such as Redis.
-function Node:remote_map(name, opts)
-  local map = open(self, "remote_map", name, opts)
-  return map
+-- A shared object, got or created: the first write creates it for everyone.
+for _, kind in ipairs({ "map", "queue", "record", "emitter", "counter", "remote_map" }) do
+  Node[kind] = function(self, name, opts)
+    local handle = open(self, kind, name, opts) -- no tail call: misuse is told by counting levels
+    return handle
+  end
 end
 
 ---The handle of an object of any kind, with its stored codecs; and whether the handle is new, so that the caller closes it.
@@ -163,7 +135,8 @@ function Node:queues(opts)
   return require("holt.collections.backlog").queues(self)
 end
 
-local function check_name(method, name)
+local function check_lock(self, method, name)
+  check_member(self, method, 3)
   if type(name) ~= "string" or name == "" or #name > 250 or name:find("\0", 1, true) then
     error(("node:%s: the name must be a string of 1 to 250 bytes without a zero byte"):format(method), 3)
   end
@@ -172,16 +145,14 @@ end
 ---Take a lock that has one holder at a time in the whole cluster. Returns the lock, which the caller closes; or `nil, err`
 ---(`locked`, `timeout`).
 function Node:lock(name, opts)
-  check_member(self, "lock", 2)
-  check_name("lock", name)
+  check_lock(self, "lock", name)
   local lock, err = require("holt.collections.semaphore").acquire(self, "lock", name, 1, opts, 3)
   return lock, err
 end
 
 ---The same for one of `limit` places.
 function Node:semaphore(name, limit, opts)
-  check_member(self, "semaphore", 2)
-  check_name("semaphore", name)
+  check_lock(self, "semaphore", name)
   if math.type(limit) ~= "integer" or limit < 1 then
     error("node:semaphore: the limit must be a whole number above 0, got " .. tostring(limit), 2)
   end
@@ -191,8 +162,7 @@ end
 
 ---Set a new end for a lock that any node has detached. False: its lease has ended.
 function Node:extend_lock(name, lease, ttl)
-  check_member(self, "extend_lock", 2)
-  check_name("extend_lock", name)
+  check_lock(self, "extend_lock", name)
   if type(ttl) ~= "number" or ttl ~= ttl or ttl <= 0 then
     error("node:extend_lock: expected a number of seconds above 0, got " .. tostring(ttl), 2)
   end
@@ -201,15 +171,13 @@ end
 
 ---Release a lock that any node has detached. False: its lease has ended.
 function Node:release_lock(name, lease)
-  check_member(self, "release_lock", 2)
-  check_name("release_lock", name)
+  check_lock(self, "release_lock", name)
   return require("holt.collections.semaphore").change_detached(self, name, lease)
 end
 
 ---The names of the nodes that hold a lock or semaphore.
 function Node:holders(name)
-  check_member(self, "holders", 2)
-  check_name("holders", name)
+  check_lock(self, "holders", name)
   return require("holt.collections.semaphore").holders(self, name)
 end
 
