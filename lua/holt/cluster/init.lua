@@ -13,8 +13,6 @@ local M = {
   closed = events.closed,
   methods = membership.methods,
   check_member = membership.check_member,
-  problem = settings.problem,
-  for_core = settings.for_core,
 }
 M.methods.set_quota = quota.set
 

@@ -34,8 +34,8 @@ function Node:ready(timeout)
   return core.cluster_wait(self, "ready", seconds(self, "ready", timeout, READY_TIMEOUT))
 end
 
--- Without that member more than half of the voters would have can_lead = false: true and the error that says so.
-local function fail_unled(self, method, name)
+-- The error for a member without which more than half of the voters would have can_lead = false; else nil.
+local function unled(self, method, name)
   local voters, leading, others = 0, 0, {}
   for _, member in ipairs(self:members() or {}) do
     if member.role == "voter" and member.name ~= name then
@@ -45,17 +45,17 @@ local function fail_unled(self, method, name)
     end
   end
   if voters == 0 or leading * 2 >= voters then
-    return false
+    return nil
   end
   local text = "%s: without '%s' more than half of the voters would have can_lead = false (%s); take one of these out first"
-  return true, select(2, errors.fail("invalid", text:format(method, name, table.concat(others, ", "))))
+  return errors.new("invalid", text:format(method, name, table.concat(others, ", ")))
 end
 
 ---Leave the cluster: a leader hands over first. True once the others have agreed.
 function Node:leave(timeout)
   timeout = seconds(self, "leave", timeout)
-  local refused, err = fail_unled(self, "leave", self.name)
-  if refused then
+  local err = unled(self, "leave", self.name)
+  if err then
     return nil, err
   end
   return core.cluster_wait(self, "leave", timeout)
@@ -122,10 +122,14 @@ function Node:role()
   return status.role
 end
 
--- An error `not_found` that names who is there.
-local function fail_no_member(self, method, name)
-  local names = lists.pluck(self:members() or {}, "name")
-  return errors.fail("not_found", ("%s: no member is named '%s'; there are: %s"):format(method, name, table.concat(names, ", ")))
+-- Wait for a change that concerns one member. An error `not_found` names who is there.
+local function change_member(self, method, change, name, timeout)
+  local ok, err = core.cluster_wait(self, change, timeout or self.cluster_settings.request_timeout, name)
+  if not ok and err.code == "not_found" then
+    local names = lists.pluck(self:members() or {}, "name")
+    return errors.fail("not_found", ("%s: no member is named '%s'; there are: %s"):format(method, name, table.concat(names, ", ")))
+  end
+  return ok, err
 end
 
 ---Hand leadership to that member, or to the best one.
@@ -142,11 +146,7 @@ function Node:transfer(name, opts)
       return errors.fail("invalid", ("transfer: '%s' cannot lead: %s"):format(name, why))
     end
   end
-  local ok, err = core.cluster_wait(self, "transfer", timeout or self.cluster_settings.request_timeout, name)
-  if not ok and err.code == "not_found" then
-    return fail_no_member(self, "transfer", name)
-  end
-  return ok, err
+  return change_member(self, "transfer", "transfer", name, timeout)
 end
 
 ---Take a member out of the cluster, one that is gone for good.
@@ -154,15 +154,11 @@ function Node:remove_member(name, opts)
   check_member(self, "remove_member", 2)
   arguments.expect("node:remove_member", name, "string", "a member's name")
   local timeout = options.check("node:remove_member", opts, TRANSFER_RULES).timeout
-  local refused, why = fail_unled(self, "remove_member", name)
-  if refused then
-    return nil, why
+  local err = unled(self, "remove_member", name)
+  if err then
+    return nil, err
   end
-  local ok, err = core.cluster_wait(self, "remove", timeout or self.cluster_settings.request_timeout, name)
-  if not ok and err.code == "not_found" then
-    return fail_no_member(self, "remove_member", name)
-  end
-  return ok, err
+  return change_member(self, "remove_member", "remove", name, timeout)
 end
 
 ---Run `f()` in a task while this node leads; it is canceled when leadership ends, and begun anew with the next.

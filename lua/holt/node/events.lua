@@ -16,10 +16,6 @@ local M = {}
 
 local NO_PEER_SILENCE = 60 -- seconds between two log lines about events without a peer
 
-local open_nodes = nodes.open
-local announce, watch_keys = links.announce, links.watch_keys
-local set_watch = watchdog.set_watch
-
 M.NODE_EVENTS = lists.joined({ "listening", "peer_connected", "peer_disconnected", "gap", "dropped", "error", "slow_handler", "closed" },
   cluster.EVENTS)
 
@@ -69,9 +65,9 @@ function tells.refused(node, _, told)
 end
 
 function tells.closed(node)
-  open_nodes[node] = nil
-  watch_keys(node)
-  set_watch()
+  nodes.open[node] = nil
+  links.watch_keys(node)
+  watchdog.set_watch()
   cluster.closed(node)
   journal.closed(node)
   node.events:fire("closed")
@@ -81,15 +77,15 @@ for name, tell in pairs(journal.tells) do
   tells["journal_" .. name] = tell
 end
 
-local function dispatch(node, kind, told, ...)
+function M.dispatch(node, kind, told, ...)
   if kind == "client" then
     return require("holt.collections.serving")[told](node, ...)
   end
   tells[kind](node, told.peer ~= 0 and peers.of(node, told.peer, told) or nil, told)
   if kind == "initialized" then
-    announce(node)
+    links.announce(node)
   elseif kind == "close" then
-    watch_keys(node)
+    links.watch_keys(node)
   end
 end
 
@@ -120,7 +116,5 @@ function M.raised(value, traceback, what, owner)
   end
   return heard
 end
-
-M.dispatch = dispatch
 
 return M

@@ -13,6 +13,7 @@ local fields = require("holt.node.fields")
 local handlers = require("holt.script.handlers")
 local journal = require("holt.journal")
 local links = require("holt.node.links")
+local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
 local options = require("holt.util.options")
 local peers = require("holt.link.peers")
@@ -32,16 +33,6 @@ require("holt.collections") -- registers with the cluster
 local M = {}
 
 local MSGPACK = core.constants.codec.msgpack
-
-local ADDRESSES = fields.ADDRESSES
-local LISTENERS = fields.LISTENERS
-local ORIGINS = fields.ORIGINS
-local SETTINGS = fields.SETTINGS
-local KEYS = fields.KEYS
-local open_nodes = nodes.open
-local NODE_EVENTS, dispatch = events.NODE_EVENTS, events.dispatch
-local advertised, watch_keys = links.advertised, links.watch_keys
-local set_watch = watchdog.set_watch
 
 ---@class holt.Node
 ---@field name string
@@ -63,7 +54,7 @@ end
 
 ---A journal of this node, got or made: durable, signed events that every holder ends up with.
 function Node:journal(name, opts)
-  local log, err = journal.open(self, name, opts, advertised(self), 2)
+  local log, err = journal.open(self, name, opts, links.advertised(self), 2)
   return log, err
 end
 
@@ -120,9 +111,9 @@ end
 local function give_up(node, err)
   core.node_close(node, false)
   drain.abandon(node)
-  watch_keys(node)
-  open_nodes[node] = nil
-  set_watch()
+  links.watch_keys(node)
+  nodes.open[node] = nil
+  watchdog.set_watch()
   error(err, 0)
 end
 
@@ -149,7 +140,7 @@ local function settings_problem(settings, origins)
   end
   return type(settings.transport) == "table" and transport.problem(settings.transport)
     or tls.problem(settings)
-    or settings.cluster and cluster.problem(settings.cluster, #list_of(settings.listen) > 0, origins)
+    or settings.cluster and cluster_settings.problem(settings.cluster, #list_of(settings.listen) > 0, origins)
     or nil
 end
 
@@ -208,14 +199,14 @@ function M.new(given)
     error("holt.node: " .. problem, 2)
   end
   local shared_secret = secret.take(settings, origins)
-  local node = setmetatable({ [ORIGINS] = origins, [SETTINGS] = settings }, Node)
-  node[peers.KEY], node[peers.GIVEN_UP], node[ADDRESSES], node[LISTENERS] = {}, {}, {}, {}
+  local node = setmetatable({ [fields.ORIGINS] = origins, [fields.SETTINGS] = settings }, Node)
+  node[peers.KEY], node[peers.GIVEN_UP], node[fields.ADDRESSES], node[fields.LISTENERS] = {}, {}, {}, {}
   cluster.attach(node, settings)
   node.journals_open = {}
-  node.events = emitter.new("node.events", NODE_EVENTS, function(name, count)
+  node.events = emitter.new("node.events", events.NODE_EVENTS, function(name, count)
     cluster.listens(node, name, count)
   end)
-  local given_to_core = setmetatable({ cluster = cluster.for_core(settings), readers = node.backend.readers }, { __index = settings })
+  local given_to_core = setmetatable({ cluster = cluster_settings.for_core(settings), readers = node.backend.readers }, { __index = settings })
   given_to_core.secret = shared_secret
   if type(settings.transport) == "table" then
     given_to_core.transport_box = transport.new(settings.transport)
@@ -224,9 +215,9 @@ function M.new(given)
     if not text then
       error("holt.node: " .. unreadable.message, 2)
     end
-    given_to_core.transport, given_to_core.keys_text, node[KEYS] = "tls", text, text
+    given_to_core.transport, given_to_core.keys_text, node[fields.KEYS] = "tls", text, text
   end
-  local box, err = core.node_new(given_to_core, node, dispatch)
+  local box, err = core.node_new(given_to_core, node, events.dispatch)
   if not box then
     error(("holt.node: %s"):format(err.message), 2)
   end
@@ -242,9 +233,9 @@ function M.new(given)
   for _, rule in ipairs(plan.subjects) do
     core.node_use_codec(node, rule[2], rule[1])
   end
-  open_nodes[node] = true
+  nodes.open[node] = true
   handlers.attach(node)
-  set_watch()
+  watchdog.set_watch()
   local is_monitored, why = pcall(scope.within, nil, start_monitor, node, settings)
   if not is_monitored then
     give_up(node, type(why) == "string" and (why:gsub("^lua/holt/node/init%.lua:%d+: node:http:", "option 'http' (--http):")) or why)
@@ -254,20 +245,13 @@ function M.new(given)
     if not ok then
       give_up(node, actual)
     end
-    table.insert(node[ADDRESSES], actual)
-    watch_keys(node)
+    table.insert(node[fields.ADDRESSES], actual)
+    links.watch_keys(node)
     core.go(function() -- the script sets its handlers first
       node.events:fire("listening", actual)
     end)
   end
-  for _, address in ipairs(list_of(settings.connect)) do
-    local peer, failure = node:connect(address)
-    if not peer then
-      give_up(node, failure)
-    end
-  end
-  local join = settings.cluster and settings.cluster.join
-  for _, address in ipairs(join and list_of(join) or {}) do
+  for _, address in ipairs(lists.joined(list_of(settings.connect), list_of(settings.cluster and settings.cluster.join))) do
     local peer, failure = node:connect(address)
     if not peer then
       give_up(node, failure)

@@ -14,50 +14,42 @@ local tls = require("holt.link.tls")
 local M = {}
 
 local CONNECT_RULES = { attempts = { "integer", min = 1 } }
-local REQUEST_TIMEOUT = 5
 local READY_TIMEOUT = 30
-
-local ADDRESSES = fields.ADDRESSES
-local ANNOUNCED = fields.ANNOUNCED
-local LISTENERS = fields.LISTENERS
-local SETTINGS = fields.SETTINGS
-local KEYS = fields.KEYS
-local KEYS_WATCH = fields.KEYS_WATCH
 
 local Node = {}
 M.methods = Node
 
 -- Keys are looked after while the node listens or has peers, so that this keeps no program alive.
-local function watch_keys(node)
-  local is_wanted = node[KEYS] and node:is_open() and (#node[ADDRESSES] > 0 or #core.node_peers(node) > 0)
-  if is_wanted and not node[KEYS_WATCH] then
-    node[KEYS_WATCH] = tls.watch(node, node[SETTINGS].keys, node[KEYS])
-  elseif not is_wanted and node[KEYS_WATCH] then
-    node[KEYS_WATCH]:cancel()
-    node[KEYS_WATCH] = nil
+function M.watch_keys(node)
+  local is_wanted = node[fields.KEYS] and node:is_open() and (#node[fields.ADDRESSES] > 0 or #core.node_peers(node) > 0)
+  if is_wanted and not node[fields.KEYS_WATCH] then
+    node[fields.KEYS_WATCH] = tls.watch(node, node[fields.SETTINGS].keys, node[fields.KEYS])
+  elseif not is_wanted and node[fields.KEYS_WATCH] then
+    node[fields.KEYS_WATCH]:cancel()
+    node[fields.KEYS_WATCH] = nil
   end
 end
 
 -- The address for other nodes: the configured one, else the listening address. If that means all interfaces (0.0.0.0), it is the
 -- local address of a link; nil before the first link.
-local function advertised(node)
-  local told = node[SETTINGS].advertise
+function M.advertised(node)
+  local told = node[fields.SETTINGS].advertise
   if told then
     return type(told) == "string" and { told } or { table.unpack(told) }
   end
   local list = {}
-  for _, address in ipairs(node[ADDRESSES]) do
+  for _, address in ipairs(node[fields.ADDRESSES]) do
     list[#list + 1] = core.node_reachable(node, address)
   end
   return list
 end
 
 -- Journals announce this node's address, which may be known only after the first link.
-local function announce(node)
-  local list = advertised(node)
+function M.announce(node)
+  local list = M.advertised(node)
   local text = table.concat(list, " ")
-  if text ~= node[ANNOUNCED] then
-    node[ANNOUNCED] = text
+  if text ~= node[fields.ANNOUNCED] then
+    node[fields.ANNOUNCED] = text
     journal.listening(node, list)
   end
 end
@@ -69,7 +61,7 @@ local function check_address(method, address)
 end
 
 -- Whether an address is being dialled for the first time.
-local function is_dialling(node)
+function M.is_dialling(node)
   for _, status in ipairs(core.node_peers(node, true)) do
     if status.connects == 0 and status.attempts == 0 and peers.of(node, status.number, status).wanted then
       return true
@@ -81,7 +73,7 @@ end
 -- What a former run of the script has opened for this address. Each run finds a listener once, for it may ask for port 0 several
 -- times.
 local function find_listener(node, address, run)
-  for _, listener in ipairs(run and node[LISTENERS] or {}) do
+  for _, listener in ipairs(run and node[fields.LISTENERS] or {}) do
     if listener.wanted == address and listener.run and listener.run ~= run then
       return listener
     end
@@ -101,11 +93,11 @@ function Node:listen(address)
   if not ok then
     return nil, actual
   end
-  table.insert(self[LISTENERS], { wanted = address, actual = actual, run = run })
-  table.insert(self[ADDRESSES], actual)
-  watch_keys(self)
+  table.insert(self[fields.LISTENERS], { wanted = address, actual = actual, run = run })
+  table.insert(self[fields.ADDRESSES], actual)
+  M.watch_keys(self)
   self.events:fire("listening", actual)
-  announce(self)
+  M.announce(self)
   return true, actual
 end
 
@@ -121,7 +113,7 @@ function Node:connect(address, opts)
   local peer = peers.of(self, number, core.node_peer_status(self, number) or { address = address })
   peer.wanted = address
   self[peers.GIVEN_UP][address] = nil
-  watch_keys(self)
+  M.watch_keys(self)
   peer.attempts_max = opts.attempts or peer.attempts_max
   return peer
 end
@@ -156,8 +148,8 @@ end
 ---Wait until this node and all that it is connected with know each other's subscriptions.
 function Node:flush(timeout)
   arguments.timeout("node:flush", timeout)
-  local deadline = core.now() + (timeout or self[SETTINGS].request_timeout or REQUEST_TIMEOUT)
-  while self:is_open() and is_dialling(self) do
+  local deadline = core.now() + (timeout or self.cluster_settings.request_timeout)
+  while self:is_open() and M.is_dialling(self) do
     if core.now() >= deadline then
       return errors.fail("timeout", "flush: no link yet to " .. unlinked(self))
     end
@@ -196,10 +188,5 @@ function Node:peers()
   end
   return list
 end
-
-M.advertised = advertised
-M.announce = announce
-M.is_dialling = is_dialling
-M.watch_keys = watch_keys
 
 return M

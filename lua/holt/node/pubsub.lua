@@ -16,11 +16,11 @@ M.methods = Node
 ---Send an event to every other node that listens to it. Waits where a present peer's window is full.
 Node.emit = core.node_emit
 
-local function check_subject(what, word, subject, is_pattern)
+function M.check_subject(what, word, subject, is_pattern)
   arguments.refuse_if(what, core.subject_problem(arguments.string(what, word, subject), is_pattern))
 end
 
-local function check_handler(what, f)
+function M.check_handler(what, f)
   if f == nil then
     arguments.refuse(what, "the handler must be a function, got nil; write function(…) … end there, or the name of one without brackets")
   end
@@ -36,8 +36,8 @@ local function check_group(group, pattern)
 end
 
 local function subscribe(node, what, pattern, f, opts)
-  check_subject(what, "pattern", pattern, true)
-  check_handler(what, f)
+  M.check_subject(what, "pattern", pattern, true)
+  M.check_handler(what, f)
   opts = options.check(what, opts, ON_RULES)
   if opts.group then
     check_group(opts.group, pattern)
@@ -61,14 +61,11 @@ end
 
 ---Take a handler away; without one all of that pattern.
 function Node:off(pattern, f)
-  check_subject("node:off", "pattern", pattern, true)
+  M.check_subject("node:off", "pattern", pattern, true)
   if f ~= nil then
-    check_handler("node:off", f)
+    M.check_handler("node:off", f)
   end
   return handlers.off(self, pattern, f)
 end
-
-M.check_handler = check_handler
-M.check_subject = check_subject
 
 return M

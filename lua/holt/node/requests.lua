@@ -1,7 +1,6 @@
 --- Request and reply: the methods with which a node serves a subject and calls one.
 -- @module holt.node.requests
 local core = require("holt.core")
-local fields = require("holt.node.fields")
 local handlers = require("holt.script.handlers")
 local links = require("holt.node.links")
 local options = require("holt.util.options")
@@ -12,11 +11,6 @@ local M = {}
 
 local SERVE_RULES = { concurrency = { "integer", min = 1 } }
 local CALL_RULES = { timeout = { "seconds" } }
-local REQUEST_TIMEOUT = 5
-
-local SETTINGS = fields.SETTINGS
-local check_handler, check_subject = pubsub.check_handler, pubsub.check_subject
-local is_dialling = links.is_dialling
 
 local Node = {}
 M.methods = Node
@@ -43,8 +37,8 @@ end
 
 ---Answer requests for a subject: what `f(request)` returns is the reply, what it raises is the caller's error.
 function Node:serve(subject, f, opts)
-  check_subject("node:serve", "subject", subject, false)
-  check_handler("node:serve", f)
+  pubsub.check_subject("node:serve", "subject", subject, false)
+  pubsub.check_handler("node:serve", f)
   local concurrency = options.check("node:serve", opts, SERVE_RULES).concurrency
   local served, err = handlers.serve(self, subject, f, concurrency)
   if not served then
@@ -69,7 +63,7 @@ end
 -- Whether a route to a service may still appear. Clients come all the time, so those that came after the call began do not count.
 local function may_find_way(node, began)
   local linked = math.max(node[peers.LINKED] or -math.huge, math.min(node[peers.CLIENT_LINKED] or -math.huge, began))
-  return core.now() < linked + WAYS_KNOWN or is_dialling(node) or has_untold_link(node)
+  return core.now() < linked + WAYS_KNOWN or links.is_dialling(node) or has_untold_link(node)
 end
 
 local function ask(node, subject, count, request, deadline)
@@ -98,13 +92,11 @@ end
 function Node:call(subject, ...)
   local count = select("#", ...)
   local request, opts = ...
-  check_subject("node:call", "subject", subject, false)
+  pubsub.check_subject("node:call", "subject", subject, false)
   if count > 2 or (opts ~= nil and type(opts) ~= "table") then
     error("node:call: takes a subject, one request and a table of options; put several values into one table", 2)
   end
-  local timeout = opts ~= nil and options.check("node:call", opts, CALL_RULES).timeout
-    or self[SETTINGS].request_timeout
-    or REQUEST_TIMEOUT
+  local timeout = opts ~= nil and options.check("node:call", opts, CALL_RULES).timeout or self.cluster_settings.request_timeout
   local began = core.now()
   local deadline = began + timeout
   return conclude(self, subject, count, request, began, deadline, ask(self, subject, count, request, deadline))

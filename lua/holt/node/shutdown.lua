@@ -11,11 +11,6 @@ local M = {}
 local HOLD_MAX = 0.5 -- seconds that a closing node leaves events unhandled while it waits for a connected peer
 local LET_GO = 10 -- seconds until a folder that is not let go of is not waited for any longer
 
-local SETTINGS = fields.SETTINGS
-local CLOSING = fields.CLOSING
-local KEYS = fields.KEYS
-local open_nodes = nodes.open
-
 local Node = {}
 M.methods = Node
 
@@ -28,7 +23,7 @@ local function end_hold(node)
       end
     end
   end
-  while node[SETTINGS].name or node[KEYS] do -- no peer keeps events for a node with a random name
+  while node[fields.SETTINGS].name or node[fields.KEYS] do -- no peer keeps events for a node with a random name
     core.sleep(HOLD_MAX)
     if awaits_peer() then
       break
@@ -39,7 +34,7 @@ end
 
 local function close(node, folders)
   local is_last = true
-  for other in pairs(open_nodes) do
+  for other in pairs(nodes.open) do
     is_last = is_last and (other == node or drain.is_draining(other))
   end
   local seconds = drain.node(node, is_last)
@@ -47,7 +42,7 @@ local function close(node, folders)
   local is_closed, err = core.node_close(node, true, seconds)
   holding:cancel()
   holding:join()
-  local data, deadline = node[SETTINGS].data, core.now() + LET_GO
+  local data, deadline = node[fields.SETTINGS].data, core.now() + LET_GO
   while data and core.has_folder(data, folders) and core.now() < deadline do -- so that the next may have it
     core.sleep(0.002)
   end
@@ -58,12 +53,12 @@ end
 ---that are still being dialled or briefly away. When `drain_timeout` is over, each remaining step still gets a second. Then say goodbye,
 ---close, and release the data folder for the next node.
 function Node:close()
-  local closing = self[CLOSING]
+  local closing = self[fields.CLOSING]
   if closing and closing:status() == "done" then
     return true
   elseif not closing then
     closing = core.go(close, self, core.folders_opened()) -- those that come later are of others
-    self[CLOSING] = closing
+    self[fields.CLOSING] = closing
   elseif not self:is_open() then
     core.node_close(self, false)
   elseif (scope.context() or {}).role ~= "work" then

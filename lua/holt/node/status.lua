@@ -14,11 +14,6 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
-local ADDRESSES = fields.ADDRESSES
-local ORIGINS = fields.ORIGINS
-local SETTINGS = fields.SETTINGS
-local advertised = links.advertised
-
 local Node = {}
 M.methods = Node
 
@@ -104,8 +99,8 @@ function Node:status()
     id = self.id,
     boot = self.boot,
     open = self:is_open(),
-    listen = codec.array({ table.unpack(self[ADDRESSES]) }),
-    advertise = codec.array(advertised(self)),
+    listen = codec.array({ table.unpack(self[fields.ADDRESSES]) }),
+    advertise = codec.array(links.advertised(self)),
     peers = codec.array(list),
     slow = codec.array(core.node_slow(self)),
     groups = codec.array(groups_of(self)),
@@ -121,8 +116,8 @@ end
 ---Every setting in force and where it came from.
 function Node:settings()
   local list = {}
-  for name, origin in pairs(self[ORIGINS]) do
-    list[name] = { value = self[SETTINGS][name], origin = origin }
+  for name, origin in pairs(self[fields.ORIGINS]) do
+    list[name] = { value = self[fields.SETTINGS][name], origin = origin }
   end
   return list
 end

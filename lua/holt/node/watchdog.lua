@@ -13,15 +13,12 @@ if from_variable and from_variable >= 0 then -- it also holds before the first n
   core.watch(0, from_variable)
 end
 
-local SETTINGS = fields.SETTINGS
-local open_nodes = nodes.open
-
 -- Handlers of all nodes of a state share its loop: the smallest of their settings counts.
-local function set_watch()
+function M.set_watch()
   local tick, limit, tasks
-  for node in pairs(open_nodes) do
-    tasks = math.min(tasks or math.maxinteger, node[SETTINGS].max_tasks or math.maxinteger)
-    local warning = node[SETTINGS].handler_warning or HANDLER_WARNING
+  for node in pairs(nodes.open) do
+    tasks = math.min(tasks or math.maxinteger, node[fields.SETTINGS].max_tasks or math.maxinteger)
+    local warning = node[fields.SETTINGS].handler_warning or HANDLER_WARNING
     if warning > 0 and warning < (limit or math.huge) then
       limit = warning
     end
@@ -40,7 +37,5 @@ core.on_slow(function(where, seconds)
     node.events:fire("slow_handler", where, seconds)
   end
 end)
-
-M.set_watch = set_watch
 
 return M
