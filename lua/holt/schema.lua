@@ -142,25 +142,25 @@ function Schema:text()
   return assert(self.handle:text())
 end
 
-local Messages = {}
-
-function Messages:__index(name)
-  if type(name) ~= "string" then
-    return nil
-  end
-  local message = rawget(self, Messages):message(name)
-  return message or nil
-end
-
-function Messages:__pairs()
-  local schema = rawget(self, Messages)
-  local names, i = schema:names(), 0
-  return function()
-    i = i + 1
-    if names[i] then
-      return names[i], (schema:message(names[i]))
-    end
-  end
+---A table that finds its values on demand, as `schema.messages` does; `pairs` goes over the names in their order.
+---@param names_of fun(): string[]
+---@param find fun(name: string): any
+---@return table
+function M.by_name(names_of, find)
+  return setmetatable({}, {
+    __index = function(_, name)
+      return type(name) == "string" and find(name) or nil
+    end,
+    __pairs = function()
+      local names, i = names_of(), 0
+      return function()
+        i = i + 1
+        if names[i] then
+          return names[i], (find(names[i]))
+        end
+      end
+    end,
+  })
 end
 
 local function finish(handle, root)
@@ -169,7 +169,7 @@ local function finish(handle, root)
     return nil, err
   end
   local schema = setmetatable({ handle = handle, name = root, by_number = {} }, Schema)
-  schema.messages = setmetatable({ [Messages] = schema }, Messages)
+  schema.messages = M.by_name(function() return schema:names() end, function(name) return schema:message(name) end)
   return schema
 end
 

@@ -16,9 +16,6 @@ local wide = require("holt.util.wide")
 
 local M = {}
 
----A value as JSON can say it.
-M.to_json_value = jsonable.value
-
 -- --- Operations -------------------------------------------------------------------------------------------------
 
 local operations = {}

@@ -327,28 +327,6 @@ function Codecs:names()
   return lists.keys(names)
 end
 
-local Messages = {}
-
-function Messages:__index(name)
-  local codecs = rawget(self, Messages)
-  if type(name) ~= "string" or not (codecs.own[name] or codecs.registered[name] or codecs.schema) then
-    return nil
-  end
-  local found = codecs:find(name)
-  return found or nil
-end
-
-function Messages:__pairs()
-  local codecs = rawget(self, Messages)
-  local names, i = codecs:names(), 0
-  return function()
-    i = i + 1
-    if names[i] then
-      return names[i], (codecs:find(names[i]))
-    end
-  end
-end
-
 ---@class holt.JournalCodecsOptions
 ---@field schema? holt.Schema
 ---@field default? "raw"|"msgpack"|"json"|table For names without a codec where there is no schema: raw.
@@ -375,7 +353,9 @@ function M.new(given)
       return errors.fail("schema", ("the schema has a message '%s', a name that is the journal's own; call it otherwise"):format(name))
     end
   end
-  self.messages = setmetatable({ [Messages] = self }, Messages)
+  self.messages = schemas.by_name(function() return self:names() end, function(name)
+    return (self.own[name] or self.registered[name] or self.schema) and self:find(name)
+  end)
   return self
 end
 

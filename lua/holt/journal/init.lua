@@ -110,17 +110,6 @@ function Log:read(opts)
   return made, nil, loop.FIRST
 end
 
-local function finish(self, entry)
-  setmetatable(entry, { __name = "holt.entry", __tostring = reader.entry_text })
-  local ok, value = self.codecs:decode(entry.name, entry.payload)
-  if not ok then
-    value.entry, value.position = entry, entry.position
-    return nil, value
-  end
-  entry.payload = value
-  return entry
-end
-
 ---The entry of this hash, or nil and an error (`not_found`).
 function Log:get(hash)
   if type(hash) ~= "string" or #hash ~= 64 or hash:find("%X") then
@@ -136,7 +125,7 @@ function Log:get(hash)
   elseif not list[1] then
     return errors.fail("not_found", "this hash is of an entry of the journal's own, not of an event")
   end
-  return finish(self, list[1])
+  return reader.decode(self, setmetatable(list[1], { __name = "holt.entry", __tostring = reader.entry_text }))
 end
 
 ---Where the cursor stands: the position of the next entry it wants; nil when there is none of this name. With a second
@@ -466,43 +455,27 @@ for name, tell in pairs(tells) do
   end
 end
 
----A peer that this node dials is connected.
----@param node holt.Node
----@param address string
-function M.connected(node, address)
-  for _, log in pairs(node.journals_open) do
-    peers.remember(log, address)
+-- A function of a node that calls `f(log, ...)` for each of its open journals.
+local function for_each(f)
+  return function(node, ...)
+    for _, log in pairs(node.journals_open) do
+      f(log, ...)
+    end
   end
 end
 
----The script closed a peer.
----@param node holt.Node
----@param address string
-function M.parted(node, address)
-  for _, log in pairs(node.journals_open) do
-    peers.forget(log, address)
-  end
-end
-
-require("holt.link.peers").observe({ connected = M.connected, parted = M.parted })
+require("holt.link.peers").observe({ connected = for_each(peers.remember), parted = for_each(peers.forget) })
 
 ---The node listens somewhere.
----@param node holt.Node
----@param addresses string[]
-function M.listening(node, addresses)
-  for _, log in pairs(node.journals_open) do
-    peers.announce(log, addresses)
-  end
-end
+---@type fun(node: holt.Node, addresses: string[])
+M.listening = for_each(peers.announce)
 
 ---The node is closed for good.
----@param node holt.Node
-function M.closed(node)
-  for _, log in pairs(node.journals_open) do
-    end_use(log)
-    log.events:fire("closed")
-  end
-end
+---@type fun(node: holt.Node)
+M.closed = for_each(function(log)
+  end_use(log)
+  log.events:fire("closed")
+end)
 
 options.check_self(Log, "log", "read register_codec heads stats verify compact known_peers close")
 

@@ -4,6 +4,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local loop = require("holt.util.loop")
+local must = require("holt.util.must")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 
@@ -282,9 +283,19 @@ local function fill(self)
   return false
 end
 
-local function wait(self)
-  local ok, err = core.journal_wait(self.log[1], self.position)
-  return ok, err
+---Decode the payload of an entry in place.
+---@param log holt.Log
+---@param entry holt.Entry
+---@return holt.Entry|nil entry
+---@return holt.Error? err With `position` and `entry`.
+function M.decode(log, entry)
+  local ok, value = log.codecs:decode(entry.name, entry.payload)
+  if not ok then
+    value.position, value.entry = entry.position, entry
+    return nil, value
+  end
+  entry.payload = value
+  return entry
 end
 
 -- What was read goes through: the payload decoded, the filter asked. nil when the filter does not want it.
@@ -294,12 +305,7 @@ local function finish_entry(self, entry)
   end
   setmetatable(entry, self.entries)
   if not self.raw then
-    local ok, value = self.log.codecs:decode(entry.name, entry.payload)
-    if not ok then
-      value.position, value.entry = entry.position, entry
-      error(value, 0)
-    end
-    entry.payload = value
+    must(M.decode(self.log, entry))
   end
   if self.predicate and not self.predicate(entry) then
     return nil
@@ -335,7 +341,7 @@ function Reader:next()
     if not found then
       if err and (err.code ~= "closed" or not self.follow) then
         error(err, 0)
-      elseif err or not self.follow or not wait(self) then
+      elseif err or not self.follow or not core.journal_wait(self.log[1], self.position) then
         break
       end
     end

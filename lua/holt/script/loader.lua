@@ -2,6 +2,7 @@
 -- a circle of modules that require each other gives a clear error. Under `holt run`, modules lie beside the script.
 -- @module holt.script.loader
 local core = require("holt.core")
+local paths = require("holt.util.paths")
 local text = require("holt.util.text")
 
 local M = {}
@@ -102,22 +103,24 @@ end
 -- Folders that package.path cannot contain, because their names have its special characters.
 local odd_folders = {}
 
-local function find_file(name)
-  for _, folder in ipairs(odd_folders) do
+-- The file of a module in one of these folders.
+local function find_in(folders, name)
+  for _, folder in ipairs(folders) do
     for _, ending in ipairs { ".lua", "/init.lua" } do
       local path = folder .. name:gsub("%.", "/") .. ending
-      local file <close> = io.open(path)
-      if file then
+      if paths.exists(path) then
         return path
       end
     end
   end
-  return package.searchpath(name, package.path)
 end
 
 -- Like Lua's own searcher, except for how it reads a file.
 local function search(name)
-  local path, problem = find_file(name)
+  local path, problem = find_in(odd_folders, name), nil
+  if not path then
+    path, problem = package.searchpath(name, package.path)
+  end
   if not path then
     return problem
   end
@@ -166,17 +169,6 @@ function M.look_beside(script)
   end
 end
 
-local function lies_in(folders, name)
-  for _, folder in ipairs(folders) do
-    local base = folder .. name:gsub("%.", "/")
-    local file <close> = io.open(base .. ".lua") or io.open(base .. "/init.lua")
-    if file then
-      return true
-    end
-  end
-  return false
-end
-
 ---For a reload: follow the script's link again, and let the modules beside it load anew.
 ---@param script string Its path.
 ---@return fun() look_back Restores the folders.
@@ -184,7 +176,7 @@ function M.look_again(script)
   local path, folders, odd = package.path, beside, odd_folders
   M.look_beside(script)
   for name in pairs(package.loaded) do
-    if type(name) == "string" and not name:find("^holt%f[.\0]") and (lies_in(folders, name) or lies_in(beside, name)) then
+    if type(name) == "string" and not name:find("^holt%f[.\0]") and (find_in(folders, name) or find_in(beside, name)) then
       package.loaded[name] = nil
     end
   end
