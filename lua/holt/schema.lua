@@ -9,11 +9,6 @@ local texts = require("holt.util.text")
 
 local M = {}
 
----@class holt.SchemaOptions
----@field name? string What the text is called in messages: "shop.proto" unless said otherwise. Of a text only.
----@field folders? string[] Where imports are looked for, after the folder of the file.
----@field files? table<string, string> Texts by name, which imports are looked for in first.
-
 local RULES = {
   name = { "string" },
   folders = { "list" },
@@ -25,12 +20,6 @@ local LONGEST = 4 * 1024 * 1024
 --- Messages --------------------------------------------------------------------------------------------------------
 
 ---@class holt.Message
----@field name string Without its package: "Order.Item".
----@field full_name string "shop.Order.Item"
----@field encode fun(value: table): string|nil, holt.Error? Canonical bytes, or nil and `schema`, which names the field.
----@field decode fun(bytes: string, opts?: { defaults?: boolean }): table|nil, holt.Error?
----@field check fun(bytes: string): true|nil, holt.Error? Whether they are this message and nothing else.
----@field schema holt.Schema
 
 local Message = {}
 Message.__index = Message
@@ -79,7 +68,6 @@ end
 --- Schemas ---------------------------------------------------------------------------------------------------------
 
 ---@class holt.Schema
----@field name string The file it came from.
 ---@field messages table<string, holt.Message> By full name, or its end where only one message ends so; pairs() goes
 --- over those that stand on the outermost level, imported ones included, google's not.
 ---@field private handle userdata

@@ -12,18 +12,6 @@ local M = {}
 
 local COUNT = { "integer", min = 1, max = 1000 }
 
----@class holt.TopologyNode
----@field name string
----@field connect? string[] Names of other nodes of the file, or addresses.
----@field client? boolean It does not listen, and dials the nodes that are no clients.
----@field count? integer So many nodes alike, with a number behind the name.
----@field script? string Instead of the file's.
----@field listen? string Instead of host:base_port + its place - 1.
----@field env? table<string, string> Besides the file's.
----@field args? string[] For the script, instead of the file's.
----@field options? table Options of holt.node, besides the file's.
----@field restart? "always"|"on-failure"|"never" Instead of the file's.
-
 -- A shape that does not exist: say which do.
 setmetatable(M, {
   __index = function(_, name)

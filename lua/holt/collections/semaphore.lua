@@ -86,9 +86,6 @@ end
 --- Held ---------------------------------------------------------------------------------------------------------------
 
 ---@class holt.Lock
----@field name string
----@field fence integer A fencing token, which rises with each holder: pass it to every write, so that writes of older holders are refused.
----@field ends number By holt.now(): until then the lock is certainly held.
 ---@field private hold holt.LockHold
 local Lock = {}
 Lock.__index = Lock

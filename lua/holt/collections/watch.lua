@@ -13,15 +13,7 @@ local M = {}
 local CATCH_UP = 1 -- seconds
 local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = { "boolean" }, timeout = { "seconds" } }
 
----@class holt.Change
----@field type "insert"|"update"|"remove"|"expire"|"clear"|"reset"
----@field key any nil with clear and reset.
----@field value any The new value.
----@field old any The previous value.
----@field revision integer The revision of the log entry that made the change; all changes of a transaction have the same one.
-
 ---@class holt.Watch
----@field revision integer All changes up to this revision were returned: pass it as `since` to resume later, on any member.
 ---@field waiter? table While a task waits for a change.
 local Watch = {}
 Watch.__index = Watch

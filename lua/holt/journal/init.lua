@@ -51,12 +51,9 @@ local VERIFY_BATCH = 256
 local OPEN_PAUSE, LOCK_WAIT = 0.02, 5 -- seconds between two attempts to open; of waiting for another program's lock
 
 ---@class holt.Log
----@field name string
----@field node holt.Node
 ---@field id string The public key of the data directory, 64 hexadecimal digits.
 ---@field events holt.Emitter
 ---@field messages table<string, { encode: function, decode: function }>
----@field closed boolean
 ---@field private run integer|nil The run of the script that opened it.
 ---@field mending holt.Gate|nil Readers wait there for damaged entries.
 local Log = {}

@@ -23,19 +23,6 @@ local RULES = {
   raw = { "boolean" },
 }
 
----An entry of a journal.
----@class holt.Entry
----@field hash string 64 hexadecimal digits; the same on every holder.
----@field author string The key of the author's chain, 64 hexadecimal digits.
----@field sequence integer The author's number of it.
----@field holder string The `log.id` of the data directory that wrote it.
----@field node string The name of the node that wrote it.
----@field name string
----@field payload any
----@field key string|nil
----@field time number Seconds since 1970 by the author's clock.
----@field position integer Its place in this holder's journal.
-
 ---Raises if a key has a wrong length.
 ---@param key string|nil
 ---@param what string

@@ -48,11 +48,6 @@ M.CLIENT_LINKED = {}
 M.GIVEN_UP = {}
 
 ---@class holt.Peer
----@field name string|nil The other node's name, once it is known.
----@field id string|nil The other node's id.
----@field address string The address that this node dials; "" if the other side dialled.
----@field is_client boolean Whether the other node is a client of this member.
----@field node holt.Node
 local Peer = {}
 Peer.__index = Peer
 

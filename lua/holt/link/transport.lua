@@ -9,16 +9,6 @@ local M = {}
 -- How long a stream that is closed may go on writing what it still has.
 local LINGER = 5
 
----@class holt.TransportStream
----@field read fun(self: holt.TransportStream): string|nil, any Waits for bytes; nil at the end, nil and an error when it broke.
----@field write fun(self: holt.TransportStream, bytes: string): any, any Waits until it can take more; nil and an error when it broke.
----@field close fun(self: holt.TransportStream) Its read and write must come back then.
----@field peer? string Where the other end is, for people.
-
----@class holt.Transport
----@field listen fun(address: string, on_stream: fun(stream: holt.TransportStream)): { close: function, address?: string }|nil, any
----@field connect fun(address: string): holt.TransportStream|nil, any
-
 -- What went wrong as a word and a sentence.
 local function words(err, otherwise)
   if type(err) == "table" and err.message then

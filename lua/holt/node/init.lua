@@ -35,9 +35,6 @@ local M = {}
 local MSGPACK = core.constants.codec.msgpack
 
 ---@class holt.Node
----@field name string
----@field id string
----@field boot string
 ---@field events holt.Emitter
 ---@field cluster_settings table Of a node with a cluster.
 ---@field backend holt.Backend

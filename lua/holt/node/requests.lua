@@ -16,8 +16,6 @@ local Node = {}
 M.methods = Node
 
 ---@class holt.Service
----@field node holt.Node
----@field subject string
 local Service = {}
 Service.__index = Service
 
