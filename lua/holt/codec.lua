@@ -1,5 +1,6 @@
 --- Codecs: how the arguments of an event become bytes. msgpack (the default), json, raw, or your own.
 -- @module holt.codec
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
@@ -77,6 +78,10 @@ end
 
 local rules = { encode = { "function" }, decode = { "function" }, id = { "integer", min = 16, max = 255 } }
 
+local function refuse(format, ...)
+  arguments.refuse("holt.node", format, ...)
+end
+
 -- A codec of the user's, whose functions take and return plain values, in the shape the runtime calls.
 local function wrap(name, codec)
   return function(...)
@@ -96,27 +101,23 @@ local function wrap(name, codec)
 end
 
 -- Check a table { encode, decode, id? } and give its id and functions.
-local function custom(name, codec, level)
+local function custom(name, codec)
   if type(codec) ~= "table" then
-    error(("holt.node: codec '%s' must be a table { encode, decode }, but it is a %s"):format(name, type(codec)), level)
-  end
-  if schemas.is_message(codec) then
-    error(("holt.node: codec '%s' is a message; give the node its schema and use the codec 'protobuf'"):format(name), level)
+    refuse("codec '%s' must be a table { encode, decode }, but it is a %s", name, type(codec))
+  elseif schemas.is_message(codec) then
+    refuse("codec '%s' is a message; give the node its schema and use the codec 'protobuf'", name)
   end
   local given = { encode = codec.encode or codec[1], decode = codec.decode or codec[2], id = codec.id }
   if not given.encode or not given.decode then
-    error(("holt.node: codec '%s' needs both functions, encode and decode"):format(name), level)
+    refuse("codec '%s' needs both functions, encode and decode", name)
   end
-  local problem = options.problems(given, rules)
-  if problem then
-    error(("holt.node: codec '%s': %s"):format(name, problem), level)
-  end
+  arguments.refuse_if(("holt.node: codec '%s'"):format(name), options.problems(given, rules))
   local encode, decode = wrap(name, given)
   return { id = given.id or M.first_custom_id, encode = encode, decode = decode }
 end
 
 -- The schema that the option means.
-local function schema_of(given, level)
+local function schema_of(given)
   if getmetatable(given) == schemas.Schema then
     return given
   end
@@ -126,49 +127,42 @@ local function schema_of(given, level)
   end
   if not schema then
     local why = err and err.message or "a schema is what holt.schema gives, a .proto text or the name of a file"
-    error("holt.node: option 'schema': " .. why, level + 1)
+    refuse("option 'schema': %s", why)
   end
   return schema
 end
 
----What `codec`, `codecs` and `subjects` of a node's options come to. Raises for misuse at `level`.
+---What `codec`, `codecs` and `subjects` of a node's options come to. Raises for misuse.
 ---@param settings table
----@param level integer
 ---@return { default: integer, customs: table<integer, table>, subjects: { [1]: string, [2]: integer }[] }
-function M.plan(settings, level)
-  level = level + 1
+function M.plan(settings)
   local ids, customs = tables.merged(M.ids), { [M.ids.json] = M.json }
-  local function register(name, codec, depth) -- `depth` functions lie between this one and plan
-    codec = custom(name, codec, level + depth + 2)
+  local function register(name, codec)
+    codec = custom(name, codec)
     if customs[codec.id] then
-      error(
-        ("holt.node: two codecs have the id %d; give each its own: id = 16 … 255, the same on all nodes"):format(codec.id),
-        level + depth + 1
-      )
+      refuse("two codecs have the id %d; give each its own: id = 16 … 255, the same on all nodes", codec.id)
     end
     ids[name], customs[codec.id] = codec.id, codec
   end
   if settings.schema ~= nil then
-    ids.protobuf, customs[M.protobuf_id] = M.protobuf_id, M.protobuf(schema_of(settings.schema, level + 1))
+    ids.protobuf, customs[M.protobuf_id] = M.protobuf_id, M.protobuf(schema_of(settings.schema))
   end
   for name, codec in pairs(settings.codecs or {}) do
     if type(name) ~= "string" or M.ids[name] or name == "protobuf" then
-      error(("holt.node: '%s' cannot be the name of a codec of your own"):format(tostring(name)), level)
+      refuse("'%s' cannot be the name of a codec of your own", tostring(name))
     end
-    register(name, codec, 0)
+    register(name, codec)
   end
   local function resolve(what, codec)
-    if type(codec) == "string" then
-      if codec == "protobuf" and not ids[codec] then
-        error(("holt.node: %s names the codec 'protobuf', which needs the option 'schema'"):format(what), level + 1)
-      elseif not ids[codec] then
-        local hint = options.suggest(codec, lists.keys(ids))
-        error(("holt.node: %s names the codec '%s', which is not known%s"):format(what, codec, hint), level + 1)
-      end
-      return ids[codec]
+    if type(codec) ~= "string" then
+      register(what, codec)
+      return ids[what]
+    elseif codec == "protobuf" and not ids[codec] then
+      refuse("%s names the codec 'protobuf', which needs the option 'schema'", what)
+    elseif not ids[codec] then
+      refuse("%s names the codec '%s', which is not known%s", what, codec, options.suggest(codec, lists.keys(ids)))
     end
-    register(what, codec, 1)
-    return ids[what]
+    return ids[codec]
   end
   local plan = { default = M.ids.msgpack, customs = customs, subjects = {} }
   if settings.codec ~= nil then
@@ -176,12 +170,9 @@ function M.plan(settings, level)
   end
   for pattern, codec in pairs(settings.subjects or {}) do
     if type(pattern) ~= "string" then
-      error("holt.node: option 'subjects' maps patterns to codecs: { ['sensor.>'] = 'raw' }", level)
+      refuse("option 'subjects' maps patterns to codecs: { ['sensor.>'] = 'raw' }")
     end
-    local problem = core.subject_problem(pattern, true)
-    if problem then
-      error("holt.node: option 'subjects': " .. problem, level)
-    end
+    arguments.refuse_if("holt.node: option 'subjects'", core.subject_problem(pattern, true))
     plan.subjects[#plan.subjects + 1] = { pattern, resolve(("subject '%s'"):format(pattern), codec) }
   end
   -- The pattern that says most decides: words before wildcards, longer before shorter.

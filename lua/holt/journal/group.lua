@@ -12,6 +12,7 @@
 -- - It is a client whose member does not hold the journal: the same, and its next turn needs a holder or an entry of its own.
 -- - The member dies: its lease ends, and the successor repeats the entries since the last save.
 -- @module holt.journal.group
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -65,16 +66,15 @@ local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 ---@param log holt.Log
 ---@param given { group: string, cursor?: string }
 ---@param what string
----@param level integer
-function M.check(log, given, what, level)
+function M.check(log, given, what)
   if not log.node.cluster_settings.has_cluster then
-    error(what .. ": option 'group' needs a cluster: holt.node { cluster = { … } }; on a single node use option 'cursor'", level + 1)
+    arguments.refuse(what, "option 'group' needs a cluster: holt.node { cluster = { … } }; on a single node use option 'cursor'")
   elseif given.cursor then
-    error(what .. ": give option 'group' or option 'cursor', not both: a group keeps its place in the cluster", level + 1)
+    arguments.refuse(what, "give option 'group' or option 'cursor', not both: a group keeps its place in the cluster")
   elseif (log --[[@as table]]).given.fetch == false then
-    error(what .. ": option 'group' needs all entries, and with fetch = false this node has only its own; use option 'cursor'", level + 1)
+    arguments.refuse(what, "option 'group' needs all entries, and with fetch = false this node has only its own; use option 'cursor'")
   elseif given.group == "" or #given.group > GROUP_MAX then
-    error(("%s: the name of a group has 1 to %d bytes"):format(what, GROUP_MAX), level + 1)
+    arguments.refuse(what, "the name of a group has 1 to %d bytes", GROUP_MAX)
   end
 end
 
@@ -263,7 +263,7 @@ local function take_turn(self)
   local has_begun = place:load()
   handler.is_waiting = false
   if not has_begun then
-    place:pass((must(reader.resolve(log, handler.from, handler.what, 1))))
+    place:pass((must(reader.resolve(log, handler.from, handler.what))))
   end
   save(self, lock)
   self.position = place:find_start()

@@ -160,10 +160,10 @@ end
 local function begin(handler, from)
   local log = handler.log
   local wanted = { cursor = handler.cursor, from = from, follow = true, filter = handler.filter, key = handler.key }
-  local ok, made = pcall(reader.new, log, wanted, handler.what, 3)
+  local ok, made = pcall(reader.new, log, wanted, handler.what)
   if not ok then
     remove(log, handler)
-    return nil, errors.is(made) and made or (made:gsub("^[^:]+:%d+: ", ""))
+    return nil, made
   end
   handler.reader, handler.position, handler.is_waiting = made, made.position, false
   if made.owner then
@@ -195,7 +195,7 @@ local HANDLER = scope.kind({
     if handler.group then
       handler.task = core.name_task(core.go(run, handler.log, handler), "journal", handler.f)
     elseif not handler.reader then
-      handler.is_waiting, handler.now = true, reader.resolve(handler.log, "now", handler.what, 1)
+      handler.is_waiting, handler.now = true, reader.resolve(handler.log, "now", handler.what)
       handler.task = core.go(scope.within, scope.context(), succeed, handler, scope.formers(handler))
     end
   end,
@@ -216,7 +216,7 @@ local HANDLER = scope.kind({
   end,
 })
 
----Add a handler; misuse is told at the line of the caller's caller.
+---Add a handler; misuse is told at the line of the script.
 ---@param log holt.Log
 ---@param method "on"|"once"
 ---@param name string
@@ -227,9 +227,9 @@ function M.add(log, method, name, f, given)
   arguments.expect(what, name, "string", "the name of a message")
   arguments.handler(what, f)
   given = options.check(what, given, RULES)
-  reader.check_key(given.key, what, 3)
+  reader.check_key(given.key, what)
   if given.group then
-    group.check(log, given, what, 3)
+    group.check(log, given, what)
   end
   local is_kept = given.cursor or given.group
   local known, full = log.codecs:find(name)
@@ -253,11 +253,11 @@ function M.add(log, method, name, f, given)
     if log.closed then
       return errors.fail("closed", ("%s: the journal '%s' is closed"):format(what, log.name))
     end
-    handler.from = reader.resolve(log, handler.from, what, 3) or handler.from -- an entry that is not here may come
+    handler.from = reader.resolve(log, handler.from, what) or handler.from -- an entry that is not here may come
   elseif (scope.current() or {}).state ~= "preparing" then
     local ok, err = begin(handler, handler.from)
     if not ok then
-      return nil, errors.is(err) and err or error(err, 3)
+      return nil, errors.is(err) and err or error(err, 0)
     end
   end
   log.handlers[#log.handlers + 1] = handler

@@ -74,7 +74,7 @@ function Log:emit(name, message, opts)
     return emit(self[1], full, bytes)
   end
   options.check("log:emit", opts, EMIT_RULES)
-  reader.check_key(opts.key, "log:emit", 2)
+  reader.check_key(opts.key, "log:emit")
   local timeout = opts.timeout
   if not timeout and (opts.holders or 0) > 0 then
     timeout = self.node.cluster_settings.request_timeout
@@ -86,14 +86,12 @@ end
 
 ---Run `f(message, entry)` for each entry of that name from now on; with `{ cursor = … }` from where it stopped.
 function Log:on(name, f, opts)
-  local ok, err = handlers.add(self, "on", name, f, opts)
-  return ok, err
+  return handlers.add(self, "on", name, f, opts)
 end
 
 ---The same, for the next entry only.
 function Log:once(name, f, opts)
-  local ok, err = handlers.add(self, "once", name, f, opts)
-  return ok, err
+  return handlers.add(self, "once", name, f, opts)
 end
 
 ---Take a handler away; without one all of that name. Whether there was one.
@@ -103,8 +101,7 @@ end
 
 ---Read entries: `for entry in log:read { from = "start", follow = true, cursor = "audit" } do`.
 function Log:read(opts)
-  local made = reader.new(self, opts, "log:read", 2)
-  return made, nil, loop.FIRST
+  return reader.new(self, opts, "log:read"), nil, loop.FIRST
 end
 
 ---The entry of this hash, or nil and an error (`not_found`).
@@ -133,7 +130,7 @@ function Log:cursor(name, where)
   elseif where == nil then
     return core.journal_cursor(self[1], name)
   end
-  local position, err = reader.resolve(self, where, "log:cursor", 2)
+  local position, err = reader.resolve(self, where, "log:cursor")
   if not position then
     return nil, err
   end
@@ -288,10 +285,10 @@ local function check_confirmers(names, node)
   end
 end
 
-local function check(node, name, given, level)
+local function check(node, name, given)
   if type(name) ~= "string" or name == "" or #name > 255 or name:find("[%c/]") then
-    error(("node:journal: a name is a string of 1 to 255 bytes without slashes and control characters, got %s"):format(
-      type(name) == "string" and ("%q"):format(name) or type(name)), level + 1)
+    arguments.refuse("node:journal", "a name is a string of 1 to 255 bytes without slashes and control characters, got %s",
+      type(name) == "string" and ("%q"):format(name) or type(name))
   end
   given = options.check("node:journal", given, RULES)
   local problem = given.keep and options.problems(given.keep, KEEP_RULES)
@@ -300,13 +297,13 @@ local function check(node, name, given, level)
     problem = check_confirmers(confirmers, node)
   end
   if problem then
-    error("node:journal: option 'keep': " .. problem, level + 1)
+    arguments.refuse("node:journal", "option 'keep': %s", problem)
   elseif given.fetch == false and given.authors then
-    error("node:journal: with fetch = false a journal takes no entries of others; leave out the option 'authors'", level + 1)
+    arguments.refuse("node:journal", "with fetch = false a journal takes no entries of others; leave out the option 'authors'")
   end
   for _, author in ipairs(given.authors or {}) do
     if #author ~= 64 or author:find("%X") then
-      error(("node:journal: option 'authors' lists ids of holders (log.id, 64 hexadecimal digits), not %q"):format(author), level + 1)
+      arguments.refuse("node:journal", "option 'authors' lists ids of holders (log.id, 64 hexadecimal digits), not %q", author)
     end
   end
   return given
@@ -346,17 +343,16 @@ end
 ---@param name string
 ---@param given table|nil
 ---@param addresses string[] Where others reach the node.
----@param level integer
 ---@return holt.Log|nil
 ---@return holt.Error?
-function M.open(node, name, given, addresses, level)
-  given = check(node, name, given, level + 1)
+function M.open(node, name, given, addresses)
+  given = check(node, name, given)
   local box, err = open_box(node, name, given)
   local log = node.journals_open[name]
   if log then
     local other = find_difference(log, given)
     if other then
-      error(("node:journal: '%s' is open already, with another option '%s'"):format(name, other), level + 1)
+      arguments.refuse("node:journal", "'%s' is open already, with another option '%s'", name, other)
     end
     return log
   end
@@ -382,7 +378,7 @@ function M.open(node, name, given, addresses, level)
   if not ok or not log.codecs then
     core.journal_close(box)
     if not ok then
-      error("node:journal: " .. tostring(log.codecs):gsub("^[^:]+:%d+: ", ""), level + 1)
+      arguments.refuse("node:journal", "%s", (tostring(log.codecs):gsub("^[^:]+:%d+: ", "")))
     end
     return nil, err
   end

@@ -1,6 +1,7 @@
 --- Reading a journal: one position, moved on entry by entry. A reader holds one small batch of entries; everything else
 -- stays on the disk until it is asked for, so a slow reader holds up nobody and nothing piles up.
 -- @module holt.journal.reader
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local loop = require("holt.util.loop")
@@ -12,6 +13,7 @@ local M = {}
 
 local BATCH = 256
 local KEY_MAX = 255
+local PLACES = 'a place is "start", "now", a hash, { time = t } or { author = a, sequence = n }'
 local HANDOVER_PAUSE = 0.01 -- seconds between two looks at a cursor that another run of the script has
 local MEND_WAIT, MEND_WAIT_SHORT = 10, 1 -- seconds until a damaged entry is given up; behind one that was
 local RULES = {
@@ -26,10 +28,9 @@ local RULES = {
 ---Raises if a key has a wrong length.
 ---@param key string|nil
 ---@param what string
----@param level integer
-function M.check_key(key, what, level)
+function M.check_key(key, what)
   if key and (#key == 0 or #key > KEY_MAX) then
-    error(("%s: a key has 1 to %d bytes, not %d"):format(what, KEY_MAX, #key), level + 1)
+    arguments.refuse(what, "a key has 1 to %d bytes, not %d", KEY_MAX, #key)
   end
 end
 
@@ -39,10 +40,9 @@ end
 ---@param log holt.Log
 ---@param from any
 ---@param what string
----@param level integer
 ---@return integer|nil
 ---@return holt.Error?
-function M.resolve(log, from, what, level)
+function M.resolve(log, from, what)
   local box = log[1]
   if from == "start" or from == "now" then
     local first, next_one = core.journal_bounds(box)
@@ -52,7 +52,7 @@ function M.resolve(log, from, what, level)
     return from == "start" and first or next_one
   elseif math.type(from) == "integer" then
     if from < 0 then
-      error(("%s: a position is 1 or more, not %d"):format(what, from), level + 1)
+      arguments.refuse(what, "a position is 1 or more, not %d", from)
     end
     local first, next_one = core.journal_bounds(box)
     if first and from > next_one then
@@ -62,8 +62,7 @@ function M.resolve(log, from, what, level)
   elseif type(from) == "string" then
     if #from ~= 64 or from:find("%X") then
       local near = options.nearest(from, { "start", "now" })
-      error(("%s: a place is \"start\", \"now\", a hash, { time = t } or { author = a, sequence = n }; it is %q%s"):format(what, from,
-        near and (", did you mean %q?"):format(near) or ""), level + 1)
+      arguments.refuse(what, "%s; it is %q%s", PLACES, from, near and (", did you mean %q?"):format(near) or "")
     end
     return core.journal_find(box, from)
   elseif type(from) == "table" and type(from.time) == "number" then
@@ -71,7 +70,7 @@ function M.resolve(log, from, what, level)
   elseif type(from) == "table" and type(from.author) == "string" and math.type(from.sequence) == "integer" then
     return core.journal_find_number(box, from.author, from.sequence)
   end
-  error(what .. ": a place is \"start\", \"now\", a hash, { time = t } or { author = a, sequence = n }", level + 1)
+  arguments.refuse(what, PLACES)
 end
 
 --- Cursors -----------------------------------------------------------------------------------------------------------
@@ -96,9 +95,9 @@ end
 
 -- Two that move one cursor would each skip what the other has not handled yet. Returns what stands for the new owner; without the
 -- cursor if its run of the script is over.
-local function take_cursor(log, name, who, level)
+local function take_cursor(log, name, who)
   if name == "" or #name > 255 then
-    error(("%s: the name of a cursor has 1 to 255 bytes"):format(who), level + 1)
+    arguments.refuse(who, "the name of a cursor has 1 to 255 bytes")
   end
   if log.cursors_used[name] then
     loop.sweep() -- a loop that was left gives its cursor back
@@ -110,7 +109,7 @@ local function take_cursor(log, name, who, level)
   while not is_free(log.cursors_used[name]) do
     local owner = log.cursors_used[name]
     if not own.run or not owner.run or own.run == owner.run then
-      error(("%s: the cursor '%s' is moved by %s already; give each its own, such as '%s.2'"):format(who, name, owner.who, name), level + 1)
+      arguments.refuse(who, "the cursor '%s' is moved by %s already; give each its own, such as '%s.2'", name, owner.who, name)
     elseif is_over(own.run) then
       return own
     elseif scope.context().role == "top" then
@@ -385,15 +384,14 @@ local function read_filter(self, filter)
   end
 end
 
----Make a reader. Misuse is told `level` calls further out; what cannot be found raises its error table.
+---Make a reader. Misuse is told at the line of the script; what cannot be found raises its error table.
 ---@param log holt.Log
 ---@param given table|nil
 ---@param what string For messages: "log:read".
----@param level integer
 ---@return holt.Reader
-function M.new(log, given, what, level)
+function M.new(log, given, what)
   given = options.check(what, given, RULES)
-  M.check_key(given.key, what, level + 1)
+  M.check_key(given.key, what)
   if log.closed then
     error(errors.new("closed", ("%s: the journal '%s' is closed"):format(what, log.name)), 0)
   end
@@ -414,9 +412,9 @@ function M.new(log, given, what, level)
   if from == nil then
     from = (given.cursor or not given.follow) and "start" or "now"
   end
-  local position, err = M.resolve(log, from, what, level + 1)
+  local position, err = M.resolve(log, from, what)
   if given.cursor then
-    self.owner = take_cursor(log, given.cursor, what, level + 1)
+    self.owner = take_cursor(log, given.cursor, what)
     self.cursor = given.cursor
     local stored = core.journal_cursor(log[1], given.cursor)
     if stored then
@@ -442,7 +440,7 @@ end
 ---@param count integer
 ---@return holt.Reader
 function M.for_place(log, given, place, count)
-  local self = M.new(log, given, "log:on", 1)
+  local self = M.new(log, given, "log:on")
   self.place, self.limit = place, math.min(self.limit or 0, given.from + count)
   return self
 end

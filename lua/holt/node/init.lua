@@ -51,8 +51,7 @@ end
 
 ---A journal of this node, got or made: durable, signed events that every holder ends up with.
 function Node:journal(name, opts)
-  local log, err = journal.open(self, name, opts, links.advertised(self), 2)
-  return log, err
+  return journal.open(self, name, opts, links.advertised(self))
 end
 
 local WEB_HOOKS = {
@@ -190,7 +189,7 @@ function M.new(given)
   end
   local settings, origins = config.resolve(given)
   cluster_settings.merge(settings)
-  local plan = codec.plan(settings, 2)
+  local plan = codec.plan(settings)
   local problem = settings_problem(settings, origins)
   if problem then
     error("holt.node: " .. problem, 2)
@@ -203,8 +202,8 @@ function M.new(given)
   node.events = emitter.new("node.events", events.NODE_EVENTS, function(name, count)
     cluster.listens(node, name, count)
   end)
-  local given_to_core = setmetatable({ cluster = cluster_settings.for_core(settings), readers = node.backend.readers }, { __index = settings })
-  given_to_core.secret = shared_secret
+  local given_to_core = setmetatable({ secret = shared_secret, readers = node.backend.readers }, { __index = settings })
+  given_to_core.cluster = cluster_settings.for_core(settings)
   if type(settings.transport) == "table" then
     given_to_core.transport_box = transport.new(settings.transport)
   elseif settings.keys then

@@ -395,9 +395,8 @@ function codec.protobuf(schema_of_node) end
 ---What the options `codec`, `codecs` and `subjects` of a node come to; for the runtime.
 ---@package
 ---@param settings table
----@param level integer
 ---@return table
-function codec.plan(settings, level) end
+function codec.plan(settings) end
 
 holt.codec = codec
 

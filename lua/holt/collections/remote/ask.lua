@@ -153,12 +153,13 @@ end
 ---@return string[]|nil
 ---@return holt.Error? err
 function M.encode(self, list, width)
-  local texts, err = {}, nil
+  local texts = {}
   for i, item in ipairs(list) do
-    texts[i], err = core.object_encode(self.coded, item, (i - 1) % width == 0)
-    if err then
+    local bytes, err = core.object_encode(self.coded, item, (i - 1) % width == 0)
+    if not bytes then
       return nil, err
     end
+    texts[i] = bytes
   end
   return texts
 end
