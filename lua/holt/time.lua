@@ -17,12 +17,12 @@ function M.now()
   return core.wall()
 end
 
--- Days from 1970-01-01 to a date. Years begin in March here, so leap days come last; the month may be 13.
+---Days from 1970-01-01 to a date. Years begin in March here, so leap days come last; the month may be 13.
 ---@param year integer
 ---@param month integer
 ---@param day integer
 ---@return integer
-local function days_of(year, month, day)
+function M.days_of(year, month, day)
   year, month = year + (month - 3) // 12, (month - 3) % 12
   return year * 365 + year // 4 - year // 100 + year // 400 + (153 * month + 2) // 5 + day - 719469
 end
@@ -85,10 +85,10 @@ local function read(text)
   local offset = offset_of(text:match("^ ?(.*)", fraction and 21 + #fraction or 20))
   if not offset then
     return nil, "it must end with Z or an offset such as +02:00"
-  elseif month < 1 or month > 12 or day < 1 or days_of(year, month, day) >= days_of(year, month + 1, 1) then
+  elseif month < 1 or month > 12 or day < 1 or M.days_of(year, month, day) >= M.days_of(year, month + 1, 1) then
     return nil, "there is no such day"
   end
-  local time = days_of(year, month, day) * DAY + hour * 3600 + minute * 60 + second - offset
+  local time = M.days_of(year, month, day) * DAY + hour * 3600 + minute * 60 + second - offset
   if hour > 23 or minute > 59 or second > 60 or (second == 60 and time % DAY ~= 0) then
     return nil, "there is no such time of day"
   end

@@ -2,6 +2,7 @@
 -- @module holt.cluster.events
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
 
 local M = {}
@@ -107,12 +108,8 @@ end
 
 -- The members that this one is not linked to, by name.
 local function missing(node)
-  local status, names = core.cluster_status(node), {}
-  for _, member in ipairs(status and status.members or {}) do
-    if not member.linked then
-      names[#names + 1] = member.name
-    end
-  end
+  local members = (core.cluster_status(node) or {}).members or {}
+  local names = lists.pluck(lists.filter(members, function(member) return not member.linked end), "name")
   return #names > 0 and table.concat(names, ", ")
 end
 

@@ -4,6 +4,8 @@
 -- by the length of the jump (02:30 runs at 03:30); a time that occurs twice counts the first time. With `*` as hour the schedule
 -- follows elapsed time: nothing is moved, and an hour that occurs twice has its runs twice.
 -- @module holt.collections.cron
+local lists = require("holt.util.lists")
+
 local M = {}
 
 local DAY = 86400
@@ -109,10 +111,7 @@ end
 ---@return holt.Due|nil
 ---@return string? problem
 function M.parse(text)
-  local fields = {}
-  for word in (ALIASES[text:lower()] or text):gmatch("%S+") do
-    fields[#fields + 1] = word
-  end
+  local fields = lists.matches(ALIASES[text:lower()] or text, "%S+")
   if text:find("^%s*@") and #fields == 1 then
     return nil, ("there is no '%s'; there are @hourly, @daily, @weekly, @monthly and @yearly"):format(text)
   elseif #fields ~= 5 then

@@ -238,15 +238,10 @@ end
 
 -- Take listeners away, all or the first that `is_meant` accepts. The last one withdraws this node from the event.
 local function unsubscribe(self, event, is_meant, timeout)
-  local list, kept, found = self.listeners[event], {}, false
-  for _, listener in ipairs(list) do
-    if is_meant and (found or not is_meant(listener)) then
-      kept[#kept + 1] = listener
-    else
-      found = true
-    end
-  end
-  if not found then
+  local list = self.listeners[event]
+  local first = is_meant and lists.filter(list, is_meant)[1]
+  local kept = lists.filter(list, function(listener) return is_meant and listener ~= first end)
+  if #kept == #list then
     return errors.fail("not_subscribed", ("emitter '%s': that function does not listen to '%s'"):format(self.name, event))
   elseif #kept > 0 then
     listen(self, event, kept)

@@ -3,6 +3,7 @@
 -- The C library knows one zone for the whole process, and changing `TZ` is unsafe while other threads run. A zone of this module is
 -- a pure function: a process may have many, and a simulation repeats.
 -- @module holt.collections.zone
+local days_of = require("holt.time").days_of
 local options = require("holt.util.options")
 
 local M = {}
@@ -17,15 +18,6 @@ local HEADER, HEADER_BYTES = ">c4c1c15I4I4I4I4I4I4", 44
 ---@alias holt.Zone fun(time: integer): integer
 
 --- The rule for times after the last transition: a TZ string of POSIX, such as CET-1CEST,M3.5.0,M10.5.0/3 ----------
-
----Days from 1970 to the first day of a month, which may be 13.
----@param year integer
----@param month integer
----@return integer
-local function first_of(year, month)
-  year, month = year + (month - 3) // 12, (month - 3) % 12 -- years begin in March, so leap days come last
-  return year * 365 + year // 4 - year // 100 + year // 400 + (153 * month + 2) // 5 - 719468
-end
 
 ---"-3:30" in seconds.
 ---@param text string
@@ -46,13 +38,13 @@ local function change_of(text)
   month, week, weekday, day = tonumber(month), tonumber(week), tonumber(weekday), tonumber(day)
   if seconds and month and month >= 1 and month <= 12 then
     return function(year)
-      local first = first_of(year, month)
+      local first = days_of(year, month, 1)
       local days = first + (weekday - first - 4) % 7 + (week - 1) * 7
-      return (days < first_of(year, month + 1) and days or days - 7) * DAY + seconds
+      return (days < days_of(year, month + 1, 1) and days or days - 7) * DAY + seconds
     end
   elseif seconds and day and day <= 365 then
     return function(year) -- J counts from 1, and never counts 29 February
-      local days = julian == "" and first_of(year, 1) + day or day < 60 and first_of(year, 1) + day - 1 or first_of(year, 3) + day - 60
+      local days = julian == "" and days_of(year, 1, day + 1) or day < 60 and days_of(year, 1, day) or days_of(year, 3, day - 59)
       return days * DAY + seconds
     end
   end

@@ -223,6 +223,16 @@ function M.timeout_of(node)
   return (node:settings().drain_timeout or {}).value or TIMEOUT
 end
 
+---@param nodes holt.Node[]
+---@return number|nil seconds The longest `drain_timeout` of these nodes.
+function M.longest_timeout(nodes)
+  local longest
+  for _, node in ipairs(nodes) do
+    longest = math.max(longest or 0, M.timeout_of(node))
+  end
+  return longest
+end
+
 -- Steps 1 to 4.
 ---@param self holt.Drain
 ---@param has_hooks boolean
@@ -308,11 +318,7 @@ end
 ---@param nodes holt.Node[] The open ones.
 ---@param timeout? number Without it the longest `drain_timeout` of the nodes.
 function M.stop(nodes, timeout)
-  local longest
-  for _, node in ipairs(nodes) do
-    longest = math.max(longest or 0, M.timeout_of(node))
-  end
-  local self = new("stop", any, longest or timeout or TIMEOUT, nodes[1] and nodes[1].name .. ": " or "")
+  local self = new("stop", any, M.longest_timeout(nodes) or timeout or TIMEOUT, nodes[1] and nodes[1].name .. ": " or "")
   notify.extend_timeout(self.timeout + 10) -- the steps after the drain have a second each
   stopped = core.gate()
   for _, node in ipairs(nodes) do

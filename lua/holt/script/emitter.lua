@@ -123,16 +123,11 @@ function Emitter:off(name, f)
   if f ~= nil then
     arguments.handler(what, f)
   end
-  local found, kept = false, {}
-  for _, handler in ipairs(self.handlers[name] or {}) do
-    if (f == nil or handler.f == f) and not (found and f) then
-      found = true
-    else
-      kept[#kept + 1] = handler
-    end
-  end
+  local list = self.handlers[name] or {}
+  local first = lists.find_by(list, "f", f)
+  local kept = lists.filter(list, function(handler) return f and handler ~= first end)
   set_handlers(self, name, kept)
-  return found
+  return #kept < #list
 end
 
 -- The handlers that hear an event now; those of `once` are taken away. Handlers of a reload that has not succeeded yet hear nothing.

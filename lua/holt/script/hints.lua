@@ -1,7 +1,9 @@
 --- Lua's own messages about a mistyped name, completed with what was probably meant.
 -- @module holt.script.hints
+local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
 local options = require("holt.util.options")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -12,14 +14,9 @@ local function nearest(word, names)
 end
 
 local function functions(set)
-  local names = {}
-  for name, value in pairs(set) do
-    if type(name) == "string" and type(value) == "function" and name:find("^%l") then
-      names[#names + 1] = name
-    end
-  end
-  table.sort(names)
-  return names
+  return lists.filter(tables.keys(set), function(name)
+    return type(name) == "string" and type(set[name]) == "function" and name:find("^%l")
+  end)
 end
 
 -- The line of the script that a message is about.

@@ -116,22 +116,9 @@ function M.made(node, given)
   if not run then
     return
   end
-  for i = #made, 1, -1 do
-    if not made[i].node:is_open() then
-      table.remove(made, i)
-    end
-  end
+  made = lists.filter(made, function(kept) return kept.node:is_open() end)
   made[#made + 1] = { node = node, given = tables.merged(given), maker = run }
   claim(made[#made], run)
-end
-
--- The longest `drain_timeout` of the script's nodes.
-local function drain_timeout()
-  local longest
-  for _, kept in ipairs(made) do
-    longest = math.max(longest or 0, drain.timeout_of(kept.node))
-  end
-  return longest
 end
 
 --- Running the script ------------------------------------------------------------------------------------------------
@@ -187,7 +174,7 @@ local function reload(new, chunk)
   end
   active = new
   scope.activate(new)
-  drain.retire(old, drain_timeout()):join(SETTLING)
+  drain.retire(old, drain.longest_timeout(lists.pluck(made, "node"))):join(SETTLING)
   return new.notes
 end
 

@@ -114,10 +114,8 @@ function M.move(scope, state)
   assert(MOVES[scope.state][state], "a scope cannot go from " .. scope.state .. " to " .. state)
   scope.state = state
   scope.decided:open()
-  for i = #runs, 1, -1 do
-    if runs[i].state == "closed" then
-      table.remove(runs, i)
-    end
+  if state == "closed" then
+    lists.remove(runs, scope)
   end
 end
 

@@ -70,11 +70,10 @@ end
 ---@field example? string For the message about a value of another type.
 
 local checks = {}
-function checks.string(v)
-  return type(v) == "string"
-end
-function checks.boolean(v)
-  return type(v) == "boolean"
+for _, kind in ipairs({ "string", "boolean", "function", "table" }) do
+  checks[kind] = function(v)
+    return type(v) == kind
+  end
 end
 function checks.number(v)
   return type(v) == "number" and v == v
@@ -85,14 +84,8 @@ end
 function checks.seconds(v)
   return type(v) == "number" and v >= 0
 end
-checks["function"] = function(v)
-  return type(v) == "function"
-end
 function checks.any()
   return true
-end
-function checks.table(v)
-  return type(v) == "table"
 end
 function checks.list(v)
   if type(v) ~= "table" then
