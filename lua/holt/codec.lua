@@ -79,7 +79,7 @@ end
 local rules = { encode = { "function" }, decode = { "function" }, id = { "integer", min = 16, max = 255 } }
 
 local function refuse(format, ...)
-  arguments.refuse("holt.node", format, ...)
+  error("holt.node: " .. format:format(...), options.script_level())
 end
 
 -- A codec of the user's, whose functions take and return plain values, in the shape the runtime calls.

@@ -85,7 +85,8 @@ end
 ---@return holt.Message|nil
 ---@return holt.Error? err `schema`
 function Schema:message(name)
-  local number, err = self.handle:find(arguments.string("schema:message", "name", name))
+  arguments.string("schema:message", "name", name)
+  local number, err = self.handle:find(name)
   if not number then
     return nil, err
   end

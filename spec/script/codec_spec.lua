@@ -497,7 +497,7 @@ end)
 
 describe("the settings codec, codecs and subjects", function()
   local function plan(settings)
-    return codec.plan(settings, 1)
+    return codec.plan(settings)
   end
 
   it("choose msgpack when nothing is said", function()
