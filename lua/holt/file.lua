@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local semaphore = require("holt.util.semaphore")
 
@@ -229,10 +230,7 @@ function M.list(path)
   if not text then
     return nil, err
   end
-  local names = setmetatable({}, core.array_metatable)
-  for name in text:gmatch("[^\0]+") do
-    names[#names + 1] = name
-  end
+  local names = setmetatable(lists.matches(text, "[^\0]+"), core.array_metatable)
   table.sort(names)
   return names
 end

@@ -7,10 +7,6 @@ local quota = require("holt.cluster.quota")
 local settings = require("holt.cluster.settings")
 
 local M = {
-  EVENTS = events.EVENTS,
-  tells = events.tells,
-  listens = events.listens,
-  closed = events.closed,
   methods = membership.methods,
   check_member = membership.check_member,
 }

@@ -1,6 +1,5 @@
 --- Shared counters: `node:counter(name)`, a whole number that all members add to.
 -- @module holt.collections.counter
-local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local initial = require("holt.collections.initial")
 local object = require("holt.collections.object")
@@ -100,13 +99,7 @@ object.finish(Counter, "counter", "kind")
 ---@return holt.Counter
 function M.new(node, name, given, level)
   given = options.check("node:counter", given, RULES)
-  local self = object.new(node, Counter, name, {
-    kind = "counter",
-    key = codecs.raw,
-    value = codecs.raw,
-    events = { "update", "resync", "close" },
-    options = given,
-  })
+  local self = object.new(node, Counter, name, { kind = "counter", events = { "update", "resync", "close" }, options = given })
   if given.initial then
     initial.number(self, given.initial)
   end

@@ -723,7 +723,6 @@ function M.new(node, name, given, level)
   end
   local self = object.new(node, Emitter, name, {
     kind = "emitter",
-    key = codecs.raw,
     value = codecs.msgpack,
     fields = fields,
     events = EVENTS,

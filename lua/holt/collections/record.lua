@@ -295,7 +295,6 @@ function M.new(node, name, given, level)
   end
   local self = object.new(node, Record, name, {
     kind = "record",
-    key = codecs.raw,
     value = value,
     fields = fields,
     events = EVENTS,

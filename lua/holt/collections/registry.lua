@@ -36,10 +36,8 @@ end
 ---The handles of an object that the script of the running code has asked for, in that order.
 ---@return holt.Object[]
 function M.of_script(node, kind, name)
-  local numbers, list = asked_by(scope.current()), {}
-  for _, handle in ipairs(M.open_objects(node, kind, name)) do
-    list[#list + 1] = numbers[handle] and handle or nil
-  end
+  local numbers = asked_by(scope.current())
+  local list = lists.filter(M.open_objects(node, kind, name), function(handle) return numbers[handle] end)
   if list[2] then
     table.sort(list, function(a, b)
       return numbers[a] < numbers[b]

@@ -6,7 +6,6 @@
 -- - A stop gives a place back only after the task that took it has ended or was canceled.
 -- - A reload: the new run shares a lease of the former top level if it asks for it. The lease is released with the last of its handles.
 -- @module holt.collections.semaphore
-local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local emitter = require("holt.script.emitter")
@@ -60,13 +59,7 @@ local function enter(node, name)
   node.doors = node.doors or {}
   local door = node.doors[name]
   if not door then
-    door = object.new(node, Door, PREFIX .. name, {
-      kind = "semaphore",
-      key = codecs.raw,
-      value = codecs.raw,
-      events = { "close" },
-      options = {},
-    })
+    door = object.new(node, Door, PREFIX .. name, { kind = "semaphore", events = { "close" }, options = {} })
     door.label, door.waiting, door.users = name, {}, 0
     node.backend.follow(door)
     node.doors[name] = door

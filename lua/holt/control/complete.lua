@@ -5,6 +5,7 @@
 local core = require("holt.core")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -124,10 +125,7 @@ end
 -- Names that stand alone.
 local function names(env, kept, partial)
   local found = {}
-  for name, value in pairs(_G) do
-    add(found, name, value, partial)
-  end
-  for name, value in pairs(kept) do
+  for name, value in pairs(tables.merged(_G, kept)) do
     add(found, name, value, partial)
   end
   for _, name in ipairs({ "node", "holt", "print" }) do

@@ -12,7 +12,9 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local jsonable = require("holt.util.jsonable")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local show = require("holt.util.show")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -156,13 +158,8 @@ local function whereabouts(code, message, traceback, chunk_name)
   local lines = {}
   local number = tonumber(message:match("^" .. chunk_name .. ":(%d+):"))
   if number and code:find("\n", 1, true) then
-    local at = 0
-    for line in (code .. "\n"):gmatch("([^\n]*)\n") do
-      at = at + 1
-      if at == number then
-        lines[1] = ("%d | %s"):format(number, line)
-      end
-    end
+    local line = lists.matches(code .. "\n", "([^\n]*)\n")[number]
+    lines[1] = line and ("%d | %s"):format(number, line)
   end
   local frames = {}
   for frame in traceback:gmatch("\n%s+([^\n]+)") do
@@ -288,10 +285,7 @@ end
 function Session:watch(request)
   self.form = request.form or {}
   local stop, about = require("holt.collections.observe").start(self.peer.node, request, function(item, count, ...)
-    for name, value in pairs(present(self, count, ...)) do
-      item[name] = value
-    end
-    self:put(item, 1000)
+    self:put(tables.merged(item, present(self, count, ...)), 1000)
   end)
   self.watches[#self.watches + 1] = stop
   return about

@@ -1,6 +1,6 @@
 --- What the runtime tells a node, and the errors of its handlers: both become events of `node.events`.
 -- @module holt.node.events
-local cluster = require("holt.cluster")
+local cluster_events = require("holt.cluster.events")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local hints = require("holt.script.hints")
@@ -17,9 +17,9 @@ local M = {}
 local NO_PEER_SILENCE = 60 -- seconds between two log lines about events without a peer
 
 M.NODE_EVENTS = lists.joined({ "listening", "peer_connected", "peer_disconnected", "gap", "dropped", "error", "slow_handler", "closed" },
-  cluster.EVENTS)
+  cluster_events.EVENTS)
 
-local tells = tables.merged(peers.tells, cluster.tells)
+local tells = tables.merged(peers.tells, cluster_events.tells)
 
 function tells.gap(node, _, told)
   for _, peer in pairs(node[peers.KEY]) do
@@ -68,7 +68,7 @@ function tells.closed(node)
   nodes.open[node] = nil
   links.watch_keys(node)
   watchdog.set_watch()
-  cluster.closed(node)
+  cluster_events.closed(node)
   journal.closed(node)
   node.events:fire("closed")
 end

@@ -1,6 +1,7 @@
 --- Nodes: makes one from its options, with the methods of the files beside this one.
 -- @module holt.node
 local cluster = require("holt.cluster")
+local cluster_events = require("holt.cluster.events")
 local cluster_settings = require("holt.cluster.settings")
 local codec = require("holt.codec")
 local config = require("holt.node.config")
@@ -200,7 +201,7 @@ function M.new(given)
   cluster.attach(node, settings)
   node.journals_open = {}
   node.events = emitter.new("node.events", events.NODE_EVENTS, function(name, count)
-    cluster.listens(node, name, count)
+    cluster_events.listens(node, name, count)
   end)
   local given_to_core = setmetatable({ secret = shared_secret, readers = node.backend.readers }, { __index = settings })
   given_to_core.cluster = cluster_settings.for_core(settings)

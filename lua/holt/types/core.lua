@@ -361,6 +361,12 @@ function Stream:read_until(delimiter, most, timeout) end
 ---From now on a read that would wait fails with `closed`.
 function Stream:hurry() end
 
+---Nothing more arrives, and the stream keeps no process alive, until a read has to wait.
+function Stream:hold() end
+
+---Make the other side wait while 64 KiB are unread.
+function Stream:pace() end
+
 ---From this call on the stream keeps the process alive only while a read waits.
 ---@return integer unread
 ---@return integer received
@@ -410,6 +416,12 @@ local Listener = {}
 ---Its streams are paced from their first byte on.
 ---@param backlog? integer So many may wait for `accept`; 1,024 always may.
 function Listener:pace(backlog) end
+
+---Further connections speak TLS with these keys.
+---@param pem string
+---@return true|nil ok
+---@return holt.Error? err
+function Listener:secure(pem) end
 
 ---@param timeout? number
 ---@return holt.Stream|nil

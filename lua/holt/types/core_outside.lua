@@ -4,10 +4,6 @@
 
 ---@class holt.core
 local core = {}
----@class holt.Stream
-local Stream = {}
----@class holt.Listener
-local Listener = {}
 
 ---One call of runtime/env/fs.h in a worker thread.
 ---@param op string
@@ -46,22 +42,10 @@ function core.udp(address, is_connected) end
 ---@return holt.Error? err unknown_host, timeout, bad_address
 function core.resolve(host, timeout) end
 
----Nothing more arrives, and the stream keeps no process alive, until a read has to wait.
-function Stream:hold() end
-
 ---Whether only this machine reaches it.
 ---@param address string
 ---@return boolean
 function core.address_is_local(address) end
-
----Make the other side wait while 64 KiB are unread.
-function Stream:pace() end
-
----Further connections speak TLS with these keys.
----@param pem string
----@return true|nil ok
----@return holt.Error? err
-function Listener:secure(pem) end
 
 ---Measure durations from now on; and keep the steps of events.
 ---@param node holt.Node

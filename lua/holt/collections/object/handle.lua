@@ -21,13 +21,14 @@ local function count_listeners(self, event, count)
   end
 end
 
----Make a handle.
+---Make a handle. Keys and values without a codec are raw.
 ---@param node holt.Node
 ---@param class table
 ---@param name string
----@param spec { kind: string, key: holt.ObjectCodec, value: holt.ObjectCodec, fields?: table, events: string[], options: table }
+---@param spec { kind: string, key?: holt.ObjectCodec, value?: holt.ObjectCodec, fields?: table, events: string[], options: table }
 ---@return table
 function M.new(node, class, name, spec)
+  spec.key, spec.value = spec.key or codecs.raw, spec.value or codecs.raw
   local self = {
     node = node,
     name = name,
