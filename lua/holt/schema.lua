@@ -1,17 +1,13 @@
 --- Schemas: protobuf messages from a .proto text or file, read at run time.
 -- The C side never touches a file: it says which import it lacks, and this module reads it.
 -- @module holt.schema
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local texts = require("holt.util.text")
 
 local M = {}
-
----@class holt.SchemaOptions
----@field name? string What the text is called in messages: "shop.proto" unless said otherwise. Of a text only.
----@field folders? string[] Where imports are looked for, after the folder of the file.
----@field files? table<string, string> Texts by name, which imports are looked for in first.
 
 local RULES = {
   name = { "string" },
@@ -24,12 +20,6 @@ local LONGEST = 4 * 1024 * 1024
 --- Messages --------------------------------------------------------------------------------------------------------
 
 ---@class holt.Message
----@field name string Without its package: "Order.Item".
----@field full_name string "shop.Order.Item"
----@field encode fun(value: table): string|nil, holt.Error? Canonical bytes, or nil and `schema`, which names the field.
----@field decode fun(bytes: string, opts?: { defaults?: boolean }): table|nil, holt.Error?
----@field check fun(bytes: string): true|nil, holt.Error? Whether they are this message and nothing else.
----@field schema holt.Schema
 
 local Message = {}
 Message.__index = Message
@@ -40,9 +30,7 @@ function Message:__tostring()
 end
 
 local function check_bytes(what, bytes)
-  if type(bytes) ~= "string" then
-    error(("%s: expected bytes, a string, got %s"):format(what, type(bytes)), 3)
-  end
+  arguments.expect(what, bytes, "string", "bytes, a string")
 end
 
 local function new_message(schema, number, described)
@@ -80,7 +68,6 @@ end
 --- Schemas ---------------------------------------------------------------------------------------------------------
 
 ---@class holt.Schema
----@field name string The file it came from.
 ---@field messages table<string, holt.Message> By full name, or its end where only one message ends so; pairs() goes
 --- over those that stand on the outermost level, imported ones included, google's not.
 ---@field private handle userdata
@@ -98,9 +85,7 @@ end
 ---@return holt.Message|nil
 ---@return holt.Error? err `schema`
 function Schema:message(name)
-  if type(name) ~= "string" then
-    error(("schema:message: the name must be a string, got %s"):format(type(name)), 2)
-  end
+  arguments.string("schema:message", "name", name)
   local number, err = self.handle:find(name)
   if not number then
     return nil, err
@@ -146,25 +131,25 @@ function Schema:text()
   return assert(self.handle:text())
 end
 
-local Messages = {}
-
-function Messages:__index(name)
-  if type(name) ~= "string" then
-    return nil
-  end
-  local message = rawget(self, Messages):message(name)
-  return message or nil
-end
-
-function Messages:__pairs()
-  local schema = rawget(self, Messages)
-  local names, i = schema:names(), 0
-  return function()
-    i = i + 1
-    if names[i] then
-      return names[i], (schema:message(names[i]))
-    end
-  end
+---A table that finds its values on demand, as `schema.messages` does; `pairs` goes over the names in their order.
+---@param names_of fun(): string[]
+---@param find fun(name: string): any
+---@return table
+function M.by_name(names_of, find)
+  return setmetatable({}, {
+    __index = function(_, name)
+      return type(name) == "string" and find(name) or nil
+    end,
+    __pairs = function()
+      local names, i = names_of(), 0
+      return function()
+        i = i + 1
+        if names[i] then
+          return names[i], (find(names[i]))
+        end
+      end
+    end,
+  })
 end
 
 local function finish(handle, root)
@@ -173,7 +158,7 @@ local function finish(handle, root)
     return nil, err
   end
   local schema = setmetatable({ handle = handle, name = root, by_number = {} }, Schema)
-  schema.messages = setmetatable({ [Messages] = schema }, Messages)
+  schema.messages = M.by_name(function() return schema:names() end, function(name) return schema:message(name) end)
   return schema
 end
 

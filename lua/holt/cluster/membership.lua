@@ -1,7 +1,9 @@
 --- Membership and leadership: the methods with which a node joins, leaves, leads and waits for its cluster.
 -- @module holt.cluster.membership
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 
@@ -24,10 +26,7 @@ M.check_member = check_member
 
 local function seconds(self, method, timeout, default)
   check_member(self, method, 3)
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
-    error(("node:%s: the timeout must be a number of seconds, got %s"):format(method, tostring(timeout)), 3)
-  end
-  return timeout or default or self.cluster_settings.request_timeout
+  return arguments.timeout("node:" .. method, timeout) or default or self.cluster_settings.request_timeout
 end
 
 ---Wait until this node is a member, and a leader is known that has committed in its term.
@@ -35,8 +34,8 @@ function Node:ready(timeout)
   return core.cluster_wait(self, "ready", seconds(self, "ready", timeout, READY_TIMEOUT))
 end
 
--- Without that member more than half of the voters would have can_lead = false: true and the error that says so.
-local function fail_unled(self, method, name)
+-- The error for a member without which more than half of the voters would have can_lead = false; else nil.
+local function unled(self, method, name)
   local voters, leading, others = 0, 0, {}
   for _, member in ipairs(self:members() or {}) do
     if member.role == "voter" and member.name ~= name then
@@ -46,18 +45,17 @@ local function fail_unled(self, method, name)
     end
   end
   if voters == 0 or leading * 2 >= voters then
-    return false
+    return nil
   end
   local text = "%s: without '%s' more than half of the voters would have can_lead = false (%s); take one of these out first"
-  return true, select(2, errors.fail("invalid", text:format(method, name, table.concat(others, ", "))))
+  return errors.new("invalid", text:format(method, name, table.concat(others, ", ")))
 end
 
 ---Leave the cluster: a leader hands over first. True once the others have agreed.
 function Node:leave(timeout)
-  check_member(self, "leave", 2)
   timeout = seconds(self, "leave", timeout)
-  local refused, err = fail_unled(self, "leave", self.name)
-  if refused then
+  local err = unled(self, "leave", self.name)
+  if err then
     return nil, err
   end
   return core.cluster_wait(self, "leave", timeout)
@@ -66,11 +64,8 @@ end
 ---Dial members and be one of theirs again.
 function Node:join(addresses)
   check_member(self, "join", 2)
-  if type(addresses) == "string" then
-    addresses = { addresses }
-  elseif type(addresses) ~= "table" then
-    error(("node:join: expected an address or a list of them, got %s"):format(type(addresses)), 2)
-  end
+  addresses = type(addresses) == "string" and { addresses } or addresses
+  arguments.expect("node:join", addresses, "table", "an address or a list of them")
   for place, address in ipairs(addresses) do
     if type(address) ~= "string" then
       error(("node:join: address %d must be a string such as \"127.0.0.1:7001\", got %s"):format(place, type(address)), 2)
@@ -127,20 +122,21 @@ function Node:role()
   return status.role
 end
 
--- An error `not_found` that names who is there.
-local function fail_no_member(self, method, name)
-  local names = {}
-  for _, member in ipairs(self:members() or {}) do
-    names[#names + 1] = member.name
+-- Wait for a change that concerns one member. An error `not_found` names who is there.
+local function change_member(self, method, change, name, timeout)
+  local ok, err = core.cluster_wait(self, change, timeout or self.cluster_settings.request_timeout, name)
+  if not ok and err.code == "not_found" then
+    local names = lists.pluck(self:members() or {}, "name")
+    return errors.fail("not_found", ("%s: no member is named '%s'; there are: %s"):format(method, name, table.concat(names, ", ")))
   end
-  return errors.fail("not_found", ("%s: no member is named '%s'; there are: %s"):format(method, name, table.concat(names, ", ")))
+  return ok, err
 end
 
 ---Hand leadership to that member, or to the best one.
 function Node:transfer(name, opts)
   check_member(self, "transfer", 2)
-  if name ~= nil and type(name) ~= "string" then
-    error(("node:transfer: expected a member's name, got %s"):format(type(name)), 2)
+  if name ~= nil then
+    arguments.expect("node:transfer", name, "string", "a member's name")
   end
   local timeout = options.check("node:transfer", opts, TRANSFER_RULES).timeout
   local status = core.cluster_status(self)
@@ -150,37 +146,25 @@ function Node:transfer(name, opts)
       return errors.fail("invalid", ("transfer: '%s' cannot lead: %s"):format(name, why))
     end
   end
-  local ok, err = core.cluster_wait(self, "transfer", timeout or self.cluster_settings.request_timeout, name)
-  if not ok and err.code == "not_found" then
-    return fail_no_member(self, "transfer", name)
-  end
-  return ok, err
+  return change_member(self, "transfer", "transfer", name, timeout)
 end
 
 ---Take a member out of the cluster, one that is gone for good.
 function Node:remove_member(name, opts)
   check_member(self, "remove_member", 2)
-  if type(name) ~= "string" then
-    error(("node:remove_member: expected a member's name, got %s"):format(type(name)), 2)
-  end
+  arguments.expect("node:remove_member", name, "string", "a member's name")
   local timeout = options.check("node:remove_member", opts, TRANSFER_RULES).timeout
-  local refused, why = fail_unled(self, "remove_member", name)
-  if refused then
-    return nil, why
+  local err = unled(self, "remove_member", name)
+  if err then
+    return nil, err
   end
-  local ok, err = core.cluster_wait(self, "remove", timeout or self.cluster_settings.request_timeout, name)
-  if not ok and err.code == "not_found" then
-    return fail_no_member(self, "remove_member", name)
-  end
-  return ok, err
+  return change_member(self, "remove_member", "remove", name, timeout)
 end
 
 ---Run `f()` in a task while this node leads; it is canceled when leadership ends, and begun anew with the next.
 function Node:on_leader(f)
   check_member(self, "on_leader", 2)
-  if type(f) ~= "function" then
-    error(("node:on_leader: expected a function, got %s"):format(type(f)), 2)
-  end
+  arguments.expect("node:on_leader", f, "function")
   if not self:is_open() then
     return errors.fail("closed", "on_leader: the node is closed")
   end

@@ -1,10 +1,13 @@
 --- Shared emitters: `node:emitter(name)`. Who listens to what is replicated; events go straight to those who do.
 -- @module holt.collections.emitter
+local arguments = require("holt.util.arguments")
 local codec = require("holt.codec")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local outbox = require("holt.collections.outbox")
@@ -13,6 +16,7 @@ local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
 local stale = require("holt.collections.stale")
 local subscriptions = require("holt.collections.subscriptions")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -44,14 +48,16 @@ local function check_event(method, event)
   end
 end
 
-local function check_handler(method, f)
-  if type(f) ~= "function" then
-    error(("emitter:%s: the handler must be a function, got %s"):format(method, type(f)), 3)
-  end
-end
-
 local function closed(self)
   return errors.fail("closed", ("this handle of emitter '%s' is closed"):format(self.name))
+end
+
+-- Why this handle has no subscription to the event.
+local function fail_unsubscribed(self, event)
+  if self.closed then
+    return closed(self)
+  end
+  return errors.fail("not_subscribed", ("emitter '%s': this node does not listen to '%s'"):format(self.name, event))
 end
 
 -- One operation on this node's own subscription to an event: done, found | nil, err
@@ -232,15 +238,10 @@ end
 
 -- Take listeners away, all or the first that `is_meant` accepts. The last one withdraws this node from the event.
 local function unsubscribe(self, event, is_meant, timeout)
-  local list, kept, found = self.listeners[event], {}, false
-  for _, listener in ipairs(list) do
-    if is_meant and (found or not is_meant(listener)) then
-      kept[#kept + 1] = listener
-    else
-      found = true
-    end
-  end
-  if not found then
+  local list = self.listeners[event]
+  local first = is_meant and lists.filter(list, is_meant)[1]
+  local kept = lists.filter(list, function(listener) return is_meant and listener ~= first end)
+  if #kept == #list then
     return errors.fail("not_subscribed", ("emitter '%s': that function does not listen to '%s'"):format(self.name, event))
   elseif #kept > 0 then
     listen(self, event, kept)
@@ -291,7 +292,7 @@ local SUBSCRIBER = scope.kind({
 ---Run `f(...)` at each event of this name that anybody publishes. The first listener is made known to all members.
 function Emitter:subscribe(event, f, opts)
   check_event("subscribe", event)
-  check_handler("subscribe", f)
+  arguments.handler("emitter:subscribe", f)
   opts = options.check("emitter:subscribe", opts, SUBSCRIBE_RULES)
   local owner = scope.current() or scope.process
   local listener = { f = f, emitter = self, event = event, what = "listener", owner = owner, node = self.node } -- a holt.Spawner
@@ -311,12 +312,8 @@ end
 function Emitter:unsubscribe(event, f, opts)
   check_event("unsubscribe", event)
   local timeout = object.timeout(self, "unsubscribe", opts)
-  if self.closed then
-    return closed(self)
-  end
-  local list = self.listeners[event]
-  if not list then
-    return errors.fail("not_subscribed", ("emitter '%s': this node does not listen to '%s'"):format(self.name, event))
+  if self.closed or not self.listeners[event] then
+    return fail_unsubscribed(self, event)
   end
   return unsubscribe(self, event, f and function(listener)
     return listener.f == f
@@ -328,11 +325,8 @@ end
 function Emitter:update_meta(event, meta, ...)
   check_event("update_meta", event)
   options.surplus("emitter:update_meta", (select(2, ...)))
-  if self.closed then
-    return closed(self)
-  end
-  if not self.listeners[event] then
-    return errors.fail("not_subscribed", ("emitter '%s': this node does not listen to '%s'"):format(self.name, event))
+  if self.closed or not self.listeners[event] then
+    return fail_unsubscribed(self, event)
   end
   local op = select("#", ...) > 0 and OP.update_if or OP.update
   local done, found = own(self, op, event, meta, (...), self.timeout)
@@ -362,12 +356,7 @@ function Emitter:has_subscribers(event, opts)
     return #members > 0
   end
   local id = core.cluster_self(self.node)
-  for _, member in ipairs(members) do
-    if member == id then
-      return true
-    end
-  end
-  return false
+  return lists.find(members, id) ~= nil
 end
 
 -- Wait until few enough listeners run here, for events whose sender waits for none of them: true | nil, err
@@ -416,23 +405,22 @@ local function finish(work)
   end
 end
 
-local function encode(self, method, event, ...)
-  local bytes, err = (self.payloads[event] or codec.msgpack).encode(...)
-  if not bytes then
-    err.message = ("emitter:%s: '%s': %s"):format(method, event, err.message)
-    return nil, err
+-- The bytes of an event, if they fit into one frame; then the ids of the nodes that listen to it, and their names by id.
+local function prepare(self, method, event, ...)
+  if self.closed then
+    return closed(self)
   end
-  return bytes
-end
-
--- The bytes of an event, if they fit into one frame.
-local function payload(self, method, event, ...)
+  local members, names = listeners_of(self, event)
+  if not members then
+    return nil, names
+  end
   local frame_max = core.node_frame_max(self.node)
   if not frame_max then
     return closed(self)
   end
-  local bytes, err = encode(self, method, event, ...)
+  local bytes, err = (self.payloads[event] or codec.msgpack).encode(...)
   if not bytes then
+    err.message = ("emitter:%s: '%s': %s"):format(method, event, err.message)
     return nil, err
   end
   local total = #bytes + #self.name + #event + FRAME_REST
@@ -440,7 +428,7 @@ local function payload(self, method, event, ...)
     local text = "emitter:%s: '%s' has %d bytes, at most %d fit into a frame; send it in pieces, or send where it can be fetched"
     return errors.fail("too_large", text:format(method, event, total, frame_max))
   end
-  return bytes
+  return bytes, members, names
 end
 
 local function outbox_of(node, id)
@@ -497,16 +485,9 @@ end
 ---those that did not answer, and why not, by name.
 function Emitter:publish(event, ...)
   check_event("publish", event)
-  if self.closed then
-    return closed(self)
-  end
-  local members, names = listeners_of(self, event)
-  if not members then
-    return nil, names
-  end
-  local bytes, err = payload(self, "publish", event, ...)
+  local bytes, members, names = prepare(self, "publish", event, ...)
   if not bytes then
-    return nil, err
+    return nil, members
   end
   local self_id, handled, silent, why, calls = core.cluster_self(self.node), {}, {}, {}, {}
   local deadline = core.now() + self.timeout
@@ -543,16 +524,9 @@ end
 ---The same without waiting for handlers: whether anybody listens. It waits for room for the event, as `emit` does.
 function Emitter:notify(event, ...)
   check_event("notify", event)
-  if self.closed then
-    return closed(self)
-  end
-  local members, names = listeners_of(self, event)
-  if not members then
-    return nil, names
-  end
-  local bytes, err = payload(self, "notify", event, ...)
+  local bytes, members, names = prepare(self, "notify", event, ...)
   if not bytes then
-    return nil, err
+    return nil, members
   end
   local self_id, lost = core.cluster_self(self.node), nil
   local deadline = core.now() + self.timeout
@@ -626,11 +600,7 @@ Emitter.__close = Emitter.close
 
 ---Counters: subscriptions, received, sent (taken by a listener), dropped (of notify: did not get there, or nobody can tell).
 function Emitter:stats()
-  local count = 0
-  for _ in pairs(self.listeners) do
-    count = count + 1
-  end
-  return { subscriptions = count, received = self.received, sent = self.sent, dropped = self.dropped }
+  return { subscriptions = tables.count(self.listeners), received = self.received, sent = self.sent, dropped = self.dropped }
 end
 
 function Emitter.internal.export_into(self, result)
@@ -703,15 +673,9 @@ local function handle(node, request)
   local name, event, bytes, wants_answer = table.unpack(request or {}, 1, 4) -- a probe may have no request
   for _, self in ipairs(registry.open_objects(node, "emitter", name)) do
     if self.listeners[event] then
-      local values = table.pack((self.payloads[event] or codec.msgpack).decode(bytes))
-      if not values[1] then
-        error(values[2], 0)
-      end
+      local values = table.pack(must((self.payloads[event] or codec.msgpack).decode(bytes)))
       if not wants_answer then
-        local room, busy = room_to_run(self, core.event().left or self.timeout)
-        if not room then
-          error(busy, 0)
-        end
+        must(room_to_run(self, core.event().left or self.timeout))
       end
       local work = deliver(self, event, table.unpack(values, 2, values.n))
       if wants_answer then
@@ -759,7 +723,6 @@ function M.new(node, name, given, level)
   end
   local self = object.new(node, Emitter, name, {
     kind = "emitter",
-    key = codecs.raw,
     value = codecs.msgpack,
     fields = fields,
     events = EVENTS,

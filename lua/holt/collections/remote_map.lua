@@ -16,6 +16,7 @@ local redis = require("holt.redis")
 local registry = require("holt.collections.registry")
 local scope = require("holt.script.scope")
 local serve = require("holt.collections.remote.serve")
+local tables = require("holt.util.tables")
 local words = require("holt.collections.remote.words")
 
 local M = {}
@@ -41,10 +42,8 @@ local EVENTS = { "insert", "update", "remove", "clear", "resync", "close" }
 ---@field store? table Runs the operations when this node leads.
 local RemoteMap = object.class({ "ready", "on", "once", "off", "destroy", "close" })
 
-for _, part in ipairs({ "read", "write" }) do
-  for name, method in pairs(require("holt.collections.remote." .. part)) do
-    RemoteMap[name] = method
-  end
+for name, method in pairs(tables.merged(require("holt.collections.remote.read"), (require("holt.collections.remote.write")))) do
+  RemoteMap[name] = method
 end
 
 --- Changes from the cluster --------------------------------------------------------------------------------------------
@@ -106,23 +105,18 @@ function RemoteMap.internal.changed(self, type, key, old, new, count)
     if has_listeners and asked.is_write and (asked.flags & words.SILENT == 0 or asked.begins and asked.verb ~= "clear") then
       tell(self, asked, new)
     end
-  elseif type == "clear" then -- the map is destroyed, and the operations that waited with it
-    for _, question in pairs(self.asked) do
-      question.is_missed, question.was_destroyed = true, true
-      question.gate:open()
-    end
-    if self.desk then
-      serve.destroyed(self.desk)
-    end
   else
+    local is_destroyed = type == "clear" -- and the operations that waited with it
     for _, question in pairs(self.asked) do
-      question.is_missed = true
+      question.is_missed, question.was_destroyed = true, question.was_destroyed or is_destroyed
       question.gate:open()
     end
     if self.desk then
-      serve.missed(self.desk)
+      serve.missed(self.desk, is_destroyed)
     end
-    self.events:miss(type == "resync" and count or nil)
+    if not is_destroyed then
+      self.events:miss(type == "resync" and count or nil)
+    end
   end
 end
 

@@ -6,7 +6,6 @@
 -- - A stop gives a place back only after the task that took it has ended or was canceled.
 -- - A reload: the new run shares a lease of the former top level if it asks for it. The lease is released with the last of its handles.
 -- @module holt.collections.semaphore
-local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local emitter = require("holt.script.emitter")
@@ -60,13 +59,7 @@ local function enter(node, name)
   node.doors = node.doors or {}
   local door = node.doors[name]
   if not door then
-    door = object.new(node, Door, PREFIX .. name, {
-      kind = "semaphore",
-      key = codecs.raw,
-      value = codecs.raw,
-      events = { "close" },
-      options = {},
-    })
+    door = object.new(node, Door, PREFIX .. name, { kind = "semaphore", events = { "close" }, options = {} })
     door.label, door.waiting, door.users = name, {}, 0
     node.backend.follow(door)
     node.doors[name] = door
@@ -86,9 +79,6 @@ end
 --- Held ---------------------------------------------------------------------------------------------------------------
 
 ---@class holt.Lock
----@field name string
----@field fence integer A fencing token, which rises with each holder: pass it to every write, so that writes of older holders are refused.
----@field ends number By holt.now(): until then the lock is certainly held.
 ---@field private hold holt.LockHold
 local Lock = {}
 Lock.__index = Lock
@@ -125,7 +115,7 @@ end
 ---@param name "lost"
 ---@param f function
 function Lock:on(name, f)
-  emitter.add(self.events, "on", name, f, 3)
+  self.events:on(name, f)
   return self
 end
 
@@ -140,9 +130,7 @@ local function finish(lease)
 end
 
 local function release(door, ticket, timeout)
-  return object.change(door, "close", OP.release, { timeout = timeout }, { numbers = { ticket } }, function(done)
-    return done
-  end)
+  return object.change(door, "close", OP.release, { timeout = timeout }, { numbers = { ticket } })
 end
 
 -- Release it without waiting for the answer; if that fails, the lease expires.
@@ -282,10 +270,7 @@ local function renew(lease)
     if lease.is_over or left <= 0 then
       break
     end
-    local numbers = { lease.ticket, ms(lease.ttl) }
-    local done = object.change(lease.door, "renew", OP.renew, { timeout = left }, { numbers = numbers }, function(ok)
-      return ok
-    end)
+    local done = object.change(lease.door, "renew", OP.renew, { timeout = left }, { numbers = { lease.ticket, ms(lease.ttl) } })
     if done then
       extend(lease, asked + lease.ttl)
       pause = lease.ttl / RENEWALS
@@ -586,9 +571,7 @@ function M.change_detached(node, name, lease, ttl)
   end
   local door = enter(node, name)
   local _ <close> = defer(leave, door)
-  return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } }, function(done)
-    return done
-  end)
+  return object.change(door, "lock", ttl and OP.renew or OP.release, nil, { numbers = { ticket, ttl and ms(ttl) } })
 end
 
 ---The names of the nodes that hold it, as this member, or the member of this client, knows them.

@@ -2,7 +2,9 @@
 -- @module holt.collections.subscriptions
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
+local lists = require("holt.util.lists")
 local loop = require("holt.util.loop")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 
 local M = {}
@@ -35,16 +37,8 @@ local function open_view(shared, only)
   end, view
 end
 
-local function must_view(self, only)
-  local next_entry, view = open_view(self.emitter, only)
-  if not next_entry then
-    error(view, 0)
-  end
-  return next_entry, view
-end
-
 local function each(self, only)
-  return loop.over(must_view(self, only))
+  return loop.over(must(open_view(self.emitter, only)))
 end
 
 ---The ids of the nodes that listen to an event, and their names by id.
@@ -135,11 +129,7 @@ end
 
 ---How many subscriptions there are: one for each event and node.
 function Subscriptions:size()
-  local count, err = core.object_size(self.emitter[1])
-  if not count then
-    return nil, err
-  end
-  return count
+  return object.count(self.emitter[1])
 end
 
 ---The events that somebody listens to.
@@ -155,7 +145,7 @@ end
 
 ---For each event, node and metadata, as they were when the loop began.
 function Subscriptions:pairs()
-  local next_entry, view = must_view(self, { has_meta = true })
+  local next_entry, view = must(open_view(self.emitter, { has_meta = true }))
   return loop.over(function()
     local event, _, name, meta = next_entry()
     if event ~= nil then
@@ -189,33 +179,14 @@ end
 
 ---The nodes that listen to an event, or to anything at all.
 function Subscriptions:nodes(event)
-  local seen, list = {}, {}
+  local seen = {}
   for name, node in self:pairs() do
-    if (event == nil or name == event) and not seen[node] then
-      seen[node] = true
-      list[#list + 1] = node
-    end
+    seen[node] = seen[node] or event == nil or name == event or nil
   end
-  table.sort(list)
-  return list
+  return lists.keys(seen)
 end
 
----Run `f(event, node, meta)` when a subscription was `added` or `removed`, `f(event, node, new, old)` when `updated`.
-function Subscriptions:on(name, f)
-  emitter.add(self.handlers, "on", name, f, 3)
-  return self
-end
-
----The same, for the next time only.
-function Subscriptions:once(name, f)
-  emitter.add(self.handlers, "once", name, f, 3)
-  return self
-end
-
----Take a handler away; without one all of that name.
-function Subscriptions:off(name, f)
-  return self.handlers:off(name, f)
-end
+emitter.delegate(Subscriptions, "handlers")
 
 object.finish(Subscriptions, "subscriptions", "handlers")
 

@@ -1,11 +1,13 @@
 --- Handlers of a journal's entries: each is a task with a reader of its own, so that a slow one holds up nobody else and
 -- nothing waits in memory. With a cursor or a group an entry counts as handled when the handler has returned.
 -- @module holt.journal.handlers
+local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local group = require("holt.journal.group")
+local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
@@ -107,12 +109,7 @@ local function remove(log, handler)
   if handler.reader then
     handler.reader:close()
   end
-  for i, other in ipairs(log.handlers) do
-    if other == handler then
-      table.remove(log.handlers, i)
-      break
-    end
-  end
+  lists.remove(log.handlers, handler)
 end
 
 local function handle_all(log, handler)
@@ -163,10 +160,10 @@ end
 local function begin(handler, from)
   local log = handler.log
   local wanted = { cursor = handler.cursor, from = from, follow = true, filter = handler.filter, key = handler.key }
-  local ok, made = pcall(reader.new, log, wanted, handler.what, 3)
+  local ok, made = pcall(reader.new, log, wanted, handler.what)
   if not ok then
     remove(log, handler)
-    return nil, errors.is(made) and made or (made:gsub("^[^:]+:%d+: ", ""))
+    return nil, made
   end
   handler.reader, handler.position, handler.is_waiting = made, made.position, false
   if made.owner then
@@ -198,7 +195,7 @@ local HANDLER = scope.kind({
     if handler.group then
       handler.task = core.name_task(core.go(run, handler.log, handler), "journal", handler.f)
     elseif not handler.reader then
-      handler.is_waiting, handler.now = true, reader.resolve(handler.log, "now", handler.what, 1)
+      handler.is_waiting, handler.now = true, reader.resolve(handler.log, "now", handler.what)
       handler.task = core.go(scope.within, scope.context(), succeed, handler, scope.formers(handler))
     end
   end,
@@ -219,7 +216,7 @@ local HANDLER = scope.kind({
   end,
 })
 
----Add a handler; misuse is told at the line of the caller's caller.
+---Add a handler; misuse is told at the line of the script.
 ---@param log holt.Log
 ---@param method "on"|"once"
 ---@param name string
@@ -227,15 +224,12 @@ local HANDLER = scope.kind({
 ---@param given table|nil
 function M.add(log, method, name, f, given)
   local what = "log:" .. method
-  if type(name) ~= "string" then
-    error(("%s: expected the name of a message, got %s"):format(what, type(name)), 3)
-  elseif type(f) ~= "function" then
-    error(("%s: the handler must be a function, got %s"):format(what, type(f)), 3)
-  end
+  arguments.expect(what, name, "string", "the name of a message")
+  arguments.handler(what, f)
   given = options.check(what, given, RULES)
-  reader.check_key(given.key, what, 3)
+  reader.check_key(given.key, what)
   if given.group then
-    group.check(log, given, what, 3)
+    group.check(log, given, what)
   end
   local is_kept = given.cursor or given.group
   local known, full = log.codecs:find(name)
@@ -259,11 +253,11 @@ function M.add(log, method, name, f, given)
     if log.closed then
       return errors.fail("closed", ("%s: the journal '%s' is closed"):format(what, log.name))
     end
-    handler.from = reader.resolve(log, handler.from, what, 3) or handler.from -- an entry that is not here may come
+    handler.from = reader.resolve(log, handler.from, what) or handler.from -- an entry that is not here may come
   elseif (scope.current() or {}).state ~= "preparing" then
     local ok, err = begin(handler, handler.from)
     if not ok then
-      return nil, errors.is(err) and err or error(err, 3)
+      return nil, errors.is(err) and err or error(err, 0)
     end
   end
   log.handlers[#log.handlers + 1] = handler
@@ -284,9 +278,7 @@ end
 ---@param f function|nil
 ---@return boolean
 function M.remove(log, name, f)
-  if type(name) ~= "string" then
-    error(("log:off: expected the name of a message, got %s"):format(type(name)), 3)
-  end
+  arguments.expect("log:off", name, "string", "the name of a message")
   local found = false
   for _, handler in ipairs({ table.unpack(log.handlers) }) do
     if handler.name == name and (f == nil or handler.f == f) and not (found and f) then

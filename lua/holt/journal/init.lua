@@ -1,6 +1,7 @@
 --- Journals: durable, signed events that every holder ends up with. The work is done by runtime/journal; this module opens
 -- them, checks what is given, and gives entries to handlers and readers.
 -- @module holt.journal
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
@@ -11,6 +12,7 @@ local peers = require("holt.journal.peers")
 local reader = require("holt.journal.reader")
 local reload = require("holt.script.reload")
 local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -49,12 +51,9 @@ local VERIFY_BATCH = 256
 local OPEN_PAUSE, LOCK_WAIT = 0.02, 5 -- seconds between two attempts to open; of waiting for another program's lock
 
 ---@class holt.Log
----@field name string
----@field node holt.Node
 ---@field id string The public key of the data directory, 64 hexadecimal digits.
 ---@field events holt.Emitter
 ---@field messages table<string, { encode: function, decode: function }>
----@field closed boolean
 ---@field private run integer|nil The run of the script that opened it.
 ---@field mending holt.Gate|nil Readers wait there for damaged entries.
 local Log = {}
@@ -67,9 +66,7 @@ local emit = core.journal_emit
 ---Write an entry: its hash once it is on the disk, and with `holders = n` at so many others. A message that the schema
 ---refuses: nil and an error (`schema`) that names the field.
 function Log:emit(name, message, opts)
-  if type(name) ~= "string" then
-    error(("log:emit: expected the name of a message, got %s"):format(type(name)), 2)
-  end
+  arguments.expect("log:emit", name, "string", "the name of a message")
   local bytes, full = self.codecs:encode_users(name, message)
   if not bytes then
     return nil, full
@@ -77,7 +74,7 @@ function Log:emit(name, message, opts)
     return emit(self[1], full, bytes)
   end
   options.check("log:emit", opts, EMIT_RULES)
-  reader.check_key(opts.key, "log:emit", 2)
+  reader.check_key(opts.key, "log:emit")
   local timeout = opts.timeout
   if not timeout and (opts.holders or 0) > 0 then
     timeout = self.node.cluster_settings.request_timeout
@@ -89,37 +86,22 @@ end
 
 ---Run `f(message, entry)` for each entry of that name from now on; with `{ cursor = … }` from where it stopped.
 function Log:on(name, f, opts)
-  local ok, err = handlers.add(self, "on", name, f, opts)
-  return ok, err
+  return handlers.add(self, "on", name, f, opts)
 end
 
 ---The same, for the next entry only.
 function Log:once(name, f, opts)
-  local ok, err = handlers.add(self, "once", name, f, opts)
-  return ok, err
+  return handlers.add(self, "once", name, f, opts)
 end
 
 ---Take a handler away; without one all of that name. Whether there was one.
 function Log:off(name, f)
-  local found = handlers.remove(self, name, f)
-  return found
+  return handlers.remove(self, name, f)
 end
 
 ---Read entries: `for entry in log:read { from = "start", follow = true, cursor = "audit" } do`.
 function Log:read(opts)
-  local made = reader.new(self, opts, "log:read", 2)
-  return made, nil, loop.FIRST
-end
-
-local function finish(self, entry)
-  setmetatable(entry, { __name = "holt.entry", __tostring = reader.entry_text })
-  local ok, value = self.codecs:decode(entry.name, entry.payload)
-  if not ok then
-    value.entry, value.position = entry, entry.position
-    return nil, value
-  end
-  entry.payload = value
-  return entry
+  return reader.new(self, opts, "log:read"), nil, loop.FIRST
 end
 
 ---The entry of this hash, or nil and an error (`not_found`).
@@ -137,7 +119,7 @@ function Log:get(hash)
   elseif not list[1] then
     return errors.fail("not_found", "this hash is of an entry of the journal's own, not of an event")
   end
-  return finish(self, list[1])
+  return reader.decode(self, setmetatable(list[1], { __name = "holt.entry", __tostring = reader.entry_text }))
 end
 
 ---Where the cursor stands: the position of the next entry it wants; nil when there is none of this name. With a second
@@ -148,7 +130,7 @@ function Log:cursor(name, where)
   elseif where == nil then
     return core.journal_cursor(self[1], name)
   end
-  local position, err = reader.resolve(self, where, "log:cursor", 2)
+  local position, err = reader.resolve(self, where, "log:cursor")
   if not position then
     return nil, err
   end
@@ -177,10 +159,7 @@ function Log:heads()
   if not list then
     return nil, err
   end
-  table.sort(list, function(a, b)
-    return a.author < b.author
-  end)
-  return list
+  return tables.sort_by(list, "author")
 end
 
 ---Figures: see docs/use/journal.md.
@@ -234,9 +213,8 @@ end
 
 ---Wait until the journal is open and live.
 function Log:ready(timeout)
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
-    error(("log:ready: the timeout must be a number of seconds, got %s"):format(tostring(timeout)), 2)
-  elseif self.closed then
+  arguments.timeout("log:ready", timeout)
+  if self.closed then
     return errors.fail("closed", ("the journal '%s' is closed"):format(self.name))
   end
   return true
@@ -244,8 +222,7 @@ end
 
 ---Addresses that are dialled at each start, because a connection to them stood once.
 function Log:known_peers()
-  local list = peers.known(self)
-  return list
+  return peers.known(self)
 end
 
 --- Life --------------------------------------------------------------------------------------------------------------
@@ -308,10 +285,10 @@ local function check_confirmers(names, node)
   end
 end
 
-local function check(node, name, given, level)
+local function check(node, name, given)
   if type(name) ~= "string" or name == "" or #name > 255 or name:find("[%c/]") then
-    error(("node:journal: a name is a string of 1 to 255 bytes without slashes and control characters, got %s"):format(
-      type(name) == "string" and ("%q"):format(name) or type(name)), level + 1)
+    arguments.refuse("node:journal", "a name is a string of 1 to 255 bytes without slashes and control characters, got %s",
+      type(name) == "string" and ("%q"):format(name) or type(name))
   end
   given = options.check("node:journal", given, RULES)
   local problem = given.keep and options.problems(given.keep, KEEP_RULES)
@@ -320,13 +297,13 @@ local function check(node, name, given, level)
     problem = check_confirmers(confirmers, node)
   end
   if problem then
-    error("node:journal: option 'keep': " .. problem, level + 1)
+    arguments.refuse("node:journal", "option 'keep': %s", problem)
   elseif given.fetch == false and given.authors then
-    error("node:journal: with fetch = false a journal takes no entries of others; leave out the option 'authors'", level + 1)
+    arguments.refuse("node:journal", "with fetch = false a journal takes no entries of others; leave out the option 'authors'")
   end
   for _, author in ipairs(given.authors or {}) do
     if #author ~= 64 or author:find("%X") then
-      error(("node:journal: option 'authors' lists ids of holders (log.id, 64 hexadecimal digits), not %q"):format(author), level + 1)
+      arguments.refuse("node:journal", "option 'authors' lists ids of holders (log.id, 64 hexadecimal digits), not %q", author)
     end
   end
   return given
@@ -366,17 +343,16 @@ end
 ---@param name string
 ---@param given table|nil
 ---@param addresses string[] Where others reach the node.
----@param level integer
 ---@return holt.Log|nil
 ---@return holt.Error?
-function M.open(node, name, given, addresses, level)
-  given = check(node, name, given, level + 1)
+function M.open(node, name, given, addresses)
+  given = check(node, name, given)
   local box, err = open_box(node, name, given)
   local log = node.journals_open[name]
   if log then
     local other = find_difference(log, given)
     if other then
-      error(("node:journal: '%s' is open already, with another option '%s'"):format(name, other), level + 1)
+      arguments.refuse("node:journal", "'%s' is open already, with another option '%s'", name, other)
     end
     return log
   end
@@ -391,21 +367,18 @@ function M.open(node, name, given, addresses, level)
     handlers = {},
     cursors_used = {},
     closed = false,
-    given = {},
+    given = tables.merged(given), -- a copy: the script may change its table
     run = (scope.current() or {}).number,
     announces = given.announce ~= false,
     redials = given.redial ~= false and not node.cluster_settings.is_client, -- a client has one link
     events = emitter.new("log.events", EVENTS),
   }, Log)
-  for key, value in pairs(given) do -- a copy: the script may change its table
-    log.given[key] = value
-  end
   local ok
   ok, log.codecs, err = pcall(require("holt.journal.payloads").new, box, name, given)
   if not ok or not log.codecs then
     core.journal_close(box)
     if not ok then
-      error("node:journal: " .. tostring(log.codecs):gsub("^[^:]+:%d+: ", ""), level + 1)
+      arguments.refuse("node:journal", "%s", (tostring(log.codecs):gsub("^[^:]+:%d+: ", "")))
     end
     return nil, err
   end
@@ -475,43 +448,27 @@ for name, tell in pairs(tells) do
   end
 end
 
----A peer that this node dials is connected.
----@param node holt.Node
----@param address string
-function M.connected(node, address)
-  for _, log in pairs(node.journals_open) do
-    peers.remember(log, address)
+-- A function of a node that calls `f(log, ...)` for each of its open journals.
+local function for_each(f)
+  return function(node, ...)
+    for _, log in pairs(node.journals_open) do
+      f(log, ...)
+    end
   end
 end
 
----The script closed a peer.
----@param node holt.Node
----@param address string
-function M.parted(node, address)
-  for _, log in pairs(node.journals_open) do
-    peers.forget(log, address)
-  end
-end
-
-require("holt.link.peers").observe({ connected = M.connected, parted = M.parted })
+require("holt.link.peers").observe({ connected = for_each(peers.remember), parted = for_each(peers.forget) })
 
 ---The node listens somewhere.
----@param node holt.Node
----@param addresses string[]
-function M.listening(node, addresses)
-  for _, log in pairs(node.journals_open) do
-    peers.announce(log, addresses)
-  end
-end
+---@type fun(node: holt.Node, addresses: string[])
+M.listening = for_each(peers.announce)
 
 ---The node is closed for good.
----@param node holt.Node
-function M.closed(node)
-  for _, log in pairs(node.journals_open) do
-    end_use(log)
-    log.events:fire("closed")
-  end
-end
+---@type fun(node: holt.Node)
+M.closed = for_each(function(log)
+  end_use(log)
+  log.events:fire("closed")
+end)
 
 options.check_self(Log, "log", "read register_codec heads stats verify compact known_peers close")
 

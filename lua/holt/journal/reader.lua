@@ -1,9 +1,11 @@
 --- Reading a journal: one position, moved on entry by entry. A reader holds one small batch of entries; everything else
 -- stays on the disk until it is asked for, so a slow reader holds up nobody and nothing piles up.
 -- @module holt.journal.reader
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local loop = require("holt.util.loop")
+local must = require("holt.util.must")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 
@@ -11,6 +13,7 @@ local M = {}
 
 local BATCH = 256
 local KEY_MAX = 255
+local PLACES = 'a place is "start", "now", a hash, { time = t } or { author = a, sequence = n }'
 local HANDOVER_PAUSE = 0.01 -- seconds between two looks at a cursor that another run of the script has
 local MEND_WAIT, MEND_WAIT_SHORT = 10, 1 -- seconds until a damaged entry is given up; behind one that was
 local RULES = {
@@ -22,26 +25,12 @@ local RULES = {
   raw = { "boolean" },
 }
 
----An entry of a journal.
----@class holt.Entry
----@field hash string 64 hexadecimal digits; the same on every holder.
----@field author string The key of the author's chain, 64 hexadecimal digits.
----@field sequence integer The author's number of it.
----@field holder string The `log.id` of the data directory that wrote it.
----@field node string The name of the node that wrote it.
----@field name string
----@field payload any
----@field key string|nil
----@field time number Seconds since 1970 by the author's clock.
----@field position integer Its place in this holder's journal.
-
 ---Raises if a key has a wrong length.
 ---@param key string|nil
 ---@param what string
----@param level integer
-function M.check_key(key, what, level)
+function M.check_key(key, what)
   if key and (#key == 0 or #key > KEY_MAX) then
-    error(("%s: a key has 1 to %d bytes, not %d"):format(what, KEY_MAX, #key), level + 1)
+    arguments.refuse(what, "a key has 1 to %d bytes, not %d", KEY_MAX, #key)
   end
 end
 
@@ -51,10 +40,9 @@ end
 ---@param log holt.Log
 ---@param from any
 ---@param what string
----@param level integer
 ---@return integer|nil
 ---@return holt.Error?
-function M.resolve(log, from, what, level)
+function M.resolve(log, from, what)
   local box = log[1]
   if from == "start" or from == "now" then
     local first, next_one = core.journal_bounds(box)
@@ -64,7 +52,7 @@ function M.resolve(log, from, what, level)
     return from == "start" and first or next_one
   elseif math.type(from) == "integer" then
     if from < 0 then
-      error(("%s: a position is 1 or more, not %d"):format(what, from), level + 1)
+      arguments.refuse(what, "a position is 1 or more, not %d", from)
     end
     local first, next_one = core.journal_bounds(box)
     if first and from > next_one then
@@ -74,8 +62,7 @@ function M.resolve(log, from, what, level)
   elseif type(from) == "string" then
     if #from ~= 64 or from:find("%X") then
       local near = options.nearest(from, { "start", "now" })
-      error(("%s: a place is \"start\", \"now\", a hash, { time = t } or { author = a, sequence = n }; it is %q%s"):format(what, from,
-        near and (", did you mean %q?"):format(near) or ""), level + 1)
+      arguments.refuse(what, "%s; it is %q%s", PLACES, from, near and (", did you mean %q?"):format(near) or "")
     end
     return core.journal_find(box, from)
   elseif type(from) == "table" and type(from.time) == "number" then
@@ -83,7 +70,7 @@ function M.resolve(log, from, what, level)
   elseif type(from) == "table" and type(from.author) == "string" and math.type(from.sequence) == "integer" then
     return core.journal_find_number(box, from.author, from.sequence)
   end
-  error(what .. ": a place is \"start\", \"now\", a hash, { time = t } or { author = a, sequence = n }", level + 1)
+  arguments.refuse(what, PLACES)
 end
 
 --- Cursors -----------------------------------------------------------------------------------------------------------
@@ -108,9 +95,9 @@ end
 
 -- Two that move one cursor would each skip what the other has not handled yet. Returns what stands for the new owner; without the
 -- cursor if its run of the script is over.
-local function take_cursor(log, name, who, level)
+local function take_cursor(log, name, who)
   if name == "" or #name > 255 then
-    error(("%s: the name of a cursor has 1 to 255 bytes"):format(who), level + 1)
+    arguments.refuse(who, "the name of a cursor has 1 to 255 bytes")
   end
   if log.cursors_used[name] then
     loop.sweep() -- a loop that was left gives its cursor back
@@ -122,7 +109,7 @@ local function take_cursor(log, name, who, level)
   while not is_free(log.cursors_used[name]) do
     local owner = log.cursors_used[name]
     if not own.run or not owner.run or own.run == owner.run then
-      error(("%s: the cursor '%s' is moved by %s already; give each its own, such as '%s.2'"):format(who, name, owner.who, name), level + 1)
+      arguments.refuse(who, "the cursor '%s' is moved by %s already; give each its own, such as '%s.2'", name, owner.who, name)
     elseif is_over(own.run) then
       return own
     elseif scope.context().role == "top" then
@@ -282,9 +269,19 @@ local function fill(self)
   return false
 end
 
-local function wait(self)
-  local ok, err = core.journal_wait(self.log[1], self.position)
-  return ok, err
+---Decode the payload of an entry in place.
+---@param log holt.Log
+---@param entry holt.Entry
+---@return holt.Entry|nil entry
+---@return holt.Error? err With `position` and `entry`.
+function M.decode(log, entry)
+  local ok, value = log.codecs:decode(entry.name, entry.payload)
+  if not ok then
+    value.position, value.entry = entry.position, entry
+    return nil, value
+  end
+  entry.payload = value
+  return entry
 end
 
 -- What was read goes through: the payload decoded, the filter asked. nil when the filter does not want it.
@@ -294,12 +291,7 @@ local function finish_entry(self, entry)
   end
   setmetatable(entry, self.entries)
   if not self.raw then
-    local ok, value = self.log.codecs:decode(entry.name, entry.payload)
-    if not ok then
-      value.position, value.entry = entry.position, entry
-      error(value, 0)
-    end
-    entry.payload = value
+    must(M.decode(self.log, entry))
   end
   if self.predicate and not self.predicate(entry) then
     return nil
@@ -335,7 +327,7 @@ function Reader:next()
     if not found then
       if err and (err.code ~= "closed" or not self.follow) then
         error(err, 0)
-      elseif err or not self.follow or not wait(self) then
+      elseif err or not self.follow or not core.journal_wait(self.log[1], self.position) then
         break
       end
     end
@@ -392,15 +384,14 @@ local function read_filter(self, filter)
   end
 end
 
----Make a reader. Misuse is told `level` calls further out; what cannot be found raises its error table.
+---Make a reader. Misuse is told at the line of the script; what cannot be found raises its error table.
 ---@param log holt.Log
 ---@param given table|nil
 ---@param what string For messages: "log:read".
----@param level integer
 ---@return holt.Reader
-function M.new(log, given, what, level)
+function M.new(log, given, what)
   given = options.check(what, given, RULES)
-  M.check_key(given.key, what, level + 1)
+  M.check_key(given.key, what)
   if log.closed then
     error(errors.new("closed", ("%s: the journal '%s' is closed"):format(what, log.name)), 0)
   end
@@ -421,9 +412,9 @@ function M.new(log, given, what, level)
   if from == nil then
     from = (given.cursor or not given.follow) and "start" or "now"
   end
-  local position, err = M.resolve(log, from, what, level + 1)
+  local position, err = M.resolve(log, from, what)
   if given.cursor then
-    self.owner = take_cursor(log, given.cursor, what, level + 1)
+    self.owner = take_cursor(log, given.cursor, what)
     self.cursor = given.cursor
     local stored = core.journal_cursor(log[1], given.cursor)
     if stored then
@@ -449,7 +440,7 @@ end
 ---@param count integer
 ---@return holt.Reader
 function M.for_place(log, given, place, count)
-  local self = M.new(log, given, "log:on", 1)
+  local self = M.new(log, given, "log:on")
   self.place, self.limit = place, math.min(self.limit or 0, given.from + count)
   return self
 end

@@ -1,27 +1,25 @@
 --- What the runtime tells a node, and the errors of its handlers: both become events of `node.events`.
 -- @module holt.node.events
-local cluster = require("holt.cluster")
+local cluster_events = require("holt.cluster.events")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local hints = require("holt.script.hints")
 local journal = require("holt.journal")
 local links = require("holt.node.links")
+local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
 local peers = require("holt.link.peers")
+local tables = require("holt.util.tables")
 local watchdog = require("holt.node.watchdog")
 
 local M = {}
 
 local NO_PEER_SILENCE = 60 -- seconds between two log lines about events without a peer
 
-local open_nodes = nodes.open
-local announce, watch_keys = links.announce, links.watch_keys
-local set_watch = watchdog.set_watch
+M.NODE_EVENTS = lists.joined({ "listening", "peer_connected", "peer_disconnected", "gap", "dropped", "error", "slow_handler", "closed" },
+  cluster_events.EVENTS)
 
-local NODE_EVENTS = { "listening", "peer_connected", "peer_disconnected", "gap", "dropped", "error", "slow_handler", "closed" }
-table.move(cluster.EVENTS, 1, #cluster.EVENTS, #NODE_EVENTS + 1, NODE_EVENTS)
-
-local tells = {}
+local tells = tables.merged(peers.tells, cluster_events.tells)
 
 function tells.gap(node, _, told)
   for _, peer in pairs(node[peers.KEY]) do
@@ -67,33 +65,27 @@ function tells.refused(node, _, told)
 end
 
 function tells.closed(node)
-  open_nodes[node] = nil
-  watch_keys(node)
-  set_watch()
-  cluster.closed(node)
+  nodes.open[node] = nil
+  links.watch_keys(node)
+  watchdog.set_watch()
+  cluster_events.closed(node)
   journal.closed(node)
   node.events:fire("closed")
 end
 
-for name, tell in pairs(peers.tells) do
-  tells[name] = tell
-end
-for name, tell in pairs(cluster.tells) do
-  tells[name] = tell
-end
 for name, tell in pairs(journal.tells) do
   tells["journal_" .. name] = tell
 end
 
-local function dispatch(node, kind, told, ...)
+function M.dispatch(node, kind, told, ...)
   if kind == "client" then
     return require("holt.collections.serving")[told](node, ...)
   end
   tells[kind](node, told.peer ~= 0 and peers.of(node, told.peer, told) or nil, told)
   if kind == "initialized" then
-    announce(node)
+    links.announce(node)
   elseif kind == "close" then
-    watch_keys(node)
+    links.watch_keys(node)
   end
 end
 
@@ -124,8 +116,5 @@ function M.raised(value, traceback, what, owner)
   end
   return heard
 end
-
-M.NODE_EVENTS = NODE_EVENTS
-M.dispatch = dispatch
 
 return M

@@ -11,6 +11,7 @@
 -- - A reload succeeds: the former run. Its background tasks are canceled at once; its work has no time limit.
 -- - A reload is refused: the new run, from step 4 on.
 -- @module holt.script.drain
+local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -175,9 +176,7 @@ local HOOK = scope.kind({
 ---Run `f` when this run of the script ends.
 ---@param f fun(reason: "stop"|"reload")
 function M.on_stop(f)
-  if type(f) ~= "function" then
-    error(("holt.on_stop: expected a function, got %s"):format(type(f)), 2)
-  end
+  arguments.expect("holt.on_stop", f, "function")
   scope.add(HOOK, { f = f })
 end
 
@@ -222,6 +221,16 @@ end
 ---@return number
 function M.timeout_of(node)
   return (node:settings().drain_timeout or {}).value or TIMEOUT
+end
+
+---@param nodes holt.Node[]
+---@return number|nil seconds The longest `drain_timeout` of these nodes.
+function M.longest_timeout(nodes)
+  local longest
+  for _, node in ipairs(nodes) do
+    longest = math.max(longest or 0, M.timeout_of(node))
+  end
+  return longest
 end
 
 -- Steps 1 to 4.
@@ -309,11 +318,7 @@ end
 ---@param nodes holt.Node[] The open ones.
 ---@param timeout? number Without it the longest `drain_timeout` of the nodes.
 function M.stop(nodes, timeout)
-  local longest
-  for _, node in ipairs(nodes) do
-    longest = math.max(longest or 0, M.timeout_of(node))
-  end
-  local self = new("stop", any, longest or timeout or TIMEOUT, nodes[1] and nodes[1].name .. ": " or "")
+  local self = new("stop", any, M.longest_timeout(nodes) or timeout or TIMEOUT, nodes[1] and nodes[1].name .. ": " or "")
   notify.extend_timeout(self.timeout + 10) -- the steps after the drain have a second each
   stopped = core.gate()
   for _, node in ipairs(nodes) do

@@ -1,9 +1,9 @@
 --- The base class of shared objects: ready, listeners, size, export and import, destroy, close.
 -- @module holt.collections.object.class
 local arguments = require("holt.collections.object.arguments")
+local check_timeout = require("holt.util.arguments").timeout
 local commands = require("holt.collections.object.commands")
 local core = require("holt.core")
-local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local handle = require("holt.collections.object.handle")
 local kinds = require("holt.collections.object.kinds")
@@ -32,10 +32,7 @@ local Object = {}
 ---Wait until the state is taken over from the others, and what `initial` says is in.
 ---@param timeout? number
 function Object:ready(timeout)
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout < 0 or timeout ~= timeout) then
-    error(("%s:ready: the timeout must be a number of seconds, got %s"):format(self.kind, tostring(timeout)), 2)
-  end
-  timeout = timeout or core.patience(self.timeout)
+  timeout = check_timeout(self.kind .. ":ready", timeout) or core.patience(self.timeout)
   if self.closed then
     return errors.fail("closed", CLOSED:format(self.kind, self.name))
   end
@@ -59,24 +56,23 @@ function Object:ready(timeout)
   return true
 end
 
----Run `f` at each event of this name, on every member, after it was applied.
-function Object:on(name, f)
+local function listen(self, method, name, f)
   local has_room, err = core.subscription_room(self.node)
   if not has_room then
     return nil, err
   end
-  emitter.add(self.events, "on", name, f, 3)
+  self.events[method](self.events, name, f)
   return self
+end
+
+---Run `f` at each event of this name, on every member, after it was applied.
+function Object:on(name, f)
+  return listen(self, "on", name, f)
 end
 
 ---The same, for the next one only.
 function Object:once(name, f)
-  local has_room, err = core.subscription_room(self.node)
-  if not has_room then
-    return nil, err
-  end
-  emitter.add(self.events, "once", name, f, 3)
-  return self
+  return listen(self, "once", name, f)
 end
 
 ---Take a handler away; without one all of that name.
@@ -110,30 +106,26 @@ function Object:__tostring()
   return ("holt.%s (%s)"):format(self.kind, self.name)
 end
 
----How many entries or items there are.
-function Object:size(opts)
-  if opts ~= nil then
-    local ok, err = arguments.prepare(self, "size", opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  local count, err = core.object_size(self[1])
+---How many entries or items an object has.
+---@param box holt.Box
+---@return integer|nil
+---@return holt.Error? err
+function M.count(box)
+  local count, err = core.object_size(box)
   if not count then
-    return nil, err
+    return nil, err --[[@as holt.Error]]
   end
   return count
 end
 
+---How many entries or items there are.
+function Object:size(opts)
+  return arguments.read(self, "size", opts, M.count, self[1])
+end
+
 ---Whether there is none.
 function Object:is_empty(opts)
-  if opts ~= nil then
-    local ok, err = arguments.prepare(self, "is_empty", opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  local count, err = core.object_size(self[1])
+  local count, err = arguments.read(self, "is_empty", opts, M.count, self[1])
   if not count then
     return nil, err
   end
@@ -165,9 +157,7 @@ function Object:destroy(opts)
     return false
   end
   local given = { timeout = math.max(0, deadline - core.now()), fence = arguments.fence(opts) }
-  return commands.change(self, "destroy", kinds.ops(self.kind).destroy, given, {}, function(done)
-    return done
-  end)
+  return commands.change(self, "destroy", kinds.ops(self.kind).destroy, given, {})
 end
 
 ---The results of a read under pcall. Loops raise when a value cannot be decoded, or a client's read fails: that becomes nil, err.
@@ -207,9 +197,7 @@ function Object:import(given, opts)
   opts = options.check(self.kind .. ":import", opts, IMPORT_RULES)
   local function write(has_old_members)
     local list = self.internal.import_list(self, given, has_old_members)
-    return commands.run(self, list, opts.timeout or core.patience(self.timeout), function()
-      return true
-    end, not opts.events, true, opts.fence)
+    return commands.run(self, list, opts.timeout or core.patience(self.timeout), nil, not opts.events, true, opts.fence)
   end
   local ok, err = write(false)
   if ok or err.code ~= "wrong_version" then

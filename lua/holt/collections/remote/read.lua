@@ -1,6 +1,8 @@
 --- The read methods of a remote map.
 -- @module holt.collections.remote.read
+local arguments = require("holt.util.arguments")
 local asking = require("holt.collections.remote.ask")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 
@@ -35,7 +37,7 @@ end
 function RemoteMap:get(key, opts)
   object.check_key(self, "get", key)
   opts = read_options("get", opts)
-  local texts, err = encode(self, { key, true })
+  local texts, err = encode(self, { key }, 1)
   if not texts then
     return nil, err
   end
@@ -52,11 +54,7 @@ end
 function RemoteMap:get_all(keys, opts)
   object.check_keys(self, "get_all", keys)
   opts = read_options("get_all", opts)
-  local list = {}
-  for i, key in ipairs(keys) do
-    list[2 * i - 1], list[2 * i] = key, true
-  end
-  local texts, err = encode(self, list)
+  local texts, err = encode(self, keys, 1)
   if not texts then
     return nil, err
   end
@@ -65,14 +63,9 @@ function RemoteMap:get_all(keys, opts)
   if not found then
     return nil, err
   end
-  local result = {}
-  for i, key in ipairs(keys) do
-    if found[i] then
-      result[key], err = decode(self, found[i])
-      if err then
-        return nil, err
-      end
-    end
+  local result, problem = asking.by_key(self, keys, found)
+  if problem then
+    return nil, problem
   end
   return result
 end
@@ -95,12 +88,8 @@ end
 
 ---Wait until all earlier operations, from any member, are done.
 function RemoteMap:sync(timeout)
-  if timeout ~= nil and (type(timeout) ~= "number" or timeout ~= timeout or timeout < 0) then
-    error(("remote_map:sync: the timeout must be a number of seconds, got %s"):format(tostring(timeout)), 2)
-  end
-  return ask(self, "sync", "sync", {}, { timeout = timeout }, function()
-    return true
-  end)
+  arguments.timeout("remote_map:sync", timeout)
+  return ask(self, "sync", "sync", {}, { timeout = timeout })
 end
 
 -- The next page: bytes of keys and values in turn, and the cursor for the next page; nil at the end.
@@ -112,24 +101,16 @@ local function read_page(self, method, cursor, has_values, opts)
   end
   local found, err = page(has_values)
   if not found and err.code == "too_large" and has_values then -- then read the values one by one
-    found, err = page(false)
+    found = must(page(false))
     local keys = {}
-    for i = 2, #(found or {}), 2 do
+    for i = 2, #found, 2 do
       keys[#keys + 1] = found[i]
     end
-    local values
-    if found then
-      values, err = fetch_all(self, method, keys, opts)
-    end
-    for i, value in ipairs(values or {}) do
+    for i, value in ipairs(must(fetch_all(self, method, keys, opts))) do
       found[2 * i + 1] = value
     end
-    found = values and found
   end
-  if not found then
-    error(err, 0)
-  end
-  return found, found[1] ~= "0" and found[1] or nil
+  return must(found, err), found[1] ~= "0" and found[1] or nil
 end
 
 -- Loop over pages. A store may return a key twice if it grows meanwhile; this loop gives it once.
@@ -149,18 +130,11 @@ local function loop(self, method, has_values, opts)
       at = at + 2
       if not seen[key] and (value or not has_values) then
         seen[key] = true
-        local decoded, err = decode(self, key, true)
-        if err then
-          error(err, 0)
-        end
+        key = object.decoded(self.coded, key, true)
         if not has_values then
-          return decoded
+          return key
         end
-        value, err = decode(self, value)
-        if err then
-          error(err, 0)
-        end
-        return decoded, value
+        return key, object.decoded(self.coded, value)
       end
     end
   end
