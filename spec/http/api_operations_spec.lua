@@ -212,6 +212,18 @@ for _, place in ipairs { "member", "client" } do
       assert.same({ 1, 0 }, { member:queue("mail"):size(), (member:queue("pay"):size()) })
     end)
 
+    it("leaves a dead letter that arrives after the rights of retry_all were checked", function()
+      bury("mail", "m")
+      local function may(_, name)
+        if name == "mail" and not node:queue("failed"):get("p", { linearizable = true }) then
+          bury("pay", "p")
+        end
+        return name ~= "pay"
+      end
+      assert.same({ count = 1 }, api.run(node, api.by_name.job_retry_all, { name = "failed" }, { may = may }))
+      assert.equal("dead", node:queue("pay"):get("p", { linearizable = true }).state)
+    end)
+
     it("denies a search among dead letters that the caller may not read, and does not call them finished", function()
       bury("mail", "m")
       assert(node:queue("mail"):put("a job", { id = "ready" }))

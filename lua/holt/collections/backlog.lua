@@ -148,6 +148,24 @@ end
 
 M.address = address
 
+-- The oldest dead letter of the queue `name` with this id in `holder`, whose index leads to another job with the same id.
+---@param node holt.Node
+---@param holder string
+---@param name string
+---@param id string|integer
+---@return holt.StoredJob|nil
+local function scan_letters(node, holder, name, id)
+  local view <close> = must(core.queue_view(node, holder))
+  repeat
+    local page = view and view:jobs(PAGE_BYTES)
+    for _, job in ipairs(page or {}) do
+      if job.id == id and job.from == name then
+        return job
+      end
+    end
+  until not page
+end
+
 -- The dead letter of the queue `name` that has this id, and the queue that holds it. Letters have numbers of that queue.
 ---@param node holt.Node
 ---@param name string
@@ -157,11 +175,28 @@ M.address = address
 local function find_letter(node, name, id)
   for _, holder in ipairs(type(id) == "string" and core.queue_figures(node, ALL, name) or {}) do
     local letter = must(core.queue_job(node, holder.name, NO_NUMBER, id --[[@as string]]))
-    if letter and letter.from == name then
+    if letter and letter.from ~= name then
+      letter = scan_letters(node, holder.name, name, id)
+    end
+    if letter then
       return letter, holder.name
     end
   end
   return nil
+end
+
+---The job of the queue `name`; or else its dead letter, and the queue that holds it. Raises the error of a reader.
+---@param node holt.Node
+---@param name string
+---@param id string|integer
+---@return holt.StoredJob|nil
+---@return string? holder
+function M.locate(node, name, id)
+  local job = must(core.queue_job(node, name, address(id)))
+  if job then
+    return job
+  end
+  return find_letter(node, name, id)
 end
 
 ---@param ms? integer
@@ -201,10 +236,7 @@ end
 ---@return holt.JobInfo|nil job
 ---@return string? bytes Its body, encoded.
 local function find(node, name, id)
-  local job, holder = must(core.queue_job(node, name, address(id))), nil
-  if not job then
-    job, holder = find_letter(node, name, id)
-  end
+  local job, holder = M.locate(node, name, id)
   return job and info_of(job, name, holder), job and job.bytes
 end
 
@@ -341,45 +373,43 @@ local function send_back(node, name, revision, letter, deadline)
   end, nil, ok, done)
 end
 
----Put one dead letter of the queue `name` back into its original queue. Gives 1; or 0 if there is no such letter, a worker has it,
----or its original queue does not exist.
+---Put one dead letter back into its original queue: one that is in the queue `name`, or from it. Gives 1; or 0 if there is no such
+---letter, a worker has it, or its original queue does not exist.
 ---@param node holt.Node
 ---@param name string
 ---@param id string|integer
----@param from? string Only if it is from this queue.
+---@param from table<string, true>|nil Only if it is from one of these queues.
 ---@param timeout number
 ---@return integer|nil count
 ---@return holt.Error? err
-function M.retry(node, name, id, from, timeout)
+local function retry(node, name, id, from, timeout)
   local deadline = core.now() + timeout
   repeat
-    local ok, err = core.cluster_wait(node, "barrier", math.max(0, deadline - core.now()))
-    if not ok then
-      return nil, err
-    end
-    local revisions, all, unread = {}, core.cluster_objects(node) -- first: the letter must be no older than its queue's revision
-    local letter
-    if all then
-      letter, unread = core.queue_job(node, name, address(id))
-    end
-    for _, found in ipairs(all or {}) do
+    must(core.cluster_wait(node, "barrier", math.max(0, deadline - core.now())))
+    local revisions = {} -- first: the letter must be no older than its queue's revision
+    for _, found in ipairs(must(core.cluster_objects(node))) do
       revisions[found.name] = found.kind == "queue" and found.revision or nil
     end
+    local letter, holder = M.locate(node, name, id)
+    holder = holder or name
     if letter and letter.from and not revisions[letter.from] then
-      unread = select(2, core.cluster_objects(node, letter.from, true)) -- a client is told if it may not read the origin
+      must(core.cluster_objects(node, letter.from, true)) -- a client is told if it may not read the origin
     end
-    if unread then
-      return nil, unread
-    end
-    if not letter or letter.state ~= "ready" or not revisions[letter.from] or letter.from == name or (from and letter.from ~= from) then
+    if not (letter and letter.state == "ready" and revisions[letter.from] and revisions[holder]) or letter.from == holder
+      or from and not from[letter.from] then
       return 0
     end
-    local count, problem = send_back(node, name, revisions[name], letter, deadline)
+    local count, problem = send_back(node, holder, revisions[holder], letter, deadline)
     if count ~= 0 then
       return count, problem
     end
   until core.now() >= deadline
   return errors.fail("contended", ("queue '%s' changed during each attempt to move the dead letter; try again"):format(name))
+end
+
+---@type fun(node: holt.Node, name: string, id: string|integer, from: table<string, true>|nil, timeout: number): integer|nil, holt.Error?
+function M.retry(...)
+  return try(retry, ...)
 end
 
 --- Methods ------------------------------------------------------------------------------------------------------------

@@ -34,7 +34,7 @@ local PUT_RULES = {
   fence = { "integer" },
 }
 local RESERVE_RULES = { wait = { "seconds" }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds" } }
-local RETRY_RULES = { from = { "string" }, id = { "string|integer" }, timeout = { "seconds" } }
+local RETRY_RULES = { from = { "string|table" }, id = { "string|integer" }, timeout = { "seconds" } }
 local WORK_RULES = { workers = { "integer", min = 1 }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds", min = 0.001 } }
 
 ---The options of a queue that concern jobs.
@@ -271,19 +271,34 @@ local function send_back(self, from, most, opts)
   end)
 end
 
+-- The option `from` of a retry, a name or a list of names, as a set. Nil: any queue.
+local function wanted_origins(from)
+  local wanted = {}
+  for _, name in pairs(type(from) == "table" and from or { from }) do
+    if type(name) ~= "string" or name == "" and name ~= from then
+      error("queue:retry: option 'from' must be the name of a queue, or a list of names", options.script_level())
+    end
+    wanted[name] = true
+  end
+  return from and from ~= "" and wanted or nil
+end
+
 -- The queues whose letters a retry moves. Each move names its queue, so that the right to it is checked whatever letters arrive
 -- meanwhile. The retry of no letter checks all rights before the first move, and brings the member up to date.
-local function origins_of(self, opts)
-  local figures, err = send_back(self, opts.from or "", 0, opts)
-  if figures then
-    figures, err = core.object_jobs(self[1])
+local function origins_of(self, wanted, opts)
+  for name in pairs(wanted or { [""] = true }) do
+    local ok, err = send_back(self, name, 0, opts)
+    if not ok then
+      return nil, err
+    end
   end
+  local figures, err = core.object_jobs(self[1])
   if not figures then
     return nil, err
   end
   local origins = {}
   for name, count in pairs(figures.letters) do
-    origins[#origins + 1] = ((opts.from or "") == "" or name == opts.from) and { name = name, left = count } or nil
+    origins[#origins + 1] = (not wanted or wanted[name]) and { name = name, left = count } or nil
   end
   table.sort(origins, function(a, b) return a.name < b.name end)
   return origins
@@ -367,17 +382,18 @@ function M.extend(Queue)
     end)
   end
 
-  ---Put the dead letters in this queue back into their original queues, or only those of one queue, or the one with an `id`.
+  ---Put the dead letters in this queue back into their original queues, or only those of some queues, or the one with an `id`.
   ---Returns how many. Each is moved atomically.
   function Queue:retry(opts)
     opts = options.check("queue:retry", opts, RETRY_RULES)
+    local wanted = wanted_origins(opts.from)
     if opts.id and self.closed then
       return object.fail(self, "closed", "this handle is closed")
     elseif opts.id then
       local id = type(opts.id) == "number" and math.tointeger(opts.id) or opts.id
-      return backlog.retry(self.node, self.name, id, opts.from, opts.timeout or core.patience(self.timeout))
+      return backlog.retry(self.node, self.name, id, wanted, opts.timeout or core.patience(self.timeout))
     end
-    local all, origins, err = 0, origins_of(self, opts)
+    local all, origins, err = 0, origins_of(self, wanted, opts)
     if not origins then
       return nil, err
     end

@@ -127,7 +127,7 @@ local function list_queues(call, request)
   return (must(call:cluster():queues({ timeout = call.timeout })))
 end
 
----All rights are checked before the first letter moves.
+---All rights are checked before the first letter moves. A letter of another origin that arrives meanwhile stays.
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -139,12 +139,13 @@ local function retry_all(call, request)
       if holder.name == request.name or origin == request.name then
         call:reach("dead_letters", holder.name)
         call:reach("origin", origin)
-        moves[holder.name] = holder.name ~= request.name and origin
+        moves[holder.name] = moves[holder.name] or {}
+        table.insert(moves[holder.name], origin)
       end
     end
   end
   for name, from in pairs(moves) do
-    count = count + must(call:find({ name = name }, QUEUE):retry({ from = from or nil, timeout = call.timeout }))
+    count = count + must(call:find({ name = name }, QUEUE):retry({ from = from, timeout = call.timeout }))
   end
   return { count = count }
 end
