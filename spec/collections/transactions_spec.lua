@@ -183,6 +183,40 @@ describe("a transaction", function()
     assert.same({ "first", "urgent", "second", 0 }, { popped, queue:pop(), queue:pop(), queue:counts().delayed })
   end)
 
+  it("cancels a dead letter, and leaves that of another queue with the same id", function()
+    for _, name in ipairs({ "pay", "mail" }) do
+      local origin = node:queue(name, { attempts = 1, dead = "failed" })
+      assert(origin:put({ name }, { id = "j" }) and origin:reserve():nack())
+    end
+    assert.same({ true, { is_done = true }, { "pay" } }, { node:txn(function(t)
+      return t:cancel(node:queue("mail"), "j"), t:peek(node:queue("failed"))
+    end) })
+    assert.same({ 0, 1 }, { node:queue("mail"):counts().dead, node:queue("pay"):counts().dead })
+  end)
+
+  it("moves the end of a lease when it commits", function()
+    assert(queue:put("x"))
+    local job = assert(queue:reserve({ visibility = 600 }))
+    local ends = job.ends
+    assert.is_nil(node:txn(function(t)
+      t:extend(job, 6000)
+      t:abort("no")
+    end))
+    assert.equal(ends, job.ends)
+    assert(node:txn(function(t) t:extend(job, 6000) end))
+    assert.is_true(job.ends >= ends + 5400)
+  end)
+
+  it("guards a counter with a fence", function()
+    local counter, old = node:counter("c"), assert(node:lock("a"))
+    assert(old:close() and counter:set(1, { fence = assert(node:lock("a")).fence }))
+    local _, err = node:txn(function(t)
+      t:fence(counter, old.fence)
+      t:add(counter)
+    end)
+    assert.same({ "fenced", 1 }, { err.code, counter:get() })
+  end)
+
   it("reads, sets and adds to counters, after their initial number", function()
     local counter
     assert.same({ true, 13, 6 }, { node:txn(function(t)

@@ -394,12 +394,21 @@ function Txn:put(handle, item, opts)
   end)
 end
 
--- Remove a job, or end its delay. Each returns a table that has `is_done` after the commit.
+-- Remove a job or its dead letter, or end its delay. Each returns a table that has `is_done` after the commit.
 for _, method in ipairs({ "cancel", "promote" }) do
   Txn[method] = function(self, handle, id)
     local draft = draft_of(self, handle, method, QUEUE)
     if type(id) ~= "string" and math.type(id) ~= "integer" then
       error(("t:%s: expected the id or the number of a job, got %s"):format(method, math.type(id) or type(id)), 2)
+    end
+    local letter, holder
+    if method == "cancel" then
+      letter, holder = backlog.locate(self.node, handle.name, id)
+    end
+    if letter and holder then
+      local letters = { object.beside(handle, holder), kind = "queue", name = holder, node = self.node }
+      draft, id = draft_of(self, letters, method, QUEUE), letter.number
+      read_whole(self, draft)
     end
     return job_operation(self, draft, method, false, { backlog.address(id) }, function(receipt, done)
       receipt.is_done = done
@@ -443,8 +452,11 @@ function Txn:extend(job, seconds)
     error("t:extend: expected a number of seconds above 0, got " .. tostring(seconds), 2)
   end
   lease_operation(self, "extend", job, function()
-    job.ends = math.min(job.ends, core.now() + (seconds or job.visibility))
-    return { job.number, job.fence, jobs.ms(seconds or job.visibility) }
+    local ends = core.now() + (seconds or job.visibility)
+    job.ends = math.min(job.ends, ends) -- a shorter time may count though its answer is lost
+    return { job.number, job.fence, jobs.ms(seconds or job.visibility) }, function(_, done)
+      job.ends = done and ends or job.ends
+    end
   end)
 end
 
@@ -453,7 +465,7 @@ function Txn:fence(handle, fence)
   if math.type(fence) ~= "integer" or fence < 1 then
     error("t:fence: expected the fence of a lock or a job, got " .. tostring(fence), 2)
   end
-  fence_object(self, draft_of(self, handle, "fence", ANY), fence)
+  fence_object(self, is_counter(handle) and counter_of(self, handle, "fence", 0) or draft_of(self, handle, "fence", ANY), fence)
 end
 
 ---The first item of a queue, which stays; nil when it is empty.

@@ -622,8 +622,9 @@ function Queue:pause(options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:resume(options) end
 
----Of a queue of dead letters: put them back into the queues that they came from.
----@param options? { from?: string, id?: string|integer, timeout?: number } `from`: only those of this queue. `id`: only this letter.
+---Of a queue of dead letters: put them back into the queues that they came from. With `id` only that letter, which `get` would find:
+---it may also be a dead letter from this queue.
+---@param options? { from?: string|string[], id?: string|integer, timeout?: number } `from`: only those of these queues.
 ---@return integer|nil count
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, contended
 function Queue:retry(options) end
@@ -665,7 +666,8 @@ function Queue:jobs(options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:counts(options) end
 
----Remove a job, in any state, and forget its id. False if there is none. If a worker has the job, it loses its lease.
+---Remove a job, in any state, and forget its id; that of a dead letter stays remembered. False if there is none. If a worker has the
+---job, it loses its lease.
 ---@param id string|integer As of `get`.
 ---@param options? { timeout?: number }
 ---@return boolean|nil canceled
@@ -1004,7 +1006,7 @@ function Txn:push(queue, ...) end
 ---@return { id?: string, number?: integer, is_duplicate?: boolean } receipt Filled at the commit. A duplicate names the earlier job.
 function Txn:put(queue, item, options) end
 
----Remove a job from this queue. This transaction does not see the effect.
+---Remove a job, or its dead letter. This transaction does not see the effect.
 ---@param queue holt.Queue
 ---@param id string|integer
 ---@return { is_done?: boolean } receipt Filled at the commit. False: there was no such job.
@@ -1030,13 +1032,13 @@ function Txn:ack(job) end
 ---@param options? { delay?: number, error?: any }
 function Txn:nack(job, options) end
 
----The same for `job:extend`. `job.ends` does not rise.
+---The same for `job:extend`.
 ---@param job holt.Job
 ---@param seconds? number
 function Txn:extend(job, seconds) end
 
 ---Guard one object with a fence. The option `fence` guards every object that the transaction writes.
----@param object holt.Map|holt.Record|holt.Queue
+---@param object holt.Map|holt.Record|holt.Queue|holt.Counter
 ---@param fence integer
 function Txn:fence(object, fence) end
 

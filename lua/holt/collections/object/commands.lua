@@ -73,8 +73,8 @@ function M.write_options(opts)
   return (opts.timeout or opts.fence) and { timeout = opts.timeout, fence = opts.fence } or nil
 end
 
--- A second queue that a command names, so that the command creates it.
-local function beside(self, name)
+---The box of a second queue with the codec of this one: that of its dead letters. A command that names the box creates the queue.
+function M.beside(self, name)
   self.others = self.others or {}
   local box = self.others[name]
   if not box then
@@ -185,7 +185,7 @@ function M.change(self, method, op, opts, args, shape)
     table.move({ 1, args.also[1], key, false, args.also[2] }, 1, 5, #ops + 1, ops)
   end
   self.alone = self.alone or { self[1] }
-  local boxes = args.beside and { self[1], beside(self, args.beside) } or self.alone
+  local boxes = args.beside and { self[1], M.beside(self, args.beside) } or self.alone
   return changed(self, shape, opts.fence and 2 or 1, opts.fence, M.submit(self.node, deadline, false, boxes, conditions, ops))
 end
 
