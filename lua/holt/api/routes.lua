@@ -30,7 +30,7 @@ local ERROR_HEADERS = { [401] = { ["WWW-Authenticate"] = 'Bearer realm="holt"' }
 ---@class holt.api.Door What the routes of one server share.
 ---@field node holt.Node
 ---@field settings table
----@field find_token? fun(secret: string): holt.api.Token|nil
+---@field find_token? fun(secret: string, may_wait?: boolean): holt.api.Token|nil
 ---@field waits table<function, true> Each ends a long poll.
 ---@field is_draining? boolean
 
@@ -60,7 +60,7 @@ local function admit(door, request)
   if door.find_token then
     local secret = (headers.authorization or ""):match("^[Bb][Ee][Aa][Rr][Ee][Rr] +(%S+)$")
     local text = secret and "this token is not in the node's file of tokens" or "send the header Authorization: Bearer TOKEN"
-    return secret and door.find_token(secret) or refuse(401, "permission", text), secret
+    return secret and door.find_token(secret, true) or refuse(401, "permission", text), secret
   elseif headers.origin or headers["sec-fetch-site"] == "cross-site" or not (door.settings.insecure or origins.is_from_here(request)) then
     refuse(403, "denied", "without tokens (api_tokens) the API answers only programs of this machine: no web page, and no proxy")
   end

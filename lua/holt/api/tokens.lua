@@ -1,6 +1,8 @@
 --- The file of bearer tokens: a line `NAME TOKEN RULES` for each, with rules as certificates have them.
 --
 -- - The file is read again when a request comes, at most once a second.
+-- - A new text counts once two reads in a row agree: a file that is rewritten in place may be read half written, without a token or
+--   without its rules. A request whose token the new text changes waits for the second read.
 -- - It cannot be read any more, or has a faulty line: the log says so, and the tokens of the last good text stay.
 -- @module holt.api.tokens
 local core = require("holt.core")
@@ -8,7 +10,7 @@ local crypto = require("holt.crypto")
 
 local M = {}
 
-local INTERVAL = 1 -- seconds
+local INTERVAL, SLACK = 1, 0.01 -- seconds; timers round to milliseconds
 local TOKEN_MIN = 16 -- characters
 local FAULTY_RULE = "a rule is allow or deny, then emit, hear, call, read, write, lock or share, then a pattern; ; stands between two "
   .. "rules. A pattern has words with dots between them; * and > are words of their own, for one word and for the rest"
@@ -71,7 +73,8 @@ end
 ---@class holt.api.TokenFile
 ---@field path string
 ---@field tokens table<string, holt.api.Token> By the digest of each.
----@field text? string The last good one.
+---@field next table<string, holt.api.Token> Those of the last read, if its text was good; else `tokens`.
+---@field text? string Of the last read, if it was good.
 ---@field problem? string The last that was logged.
 ---@field read_at number
 
@@ -83,16 +86,18 @@ local files = setmetatable({}, { __mode = "v" })
 ---@return string|nil problem
 local function refresh(file)
   local text, problem = read(file.path)
-  if text and text ~= file.text then
+  if text and text == file.text then
+    file.tokens = file.next
+  else
     local parsed
-    parsed, problem = M.parse(text)
-    if parsed then
-      for digest, token in pairs(parsed) do
-        local known = file.tokens[digest]
-        parsed[digest] = known and known.name == token.name and known.text == token.text and known or token
-      end
-      file.tokens, file.text = parsed, text
+    if text then
+      parsed, problem = M.parse(text)
     end
+    for digest, token in pairs(parsed or {}) do
+      local known = file.tokens[digest]
+      parsed[digest] = known and known.name == token.name and known.text == token.text and known or token
+    end
+    file.next, file.text = parsed or file.tokens, parsed and text
   end
   file.read_at = core.now()
   return problem and ("the tokens of the API, %s: %s"):format(file.path, problem)
@@ -100,7 +105,7 @@ end
 
 ---`find` gives the same table for a token until its line changes.
 ---@param path string
----@return (fun(secret: string): holt.api.Token|nil)|nil find
+---@return (fun(secret: string, may_wait?: boolean): holt.api.Token|nil)|nil find
 ---@return string? problem
 function M.open(path)
   local file = files[path] or { path = path, tokens = {}, read_at = 0 }
@@ -108,8 +113,8 @@ function M.open(path)
   if problem then
     return nil, problem
   end
-  files[path] = file
-  return function(secret)
+  file.tokens, files[path] = files[path] and file.tokens or file.next, file
+  local function find(secret, may_wait)
     if core.now() >= file.read_at + INTERVAL then
       problem = refresh(file)
       if problem and problem ~= file.problem then
@@ -117,8 +122,14 @@ function M.open(path)
       end
       file.problem = problem
     end
-    return file.tokens[crypto.sha256(secret)]
+    local digest = crypto.sha256(secret)
+    if may_wait and file.next[digest] ~= file.tokens[digest] then
+      core.sleep(math.max(0, file.read_at + INTERVAL - core.now()) + SLACK)
+      return find(secret)
+    end
+    return file.tokens[digest]
   end
+  return find
 end
 
 return M

@@ -82,7 +82,7 @@ function M.routes(node, settings)
     elseif not find_token then
       return privacy.ALL
     end
-    local token = find_token(secret_of(request))
+    local token = find_token(secret_of(request), true)
     if needs_token and not token then
       return nil, 401, "this needs a token of the API (api_tokens), as a bearer or as the password of any user", CHALLENGE
     end
