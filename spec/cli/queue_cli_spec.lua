@@ -114,6 +114,20 @@ describe("holt queue", function()
     assert.same({ { "b" }, "k", 3, 0, "waiting", "dead" }, node:eval([[local q = node:queue("q", { attempts = 1 })
       local job = q:get("b")
       return { job.body, job.key, job.priority, job.attempts, q:get("a").state, q:get("d").state }]]))
+    assert.same({ 0, 1, 0, "waiting" }, node:eval([[local q = node:queue("q", { attempts = 1 })
+      return { q:retry({ id = "d", from = { "mail" } }), q:retry({ id = "d" }), q:retry({ id = "d" }), q:get("d").state }]]))
+  end)
+
+  it("says where dead letters are, how to put a job, and how to set a counter", function()
+    local at = "--control=" .. node.control
+    node:eval([[local q = node:queue("q", { attempts = 1 })
+      assert(q:put(1) and q:reserve():nack() and node:counter("hits"):add())]])
+    assert.matches("--state dead prints them", select(3, queue("jobs", "q", at)), 1, true)
+    assert.matches("holt push QUEUE ITEM", select(3, queue("put", "q", "1")), 1, true)
+    for code, set in ipairs({ nodes.holt("set", "hits", "k", "5", at), nodes.holt("set", "hits", "5", at) }) do
+      assert.equal(code, set:wait())
+      assert.matches([[holt eval 'node:counter("hits"):set(N)']], set:output("stderr"), 1, true)
+    end
   end)
 
   it("prints any bytes in any text, and steers a queue whose codec only a script knows", function()

@@ -39,6 +39,8 @@ function verb.run(_, arguments)
   local near = word and options.nearest(word, verb.verbs)
   if not word then
     term.say("queue: which verb? there are: %s", table.concat(verb.verbs, ", "))
+  elseif word == "put" or word == "push" or word == "add" then
+    term.say("queue: there is no verb '%s'; a job is put with: holt push QUEUE ITEM", word)
   else
     term.say("queue: there is no verb '%s'%s", word, near and (", did you mean: holt queue " .. near)
       or ("; there are: " .. table.concat(verb.verbs, ", ")))

@@ -1,4 +1,5 @@
 --- The operations that take an object of whatever kind has the name. For maps and new jobs they run the operations that HTTP offers.
+-- Only the verbs use them. A name without an object has no kind, so they give `not_found` where a map is empty and a counter 0.
 -- @module holt.api.operations.objects
 local calls = require("holt.api.call")
 local errors = require("holt.errors")
@@ -43,8 +44,13 @@ end
 ---@param request table
 ---@return table answer
 local function set(call, request)
-  local handle = call:find(request, { kinds = KEYED, default = "map" })
-  if handle.kind == "map" then
+  local ok, handle = pcall(call.find, call, request, { kinds = KEYED, default = "map" })
+  if not ok and handle.code == "wrong_kind" and pcall(call.find, call, request, { kinds = { "counter" } }) then
+    fail("wrong_kind", "'%s' is a counter, not a map or a record; set it with: holt eval 'node:counter(%q):set(N)'", request.name,
+      request.name)
+  elseif not ok then
+    error(handle, 0)
+  elseif handle.kind == "map" then
     return found(maps.map_set.run(call, { name = request.name, key = request.key, value = request.value }).old)
   end
   local _, old = must(handle:set(request.key, request.value, { timeout = call.timeout }))

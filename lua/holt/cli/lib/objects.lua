@@ -94,7 +94,8 @@ M.set = verbs.new("set", {
   },
   flags = { KEY_JSON, { "text", help = "the value is a text, whatever it looks like" } },
   prepare = function(request, values)
-    local problem = read_key(request, "key", values, "set: ")
+    local problem = read_key(request, "key", values, "set: ") or not request.value
+      and ("set: give OBJECT KEY VALUE; a counter has no keys, and is set with: holt eval 'node:counter(%q):set(N)'"):format(request.name)
     if problem or values.text then
       return problem
     end
@@ -103,6 +104,7 @@ M.set = verbs.new("set", {
   end,
   show = verbs.silent,
 })
+M.set.arguments.min = 2 -- `prepare` explains the third
 
 M.push = verbs.new("push", {
   summary = "Append items to a queue, all in one step. An item is JSON where it can be read as such, else a text.",

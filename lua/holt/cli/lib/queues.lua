@@ -98,7 +98,8 @@ M.jobs = {
       term.print(values.json and assert(json.encode(job)) or jobs.line(job, jobs.state(job), true))
     end
     if #answer.jobs == 0 then
-      term.say("queue '%s' has no %sjob", request.name, values.state and values.state .. " " or "")
+      term.say("queue '%s' has no %s", request.name, values.state and values.state .. " job"
+        or "job; its dead letters lie in another queue, and --state dead prints them")
       return 1
     elseif answer.has_more then
       local way = #answer.jobs < (values.count or 0) and "one answer holds no more; holt export writes all" or "--count N prints more"
