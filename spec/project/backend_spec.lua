@@ -13,14 +13,11 @@ local function files_with(expression, folder)
 end
 
 describe("the backend", function()
-  it("leaves six Lua files that ask whether their node is a client", function()
+  it("leaves three Lua files that ask whether their node is a client", function()
     assert.same({
       "lua/holt/cluster/settings.lua",
       "lua/holt/collections/init.lua",
-      "lua/holt/journal/group.lua",
-      "lua/holt/journal/init.lua",
       "lua/holt/link/peers.lua",
-      "lua/holt/monitor/inspect.lua",
     }, files_with([[cluster_settings\.is_client|settings\.cluster\.client\b|at_client|role\(\) [=~]= "client"]], "lua"))
   end)
 

@@ -16,6 +16,7 @@ local core = require("holt.core")
 local M = {
   least_version = 1, -- of the shared objects, which the cluster certainly has
   may_lead = true,
+  has_one_link = false, -- true: it has one link at a time, and is no vertex of the graph
   words = { -- level and text for the log; a text gets the name of the cluster
     joined = { "info", "joined the cluster '%s'" },
     rejoining = { "info", "was taken out of the cluster '%s', and joins again" },

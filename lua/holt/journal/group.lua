@@ -208,7 +208,7 @@ end
 ---@return number|nil seconds
 local function idle_alone(self)
   local log = self.handler.log
-  local status = log.node.cluster_settings.is_client and core.journal_status(log[1])
+  local status = log.node.backend.has_one_link and core.journal_status(log[1])
   if not status or status.holders > 0 then
     self.alone_since, self.has_warned = nil, false
     return nil

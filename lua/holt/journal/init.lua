@@ -296,7 +296,7 @@ end
 local function check_confirmers(names, node)
   if #names == 0 then
     return "'confirmed_by' needs the name of at least one node"
-  elseif #names > 1 and node.cluster_settings.is_client then
+  elseif #names > 1 and node.backend.has_one_link then
     return "'confirmed_by' needs a link to each of its nodes at the same time, and a client has one link; name one, or run no client"
   end
   for _, name in ipairs(names) do
@@ -394,7 +394,7 @@ function M.open(node, name, given, addresses, level)
     given = {},
     run = (scope.current() or {}).number,
     announces = given.announce ~= false,
-    redials = given.redial ~= false and not node.cluster_settings.is_client, -- a client has one link
+    redials = given.redial ~= false and not node.backend.has_one_link,
     events = emitter.new("log.events", EVENTS),
   }, Log)
   for key, value in pairs(given) do -- a copy: the script may change its table

@@ -39,7 +39,7 @@ local function leads_of(node, steps, id, is_wide)
   for name, vertex in pairs(is_wide and M.graph(node) or {}) do
     leads[name] = vertex.is_reachable and vertex.boot
   end
-  if is_wide and node.cluster_settings.is_client and others[1] and others[1].boot then
+  if is_wide and node.backend.has_one_link and others[1] and others[1].boot then
     leads[others[1].name] = tonumber(others[1].boot, 16)
   end
   for _, step in ipairs(steps) do
@@ -139,7 +139,7 @@ function M.why(node, id, timeout)
       end
     end
   end
-  follow(leads_of(node, steps, id, true), node.cluster_settings.is_client) -- a client learns the graph from its member
+  follow(leads_of(node, steps, id, true), node.backend.has_one_link) -- a client learns the graph from its member
   for _, asking in ipairs(tasks) do
     local name, task = asking[1], asking[2]
     local ok, found = false, { message = "no link leads there" }
@@ -164,7 +164,7 @@ end
 ---@param node holt.Node
 ---@return table<string, { boot: integer, is_reachable: boolean, neighbours: table<string, true> }>
 function M.graph(node)
-  local by_boot, by_name = node.cluster_settings.is_client and {} or core.probe_graph(node), {} -- a client is no part of it
+  local by_boot, by_name = node.backend.has_one_link and {} or core.probe_graph(node), {} -- a client is no part of it
   for _, client in ipairs(select(2, peers_of(node))) do
     by_boot[tonumber(client.boot or "0", 16)] = nil
   end

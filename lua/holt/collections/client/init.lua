@@ -11,6 +11,7 @@ local targets = require("holt.collections.client.target")
 return {
   least_version = 3,
   may_lead = false,
+  has_one_link = true,
   words = {
     joined = { "info", "is a client of the cluster '%s'" },
     rejoining = { "warn", "the cluster '%s' has no session of this client, which opens a new one; a session ends with a restore, "
