@@ -38,7 +38,7 @@ end
 function M.new(declared)
   local world = { objects = declared, by_name = {}, revisions = {}, fences = {}, leases = {}, turn = 0 }
   for _, object in ipairs(declared) do
-    world.by_name[object.name], object.changes = object, {}
+    world.by_name[object.name], object.changes, object.has_reserved = object, {}, {}
     reset(object)
   end
   return world
@@ -258,7 +258,9 @@ end
 
 local function find(world, queue, id)
   local function has_id(job) return job.id == id end
-  return filter(queue.jobs, has_id)[1] or filter(letters_of(world, queue), has_id)[1]
+  local function is_named(job) return queue.ids[id] and job.number == queue.ids[id].number end
+  local function is_letter(job) return job.from and job.id == id end
+  return filter(queue.jobs, is_named)[1] or filter(queue.jobs, is_letter)[1] or filter(letters_of(world, queue), has_id)[1]
     or filter(queue.jobs, function(job) return job.number == id or not job.id and tostring(job.number) == id end)[1]
 end
 
@@ -270,13 +272,14 @@ local function view(queue, job)
 end
 
 local function put(world, queue, given)
-  if given.id and queue.ids[given.id] then
-    return { is_duplicate = true, id = given.id, number = queue.ids[given.id] }
+  local known = given.id and queue.ids[given.id]
+  if known and (not known.is_brief or filter(queue.jobs, function(job) return job.number == known.number end)[1]) then
+    return { is_duplicate = true, id = given.id, number = known.number }
   end
   local job = enter(world, queue, { body = given.body, id = given.id, key = given.key, priority = given.priority or 0, attempts = 0,
     is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
   if job.id then
-    queue.ids[job.id] = job.number
+    queue.ids[job.id] = { number = job.number }
   end
   return { is_duplicate = false, id = job.id or tostring(job.number), number = job.number }
 end
@@ -300,7 +303,7 @@ local function with_lease(act)
   end
 end
 
----The dead letters that a retry puts back. The shell also looks for them in the dead letter queue of the queue that it names.
+---The dead letters that a retry puts back. A wide one looks for them in the dead letter queue of the queue that it names.
 local function retried(world, queue, step)
   local letters = filter(ready_jobs(queue), function(job) return job.from end)
   if step.is_wide and queue.dead then
@@ -325,8 +328,8 @@ define("queue", "write", {
   end,
   reserve = function(world, queue, step)
     local jobs = {}
-    if queue.dead then -- also if there is no job
-      world.by_name[queue.dead].exists = true
+    if queue.dead and not queue.has_reserved[step.node] then -- the first reserve of a handle, also if there is no job
+      world.by_name[queue.dead].exists, queue.has_reserved[step.node] = true, true
     end
     for i, job in ipairs((first_of(ready_jobs(queue), queue.is_paused and 0 or step.count))) do
       job.lease, job.attempts = grant(world, queue, step), job.attempts + 1
@@ -351,7 +354,8 @@ define("queue", "write", {
     local before = view(queue, job)
     if job then
       leave(job)
-      queue.ids[job.id or false] = nil
+      local known = job.queue.ids[job.id] -- the origin of a dead letter goes on remembering its id
+      job.queue.ids[job.id or false] = known and known.number ~= job.number and known or nil
     end
     return { done = job ~= nil, job = before }
   end,
@@ -370,6 +374,9 @@ define("queue", "write", {
       leave(job)
       job.from, job.attempts, job.is_failing = nil, 0, true
       enter(world, home, job)
+      if job.id then -- an id that the queue has forgotten is known only as long as this job exists
+        home.ids[job.id] = { number = job.number, is_brief = not home.ids[job.id] or home.ids[job.id].is_brief }
+      end
     end
     return { count = #letters }
   end,
@@ -482,8 +489,9 @@ local LETTERS = { nack = "write", cancel = "write", retry = "write", job = "read
 function M.allows(world, step, may)
   local right, object = M.operations[step.op].right, world.by_name[step.name]
   local letters = step.op == "retry" and retried(world, object, step)
-  local finds_nothing = letters and not letters[1] or (step.op == "destroy" or step.op == "purge") and not object.exists
-    or step.op == "remove_at" and look(object, step.key).value == nil
+  local finds_nothing = letters and not letters[1] or step.op == "destroy" and not object.exists
+    or step.op == "purge" and not object.jobs[1] or step.op == "remove_at" and look(object, step.key).value == nil
+    or (step.op == "update_if" or step.op == "remove_if") and not has_value(look(object, step.key), step)
   if step.op == "txn" then
     return allows_txn(world, step, may)
   elseif finds_nothing and not may("write", step.name) and may("read", step.name) then

@@ -222,7 +222,8 @@ local DRAWS = {
   promote = { 3, job_id },
   retry = { 6, function(d)
     local has_letters = d.world.by_name[d.object.dead or d.object.name].jobs[1]
-    return (has_letters or d.dice:roll(6) == 1) and { is_wide = d.way.retries_widely, id = d.dice:rarely(2, { job_id(d).id }) }
+    local step = (has_letters or d.dice:roll(6) == 1) and { id = d.dice:rarely(2, { job_id(d).id }) }
+    return step and { id = step.id, is_wide = d.way.retries_widely or step.id ~= nil }
   end },
   pause = { 1, function(d) return { is_paused = not d.object.is_paused and d.dice:roll(2) == 1 } end },
   purge = { 1, function(d) return d.dice:roll(2) == 1 and {} end },

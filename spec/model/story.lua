@@ -72,7 +72,7 @@ end
 function Story:take(call, form, step)
   local may_be_local = call.node == self.fresh and objects.operations[step.op].right == "read" and call.way ~= verb
   step.is_local = may_be_local and self.dice:roll(2) == 1 or nil
-  step.is_repeated = self:is_repeated(call, step)
+  step.is_repeated, step.node = self:is_repeated(call, step), call.node
   local wanted, outcome, has_written = self:expect(call, form, step)
   if not wanted then
     return false
