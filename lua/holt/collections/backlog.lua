@@ -39,22 +39,11 @@ local function must(...)
   return ...
 end
 
----@param has_returned boolean
----@return any ...
-local function returned(has_returned, ...)
-  if has_returned then
-    return ...
-  elseif not errors.is(...) or (...).code == "canceled" or (...).code == "cannot_block" then
-    error(..., 0)
-  end
-  return nil, ...
-end
-
 -- Call `f`, and return the error of a reader that it raises.
 ---@param f function
 ---@return any ...
 local function try(f, ...)
-  return returned(pcall(f, ...))
+  return object.caught(pcall(f, ...))
 end
 
 --- Counts -------------------------------------------------------------------------------------------------------------
@@ -138,15 +127,13 @@ end
 ---@param id string|integer
 ---@return integer number
 ---@return string id
-local function address(id)
+function M.address(id)
   if type(id) ~= "string" then
     return id, ""
   end
   local number = id:find("^%d+$") and math.tointeger(tonumber(id))
   return tostring(number) == id and number or NO_NUMBER, id:sub(1, ID_MAX + 1)
 end
-
-M.address = address
 
 -- The oldest dead letter of the queue `name` with this id in `holder`, whose index leads to another job with the same id.
 ---@param node holt.Node
@@ -192,7 +179,7 @@ end
 ---@return holt.StoredJob|nil
 ---@return string? holder
 function M.locate(node, name, id)
-  local job = must(core.queue_job(node, name, address(id)))
+  local job = must(core.queue_job(node, name, M.address(id)))
   if job then
     return job
   end
@@ -227,17 +214,6 @@ local function info_of(job, name, holder)
     at = seconds(job.at_ms),
     lease = seconds(job.lease_ms),
   }
-end
-
----One job, or its dead letter.
----@param node holt.Node
----@param name string
----@param id string|integer
----@return holt.JobInfo|nil job
----@return string? bytes Its body, encoded.
-local function find(node, name, id)
-  local job, holder = M.locate(node, name, id)
-  return job and info_of(job, name, holder), job and job.bytes
 end
 
 -- As `failing` of the counts.
@@ -295,60 +271,30 @@ end
 
 --- Steering -----------------------------------------------------------------------------------------------------------
 
--- Run `cancel` or `promote` on the queue `name`, whatever its codec. `after(done)` makes the result, also of a late outcome.
+-- Run `cancel` or `promote` on the queue `name`, whatever its codec. A cancel that finds no job removes its dead letter.
 ---@param node holt.Node
 ---@param name string
 ---@param op integer
 ---@param id string|integer
 ---@param timeout number
----@param after fun(done: boolean): boolean|nil, holt.Error|nil
----@return boolean|nil
+---@return boolean|nil done
 ---@return holt.Error? err
-local function run(node, name, op, id, timeout, after)
+local function steer(node, name, op, id, timeout)
   local box = core.object_new(node, object.number("queue"), name, "", RAW, RAW, timeout)
   local function shape(_, _, done)
-    return after(done[1])
-  end
-  local ok, done = object.submit(node, core.now() + timeout, false, { box }, {}, { 1, op, false, false, { address(id) } })
-  return object.applied(shape, nil, ok, done)
-end
-
----@param done boolean
----@return boolean
-local function as_it_is(done)
-  return done
-end
-
----Remove a job, or its dead letter. False: there is none.
----@param node holt.Node
----@param name string
----@param id string|integer
----@param timeout number
----@return boolean|nil
----@return holt.Error? err
-function M.cancel(node, name, id, timeout)
-  return run(node, name, OP.cancel, id, timeout, function(done)
-    if not done then
-      local letter, holder = try(find_letter, node, name, id)
-      if letter then
-        return run(node, holder, OP.cancel, letter.number, timeout, as_it_is)
-      elseif holder then
-        return nil, holder
-      end
+    if done[1] or op ~= OP.cancel then
+      return done[1]
     end
-    return done
-  end)
-end
-
----End the delay of a job. False: there is no such job, or it has no delay.
----@param node holt.Node
----@param name string
----@param id string|integer
----@param timeout number
----@return boolean|nil
----@return holt.Error? err
-function M.promote(node, name, id, timeout)
-  return run(node, name, OP.promote, id, timeout, as_it_is)
+    local letter, holder = try(find_letter, node, name, id)
+    if letter then
+      return steer(node, holder, op, letter.number, timeout)
+    elseif holder then
+      return nil, holder
+    end
+    return false
+  end
+  local ok, done = object.submit(node, core.now() + timeout, false, { box }, {}, { 1, op, false, false, { M.address(id) } })
+  return object.applied(shape, nil, ok, done)
 end
 
 -- Move a letter from the queue `name` to its origin in one command, unless `name` has changed since `revision`.
@@ -374,7 +320,7 @@ local function send_back(node, name, revision, letter, deadline)
 end
 
 ---Put one dead letter back into its original queue: one that is in the queue `name`, or from it. Gives 1; or 0 if there is no such
----letter, a worker has it, or its original queue does not exist.
+---letter, a worker has it, or its original queue does not exist. Raises the error of a reader.
 ---@param node holt.Node
 ---@param name string
 ---@param id string|integer
@@ -382,7 +328,7 @@ end
 ---@param timeout number
 ---@return integer|nil count
 ---@return holt.Error? err
-local function retry(node, name, id, from, timeout)
+function M.retry(node, name, id, from, timeout)
   local deadline = core.now() + timeout
   repeat
     must(core.cluster_wait(node, "barrier", math.max(0, deadline - core.now())))
@@ -407,19 +353,14 @@ local function retry(node, name, id, from, timeout)
   return errors.fail("contended", ("queue '%s' changed during each attempt to move the dead letter; try again"):format(name))
 end
 
----@type fun(node: holt.Node, name: string, id: string|integer, from: table<string, true>|nil, timeout: number): integer|nil, holt.Error?
-function M.retry(...)
-  return try(retry, ...)
-end
-
 --- Methods ------------------------------------------------------------------------------------------------------------
 
----@param method string
+---@param call string For the message.
 ---@param id any
-local function check_id(method, id)
+function M.check_id(call, id)
   if type(id) ~= "string" and math.type(id) ~= "integer" then
     local hint = type(id) == "table" and id.id and "; give its id, job.id" or ""
-    error(("queue:%s: expected the id or the number of a job, got %s%s"):format(method, math.type(id) or type(id), hint), 3)
+    error(("%s: expected the id or the number of a job, got %s%s"):format(call, math.type(id) or type(id), hint), 3)
   end
 end
 
@@ -470,14 +411,15 @@ function M.extend(Queue)
   ---@return holt.JobInfo|nil
   ---@return holt.Error? err
   function Queue:get(id, opts)
-    check_id("get", id)
+    M.check_id("queue:get", id)
     opts = options.check("queue:get", opts, GET_RULES)
     local figures, err = prepare(self, "get", { linearizable = opts.linearizable, timeout = opts.timeout })
     if not figures then
       return nil, err
     end
     return try(function()
-      return with_body(self, opts, find(self.node, self.name, id))
+      local job, holder = M.locate(self.node, self.name, id)
+      return job and with_body(self, opts, info_of(job, self.name, holder), job.bytes)
     end)
   end
 
@@ -535,12 +477,12 @@ function M.extend(Queue)
 
   for _, method in ipairs({ "cancel", "promote" }) do
     Queue[method] = function(self, id, opts)
-      check_id(method, id)
+      M.check_id("queue:" .. method, id)
       local timeout = options.check("queue:" .. method, opts, STEER_RULES).timeout or core.patience(self.timeout)
       if self.closed then
         return object.fail(self, "closed", "this handle is closed")
       end
-      return M[method](self.node, self.name, id, timeout)
+      return steer(self.node, self.name, OP[method], id, timeout)
     end
   end
 end

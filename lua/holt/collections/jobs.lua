@@ -369,17 +369,13 @@ function M.extend(Queue)
     return self.policy.dead ~= "" and self.policy.dead or nil
   end
 
-  ---Stop all members from reserving jobs until `resume`.
-  function Queue:pause(opts)
-    return object.change(self, "pause", OP.pause, opts, { numbers = { 1 } }, function()
-      return true
-    end)
-  end
-
-  function Queue:resume(opts)
-    return object.change(self, "resume", OP.pause, opts, { numbers = { 0 } }, function()
-      return true
-    end)
+  -- Stop all members from reserving jobs, and let them go on.
+  for method, is_paused in pairs({ pause = 1, resume = 0 }) do
+    Queue[method] = function(self, opts)
+      return object.change(self, method, OP.pause, opts, { numbers = { is_paused } }, function()
+        return true
+      end)
+    end
   end
 
   ---Put the dead letters in this queue back into their original queues, or only those of some queues, or the one with an `id`.
@@ -391,7 +387,7 @@ function M.extend(Queue)
       return object.fail(self, "closed", "this handle is closed")
     elseif opts.id then
       local id = type(opts.id) == "number" and math.tointeger(opts.id) or opts.id
-      return backlog.retry(self.node, self.name, id, wanted, opts.timeout or core.patience(self.timeout))
+      return object.caught(pcall(backlog.retry, self.node, self.name, id, wanted, opts.timeout or core.patience(self.timeout)))
     end
     local all, origins, err = 0, origins_of(self, wanted, opts)
     if not origins then

@@ -8,6 +8,7 @@
 local backlog = require("holt.collections.backlog")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local jobs = require("holt.collections.job")
 local object = require("holt.collections.object")
@@ -398,9 +399,7 @@ end
 for _, method in ipairs({ "cancel", "promote" }) do
   Txn[method] = function(self, handle, id)
     local draft = draft_of(self, handle, method, QUEUE)
-    if type(id) ~= "string" and math.type(id) ~= "integer" then
-      error(("t:%s: expected the id or the number of a job, got %s"):format(method, math.type(id) or type(id)), 2)
-    end
+    backlog.check_id("t:" .. method, id)
     local letter, holder
     if method == "cancel" then
       letter, holder = backlog.locate(self.node, handle.name, id)
@@ -686,9 +685,7 @@ local function conclude(self, ok, done, bytes, revision)
   return false, done
 end
 
-local Views = {}
-
-function Views.__close(views)
+local function close_all(views)
   for _, view in ipairs(views) do
     local _ <close> = view
   end
@@ -696,7 +693,7 @@ end
 
 -- Run the body once. Without writes there is no entry that would check its expectations, so they become reads.
 local function draft_all(t, body)
-  local _ <close> = t.views
+  local _ <close> = defer(close_all, t.views)
   local has_returned, results = pcall(function()
     return table.pack(body(t))
   end)
@@ -761,7 +758,7 @@ function M.run(node, body, opts)
       return errors.fail("closed", "node:txn: the node is closed")
     end
     t = setmetatable({ node = node, drafts = {}, boxes = {}, conditions = {}, ops = {}, acks = {}, expected = {}, fills = {}, limits = {},
-      extended = {}, is_nacked = {}, fences = {}, views = setmetatable({}, Views), version = version, wanted = 0,
+      extended = {}, is_nacked = {}, fences = {}, views = {}, version = version, wanted = 0,
       awaited = awaited, overtaken = overtaken, is_optimistic = is_optimistic }, Txn)
     ok, err = node.backend.attempt(series, draft_all, t, body)
     t.results, job.barrier_error = ok and ok[1], err

@@ -70,13 +70,11 @@ local function remove(call, request)
   return { found = is_done, value = old }
 end
 
----@param iterator function
----@param state any
----@param first any
+---@param ... any An iterator.
 ---@return any[] keys
-local function collect(iterator, state, first)
+local function collect(...)
   local list = {}
-  for key in iterator, state, first do
+  for key in ... do
     list[#list + 1] = key
   end
   return list

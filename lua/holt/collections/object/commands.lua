@@ -74,7 +74,7 @@ function M.write_options(opts)
 end
 
 ---The box of a second queue with the codec of this one: that of its dead letters. A command that names the box creates the queue.
-function M.beside(self, name)
+local function beside(self, name)
   self.others = self.others or {}
   local box = self.others[name]
   if not box then
@@ -84,6 +84,7 @@ function M.beside(self, name)
   end
   return box
 end
+M.beside = beside
 
 local RAISING = 0.02 -- seconds between two checks whether the members have agreed on a version
 
@@ -185,7 +186,7 @@ function M.change(self, method, op, opts, args, shape)
     table.move({ 1, args.also[1], key, false, args.also[2] }, 1, 5, #ops + 1, ops)
   end
   self.alone = self.alone or { self[1] }
-  local boxes = args.beside and { self[1], M.beside(self, args.beside) } or self.alone
+  local boxes = args.beside and { self[1], beside(self, args.beside) } or self.alone
   return changed(self, shape, opts.fence and 2 or 1, opts.fence, M.submit(self.node, deadline, false, boxes, conditions, ops))
 end
 
