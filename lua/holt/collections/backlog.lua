@@ -39,22 +39,11 @@ local function must(...)
   return ...
 end
 
----@param has_returned boolean
----@return any ...
-local function returned(has_returned, ...)
-  if has_returned then
-    return ...
-  elseif not errors.is(...) or (...).code == "canceled" or (...).code == "cannot_block" then
-    error(..., 0)
-  end
-  return nil, ...
-end
-
 -- Call `f`, and return the error of a reader that it raises.
 ---@param f function
 ---@return any ...
 local function try(f, ...)
-  return returned(pcall(f, ...))
+  return object.caught(pcall(f, ...))
 end
 
 --- Counts -------------------------------------------------------------------------------------------------------------
@@ -138,7 +127,7 @@ end
 ---@param id string|integer
 ---@return integer number
 ---@return string id
-local function address(id)
+function M.address(id)
   if type(id) ~= "string" then
     return id, ""
   end
@@ -146,7 +135,23 @@ local function address(id)
   return tostring(number) == id and number or NO_NUMBER, id:sub(1, ID_MAX + 1)
 end
 
-M.address = address
+-- The oldest dead letter of the queue `name` with this id in `holder`, whose index leads to another job with the same id.
+---@param node holt.Node
+---@param holder string
+---@param name string
+---@param id string|integer
+---@return holt.StoredJob|nil
+local function scan_letters(node, holder, name, id)
+  local view <close> = must(core.queue_view(node, holder))
+  repeat
+    local page = view and view:jobs(PAGE_BYTES)
+    for _, job in ipairs(page or {}) do
+      if job.id == id and job.from == name then
+        return job
+      end
+    end
+  until not page
+end
 
 -- The dead letter of the queue `name` that has this id, and the queue that holds it. Letters have numbers of that queue.
 ---@param node holt.Node
@@ -157,11 +162,28 @@ M.address = address
 local function find_letter(node, name, id)
   for _, holder in ipairs(type(id) == "string" and core.queue_figures(node, ALL, name) or {}) do
     local letter = must(core.queue_job(node, holder.name, NO_NUMBER, id --[[@as string]]))
-    if letter and letter.from == name then
+    if letter and letter.from ~= name then
+      letter = scan_letters(node, holder.name, name, id)
+    end
+    if letter then
       return letter, holder.name
     end
   end
   return nil
+end
+
+---The job of the queue `name`; or else its dead letter, and the queue that holds it. Raises the error of a reader.
+---@param node holt.Node
+---@param name string
+---@param id string|integer
+---@return holt.StoredJob|nil
+---@return string? holder
+function M.locate(node, name, id)
+  local job = must(core.queue_job(node, name, M.address(id)))
+  if job then
+    return job
+  end
+  return find_letter(node, name, id)
 end
 
 ---@param ms? integer
@@ -192,20 +214,6 @@ local function info_of(job, name, holder)
     at = seconds(job.at_ms),
     lease = seconds(job.lease_ms),
   }
-end
-
----One job, or its dead letter.
----@param node holt.Node
----@param name string
----@param id string|integer
----@return holt.JobInfo|nil job
----@return string? bytes Its body, encoded.
-local function find(node, name, id)
-  local job, holder = must(core.queue_job(node, name, address(id))), nil
-  if not job then
-    job, holder = find_letter(node, name, id)
-  end
-  return job and info_of(job, name, holder), job and job.bytes
 end
 
 -- As `failing` of the counts.
@@ -263,60 +271,30 @@ end
 
 --- Steering -----------------------------------------------------------------------------------------------------------
 
--- Run `cancel` or `promote` on the queue `name`, whatever its codec. `after(done)` makes the result, also of a late outcome.
+-- Run `cancel` or `promote` on the queue `name`, whatever its codec. A cancel that finds no job removes its dead letter.
 ---@param node holt.Node
 ---@param name string
 ---@param op integer
 ---@param id string|integer
 ---@param timeout number
----@param after fun(done: boolean): boolean|nil, holt.Error|nil
----@return boolean|nil
+---@return boolean|nil done
 ---@return holt.Error? err
-local function run(node, name, op, id, timeout, after)
+local function steer(node, name, op, id, timeout)
   local box = core.object_new(node, object.number("queue"), name, "", RAW, RAW, timeout)
   local function shape(_, _, done)
-    return after(done[1])
-  end
-  local ok, done = object.submit(node, core.now() + timeout, false, { box }, {}, { 1, op, false, false, { address(id) } })
-  return object.applied(shape, nil, ok, done)
-end
-
----@param done boolean
----@return boolean
-local function as_it_is(done)
-  return done
-end
-
----Remove a job, or its dead letter. False: there is none.
----@param node holt.Node
----@param name string
----@param id string|integer
----@param timeout number
----@return boolean|nil
----@return holt.Error? err
-function M.cancel(node, name, id, timeout)
-  return run(node, name, OP.cancel, id, timeout, function(done)
-    if not done then
-      local letter, holder = try(find_letter, node, name, id)
-      if letter then
-        return run(node, holder, OP.cancel, letter.number, timeout, as_it_is)
-      elseif holder then
-        return nil, holder
-      end
+    if done[1] or op ~= OP.cancel then
+      return done[1]
     end
-    return done
-  end)
-end
-
----End the delay of a job. False: there is no such job, or it has no delay.
----@param node holt.Node
----@param name string
----@param id string|integer
----@param timeout number
----@return boolean|nil
----@return holt.Error? err
-function M.promote(node, name, id, timeout)
-  return run(node, name, OP.promote, id, timeout, as_it_is)
+    local letter, holder = try(find_letter, node, name, id)
+    if letter then
+      return steer(node, holder, op, letter.number, timeout)
+    elseif holder then
+      return nil, holder
+    end
+    return false
+  end
+  local ok, done = object.submit(node, core.now() + timeout, false, { box }, {}, { 1, op, false, false, { M.address(id) } })
+  return object.applied(shape, nil, ok, done)
 end
 
 -- Move a letter from the queue `name` to its origin in one command, unless `name` has changed since `revision`.
@@ -341,40 +319,33 @@ local function send_back(node, name, revision, letter, deadline)
   end, nil, ok, done)
 end
 
----Put one dead letter of the queue `name` back into its original queue. Gives 1; or 0 if there is no such letter, a worker has it,
----or its original queue does not exist.
+---Put one dead letter back into its original queue: one that is in the queue `name`, or from it. Gives 1; or 0 if there is no such
+---letter, a worker has it, or its original queue does not exist. Raises the error of a reader.
 ---@param node holt.Node
 ---@param name string
 ---@param id string|integer
----@param from? string Only if it is from this queue.
+---@param from table<string, true>|nil Only if it is from one of these queues.
 ---@param timeout number
 ---@return integer|nil count
 ---@return holt.Error? err
 function M.retry(node, name, id, from, timeout)
   local deadline = core.now() + timeout
   repeat
-    local ok, err = core.cluster_wait(node, "barrier", math.max(0, deadline - core.now()))
-    if not ok then
-      return nil, err
-    end
-    local revisions, all, unread = {}, core.cluster_objects(node) -- first: the letter must be no older than its queue's revision
-    local letter
-    if all then
-      letter, unread = core.queue_job(node, name, address(id))
-    end
-    for _, found in ipairs(all or {}) do
+    must(core.cluster_wait(node, "barrier", math.max(0, deadline - core.now())))
+    local revisions = {} -- first: the letter must be no older than its queue's revision
+    for _, found in ipairs(must(core.cluster_objects(node))) do
       revisions[found.name] = found.kind == "queue" and found.revision or nil
     end
+    local letter, holder = M.locate(node, name, id)
+    holder = holder or name
     if letter and letter.from and not revisions[letter.from] then
-      unread = select(2, core.cluster_objects(node, letter.from, true)) -- a client is told if it may not read the origin
+      must(core.cluster_objects(node, letter.from, true)) -- a client is told if it may not read the origin
     end
-    if unread then
-      return nil, unread
-    end
-    if not letter or letter.state ~= "ready" or not revisions[letter.from] or letter.from == name or (from and letter.from ~= from) then
+    if not (letter and letter.state == "ready" and revisions[letter.from] and revisions[holder]) or letter.from == holder
+      or from and not from[letter.from] then
       return 0
     end
-    local count, problem = send_back(node, name, revisions[name], letter, deadline)
+    local count, problem = send_back(node, holder, revisions[holder], letter, deadline)
     if count ~= 0 then
       return count, problem
     end
@@ -384,12 +355,12 @@ end
 
 --- Methods ------------------------------------------------------------------------------------------------------------
 
----@param method string
+---@param call string For the message.
 ---@param id any
-local function check_id(method, id)
+function M.check_id(call, id)
   if type(id) ~= "string" and math.type(id) ~= "integer" then
     local hint = type(id) == "table" and id.id and "; give its id, job.id" or ""
-    error(("queue:%s: expected the id or the number of a job, got %s%s"):format(method, math.type(id) or type(id), hint), 3)
+    error(("%s: expected the id or the number of a job, got %s%s"):format(call, math.type(id) or type(id), hint), 3)
   end
 end
 
@@ -440,14 +411,15 @@ function M.extend(Queue)
   ---@return holt.JobInfo|nil
   ---@return holt.Error? err
   function Queue:get(id, opts)
-    check_id("get", id)
+    M.check_id("queue:get", id)
     opts = options.check("queue:get", opts, GET_RULES)
     local figures, err = prepare(self, "get", { linearizable = opts.linearizable, timeout = opts.timeout })
     if not figures then
       return nil, err
     end
     return try(function()
-      return with_body(self, opts, find(self.node, self.name, id))
+      local job, holder = M.locate(self.node, self.name, id)
+      return job and with_body(self, opts, info_of(job, self.name, holder), job.bytes)
     end)
   end
 
@@ -505,12 +477,12 @@ function M.extend(Queue)
 
   for _, method in ipairs({ "cancel", "promote" }) do
     Queue[method] = function(self, id, opts)
-      check_id(method, id)
+      M.check_id("queue:" .. method, id)
       local timeout = options.check("queue:" .. method, opts, STEER_RULES).timeout or core.patience(self.timeout)
       if self.closed then
         return object.fail(self, "closed", "this handle is closed")
       end
-      return M[method](self.node, self.name, id, timeout)
+      return steer(self.node, self.name, OP[method], id, timeout)
     end
   end
 end

@@ -273,7 +273,7 @@ end
 local function check_confirmers(names, node)
   if #names == 0 then
     return "'confirmed_by' needs the name of at least one node"
-  elseif #names > 1 and node.cluster_settings.is_client then
+  elseif #names > 1 and node.backend.has_one_link then
     return "'confirmed_by' needs a link to each of its nodes at the same time, and a client has one link; name one, or run no client"
   end
   for _, name in ipairs(names) do
@@ -370,7 +370,7 @@ function M.open(node, name, given, addresses)
     given = tables.merged(given), -- a copy: the script may change its table
     run = (scope.current() or {}).number,
     announces = given.announce ~= false,
-    redials = given.redial ~= false and not node.cluster_settings.is_client, -- a client has one link
+    redials = given.redial ~= false and not node.backend.has_one_link,
     events = emitter.new("log.events", EVENTS),
   }, Log)
   local ok

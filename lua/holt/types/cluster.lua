@@ -825,7 +825,7 @@ function Txn:push(queue, ...) end
 ---@return { id?: string, number?: integer, is_duplicate?: boolean } receipt Filled at the commit. A duplicate names the earlier job.
 function Txn:put(queue, item, options) end
 
----Remove a job from this queue. This transaction does not see the effect.
+---Remove a job, or its dead letter. This transaction does not see the effect.
 ---@param queue holt.Queue
 ---@param id string|integer
 ---@return { is_done?: boolean } receipt Filled at the commit. False: there was no such job.
@@ -851,13 +851,13 @@ function Txn:ack(job) end
 ---@param options? { delay?: number, error?: any }
 function Txn:nack(job, options) end
 
----The same for `job:extend`. `job.ends` does not rise.
+---The same for `job:extend`.
 ---@param job holt.Job
 ---@param seconds? number
 function Txn:extend(job, seconds) end
 
 ---Guard one object with a fence. The option `fence` guards every object that the transaction writes.
----@param object holt.Map|holt.Record|holt.Queue
+---@param object holt.Map|holt.Record|holt.Queue|holt.Counter
 ---@param fence integer
 function Txn:fence(object, fence) end
 

@@ -116,8 +116,9 @@ function Queue:pause(options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:resume(options) end
 
----Of a queue of dead letters: put them back into the queues that they came from.
----@param options? { from?: string, id?: string|integer, timeout?: number } `from`: only those of this queue. `id`: only this letter.
+---Of a queue of dead letters: put them back into the queues that they came from. With `id` only that letter, which `get` would find:
+---it may also be a dead letter from this queue.
+---@param options? { from?: string|string[], id?: string|integer, timeout?: number } `from`: only those of these queues.
 ---@return integer|nil count
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, contended
 function Queue:retry(options) end
@@ -159,7 +160,8 @@ function Queue:jobs(options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:counts(options) end
 
----Remove a job, in any state, and forget its id. False if there is none. If a worker has the job, it loses its lease.
+---Remove a job, in any state, and forget its id; that of a dead letter stays remembered. False if there is none. If a worker has the
+---job, it loses its lease.
 ---@param id string|integer As of `get`.
 ---@param options? { timeout?: number }
 ---@return boolean|nil canceled

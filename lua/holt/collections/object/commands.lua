@@ -82,7 +82,7 @@ function M.write_options(opts)
   return (opts.timeout or opts.fence) and { timeout = opts.timeout, fence = opts.fence } or nil
 end
 
--- A second queue that a command names, so that the command creates it.
+---The box of a second queue with the codec of this one: that of its dead letters. A command that names the box creates the queue.
 local function beside(self, name)
   self.others = self.others or {}
   local box = self.others[name]
@@ -93,6 +93,7 @@ local function beside(self, name)
   end
   return box
 end
+M.beside = beside
 
 local RAISING = 0.02 -- seconds between two checks whether the members have agreed on a version
 
