@@ -1,6 +1,7 @@
 --- holt completion: what a shell needs to complete words of `holt`, made of the same tables as --help. Each shell has a file in
 -- holt/cli/completion.
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 
 local SHELLS = { "bash", "zsh", "fish" }
@@ -35,14 +36,12 @@ function verb.run(values, arguments, _, entries)
     print_nodes()
     return 0
   end
-  for _, shell in ipairs(SHELLS) do
-    if shell == arguments[1] then
-      io.stdout:write(require("holt.cli.completion." .. shell)(entries()))
-      return 0
-    end
+  if not lists.find(SHELLS, arguments[1]) then
+    term.say("completion: for which shell? there are: %s", table.concat(SHELLS, ", "))
+    return 2
   end
-  term.say("completion: for which shell? there are: %s", table.concat(SHELLS, ", "))
-  return 2
+  io.stdout:write(require("holt.cli.completion." .. arguments[1])(entries()))
+  return 0
 end
 
 return verb

@@ -4,6 +4,7 @@
 -- sample of them, so that the story fits a screen of 80 by 24.
 local children = require("holt.cli.lib.children")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 
 local NAMES = { "otter", "heron", "perch" }
@@ -121,11 +122,7 @@ local Show = {}
 Show.__index = Show
 
 local function colour_of(name)
-  for i, known in ipairs(NAMES) do
-    if known == name then
-      return term.colour(i)
-    end
-  end
+  return term.colour(assert(lists.find(NAMES, name)))
 end
 
 function Show:line(name, text)
@@ -136,15 +133,6 @@ end
 
 local function named(name)
   return term.paint(1, colour_of(name), name)
-end
-
-local function is_done(event)
-  for _, name in ipairs(NAMES) do
-    if name ~= event.origin and not event.by[name] then
-      return false
-    end
-  end
-  return true
 end
 
 function Show:event_of(origin, number)
@@ -251,10 +239,7 @@ function Show:start(name)
     table.insert(command, "--connect=" .. self.address[other]) -- each dials those before it
   end
   local child, err = self.group:start(name, command, function(child, line, which)
-    local words = {}
-    for word in line:gmatch("%S+") do
-      words[#words + 1] = word
-    end
+    local words = lists.matches(line, "%S+")
     if which == "stdout" and told[words[1]] then
       told[words[1]](self, child, table.unpack(words, 2))
     else
@@ -278,9 +263,7 @@ function Show:count()
     if event.is_emitted then
       emitted = emitted + 1
       wanted = wanted + #NAMES - 1
-      for _ in pairs(event.by) do
-        handled = handled + 1
-      end
+      handled = handled + #lists.keys(event.by)
     end
   end
   return emitted, wanted, handled
@@ -350,7 +333,7 @@ function Show:summary()
   local emitted, wanted, handled = self:count()
   local lost = wanted - handled
   for _, event in ipairs(self.order) do
-    if event.is_emitted and not is_done(event) then
+    if event.is_emitted and #lists.keys(event.by) < #NAMES - 1 then
       self:line(event.origin, ("#%d was lost"):format(event.number))
     end
   end

@@ -3,6 +3,7 @@ local aside = require("holt.cli.lib.aside")
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local field = require("holt.cli.lib.entries.field")
+local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 local writing = require("holt.cli.lib.entries.write")
@@ -15,22 +16,16 @@ local ELSEWHERE = {
 
 -- The chosen objects, in order of their names.
 local function choose(carrier, names)
-  local list, by_name, chosen = carrier:ask("list", {}), {}, {}
-  for _, found in ipairs(list) do
+  local by_name, chosen = {}, {}
+  for _, found in ipairs(carrier:ask("list", {})) do
     by_name[found.name] = found
   end
-  for _, name in ipairs(names) do
+  for i, name in ipairs(names[1] and names or lists.keys(by_name)) do
     if not by_name[name] then
       carrier:ask("list", { name = name }) -- raises `denied` if the list leaves it out for that reason
       transfer.fail("there is no object '%s'; holt keys lists them", name)
     end
-    chosen[#chosen + 1] = by_name[name]
-  end
-  if #names == 0 then
-    chosen = list
-    table.sort(chosen, function(a, b)
-      return a.name < b.name
-    end)
+    chosen[i] = by_name[name]
   end
   return chosen
 end
@@ -110,10 +105,7 @@ local function run(carrier, names, path)
   local write = file and function(text)
     transfer.must(file:write(text))
   end or to_stdout
-  local exported = {}
-  for _, found in ipairs(chosen) do
-    exported[found.name] = true
-  end
+  local exported = lists.set(lists.pluck(chosen, "name"))
   for _, found in ipairs(chosen) do
     if field.OPTIONS[found.kind] then
       export_one(carrier, found.name, write, exported)

@@ -4,6 +4,7 @@
 -- @module holt.cli
 local args = require("holt.cli.lib.args")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local manual = require("holt.cli.lib.manual")
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
@@ -96,15 +97,6 @@ local function usage_error(text)
   return 2
 end
 
-local function is_verb(name)
-  for _, verb in ipairs(VERBS) do
-    if verb == name then
-      return true
-    end
-  end
-  return false
-end
-
 local function dispatch(argv)
   local name = argv[1]
   if name == nil then
@@ -118,26 +110,18 @@ local function dispatch(argv)
     return 0
   elseif name == "help" then
     return dispatch({ argv[2], "--help" })
-  elseif not is_verb(name) and name:find("%.lua$") then
+  elseif name:find("%.lua$") then
     return usage_error(("there is no verb '%s'; a script is started with: holt run %s"):format(name, name))
-  elseif not is_verb(name) then
+  elseif not lists.find(VERBS, name) then
     local near = options.nearest(name, name:sub(1, 1) == "-" and { "--version", "--help" } or VERBS)
     return usage_error(("there is no verb '%s'%s"):format(name, near and (", did you mean: holt " .. near) or "; see: holt --help"))
   end
   local verb = require("holt.cli." .. name)
-  local first = 2
-  local found = verb.find and verb.find(argv)
-  if found then
-    verb, first, name = found, 3, found.name
+  local inner = verb.find and verb.find(argv) or lists.find(verb.verbs or {}, argv[2]) and inner_verb(name, argv[2])
+  if inner then
+    verb, name = inner, inner.name
   end
-  for _, inner in ipairs(verb.verbs or {}) do
-    if argv[2] == inner then
-      verb, first = inner_verb(name, inner), 3
-      name = verb.name
-      break
-    end
-  end
-  local values, arguments, rest = args.parse(verb, table.move(argv, first, #argv, 1, {}))
+  local values, arguments, rest = args.parse(verb, table.move(argv, inner and 3 or 2, #argv, 1, {}))
   if not values then
     return usage_error(("%s: %s"):format(name, arguments))
   elseif values.help then

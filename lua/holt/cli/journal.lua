@@ -1,6 +1,7 @@
 --- holt journal: a journal's peer as a tool. Without a verb of its own a prompt, or lines of JSON in and out.
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local options = require("holt.util.options")
 local signals = require("holt.cli.lib.signals")
@@ -20,7 +21,7 @@ local verb = {
     { "holt journal --db data --no-repl --from-scratch </dev/null | jq .payload", "everything that is there" },
     { "holt journal export --db data > shop.ndjson", "one verb of its own: see holt journal export --help" },
   },
-  flags = open.flags(open.common, open.links, {
+  flags = lists.joined(open.common, open.links, {
     { "no-repl", help = "lines of JSON instead of the prompt; also when standard input or output is no terminal" },
     { "from-scratch", help = "begin with the first entry, wherever the cursor is" },
     { "cursor", value = "NAME", help = "the cursor that remembers where this stopped" },

@@ -1,10 +1,10 @@
 --- holt keys: certificates of nodes, each verb in a file of holt/cli/keys; and the keys of shared objects, see holt.cli.lib.objects.
+local lists = require("holt.util.lists")
 local objects = require("holt.cli.lib.objects").keys
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
 
 local MODULES = { init = "create", issue = "issue", renew = "renew", revoke = "revoke", show = "show" }
-local VERBS = { "init", "issue", "renew", "revoke", "show" }
 
 local examples = {
   { "holt keys init", "a certificate authority in the folder keys" },
@@ -43,7 +43,7 @@ end
 
 function verb.run(values, arguments)
   local code = objects.run(values, arguments)
-  local near = code ~= 0 and not values.node and arguments[1] and options.nearest(arguments[1], VERBS)
+  local near = code ~= 0 and not values.node and arguments[1] and options.nearest(arguments[1], lists.keys(MODULES))
   if near then
     term.say("for certificates, did you mean: holt keys %s", near)
   end

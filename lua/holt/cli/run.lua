@@ -5,6 +5,7 @@ local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local hints = require("holt.script.hints")
+local lists = require("holt.util.lists")
 local loader = require("holt.script.loader")
 local notify = require("holt.script.notify")
 local options = require("holt.util.options")
@@ -247,12 +248,7 @@ function verb.prepare(values, flags, launcher)
   require("holt.node").on_new = function(node)
     table.insert(context.nodes, node)
     node.events:on("closed", function()
-      for i, other in ipairs(context.nodes) do
-        if other == node then
-          table.remove(context.nodes, i)
-          break
-        end
-      end
+      lists.remove(context.nodes, node)
     end)
     open_control(context, values, node)
     notify.follow(node)

@@ -1,5 +1,6 @@
 --- holt sim SCRIPT: nodes under simulated faults, from the shell.
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 local text = require("holt.util.text")
 
@@ -38,12 +39,9 @@ local verb = {
 local function settings_of(values, script, rest)
   local given = { script = script, topology = values.topology, nodes = values.nodes, seeds = values.seeds, seed = values.seed,
     marks = values.mark, allow = values.allow, strict = values.strict, data = not values.no_data, args = rest[1] and rest,
-    clients = values.clients, faults = {}, env = {} }
+    clients = values.clients, faults = lists.matches(values.faults or "all", "[^,%s]+"), env = {} }
   if not (script or values.topology) then
     error("name the script to simulate, as in: holt sim node.lua", 0)
-  end
-  for word in (values.faults or "all"):gmatch("[^,%s]+") do
-    table.insert(given.faults, word)
   end
   for _, pair in ipairs(values.env or {}) do
     local name, value = pair:match("^([^=]+)=(.*)$")
@@ -56,22 +54,16 @@ local function settings_of(values, script, rest)
   return require("holt.test.sim.settings").new(given)
 end
 
-local function listed(by_name, describe)
-  local list = {}
-  for name, value in pairs(by_name) do
-    list[#list + 1] = describe(name, value)
-  end
-  table.sort(list)
-  return list
-end
-
 local function show(report)
   local failure = report.failure
   local failed = failure and failure.seed and 1 or 0
   local function row(name, format, ...)
     term.print(term.safe(1, ("%-10s " .. format):format(name, ...)))
   end
-  local faults = listed(report.faults, function(kind, count) return kind .. " " .. count end)
+  local faults = {}
+  for i, kind in ipairs(lists.keys(report.faults)) do
+    faults[i] = kind .. " " .. report.faults[kind]
+  end
   row("seeds", "%d passed, %d failed", report.seeds - failed, failed)
   row("simulated", "%.0f s in %.2f s: %.0f times faster than life", report.simulated, report.took, report.simulated / report.took)
   row("events", "%d: %.0f a second", report.events, report.events / report.took)
@@ -79,7 +71,7 @@ local function show(report)
   if report.errors > 0 then
     row("errors", "%d refusals of services, or errors that faults explain; --verbose shows them", report.errors)
   end
-  for _, name in ipairs(listed(report.marks, tostring)) do
+  for _, name in ipairs(lists.keys(report.marks)) do
     row("mark", "%s: %d times, in %d of %d seeds", name, report.marks[name].count, report.marks[name].seeds, report.seeds)
   end
   row("hash", "%s", report.hash)

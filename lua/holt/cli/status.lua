@@ -4,6 +4,7 @@ local jobs = require("holt.cli.lib.jobs")
 local journals = require("holt.monitor.journals")
 local json = require("holt.json")
 local limits = require("holt.monitor.limits")
+local lists = require("holt.util.lists")
 local quota = require("holt.cluster.quota")
 local term = require("holt.cli.lib.term")
 
@@ -28,12 +29,7 @@ local verb = {
 ---@param member table
 ---@return string
 function verb.member_line(member)
-  local words = {}
-  for _, word in ipairs({ "leader", "self" }) do
-    if member[word] then
-      words[#words + 1] = word
-    end
-  end
+  local words = lists.filter({ "leader", "self" }, function(word) return member[word] end)
   if not member.linked then
     words[#words + 1] = ("not connected for %.0f s"):format(member.last_heard)
   end
@@ -134,9 +130,7 @@ local function print_queues(queues)
       words[#words + 1] = queue[state] > 0 and ("%d %s"):format(queue[state], state) or nil
     end
     words[#words + 1] = queue.oldest >= 1 and "oldest " .. jobs.span(queue.oldest) or nil
-    for _, note in ipairs(jobs.notes(queue)) do
-      words[#words + 1] = note
-    end
+    words = lists.joined(words, jobs.notes(queue))
     local is_failing = queue.failing + queue.dead > 0
     count = count + (#words > 0 and 1 or 0)
     if #words > 0 and (count <= QUEUES_MAX or is_failing) then

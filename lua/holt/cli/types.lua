@@ -1,4 +1,5 @@
 --- holt types SCHEMA: descriptions of a schema's messages for editors (the Lua language server).
+local lists = require("holt.util.lists")
 local schemas = require("holt.schema")
 local term = require("holt.cli.lib.term")
 
@@ -63,17 +64,13 @@ end
 
 -- Full name -> name of its class: without the package where no other has that name.
 local function class_names(described)
-  local count, names = {}, {}
-  for _, list in ipairs({ described.messages, described.enums }) do
-    for _, item in ipairs(list) do
-      count[item.name] = (count[item.name] or 0) + 1
-    end
+  local items, count, names = lists.joined(described.messages, described.enums), {}, {}
+  for _, item in ipairs(items) do
+    count[item.name] = (count[item.name] or 0) + 1
   end
-  for _, list in ipairs({ described.messages, described.enums }) do
-    for _, item in ipairs(list) do
-      local is_google = item.file:sub(1, 16) == "google/protobuf/"
-      names[item.full_name] = (count[item.name] == 1 and not is_google) and item.name or item.full_name
-    end
+  for _, item in ipairs(items) do
+    local is_google = item.file:sub(1, 16) == "google/protobuf/"
+    names[item.full_name] = (count[item.name] == 1 and not is_google) and item.name or item.full_name
   end
   return names
 end

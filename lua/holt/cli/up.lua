@@ -4,6 +4,7 @@ local core = require("holt.core")
 local follow = require("holt.cli.lib.follow")
 local json = require("holt.json")
 local keeper = require("holt.cli.lib.keeper")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local signals = require("holt.cli.lib.signals")
 local term = require("holt.cli.lib.term")
@@ -80,10 +81,7 @@ end
 
 -- The nodes to start; or nil and what is wrong.
 local function chosen(plan, file, only)
-  local list, known = {}, {}
-  for _, node in ipairs(plan.nodes) do
-    known[#known + 1] = node.name
-  end
+  local list, known = {}, lists.pluck(plan.nodes, "name")
   for _, name in ipairs(only or {}) do
     if not plan.by_name[name] then
       local near = options.nearest(name, known)
@@ -92,11 +90,7 @@ local function chosen(plan, file, only)
     end
   end
   for _, node in ipairs(plan.nodes) do
-    local is_wanted = not only
-    for _, name in ipairs(only or {}) do
-      is_wanted = is_wanted or name == node.name
-    end
-    if is_wanted then
+    if lists.find(only or known, node.name) then
       local script, why = io.open(node.script)
       if not script then
         return nil, ("%s: the script of node '%s' cannot be read: %s; scripts are looked for beside the file"):format(file, node.name, why)

@@ -12,10 +12,12 @@ local echoes = require("holt.connector.echoes")
 local errors = require("holt.errors")
 local handlers = require("holt.script.handlers")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local mapping = require("holt.connector.mapping")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 local stats = require("holt.connector.stats")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -309,10 +311,7 @@ end
 ---@param self holt.OpenBridge
 ---@param is_exporting boolean
 local function export_own_events(self, is_exporting)
-  local list = {}
-  for _, bridge in ipairs(exporting[self.node] or {}) do
-    list[#list + 1] = bridge ~= self and bridge or nil
-  end
+  local list = lists.filter(exporting[self.node] or {}, function(bridge) return bridge ~= self end)
   list[#list + 1] = is_exporting and self.exports[1] and self or nil
   exporting[self.node] = list
   rawset(self.node, "emit", list[1] and emit_and_export or nil)
@@ -354,11 +353,7 @@ end
 
 ---@return table status
 function Bridge:status()
-  local status = { is_open = not self.is_closed, last_error = self.last_error } ---@type table<string, any>
-  for name, count in pairs(self.counts) do
-    status[name] = count
-  end
-  return status
+  return tables.merged(self.counts, { is_open = not self.is_closed, last_error = self.last_error })
 end
 
 ---@return string
@@ -472,12 +467,8 @@ end
 ---@return holt.OpenBridge|nil bridge
 ---@return holt.Error? err
 function M.new(node, client, given)
-  local broker, rules = broker_of(client), {}
-  for _, part in ipairs({ RULES, broker.rules }) do
-    for name, rule in pairs(part) do
-      rules[name] = rule
-    end
-  end
+  local broker = broker_of(client)
+  local rules = tables.merged(RULES, broker.rules)
   local settings, has_route = {}, false
   for name, value in pairs(options.check(WHAT, given, rules)) do
     settings[name], has_route = value, has_route or name == "import" or name == "export" or rules[name].is_route

@@ -2,6 +2,7 @@
 -- Pure.
 -- @module holt.connector.mapping
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -54,11 +55,7 @@ Mapping.__index = Mapping
 ---@param syntax holt.Syntax
 ---@return string[]
 local function split(name, syntax)
-  local words = {}
-  for word in (name .. syntax.separator):gmatch("(.-)%" .. syntax.separator) do
-    words[#words + 1] = word
-  end
-  return words
+  return lists.matches(name .. syntax.separator, "(.-)%" .. syntax.separator)
 end
 
 -- The wildcards of a pattern in their order: "1" for one word, "n" for the rest.

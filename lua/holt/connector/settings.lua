@@ -4,6 +4,7 @@ local arguments = require("holt.util.arguments")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local secret = require("holt.util.secret")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -34,10 +35,7 @@ M.TLS = { authority = { "string" }, keys = { "string" }, name = { "string" }, ve
 ---@param own table<string, holt.OptionRule>
 ---@return table<string, holt.OptionRule>
 function M.rules(own)
-  for name, rule in pairs(COMMON) do
-    own[name] = own[name] or rule
-  end
-  return own
+  return tables.merged(COMMON, own)
 end
 
 ---Read a password or a token for one connection.
@@ -110,10 +108,7 @@ function M.check(what, rules, first, second)
   elseif second ~= nil and first ~= options.api then
     arguments.refuse(what, "give a URL and a table of options, or only that table")
   end
-  local settings = {}
-  for name, value in pairs(options.check(what, given --[[@as table?]], rules)) do
-    settings[name] = value
-  end
+  local settings = tables.merged(options.check(what, given --[[@as table?]], rules))
   if type(first) == "string" then
     if settings.url then
       arguments.refuse(what, "the URL is given twice: as the first argument, and as option 'url'")

@@ -1,6 +1,8 @@
 --- The URL of an outside service: `scheme://user:password@host:port/path?name=value`.
 -- Pure. No message quotes a password.
 -- @module holt.connector.url
+local lists = require("holt.util.lists")
+
 local M = {}
 
 ---@class holt.ServiceUrl
@@ -37,17 +39,6 @@ function M.address(host, port)
   return (host:find(":", 1, true) and "[%s]:%d" or "%s:%d"):format(host, port)
 end
 
----@param ports table<string, integer>
----@return string
-local function schemes_of(ports)
-  local list = {}
-  for scheme in pairs(ports) do
-    list[#list + 1] = scheme .. "://"
-  end
-  table.sort(list)
-  return table.concat(list, " or ")
-end
-
 ---@param text string Spaces and line ends around it are no part of it.
 ---@param ports table<string, integer> The schemes that are allowed, with their default ports.
 ---@return holt.ServiceUrl|nil url
@@ -58,7 +49,7 @@ function M.parse(text, ports)
   if text:find("://[^/?#]*[/?#].*@") and not (authority or ""):find("@", 1, true) or text:find("#", 1, true) then
     return nil, "in a URL, write the characters / ? # @ of a user, a password or a value as %2F %3F %23 %40"
   elseif not ports[scheme] then
-    return nil, ("a URL begins with %s, but this one is %q"):format(schemes_of(ports), M.hide(text))
+    return nil, ("a URL begins with %s://, but this one is %q"):format(table.concat(lists.keys(ports), ":// or "), M.hide(text))
   end
   local login, place = authority:match("^(.*)@(.*)$")
   place = place or authority

@@ -13,6 +13,7 @@ local json = require("holt.json")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local syntax = require("holt.http.syntax")
+local tables = require("holt.util.tables")
 local tls = require("holt.link.tls")
 
 local M = {}
@@ -286,10 +287,7 @@ local IDEMPOTENT = { PUT = true, DELETE = true, OPTIONS = true, TRACE = true } -
 
 -- Follow a redirect as browsers do.
 local function follow(call, method, status, from, to, opts)
-  local again, is_same_site = {}, from:match("^.-//[^/?#]*") == to:match("^.-//[^/?#]*")
-  for name, value in pairs(opts) do
-    again[name] = value
-  end
+  local again, is_same_site = tables.merged(opts), from:match("^.-//[^/?#]*") == to:match("^.-//[^/?#]*")
   again.redirects, again.timeout = (opts.redirects or REDIRECTS) - 1, math.max(0.001, call.deadline - core.now())
   again.headers, again.query = {}, nil
   for name, value in pairs(opts.headers or {}) do

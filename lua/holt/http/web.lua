@@ -9,6 +9,7 @@ local Server = require("holt.http.server")
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local responses = require("holt.http.response")
@@ -153,17 +154,13 @@ function Web:__tostring()
 end
 
 local function no_route(self, request, path)
-  local allowed, list = {}, {}
+  local allowed = {}
   self.routes:find("", path, allowed)
   self.built_in:find("", path, allowed)
-  for method in pairs(allowed) do
-    list[#list + 1] = method
-  end
-  if #list == 0 then
+  if not next(allowed) then
     return responses.refusal(404, "there is no route for " .. request.path)
   end
-  table.sort(list)
-  local methods = table.concat(list, ", ")
+  local methods = table.concat(lists.keys(allowed), ", ")
   return responses.refusal(405, ("%s takes %s"):format(request.path, methods), { Allow = methods })
 end
 

@@ -8,6 +8,7 @@
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local lists = require("holt.util.lists")
 local mapping = require("holt.connector.mapping")
 local scope = require("holt.script.scope")
 
@@ -67,11 +68,7 @@ end
 
 ---@param is_kept fun(intake: holt.MqttIntake): boolean
 function Subscriber:keep(is_kept)
-  local list = {}
-  for _, intake in ipairs(self.intakes) do
-    list[#list + 1] = is_kept(intake) and intake or nil
-  end
-  self.intakes, self.is_changed = list, true
+  self.intakes, self.is_changed = lists.filter(self.intakes, is_kept), true
   self.connection:wake()
 end
 

@@ -1,6 +1,7 @@
 --- The options of a NATS client: checked once, and turned into the settings of each session. And the words of libnats as our errors.
 -- @module holt.nats.config
 local arguments = require("holt.util.arguments")
+local lists = require("holt.util.lists")
 local settings = require("holt.connector.settings")
 local url = require("holt.connector.url")
 
@@ -78,12 +79,9 @@ end
 ---@param given table
 ---@return holt.NatsServer[]
 local function read_servers(given)
-  local servers, texts = {}, type(given.url) == "table" and given.url or {}
-  if type(given.url) ~= "table" then
-    local joined = (given.url or "nats://127.0.0.1"):gsub(",%s*(%a+://)", "\0%1")
-    for text in joined:gmatch("[^\0]*") do
-      texts[#texts + 1] = text
-    end
+  local servers, texts = {}, given.url or "nats://127.0.0.1"
+  if type(texts) == "string" then
+    texts = lists.matches(texts:gsub(",%s*(%a+://)", "\0%1"), "[^\0]*")
   end
   for i, text in ipairs(texts) do
     servers[i] = read_server(text, given)

@@ -8,6 +8,7 @@
 local Connection = require("holt.net.connection")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 local tls = require("holt.net.tls")
@@ -231,11 +232,7 @@ local function drain(self)
   port.is_closed = true
   port.listener:close()
   close_waiting(port)
-  for i = #ports, 1, -1 do
-    if ports[i] == port then
-      table.remove(ports, i)
-    end
-  end
+  lists.remove(ports, port)
   core.go(end_idle, port)
 end
 

@@ -14,6 +14,7 @@ local errors = require("holt.errors")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 local stats = require("holt.connector.stats")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -27,10 +28,7 @@ local CONNECT_RULES = {
   max_queue = { "integer", min = 1, max = 1 << 24 },
   max_queue_bytes = { "integer", min = 65536, max = 1 << 30 },
 }
-local LISTEN_RULES = { insecure = { "boolean" } }
-for name, rule in pairs(CONNECT_RULES) do
-  LISTEN_RULES[name] = rule
-end
+local LISTEN_RULES = tables.merged(CONNECT_RULES, { insecure = { "boolean" } })
 
 ---@alias holt.UdpHandler fun(data: string, from: string, socket: holt.UdpSocket)
 

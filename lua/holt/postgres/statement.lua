@@ -5,6 +5,7 @@ local errors = require("holt.errors")
 local json = require("holt.json")
 local options = require("holt.util.options")
 local prepared = require("holt.postgres.prepared")
+local tables = require("holt.util.tables")
 local values = require("holt.postgres.values")
 
 local M = {}
@@ -46,10 +47,7 @@ select start, oid, is_array from chain order by depth]]
 function M.new(what, pool, given, ...)
   local sql, parameters, opts = given, table.pack(...), nil ---@type any, table, table?
   if type(given) == "table" then
-    sql, opts = given[1], {}
-    for name, value in pairs(given) do
-      opts[name] = value
-    end
+    sql, opts = given[1], tables.merged(given)
     opts[1] = nil
     options.check(what, opts, RULES)
   end

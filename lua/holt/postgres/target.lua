@@ -2,6 +2,7 @@
 -- @module holt.postgres.target
 local authorities = require("holt.connector.authorities")
 local library = require("holt.postgres.library")
+local lists = require("holt.util.lists")
 local url = require("holt.connector.url")
 
 local M = {}
@@ -26,11 +27,7 @@ local ATTEMPT_ONLY_HOST, ATTEMPT_EACH_HOST = 10, 3 -- seconds
 ---@param text? string
 ---@return string[]
 local function split(text)
-  local list = {}
-  for item in ((text or "") .. ","):gmatch("([^,]*),") do
-    list[#list + 1] = item
-  end
-  return list
+  return lists.matches((text or "") .. ",", "([^,]*),")
 end
 
 ---@param text string

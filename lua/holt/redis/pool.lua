@@ -9,6 +9,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lines = require("holt.redis.line")
+local lists = require("holt.util.lists")
 local semaphore = require("holt.util.semaphore")
 local settings = require("holt.connector.settings")
 local tables = require("holt.util.tables")
@@ -296,11 +297,7 @@ function Pool:forget(line, failure)
   if self.shared[line.database] == line then
     self.shared[line.database] = nil
   end
-  for i = #self.spare, 1, -1 do
-    if self.spare[i] == line then
-      table.remove(self.spare, i)
-    end
-  end
+  lists.remove(self.spare, line)
   if line.is_logged_in then
     self.problem = failure or self.problem
     self.stats.connections, self.stats.failures = self.stats.connections - 1, self.stats.failures + (failure and 1 or 0)

@@ -1,5 +1,7 @@
 --- The folder of the running spec, which is gone at its end.
 -- @module holt.test.folder
+local tables = require("holt.util.tables")
+
 local M = {}
 
 local folder
@@ -41,11 +43,7 @@ end
 ---@param env? table<string, string|false> More of them.
 ---@return table<string, string|false>
 function M.environment(env)
-  local result = { XDG_RUNTIME_DIR = M.path() }
-  for name, value in pairs(env or {}) do
-    result[name] = value
-  end
-  return result
+  return tables.merged({ XDG_RUNTIME_DIR = M.path() }, env)
 end
 
 ---Where the control socket of a node lies in that environment.

@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local links = require("holt.test.links")
+local lists = require("holt.util.lists")
 local node = require("holt.test.node")
 local options = require("holt.util.options")
 local waiting = require("holt.test.waiting")
@@ -35,10 +36,7 @@ Group.__index = function(self, key)
   if method ~= nil or type(key) ~= "string" or key:sub(1, 1) == "_" then
     return method
   end
-  local names = {}
-  for i, member in ipairs(self) do
-    names[i] = member.name
-  end
+  local names = lists.pluck(self, "name")
   if self[1] and type(self[1][key]) == "function" then
     waiting.fail(("'%s' is a method of one node, not of a group; the nodes are: %s"):format(key, table.concat(names, ", ")))
   end

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local leftovers = require("holt.test.leftovers")
+local lists = require("holt.util.lists")
 local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 
@@ -19,10 +20,7 @@ local SHOWN = 40 -- lines of each program, the last ones
 local scopes = {}
 
 local function enter()
-  local own = {}
-  for _, node in ipairs(require("holt.node").all()) do
-    own[node] = true
-  end
+  local own = lists.set(require("holt.node").all())
   scopes[#scopes + 1] = { programs = #program.all(), ports = ports.count(), has_folder = folder.exists(), nodes = own }
 end
 
@@ -128,22 +126,15 @@ end
 -- Whether the specs of `file` are guarded by hooks of the whole run, as after --helper=holt.test.
 local function is_guarded(busted, file)
   local suite = busted.parent(file)
-  for _, hook in ipairs(suite and suite.before_each or {}) do
-    if hook.run == M.begin then
-      return true
-    end
-  end
-  return false
+  return lists.find_by(suite and suite.before_each or {}, "run", M.begin) ~= nil
 end
 
 -- Hooks of one level run in the order of their making. What `after_each` of the file does with its nodes comes before their end.
 local function finish_last(file)
   local hooks = file and file.after_each or {}
-  for i, hook in ipairs(hooks) do
-    if hook.run == M.finish then
-      table.insert(hooks, table.remove(hooks, i))
-      return
-    end
+  local hook = lists.find_by(hooks, "run", M.finish)
+  if hook then
+    table.insert(hooks, lists.remove(hooks, hook))
   end
 end
 

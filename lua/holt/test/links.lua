@@ -2,6 +2,7 @@
 -- their own, which runs lua/holt/test/network.lua.
 -- @module holt.test.links
 local folder = require("holt.test.folder")
+local lists = require("holt.util.lists")
 local literal = require("holt.test.literal")
 local node = require("holt.test.node")
 local ports = require("holt.test.ports")
@@ -122,15 +123,7 @@ end
 ---@param by_name table<string, any>
 ---@return table<string, true> cuts By "from to".
 function M.cuts(by_name)
-  local names = {}
-  for name in pairs(by_name) do
-    names[#names + 1] = name
-  end
-  local cuts = {}
-  for _, way in ipairs(ask("cut_ways", names) or {}) do
-    cuts[way] = true
-  end
-  return cuts
+  return lists.set(ask("cut_ways", lists.keys(by_name)) or {})
 end
 
 return M

@@ -4,6 +4,7 @@ local control = require("holt.control")
 local core = require("holt.core")
 local folder = require("holt.test.folder")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local program = require("holt.test.program")
 local semaphore = require("holt.util.semaphore")
 local waiting = require("holt.test.waiting")
@@ -45,21 +46,15 @@ M.Node = Node
 
 local function command_of(self)
   local given = self.given
-  local command = table.move(given.prefix or {}, 1, #(given.prefix or {}), 1, {})
-  for _, word in ipairs({ given.program or program.holt, "run", self.script, "--name=" .. self.name, "--control=" .. self.control }) do
-    command[#command + 1] = word
-  end
+  local command = lists.joined(given.prefix,
+    { given.program or program.holt, "run", self.script, "--name=" .. self.name, "--control=" .. self.control })
   for _, address in ipairs(self.listen) do
     command[#command + 1] = "--listen=" .. address
   end
   for _, target in ipairs(given.connect or {}) do
     command[#command + 1] = "--connect=" .. (type(target) == "table" and target:address() or target)
   end
-  table.move(given.flags or {}, 1, #(given.flags or {}), #command + 1, command)
-  if given.args and #given.args > 0 then
-    command[#command + 1] = "--"
-    table.move(given.args, 1, #given.args, #command + 1, command)
-  end
+  command = lists.joined(command, given.flags, given.args and given.args[1] and { "--" }, given.args)
   command.env, command.input = given.env, given.input
   return command
 end

@@ -2,6 +2,8 @@
 -- @module holt.test.program
 local core = require("holt.core")
 local folder = require("holt.test.folder")
+local lists = require("holt.util.lists")
+local tables = require("holt.util.tables")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -100,10 +102,8 @@ function M.launch(self, command)
     command[i] = type(word) == "number" and tostring(word) or word
   end
   local env = {}
-  for _, layer in ipairs({ M.environment, command.env or {} }) do
-    for name, value in pairs(layer) do
-      env[name] = type(value) == "number" and tostring(value) or value
-    end
+  for name, value in pairs(tables.merged(M.environment, command.env)) do
+    env[name] = type(value) == "number" and tostring(value) or value
   end
   if env.HOLT_SOCKETS == nil then -- verbs find the nodes of this spec, and no others
     env.HOLT_SOCKETS = (env.XDG_RUNTIME_DIR or folder.path()) .. "/holt"
@@ -196,11 +196,7 @@ local function let_go(self)
       names[("process %s (%s)"):format(pid, file:read("a"):gsub("%z", " "):gsub("%s+$", ""))] = true
     end
   end
-  local list = {}
-  for name in pairs(names) do
-    list[#list + 1] = name
-  end
-  table.sort(list)
+  local list = lists.keys(names)
   core.log("warn", ("%s has ended, and %s still holds its output; what that prints is not read"):format(self.name,
     #list > 0 and table.concat(list, ", ") or "another process"))
 end

@@ -5,6 +5,7 @@ local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local group = require("holt.test.group")
 local links = require("holt.test.links")
+local lists = require("holt.util.lists")
 local literal = require("holt.test.literal")
 local merged = require("holt.util.tables").merged
 local node = require("holt.test.node")
@@ -46,27 +47,14 @@ local serial = 0 -- of the files that are written for topologies
 
 -- The nodes that run, in the order of their start.
 local function started()
-  local list = {}
-  for _, one in ipairs(program.all()) do
-    if getmetatable(one) == node.Node and not one.is_hidden and one:is_running() then
-      list[#list + 1] = one
-    end
-  end
-  return list
-end
-
-local function has_name(name)
-  for _, other in ipairs(started()) do
-    if other.name == name then
-      return true
-    end
-  end
-  return false
+  return lists.filter(program.all(), function(one)
+    return getmetatable(one) == node.Node and not one.is_hidden and one:is_running()
+  end)
 end
 
 local function free_name()
   local number = 1
-  while has_name("n" .. number) do
+  while lists.find_by(started(), "name", "n" .. number) do
     number = number + 1
   end
   return "n" .. number
@@ -115,7 +103,7 @@ local function start(plans)
     doors[other.name] = other.door
   end
   for _, plan in ipairs(plans) do
-    if has_name(plan.name) then
+    if lists.find_by(started(), "name", plan.name) then
       waiting.fail(("a node called '%s' runs already; give this one another name"):format(plan.name))
     end
     doors[plan.name] = plan.listen and links.door(plan.name) or nil
@@ -340,12 +328,7 @@ end
 ---The nodes that can be asked: those of the kit that run, and those that the spec made with holt.node.
 ---@return holt.test.Place[]
 function M.running()
-  local list = {}
-  for _, one in ipairs(started()) do
-    if one.client and not one.is_paused then
-      list[#list + 1] = one
-    end
-  end
+  local list = lists.filter(started(), function(one) return one.client and not one.is_paused end)
   for _, own in ipairs(require("holt.node").all()) do
     list[#list + 1] = here(own)
   end

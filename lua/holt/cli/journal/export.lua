@@ -1,5 +1,6 @@
 --- holt journal export: every entry as a line of JSON.
 local lines = require("holt.cli.journal.lines")
+local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local progress_bar = require("holt.util.progress")
 local stream = require("holt.cli.journal.stream")
@@ -16,7 +17,7 @@ local verb = {
     { "holt journal export --db data --key order-17", "the events of one order" },
     { "holt journal export --db data --from 2f6a…64 digits", "from the entry of this hash on" },
   },
-  flags = open.flags(open.kept, {
+  flags = lists.joined(open.kept, {
     { "meta", help = "hash, author, sequence, holder, node, time and position, too" },
     { "only", value = "NAME", help = "messages of this name; may be repeated", is_repeatable = true },
     { "key", value = "KEY", help = "entries with this key", is_single = true },

@@ -4,6 +4,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local input = require("holt.cli.journal.input")
 local lines = require("holt.cli.journal.lines")
+local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local progress_bar = require("holt.util.progress")
 local resume = require("holt.cli.journal.resume")
@@ -25,7 +26,7 @@ local verb = {
     { "holt journal export --db data | holt journal import - --db copy", "from standard input" },
     { "holt journal import shop.ndjson --db copy --continue", "the file has grown: write its new lines" },
   },
-  flags = open.flags(open.kept, {
+  flags = lists.joined(open.kept, {
     { "strict", help = "end at the first line that is refused, or has a bad key" },
     { "continue", help = "skip the lines of an earlier import also if that was complete, or came from standard input" },
     { "again", help = "write every line, also those that an earlier import wrote" },

@@ -1,5 +1,6 @@
 --- holt journal log: entries for people, and with --graph who had seen what when it was written.
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local show = require("holt.util.show")
 local term = require("holt.cli.lib.term")
@@ -13,7 +14,7 @@ local verb = {
     { "holt journal log --db data", "the newest 50" },
     { "holt journal log --graph --db data --lines 500 | less -R", "the graph of who knew what" },
   },
-  flags = open.flags(open.kept, {
+  flags = lists.joined(open.kept, {
     { "graph", "g", help = "draw the graph" },
     { "key", value = "KEY", help = "entries with this key", is_single = true },
     { "lines", "n", value = "COUNT", help = "how many (50)", kind = "integer", min = 1 },

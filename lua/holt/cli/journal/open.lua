@@ -2,6 +2,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local exists = require("holt.util.paths").exists
+local lists = require("holt.util.lists")
 local node = require("holt.node")
 local secret = require("holt.util.secret")
 local term = require("holt.cli.lib.term")
@@ -33,15 +34,6 @@ M.links = {
   { "secret-file", value = "FILE", help = "the secret of nodes that share one (HOLT_SECRET)" },
   { "insecure", help = "may listen outside this machine without encryption" },
 }
-
----Several lists of flags as one.
-function M.flags(...)
-  local all = {}
-  for _, list in ipairs({ ... }) do
-    table.move(list, 1, #list, #all + 1, all)
-  end
-  return all
-end
 
 ---A complaint, and the exit code of this error.
 ---@param err any
@@ -103,11 +95,8 @@ local function check_name(made, folder, name)
     give_up(made, err)
   elseif not names or #names == 0 then
     return -- the opening makes a damaged folder anew
-  end
-  for _, other in ipairs(names) do
-    if other == name then
-      return
-    end
+  elseif lists.find(names, name) then
+    return
   end
   table.sort(names)
   give_up(made, errors.new("not_found", ("%s holds no journal '%s'; there are: %s"):format(folder, name, table.concat(names, ", ")), {

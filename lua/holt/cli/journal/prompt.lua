@@ -2,6 +2,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local prompt = require("holt.cli.lib.prompt")
 local show = require("holt.util.show")
@@ -60,15 +61,12 @@ local function environment(log, state)
 end
 
 local function words(log)
-  local list = { 'emit("', "log", "node", "print(", "holt", "holt.sleep(" }
+  local list = lists.joined({ 'emit("', "log", "node", "print(", "holt", "holt.sleep(" }, log.codecs:names())
   for _, name in ipairs(LOG_METHODS) do
     list[#list + 1] = "log:" .. name
   end
   for _, name in ipairs(NODE_METHODS) do
     list[#list + 1] = "node:" .. name
-  end
-  for _, name in ipairs(log.codecs:names()) do
-    list[#list + 1] = name
   end
   table.sort(list)
   return list

@@ -1,5 +1,6 @@
 --- holt journal stats: figures of a journal and its authors.
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local term = require("holt.cli.lib.term")
 
@@ -11,7 +12,7 @@ local verb = {
     { "holt journal stats --db data", "for people" },
     { "holt journal stats --db data --json | jq .entries", "for programs" },
   },
-  flags = open.flags(open.kept, { { "json", help = "one object" } }),
+  flags = lists.joined(open.kept, { { "json", help = "one object" } }),
 }
 
 local function print_table(stats)

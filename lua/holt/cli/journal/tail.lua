@@ -1,6 +1,7 @@
 --- holt journal tail: the newest entries, and with --follow those that come.
 local core = require("holt.core")
 local export = require("holt.cli.journal.export")
+local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local term = require("holt.cli.lib.term")
 
@@ -19,7 +20,7 @@ local verb = {
     { "holt journal tail shop.proto --follow --connect :7001", "watch what a holder has and gets" },
     { "holt journal tail --db data --lines 1 --meta", "the newest, with its hash" },
   },
-  flags = open.flags(open.common, open.links, {
+  flags = lists.joined(open.common, open.links, {
     { "lines", "n", value = "COUNT", help = "how many (10)", kind = "integer" },
     { "follow", "f", help = "go on with those that come" },
     { "only", value = "NAME", help = "messages of this name; may be repeated", is_repeatable = true },

@@ -10,6 +10,8 @@
 -- @module holt.cli.keys.folder
 local core = require("holt.core")
 local index = require("holt.cli.keys.index")
+local lists = require("holt.util.lists")
+local options = require("holt.util.options")
 local shell = require("holt.util.shell")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
@@ -165,23 +167,12 @@ end
 Folder.__close = Folder.close
 
 ---The newest certificate of a name, or stop with the nearest name there is.
----@param name string
----@return holt.Issued
-function Folder:find(name)
-  return M.find(self.issued, name, self.path)
-end
-
 ---@param issued holt.Issued[]
 ---@param name string
 ---@param path string
 ---@return holt.Issued
 function M.find(issued, name, path)
-  local options = require("holt.util.options")
-  local names = {}
-  for i, entry in ipairs(issued) do
-    names[i] = entry.name
-  end
-  local near = options.nearest(name, names)
+  local near = options.nearest(name, lists.pluck(issued, "name"))
   return index.newest(issued, name) or transfer.fail("the authority in %s has no certificate for '%s'%s", path, name,
     near and (", did you mean %s?"):format(near) or ("; %s lists them"):format(M.command(path, "show")))
 end

@@ -1,10 +1,8 @@
 --- holt keys renew: a new certificate for a node that has one.
 local folder = require("holt.cli.keys.folder")
 local grant = require("holt.cli.keys.grant")
+local lists = require("holt.util.lists")
 local transfer = require("holt.cli.lib.transfer")
-
-local flags = table.move(grant.FLAGS, 1, #grant.FLAGS, 1, {})
-flags[#flags + 1] = { "no-rules", help = "the node may do everything" }
 
 return {
   name = "keys renew",
@@ -15,7 +13,7 @@ return {
     { "holt keys renew n2", "good for another year" },
     { "holt keys renew gauge --allow \"emit readings.>\" --days 30", "with other rules, for a month" },
   },
-  flags = flags,
+  flags = lists.joined(grant.FLAGS, { { "no-rules", help = "the node may do everything" } }),
   arguments = { min = 1, max = 1, names = "NAME" },
   run = function(values, arguments)
     return transfer.guard("keys renew", function()
@@ -24,7 +22,7 @@ return {
         transfer.fail("--no-rules does not go with --allow and --deny; give one or the other")
       end
       local authority <close> = folder.open(values)
-      local before = authority:find(name)
+      local before = folder.find(authority.issued, name, authority.path)
       if before.revoked then
         transfer.fail("%s was revoked; if the node is to return: %s", name, folder.command(authority.path, "issue " .. folder.quote(name)))
       elseif rules == "" and not values.no_rules then

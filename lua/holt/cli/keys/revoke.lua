@@ -15,7 +15,7 @@ return {
     return transfer.guard("keys revoke", function()
       local name = arguments[1]
       local authority <close> = folder.open(values)
-      authority:find(name)
+      folder.find(authority.issued, name, authority.path)
       local list, count = authority:revoke(name)
       term.print(list)
       term.note("%s. Next, copy the list into the folder of each node's .keys file; running nodes take it within ten seconds:\n"

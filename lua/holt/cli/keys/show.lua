@@ -3,6 +3,7 @@ local core = require("holt.core")
 local folder = require("holt.cli.keys.folder")
 local index = require("holt.cli.keys.index")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
@@ -79,14 +80,10 @@ end
 
 -- What a file holds besides certificates, and what is wrong with it.
 local function tell_file(found, path)
-  local has_own = false
-  for _, entry in ipairs(found.certificates) do
-    has_own = has_own or entry.has_key
-  end
   for _, list in ipairs(found.lists) do
     term.note("%s holds revocation list %d of %s", path, list.number, list.issuer)
   end
-  if found.has_key and not has_own then
+  if found.has_key and not lists.find_by(found.certificates, "has_key", true) then
     term.say("warning: the private key in %s fits none of its certificates", path)
   end
   if found.has_key and core.path_is_shared(path) then

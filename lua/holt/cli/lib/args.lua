@@ -1,5 +1,6 @@
 --- Arguments of a verb: long and short flags, values, and words that say what was mistyped. Pure.
 -- @module holt.cli.lib.args
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 
 local M = {}
@@ -29,23 +30,19 @@ local M = {}
 ---@field takes_rest? boolean Whatever follows `--` is kept apart.
 ---@field run fun(values: table, arguments: string[], rest: string[]): integer|nil
 
+---The flags that are meant for people.
+---@param verb holt.Verb
+---@return holt.Flag[]
+function M.shown_flags(verb)
+  return lists.filter(verb.flags, function(flag) return not flag.is_hidden end)
+end
+
 local function find(verb, name, is_short)
-  for _, flag in ipairs(verb.flags) do
-    if name == (is_short and flag[2] or flag[1]) and name then
-      return flag
-    end
-  end
-  return nil
+  return (lists.find_by(verb.flags, is_short and 2 or 1, name))
 end
 
 local function unknown(verb, shown, name)
-  local known = { "help" }
-  for _, flag in ipairs(verb.flags) do
-    if not flag.is_hidden then
-      known[#known + 1] = flag[1]
-    end
-  end
-  local near = #name > 1 and options.nearest(name, known)
+  local near = #name > 1 and options.nearest(name, lists.joined({ "help" }, lists.pluck(M.shown_flags(verb), 1)))
   return ("unknown option %s%s"):format(shown, near and (", did you mean --" .. near .. "?") or (" (see: holt " .. verb.name .. " --help)"))
 end
 
@@ -61,12 +58,7 @@ local function convert(flag, shown, text)
     end
     return flag.kind == "integer" and math.tointeger(number) or number
   end
-  if flag.values then
-    for _, value in ipairs(flag.values) do
-      if value == text then
-        return text
-      end
-    end
+  if flag.values and not lists.find(flag.values, text) then
     local near = options.nearest(text, flag.values)
     return nil, ("%s cannot be '%s'%s; it may be: %s"):format(shown, text, near and (" (did you mean " .. near .. "?)") or "",
       table.concat(flag.values, ", "))
@@ -182,11 +174,9 @@ function M.help(verb)
   lines[#lines + 1] = verb.summary
   lines[#lines + 1] = ""
   lines[#lines + 1] = "Options:"
-  for _, flag in ipairs(verb.flags) do
-    if not flag.is_hidden then
-      local left = ("%s--%s%s"):format(flag[2] and ("-" .. flag[2] .. ", ") or "    ", flag[1], flag.value and (" " .. flag.value) or "")
-      lines[#lines + 1] = ("  %-28s %s"):format(left, flag.help)
-    end
+  for _, flag in ipairs(M.shown_flags(verb)) do
+    local left = ("%s--%s%s"):format(flag[2] and ("-" .. flag[2] .. ", ") or "    ", flag[1], flag.value and (" " .. flag.value) or "")
+    lines[#lines + 1] = ("  %-28s %s"):format(left, flag.help)
   end
   lines[#lines + 1] = ("  %-28s %s"):format("-h, --help", "this text")
   return table.concat(lines, "\n") .. "\n"

@@ -4,6 +4,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local files = require("holt.file")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -60,15 +61,13 @@ local function resolve(path)
   if (files.stat(folder) or {}).kind ~= "folder" then
     return errors.fail("not_found", ("there is no folder %s"):format(folder))
   end
-  for _, listed in ipairs(files.list(folder) or {}) do
-    if listed == name then -- a link to a file that does not exist yet: opening it shows where that file belongs
-      local made <close>, why = io.open(path, "ab")
-      if not made then
-        return errors.fail("not_found", ("cannot follow the link %s"):format(why))
-      end
-      local real = core.real_path(path)
-      return real ~= nil and os.remove(real) and real
+  if lists.find(files.list(folder) or {}, name) then -- a link to a file that does not exist yet: opening it shows where that file belongs
+    local made <close>, why = io.open(path, "ab")
+    if not made then
+      return errors.fail("not_found", ("cannot follow the link %s"):format(why))
     end
+    local real = core.real_path(path)
+    return real ~= nil and os.remove(real) and real
   end
   return path
 end

@@ -2,7 +2,9 @@
 -- @module holt.cli.lib.ask
 local control = require("holt.control")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
+local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")
 
 local M = {}
@@ -39,8 +41,7 @@ M.REMOTE = {
 ---@param ... holt.Flag
 ---@return holt.Flag[]
 function M.remote_flags(...)
-  local list = M.flags(...)
-  return table.move(M.REMOTE, 1, #M.REMOTE, #list + 1, list)
+  return lists.joined(M.flags(...), M.REMOTE)
 end
 
 ---The flags that limit a verb to some of the nodes that run here. Their variables limit every verb that looks for nodes.
@@ -211,10 +212,7 @@ end
 ---@return string? problem
 ---@return integer? exit
 local function client_by_address(values, given, is_for_subjects)
-  local addresses = {}
-  for address in given:gmatch("[^,%s]+") do
-    addresses[#addresses + 1] = address
-  end
+  local addresses = lists.matches(given, "[^,%s]+")
   if values.node or values.control or not addresses[1] then
     return nil, addresses[1] and "give only one of --connect, --node and --control" or "--connect needs an address, such as host:7001", 2
   end
@@ -347,11 +345,7 @@ function M.ask_all(values, request)
   M.tell_namesakes(running)
   for i, found in ipairs(running) do
     tasks[i] = core.go(function()
-      local asked = {}
-      for key, value in pairs(request) do
-        asked[key] = value
-      end
-      local answer, why = M.question(found.client, values, asked)
+      local answer, why = M.question(found.client, values, tables.merged(request))
       if answer then
         list[#list + 1] = answer
       else

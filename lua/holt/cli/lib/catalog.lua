@@ -1,6 +1,8 @@
 --- What the values of the flags and arguments of verbs can be: for the manual page and for completion.
 -- @module holt.cli.lib.catalog
+local args = require("holt.cli.lib.args")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -13,14 +15,7 @@ local M = {}
 ---@param verb holt.Verb
 ---@return holt.Flag[]
 function M.flags(verb)
-  local list = {}
-  for _, flag in ipairs(verb.flags) do
-    if not flag.is_hidden then
-      list[#list + 1] = flag
-    end
-  end
-  list[#list + 1] = { "help", "h", help = "say what the verb does" }
-  return list
+  return lists.joined(args.shown_flags(verb), { { "help", "h", help = "say what the verb does" } })
 end
 
 ---The first sentence of a verb's summary, without its full stop.
@@ -47,14 +42,6 @@ function M.flag_offer(flag)
   return FILES[flag.value] and "files" or FOLDERS[flag.value] and "folders" or nil
 end
 
-local function error_codes()
-  local codes = {}
-  for _, item in ipairs(core.error_list()) do
-    codes[#codes + 1] = item[1]
-  end
-  return codes
-end
-
 ---What the arguments of a verb can be.
 ---@param verb holt.Verb
 ---@return holt.Offer
@@ -67,7 +54,7 @@ function M.argument_offer(verb)
   end
   for word in arguments.names:gmatch("[%w.]+") do
     if word == "CODE" then
-      return error_codes()
+      return lists.pluck(core.error_list(), 1)
     elseif FILES[word] or FOLDERS[word] then
       return FILES[word] and "files" or "folders"
     end

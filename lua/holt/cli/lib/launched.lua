@@ -2,6 +2,7 @@
 -- @module holt.cli.lib.launched
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -23,11 +24,7 @@ end
 
 -- The fields of /proc/PID/stat behind the program's name: state, parent, ...
 local function stat(pid)
-  local fields = {}
-  for field in ((read(("/proc/%d/stat"):format(pid)) or ""):match("^.*%)(.*)$") or ""):gmatch("%S+") do
-    fields[#fields + 1] = field
-  end
-  return fields
+  return lists.matches((read(("/proc/%d/stat"):format(pid)) or ""):match("^.*%)(.*)$") or "", "%S+")
 end
 
 ---Whether a process runs: one that has ended and that its parent has not looked at does not.

@@ -8,6 +8,7 @@ local config = require("holt.node.config")
 local control = require("holt.control")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local nodes = require("holt.node")
 local secret = require("holt.util.secret")
 local term = require("holt.cli.lib.term")
@@ -110,11 +111,9 @@ end
 ---@param ... string
 ---@return boolean
 local function has_code(failures, ...)
-  for _, err in ipairs(failures) do
-    for _, code in ipairs({ ... }) do
-      if err.code == code then
-        return true
-      end
+  for _, code in ipairs({ ... }) do
+    if lists.find_by(failures, "code", code) then
+      return true
     end
   end
   return false

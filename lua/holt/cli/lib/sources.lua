@@ -1,6 +1,7 @@
 --- The Lua files a script consists of: itself, and the modules beside it that it requires by a literal name.
 -- @module holt.cli.lib.sources
 local core = require("holt.core")
+local paths = require("holt.util.paths")
 local text = require("holt.util.text")
 
 local M = {}
@@ -8,8 +9,7 @@ local M = {}
 local function module_file(folder, name)
   for _, ending in ipairs({ ".lua", "/init.lua" }) do
     local path = folder .. name:gsub("%.", "/") .. ending
-    local file <close> = io.open(path)
-    if file then
+    if paths.exists(path) then
       return path
     end
   end

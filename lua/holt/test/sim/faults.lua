@@ -1,6 +1,7 @@
 --- What can happen to the nodes of a run, and the schedule that a seed draws of it. Times are microseconds.
 -- @module holt.test.sim.faults
 local dice = require("holt.test.sim.dice")
+local lists = require("holt.util.lists")
 local parcel = require("holt.test.sim.parcel")
 
 local M = {
@@ -40,10 +41,7 @@ local function widened(run, names)
   if not names.is_rest then
     return names
   end
-  local all = table.move(names, 1, #names, 1, {})
-  for _, service in ipairs(run.stand_ins) do
-    all[#all + 1] = service.name
-  end
+  local all = lists.joined(names, lists.pluck(run.stand_ins, "name"))
   all[#all + 1] = not run.settings.is_real and run.nodes.outside == run.outside and "outside" or nil
   return all
 end
@@ -282,10 +280,7 @@ local function first_victim(run, random)
 end
 
 local function draw(run, random, kind, at)
-  local from, to = {}, {}
-  for i, victim in ipairs(IS_OUTSIDE[kind] and run.stand_ins or run.nodes) do
-    to[i] = victim.name
-  end
+  local from, to = {}, lists.pluck(IS_OUTSIDE[kind] and run.stand_ins or run.nodes, "name")
   for i = 1, random(math.max(1, #to // 2)) do
     from[i] = table.remove(to, i == 1 and not IS_OUTSIDE[kind] and first_victim(run, random) or random(#to))
   end

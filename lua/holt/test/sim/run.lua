@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local ledger = require("holt.test.sim.ledger")
+local lists = require("holt.util.lists")
 local parcel = require("holt.test.sim.parcel")
 
 local M = {}
@@ -17,10 +18,7 @@ local DETAILS_MAX = 8 -- the latest prints, marks and changes of leader in a sto
 local EXPECTED = { timeout = true, no_quorum = true, unknown = true, no_responder = true, unreachable = true, closed = true,
   canceled = true, stalled = true, busy = true }
 
-local CODES = {}
-for _, item in ipairs(core.error_list()) do
-  CODES[item[1]] = true
-end
+local CODES = lists.set(lists.pluck(core.error_list(), 1))
 
 ---@class holt.test.sim.Node: holt.test.sim.Plan
 ---@field state "new"|"running"|"paused"|"down"
@@ -84,7 +82,7 @@ end
 
 ---@param node holt.test.sim.Node
 function Run:start(node)
-  local settings, machines, histories, stand_ins = self.settings, self.machines, {}, {}
+  local settings, machines, histories, stand_ins = self.settings, self.machines, {}, lists.pluck(self.stand_ins, "place")
   node.state, node.starts, node.code, node.is_stopping = "running", node.starts + 1, nil, false
   local given, data = machines:start(node.name, node.starts, node.env)
   if node.is_client then
@@ -101,9 +99,6 @@ function Run:start(node)
   end
   for _, history in ipairs(self.histories) do
     histories[history.name] = { reads = history.reads }
-  end
-  for i, service in ipairs(self.stand_ins) do
-    stand_ins[i] = service.place
   end
   node.is_starting, self.starting = true, self.starting + 1
   machines:skew(node.name, node.skew)

@@ -6,6 +6,7 @@ local faults = require("holt.test.sim.faults")
 local history = require("holt.test.sim.history")
 local json = require("holt.json")
 local links = require("holt.test.links")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local parcel = require("holt.test.sim.parcel")
 local runs = require("holt.test.sim.run")
@@ -277,13 +278,8 @@ end
 
 -- Without the second, all the others; without both, all.
 local function sides(run, a, b)
-  local from, others, is_named = names_of(run, a or run.scenario.nodes), {}, {}
-  for _, name in ipairs(from) do
-    is_named[name] = true
-  end
-  for _, name in ipairs(run.scenario.nodes) do
-    others[#others + 1] = not is_named[name] and name or nil
-  end
+  local from = names_of(run, a or run.scenario.nodes)
+  local others = lists.filter(run.scenario.nodes, function(name) return not lists.find(from, name) end)
   others.is_rest, from.is_rest = true, not (a or b) or nil
   return from, b and names_of(run, b) or a and others or from
 end
@@ -416,12 +412,8 @@ function methods.remove(run, name)
   local node = take_over(run, name)
   run:tell(node.name .. " is removed")
   faults.stop(run, node, true)
-  for i = #run.nodes, 1, -1 do
-    if run.nodes[i] == node then
-      table.remove(run.nodes, i)
-      table.remove(run.scenario.nodes, i)
-    end
-  end
+  lists.remove(run.nodes, node)
+  lists.remove(run.scenario.nodes, node.name)
 end
 
 -- --- A whole scenario ---------------------------------------------------------------------------------------------
@@ -481,10 +473,7 @@ end
 ---@param seed integer
 ---@param f fun(s: holt.Scenario)
 function M.play(run, seed, f)
-  local s = setmetatable({ [RUN] = run, seed = seed, nodes = {} }, Scenario)
-  for i, node in ipairs(run.nodes) do
-    s.nodes[i] = node.name
-  end
+  local s = setmetatable({ [RUN] = run, seed = seed, nodes = lists.pluck(run.nodes, "name") }, Scenario)
   run.scenario, run.random, run.errands = s, dice(seed, 3), 0
   run.in_order = { __pairs = function(by_name)
     local i = 0

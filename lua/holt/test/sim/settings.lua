@@ -1,6 +1,7 @@
 --- The options of a simulation: checked, and turned into a plan for each node.
 -- @module holt.test.sim.settings
 local faults = require("holt.test.sim.faults")
+local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
 local options = require("holt.util.options")
 local text = require("holt.util.text")
@@ -109,9 +110,7 @@ local function nodes_of(given)
 end
 
 local function with_clients(nodes, count)
-  local all = table.move(nodes, 1, #nodes, 1, {})
-  all[#all + 1] = (count or 0) > 0 and { name = "c", count = count, client = true } or nil
-  return all
+  return lists.joined(nodes, (count or 0) > 0 and { { name = "c", count = count, client = true } } or nil)
 end
 
 local function profile_of(given)
@@ -145,12 +144,9 @@ function M.new(given)
   elseif given.topology and given.clients then
     refuse("a topology file names the clients, as in { name = \"c\", client = true, count = 3 }; leave out 'clients'")
   end
-  local self = merged(given, { faults = profile_of(given.faults), allowed = {} })
+  local self = merged(given, { faults = profile_of(given.faults), allowed = lists.set(given.allow or {}) })
   self.plans = given.topology and plans_of(given, topology.load(given.topology, given.env))
     or resolve(given, with_clients(nodes_of(given.nodes or 3), given.clients), given.script)
-  for _, word in ipairs(given.allow or {}) do
-    self.allowed[word] = true
-  end
   return self
 end
 

@@ -2,6 +2,7 @@
 -- A session keeps each message of QoS 1 or 2 until the client acknowledges it, and never expires.
 -- @module holt.test.sim.outside.mqtt
 local broker = require("holt.test.sim.outside.broker")
+local lists = require("holt.util.lists")
 
 local M = { methods = {} }
 
@@ -9,11 +10,7 @@ local SYNTAX, RETAINED = "/+#", 4
 
 -- Remove the first item of the list whose field has this value, and return it.
 local function take(list, field, value)
-  for i, item in ipairs(list) do
-    if item[field] == value then
-      return table.remove(list, i)
-    end
-  end
+  return lists.remove(list, (lists.find_by(list, field, value)))
 end
 
 local function matches(filter, topic)

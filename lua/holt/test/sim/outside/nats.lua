@@ -2,6 +2,7 @@
 -- @module holt.test.sim.outside.nats
 local broker = require("holt.test.sim.outside.broker")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 
 local M = { methods = {} }
 
@@ -44,11 +45,7 @@ function verbs.subscribe(line, number, subject, queue)
 end
 
 function verbs.unsubscribe(line, number)
-  for i, one in ipairs(line.subscriptions) do
-    if one.number == number then
-      return table.remove(line.subscriptions, i)
-    end
-  end
+  lists.remove(line.subscriptions, (lists.find_by(line.subscriptions, "number", number)))
 end
 
 verbs.drain = verbs.unsubscribe

@@ -4,6 +4,7 @@
 -- its order, and has an actor while messages are under way; so the function may wait, and holds up only its own line.
 -- @module holt.test.sim.outside.service
 local dice = require("holt.test.sim.dice")
+local lists = require("holt.util.lists")
 local parcel = require("holt.test.sim.parcel")
 local urls = require("holt.connector.url")
 local waiting = require("holt.test.waiting")
@@ -97,12 +98,7 @@ local function finish(line)
     return
   end
   line.is_over, service.by_number[line.key] = true, nil
-  for i, other in ipairs(service.lines) do
-    if other == line then
-      table.remove(service.lines, i)
-      return service.protocol.closed and service.protocol.closed(line)
-    end
-  end
+  return lists.remove(service.lines, line) and service.protocol.closed and service.protocol.closed(line)
 end
 
 ---@param ... any

@@ -1,0 +1,113 @@
+--- Lists: searched, joined, and made from tables and texts. Pure.
+-- @module holt.util.lists
+local M = {}
+
+---The place of the first item that is `value`.
+---@param list any[]
+---@param value any
+---@return integer|nil
+function M.find(list, value)
+  for i, item in ipairs(list) do
+    if item == value then
+      return i
+    end
+  end
+end
+
+---The first item whose field has this value, and its place.
+---@generic T
+---@param list T[]
+---@param field string
+---@param value any
+---@return T|nil
+---@return integer|nil
+function M.find_by(list, field, value)
+  for i, item in ipairs(list) do
+    if item[field] == value then
+      return item, i
+    end
+  end
+end
+
+---Take `value` out of the list, if it is there, and return it.
+---@param list any[]
+---@param value any
+---@return any
+function M.remove(list, value)
+  local place = M.find(list, value)
+  return place and table.remove(list, place)
+end
+
+---A new list with the items of all these.
+---@param ... any[]|nil
+---@return any[]
+function M.joined(...)
+  local all = {}
+  for i = 1, select("#", ...) do
+    local list = select(i, ...) or {}
+    table.move(list, 1, #list, #all + 1, all)
+  end
+  return all
+end
+
+---A new list of the items that `is_kept` accepts.
+---@generic T
+---@param list T[]
+---@param is_kept fun(item: T): any
+---@return T[]
+function M.filter(list, is_kept)
+  local kept = {}
+  for _, item in ipairs(list) do
+    kept[#kept + 1] = is_kept(item) and item or nil
+  end
+  return kept
+end
+
+---One field of each item.
+---@param list table[]
+---@param field string|integer
+---@return any[]
+function M.pluck(list, field)
+  local values = {}
+  for i, item in ipairs(list) do
+    values[i] = item[field]
+  end
+  return values
+end
+
+---@generic T
+---@param list T[]
+---@return table<T, true>
+function M.set(list)
+  local set = {}
+  for _, item in ipairs(list) do
+    set[item] = true
+  end
+  return set
+end
+
+---The keys of a table, sorted.
+---@param t table
+---@return any[]
+function M.keys(t)
+  local keys = {}
+  for key in pairs(t) do
+    keys[#keys + 1] = key
+  end
+  table.sort(keys)
+  return keys
+end
+
+---All matches of a pattern, or of its first capture.
+---@param text string
+---@param pattern string
+---@return string[]
+function M.matches(text, pattern)
+  local found = {}
+  for match in text:gmatch(pattern) do
+    found[#found + 1] = match
+  end
+  return found
+end
+
+return M
