@@ -8,6 +8,7 @@ local lists = require("holt.util.lists")
 local manual = require("holt.cli.lib.manual")
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
+local transfer = require("holt.cli.lib.transfer")
 
 local M = {}
 
@@ -92,11 +93,6 @@ local function general_help()
   return table.concat(lines, "\n") .. "\n"
 end
 
-local function usage_error(text)
-  term.say("%s", text)
-  return 2
-end
-
 local function dispatch(argv)
   local name = argv[1]
   if name == nil then
@@ -111,10 +107,10 @@ local function dispatch(argv)
   elseif name == "help" then
     return dispatch({ argv[2], "--help" })
   elseif name:find("%.lua$") then
-    return usage_error(("there is no verb '%s'; a script is started with: holt run %s"):format(name, name))
+    term.stop(2, "there is no verb '%s'; a script is started with: holt run %s", name, name)
   elseif not lists.find(VERBS, name) then
     local near = options.nearest(name, name:sub(1, 1) == "-" and { "--version", "--help" } or VERBS)
-    return usage_error(("there is no verb '%s'%s"):format(name, near and (", did you mean: holt " .. near) or "; see: holt --help"))
+    term.stop(2, "there is no verb '%s'%s", name, near and (", did you mean: holt " .. near) or "; see: holt --help")
   end
   local verb = require("holt.cli." .. name)
   local inner = verb.find and verb.find(argv) or lists.find(verb.verbs or {}, argv[2]) and inner_verb(name, argv[2])
@@ -123,7 +119,7 @@ local function dispatch(argv)
   end
   local values, arguments, rest = args.parse(verb, table.move(argv, inner and 3 or 2, #argv, 1, {}))
   if not values then
-    return usage_error(("%s: %s"):format(name, arguments))
+    return term.stop(2, "%s: %s", name, arguments)
   elseif values.help then
     io.stdout:write(args.help(verb))
     return 0
@@ -131,7 +127,7 @@ local function dispatch(argv)
   if values.log_format then
     core.log_format(values.log_format)
   end
-  return verb.run(values, arguments, rest, M.entries) -- `man` and `completion` describe all verbs
+  return transfer.guard(name, verb.run, values, arguments, rest, M.entries) -- `man` and `completion` describe all verbs
 end
 
 ---Run the program. Returns the exit code, or nil when the process shall live on until nothing is left to do.
@@ -139,7 +135,7 @@ end
 ---@return integer|nil
 function M.main(...)
   require("holt.script.loader").look_in_prefix()
-  return dispatch({ ... })
+  return transfer.guard("holt", dispatch, { ... })
 end
 
 return M

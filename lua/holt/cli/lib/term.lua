@@ -69,7 +69,17 @@ function M.say(format, ...)
   end
 end
 
----The same for a message about success.
+---Print a message, and end the verb with this exit code. The command line catches what this raises.
+---@param exit integer
+---@param format string
+---@param ... any
+---@return any never
+function M.stop(exit, format, ...)
+  M.say(format, ...)
+  error({ exit = exit }, 0)
+end
+
+---As `say`, for a message about success.
 ---@param format string
 function M.note(format, ...)
   if core.log_format() == "json" then
