@@ -6,23 +6,15 @@ local bench_fanout = require("holt.cli.bench.fanout")
 local bench_journal = require("holt.cli.bench.journal")
 local bench_queue = require("holt.cli.bench.queue")
 local bench_subjects = require("holt.cli.bench.subjects")
-local children = require("holt.cli.lib.children")
 local core = require("holt.core")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local progress_bar = require("holt.util.progress")
 local report = require("holt.cli.bench.report")
+local stages = require("holt.cli.bench.stage")
 local term = require("holt.cli.lib.term")
 
 local SINGLE = { "bus_raw_64B", "bus_raw_1KiB", "bus_msgpack_5f", "bus_rtt_64B", "bus_call_64B" } -- workloads of one round
-
-local function workloads()
-  local list = { table.unpack(SINGLE) }
-  list[#list + 1] = "bus_subjects"
-  table.move(bench_fanout.WORKLOADS, 1, #bench_fanout.WORKLOADS, #list + 1, list)
-  table.move(bench_cluster.WORKLOADS, 1, #bench_cluster.WORKLOADS, #list + 1, list)
-  table.move(bench_queue.WORKLOADS, 1, #bench_queue.WORKLOADS, #list + 1, list)
-  return table.move(bench_journal.WORKLOADS, 1, #bench_journal.WORKLOADS, #list + 1, list)
-end
 
 local verb = {
   name = "bench",
@@ -41,7 +33,8 @@ local verb = {
     { "json", help = "print one JSON object a line" },
     { "seconds", "s", value = "N", help = "for each workload (3)", kind = "seconds", min = 0.1 },
     { "only", value = "WORKLOAD", help = "this workload only",
-      values = workloads() },
+      values = lists.joined(SINGLE, { "bus_subjects" }, bench_fanout.WORKLOADS, bench_cluster.WORKLOADS, bench_queue.WORKLOADS,
+        bench_journal.WORKLOADS) },
     { "transport", value = "NAME", help = "of the bus: tcp, or tls (tcp)", values = { "tcp", "tls" } },
     { "callers", value = "PLACE", help = "of cluster and queue: in a member, or in a client of its own (member)",
       values = { "member", "client" } },
@@ -61,7 +54,7 @@ local verb = {
 local SUBJECTS = { bus_raw_64B = "flow.raw.a", bus_raw_1KiB = "flow.raw.b", bus_msgpack_5f = "flow.fields" }
 local ROUNDS = { bus_subjects = 4, bus_uninterested_100 = 2 }
 local PATTERN_OF_RAW = "raw.>"
-local WARM_UP = 0.3 -- seconds not counted
+local WARM_UP = report.WARM_UP
 
 local function new_node(values, name)
   local holt = require("holt")
@@ -180,25 +173,15 @@ end
 
 -- One call after the other; the first ones, until the sink is known as the responder, are not counted.
 local function calls(node, name, seconds)
-  local payload, now = ("x"):rep(64), core.now
-  local call, times, count = node.call, {}, 0
-  local warm_until = now() + WARM_UP
-  while now() < warm_until do
+  local payload, call = ("x"):rep(64), node.call
+  report.sequential(name, seconds, function()
+    assert(call(node, "raw.ask", payload))
+  end, function()
     local answer, err = call(node, "raw.ask", payload)
     if not answer and err.code ~= "no_responder" then
       error(err, 0)
     end
-  end
-  local started = now()
-  local ends = started + seconds
-  while started < ends do
-    assert(call(node, "raw.ask", payload))
-    local ended = now()
-    count = count + 1
-    times[count] = ended - started
-    started = ended
-  end
-  report.percentiles(name, times)
+  end)
 end
 
 local function be_source(values)
@@ -230,30 +213,13 @@ end
 
 -- --- The parent -------------------------------------------------------------------------------------------------
 
--- A folder with keys for both parts, from an authority that nobody else knows; remove_keys deletes it.
-local function make_keys()
-  local pipe <close> = assert(io.popen("mktemp -d"))
-  local folder = pipe:read("l")
+-- Keys for both parts, from an authority that nobody else knows.
+local function make_keys(folder)
   local files <close> = assert(core.keys_folder(folder))
   local certificate, key = core.keys_authority()
   for _, role in ipairs { "sink", "source" } do
     assert(files:write(role .. ".keys", assert(core.keys_issue(certificate .. key, "bench-" .. role, "", 365)) .. certificate))
   end
-  return folder
-end
-
-local function remove_keys(folder)
-  if folder then
-    os.execute("rm -rf '" .. folder .. "'")
-  end
-end
-
-local function part(folder, role, ...)
-  local command = { core.executable(), "bench", "bus", "--role=" .. role, ... }
-  if folder then
-    table.insert(command, ("--keys=%s/%s.keys"):format(folder, role))
-  end
-  return command
 end
 
 local function show(values, result)
@@ -266,97 +232,45 @@ local function show(values, result)
   term.print(("%-26s %-15s %12s %s"):format(result.workload, result.metric, number, result.unit))
 end
 
-function verb.run(values, arguments)
-  if values.role == "member" then
-    return bench_cluster.be_member(values)
-  elseif values.role == "client" then
-    return bench_cluster.be_client(values)
-  elseif values.callers and (arguments[1] == "bus" or arguments[1] == "journal") then
-    term.say("--callers is for holt bench cluster and queue; leave it out")
-    return 2
-  elseif arguments[1] == "cluster" then
-    return bench_cluster.run(values, function(result)
-      show(values, result)
-    end)
-  elseif arguments[1] == "queue" then
-    return bench_cluster.run(values, function(result)
-      show(values, result)
-    end, bench_queue.WORKLOADS)
-  elseif values.role == "writer" then
-    return bench_journal.be_writer(values)
-  elseif values.role == "holder" then
-    return bench_journal.be_holder(values)
-  elseif arguments[1] == "journal" then
-    return bench_journal.run(values, function(result)
-      show(values, result)
-    end)
-  elseif arguments[1] ~= "bus" then
-    term.say("there is nothing to measure called '%s'; there are: holt bench bus, cluster, queue, journal", arguments[1])
-    return 2
-  elseif values.role == "sink" then
-    return be_sink(values)
-  elseif values.role == "source" then
-    return be_source(values)
-  elseif values.transport == "tls" and values.only and values.only:find("_100$") then
-    term.say("%s is measured over tcp only; leave out --transport", values.only)
-    return 2
+local function run_bus(values, on_result)
+  local is_tls, seconds = values.transport == "tls", values.seconds or 3
+  if is_tls and values.only and values.only:find("_100$") then
+    term.stop(2, "%s is measured over tcp only; leave out --transport", values.only)
   end
-  local group, address, listening = children.new(), nil, core.gate()
-  local folder = values.transport == "tls" and make_keys() or nil
-  local seconds = values.seconds or 3
-  local total = (ROUNDS[values.only] or values.only and 1 or #SINGLE + (folder and 4 or 7)) * (seconds + WARM_UP)
-  local began
-  local function on_line(_, line, which)
-    local result = which == "stdout" and json.decode(line)
-    if type(result) ~= "table" then
-      io.stderr:write(line, "\n")
-    elseif result.listening then
-      address = result.listening
-      listening:open()
-    else
-      progress_bar("", nil)
-      result.workload = folder and result.workload:gsub("^bus_", "bus_tls_") or result.workload
-      show(values, result)
-    end
-  end
-  local function on_end()
-    listening:open()
-  end
-  core.on_signal("SIGINT", function()
-    group:kill()
-    remove_keys(folder)
-    core.exit(1)
+  local stage = stages.new("bus", function(result)
+    result.workload = is_tls and result.workload:gsub("^bus_", "bus_tls_") or result.workload
+    on_result(result)
   end)
-  local sink, err = group:start("sink", part(folder, "sink"), on_line, on_end)
-  if not sink then
-    term.say("%s", tostring(err))
-    remove_keys(folder)
-    return 1
+  if is_tls then
+    make_keys(stage:folder())
   end
-  listening:wait()
-  local command = part(folder, "source", "--connect=" .. tostring(address), "--seconds=" .. seconds)
-  if values.only then
-    table.insert(command, "--only=" .. values.only)
-  end
-  local source = group:start("source", command, on_line, on_end)
-  began = core.now()
-  local ticker = core.go(function()
-    while true do
-      progress_bar("holt bench bus", math.min(1, (core.now() - began) / total))
-      core.sleep(0.1)
-    end
-  end)
-  source.ended:wait()
-  ticker:cancel()
+  stage:start("sink", { role = "sink", keys = is_tls and stage:folder() .. "/sink.keys" })
+  local source = stage:start("source", { role = "source", keys = is_tls and stage:folder() .. "/source.keys",
+    connect = tostring(stage:await("listening")), seconds = seconds, only = values.only })
+  local total = (ROUNDS[values.only] or values.only and 1 or #SINGLE + (is_tls and 4 or 7)) * (seconds + WARM_UP)
+  local began = core.now()
+  repeat
+    progress_bar("holt bench bus", math.min(1, (core.now() - began) / total))
+  until source.ended:wait(0.1)
   progress_bar("", nil)
-  group:kill()
-  group:wait()
-  remove_keys(folder)
-  if source.code ~= 0 or source.signal then
-    term.say("the source %s; what it said is above", children.describe_end(source))
-    return 1
-  end
+  stage:finish(source, "source")
   return 0
+end
+
+local ROLES = { sink = be_sink, source = be_source, member = bench_cluster.be_member, client = bench_cluster.be_client,
+  writer = bench_journal.be_writer, holder = bench_journal.be_holder }
+
+function verb.run(values, arguments)
+  local what = arguments[1]
+  local run = ({ bus = run_bus, cluster = bench_cluster.run, queue = bench_cluster.run, journal = bench_journal.run })[what]
+  if values.role then
+    return ROLES[values.role](values)
+  elseif values.callers and (what == "bus" or what == "journal") then
+    term.stop(2, "--callers is for holt bench cluster and queue; leave it out")
+  elseif not run then
+    term.stop(2, "there is nothing to measure called '%s'; there are: holt bench bus, cluster, queue, journal", what)
+  end
+  return run(values, function(result) show(values, result) end, what == "queue" and bench_queue.WORKLOADS or nil)
 end
 
 return verb

@@ -1,12 +1,11 @@
 --- holt bench cluster: sets, reads and a leader's death, among three processes that the bench starts itself.
 -- Callers are Lua tasks: in the leader, or with `--callers client` in a fourth process, a client node that is linked to the leader.
 local bench_queue = require("holt.cli.bench.queue")
-local children = require("holt.cli.lib.children")
 local core = require("holt.core")
-local json = require("holt.json")
-local progress_bar = require("holt.util.progress")
+local lists = require("holt.util.lists")
 local report = require("holt.cli.bench.report")
-local term = require("holt.cli.lib.term")
+local stages = require("holt.cli.bench.stage")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -16,14 +15,8 @@ M.WORKLOADS = {
 }
 M.FAILOVERS = 5 -- leaders killed for cluster_failover, unless told otherwise
 
-local WARM_UP = 0.3
 local VALUE = ("x"):rep(64)
 local CALLERS = { cluster_mem_c64 = 64, cluster_mem_c4096 = 4096, cluster_durable_c64 = 64 }
-
----Whether a workload needs members with directories.
-function M.is_durable(name)
-  return name:find("durable", 1, true) ~= nil
-end
 
 local function new_member(values)
   local holt = require("holt")
@@ -40,46 +33,19 @@ end
 
 -- One set after the other: how long each took.
 local function sequential(map, name, seconds)
-  local now, times, count = core.now, {}, 0
-  local warm_until = now() + WARM_UP
-  while now() < warm_until do
-    assert(map:set("key", VALUE))
-  end
-  local started = now()
-  local ends = started + seconds
-  while started < ends do
-    assert(map:set("key" .. count % 1000, VALUE))
-    local ended = now()
-    count = count + 1
-    times[count] = ended - started
-    started = ended
-  end
-  report.percentiles(name, times)
+  report.sequential(name, seconds, function(count) assert(map:set("key" .. count % 1000, VALUE)) end)
 end
 
 -- Many callers at once, each with one set under way.
 local function concurrent(map, name, seconds)
-  local now, count, is_counting, is_over = core.now, 0, false, false
-  local tasks = {}
-  for caller = 1, CALLERS[name] do
-    tasks[caller] = core.go_quiet(function()
-      local key = "key" .. caller
-      while not is_over do
-        assert(map:set(key, VALUE))
-        if is_counting then
-          count = count + 1
-        end
-      end
-    end)
-  end
-  core.sleep(WARM_UP)
-  is_counting = true
-  local began = now()
-  core.sleep(seconds)
-  is_counting, is_over = false, true
-  local rate = count / (now() - began)
-  report.join(tasks)
-  report.result(name, "sets", math.floor(rate + 0.5), "ops/s")
+  local rate = report.concurrent(CALLERS[name], seconds, function(callers, number)
+    local key = "key" .. number
+    while not callers.is_over do
+      assert(map:set(key, VALUE))
+      callers.done = callers.done + 1
+    end
+  end)
+  report.result(name, "sets", rate, "ops/s")
 end
 
 local function local_reads(map, name, seconds)
@@ -191,104 +157,42 @@ end
 
 -- --- The parent -------------------------------------------------------------------------------------------------
 
-local function scratch_directory()
-  local pipe = assert(io.popen("mktemp -d"))
-  local path = pipe:read("l")
-  pipe:close()
-  return path
-end
-
-local function command_of(options, ...)
-  local command = { core.executable(), "bench", "cluster", "--seconds=" .. options.seconds, ... }
-  if options.address then
-    table.insert(command, "--connect=" .. options.address)
-  end
-  return command
-end
-
-local function member_command(number, options, ...)
-  local command = command_of(options, "--role=member", "--member=bench-" .. number, ...)
-  if options.directory then
-    table.insert(command, ("--directory=%s/%d"):format(options.directory, number))
-  end
-  return command
-end
-
 ---Three members, until the first of them, or their client, has driven the workloads.
----@param on_result fun(result: table, group: holt.Children)
----@return boolean ok
-local function run_group(workloads, options, on_result)
-  local group, listening, leading = children.new(), core.gate(), core.gate()
-  local function on_line(_, line, which)
-    local result = which == "stdout" and json.decode(line)
-    if type(result) ~= "table" then
-      progress_bar("", nil)
-      io.stderr:write(line, "\n")
-    elseif result.listening then
-      options.address = options.address or result.listening
-      listening:open()
-    elseif result.leading then
-      leading:open()
-    else
-      on_result(result, group)
-    end
+---@param stage holt.BenchStage
+---@param workloads string[]
+---@param options { seconds: number, has_client: boolean, is_durable?: boolean }
+local function run_group(stage, workloads, options)
+  local workload, has_client = table.concat(workloads, ","), options.has_client
+  local function start_member(number, flags)
+    local name = "bench-" .. number
+    return stage:start(name, tables.merged(flags, { role = "member", member = name, seconds = options.seconds,
+      directory = options.is_durable and stage:folder() .. "/" .. number }))
   end
-  local function on_end()
-    listening:open()
-    leading:open()
+  local driver = start_member(1, has_client and { callers = "client" } or { workload = workload })
+  local address = stage:await("listening")
+  start_member(2, { connect = address })
+  start_member(3, { connect = address })
+  if has_client and stage:await("leading") then
+    driver = stage:start("bench-client", { role = "client", workload = workload, seconds = options.seconds, connect = address })
   end
-  core.on_signal("SIGINT", function()
-    group:kill()
-    core.exit(1)
-  end)
-  options.address = nil
-  local driving = "--workload=" .. table.concat(workloads, ",")
-  local first = member_command(1, options, options.has_client and "--callers=client" or driving)
-  local driver, err = group:start("bench-1", first, on_line, on_end)
-  if not driver then
-    term.say("%s", tostring(err))
-    return false
-  end
-  listening:wait()
-  for number = 2, 3 do
-    group:start("bench-" .. number, member_command(number, options), on_line, on_end)
-  end
-  if options.has_client then
-    leading:wait()
-    if driver.is_running then
-      driver = assert(group:start("bench-client", command_of(options, "--role=client", driving), on_line, on_end))
-    end
-  end
-  driver.ended:wait()
-  group:kill()
-  group:wait()
-  if driver.code ~= 0 or driver.signal then
-    term.say("the node that drives the bench %s; what it said is above", children.describe_end(driver))
-    return false
-  end
-  return true
+  stage:finish(driver, "node that drives the bench")
 end
 
 -- Kills leaders under load and tells the median and the worst of the longest pauses.
 local function run_failovers(count, has_client, show)
-  local outages = {}
+  local outages, stage = {}, nil
   for _ = 1, count do
-    local ok = run_group({ "cluster_failover" }, { seconds = 4, has_client = has_client }, function(result, group)
+    stage = stages.new("cluster", function(result)
+      local leader = lists.find_by(stage.group.list, "name", result.leader)
       if result.outage then
         table.insert(outages, result.outage)
-        return
       elseif result.metric then -- it has stalled
-        return show(result)
-      end
-      for _, child in ipairs(group.list) do
-        if child.name == result.leader then
-          child.process:kill("SIGKILL")
-        end
+        show(result)
+      elseif leader then
+        leader.process:kill("SIGKILL")
       end
     end)
-    if not ok then
-      return 1
-    end
+    run_group(stage, { "cluster_failover" }, { seconds = 4, has_client = has_client })
   end
   if #outages == 0 then
     return 0
@@ -307,32 +211,19 @@ end
 ---@return integer exit
 function M.run(values, show, workloads)
   workloads = workloads or M.WORKLOADS
-  local function chosen(is_durable)
-    local list = {}
-    for _, name in ipairs(workloads) do
-      if (not values.only or values.only == name) and name ~= "cluster_failover" and M.is_durable(name) == is_durable then
-        table.insert(list, name)
-      end
-    end
-    return list
-  end
   local seconds, has_client = values.seconds or 3, values.callers == "client"
   local function on_result(result)
-    progress_bar("", nil)
     if has_client then -- which reads at its member
       result.workload = result.workload:gsub("_", "_client_", 1):gsub("local_", "")
     end
     show(result)
   end
   for _, is_durable in ipairs { false, true } do
-    local list = chosen(is_durable)
-    local directory = is_durable and #list > 0 and scratch_directory() or nil
-    local ok = #list == 0 or run_group(list, { seconds = seconds, directory = directory, has_client = has_client }, on_result)
-    if directory then
-      os.execute("rm -rf '" .. directory .. "'")
-    end
-    if not ok then
-      return 1
+    local list = lists.filter(workloads, function(name)
+      return (values.only or name) == name and name ~= "cluster_failover" and (name:find("durable") ~= nil) == is_durable
+    end)
+    if list[1] then
+      run_group(stages.new("cluster", on_result), list, { seconds = seconds, is_durable = is_durable, has_client = has_client })
     end
   end
   if workloads == M.WORKLOADS and (not values.only or values.only == "cluster_failover") then

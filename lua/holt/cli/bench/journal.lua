@@ -1,11 +1,9 @@
 --- holt bench journal: durable emits, and what a second process gets of them. A writer and a holder are processes of their own,
 -- each with its folder; entries carry 64 bytes. Callers are Lua tasks.
-local children = require("holt.cli.lib.children")
 local core = require("holt.core")
-local json = require("holt.json")
 local progress_bar = require("holt.util.progress")
 local report = require("holt.cli.bench.report")
-local term = require("holt.cli.lib.term")
+local stages = require("holt.cli.bench.stage")
 
 local M = {}
 
@@ -13,7 +11,6 @@ M.WORKLOADS = {
   "journal_durable_seq", "journal_durable_c64", "journal_replicated", "journal_catchup", "journal_catchup_single",
 }
 
-local WARM_UP = 0.3
 local PAYLOAD = ("x"):rep(64)
 local CALLERS = { journal_durable_c64 = 64, journal_replicated = 512, journal_catchup = 512, journal_catchup_single = 1 }
 local CATCHUP_ENTRIES = 500000 -- for journal_catchup; as many as fit into the time for journal_catchup_single
@@ -31,57 +28,18 @@ end
 
 --- The writer ------------------------------------------------------------------------------------------------------------
 
--- One emit after the other: how long each took.
-local function sequential(log, name, seconds)
-  local now, times, count = core.now, {}, 0
-  local warm_until = now() + WARM_UP
-  while now() < warm_until do
-    assert(log:emit("E", PAYLOAD))
-  end
-  local started = now()
-  local ends = started + seconds
-  while started < ends do
-    assert(log:emit("E", PAYLOAD))
-    local ended = now()
-    count = count + 1
-    times[count] = ended - started
-    started = ended
-  end
-  report.percentiles(name, times)
-end
-
--- Callers with one emit under way each, until `is_over()`.
-local function start_callers(log, count, is_over)
-  local state, tasks = { emitted = 0 }, {}
-  for i = 1, count do
-    tasks[i] = core.go(function()
-      while not is_over(state) do
-        assert(log:emit("E", PAYLOAD))
-        state.emitted = state.emitted + 1
-      end
-    end)
-  end
-  return state, tasks
-end
-
-local function join(tasks)
-  for _, task in ipairs(tasks) do
-    task:join()
+-- A caller with one emit under way, until `is_over`.
+local function emitter(log)
+  return function(callers)
+    while not callers.is_over do
+      assert(log:emit("E", PAYLOAD))
+      callers.done = callers.done + 1
+    end
   end
 end
 
 local function concurrent(log, name, seconds)
-  local is_over = false
-  local state, tasks = start_callers(log, CALLERS[name], function()
-    return is_over
-  end)
-  core.sleep(WARM_UP)
-  local before, began = state.emitted, core.now()
-  core.sleep(seconds)
-  local rate = (state.emitted - before) / (core.now() - began)
-  is_over = true
-  join(tasks)
-  report.result(name, "emits", math.floor(rate + 0.5), "ops/s")
+  report.result(name, "emits", report.concurrent(CALLERS[name], seconds, emitter(log)), "ops/s")
   local stats = log:stats()
   report.result(name, "bytes_per_entry", math.floor(stats.bytes / math.max(stats.entries, 1) * 10 + 0.5) / 10, "bytes")
 end
@@ -90,17 +48,15 @@ end
 local function feed(node, log, name, seconds)
   if name == "journal_replicated" then
     report.tell({ listening = node:status().listen[1] })
-    start_callers(log, CALLERS[name], function()
-      return false
-    end)
-    return
+    return report.join(report.start(CALLERS[name], emitter(log), { done = 0 }))
   end
-  local ends = core.now() + seconds
-  local is_single = CALLERS[name] == 1
-  local _, tasks = start_callers(log, CALLERS[name], function(state)
-    return is_single and core.now() >= ends or state.emitted >= CATCHUP_ENTRIES
-  end)
-  join(tasks)
+  local ends = CALLERS[name] == 1 and core.now() + seconds
+  report.join(report.start(CALLERS[name], function(callers)
+    while not (ends and core.now() >= ends) and callers.done < CATCHUP_ENTRIES do
+      assert(log:emit("E", PAYLOAD))
+      callers.done = callers.done + 1
+    end
+  end, { done = 0 }))
   report.tell({ listening = node:status().listen[1], next = log:stats().next })
 end
 
@@ -109,7 +65,7 @@ end
 function M.be_writer(values)
   local node, log = open(values)
   if values.workload == "journal_durable_seq" then
-    sequential(log, values.workload, values.seconds)
+    report.sequential(values.workload, values.seconds, function() assert(log:emit("E", PAYLOAD)) end)
   elseif values.workload == "journal_durable_c64" then
     concurrent(log, values.workload, values.seconds)
   else
@@ -131,11 +87,7 @@ local function hold(node, log, values)
     while log:stats().entries == 0 do
       assert(core.journal_wait(log[1], log:stats().next, report.PATIENCE))
     end
-    core.sleep(WARM_UP)
-    local before
-    before, began = log:stats().entries, core.now()
-    core.sleep(values.seconds)
-    report.result(name, "entries", math.floor((log:stats().entries - before) / (core.now() - began) + 0.5), "ops/s")
+    report.result(name, "entries", report.rate(values.seconds, function() return log:stats().entries end), "ops/s")
   else
     local wanted = values.entries
     while log:stats().next < wanted do
@@ -156,62 +108,17 @@ end
 
 --- The parent ------------------------------------------------------------------------------------------------------------
 
-local function scratch_directory()
-  local pipe = assert(io.popen("mktemp -d"))
-  local path = pipe:read("l")
-  pipe:close()
-  return path
-end
-
-local function command_of(role, workload, folder, seconds)
-  return {
-    core.executable(), "bench", "journal", "--role=" .. role, "--workload=" .. workload, "--seconds=" .. seconds,
-    ("--directory=%s/%s"):format(folder, role),
-  }
-end
-
--- One workload in processes of its own. False when one of them failed; its words were passed on.
-local function run_one(workload, seconds, folder, on_result)
-  local group, listening, told = children.new(), core.gate(), nil
-  local function on_line(_, line, which)
-    local result = which == "stdout" and json.decode(line)
-    if type(result) ~= "table" then
-      io.stderr:write(line, "\n")
-    elseif result.listening then
-      told = result
-      listening:open()
-    else
-      on_result(result)
-    end
+-- One workload in processes of its own.
+local function run_one(workload, seconds, show)
+  local stage = stages.new("journal", show)
+  local function start(role, address)
+    return stage:start(role, { role = role, workload = workload, seconds = seconds, directory = stage:folder() .. "/" .. role,
+      connect = address, entries = stage.told.next })
   end
-  core.on_signal("SIGINT", function()
-    group:kill()
-    core.exit(1)
-  end)
-  local judged, err = group:start("writer", command_of("writer", workload, folder, seconds), on_line, function()
-    listening:open()
-  end)
-  if not judged then
-    term.say("%s", tostring(err))
-    return false
-  end
-  if not workload:find("durable", 1, true) then
-    listening:wait()
-    if told then
-      local command = command_of("holder", workload, folder, seconds)
-      table.insert(command, "--connect=" .. told.listening)
-      table.insert(command, "--entries=" .. (told.next or 0))
-      judged = group:start("holder", command, on_line, function() end)
-    end
-  end
-  judged.ended:wait()
-  group:kill()
-  group:wait()
-  if judged.code ~= 0 or judged.signal then
-    term.say("the %s %s; what it said is above", judged.name, children.describe_end(judged))
-    return false
-  end
-  return true
+  local writer = start("writer")
+  local address = not workload:find("durable", 1, true) and stage:await("listening")
+  local judged = address and start("holder", address) or writer
+  stage:finish(judged, judged.name)
 end
 
 ---@param values table The flags of `holt bench`.
@@ -221,15 +128,7 @@ function M.run(values, show)
   for i, workload in ipairs(M.WORKLOADS) do
     if not values.only or values.only == workload then
       progress_bar("holt bench journal", (i - 1) / #M.WORKLOADS)
-      local folder = scratch_directory()
-      local ok = run_one(workload, values.seconds or 3, folder, function(result)
-        progress_bar("", nil)
-        show(result)
-      end)
-      os.execute("rm -rf '" .. folder .. "'")
-      if not ok then
-        return 1
-      end
+      run_one(workload, values.seconds or 3, show)
     end
   end
   return 0

@@ -7,7 +7,6 @@ local M = {}
 
 M.WORKLOADS = { "queue_mem_seq", "queue_mem_c64", "queue_work_c64" }
 
-local WARM_UP = 0.3
 local CALLERS = 64
 local BODY = ("x"):rep(64)
 
@@ -19,50 +18,17 @@ local function pass(queue)
 end
 
 local function sequential(queue, name, seconds)
-  local times, warm_until = {}, core.now() + WARM_UP
-  while core.now() < warm_until do
-    pass(queue)
-  end
-  local ends = core.now() + seconds
-  repeat
-    local began = core.now()
-    pass(queue)
-    times[#times + 1] = core.now() - began
-  until core.now() >= ends
-  report.percentiles(name, times)
-end
-
--- Jobs a second while `callers` run; `state.done` counts them.
-local function rate(state, seconds)
-  core.sleep(WARM_UP)
-  local before, began = state.done, core.now()
-  core.sleep(seconds)
-  local result = (state.done - before) / (core.now() - began)
-  state.is_over = true
-  return math.floor(result + 0.5)
-end
-
-local function start(state, f)
-  local tasks = {}
-  for i = 1, CALLERS do
-    tasks[i] = core.go_quiet(function()
-      while not state.is_over do
-        f()
-      end
-    end)
-  end
-  return tasks
+  report.sequential(name, seconds, function() pass(queue) end)
 end
 
 -- Each caller puts, leases and acknowledges.
 local function concurrent(queue, name, seconds)
-  local state = { done = 0 }
-  local tasks = start(state, function()
-    pass(queue)
-    state.done = state.done + 1
+  local jobs = report.concurrent(CALLERS, seconds, function(callers)
+    while not callers.is_over do
+      pass(queue)
+      callers.done = callers.done + 1
+    end
   end)
-  local jobs = rate(state, seconds)
-  report.join(tasks)
   report.result(name, "jobs", jobs, "jobs/s")
 end
 
@@ -72,15 +38,15 @@ local function with_workers(queue, name, seconds)
   local workers = queue:work({ workers = CALLERS }, function()
     state.done = state.done + 1
   end)
-  local tasks = start(state, function()
-    assert(queue:put(BODY))
-    state.put = state.put + 1
-    while state.put - state.done > 16 * CALLERS and not state.is_over do -- keeps the queue short
-      core.sleep(0.001)
+  local jobs = report.concurrent(CALLERS, seconds, function()
+    while not state.is_over do
+      assert(queue:put(BODY))
+      state.put = state.put + 1
+      while state.put - state.done > 16 * CALLERS and not state.is_over do -- keeps the queue short
+        core.sleep(0.001)
+      end
     end
-  end)
-  local jobs = rate(state, seconds)
-  report.join(tasks)
+  end, state)
   report.result(name, "jobs", jobs, "jobs/s")
   workers:close()
 end
