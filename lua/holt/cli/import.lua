@@ -18,7 +18,6 @@ local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
 local STEP_BYTES, STEP_LINES = 128 * 1024, 1000
-local PIECE = 64 * 1024
 local LONGEST = 64 * 1024 * 1024 -- bytes of a line: the largest entry, with every byte escaped
 local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
@@ -72,13 +71,6 @@ end
 ---@param file file*
 ---@param path string
 function Import:read(file, path)
-  local function read()
-    local piece, why = file:read(PIECE)
-    if why then
-      error(errors.new("io", ("cannot read %s: %s"):format(path, why)), 0)
-    end
-    return piece
-  end
   local number
   local reader = reading.new(function(doubt)
     self.doubts = self.doubts + 1
@@ -86,7 +78,7 @@ function Import:read(file, path)
       term.say("import: warning: line %d: %s", number, doubt)
     end
   end)
-  for at, text in input.lines(read, path, LONGEST) do
+  for at, text in input.lines(input.pieces(file, path), path, LONGEST) do
     number = at
     local items, problem, begun = reader:take(text)
     if begun then

@@ -4,6 +4,7 @@ local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local options = require("holt.util.options")
+local paths = require("holt.util.paths")
 local signals = require("holt.cli.lib.signals")
 local term = require("holt.cli.lib.term")
 
@@ -34,12 +35,6 @@ local verb = {
   verbs = { "tail", "export", "import", "verify", "log", "stats", "check", "compact" },
 }
 
-local function usage(text)
-  term.say("journal: %s", text)
-  term.usage(verb)
-  return 2
-end
-
 -- SIGTERM and SIGINT: close and end; the second one ends at once.
 local function watch_signals(log)
   local is_ending = false
@@ -56,42 +51,25 @@ local function watch_signals(log)
   return on_signal
 end
 
--- A word that is no file may be a verb mistyped: what to say of it.
-local function wrong_word(word)
-  local file = io.open(word)
-  if file then
-    file:close()
-  elseif not word:find("[./]") then
-    local near = options.nearest(word, verb.verbs)
-    return near and ("there is no verb '%s', did you mean: holt journal %s"):format(word, near)
-      or ("there is no file and no verb '%s'; verbs are: %s"):format(word, table.concat(verb.verbs, ", "))
-  end
-  return nil
-end
-
 function verb.run(values, arguments)
-  local problem = arguments[1] and wrong_word(arguments[1]) or nil
-  if problem then
-    term.say("%s", problem)
-    return 2
+  local word = arguments[1]
+  if word and not word:find("[./]") and not paths.exists(word) then -- it may be a verb mistyped
+    local near = options.nearest(word, verb.verbs)
+    term.stop(2, "%s", near and ("there is no verb '%s', did you mean: holt journal %s"):format(word, near)
+      or ("there is no file and no verb '%s'; verbs are: %s"):format(word, table.concat(verb.verbs, ", ")))
+  elseif word and values.schema and word ~= values.schema then
+    open.misuse(verb, "journal: two schemas, %s and --schema %s; give one", word, values.schema)
   end
-  if arguments[1] and values.schema and arguments[1] ~= values.schema then
-    return usage(("two schemas, %s and --schema %s; give one"):format(arguments[1], values.schema))
-  end
-  values.schema = arguments[1] or values.schema
+  values.schema = word or values.schema
   values.cursor = values.cursor or open.DEFAULT_CURSOR
   values.is_live = true
   local level = values.log_level or os.getenv("HOLT_LOG_LEVEL") or ""
-  problem = level ~= "" and options.problem("HOLT_LOG_LEVEL", level, { "string", values = LEVELS })
+  local problem = level ~= "" and options.problem("HOLT_LOG_LEVEL", level, { "string", values = LEVELS })
   if problem then
-    term.say("journal: %s", (problem:gsub("^option '(%S+)'", "%1")))
-    return 2
+    term.stop(2, "journal: %s", (problem:gsub("^option '(%S+)'", "%1")))
   end
   core.log_level(level ~= "" and level or "warn")
-  local log, code = open.typed(values, verb)
-  if not log then
-    return code
-  end
+  local log = open.typed(values, verb)
   if values.from_scratch then
     log:cursor(values.cursor, "start")
   end

@@ -43,8 +43,8 @@ local function fail(entry, err)
   error(err, 0)
 end
 
--- The number of entries, and how many the new schema reads differently, which is an error unless it is accepted.
-local function check(log, schema, is_accepted)
+-- An entry that the new schema reads differently is an error, unless the schema is accepted.
+local function check(log, schema, path, is_accepted)
   local count, changed = 0, 0
   local kept = log.codecs.schema
   local difference = kept and compatible.problems(kept, schema) and compatible.reader(kept, schema)
@@ -64,7 +64,13 @@ local function check(log, schema, is_accepted)
       progress_bar("checking", entry.position / total)
     end
   end
-  return count, changed
+  progress_bar("checking", nil)
+  if is_accepted then
+    core.journal_set_note(log[1], "schema", schema:bytes())
+  end
+  term.print(("%d entries can be read with %s%s%s"):format(count, path, is_accepted and ", which is the journal's now" or "",
+    changed > 0 and ("; %d of them are read as something else"):format(changed) or ""))
+  return 0
 end
 
 function verb.run(values, arguments)
@@ -72,21 +78,7 @@ function verb.run(values, arguments)
   if not schema then
     return open.fail(err)
   end
-  local log, code = open.open(values, true)
-  if not log then
-    return code
-  end
-  local ok, result, changed = pcall(check, log, schema, values.accept)
-  progress_bar("checking", nil)
-  if not ok then
-    return open.leave(log, open.fail(result))
-  end
-  if values.accept then
-    core.journal_set_note(log[1], "schema", schema:bytes())
-  end
-  term.print(("%d entries can be read with %s%s%s"):format(result, arguments[1], values.accept and ", which is the journal's now" or "",
-    changed > 0 and ("; %d of them are read as something else"):format(changed) or ""))
-  return open.leave(log, 0)
+  return open.use(open.open(values, true), check, schema, arguments[1], values.accept)
 end
 
 return verb

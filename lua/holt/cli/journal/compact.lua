@@ -14,17 +14,13 @@ local verb = {
   flags = { open.kept[1], open.kept[2] },
 }
 
+local function compact(log)
+  term.print(("%d bytes given back, %d left on the disk"):format(assert(log:compact()), log:stats().bytes))
+  return 0
+end
+
 function verb.run(values)
-  local log, code = open.open(values, true, { locked = "let that process call log:compact(), or end it first" })
-  if not log then
-    return code
-  end
-  local freed, err = log:compact()
-  if not freed then
-    return open.leave(log, open.fail(err))
-  end
-  term.print(("%d bytes given back, %d left on the disk"):format(freed, log:stats().bytes))
-  return open.leave(log, 0)
+  return open.use(open.open(values, true, { locked = "let that process call log:compact(), or end it first" }), compact)
 end
 
 return verb

@@ -1,5 +1,4 @@
 --- holt journal export: every entry as a line of JSON.
-local lines = require("holt.cli.journal.lines")
 local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local progress_bar = require("holt.util.progress")
@@ -25,82 +24,27 @@ local verb = {
   }),
 }
 
----Print what a reader gives; returns how many could not be read, or nil when nobody reads our output any more.
----@param reader holt.Reader
----@param values table
----@param progress? fun(entry: holt.Entry)
----@return integer|nil
-function verb.print(reader, values, progress)
-  local write, bad = stream.writer(), 0
-  for _, entry, problem in open.entries(reader) do
-    if problem then
-      term.say("%s", open.problem_text(problem))
-      bad = bad + 1
-    else
-      local line, err = lines.of_entry(entry, values.meta)
-      if not line then
-        term.say("entry %s: %s", entry.hash, err.message)
-        bad = bad + 1
-      elseif not write(line) then
-        return nil
-      end
-      if progress then
-        progress(entry)
-      end
+local function export(log, from, values)
+  local names, stats = open.names(log, values.only), log:stats()
+  local total, shows = stats.next - stats.first, not term.is_terminal(1)
+  local reader <close> = log:read({ from = from, filter = names, key = values.key })
+  local count = 0
+  local bad = stream.print(reader, values, function(entry)
+    count = count + 1
+    if shows and count % 1000 == 0 then
+      progress_bar("exporting", (entry.position - stats.first) / total)
     end
-  end
-  return bad
-end
-
----Messages by the names that they have in entries, whichever the schema knows them by; nil and the exit code when it has none
----of that name.
----@param log holt.Log
----@param only string[]|nil
----@return boolean ok
----@return string[]|integer|nil names
-function verb.names(log, only)
-  local list = only and {}
-  for i, name in ipairs(only or {}) do
-    local known, full = log.codecs:find(name)
-    if not known then
-      return false, open.leave(log, open.fail(full))
-    end
-    list[i] = full
-  end
-  return true, list
+  end)
+  progress_bar("exporting", nil)
+  return (bad or 0) > 0 and 1 or 0
 end
 
 function verb.run(values)
   local from = values.from or "start"
   if from ~= "start" and (#from ~= 64 or from:find("%X")) then
-    term.say("--from takes a whole hash, 64 hexadecimal digits, not '%s'; holt journal export --meta shows them", from)
-    return 2
+    term.stop(2, "--from takes a whole hash, 64 hexadecimal digits, not '%s'; holt journal export --meta shows them", from)
   end
-  local log, code = open.open(values, true)
-  if not log then
-    return code
-  end
-  local known, names = verb.names(log, values.only)
-  if not known then
-    return names
-  end
-  local ok, bad = pcall(function()
-    local stats = log:stats()
-    local total, shows = stats.next - stats.first, not term.is_terminal(1)
-    local reader <close> = log:read({ from = from, filter = names, key = values.key })
-    local count = 0
-    return verb.print(reader, values, function(entry)
-      count = count + 1
-      if shows and count % 1000 == 0 then
-        progress_bar("exporting", (entry.position - stats.first) / total)
-      end
-    end)
-  end)
-  progress_bar("exporting", nil)
-  if not ok then
-    return open.leave(log, open.fail(bad))
-  end
-  return open.leave(log, (bad or 0) > 0 and 1 or 0)
+  return open.use(open.open(values, true), export, from, values)
 end
 
 return verb

@@ -9,11 +9,9 @@ local open = require("holt.cli.journal.open")
 local progress_bar = require("holt.util.progress")
 local resume = require("holt.cli.journal.resume")
 local term = require("holt.cli.lib.term")
+local writers = require("holt.cli.journal.writer")
 
 local LAP = 1000
-local IN_FLIGHT = 512
-local LARGE = 256 * 1024 -- bytes of a message that may be too large: nothing is begun before its answer
-local PIECE = 64 * 1024
 
 local verb = {
   name = "journal import",
@@ -54,62 +52,15 @@ function Import:stop(number, err)
   self.is_over = true
 end
 
-function Import:write(number, name, bytes, key)
-  local hash, err = core.journal_emit(self.log[1], name, bytes, nil, nil, key)
-  self.pending = self.pending - 1
-  if hash then
-    self.written = self.written + 1
-  elseif err.code == "disk_full" or err.code == "io" or err.code == "locked" or err.code == "closed" then
-    self:stop(number, err)
-  else
-    self:refuse(number, err)
-  end
-  self.room:open()
-end
-
-function Import:wait(most)
-  while self.pending > most do
-    self.room = core.gate()
-    self.room:wait()
-  end
-end
-
--- The name, the bytes and the key of a line's entry; false for a line that makes none; or nil and the reason why it is refused.
-local function entry_of(log, line, place)
-  if lines.is_blank(line) then
-    return false
-  end
-  local name, payload, key = lines.parse(line, log.codecs.schema ~= nil, place)
-  if not name then
-    return nil, payload
-  elseif name == "EventPeer" then
-    return false -- where another holder was reached, said by that holder
-  end
-  local bytes, full = log.codecs:encode_users(name, payload)
-  if not bytes then
-    return nil, full
-  end
-  return full, bytes, key
-end
-
 function Import:take(number, line)
-  local full, bytes, key = entry_of(self.log, line, { number = number, is_strict = self.is_strict })
+  local full, bytes, key = writers.entry_of(self.log, line, { number = number, is_strict = self.is_strict })
   if full == nil then
-    return self:refuse(number, bytes)
+    self:refuse(number, bytes)
   elseif not full or self.resume:has(full, bytes, key) then
     self.skipped = self.skipped + 1
-    return
-  end
-  if #bytes > LARGE then
-    self:wait(0)
-  end
-  self.pending = self.pending + 1
-  if #bytes > LARGE then
-    self:write(number, full, bytes, key)
   else
-    core.go(self.write, self, number, full, bytes, key)
+    self.writer:write(number, full, bytes, key)
   end
-  self:wait(IN_FLIGHT)
 end
 
 function Import:read(read, path, file, values)
@@ -120,7 +71,7 @@ function Import:read(read, path, file, values)
       return is_midway and lines.split(read) or input.lines(read, path)
     end,
     entry_of = function(line)
-      return entry_of(self.log, line)
+      return writers.entry_of(self.log, line)
     end,
   }, values)
   local count = 0
@@ -131,7 +82,7 @@ function Import:read(read, path, file, values)
       self:take(self.number, line)
     end
     if count % LAP == 0 then
-      self:wait(0)
+      self.writer:wait(0)
       self.resume:lap()
       if size then
         progress_bar("importing", self.resume.bytes / size)
@@ -152,13 +103,7 @@ local function import(log, path, values)
   if not file then
     error(errors.new("not_found", ("cannot read %s"):format(why)), 0)
   end
-  local function read()
-    local piece, problem = file:read(PIECE)
-    if problem then
-      error(errors.new("io", ("cannot read %s: %s"):format(path, problem)), 0)
-    end
-    return piece
-  end
+  local read = input.pieces(file, path)
   local size = path ~= "-" and file:seek("end") or nil -- nil: it comes through a pipe, and only once
   if size then
     file:seek("set")
@@ -168,15 +113,15 @@ local function import(log, path, values)
     log = log,
     resume = resume.new(log),
     is_strict = values.strict,
-    pending = 0,
-    written = 0,
     skipped = 0,
     refused = 0,
     number = 1,
-    room = core.gate(),
   }, Import)
+  self.writer = writers.new(log, function(number, problem, is_fatal)
+    (is_fatal and self.stop or self.refuse)(self, number, problem)
+  end)
   local ok, err = pcall(self.read, self, read, path, size and file, values)
-  self:wait(0)
+  self.writer:wait(0)
   progress_bar("importing", nil)
   if not ok then
     self:stop(self.number, err)
@@ -186,29 +131,18 @@ local function import(log, path, values)
     term.say("line %d: %s; %s", self.failed_at, self.failure.message or tostring(self.failure),
       size and "repair that and run it again: it continues here" or "the lines after it were not read; --continue goes on here")
   end
-  return self
+  term.say("%d written, %d refused, %d skipped%s", self.writer.written, self.refused, self.skipped,
+    self.resume.done > 0 and (", after %d lines of the run before"):format(self.resume.done) or "")
+  return self.failure and 1 or self.refused > 0 and 5 or 0
 end
 
 function verb.run(values, arguments)
-  local path = arguments[1]
   if not values.db then
-    term.say("import into which journal? Give --db FOLDER")
-    return 2
+    term.stop(2, "import into which journal? Give --db FOLDER")
   elseif values.continue and values.again then
-    term.say("--continue skips the lines of an earlier import, --again writes them; give one of the two")
-    return 2
+    term.stop(2, "--continue skips the lines of an earlier import, --again writes them; give one of the two")
   end
-  local log, code = open.typed(values, verb)
-  if not log then
-    return code
-  end
-  local ok, result = pcall(import, log, path, values)
-  if not ok then
-    return open.leave(log, open.fail(result))
-  end
-  term.say("%d written, %d refused, %d skipped%s", result.written, result.refused, result.skipped,
-    result.resume.done > 0 and (", after %d lines of the run before"):format(result.resume.done) or "")
-  return open.leave(log, result.failure and 1 or result.refused > 0 and 5 or 0)
+  return open.use(open.typed(values, verb), import, arguments[1], values)
 end
 
 return verb

@@ -10,6 +10,7 @@ local text = require("holt.util.text")
 
 local M = {}
 
+local PIECE = 64 * 1024
 local QUOTE, BACKSLASH, OPEN, LIST, LIST_END = ('"\\{[]'):byte(1, -1)
 
 local function count_lines(piece)
@@ -153,6 +154,17 @@ local function decode(first, read, what)
     error(err, 0)
   end
   return is_wide and decoded or nil
+end
+
+---A function that returns a file in pieces, then nil. It raises error tables.
+---@param file file*
+---@param path string
+---@return fun(): string|nil
+function M.pieces(file, path)
+  return function()
+    local piece, why = file:read(PIECE)
+    return why and error(errors.new("io", ("cannot read %s: %s"):format(path, why)), 0) or piece
+  end
 end
 
 ---The lines of an input that `read` returns in pieces, then nil: each with its number, its text (false: too long) and its length

@@ -25,20 +25,12 @@ local WIDEST = 100
 
 -- The newest `count` entries, oldest first; an error in the place of one that cannot be read.
 local function newest(log, count, key)
-  local first, next_one = core.journal_bounds(log[1])
-  local width = count
-  while true do
-    local from = math.max(first, next_one - width)
-    local list = {}
-    local reader <close> = log:read({ from = from, key = key, raw = true })
-    for _, entry, problem in open.entries(reader) do
-      list[#list + 1] = entry or problem
-    end
-    if #list >= count or from == first then
-      return table.move(list, math.max(1, #list - count + 1), #list, 1, {})
-    end
-    width = width * 2
+  local list = {}
+  local reader <close> = log:read({ from = open.start_of_newest(log, count, nil, key), key = key, raw = true })
+  for _, entry, problem in open.entries(reader) do
+    list[#list + 1] = entry or problem
   end
+  return list
 end
 
 -- The column of each author, and between which places of the list it is drawn.
@@ -103,10 +95,7 @@ local function print_entry(log, entry, nodes, graph, has_arrows)
 end
 
 function verb.run(values)
-  local log, code = open.open(values, true)
-  if not log then
-    return code
-  end
+  local log = open.open(values, true)
   local list = newest(log, values.lines or 50, values.key)
   local columns, spans, count = columns_of(list)
   local nodes = {}

@@ -4,6 +4,7 @@ local errors = require("holt.errors")
 local exists = require("holt.util.paths").exists
 local lists = require("holt.util.lists")
 local node = require("holt.node")
+local progress_bar = require("holt.util.progress")
 local secret = require("holt.util.secret")
 local term = require("holt.cli.lib.term")
 
@@ -142,54 +143,55 @@ end
 
 local MISSING = "Missing schema: give the .proto file of its messages%s, or --codec json; --db FOLDER remembers it"
 
+---Stop the verb with a message and its usage.
+---@param verb holt.Verb
+---@param format string
+---@param ... any
+function M.misuse(verb, format, ...)
+  term.say(format, ...)
+  term.usage(verb)
+  error({ exit = 2 }, 0)
+end
+
 ---Open a journal that takes lines of JSON: it must have a schema or a codec. One that would have neither is not begun.
 ---@param values table
 ---@param verb holt.Verb
----@return holt.Log|nil
----@return integer|nil exit
+---@return holt.Log
 function M.typed(values, verb)
   local place = values.is_live and "" or " (--schema)"
   if not values.schema and not values.codec and not (values.db and exists(values.db .. "/journal")) then
-    term.say("%s" .. MISSING, values.db and values.db ~= "" and values.db .. " holds no journal yet. " or "", place)
-    term.usage(verb)
-    return nil, 2
+    M.misuse(verb, "%s" .. MISSING, values.db and values.db ~= "" and values.db .. " holds no journal yet. " or "", place)
   end
-  local log, code = M.open(values)
-  if log and not log.codecs.is_typed then
-    term.say(MISSING, place)
-    term.usage(verb)
-    return nil, M.leave(log, 2)
+  local log = M.open(values)
+  if not log.codecs.is_typed then
+    M.leave(log, 2)
+    M.misuse(verb, MISSING, place)
   end
-  return log, code
+  return log
 end
 
 ---Open the node and the journal that the flags name. With `is_old` the journal must exist. `hints`: what to do about an error,
----by code.
+---by code. Stops the verb if it cannot be opened.
 ---@param values table
 ---@param is_old boolean|nil
 ---@param hints table<string, string>|nil
----@return holt.Log|nil
----@return integer|nil exit The code, when it cannot be; said already.
+---@return holt.Log
 function M.open(values, is_old, hints)
   if is_old and not values.db then
-    term.say("which journal? Give --db FOLDER")
-    return nil, 2
+    term.stop(2, "which journal? Give --db FOLDER")
   elseif values.db == "" then
-    term.say("--db has no name of a folder: it is an empty text")
-    return nil, 2
+    term.stop(2, "--db has no name of a folder: it is an empty text")
   elseif values.key and (#values.key == 0 or #values.key > 255) then
-    term.say("--key takes a text of 1 to 255 bytes")
-    return nil, 2
+    term.stop(2, "--key takes a text of 1 to 255 bytes")
   elseif is_old and not exists(values.db .. "/journal") then
-    term.say("%s holds no journal; give the folder that was --db, or a node's `data`", values.db)
-    return nil, 1
+    term.stop(1, "%s holds no journal; give the folder that was --db, or a node's `data`", values.db)
   end
   local ok, log = pcall(begin, values, is_old)
   if not ok then
     if hints and errors.is(log) then
       log.hint = hints[log.code] or log.hint
     end
-    return nil, M.fail(log)
+    error({ exit = M.fail(log) }, 0)
   end
   for _, address in ipairs(log.node:status().listen) do
     term.note("listening on %s", address)
@@ -199,7 +201,7 @@ end
 
 ---What a reader gives, one after the other; in the place of an entry that cannot be read nil and its error, which has its
 ---`position`.
----@param reader holt.Reader
+---@param reader holt.Reader|fun(): holt.Entry|nil
 ---@return fun(): boolean|nil, holt.Entry|nil, holt.Error|nil
 function M.entries(reader)
   return function()
@@ -211,6 +213,42 @@ function M.entries(reader)
     end
     error(entry, 0)
   end
+end
+
+---The position of the entry that is the `count`-th from the end, among those that are wanted.
+---@param log holt.Log
+---@param count integer
+---@param only? string[]
+---@param key? string
+---@return integer
+function M.start_of_newest(log, count, only, key)
+  local first, next_one = core.journal_bounds(log[1])
+  local width = math.max(count * 2, 64)
+  while true do
+    local from = math.max(first, next_one - width)
+    local places = {}
+    local reader <close> = log:read({ from = from, filter = only, key = key, raw = true })
+    for _, entry, problem in M.entries(reader) do
+      places[#places + 1] = (entry or problem).position
+    end
+    if #places >= count or from == first then
+      return count == 0 and next_one or places[math.max(1, #places - count + 1)] or next_one
+    end
+    width = width * 4
+  end
+end
+
+---Messages by the names that they have in entries, whichever the schema knows them by. Raises when it has none of that name.
+---@param log holt.Log
+---@param only string[]|nil
+---@return string[]|nil
+function M.names(log, only)
+  local list = only and {}
+  for i, name in ipairs(only or {}) do
+    local known, full = log.codecs:find(name)
+    list[i] = known and full or error(full, 0)
+  end
+  return list
 end
 
 ---What is wrong with an entry, and where it is.
@@ -241,6 +279,19 @@ function M.leave(log, code)
   log:close()
   log.node:close()
   return code
+end
+
+---Run `f(log, ...)`, and leave with the exit code that it returns, or with a complaint about what it raises.
+---@param log holt.Log
+---@param f fun(log: holt.Log, ...: any): integer
+---@param ... any
+---@return integer
+function M.use(log, f, ...)
+  local ok, result = pcall(f, log, ...)
+  if not ok then
+    progress_bar("", nil)
+  end
+  return M.leave(log, ok and result or M.fail(result))
 end
 
 return M

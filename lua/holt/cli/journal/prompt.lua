@@ -20,17 +20,9 @@ local NODE_METHODS = { "connect(", "listen(", "peers()", "status()", "events:on(
 local function watch(log, values, state)
   local reader = log:read({ cursor = values.cursor, from = "now", follow = true })
   core.go(function()
-    while true do
-      local ok, entry = pcall(reader)
-      if ok and not entry then
-        return
-      elseif ok then
-        state.say(("%s%s %s"):format(entry.name, entry.key and " key " .. show.text(entry.key) or "", show.text(entry.payload)))
-      elseif errors.is(entry) and entry.position then
-        state.say(open.problem_text(entry))
-      else
-        error(entry, 0)
-      end
+    for _, entry, problem in open.entries(reader) do
+      state.say(problem and open.problem_text(problem)
+        or ("%s%s %s"):format(entry.name, entry.key and " key " .. show.text(entry.key) or "", show.text(entry.payload)))
     end
   end)
 end
@@ -70,15 +62,6 @@ local function words(log)
   end
   table.sort(list)
   return list
-end
-
-local function compile(text, env)
-  local expression = text:match("^%s*=(.*)$")
-  if expression then
-    return load("return " .. expression, "=prompt", "t", env), true
-  end
-  local chunk, problem = load(text, "=prompt", "t", env)
-  return chunk, false, problem
 end
 
 -- Run it in a task of its own, which Ctrl-C cancels.
@@ -121,11 +104,12 @@ local function run_chunk(chunk, is_expression, state)
 end
 
 local function run_text(text, state)
-  local chunk, is_expression, problem = compile(text, state.env)
+  local expression = text:match("^%s*=(.*)$")
+  local chunk, problem = load(expression and "return " .. expression or text, "=prompt", "t", state.env)
   if chunk then
-    run_chunk(chunk, is_expression, state)
+    run_chunk(chunk, expression ~= nil, state)
   else
-    state.say(problem or select(2, load("return " .. text:match("^%s*=(.*)$"), "=prompt")))
+    state.say(problem)
   end
 end
 

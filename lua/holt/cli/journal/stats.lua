@@ -36,10 +36,7 @@ local function print_table(stats)
 end
 
 function verb.run(values)
-  local log, code = open.open(values, true)
-  if not log then
-    return code
-  end
+  local log = open.open(values, true)
   local stats = log:stats()
   stats.heads = json.array(log:heads())
   stats.known_peers = json.array(log:known_peers())

@@ -10,11 +10,10 @@ local source = require("holt.cli.journal.input")
 local lines = require("holt.cli.journal.lines")
 local open = require("holt.cli.journal.open")
 local term = require("holt.cli.lib.term")
+local writers = require("holt.cli.journal.writer")
 
 local M = {}
 
-local IN_FLIGHT = 512
-local LARGE = 256 * 1024 -- bytes of a message that may be too large: nothing is begun before its answer
 local PIECE = 64 * 1024
 
 --- Input ---------------------------------------------------------------------------------------------------------------
@@ -37,94 +36,34 @@ local function lines_of_input()
   end, "standard input")
 end
 
-local Input = {}
-Input.__index = Input
-
-function Input:refuse(number, err)
-  term.say("line %d: %s", number, err.message or tostring(err))
-  self.refused = self.refused + 1
-  if self.is_strict and not self.failure then
-    self.failure = 5
-  end
-end
-
-function Input:emit(number, name, bytes, key)
-  local hash, err = core.journal_emit(self.log[1], name, bytes, nil, nil, key)
-  self.pending = self.pending - 1
-  if hash then
-    self.emitted = self.emitted + 1
-  elseif not self.is_stopped then
-    self:refuse(number, err)
-    if err.code == "disk_full" or err.code == "io" or err.code == "locked" or err.code == "closed" then
-      self.failure = 1
+-- Emit every line; returns when all are answered. `input.failure` becomes the exit code, if a line ends the input.
+local function emit_all(log, input, is_strict)
+  local function refuse(number, err, is_fatal)
+    if not input.is_stopped then
+      term.say("line %d: %s", number, err.message or tostring(err))
+      input.failure = is_fatal and 1 or input.failure or is_strict and 5 or nil
     end
   end
-  self.room:open()
-end
-
-function Input:take(number, line)
-  local name, payload, key = lines.parse(line, self.log.codecs.schema ~= nil, { number = number, is_strict = self.is_strict })
-  if not name then
-    return self:refuse(number, payload)
-  elseif name == "EventPeer" then
-    return -- an announcement of another holder's address
-  end
-  local bytes, full = self.log.codecs:encode_users(name, payload)
-  if not bytes then
-    return self:refuse(number, full)
-  end
-  while #bytes > LARGE and self.pending > 0 do
-    self:wait_room()
-  end
-  self.pending = self.pending + 1
-  if #bytes > LARGE then
-    self:emit(number, full, bytes, key)
-  else
-    core.go(self.emit, self, number, full, bytes, key)
-  end
-end
-
----Emit every line; returns when all are answered.
-function Input:run()
+  local writer = writers.new(log, refuse)
   for number, line in lines_of_input() do
-    if not lines.is_blank(line) then
-      self:take(number, line)
+    local name, bytes, key = writers.entry_of(log, line, { number = number, is_strict = is_strict })
+    if name then
+      writer:write(number, name, bytes, key)
+    elseif name == nil then
+      refuse(number, bytes)
     end
-    while self.pending >= IN_FLIGHT do
-      self:wait_room()
-    end
-    if self.failure or self.is_stopped then
+    if input.failure or input.is_stopped then
       break
     end
   end
-  while self.pending > 0 do
-    self:wait_room()
-  end
-end
-
-function Input:wait_room()
-  self.room = core.gate()
-  self.room:wait()
-end
-
----@param log holt.Log
----@param is_strict boolean|nil
-function M.input(log, is_strict)
-  return setmetatable({
-    log = log,
-    is_strict = is_strict,
-    pending = 0,
-    emitted = 0,
-    refused = 0,
-    room = core.gate(),
-  }, Input)
+  writer:wait(0)
 end
 
 --- Output --------------------------------------------------------------------------------------------------------------
 
----A function that writes a line to standard output and returns when it is out; false when nobody reads any more. It raises what
----else keeps it from being written.
-function M.writer()
+-- A function that writes a line to standard output and returns when it is out; false when nobody reads any more. It raises what
+-- else keeps it from being written.
+local function line_writer()
   if core.stdio_kind(1) == "pipe" then
     local stream = core.stdio(1)
     return function(line)
@@ -140,37 +79,34 @@ function M.writer()
   end
 end
 
-local function print_entry(write, entry, values)
-  local line, err = lines.of_entry(entry, values.meta)
-  if not line then
-    term.say("entry %s: %s", entry.hash, err.message)
-    return true
-  end
-  return write(line)
-end
+local write ---@type fun(line: string): boolean
 
--- One entry after the other until the reader ends. False: nobody reads our output.
-local function print_all(reader, write, values, state)
-  while true do
-    state.is_idle = true
-    local ok, entry = pcall(reader)
-    state.is_idle = false
-    if ok and not entry then
-      return true
-    elseif ok and not print_entry(write, entry, values) then
-      return false
-    elseif not ok and errors.is(entry) and entry.position then
-      term.say("%s", open.problem_text(entry)) -- goes on behind it
-    elseif not ok then
-      error(entry, 0)
+---Print what a reader gives; returns how many could not be read, or nil when nobody reads our output any more.
+---@param reader holt.Reader|fun(): holt.Entry|nil
+---@param values table
+---@param progress? fun(entry: holt.Entry)
+---@return integer|nil
+function M.print(reader, values, progress)
+  local bad = 0
+  write = write or line_writer()
+  for _, entry, problem in open.entries(reader) do
+    if problem then
+      term.say("%s", open.problem_text(problem))
+      bad = bad + 1
+    else
+      local line, err = lines.of_entry(entry, values.meta)
+      if not line then
+        term.say("entry %s: %s", entry.hash, err.message)
+        bad = bad + 1
+      elseif not write(line) then
+        return nil
+      end
+      if progress then
+        progress(entry)
+      end
     end
   end
-end
-
----Print what is there from the cursor on, and end there.
-function M.drain(log, write, values)
-  local reader <close> = log:read({ cursor = values.cursor })
-  return print_all(reader, write, values, {})
+  return bad
 end
 
 ---Run until told to end; returns the exit code.
@@ -178,12 +114,17 @@ end
 ---@param values table
 ---@return integer
 function M.run(log, values)
-  local write = M.writer()
   local reader = log:read({ cursor = values.cursor, from = "now", follow = true })
   local ended = core.gate()
   local state = {} -- has_stopped: nothing more is printed; failure: the exit code, if that is no good end
+  local function next_entry()
+    state.is_idle = true
+    local entry = reader()
+    state.is_idle = false
+    return entry
+  end
   local output = core.go(function()
-    local ok, result = pcall(print_all, reader, write, values, state)
+    local ok, result = pcall(M.print, next_entry, values)
     if not ok and not (errors.is(result) and result.code == "canceled") then
       state.failure = open.fail(result)
     end
@@ -196,9 +137,9 @@ function M.run(log, values)
   if failed then
     return failed
   end
-  local input = M.input(log, values.strict)
+  local input = {}
   core.go(function()
-    input:run()
+    emit_all(log, input, values.strict)
     if input.failure or not (values.listen or values.connect) then
       ended:open()
     end
@@ -213,7 +154,8 @@ function M.run(log, values)
   end
   output:cancel()
   reader:close()
-  M.drain(log, write, values)
+  local rest <close> = log:read({ cursor = values.cursor })
+  M.print(rest, values)
   return input.failure or 0
 end
 

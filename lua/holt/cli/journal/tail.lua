@@ -1,8 +1,8 @@
 --- holt journal tail: the newest entries, and with --follow those that come.
 local core = require("holt.core")
-local export = require("holt.cli.journal.export")
 local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
+local stream = require("holt.cli.journal.stream")
 local term = require("holt.cli.lib.term")
 
 local HINTS = {
@@ -30,35 +30,24 @@ local verb = {
   arguments = { min = 0, max = 1, names = "SCHEMA" },
 }
 
--- The position of the entry that is the `count`-th from the end, among those that are wanted.
-local function find_start(log, count, only, key)
-  local first, next_one = core.journal_bounds(log[1])
-  local width = math.max(count * 2, 64)
-  while true do
-    local from = math.max(first, next_one - width)
-    local places = {}
-    local reader <close> = log:read({ from = from, filter = only, key = key, raw = true })
-    for _, entry, problem in open.entries(reader) do
-      places[#places + 1] = (entry or problem).position
-    end
-    if #places >= count or from == first then
-      return count == 0 and next_one or places[math.max(1, #places - count + 1)] or next_one
-    end
-    width = width * 4
+local function tail(log, values)
+  local names = open.names(log, values.only)
+  local failed = open.connect(log, values)
+  if failed then
+    return failed
   end
+  local start = open.start_of_newest(log, values.lines or 10, names, values.key)
+  local reader <close> = log:read({ from = start, filter = names, key = values.key, follow = values.follow })
+  return (stream.print(reader, values) or 0) > 0 and 1 or 0
 end
 
 function verb.run(values, arguments)
   values.schema = arguments[1] or values.schema
   values.is_live = values.follow
   if (values.connect or values.listen) and not values.follow and not values.db then
-    term.say("the entries of other holders need --follow; without it, give --db FOLDER")
-    return 2
+    term.stop(2, "the entries of other holders need --follow; without it, give --db FOLDER")
   end
-  local log, code = open.open(values, not values.follow, HINTS)
-  if not log then
-    return code
-  end
+  local log = open.open(values, not values.follow, HINTS)
   local function close()
     core.go(function()
       core.exit(open.leave(log, 0))
@@ -66,25 +55,11 @@ function verb.run(values, arguments)
   end
   core.on_signal("SIGTERM", close)
   core.on_signal("SIGINT", close)
-  local known, names = export.names(log, values.only)
-  if not known then
-    return names
-  end
-  code = open.connect(log, values)
-  if code then
-    return open.leave(log, code)
-  end
-  local ok, bad = pcall(function()
-    local start = find_start(log, values.lines or 10, names, values.key)
-    local reader <close> = log:read({ from = start, filter = names, key = values.key, follow = values.follow })
-    return export.print(reader, values)
-  end)
+  local ok, result = pcall(tail, log, values)
   if log.closed then
     return nil -- ending already
-  elseif not ok then
-    return open.leave(log, open.fail(bad))
   end
-  return open.leave(log, (bad or 0) > 0 and 1 or 0)
+  return open.leave(log, ok and result or open.fail(result))
 end
 
 return verb

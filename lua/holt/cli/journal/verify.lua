@@ -16,10 +16,7 @@ local verb = {
 }
 
 function verb.run(values)
-  local log, code = open.open(values, true)
-  if not log then
-    return code
-  end
+  local log = open.open(values, true)
   local ok, result = log:verify({
     progress = function(done, total)
       progress_bar("verifying", done / math.max(total, 1))
