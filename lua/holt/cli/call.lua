@@ -20,11 +20,7 @@ local verb = {
 }
 
 function verb.run(values, arguments)
-  local list, problem = emit.values_of(values, arguments)
-  if not list then
-    term.say("call: %s", problem)
-    return 2
-  end
+  local list = emit.values_of("call", values, arguments)
   local value = #list > 1 and list or list[1]
   local answer, exit = emit.send(values, { op = "call", subject = arguments[1], value = value })
   if not answer then

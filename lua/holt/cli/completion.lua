@@ -37,8 +37,7 @@ function verb.run(values, arguments, _, entries)
     return 0
   end
   if not lists.find(SHELLS, arguments[1]) then
-    term.say("completion: for which shell? there are: %s", table.concat(SHELLS, ", "))
-    return 2
+    term.stop(2, "completion: for which shell? there are: %s", table.concat(SHELLS, ", "))
   end
   io.stdout:write(require("holt.cli.completion." .. arguments[1])(entries()))
   return 0

@@ -2,6 +2,7 @@
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local launched = require("holt.cli.lib.launched")
+local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 
 local GRACE = 10 -- seconds beyond the longest drain_timeout; holt up gives its nodes 5
@@ -34,13 +35,12 @@ end
 
 -- The processes of `holt up` behind the nodes, each with its topology file and the number of its nodes.
 local function launchers(nodes)
-  local list, by_pid = {}, {}
+  local list = {}
   for _, node in ipairs(nodes) do
     if node.up then
-      local found = by_pid[node.up]
+      local found = lists.find_by(list, "pid", node.up)
       if not found then
         found = { pid = node.up, topology = node.topology, count = 0, drain_timeout = DRAIN_TIMEOUT }
-        by_pid[node.up] = found
         list[#list + 1] = found
       end
       found.count, found.drain_timeout = found.count + 1, math.max(found.drain_timeout, node.drain_timeout or 0)
@@ -53,8 +53,7 @@ function verb.run(values, arguments)
   values.topology = arguments[1] or values.topology
   local list = launchers(launched.list(values))
   if #list == 0 then
-    term.say("no running node of holt up was found %s; holt ps lists what runs", asking.where(values))
-    return 1
+    term.stop(1, "no running node of holt up was found %s; holt ps lists what runs", asking.where(values))
   end
   local code = 0
   for _, up in ipairs(list) do

@@ -20,12 +20,12 @@ local verb = {
   arguments = { min = 1, max = 200, names = "SUBJECT [VALUE...]" },
 }
 
----The values on a command line, from the second on; nil and the message when one cannot be taken.
+---The values on a command line, from the second on. Stops the verb when one cannot be taken.
+---@param name string Of the verb.
 ---@param values table
 ---@param arguments string[]
----@return any[]|nil
----@return string? problem
-function verb.values_of(values, arguments)
+---@return any[]
+function verb.values_of(name, values, arguments)
   local list = json.array()
   for i = 2, #arguments do
     local value, problem = arguments[i], nil
@@ -33,7 +33,7 @@ function verb.values_of(values, arguments)
       value, problem = objects.value_of(value, "value " .. i - 1)
     end
     if problem then
-      return nil, ("value %d: %s"):format(i - 1, problem)
+      term.stop(2, "%s: value %d: %s", name, i - 1, problem)
     end
     list[i - 1] = value
   end
@@ -63,11 +63,7 @@ function verb.send(values, request)
 end
 
 function verb.run(values, arguments)
-  local list, problem = verb.values_of(values, arguments)
-  if not list then
-    term.say("emit: %s", problem)
-    return 2
-  end
+  local list = verb.values_of("emit", values, arguments)
   local answer, exit = verb.send(values, { op = "emit", subject = arguments[1], args = list })
   return answer and 0 or exit
 end

@@ -92,34 +92,20 @@ function verb.once(session, values, code, chunk)
     timer:cancel()
   end
   if not exit and is_busy then
-    term.say("not canceled yet: the node is busy or paused [timeout]")
-    return asking.EXIT.unknown
-  elseif not exit then
-    term.say("no answer: %s [%s]", err.message, err.code)
-    return asking.EXIT.unknown
+    term.stop(asking.EXIT.unknown, "not canceled yet: the node is busy or paused [timeout]")
   end
-  return exit
+  return exit or term.stop(asking.EXIT.unknown, "no answer: %s [%s]", err.message, err.code)
 end
 
 function verb.run(values, arguments)
-  local client, problem, exit = asking.client(values)
-  if not client then
-    term.say("%s", problem)
-    return exit
-  end
-  local is_there, err = true, nil
-  if values.timeout then
-    is_there, err = asking.answers(client, values.timeout)
-  end
-  if not is_there then
+  local client = asking.connect(values)
+  local err = values.timeout and select(2, asking.answers(client, values.timeout))
+  if err then
     client:close()
-    term.say("no answer: %s [%s]", asking.silence(err), err.code)
-    return asking.EXIT[err.code] or 1
+    term.stop(asking.EXIT[err.code] or 1, "no answer: %s [%s]", asking.silence(err), err.code)
   end
-  local session = sessions.new(client)
-  exit = verb.once(session, values, arguments[1], "eval")
-  session:close()
-  return exit
+  local session <close> = sessions.new(client)
+  return verb.once(session, values, arguments[1], "eval")
 end
 
 return verb

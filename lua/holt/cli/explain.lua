@@ -1,6 +1,7 @@
 --- holt explain CODE: what an error code means and what to do.
 local WAY_OUT = require("holt.util.advice")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local manual = require("holt.cli.lib.manual")
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
@@ -21,28 +22,25 @@ local verb = {
 }
 
 function verb.run(_, arguments)
-  local known = {}
-  for _, item in ipairs(core.error_list()) do
-    local code, text = item[1], item[2]
-    known[#known + 1] = code
-    if not arguments[1] then
-      term.print(("%-20s %s"):format(code, text))
-    elseif code == arguments[1] then
-      term.print(("%s: %s."):format(code, text))
-      if WAY_OUT[code] then
-        term.print(manual.locate(WAY_OUT[code]))
-      end
-      term.print(manual.locate(PAGE))
-      return 0
+  local errors, code = core.error_list(), arguments[1]
+  if not code then
+    for _, item in ipairs(errors) do
+      term.print(("%-20s %s"):format(item[1], item[2]))
     end
-  end
-  if not arguments[1] then
     io.stderr:write(manual.locate(PAGE), "\n") -- stdout has one line for each code
     return 0
   end
-  local near = options.nearest(arguments[1], known)
-  term.say("there is no code '%s'%s", arguments[1], near and (", did you mean '" .. near .. "'?") or "; see: holt explain")
-  return 2
+  local item = lists.find_by(errors, 1, code)
+  if not item then
+    local near = options.nearest(code, lists.pluck(errors, 1))
+    return term.stop(2, "there is no code '%s'%s", code, near and (", did you mean '" .. near .. "'?") or "; see: holt explain")
+  end
+  term.print(("%s: %s."):format(code, item[2]))
+  if WAY_OUT[code] then
+    term.print(manual.locate(WAY_OUT[code]))
+  end
+  term.print(manual.locate(PAGE))
+  return 0
 end
 
 return verb

@@ -224,15 +224,15 @@ function Import:write(carrier)
   end
 end
 
----@param file file*
----@param path string
 ---@param values table
+---@param arguments string[]
 ---@return integer
-local function run(file, path, values)
+local function run(values, arguments)
+  local file = (arguments[1] or "-") == "-" and io.stdin or transfer.must(io.open(arguments[1], "r"))
   local steps <close> = not values.check and spool.new() or nil
   local import = setmetatable({ spool = steps, objects = {}, largest = {}, entries = 0, wrong = 0, doubts = 0, items = {}, lines = {},
     bytes = 0 }, Import)
-  import:check(file, path, values.strict)
+  import:check(file, file == io.stdin and "standard input" or arguments[1], values.strict)
   local told = ("import: %d objects, %d entries"):format(#import.objects, import.entries)
   if values.check then
     term.say("%s: all lines are good, nothing was changed", told)
@@ -261,15 +261,5 @@ return {
     { "strict", help = "change nothing if the input gets a warning, such as for an unknown field" }
   ),
   arguments = { min = 0, max = 1, names = "[FILE]" },
-  run = function(values, arguments)
-    local file, why = io.stdin, nil
-    if arguments[1] and arguments[1] ~= "-" then
-      file, why = io.open(arguments[1], "r")
-    end
-    if not file then
-      term.say("import: %s", why)
-      return 1
-    end
-    return transfer.guard("import", run, file, file == io.stdin and "standard input" or arguments[1], values)
-  end,
+  run = run,
 }

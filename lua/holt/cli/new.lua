@@ -23,10 +23,9 @@ local function make_folders(paths)
   if not process then
     return nil, err.message
   end
-  local lines, line = {}, process.stderr:read_line()
-  while line do -- to the end: mkdir dies of a pipe that is closed before
+  local lines = {}
+  for line in function() return process.stderr:read_line() end do -- to the end: mkdir dies of a pipe that is closed before
     lines[#lines + 1] = line:gsub("^mkdir: ", "")
-    line = process.stderr:read_line()
   end
   process.stderr:close()
   local code, signal = process:wait()
@@ -49,21 +48,18 @@ end
 
 function verb.run(_, arguments)
   if arguments[1] == "" then
-    term.say("new: the name of the folder is empty; give one, as in: holt new shop")
-    return 2
+    term.stop(2, "new: the name of the folder is empty; give one, as in: holt new shop")
   end
   local folder = arguments[1]:gsub("(.)/+$", "%1")
   for _, file in ipairs(templates) do
     local path = folder .. "/" .. file.path
     if exists(path) then
-      term.say("%s exists already, and nothing was written; choose another folder", path)
-      return 1
+      term.stop(1, "%s exists already, and nothing was written; choose another folder", path)
     end
   end
   local ok, problem = make_folders({ folder, folder .. "/spec" })
   if not ok then
-    term.say("cannot make the folder %s: %s", folder, problem)
-    return 1
+    term.stop(1, "cannot make the folder %s: %s", folder, problem)
   end
   local name = (core.real_path(folder) or folder):match("[^/]+$") or "holt"
   for _, file in ipairs(templates) do
@@ -72,8 +68,7 @@ function verb.run(_, arguments)
       return name
     end)))
     if not ok then
-      term.say("cannot write %s: %s", path, problem)
-      return 1
+      term.stop(1, "cannot write %s: %s", path, problem)
     end
     term.print(path)
   end

@@ -1,5 +1,6 @@
 --- holt recover: after a cluster has lost its majority for good, makes a new cluster from the data folder of a remaining member.
 local core = require("holt.core")
+local paths = require("holt.util.paths")
 local state = require("holt.cli.lib.state")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
@@ -21,13 +22,12 @@ local function tell(folder, about)
   term.print("Are there several survivors? Take the one whose last entry has the highest term, then the highest number.")
 end
 
-local function run(folder, values)
+local function run(values, arguments)
+  local folder = arguments[1]
   state.check_above(values.above)
-  local found = io.open(folder .. "/identity", "rb") -- opening it as a data folder would create it
-  if not found then
+  if not paths.exists(folder .. "/identity") then -- opening it as a data folder would create it
     transfer.fail("%s is no data folder of a member: it has no file 'identity'", folder)
   end
-  found:close()
   local held <close> = core.state_new()
   local ok, err = held:load(folder)
   if not ok and err.code == "locked" then
@@ -61,7 +61,5 @@ return {
   },
   flags = { { "yes", help = "do it; the old files stay in the folder" }, state.ABOVE },
   arguments = { min = 1, max = 1, names = "FOLDER" },
-  run = function(values, arguments)
-    return transfer.guard("recover", run, arguments[1], values)
-  end,
+  run = run,
 }

@@ -221,8 +221,7 @@ end
 local function run_at_terminal(client)
   local status, err = client:request({ op = "status" }, 5)
   if not status then
-    term.say("no answer: the node is busy or paused [%s]", err.code)
-    return asking.EXIT[err.code] or 1
+    term.stop(asking.EXIT[err.code] or 1, "no answer: the node is busy or paused [%s]", err.code)
   end
   local self = setmetatable({ name = status.name or "node", path = client.path, gate = core.gate() }, Repl)
   self.session = sessions.new(client)
@@ -265,17 +264,12 @@ end
 
 function verb.run(values, arguments)
   values.node = arguments[1] or values.node
-  local client, problem, exit = asking.client(values)
-  if not client then
-    term.say("%s", problem)
-    return exit
-  elseif core.is_terminal(0) and core.is_terminal(1) then
+  local client = asking.connect(values)
+  if core.is_terminal(0) and core.is_terminal(1) then
     return run_at_terminal(client)
   end
-  local session = sessions.new(client)
-  exit = run_piped(session)
-  session:close()
-  return exit
+  local session <close> = sessions.new(client)
+  return run_piped(session)
 end
 
 return verb

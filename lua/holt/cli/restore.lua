@@ -29,7 +29,8 @@ local function read(path)
   return held
 end
 
-local function run(path, folder, values)
+local function run(values, arguments)
+  local path, folder = arguments[1], arguments[2]
   state.check_above(values.above)
   local held <close> = read(path)
   local about = held:about()
@@ -67,7 +68,5 @@ return {
     state.ABOVE,
   },
   arguments = { min = 1, max = 2, names = "FILE [FOLDER]" },
-  run = function(values, arguments)
-    return transfer.guard("restore", run, arguments[1], arguments[2], values)
-  end,
+  run = run,
 }

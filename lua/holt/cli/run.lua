@@ -9,6 +9,7 @@ local lists = require("holt.util.lists")
 local loader = require("holt.script.loader")
 local notify = require("holt.script.notify")
 local options = require("holt.util.options")
+local paths = require("holt.util.paths")
 local reload = require("holt.script.reload")
 local secret = require("holt.util.secret")
 local signals = require("holt.cli.lib.signals")
@@ -83,9 +84,9 @@ local verb = {
 local LEVELS = { "trace", "debug", "info", "warn", "error", "silent" }
 local NOT_SETTINGS = { secret_file = true, topology = true, control = true, log_level = true, log_format = true, help = true }
 
-local function fail(code, words)
-  term.say("%s", words)
-  return code
+-- `value`; without it, stop with a usage error.
+local function must(value, why)
+  return value or term.stop(2, "%s", tostring(why))
 end
 
 -- A node that has handlers for events, and no way on which one could come.
@@ -108,36 +109,22 @@ local function layers(values)
     end
   end
   if values.secret_file then
-    local found, why = secret.read("secret", { file = values.secret_file })
-    if not found then
-      return nil, why
-    end
-    flags.secret = found
+    flags.secret = must(secret.read("secret", { file = values.secret_file }))
   end
   local problem = options.problems(flags, config.rules)
   if problem then
-    return nil, "run: " .. problem:gsub("_", "-"):gsub("^option '", "'--")
+    term.stop(2, "run: %s", (problem:gsub("_", "-"):gsub("^option '", "'--")))
   end
   local level = os.getenv("HOLT_LOG_LEVEL")
   problem = level and level ~= "" and options.problem("HOLT_LOG_LEVEL", level, { "string", values = LEVELS })
   if problem then
-    return nil, "run: " .. problem:gsub("^option '(%S+)'", "%1")
+    term.stop(2, "run: %s", (problem:gsub("^option '(%S+)'", "%1")))
+  elseif not values.topology then
+    return flags, {}
   end
-  local launcher = {}
-  if values.topology then
-    local file, err = topology.load(values.topology)
-    if not file then
-      return nil, err
-    end
-    if not values.name then
-      return nil, "--topology needs --name too: which of its nodes is this one?"
-    end
-    launcher, err = topology.settings(file, values.name)
-    if not launcher then
-      return nil, err
-    end
-  end
-  return flags, launcher
+  local file = must(topology.load(values.topology))
+  must(values.name, "--topology needs --name too: which of its nodes is this one?")
+  return flags, must(topology.settings(file, values.name))
 end
 
 -- The script's own lines of a traceback; nothing when the message says as much by itself.
@@ -174,8 +161,7 @@ end
 local SHELL_END_MAX = 0.5 -- seconds between the SIGHUP of a shell that ends and the end of its terminal
 
 local function has_terminal()
-  local file <close> = io.open("/dev/tty")
-  return file ~= nil
+  return paths.exists("/dev/tty")
 end
 
 -- SIGHUP reloads the script; it ends the process if the terminal was closed, and does nothing under nohup.
@@ -259,18 +245,15 @@ end
 function verb.run(values, arguments, rest)
   local path = arguments[1]
   local flags, launcher = layers(values)
-  if not flags then
-    return fail(2, tostring(launcher))
-  end
   local source, err = text.read_lua(path)
   if not source then
     local unreadable = err.code == "not_found" and "cannot read the script %s; give the path of a Lua file" or "%s"
     local near = text.read_lua(path .. ".lua") and (", did you mean %s.lua?"):format(path) or ""
-    return fail(2, unreadable:format(err.message) .. near)
+    return term.stop(2, unreadable .. "%s", err.message, near)
   end
   local chunk, broken = load(source, "@" .. path)
   if not chunk then
-    return fail(1, "the script is broken: " .. tostring(broken))
+    return term.stop(1, "the script is broken: %s", broken)
   end
   verb.topology_file = values.topology and core.real_path(values.topology) or false -- verbs with --topology ask for it
   local context = verb.prepare(values, flags, launcher)
@@ -287,13 +270,11 @@ function verb.run(values, arguments, rest)
       core.log("info", "the script ends with its node: " .. message)
       return nil -- the shutdown that is under way sets the exit code
     end
-    term.say("the script raised an error: %s%s", message, script_lines(raised.traceback, message))
-    return 1
+    term.stop(1, "the script raised an error: %s%s", message, script_lines(raised.traceback, message))
   elseif type(raised) == "table" and raised.nodes and not context.nodes[1] then -- what the script returned
-    return fail(2, ("%s is a topology file; start its nodes with: holt up %s"):format(path, path))
-  else
-    warn_alone(context.nodes)
+    term.stop(2, "%s is a topology file; start its nodes with: holt up %s", path, path)
   end
+  warn_alone(context.nodes)
   notify.ready()
   return nil -- the process lives while something is left that can happen
 end

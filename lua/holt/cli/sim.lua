@@ -86,8 +86,7 @@ end
 function verb.run(values, arguments, rest)
   local ok, settings = pcall(settings_of, values, arguments[1], rest)
   if not ok then
-    term.say("%s", (settings:gsub("^lua/holt/%S+ ", "")))
-    return 2
+    term.stop(2, "%s", (settings:gsub("^lua/holt/%S+ ", "")))
   end
   local search = require("holt.test.sim.search")
   settings.on_story = values.verbose and function(time, what) io.stderr:write(term.safe(2, search.line(time, what)), "\n") end

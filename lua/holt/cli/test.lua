@@ -1,6 +1,7 @@
 --- holt test: runs specs with busted, where `require "holt.test"` finds the kit and the kit finds this program.
 local core = require("holt.core")
 local exists = require("holt.util.paths").exists
+local lists = require("holt.util.lists")
 local signals = require("holt.cli.lib.signals")
 local term = require("holt.cli.lib.term")
 
@@ -72,7 +73,7 @@ local function module_path()
   return ""
 end
 
--- The program that runs Lua 5.4 here, or nil.
+-- The program that runs Lua 5.4 here.
 local function find_lua()
   for _, name in ipairs({ "lua5.4", "lua", "lua54" }) do
     local process = core.spawn({ name, "-e", "os.exit(_VERSION == 'Lua 5.4')" })
@@ -84,7 +85,7 @@ local function find_lua()
       return name
     end
   end
-  return nil
+  return term.stop(2, "lua5.4 is missing, which runs the specs. Install it: apt-get install lua5.4 lua-busted")
 end
 
 local function command_of(lua, values, paths, rest)
@@ -96,34 +97,26 @@ local function command_of(lua, values, paths, rest)
       command[#command + 1] = "--" .. flag[1] .. (flag.value and "=" .. value or "")
     end
   end
-  table.move(rest, 1, #rest, #command + 1, command)
-  return table.move(paths, 1, #paths, #command + 1, command)
+  return lists.joined(command, rest, paths)
 end
 
 function verb.run(values, paths, rest)
   for _, path in ipairs(paths) do
     if not exists(path) then
-      term.say("there is no file or folder %s", path)
-      return 2
+      term.stop(2, "there is no file or folder %s", path)
     end
   end
   if #paths == 0 and not exists("spec") and not exists(".busted") then
-    term.say("there is no folder spec here; give the path of your specs, or begin with: holt new NAME")
-    return 2
+    term.stop(2, "there is no folder spec here; give the path of your specs, or begin with: holt new NAME")
   end
   local lua = find_lua()
-  if not lua then
-    term.say("lua5.4 is missing, which runs the specs. Install it: apt-get install lua5.4 lua-busted")
-    return 2
-  end
   local command = command_of(lua, values, paths, rest)
   command.die_with_parent = true
   command.env = { HOLT_PROGRAM = core.executable(), HOLT_DATA = false, HOLT_SIM_STRICT = values.strict and "1" or nil,
     HOLT_SIM_SEED = values.seed and not values.shuffle and tostring(values.seed) or nil }
   local process, err = core.spawn(command)
   if not process then
-    term.say("cannot start %s: %s", lua, err.message)
-    return 1
+    return term.stop(1, "cannot start %s: %s", lua, err.message)
   end
   signals.on_end(function() -- what the specs have started ends with their process
     process:kill("TERM")

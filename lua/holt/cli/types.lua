@@ -122,8 +122,7 @@ end
 function verb.run(values, arguments)
   local schema, err = schemas.new(arguments[1], { folders = values.folder })
   if not schema then
-    term.say("%s", err.message)
-    return EXIT[err.code] or 1
+    return term.stop(EXIT[err.code] or 1, "%s", err.message)
   end
   io.stdout:write(verb.stubs(schema))
   return 0

@@ -35,29 +35,17 @@ local verb = {
   arguments = { min = 1, max = 1, names = "FILE" },
 }
 
+local PASSED = { "log-level", "log-format", "secret-file", "insecure", "accept-plain" } -- flags that each node gets
+
 -- What `holt ps` and `holt down` read from a node's environment is set here.
 local function command_of(kept, file, values)
   local node = kept.node
   local command = { core.executable(), "run", node.script, "--topology", file, "--name", node.name }
-  if values.log_level then
-    table.insert(command, "--log-level=" .. values.log_level)
+  for _, flag in ipairs(PASSED) do
+    local value = values[flag:gsub("-", "_")]
+    command[#command + 1] = value and "--" .. flag .. (value ~= true and "=" .. value or "")
   end
-  if values.log_format then
-    table.insert(command, "--log-format=" .. values.log_format)
-  end
-  if values.secret_file then
-    table.insert(command, "--secret-file=" .. values.secret_file)
-  end
-  if values.insecure then
-    table.insert(command, "--insecure")
-  end
-  if values.accept_plain then
-    table.insert(command, "--accept-plain")
-  end
-  if #node.args > 0 then
-    table.insert(command, "--")
-    table.move(node.args, 1, #node.args, #command + 1, command)
-  end
+  command = lists.joined(command, node.args[1] and { "--" }, node.args)
   command.env = {}
   for name, value in pairs(node.env) do
     command.env[name] = tostring(value)
@@ -79,31 +67,31 @@ local function as_object(name, line)
   return object.node == nil and ('{"node":%s,%s'):format(node, fields) or line
 end
 
--- The nodes to start; or nil and what is wrong.
-local function chosen(plan, file, only)
+-- The nodes of the file to start.
+local function chosen(file, only)
+  local plan, err = topology.load(file)
+  if not plan then
+    return term.stop(2, "%s", tostring(err))
+  end
   local list, known = {}, lists.pluck(plan.nodes, "name")
   for _, name in ipairs(only or {}) do
     if not plan.by_name[name] then
       local near = options.nearest(name, known)
-      return nil, ("%s has no node '%s'%s"):format(file, name, near and (", did you mean '" .. near .. "'?")
+      term.stop(2, "%s has no node '%s'%s", file, name, near and (", did you mean '" .. near .. "'?")
         or ("; there are: " .. table.concat(known, ", ")))
     end
   end
   for _, node in ipairs(plan.nodes) do
     if lists.find(only or known, node.name) then
-      local script, why = io.open(node.script)
+      local script <close>, why = io.open(node.script)
       if not script then
-        return nil, ("%s: the script of node '%s' cannot be read: %s; scripts are looked for beside the file"):format(file, node.name, why)
+        term.stop(2, "%s: the script of node '%s' cannot be read: %s; scripts are looked for beside the file", file, node.name, why)
       end
-      script:close()
       list[#list + 1] = node
     end
   end
   local clash = topology.clash(list)
-  if clash then
-    return nil, file .. ": " .. clash
-  end
-  return list
+  return clash and term.stop(2, "%s: %s", file, clash) or list
 end
 
 -- How nodes are shown: a label in the node's colour and the text; or a JSON object a line.
@@ -184,15 +172,7 @@ end
 
 function verb.run(values, arguments)
   local file = arguments[1]
-  local plan, err = topology.load(file)
-  local list, problem = nil, tostring(err)
-  if plan then
-    list, problem = chosen(plan, file, values.only)
-  end
-  if not list then
-    term.say("%s", problem)
-    return 2
-  end
+  local list = chosen(file, values.only)
   local group, display, keepers, tasks = children.new(), new_display(list), {}, {}
   local is_told = false
   local host = { group = group, on_line = display.on_line, last_lines = display.last_lines, is_watching = values.watch }

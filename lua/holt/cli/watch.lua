@@ -79,12 +79,8 @@ local function take(item, values)
 end
 
 function verb.run(values, arguments)
-  local client, problem, exit = asking.client(values, true)
-  if not client then
-    term.say("%s", problem)
-    return exit
-  end
-  local session = sessions.new(client)
+  local client = asking.connect(values, true)
+  local session <close> = sessions.new(client)
   local request = { name = arguments[1], only = values.events and "events" or nil, form = { is_json = values.json } }
   request.flush = client.path == "" and 1 or nil -- with --connect, no node knows this one yet
   local about, err = session:ask("watch", request)
@@ -96,9 +92,7 @@ function verb.run(values, arguments)
     end
   end
   if not about or err then
-    term.say("watch: %s", tostring(err))
-    session:close()
-    return asking.EXIT[err.code] or 1
+    term.stop(asking.EXIT[err.code] or 1, "watch: %s", tostring(err))
   end
   local function leave()
     session:close()
@@ -108,16 +102,11 @@ function verb.run(values, arguments)
   core.on_signal("SIGTERM", leave)
   term.note("watching %s%s", about.what, about.what == "events" and (" of '%s'"):format(about.name) or (" '%s'"):format(about.name))
   local left = values.count or math.huge
-  exit, err = session:follow(function(item)
+  local exit, problem = session:follow(function(item)
     left = left - (take(item, values) and 1 or 0)
     return left <= 0 and 0 or nil
   end)
-  session:close()
-  if not exit then
-    term.say("%s", err.message)
-    return 1
-  end
-  return exit
+  return exit or term.stop(1, "%s", problem.message)
 end
 
 return verb

@@ -50,13 +50,8 @@ local function print_life(steps)
 end
 
 function verb.run(values, arguments)
-  local client, problem, exit = asking.client(values)
-  local answer
-  if client then
-    answer, problem, exit = asking.question(client, values, { op = "why", event = arguments[1], own = true })
-  end
+  local answer, exit = asking.ask(values, { op = "why", event = arguments[1], own = true })
   if not answer then
-    term.say("%s", problem)
     return exit
   end
   if values.json then

@@ -1,7 +1,6 @@
 --- holt keys init: a certificate authority for a cluster.
 local folder = require("holt.cli.keys.folder")
 local term = require("holt.cli.lib.term")
-local transfer = require("holt.cli.lib.transfer")
 
 return {
   name = "keys init",
@@ -14,12 +13,10 @@ return {
   },
   flags = { folder.FLAG },
   run = function(values)
-    return transfer.guard("keys init", function()
-      local path, certificate = folder.create(values)
-      term.print(certificate)
-      term.note("the authority is ready. Keep %s/authority.key secret, and keep a copy of the folder. Next, one file for each node:\n"
-        .. "  %s\n  %s", path, folder.command(path, "issue n1"), folder.command(path, "issue n2"))
-      return 0
-    end)
+    local path, certificate = folder.create(values)
+    term.print(certificate)
+    term.note("the authority is ready. Keep %s/authority.key secret, and keep a copy of the folder. Next, one file for each node:\n"
+      .. "  %s\n  %s", path, folder.command(path, "issue n1"), folder.command(path, "issue n2"))
+    return 0
   end,
 }

@@ -6,7 +6,7 @@
 --     revoked.crl      the list of revoked certificates
 --     NAME.keys        what node NAME needs: its certificate and private key, authority.pem, revoked.crl
 --
--- Failures are raised for transfer.guard.
+-- A failure stops the verb.
 -- @module holt.cli.keys.folder
 local core = require("holt.core")
 local index = require("holt.cli.keys.index")

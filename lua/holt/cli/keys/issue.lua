@@ -17,16 +17,14 @@ return {
   flags = grant.FLAGS,
   arguments = { min = 1, max = 1, names = "NAME" },
   run = function(values, arguments)
-    return transfer.guard("keys issue", function()
-      local name, rules = arguments[1], grant.rules(values)
-      local authority <close> = folder.open(values)
-      local before = index.newest(authority.issued, name)
-      if before and index.is_good(before, core.wall()) then
-        transfer.fail("%s has a certificate, good until %s; %s makes a new one", name, index.date(before.expires):sub(1, 10),
-          folder.command(authority.path, "renew " .. folder.quote(name)))
-      end
-      grant.tell(authority:issue(name, rules, values.days or grant.DAYS))
-      return 0
-    end)
+    local name, rules = arguments[1], grant.rules(values)
+    local authority <close> = folder.open(values)
+    local before = index.newest(authority.issued, name)
+    if before and index.is_good(before, core.wall()) then
+      transfer.fail("%s has a certificate, good until %s; %s makes a new one", name, index.date(before.expires):sub(1, 10),
+        folder.command(authority.path, "renew " .. folder.quote(name)))
+    end
+    grant.tell(authority:issue(name, rules, values.days or grant.DAYS))
+    return 0
   end,
 }

@@ -16,20 +16,18 @@ return {
   flags = lists.joined(grant.FLAGS, { { "no-rules", help = "the node may do everything" } }),
   arguments = { min = 1, max = 1, names = "NAME" },
   run = function(values, arguments)
-    return transfer.guard("keys renew", function()
-      local name, rules = arguments[1], grant.rules(values)
-      if values.no_rules and rules ~= "" then
-        transfer.fail("--no-rules does not go with --allow and --deny; give one or the other")
-      end
-      local authority <close> = folder.open(values)
-      local before = folder.find(authority.issued, name, authority.path)
-      if before.revoked then
-        transfer.fail("%s was revoked; if the node is to return: %s", name, folder.command(authority.path, "issue " .. folder.quote(name)))
-      elseif rules == "" and not values.no_rules then
-        rules = before.rules or ""
-      end
-      grant.tell(authority:issue(name, rules, values.days or grant.DAYS))
-      return 0
-    end)
+    local name, rules = arguments[1], grant.rules(values)
+    if values.no_rules and rules ~= "" then
+      transfer.fail("--no-rules does not go with --allow and --deny; give one or the other")
+    end
+    local authority <close> = folder.open(values)
+    local before = folder.find(authority.issued, name, authority.path)
+    if before.revoked then
+      transfer.fail("%s was revoked; if the node is to return: %s", name, folder.command(authority.path, "issue " .. folder.quote(name)))
+    elseif rules == "" and not values.no_rules then
+      rules = before.rules or ""
+    end
+    grant.tell(authority:issue(name, rules, values.days or grant.DAYS))
+    return 0
   end,
 }

@@ -1,7 +1,6 @@
 --- holt keys revoke: no node lets in a name's certificates any more.
 local folder = require("holt.cli.keys.folder")
 local term = require("holt.cli.lib.term")
-local transfer = require("holt.cli.lib.transfer")
 
 return {
   name = "keys revoke",
@@ -12,17 +11,15 @@ return {
   flags = { folder.FLAG },
   arguments = { min = 1, max = 1, names = "NAME" },
   run = function(values, arguments)
-    return transfer.guard("keys revoke", function()
-      local name = arguments[1]
-      local authority <close> = folder.open(values)
-      folder.find(authority.issued, name, authority.path)
-      local list, count = authority:revoke(name)
-      term.print(list)
-      term.note("%s. Next, copy the list into the folder of each node's .keys file; running nodes take it within ten seconds:\n"
-        .. "  scp %s HOST:\nIf it is a member of a cluster, remove it there: holt member remove %s",
-        count > 0 and name .. " is revoked" or name .. " has no good certificate left; the list was written again",
-        folder.quote(list), folder.quote(name))
-      return 0
-    end)
+    local name = arguments[1]
+    local authority <close> = folder.open(values)
+    folder.find(authority.issued, name, authority.path)
+    local list, count = authority:revoke(name)
+    term.print(list)
+    term.note("%s. Next, copy the list into the folder of each node's .keys file; running nodes take it within ten seconds:\n"
+      .. "  scp %s HOST:\nIf it is a member of a cluster, remove it there: holt member remove %s",
+      count > 0 and name .. " is revoked" or name .. " has no good certificate left; the list was written again",
+      folder.quote(list), folder.quote(name))
+    return 0
   end,
 }

@@ -145,19 +145,17 @@ return {
   flags = { folder.FLAG, { "json", help = "one JSON object a certificate" } },
   arguments = { min = 0, max = 1, names = "[NAME | FILE]" },
   run = function(values, arguments)
-    return transfer.guard("keys show", function()
-      local word = arguments[1]
-      if not word then
-        return show_issued(values)
-      end
-      local text, why = folder.read(word)
-      local is_file = ENDINGS[word:match("%.(%l+)$")]
-      if text and (is_file or text:find("-----BEGIN ", 1, true)) then
-        return show_file(word, text, values)
-      elseif is_file then
-        transfer.fail("%s", why)
-      end
-      return show_name(word, values)
-    end)
+    local word = arguments[1]
+    if not word then
+      return show_issued(values)
+    end
+    local text, why = folder.read(word)
+    local is_file = ENDINGS[word:match("%.(%l+)$")]
+    if text and (is_file or text:find("-----BEGIN ", 1, true)) then
+      return show_file(word, text, values)
+    elseif is_file then
+      transfer.fail("%s", why)
+    end
+    return show_name(word, values)
   end,
 }

@@ -223,9 +223,14 @@ local function client_by_address(values, given, is_for_subjects)
   return client
 end
 
--- A connection to the chosen node; or nil, the message, and the exit code. HOLT_CONNECT may be meant for a node that runs here, so it
--- counts only where none does.
-local function client_of(values, is_for_subjects)
+---A connection to the chosen node; or nil, the message, and the exit code. HOLT_CONNECT may be meant for a node that runs here, so it
+---counts only where none does.
+---@param values table
+---@param is_for_subjects? boolean With --connect, the verb can do without shared objects.
+---@return holt.ControlClient|nil
+---@return string? problem
+---@return integer? exit
+function M.client(values, is_for_subjects)
   local path, name = M.wanted(values)
   local addresses = values.connect and from_environment("HOLT_CONNECT")
   if values.connect and values.connect[1] then
@@ -251,13 +256,14 @@ local function client_of(values, is_for_subjects)
   return nil, ("which node? %s run here; give --node NAME, or --control PATH"):format(names_of(list)), 2
 end
 
----For a verb that asks several questions.
+---The same, but it stops the verb if there is none.
 ---@param values table
----@param is_for_subjects? boolean With --connect, the verb can do without shared objects.
----@return holt.ControlClient|nil
----@return string? problem
----@return integer? exit
-M.client = client_of
+---@param is_for_subjects? boolean
+---@return holt.ControlClient
+function M.connect(values, is_for_subjects)
+  local client, problem, exit = M.client(values, is_for_subjects)
+  return client or term.stop(exit or 1, "%s", problem)
+end
 
 ---Whether a node answers at all within this time; nil and the error when not.
 ---@param client holt.ControlClient
@@ -366,7 +372,7 @@ end
 ---@return any answer
 ---@return integer? exit
 function M.ask(values, request, changes)
-  local client, problem, code = client_of(values)
+  local client, problem, code = M.client(values)
   local answer
   if client then
     answer, problem, code = M.question(client, values, request, changes)

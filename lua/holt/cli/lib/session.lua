@@ -3,34 +3,24 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
 ---@class holt.CliSession
 ---@field private stream table
----@field private waiting table<integer, table>
+---@field private askers holt.WaitQueue Each has the `id` of its request.
 ---@field is_over boolean The connection has ended.
 local Session = {}
 Session.__index = Session
 
 local function read_answers(self)
-  while true do
-    local line = self.stream:read_line()
-    if not line then
-      break
-    end
+  for line in function() return self.stream:read_line() end do
     local answer = json.decode(line)
-    local waiting = type(answer) == "table" and self.waiting[answer.id]
-    if waiting then
-      self.waiting[answer.id] = nil
-      waiting.answer = answer
-      waiting.gate:open()
-    end
+    self.askers:wake_all(answer, nil, function(asker) return type(answer) == "table" and asker.id == answer.id end)
   end
   self.is_over = true
-  for _, waiting in pairs(self.waiting) do
-    waiting.gate:open()
-  end
+  self.askers:wake_all()
 end
 
 ---Ask the node and wait for its answer.
@@ -42,17 +32,12 @@ end
 function Session:ask(method, request, timeout)
   request = request or {}
   self.last_id = self.last_id + 1
-  local waiting = { gate = core.gate() }
   request.id, request.op, request.method = self.last_id, "session", method
-  self.waiting[request.id] = waiting
-  local text = assert(json.encode(request))
-  if self.is_over or not self.stream:write(text .. "\n") then
-    self.waiting[request.id] = nil
+  local asker <close> = self.askers:push({ id = request.id })
+  if self.is_over or not self.stream:write(assert(json.encode(request)) .. "\n") then
     return errors.fail("end_of_stream", "the node has ended")
   end
-  waiting.gate:wait(timeout)
-  self.waiting[request.id] = nil
-  local answer = waiting.answer
+  local answer = asker:wait(timeout and core.now() + timeout)
   if not answer then
     return errors.fail(self.is_over and "end_of_stream" or "timeout", self.is_over and "the node has ended" or "the node is busy or paused")
   elseif answer.ok then
@@ -98,11 +83,12 @@ end
 function Session:close()
   self.stream:close()
 end
+Session.__close = Session.close
 
 ---@param client holt.ControlClient Its connection is taken over.
 ---@return holt.CliSession
 function M.new(client)
-  local self = setmetatable({ stream = client.stream, waiting = {}, last_id = client.last_id, is_over = false }, Session)
+  local self = setmetatable({ stream = client.stream, askers = wait_queue.new(), last_id = client.last_id, is_over = false }, Session)
   core.go(read_answers, self)
   return self
 end
