@@ -115,27 +115,27 @@ end
 ---@param how? { silent?: boolean } silent: links stay, and bytes are held up.
 local function cut(self, other, how)
   how = options.check("cut", how, { silent = { "boolean" } })
-  links.cut(names_of(self), names_of(other), how.silent or false)
+  links.ask("cut", names_of(self), names_of(other), { is_hard = not how.silent })
 end
 
 ---Let bytes pass again.
 ---@param other? holt.test.Others Default all others.
 local function heal(self, other)
-  links.heal(names_of(self), names_of(other))
+  links.ask("heal", names_of(self), names_of(other))
 end
 
 ---Make all bytes take this long, each way.
 ---@param seconds number 0 ends the delay.
 ---@param other? holt.test.Others Default all others.
 local function delay(self, seconds, other)
-  links.delay(names_of(self), names_of(other), seconds)
+  links.ask("delay", names_of(self), names_of(other), seconds)
 end
 
 ---Limit the bandwidth of each link, each way.
 ---@param rate number Bytes a second; 0 ends the limit.
 ---@param other? holt.test.Others Default all others.
 local function throttle(self, rate, other)
-  links.throttle(names_of(self), names_of(other), links.rate(rate))
+  links.ask("throttle", names_of(self), names_of(other), links.rate(rate))
 end
 
 for _, class in ipairs({ node.Node, Group }) do

@@ -2,6 +2,7 @@
 -- Nodes that were killed or paused, and links that were cut, are not waited for.
 -- @module holt.test.settle
 local links = require("holt.test.links")
+local lists = require("holt.util.lists")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -175,7 +176,7 @@ local function look(places, part)
     end
     statuses[place.name] = status
   end
-  local cuts = links.cuts(statuses)
+  local cuts = lists.set(links.ask("cut_ways", lists.keys(statuses)) or {})
   local function has_cut(a, b)
     return cuts[a .. " " .. b]
   end

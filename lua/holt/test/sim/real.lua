@@ -117,21 +117,21 @@ end
 
 function Machines:way(from, to, is_cut, delay)
   self.is_cut[from .. " " .. to] = is_cut
-  links[is_cut and "cut" or "heal"]({ from }, { to }, true)
-  links.delay({ from }, { to }, delay / 1e6)
+  links.ask(is_cut and "cut" or "heal", { from }, { to })
+  links.ask("delay", { from }, { to }, delay / 1e6)
 end
 
 function Machines.throttle(_, from, to, rate)
-  links.throttle_way(from, to, rate)
+  links.ask("throttle_way", from, to or false, rate)
 end
 
 function Machines.bytes(_, from, to)
-  return links.bytes(from, to)
+  return links.ask("bytes", from, to) or 0
 end
 
 function Machines:drop(a, b)
-  links.cut({ a }, { b }, false)
-  links[self.is_cut[a .. " " .. b] and "cut" or "heal"]({ a }, { b }, true)
+  links.ask("cut", { a }, { b }, { is_hard = true })
+  links.ask(self.is_cut[a .. " " .. b] and "cut" or "heal", { a }, { b })
 end
 
 function Machines:advance(up_to)
