@@ -120,19 +120,4 @@ function M.check(what, rules, first, second)
   return settings
 end
 
----A text that is the same for equal settings. After a reload, a client finds its predecessor under this key.
----@param value any
----@return string
-function M.key_of(value)
-  if type(value) ~= "table" then
-    return ("%q"):format(value)
-  end
-  local parts = {}
-  for name, item in pairs(value) do
-    parts[#parts + 1] = name .. "=" .. M.key_of(item)
-  end
-  table.sort(parts)
-  return "{" .. table.concat(parts, ",") .. "}"
-end
-
 return M

@@ -14,13 +14,17 @@ local M = {}
 ---@field path string Without its first slash.
 ---@field query table<string, string>
 
+local function byte_of(hex)
+  return string.char(tonumber(hex, 16))
+end
+
+---A % without two digits stays, as in browsers.
 ---@param text string
 ---@return string
 local function unescape(text)
-  return (text:gsub("%%(%x%x)", function(digits)
-    return string.char(tonumber(digits, 16))
-  end))
+  return (text:gsub("%%(%x%x)", byte_of))
 end
+M.unescape = unescape
 
 ---The URL without what could be a secret: all in front of the last `@`, and the query. It also takes a text that is no URL.
 ---@param text string

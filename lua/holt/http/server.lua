@@ -10,7 +10,7 @@
 local Connection = require("holt.http.connection")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local read_text = require("holt.util.text").read
+local read_keys = require("holt.net.tls").read_all
 local scope = require("holt.script.scope")
 local tls = require("holt.link.tls")
 
@@ -170,19 +170,6 @@ end
 
 --- Keys ---------------------------------------------------------------------------------------------------------------
 
--- Without waiting: no event and no request may come before the script has set its handlers.
-local function read_keys(self)
-  local texts = {}
-  for i, path in ipairs(self.key_files) do
-    local text, err = read_text(path)
-    if not text then
-      return nil, err
-    end
-    texts[i] = text
-  end
-  return table.concat(texts, "\n")
-end
-
 -- Returns the error, if they cannot be used.
 local function use_keys(self, pem)
   local ok, err = self.listener:secure(pem)
@@ -217,7 +204,7 @@ local function watch_keys(self)
   while true do
     warn_of_expiry(self)
     core.sleep(tls.interval)
-    local pem, err = read_keys(self)
+    local pem, err = read_keys(self.key_files)
     if pem and pem ~= self.pem then
       err = use_keys(self, pem)
     end
@@ -282,8 +269,8 @@ end
 function Server.new(node, settings, key_files, wire)
   local self = setmetatable({ node = node, settings = settings, key_files = key_files, wire = wire, connections = {}, answers = {},
     used = { open = 0, idle = 0, work = 0, waiting = 0 }, files_max = files_max(), refusing = 0, told = {} }, Server)
-  local pem, err = read_keys(self)
-  if pem then
+  local pem, err = read_keys(key_files) -- without waiting: no event and no request may come before the script has set its handlers
+  if not err then
     self.listener, err = core.listen(settings.listen)
   end
   if self.listener and key_files[1] then

@@ -24,16 +24,7 @@ function M.escape(text)
   end))
 end
 
-local function byte_of(hex)
-  return string.char(tonumber(hex, 16))
-end
-
----A % without two digits stays, as in browsers.
----@param text string
----@return string
-function M.unescape(text)
-  return (text:gsub("%%(%x%x)", byte_of))
-end
+M.unescape = require("holt.connector.url").unescape
 
 -- Also one from table.pack.
 local function is_list(t)

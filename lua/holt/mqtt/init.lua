@@ -4,6 +4,7 @@
 -- After a reload, a client with the same settings goes on with the connections of its predecessor.
 -- @module holt.mqtt
 local arguments = require("holt.util.arguments")
+local canonical = require("holt.util.canonical")
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -276,7 +277,7 @@ end
 function M.new(first, second)
   local given = settings_of(first, second)
   connection.library()
-  local key, row = settings.key_of(given), stats.of("mqtt", given.name)
+  local key, row = canonical(given), stats.of("mqtt", given.name) -- after a reload, it finds its predecessor under this key
   given.client_id = given.client_id or ("holt%014x"):format(core.random() >> 8)
   given.publisher_id = given.publisher_id or given.client_id .. "-out"
   local link = { publisher = publisher.new(given, row), subscriber = subscriber.new(given, row), clients = 0 }

@@ -3,6 +3,7 @@
 -- A client belongs to the scope that made it. A reload passes its connection to the next run's client with the same options.
 -- @module holt.nats
 local arguments = require("holt.util.arguments")
+local canonical = require("holt.util.canonical")
 local config = require("holt.nats.config")
 local connection = require("holt.nats.connection")
 local core = require("holt.core")
@@ -11,7 +12,6 @@ local emitter = require("holt.script.emitter")
 local message = require("holt.nats.message")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
-local settings = require("holt.connector.settings")
 local subscription = require("holt.nats.subscription")
 
 local M = {}
@@ -268,7 +268,7 @@ function M.new(first, second)
   local self = setmetatable({ connection = connection.new(given), events = emitter.new("nats.events", EVENTS), parts = {},
     is_closed = false }, Client)
   self.message_class = message.class(self)
-  scope.add(CLIENT, self, nil, settings.key_of(given))
+  scope.add(CLIENT, self, nil, canonical(given))
   for _, former in ipairs(scope.formers(self)) do
     if not former.resource.is_closed then
       self.connection = former.resource.connection

@@ -63,10 +63,11 @@ function M.check_server(what, given)
   return { key_files = { tls.keys or tls.certificate, tls.key }, authority = tls.authority }
 end
 
+---The texts of several PEM files as one. It does not wait.
 ---@param paths string[]
 ---@return string|nil text Nil without paths, too.
 ---@return holt.Error? err
-local function read_all(paths)
+function M.read_all(paths)
   local texts = {}
   for i, path in ipairs(paths) do
     local text, err = read_text(path)
@@ -89,8 +90,8 @@ function M.context(plan)
   if plan.has_system_trust and not bundle then
     return errors.fail("wrong_authority", "this system has no CA certificates: install the package ca-certificates, or set SSL_CERT_FILE")
   end
-  local keys, keys_err = read_all(plan.key_files)
-  local authority, authority_err = read_all({ plan.authority })
+  local keys, keys_err = M.read_all(plan.key_files)
+  local authority, authority_err = M.read_all({ plan.authority })
   if keys_err or authority_err then
     return nil, keys_err or authority_err
   end

@@ -170,11 +170,6 @@ local function encode_scalar(value, oid)
   return encode_scalar(text)
 end
 
-local HEX = {} ---@type table<string, string>
-for byte = 0, 255 do
-  HEX[string.char(byte)] = ("%02x"):format(byte)
-end
-
 ---@param list table
 ---@param oid integer Of the elements.
 ---@param depth integer
@@ -195,7 +190,7 @@ local function encode_array(list, oid, depth)
       end
       text, problem = encode_array(item, oid, depth + 1)
     elseif type(item) == "string" and oid == BYTEA then
-      text = '"\\\\x' .. item:gsub(".", HEX) .. '"'
+      text = '"\\\\x' .. core.to_hex(item) .. '"'
     else
       text, problem = encode_scalar(item, oid)
       text = text and '"' .. text:gsub('["\\]', "\\%0") .. '"'

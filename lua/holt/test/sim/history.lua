@@ -5,7 +5,7 @@ local core = require("holt.core")
 local jobs = require("holt.test.sim.jobs")
 local ledger = require("holt.test.sim.ledger")
 local show = require("holt.util.show")
-local text_of = require("holt.test.sim.canonical")
+local text_of = require("holt.util.canonical")
 
 local M = {}
 

@@ -5,7 +5,7 @@
 -- - Two leases of a job do not overlap, and none begins after the job is acknowledged.
 -- @module holt.test.sim.jobs
 local ledger = require("holt.test.sim.ledger")
-local text_of = require("holt.test.sim.canonical")
+local text_of = require("holt.util.canonical")
 
 local M = {}
 

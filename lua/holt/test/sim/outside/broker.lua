@@ -1,29 +1,9 @@
---- What the stand-ins for MQTT and NATS share: filters, and the messages that the spec sees.
+--- What the stand-ins for MQTT and NATS share: the messages that the spec publishes and sees.
 -- @module holt.test.sim.outside.broker
 local json = require("holt.json")
 local waiting = require("holt.test.waiting")
 
 local M = {}
-
----Whether a topic matches a filter.
----@param filter string
----@param topic string
----@param syntax string Three characters: the separator, the wildcard for one level, and that for all further ones.
----@return boolean
-function M.matches(filter, topic, syntax)
-  local separator, one, rest = syntax:match("(.)(.)(.)")
-  local pattern = "(.-)%" .. separator
-  local levels = (topic .. separator):gmatch(pattern)
-  for wanted in (filter .. separator):gmatch(pattern) do
-    local level = levels()
-    if wanted == rest then
-      return level ~= nil or rest == "#" -- in MQTT it also matches the parent
-    elseif not level or wanted ~= one and wanted ~= level then
-      return false
-    end
-  end
-  return levels() == nil
-end
 
 ---Check what the spec publishes.
 ---@param topic any

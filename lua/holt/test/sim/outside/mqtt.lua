@@ -3,18 +3,15 @@
 -- @module holt.test.sim.outside.mqtt
 local broker = require("holt.test.sim.outside.broker")
 local lists = require("holt.util.lists")
+local mapping = require("holt.connector.mapping")
 
-local M = { methods = {} }
+local M = { methods = {}, verbs = {} }
 
-local SYNTAX, RETAINED = "/+#", 4
+local RETAINED = 4
 
 -- Remove the first item of the list whose field has this value, and return it.
 local function take(list, field, value)
   return lists.remove(list, (lists.find_by(list, field, value)))
-end
-
-local function matches(filter, topic)
-  return broker.matches(filter, topic, SYNTAX) and not (topic:find("^%$") and filter:find("^[+#]"))
 end
 
 local function send(session, delivery)
@@ -41,7 +38,7 @@ local function route(service, message)
   for _, session in ipairs(service.sessions) do
     local has_it = false
     for _, one in ipairs(session.subscriptions) do
-      local is_match = matches(one.pattern, message.topic)
+      local is_match = mapping.covers(one.pattern, message.topic, mapping.MQTT)
       if is_match and one.pattern ~= one.filter then
         groups[one.filter] = groups[one.filter] or {}
         groups[#groups + 1] = not groups[one.filter][1] and groups[one.filter] or nil
@@ -59,7 +56,7 @@ local function route(service, message)
   return is_heard
 end
 
-local verbs = {}
+local verbs = M.verbs
 
 function verbs.connect(line, id, is_persistent, has_identifiers, will)
   local sessions = line.service.sessions
@@ -98,7 +95,7 @@ function verbs.subscribe(line, number, filter, qos, identifier)
   table.insert(line.session.subscriptions, subscription)
   line:send("subscribed", number, qos)
   for _, message in ipairs(subscription.pattern == filter and line.service.retained or {}) do
-    if matches(filter, message.topic) then
+    if mapping.covers(filter, message.topic, mapping.MQTT) then
       deliver(subscription, message, RETAINED)
     end
   end
@@ -114,13 +111,6 @@ end
 
 function verbs.disconnect(line)
   line.will = nil
-end
-
----@param line holt.test.sim.ServedLine
----@param verb string
----@param ... any
-function M.hear(line, verb, ...)
-  verbs[verb](line, ...)
 end
 
 ---@param line holt.test.sim.ServedLine

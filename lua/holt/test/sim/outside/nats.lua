@@ -3,8 +3,9 @@
 local broker = require("holt.test.sim.outside.broker")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local mapping = require("holt.connector.mapping")
 
-local M = { methods = {} }
+local M = { methods = {}, verbs = {} }
 
 -- Returns whether a subscription has matched.
 local function route(service, message, sender)
@@ -18,7 +19,7 @@ local function route(service, message, sender)
   end
   for _, line in ipairs(service.lines) do
     for _, one in ipairs((line ~= sender or line.has_echo) and line.subscriptions or {}) do
-      local is_match = broker.matches(one.subject, message.topic, ".*>")
+      local is_match = mapping.covers(one.subject, message.topic, mapping.SUBJECTS)
       if is_match and not one.queue then
         deliver(line, one.number)
       elseif is_match then
@@ -33,7 +34,7 @@ local function route(service, message, sender)
   return is_heard
 end
 
-local verbs = {}
+local verbs = M.verbs
 
 function verbs.login(line, inbox, has_echo)
   line.subscriptions, line.has_echo = { { number = 0, subject = inbox } }, has_echo
@@ -63,13 +64,6 @@ function verbs.publish(line, message)
   elseif is_answered and message.reply and not is_heard then
     line:send(0, message.reply, nil, "", { Status = "503" })
   end
-end
-
----@param line holt.test.sim.ServedLine
----@param verb string
----@param ... any
-function M.hear(line, verb, ...)
-  verbs[verb](line, ...)
 end
 
 ---@param service holt.test.sim.Service

@@ -17,7 +17,8 @@ local LATENCIES = { 500, 2000, 20000 } -- a seed has one longest delay for each 
 
 ---What the stand-ins of one kind do.
 ---@class holt.test.sim.Protocol
----@field hear fun(line: holt.test.sim.ServedLine, ...: any) A message has arrived. It may wait.
+---@field hear? fun(line: holt.test.sim.ServedLine, ...: any) A message has arrived. It may wait.
+---@field verbs? table<string, function> In place of `hear`, by the first value of the message.
 ---@field closed? fun(line: holt.test.sim.ServedLine)
 ---@field start? fun(service: holt.test.sim.Service)
 ---@field methods? table<string, fun(service: holt.test.sim.Service, ...: any): any> More methods for the spec.
@@ -182,6 +183,8 @@ function Service:hear(node, number, verb, ...)
       finish(line)
     elseif verb == "dial" then
       accept(line)
+    elseif self.protocol.verbs then
+      self.protocol.verbs[message[1]](line, table.unpack(message, 2, message.n))
     else
       self.protocol.hear(line, table.unpack(message, 1, message.n))
     end

@@ -1,5 +1,5 @@
 --- A value as a text that equal values share, whatever the order of their keys.
--- @module holt.test.sim.canonical
+-- @module holt.util.canonical
 
 ---@param value any Plain data.
 ---@return string
