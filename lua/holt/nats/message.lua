@@ -1,5 +1,6 @@
 --- Messages of NATS: their headers on the way out, and what a handler gets.
 -- @module holt.nats.message
+local arguments = require("holt.util.arguments")
 local options = require("holt.util.options")
 
 local M = {}
@@ -15,15 +16,13 @@ function M.fields(what, headers)
   local fields, bytes = {}, #"NATS/1.0\r\n\r\n"
   for name, values in pairs(headers) do
     if type(name) ~= "string" or not name:find("^[!-9;-~]+$") then
-      error(("%s: the name of a header is ASCII without spaces and colons; this one is %q"):format(what, tostring(name)),
-        options.script_level())
+      arguments.refuse(what, "the name of a header is ASCII without spaces and colons; this one is %q", tostring(name))
     end
     for _, value in ipairs(type(values) == "table" and values or { values }) do
       if type(value) ~= "string" or value:find("[\0\r\n]") then
-        error(("%s: header '%s' must be a string without line ends and zero bytes, or a list of them"):format(what, name),
-          options.script_level())
+        arguments.refuse(what, "header '%s' must be a string without line ends and zero bytes, or a list of them", name)
       elseif #fields == 2 * FIELDS_MAX then
-        error(("%s: a message has at most %d headers"):format(what, FIELDS_MAX), options.script_level())
+        arguments.refuse(what, "a message has at most %d headers", FIELDS_MAX)
       end
       fields[#fields + 1], fields[#fields + 2] = name, value
       bytes = bytes + #name + #value + 4

@@ -4,6 +4,7 @@
 -- - Export: this node serves the subject, and asks NATS. The header `Holt-Timeout` carries the milliseconds that the caller has left.
 -- - No loops: a request that a node of this graph has exported is not imported, nor is one for a subject that this node exports.
 -- @module holt.nats.requests
+local arguments = require("holt.util.arguments")
 local bridges = require("holt.connector.bridge")
 local config = require("holt.nats.config")
 local core = require("holt.core")
@@ -13,7 +14,6 @@ local errors = require("holt.errors")
 local handlers = require("holt.script.handlers")
 local mapping = require("holt.connector.mapping")
 local message = require("holt.nats.message")
-local options = require("holt.util.options")
 local subscription = require("holt.nats.subscription")
 
 local M = {}
@@ -150,8 +150,7 @@ function M.attach(client, bridge, given)
   local imports = bridges.mappings("import_requests", given.import_requests, syntax, mapping.SUBJECTS)
   for _, export in ipairs(bridges.mappings("export_requests", given.export_requests, mapping.SUBJECTS, syntax)) do
     if core.subject_problem(export.from, false) then
-      error(("node:bridge: option 'export_requests' names whole subjects, as node:serve does; %q has a wildcard"):format(export.from),
-        options.script_level())
+      arguments.refuse("node:bridge", "option 'export_requests' names whole subjects, as node:serve does; %q has a wildcard", export.from)
     end
     local served, err = handlers.serve(node, export.from, exporter(client, bridge, assert(export:translate(export.from))), concurrency)
     if not served then

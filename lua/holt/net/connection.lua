@@ -5,6 +5,7 @@
 --   resets the connection, because a part of it may have left.
 -- - A connection of a run of the script closes with that run, unless `holt.stash` holds it.
 -- @module holt.net.connection
+local arguments = require("holt.util.arguments")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -54,19 +55,13 @@ local function acquire(lock)
   return lock
 end
 
----@param format string
----@param ... any
-local function misuse(format, ...)
-  error(format:format(...), options.script_level())
-end
-
 ---@param name string
 ---@param timeout any
 ---@param default? number
 ---@return number|nil
 local function seconds(name, timeout, default)
   if timeout ~= nil and not (type(timeout) == "number" and timeout >= 0) then -- luacheck: ignore 581
-    misuse("connection:%s: the time-out must be a number of seconds, got %s", name, tostring(timeout))
+    arguments.refuse("connection:" .. name, "the time-out must be a number of seconds, got %s", tostring(timeout))
   end
   return timeout or default
 end
@@ -76,7 +71,7 @@ end
 ---@param least integer
 local function check_count(name, count, least)
   if type(count) ~= "number" or (math.tointeger(count) or -1) < least then
-    misuse("connection:%s: expected a number of bytes from %d on, got %s", name, least, tostring(count))
+    arguments.refuse("connection:" .. name, "expected a number of bytes from %d on, got %s", least, tostring(count))
   end
 end
 
@@ -128,7 +123,7 @@ end
 
 function Connection:read_until(delimiter, timeout)
   if type(delimiter) ~= "string" or delimiter == "" then
-    misuse("connection:read_until: the delimiter must be a string that is not empty")
+    arguments.refuse("connection:read_until", "the delimiter must be a string that is not empty")
   end
   return received(self, self.stream:read_until(delimiter, self.max_bytes, seconds("read_until", timeout, self.read_timeout)))
 end
@@ -165,7 +160,7 @@ end
 
 function Connection:write(bytes, timeout)
   if type(bytes) ~= "string" then
-    misuse("connection:write: expected a string, got %s", type(bytes))
+    arguments.refuse("connection:write", "expected a string, got %s", type(bytes))
   end
   timeout = seconds("write", timeout, self.write_timeout)
   local stream = self.stream
@@ -220,7 +215,7 @@ end
 function Connection:start_tls(given)
   local what = "connection:start_tls"
   if self.secured or given == false or given ~= nil and given ~= true and type(given) ~= "table" and self.host then
-    misuse("%s: %s", what, self.secured and "the connection has TLS already" or "expected a table of options")
+    arguments.refuse(what, "%s", self.secured and "the connection has TLS already" or "expected a table of options")
   end
   local plan = self.host and tls.check_client(what, given or true, self.host) or tls.check_server(what, given or true)
   return M.secure(self, plan --[[@as holt.TlsPlan]], self.timeout)
@@ -300,7 +295,7 @@ end
 ---@param address any
 function M.check_address(what, address)
   if type(address) ~= "string" or address:find("\0", 1, true) then
-    misuse('%s: expected an address such as "127.0.0.1:7000" or "unix:PATH", got %s', what,
+    arguments.refuse(what, 'expected an address such as "127.0.0.1:7000" or "unix:PATH", got %s',
       type(address) == "string" and "a string with a zero byte" or type(address))
   end
 end

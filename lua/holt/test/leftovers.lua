@@ -71,10 +71,6 @@ local function read(path)
   return file and file:read("a") or ""
 end
 
-local function own_pid()
-  return core.pid()
-end
-
 -- By number, since a process changes its command when it calls exec.
 local function processes(pid)
   local list = {}
@@ -98,19 +94,14 @@ end
 -- A socket by its number in the system, with its addresses.
 local function socket_name(inode)
   for _, file in ipairs({ "tcp", "tcp6", "udp", "udp6", "unix" }) do
-    local lines = io.open("/proc/net/" .. file)
-    for line in lines and lines:lines() or function() end do
+    for line in read("/proc/net/" .. file):gmatch("[^\n]+") do
       if line:find("%f[%d]" .. inode .. "%f[%D]") then
-        lines:close()
         local from, to = line:match(": (%x+:%x+) (%x+:%x+)")
         if not from then
           return "the socket " .. (line:match("%S+$") or file)
         end
         return ("the socket %s%s"):format(address(from), to:find(":0000$") and "" or " to " .. address(to))
       end
-    end
-    if lines then
-      lines:close()
     end
   end
   return "a socket"
@@ -142,7 +133,7 @@ end
 function M.snapshot()
   collectgarbage()
   collectgarbage()
-  local pid = own_pid()
+  local pid = core.pid()
   return { counts = core.handles(), files = files(pid), processes = processes(pid), tasks = tasks() }
 end
 

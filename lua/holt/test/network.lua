@@ -4,6 +4,7 @@
 -- is busy does not hold up the nodes; lua/holt/test/links.lua is its other half.
 -- @module holt.test.network
 local core = require("holt.core")
+local wait_queue = require("holt.util.wait_queue")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -25,6 +26,7 @@ local SEGMENT = 0.005 -- seconds that one read takes on a link with limited band
 ---@field private uplinks table<string, integer|false> Bytes a second, by "from".
 ---@field private free_at table<string, number> When a way or an uplink has passed all that it was given.
 ---@field private counts table<string, integer> Bytes, by "from to".
+---@field package held holt.WaitQueue The tasks that wait behind a cut.
 ---@field private doors table<string, table> By the name of the node.
 ---@field private pids table<integer, string> Names of nodes by process.
 local Network = {}
@@ -33,7 +35,7 @@ Network.__index = Network
 ---@return holt.test.Network
 function M.new()
   return setmetatable({ cuts = {}, delays = {}, rates = {}, uplinks = {}, free_at = {}, counts = {}, doors = {}, pids = {}, pairs = {},
-    healed = core.gate(), connections = 0, resets = 0, allowances = {} }, Network)
+    held = wait_queue.new(), connections = 0, resets = 0, allowances = {} }, Network)
 end
 
 -- --- Rules for pairs of nodes -----------------------------------------------------------------------------------
@@ -109,7 +111,7 @@ local function pass(self, from, to)
     elseif not cut then
       return true
     end
-    self.healed:wait()
+    self.held:wait()
   end
 end
 
@@ -240,11 +242,7 @@ function Network:door(name, address, target)
   end
   self.doors[name] = door
   core.go(function()
-    while true do
-      local near = listener:accept()
-      if not near then
-        return
-      end
+    for near in function() return listener:accept() end do
       core.go(serve, self, near, door)
     end
   end)
@@ -282,7 +280,7 @@ function Network:close()
   for pair in pairs(self.pairs) do
     close(pair)
   end
-  self:wake()
+  self.held:wake_all()
 end
 Network.__close = Network.close
 
@@ -318,7 +316,7 @@ function Network:cut(from, to, given)
       close(pair)
     end
   end
-  self:wake()
+  self.held:wake_all()
 end
 
 ---Reset each of the next `count` connections when it has carried 1 to `bytes_max` bytes, in both directions together.
@@ -332,12 +330,6 @@ function Network:reset_after(count, bytes_max, seed)
   end
 end
 
----Wake the tasks that wait behind a cut, so that they look again.
-function Network:wake()
-  self.healed:open()
-  self.healed = core.gate()
-end
-
 ---Let bytes pass between the nodes of two lists again; without lists between all.
 ---@param from? string[]
 ---@param to? string[]
@@ -349,7 +341,7 @@ function Network:heal(from, to)
       set(self.cuts, a, b, (a ~= ANYBODY and b ~= ANYBODY) and false or nil)
     end)
   end
-  self:wake()
+  self.held:wake_all()
 end
 
 ---Bytes between the nodes of two lists take this long, each way.

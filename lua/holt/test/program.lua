@@ -58,11 +58,7 @@ M.own = M.holt
 -- --- Starting ---------------------------------------------------------------------------------------------------
 
 local function gather(self, stream, which)
-  while true do
-    local line = stream:read_line()
-    if not line then
-      break
-    end
+  for line in function() return stream:read_line() end do
     table.insert(self.lines, { which = which, text = line })
   end
   stream:close()

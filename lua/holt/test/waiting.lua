@@ -26,8 +26,11 @@ function M.seconds(seconds)
 end
 
 ---Raise an error at the line of the spec that is running, or where there is none, at the one that called the kit.
----@param message string
-function M.fail(message)
+---@param message string A format, if values follow.
+---@param ... any
+---@return any never
+function M.fail(message, ...)
+  message = select("#", ...) > 0 and message:format(...) or message
   local level, caller = 2, nil
   while true do
     local info = debug.getinfo(level, "S")

@@ -18,11 +18,7 @@ function M.new()
 end
 
 local function pass_lines(stream, on_line, child, which)
-  while true do
-    local line = stream:read_line()
-    if not line then
-      break
-    end
+  for line in function() return stream:read_line() end do
     on_line(child, line, which)
   end
   stream:close()

@@ -25,9 +25,7 @@ end
 -- Each gets the run in place of `s`.
 local methods = {}
 
-local function refuse(format, ...)
-  waiting.fail(format:format(...))
-end
+local refuse = waiting.fail
 
 local function microseconds(seconds)
   if type(seconds) ~= "number" or not (seconds >= 0 and seconds <= 1e9) then

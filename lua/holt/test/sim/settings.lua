@@ -47,9 +47,7 @@ local RULES = {
 ---@field allowed table<string, true>
 ---@field on_story? fun(time: number, text: string)
 
-local function refuse(format, ...)
-  waiting.fail(format:format(...))
-end
+local refuse = waiting.fail
 
 ---The text of a script.
 ---@param path string

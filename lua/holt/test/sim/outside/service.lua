@@ -44,9 +44,7 @@ Service.__index = Service
 local Line = {}
 Line.__index = Line
 
-local function refuse(format, ...)
-  waiting.fail(format:format(...))
-end
+local refuse = waiting.fail
 
 -- --- Lines --------------------------------------------------------------------------------------------------------
 
