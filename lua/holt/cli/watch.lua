@@ -92,7 +92,7 @@ function verb.run(values, arguments)
     end
   end
   if not about or err then
-    term.stop(asking.EXIT[err.code] or 1, "watch: %s", tostring(err))
+    return term.stop(asking.EXIT[err.code] or 1, "watch: %s", tostring(err))
   end
   local function leave()
     session:close()

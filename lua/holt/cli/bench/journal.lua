@@ -28,10 +28,10 @@ end
 
 --- The writer ------------------------------------------------------------------------------------------------------------
 
--- A caller with one emit under way, until `is_over`.
-local function emitter(log)
+-- A caller with one emit under way, until `is_over`, or until the callers have had enough.
+local function emitter(log, has_enough)
   return function(callers)
-    while not callers.is_over do
+    while not (callers.is_over or has_enough and has_enough(callers.done)) do
       assert(log:emit("E", PAYLOAD))
       callers.done = callers.done + 1
     end
@@ -51,12 +51,10 @@ local function feed(node, log, name, seconds)
     return report.join(report.start(CALLERS[name], emitter(log), { done = 0 }))
   end
   local ends = CALLERS[name] == 1 and core.now() + seconds
-  report.join(report.start(CALLERS[name], function(callers)
-    while not (ends and core.now() >= ends) and callers.done < CATCHUP_ENTRIES do
-      assert(log:emit("E", PAYLOAD))
-      callers.done = callers.done + 1
-    end
-  end, { done = 0 }))
+  local function has_enough(done)
+    return ends and core.now() >= ends or done >= CATCHUP_ENTRIES
+  end
+  report.join(report.start(CALLERS[name], emitter(log, has_enough), { done = 0 }))
   report.tell({ listening = node:status().listen[1], next = log:stats().next })
 end
 

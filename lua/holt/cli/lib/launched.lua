@@ -2,6 +2,7 @@
 -- @module holt.cli.lib.launched
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
+local read = require("holt.util.text").read
 local lists = require("holt.util.lists")
 
 local M = {}
@@ -15,12 +16,6 @@ local QUESTION = [[(function()
     topology = os.getenv("HOLT_UP_FILE"), restarts = os.getenv("HOLT_UP_RESTARTS"),
     drain_timeout = node and (node:settings().drain_timeout or {}).value }
 end)()]]
-
--- A file of /proc, whole; nil when there is none.
-local function read(path)
-  local file <close> = io.open(path)
-  return file and file:read("a")
-end
 
 -- The fields of /proc/PID/stat behind the program's name: state, parent, ...
 local function stat(pid)
