@@ -18,7 +18,6 @@ local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
 local STEP_BYTES, STEP_LINES = 128 * 1024, 1000
-local PIECE = 64 * 1024
 local LONGEST = 64 * 1024 * 1024 -- bytes of a line: the largest entry, with every byte escaped
 local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
@@ -72,13 +71,6 @@ end
 ---@param file file*
 ---@param path string
 function Import:read(file, path)
-  local function read()
-    local piece, why = file:read(PIECE)
-    if why then
-      error(errors.new("io", ("cannot read %s: %s"):format(path, why)), 0)
-    end
-    return piece
-  end
   local number
   local reader = reading.new(function(doubt)
     self.doubts = self.doubts + 1
@@ -86,7 +78,7 @@ function Import:read(file, path)
       term.say("import: warning: line %d: %s", number, doubt)
     end
   end)
-  for at, text in input.lines(read, path, LONGEST) do
+  for at, text in input.lines(input.pieces(file, path), path, LONGEST) do
     number = at
     local items, problem, begun = reader:take(text)
     if begun then
@@ -232,15 +224,15 @@ function Import:write(carrier)
   end
 end
 
----@param file file*
----@param path string
 ---@param values table
+---@param arguments string[]
 ---@return integer
-local function run(file, path, values)
+local function run(values, arguments)
+  local file = (arguments[1] or "-") == "-" and io.stdin or transfer.must(io.open(arguments[1], "r"))
   local steps <close> = not values.check and spool.new() or nil
   local import = setmetatable({ spool = steps, objects = {}, largest = {}, entries = 0, wrong = 0, doubts = 0, items = {}, lines = {},
     bytes = 0 }, Import)
-  import:check(file, path, values.strict)
+  import:check(file, file == io.stdin and "standard input" or arguments[1], values.strict)
   local told = ("import: %d objects, %d entries"):format(#import.objects, import.entries)
   if values.check then
     term.say("%s: all lines are good, nothing was changed", told)
@@ -269,15 +261,5 @@ return {
     { "strict", help = "change nothing if the input gets a warning, such as for an unknown field" }
   ),
   arguments = { min = 0, max = 1, names = "[FILE]" },
-  run = function(values, arguments)
-    local file, why = io.stdin, nil
-    if arguments[1] and arguments[1] ~= "-" then
-      file, why = io.open(arguments[1], "r")
-    end
-    if not file then
-      term.say("import: %s", why)
-      return 1
-    end
-    return transfer.guard("import", run, file, file == io.stdin and "standard input" or arguments[1], values)
-  end,
+  run = run,
 }

@@ -4,6 +4,7 @@ local arguments = require("holt.util.arguments")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local secret = require("holt.util.secret")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -34,10 +35,7 @@ M.TLS = { authority = { "string" }, keys = { "string" }, name = { "string" }, ve
 ---@param own table<string, holt.OptionRule>
 ---@return table<string, holt.OptionRule>
 function M.rules(own)
-  for name, rule in pairs(COMMON) do
-    own[name] = own[name] or rule
-  end
-  return own
+  return tables.merged(COMMON, own)
 end
 
 ---Read a password or a token for one connection.
@@ -110,10 +108,7 @@ function M.check(what, rules, first, second)
   elseif second ~= nil and first ~= options.api then
     arguments.refuse(what, "give a URL and a table of options, or only that table")
   end
-  local settings = {}
-  for name, value in pairs(options.check(what, given --[[@as table?]], rules)) do
-    settings[name] = value
-  end
+  local settings = tables.merged(options.check(what, given --[[@as table?]], rules))
   if type(first) == "string" then
     if settings.url then
       arguments.refuse(what, "the URL is given twice: as the first argument, and as option 'url'")
@@ -123,21 +118,6 @@ function M.check(what, rules, first, second)
   M.check_source(what, "password", settings.password)
   settings.tls = M.check_tls(what, settings.tls)
   return settings
-end
-
----A text that is the same for equal settings. After a reload, a client finds its predecessor under this key.
----@param value any
----@return string
-function M.key_of(value)
-  if type(value) ~= "table" then
-    return ("%q"):format(value)
-  end
-  local parts = {}
-  for name, item in pairs(value) do
-    parts[#parts + 1] = name .. "=" .. M.key_of(item)
-  end
-  table.sort(parts)
-  return "{" .. table.concat(parts, ",") .. "}"
 end
 
 return M

@@ -2,6 +2,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local prompt = require("holt.cli.lib.prompt")
 local show = require("holt.util.show")
@@ -19,17 +20,9 @@ local NODE_METHODS = { "connect(", "listen(", "peers()", "status()", "events:on(
 local function watch(log, values, state)
   local reader = log:read({ cursor = values.cursor, from = "now", follow = true })
   core.go(function()
-    while true do
-      local ok, entry = pcall(reader)
-      if ok and not entry then
-        return
-      elseif ok then
-        state.say(("%s%s %s"):format(entry.name, entry.key and " key " .. show.text(entry.key) or "", show.text(entry.payload)))
-      elseif errors.is(entry) and entry.position then
-        state.say(open.problem_text(entry))
-      else
-        error(entry, 0)
-      end
+    for _, entry, problem in open.entries(reader) do
+      state.say(problem and open.problem_text(problem)
+        or ("%s%s %s"):format(entry.name, entry.key and " key " .. show.text(entry.key) or "", show.text(entry.payload)))
     end
   end)
 end
@@ -60,27 +53,15 @@ local function environment(log, state)
 end
 
 local function words(log)
-  local list = { 'emit("', "log", "node", "print(", "holt", "holt.sleep(" }
+  local list = lists.joined({ 'emit("', "log", "node", "print(", "holt", "holt.sleep(" }, log.codecs:names())
   for _, name in ipairs(LOG_METHODS) do
     list[#list + 1] = "log:" .. name
   end
   for _, name in ipairs(NODE_METHODS) do
     list[#list + 1] = "node:" .. name
   end
-  for _, name in ipairs(log.codecs:names()) do
-    list[#list + 1] = name
-  end
   table.sort(list)
   return list
-end
-
-local function compile(text, env)
-  local expression = text:match("^%s*=(.*)$")
-  if expression then
-    return load("return " .. expression, "=prompt", "t", env), true
-  end
-  local chunk, problem = load(text, "=prompt", "t", env)
-  return chunk, false, problem
 end
 
 -- Run it in a task of its own, which Ctrl-C cancels.
@@ -123,11 +104,12 @@ local function run_chunk(chunk, is_expression, state)
 end
 
 local function run_text(text, state)
-  local chunk, is_expression, problem = compile(text, state.env)
+  local expression = text:match("^%s*=(.*)$")
+  local chunk, problem = load(expression and "return " .. expression or text, "=prompt", "t", state.env)
   if chunk then
-    run_chunk(chunk, is_expression, state)
+    run_chunk(chunk, expression ~= nil, state)
   else
-    state.say(problem or select(2, load("return " .. text:match("^%s*=(.*)$"), "=prompt")))
+    state.say(problem)
   end
 end
 

@@ -12,14 +12,11 @@ local verb = {
     { "holt journal verify --db data", "says how many entries are in order" },
     { "holt journal verify --db data && echo sound", "the exit code tells" },
   },
-  flags = open.flags(open.kept),
+  flags = open.kept,
 }
 
 function verb.run(values)
-  local log, code = open.open(values, true)
-  if not log then
-    return code
-  end
+  local log = open.open(values, true)
   local ok, result = log:verify({
     progress = function(done, total)
       progress_bar("verifying", done / math.max(total, 1))

@@ -2,7 +2,9 @@
 -- @module holt.cli.lib.ask
 local control = require("holt.control")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
+local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")
 
 local M = {}
@@ -39,8 +41,7 @@ M.REMOTE = {
 ---@param ... holt.Flag
 ---@return holt.Flag[]
 function M.remote_flags(...)
-  local list = M.flags(...)
-  return table.move(M.REMOTE, 1, #M.REMOTE, #list + 1, list)
+  return lists.joined(M.flags(...), M.REMOTE)
 end
 
 ---The flags that limit a verb to some of the nodes that run here. Their variables limit every verb that looks for nodes.
@@ -211,10 +212,7 @@ end
 ---@return string? problem
 ---@return integer? exit
 local function client_by_address(values, given, is_for_subjects)
-  local addresses = {}
-  for address in given:gmatch("[^,%s]+") do
-    addresses[#addresses + 1] = address
-  end
+  local addresses = lists.matches(given, "[^,%s]+")
   if values.node or values.control or not addresses[1] then
     return nil, addresses[1] and "give only one of --connect, --node and --control" or "--connect needs an address, such as host:7001", 2
   end
@@ -225,9 +223,14 @@ local function client_by_address(values, given, is_for_subjects)
   return client
 end
 
--- A connection to the chosen node; or nil, the message, and the exit code. HOLT_CONNECT may be meant for a node that runs here, so it
--- counts only where none does.
-local function client_of(values, is_for_subjects)
+---A connection to the chosen node; or nil, the message, and the exit code. HOLT_CONNECT may be meant for a node that runs here, so it
+---counts only where none does.
+---@param values table
+---@param is_for_subjects? boolean With --connect, the verb can do without shared objects.
+---@return holt.ControlClient|nil
+---@return string? problem
+---@return integer? exit
+function M.client(values, is_for_subjects)
   local path, name = M.wanted(values)
   local addresses = values.connect and from_environment("HOLT_CONNECT")
   if values.connect and values.connect[1] then
@@ -253,13 +256,14 @@ local function client_of(values, is_for_subjects)
   return nil, ("which node? %s run here; give --node NAME, or --control PATH"):format(names_of(list)), 2
 end
 
----For a verb that asks several questions.
+---The same, but it stops the verb if there is none.
 ---@param values table
----@param is_for_subjects? boolean With --connect, the verb can do without shared objects.
----@return holt.ControlClient|nil
----@return string? problem
----@return integer? exit
-M.client = client_of
+---@param is_for_subjects? boolean
+---@return holt.ControlClient
+function M.connect(values, is_for_subjects)
+  local client, problem, exit = M.client(values, is_for_subjects)
+  return client or term.stop(exit or 1, "%s", problem)
+end
 
 ---Whether a node answers at all within this time; nil and the error when not.
 ---@param client holt.ControlClient
@@ -347,11 +351,7 @@ function M.ask_all(values, request)
   M.tell_namesakes(running)
   for i, found in ipairs(running) do
     tasks[i] = core.go(function()
-      local asked = {}
-      for key, value in pairs(request) do
-        asked[key] = value
-      end
-      local answer, why = M.question(found.client, values, asked)
+      local answer, why = M.question(found.client, values, tables.merged(request))
       if answer then
         list[#list + 1] = answer
       else
@@ -372,7 +372,7 @@ end
 ---@return any answer
 ---@return integer? exit
 function M.ask(values, request, changes)
-  local client, problem, code = client_of(values)
+  local client, problem, code = M.client(values)
   local answer
   if client then
     answer, problem, code = M.question(client, values, request, changes)

@@ -2,6 +2,8 @@
 -- @module holt.cli.lib.launched
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
+local read = require("holt.util.text").read
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -15,19 +17,9 @@ local QUESTION = [[(function()
     drain_timeout = node and (node:settings().drain_timeout or {}).value }
 end)()]]
 
--- A file of /proc, whole; nil when there is none.
-local function read(path)
-  local file <close> = io.open(path)
-  return file and file:read("a")
-end
-
 -- The fields of /proc/PID/stat behind the program's name: state, parent, ...
 local function stat(pid)
-  local fields = {}
-  for field in ((read(("/proc/%d/stat"):format(pid)) or ""):match("^.*%)(.*)$") or ""):gmatch("%S+") do
-    fields[#fields + 1] = field
-  end
-  return fields
+  return lists.matches((read(("/proc/%d/stat"):format(pid)) or ""):match("^.*%)(.*)$") or "", "%S+")
 end
 
 ---Whether a process runs: one that has ended and that its parent has not looked at does not.

@@ -4,6 +4,7 @@
 -- its order, and has an actor while messages are under way; so the function may wait, and holds up only its own line.
 -- @module holt.test.sim.outside.service
 local dice = require("holt.test.sim.dice")
+local lists = require("holt.util.lists")
 local parcel = require("holt.test.sim.parcel")
 local urls = require("holt.connector.url")
 local waiting = require("holt.test.waiting")
@@ -16,7 +17,8 @@ local LATENCIES = { 500, 2000, 20000 } -- a seed has one longest delay for each 
 
 ---What the stand-ins of one kind do.
 ---@class holt.test.sim.Protocol
----@field hear fun(line: holt.test.sim.ServedLine, ...: any) A message has arrived. It may wait.
+---@field hear? fun(line: holt.test.sim.ServedLine, ...: any) A message has arrived. It may wait.
+---@field verbs? table<string, function> In place of `hear`, by the first value of the message.
 ---@field closed? fun(line: holt.test.sim.ServedLine)
 ---@field start? fun(service: holt.test.sim.Service)
 ---@field methods? table<string, fun(service: holt.test.sim.Service, ...: any): any> More methods for the spec.
@@ -42,9 +44,7 @@ Service.__index = Service
 local Line = {}
 Line.__index = Line
 
-local function refuse(format, ...)
-  waiting.fail(format:format(...))
-end
+local refuse = waiting.fail
 
 -- --- Lines --------------------------------------------------------------------------------------------------------
 
@@ -97,12 +97,7 @@ local function finish(line)
     return
   end
   line.is_over, service.by_number[line.key] = true, nil
-  for i, other in ipairs(service.lines) do
-    if other == line then
-      table.remove(service.lines, i)
-      return service.protocol.closed and service.protocol.closed(line)
-    end
-  end
+  return lists.remove(service.lines, line) and service.protocol.closed and service.protocol.closed(line)
 end
 
 ---@param ... any
@@ -186,6 +181,8 @@ function Service:hear(node, number, verb, ...)
       finish(line)
     elseif verb == "dial" then
       accept(line)
+    elseif self.protocol.verbs then
+      self.protocol.verbs[message[1]](line, table.unpack(message, 2, message.n))
     else
       self.protocol.hear(line, table.unpack(message, 1, message.n))
     end
