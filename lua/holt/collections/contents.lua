@@ -288,7 +288,7 @@ function M.check(handle, given)
       object.check_export(handle, given, name, LISTS[name], 5)
     end
   end
-  local wrong = known.next and given.next ~= nil and M.RULES.next(given.next)
+  local wrong = handle.kind == "queue" and given.next ~= nil and M.RULES.next(given.next)
   if wrong then
     error(("queue:import: 'next' %s"):format(wrong), 4)
   end

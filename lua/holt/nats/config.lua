@@ -79,10 +79,8 @@ end
 ---@param given table
 ---@return holt.NatsServer[]
 local function read_servers(given)
-  local servers, texts = {}, given.url or "nats://127.0.0.1"
-  if type(texts) == "string" then
-    texts = lists.matches(texts:gsub(",%s*(%a+://)", "\0%1"), "[^\0]*")
-  end
+  local servers, urls = {}, given.url or "nats://127.0.0.1"
+  local texts = type(urls) == "table" and urls or lists.matches(urls:gsub(",%s*(%a+://)", "\0%1"), "[^\0]*")
   for i, text in ipairs(texts) do
     servers[i] = read_server(text, given)
   end

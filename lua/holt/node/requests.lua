@@ -15,7 +15,6 @@ local CALL_RULES = { timeout = { "seconds" } }
 local Node = {}
 M.methods = Node
 
----@class holt.Service
 local Service = {}
 Service.__index = Service
 

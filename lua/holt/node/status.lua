@@ -30,8 +30,8 @@ end
 ---slowest_handler; in a cluster also members pending in_progress partial log_bytes.
 function Node:stats()
   local stats, err = node_stats(self)
-  local status = stats and self.cluster_settings.has_cluster and core.cluster_status(self)
-  if status then
+  local status = stats and self.cluster_settings.has_cluster and core.cluster_status(self) or nil
+  if stats and status then
     stats.members, stats.pending, stats.log_bytes = #status.members, status.pending, status.log_bytes
     stats.in_progress, stats.partial = status.last - status.commit, 0
   end

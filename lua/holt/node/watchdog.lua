@@ -33,7 +33,7 @@ end
 
 -- Something held the loop for long: whose it was cannot be told, so all hear it. The log knows already.
 core.on_slow(function(where, seconds)
-  for _, node in ipairs(nodes.all()) do
+  for _, node in ipairs(nodes.all() --[=[@as table[]]=]) do
     node.events:fire("slow_handler", where, seconds)
   end
 end)

@@ -37,7 +37,7 @@ end
 ---@param words? string What is expected; by default "a" and that type.
 function M.expect(what, value, kind, words)
   if type(value) ~= kind then
-    M.refuse(what, "expected %s, got %s", words or "a " .. kind, type(value))
+    M.refuse(what, "expected %s, got %s", words or ("a " .. kind), type(value))
   end
 end
 

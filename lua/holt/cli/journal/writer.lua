@@ -20,7 +20,7 @@ local Writer = {}
 Writer.__index = Writer
 
 ---The name, the bytes and the key of a line's entry; false for a line that makes none; or nil and the reason why it is refused.
----@param log holt.Log
+---@param log { codecs: table } A journal.
 ---@param line string|false
 ---@param place? holt.LinePlace
 ---@return string|false|nil name
@@ -63,7 +63,7 @@ function Writer:write(number, name, bytes, key)
   core.go(function()
     local hash, err = core.journal_emit(self.log[1], name, bytes, nil, nil, key)
     self.pending, self.written = self.pending - 1, self.written + (hash and 1 or 0)
-    if not hash then
+    if err then
       self.on_failure(number, err, IS_FATAL[err.code])
     end
     self.answers:wake_all()
