@@ -245,12 +245,6 @@ static int l_journal_close(lua_State *L) {
   return 1;
 }
 
-static int l_journal_is_open(lua_State *L) {
-  struct lua_journal *journal = holt__check_journal(L, 1);
-  lua_pushboolean(L, journal->journal != NULL && !holt_node_is_closing(journal->node->node));
-  return 1;
-}
-
 /* --- For the node -------------------------------------------------------------------------------------- */
 
 void holt__journals_told(struct lua_node *node, const struct holt_journal *about) {
@@ -269,10 +263,11 @@ void holt__journals_shut(struct lua_node *node) {
 }
 
 void holt_binding_journals(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"journal_open", l_journal_open},       {"journal_names", l_journal_names},
-      {"journal_close", l_journal_close},     {"journal_is_open", l_journal_is_open},
-      {"journal_emit", holt__l_journal_emit}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"journal_open", l_journal_open},
+                                       {"journal_names", l_journal_names},
+                                       {"journal_close", l_journal_close},
+                                       {"journal_emit", holt__l_journal_emit},
+                                       {NULL, NULL}};
   luaL_newmetatable(L, JOURNAL);
   lua_pushcfunction(L, l_journal_gc);
   lua_setfield(L, -2, "__gc");

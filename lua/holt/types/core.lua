@@ -505,10 +505,6 @@ function core.journal_names(node) end
 function core.journal_close(box) end
 
 ---@param box userdata
----@return boolean
-function core.journal_is_open(box) end
-
----@param box userdata
 ---@param name string
 ---@param payload string
 ---@param holders? integer
