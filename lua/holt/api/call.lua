@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local must = require("holt.util.must")
 
 local M = {}
 
@@ -41,19 +42,7 @@ function M.fail(code, format, ...)
   error(errors.new(code, format:format(...)), 0)
 end
 
----Raise the error of a result.
----@param value any
----@param err? any
----@param ... any
----@return any ...
-function M.must(value, err, ...)
-  if value == nil and err then
-    error(err, 0)
-  end
-  return value, err, ...
-end
-
-local fail, must = M.fail, M.must
+local fail = M.fail
 
 ---@param request { name: string }
 ---@return string name One that an object can have.

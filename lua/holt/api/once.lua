@@ -12,6 +12,7 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local must = require("holt.util.must")
 local uuid = require("holt.uuid")
 
 local M = {}
@@ -19,7 +20,7 @@ local M = {}
 local REMEMBER = 3600 -- seconds
 local RECORDS = { key_codec = "raw", codec = "raw", ttl = REMEMBER }
 local REPEATED = {} -- raised by `commit`
-local fail, must = calls.fail, calls.must
+local fail = calls.fail
 
 ---@param call holt.api.Call
 ---@return any map

@@ -13,6 +13,7 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local events = require("holt.http.events")
 local jsonable = require("holt.util.jsonable")
+local must = require("holt.util.must")
 local origins = require("holt.http.origins")
 local places = require("holt.api.places")
 local responses = require("holt.http.response")
@@ -175,7 +176,7 @@ local function stream_of(door, operation, fields, caller, is_outdated)
       elseif value == nil then -- only an id
         return stream:_advance(opts.id)
       end
-      return stream:send(type(value) == "string" and value or calls.must(jsonable.encode(value)), opts)
+      return stream:send(type(value) == "string" and value or must(jsonable.encode(value)), opts)
     end }
     function connection.recheck()
       if is_outdated() then

@@ -4,6 +4,7 @@ local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local loop = require("holt.util.loop")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local show = require("holt.util.show")
@@ -30,15 +31,6 @@ local JOBS_RULES = tables.merged(GET_RULES, { state = { "string", values = M.FIL
 local STEER_RULES = { timeout = { "seconds" } }
 
 -- A reader fails when the node is closed, and at a client that no member serves. The functions of this module raise that error.
----@return any ...
-local function must(...)
-  local first, err = ...
-  if first == nil and err ~= nil then
-    error(err, 0)
-  end
-  return ...
-end
-
 -- Call `f`, and return the error of a reader that it raises.
 ---@param f function
 ---@return any ...

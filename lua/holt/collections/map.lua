@@ -6,6 +6,7 @@ local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local loop = require("holt.util.loop")
 local initial = require("holt.collections.initial")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local ranges = require("holt.collections.range")
@@ -256,10 +257,7 @@ local function open_view(self, method, opts)
     range = ranges.new(self, "map:" .. method, options.check("map:" .. method, opts, LOOP_RULES))
     object.must_prepare(self, method, { linearizable = opts.linearizable, timeout = opts.timeout }, 1)
   end
-  local next_entry, err, _, view = core.object_pairs(self[1], false, range.prefix, range.after, range.limit)
-  if not next_entry then
-    error(err, 0)
-  end
+  local next_entry, _, _, view = must(core.object_pairs(self[1], false, range.prefix, range.after, range.limit))
   return next_entry, view
 end
 

@@ -6,6 +6,7 @@ local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local jobs = require("holt.collections.jobs")
 local loop = require("holt.util.loop")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -126,10 +127,7 @@ end
 ---For each place and item, from first to last, as they were when the loop began.
 function Queue:pairs(opts)
   object.must_prepare(self, "pairs", opts)
-  local next_item, err, _, view = core.object_pairs(self[1])
-  if not next_item then
-    error(err, 0)
-  end
+  local next_item, _, _, view = must(core.object_pairs(self[1]))
   return loop.over(next_item, view)
 end
 

@@ -11,6 +11,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local jobs = require("holt.collections.job")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local ranges = require("holt.collections.range")
@@ -42,19 +43,6 @@ local COUNTER = { counter = true }
 ---@class holt.Txn
 local Txn = {}
 Txn.__index = Txn
-
-local function must(value, err)
-  if value == nil then
-    error(err, 0)
-  end
-  return value
-end
-
--- How many entries or items an object has, and its revision.
-local function size_of(box)
-  local size, revision = core.object_size(box)
-  return must(size, revision), revision
-end
 
 local function check_open(self, method, level)
   if self.is_over then
@@ -136,7 +124,7 @@ end
 -- The whole object has been looked at: it must not change.
 local function read_whole(self, draft)
   if not draft.is_whole then
-    local size, revision = size_of(draft.handle[1])
+    local size, revision = must(core.object_size(draft.handle[1]))
     draft.is_whole, draft.size = true, size
     condition(self, draft, IF.unchanged, false, revision)
   end
@@ -147,11 +135,11 @@ end
 local function stored(self, draft, key, key_bytes)
   local box = box_for(draft, key)
   if self.overtaken >= 2 and draft.stored == nil then
-    draft.stored = size_of(box) <= WHOLE_SIZE * 2 ^ self.overtaken and {}
+    draft.stored = must(core.object_size(box)) <= WHOLE_SIZE * 2 ^ self.overtaken and {}
     if draft.stored then
-      local next_entry, err, _, view = core.object_pairs(object.view(draft.handle, codecs.raw, codecs.raw), true)
+      local next_entry, _, _, view = must(core.object_pairs(object.view(draft.handle, codecs.raw, codecs.raw), true))
       self.views[#self.views + 1] = view
-      for at, bytes, revision in must(next_entry, err) do
+      for at, bytes, revision in next_entry do
         draft.stored[at] = { revision, bytes }
       end
     end
@@ -342,8 +330,8 @@ end
 local function items_of(self, draft, is_first_enough)
   if not draft.items then
     read_whole(self, draft)
-    local next_item, err, _, view = core.object_pairs(draft.handle[1], true)
-    draft.next_item, self.views[#self.views + 1] = must(next_item, err), view
+    local next_item, _, _, view = must(core.object_pairs(draft.handle[1], true))
+    draft.next_item, self.views[#self.views + 1] = next_item, view
     draft.items, draft.behind = {}, 0 -- items of a lower priority, which come after pushed ones
   end
   local items = draft.items
@@ -492,18 +480,14 @@ local function entries_of(self, draft, range)
   if not draft.is_cleared then
     local is_unwritten = next(draft.values) == nil
     local limit = is_unwritten and handle.spec.key ~= codecs.msgpack and range.limit or nil -- such keys are stored in their order
-    local next_entry, err, _, view = core.object_pairs(handle.watched, true, range.prefix, range.after, limit)
-    if not next_entry then
-      error(err, 0)
-    end
+    local next_entry, _, _, view = must(core.object_pairs(handle.watched, true, range.prefix, range.after, limit))
     local _ <close> = view
     for bytes, value in next_entry do
       local _, key = core.object_decode(handle[1], bytes, true)
       local written = draft.values[bytes]
       seen[bytes] = true
       if written == nil and handle.views then -- each field has its codec
-        local is_decoded, decoded = core.object_decode(box_for(draft, key), value)
-        list[#list + 1] = { bytes, key, must(is_decoded, decoded) and decoded }
+        list[#list + 1] = { bytes, key, object.decoded(box_for(draft, key), value) }
       elseif written == nil then
         list[#list + 1] = { bytes, key, value }
       elseif written ~= GONE then

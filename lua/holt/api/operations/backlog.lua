@@ -5,10 +5,11 @@ local backlog = require("holt.collections.backlog")
 local calls = require("holt.api.call")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
 
-local fail, must = calls.fail, calls.must
+local fail = calls.fail
 local ANSWER_BYTES = 1 << 20 -- of the jobs in one list; the job that passes it is the last
 local QUEUE = { kinds = { "queue" }, any_codec = true }
 

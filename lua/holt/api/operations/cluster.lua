@@ -1,9 +1,10 @@
 --- The operations on the cluster as a whole. No rule covers them: they have no route, and only the node's own user reaches them.
 -- @module holt.api.operations.cluster
 local calls = require("holt.api.call")
+local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 
-local fail, must = calls.fail, calls.must
+local fail = calls.fail
 
 ---@param call holt.api.Call
 ---@param what string

@@ -1,9 +1,8 @@
 --- The operations on counters.
 -- @module holt.api.operations.counters
-local calls = require("holt.api.call")
+local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 
-local must = calls.must
 local NAME = schema.text("The name of the counter.", 255)
 
 ---@type table<string, table>

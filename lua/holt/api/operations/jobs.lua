@@ -3,11 +3,12 @@
 local calls = require("holt.api.call")
 local core = require("holt.core")
 local json = require("holt.json")
+local must = require("holt.util.must")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
 local uuid = require("holt.uuid")
 
-local fail, must = calls.fail, calls.must
+local fail = calls.fail
 local BATCH_MAX = 1000
 local AT_MAX = 1e11 -- seconds; a later time is one in milliseconds
 

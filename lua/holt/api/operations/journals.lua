@@ -4,9 +4,10 @@ local calls = require("holt.api.call")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 
-local fail, must = calls.fail, calls.must
+local fail = calls.fail
 local PAGE_BYTES = 1 << 20 -- the entry that passes it is the last of an answer
 
 local NAME, KEY = schema.text("The name of the journal.", 255), schema.text("What the entry is about.", 255)

@@ -1,9 +1,10 @@
 --- The operations on locks. They are the locks of `node:lock`, but their holder renews them.
 -- @module holt.api.operations.locks
 local calls = require("holt.api.call")
+local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 
-local fail, must = calls.fail, calls.must
+local fail = calls.fail
 local TTL = 10 -- seconds
 
 local NAME = schema.text("The name of the lock.", 250)

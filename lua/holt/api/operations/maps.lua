@@ -1,11 +1,12 @@
 --- The operations on maps. The revision of an entry is its ETag.
 -- @module holt.api.operations.maps
 local calls = require("holt.api.call")
+local must = require("holt.util.must")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
 
-local fail, must = calls.fail, calls.must
+local fail = calls.fail
 local PAGE_BYTES = 1 << 20 -- of the entries in one list; the entry that passes it is the last
 local QUIET = 5 -- seconds without a change, after which a watch reports its progress and checks its member
 

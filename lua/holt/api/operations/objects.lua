@@ -5,9 +5,10 @@ local calls = require("holt.api.call")
 local errors = require("holt.errors")
 local jobs = require("holt.api.operations.jobs")
 local maps = require("holt.api.operations.maps")
+local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 
-local fail, must = calls.fail, calls.must
+local fail = calls.fail
 local KEYED, QUEUE = { "map", "record" }, { "queue" }
 
 local NAME, ANY = schema.text("The name of the object.", 255), {}
