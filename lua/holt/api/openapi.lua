@@ -3,6 +3,7 @@
 local api = require("holt.api")
 local core = require("holt.core")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local places = require("holt.api.places")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
@@ -44,13 +45,7 @@ end
 ---@param fields table<string, string> Their places.
 ---@return table
 local function describe(operation, method, fields)
-  local is_required, names = {}, {}
-  for _, name in ipairs(operation.request.required or {}) do
-    is_required[name] = true
-  end
-  for name in pairs(fields) do
-    names[#names + 1] = name
-  end
+  local is_required, names = lists.set(operation.request.required or {}), lists.keys(fields)
   table.sort(names, function(a, b) -- those of the path first, in its order
     local at_a, at_b = operation.route:find("{" .. a .. "}") or math.huge, operation.route:find("{" .. b .. "}") or math.huge
     return at_a < at_b or at_a == at_b and a < b

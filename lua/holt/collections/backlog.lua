@@ -1,5 +1,6 @@
 --- The backlog of a queue, for operators: `get`, `jobs`, `counts`, `cancel` and `promote` of `node:queue(name)`.
 -- @module holt.collections.backlog
+local arguments = require("holt.util.arguments")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -87,10 +88,7 @@ local function overview(node, most)
       end
     end
   end
-  table.sort(list, function(a, b)
-    return a.name < b.name
-  end)
-  return list
+  return tables.sort_by(list, "name")
 end
 
 ---@param node holt.Node
@@ -356,14 +354,6 @@ function M.check_id(call, id)
   end
 end
 
----@param method string
----@param text any
-local function check_text(method, text)
-  if type(text) ~= "string" then
-    error(("queue:%s: expected a string, got %s"):format(method, type(text)), 3)
-  end
-end
-
 -- Do what the options of a read ask for. Gives the queue's figures once this member has the state, or nil and the error.
 ---@param queue holt.Queue
 ---@param method string
@@ -371,11 +361,7 @@ end
 ---@return holt.QueueFigures|nil
 ---@return any err
 local function prepare(queue, method, opts)
-  local ok, err = object.prepare(queue, method, opts, 1)
-  if not ok then
-    return nil, err
-  end
-  return core.object_jobs(queue[1])
+  return object.read(queue, method, opts, core.object_jobs, queue[1])
 end
 
 -- Give a job its body. Raises the error of the codec, unless the caller takes the bytes instead.
@@ -421,10 +407,7 @@ function M.extend(Queue)
   ---@return table control
   function Queue:jobs(opts)
     opts = options.check("queue:jobs", opts, JOBS_RULES)
-    local figures, err = prepare(self, "jobs", { linearizable = opts.linearizable, timeout = opts.timeout })
-    if not figures then
-      error(err, 0)
-    end
+    must(prepare(self, "jobs", { linearizable = opts.linearizable, timeout = opts.timeout }))
     local next_job, views = walk(self.node, self.name, opts.state)
     return loop.over(function()
       return with_body(self, opts, next_job())
@@ -435,7 +418,7 @@ function M.extend(Queue)
   ---@return integer|nil number
   ---@return holt.Error? err
   function Queue:first_of(key)
-    check_text("first_of", key)
+    arguments.expect("queue:first_of", key, "string")
     local number, err = core.queue_first_of_key(self.node, self.name, key)
     return number or nil, err
   end
@@ -444,7 +427,7 @@ function M.extend(Queue)
   ---@return number|nil seconds
   ---@return holt.Error? err
   function Queue:remembers(id)
-    check_text("remembers", id)
+    arguments.expect("queue:remembers", id, "string")
     local left_ms, err = core.queue_remembers(self.node, self.name, id)
     return seconds(left_ms), err
   end

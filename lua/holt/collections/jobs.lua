@@ -1,6 +1,7 @@
 --- Jobs: items of a shared queue that are leased to a worker, and delivered again if it fails or dies.
 -- The methods `put`, `reserve`, `work`, `pause`, `resume` and `retry` of `node:queue(name)`.
 -- @module holt.collections.jobs
+local arguments = require("holt.util.arguments")
 local backlog = require("holt.collections.backlog")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
@@ -8,6 +9,7 @@ local jobs = require("holt.collections.job")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
 local whole = require("holt.collections.whole")
 local workers = require("holt.collections.workers")
 
@@ -300,8 +302,7 @@ local function origins_of(self, wanted, opts)
   for name, count in pairs(figures.letters) do
     origins[#origins + 1] = (not wanted or wanted[name]) and { name = name, left = count } or nil
   end
-  table.sort(origins, function(a, b) return a.name < b.name end)
-  return origins
+  return tables.sort_by(origins, "name")
 end
 
 ---Add these methods to a class of queues.
@@ -412,9 +413,7 @@ function M.extend(Queue)
       opts, f = f, opts
     end
     opts = options.check("queue:work", opts, WORK_RULES)
-    if type(f) ~= "function" then
-      error("queue:work: expected a function that does a job, got " .. type(f), 2)
-    end
+    arguments.expect("queue:work", f, "function", "a function that does a job")
     self.node.backend.follow(self)
     local visibility = opts.visibility or self.policy.visibility
     local settings = { count = opts.workers or 1, visibility = visibility, timeout = opts.timeout or self.policy.timeout }

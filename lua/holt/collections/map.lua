@@ -101,11 +101,7 @@ end
 ---@return holt.Error? err
 function Map:entry(key, opts)
   check_key(self, "entry", key)
-  local ok, err = object.prepare(self, "entry", opts)
-  if not ok then
-    return nil, err
-  end
-  local revision, value = core.object_item(self[1], key)
+  local revision, value = object.read(self, "entry", opts, core.object_item, self[1], key)
   if not revision then
     return nil, value
   end
@@ -127,11 +123,7 @@ end
 ---The values of those keys that are there, by key.
 function Map:get_all(keys, opts)
   object.check_keys(self, "get_all", keys)
-  local ok, err = object.prepare(self, "get_all", opts)
-  if not ok then
-    return nil, err
-  end
-  return self.node.backend.with_keys(self, keys, get_each)
+  return object.read(self, "get_all", opts, self.node.backend.with_keys, self, keys, get_each)
 end
 
 ---Put a value under a key: true and what was there.
@@ -194,9 +186,7 @@ function Map:touch(key, ttl, opts)
   if type(ttl) ~= "number" or ttl ~= ttl or ttl < 0 then
     error(("map:touch: expected a number of seconds, got %s"):format(tostring(ttl)), 2)
   end
-  return object.change(self, "touch", OP.touch, opts, { key = key, numbers = { math.ceil(ttl * 1000), 0 } }, function(done)
-    return done
-  end)
+  return object.change(self, "touch", OP.touch, opts, { key = key, numbers = { math.ceil(ttl * 1000), 0 } })
 end
 
 ---In how many seconds an entry expires; nil: never, or there is no entry.
@@ -209,12 +199,9 @@ end
 -- Entries of a table as operations, in an order that is the same each time.
 local function entries(self, op, given)
   local list, touch = {}, touch_of(self, {})
-  for key, value in pairs(given) do
-    list[#list + 1] = { op = op, key = key, value = value, also = touch }
+  for i, key in ipairs(tables.keys(given)) do
+    list[i] = { op = op, key = key, value = given[key], also = touch }
   end
-  table.sort(list, function(a, b)
-    return tostring(a.key) < tostring(b.key)
-  end)
   return list
 end
 

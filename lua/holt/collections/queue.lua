@@ -49,9 +49,7 @@ function Queue:push(...)
   if count == 0 then
     return true
   end
-  return object.run(self, list, core.patience(self.timeout), function()
-    return true
-  end, false, true)
+  return object.run(self, list, core.patience(self.timeout), nil, false, true)
 end
 
 local close = Queue.close
@@ -111,13 +109,7 @@ end
 
 ---The first item, which stays.
 function Queue:peek(opts)
-  if opts ~= nil then
-    local ok, err = object.prepare(self, "peek", opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  local revision, item = core.object_peek(self[1])
+  local revision, item = object.read(self, "peek", opts, core.object_peek, self[1])
   if not revision and item then
     return nil, item
   end

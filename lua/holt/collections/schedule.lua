@@ -9,10 +9,12 @@
 -- - Missed due times (no member was running, or none claimed it within LATE seconds): skipped, run once, or all run, by `missed`.
 -- - The map also has the plan (text and zone, or interval) and when it last changed: a plan misses nothing from before that.
 -- @module holt.collections.schedule
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local cron = require("holt.collections.cron")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
@@ -252,11 +254,7 @@ end
 
 local function unregister(self)
   local namesakes = opened[self.node][self.id]
-  for i = #namesakes, 1, -1 do
-    if namesakes[i] == self then
-      table.remove(namesakes, i)
-    end
-  end
+  lists.remove(namesakes, self)
   opened[self.node][self.id] = namesakes[1] and namesakes
 end
 
@@ -400,9 +398,7 @@ function M.new(node, text, given, f, level)
     given, f = nil, given
   end
   given = options.check("node:every", given, RULES)
-  if type(f) ~= "function" then
-    error(("node:every: expected a function to run, got %s"):format(type(f)), level)
-  end
+  arguments.expect("node:every", f, "function", "a function to run")
   local due = due_of(text, given, level)
   local offset_of = zone_of(given.zone, level)
   local has_cluster = node.cluster_settings.has_cluster

@@ -5,16 +5,19 @@
 -- The body runs behind a barrier, so a transaction that only reads needs no entry. An optimistic one leaves the barrier out, since the
 -- conditions of its entry find a stale read; if it makes no entry, it runs again behind a barrier.
 -- @module holt.collections.txn
+local arguments = require("holt.util.arguments")
 local backlog = require("holt.collections.backlog")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local jobs = require("holt.collections.job")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local ranges = require("holt.collections.range")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -28,16 +31,9 @@ local WHOLE_SIZE = 256 -- entries, doubled with each run that was overtaken
 local GONE = {}
 local OBJECTS_MAX = core.constants.limit.command_objects
 
-local function set_of(...)
-  local set = {}
-  for _, kind in ipairs(object.kinds_of(...)) do
-    set[kind] = true
-  end
-  return set
-end
-
 local READING = { get = true, entry = true, insert = true, remove = true, peek = true, pop = true, pairs = true, size = true }
-local KEYED, QUEUE, ANY = set_of("entries"), set_of("items"), set_of("entries", "items")
+local KEYED, QUEUE = lists.set(object.kinds_of("entries")), lists.set(object.kinds_of("items"))
+local ANY = tables.merged(KEYED, QUEUE)
 local COUNTER = { counter = true }
 
 ---@class holt.Txn
@@ -55,13 +51,8 @@ local function draft_of(self, handle, method, kinds, level)
   level = level or 3
   check_open(self, method, level)
   if type(handle) ~= "table" or not handle.kind or not kinds[handle.kind] then
-    local names = {}
-    for kind in pairs(kinds) do
-      names[#names + 1] = kind
-    end
-    table.sort(names)
     local given = type(handle) == "table" and handle.kind or type(handle)
-    error(("t:%s: expected %s, got %s"):format(method, object.a(table.concat(names, " or ")), object.a(given)), level)
+    error(("t:%s: expected %s, got %s"):format(method, object.a(table.concat(lists.keys(kinds), " or ")), object.a(given)), level)
   end
   if handle.node ~= self.node then
     local text = "t:%s: %s '%s' is a handle of node '%s', this transaction is one of '%s'"
@@ -500,10 +491,7 @@ local function entries_of(self, draft, range)
       list[#list + 1] = { bytes, written.key, written.value }
     end
   end
-  table.sort(list, function(a, b)
-    return a[1] < b[1]
-  end)
-  return list
+  return tables.sort_by(list, 1)
 end
 
 ---For each key and value of a map or record, or place and item of a queue.
@@ -719,9 +707,7 @@ end
 ---@param body fun(t: holt.Txn): ...
 ---@param opts? { timeout?: number, fence?: integer, optimistic?: boolean }
 function M.run(node, body, opts)
-  if type(body) ~= "function" then
-    error(("node:txn: expected a function, got %s"):format(type(body)), options.script_level())
-  end
+  arguments.expect("node:txn", body, "function")
   opts = options.check("node:txn", opts, RULES)
   local deadline = core.now() + (opts.timeout or core.patience(node.cluster_settings.request_timeout))
   local job = jobs.by_task[core.current() or false] or {} -- a body that is cut short cannot name the job that it would acknowledge

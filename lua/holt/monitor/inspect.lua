@@ -5,7 +5,9 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local must = require("holt.util.must")
 local peers_of = require("holt.monitor.peers")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -88,10 +90,7 @@ end
 -- The steps at another node, by our clock where theirs is provably off.
 local function steps_at(node, boot, request, timeout)
   local asked = core.wall()
-  local reply, err = M.ask(node, boot, request, timeout)
-  if not reply then
-    error(err, 0)
-  end
+  local reply = must(M.ask(node, boot, request, timeout))
   local answered = core.wall()
   local skew = (reply.now < asked or reply.now > answered) and reply.now - (asked + answered) / 2 or 0
   for _, step in ipairs(reply.steps) do
@@ -126,7 +125,7 @@ local UNTRACED = "keeps no steps; start it with --trace"
 function M.why(node, id, timeout)
   local missing = json.array({ not tracing[node] and { node = node.name, reason = UNTRACED } or nil })
   if id == nil then
-    return { steps = steps_of(node, RECENT), missing = missing }
+    return { steps = steps_of(node, RECENT), missing = tables.sort_by(missing, "node") }
   elseif not parse(id) then
     error(errors.new("invalid", ("'%s' is no id of an event; holt.event().id gives one, such as %s-1"):format(id, node.boot)), 0)
   end
@@ -153,10 +152,7 @@ function M.why(node, id, timeout)
       missing[#missing + 1] = { node = name, reason = found.code == "no_responder" and UNTRACED or "did not answer: " .. found.message }
     end
   end
-  table.sort(missing, function(a, b)
-    return a.node < b.node
-  end)
-  return { steps = ordered(steps), missing = missing }
+  return { steps = ordered(steps), missing = tables.sort_by(missing, "node") }
 end
 
 ---The other nodes by name, each with the names of its neighbours. Of several boots of one name, the reachable one counts. Clients are

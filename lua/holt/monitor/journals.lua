@@ -1,6 +1,7 @@
 --- The open journals of a node for its status, metrics, alerts and /health.
 -- @module holt.monitor.journals
 local show = require("holt.util.show")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -40,10 +41,7 @@ function M.of(node)
       list[#list + 1] = stats
     end
   end
-  table.sort(list, function(a, b)
-    return a.name < b.name
-  end)
-  return list
+  return tables.sort_by(list, "name")
 end
 
 ---@param journal holt.JournalStatus
