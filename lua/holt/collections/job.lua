@@ -20,15 +20,6 @@ function M.ms(seconds)
 end
 
 ---@class holt.Job
----@field body any The value that was put.
----@field id string The id it was put with, else its number.
----@field key string|nil Jobs of one key run one at a time, in order.
----@field fence integer Rises with each lease: give it to writes that an earlier worker must not undo.
----@field attempts integer This one included.
----@field error string|nil Why the last attempt failed.
----@field traceback string|nil
----@field from string|nil Of a dead letter: the queue it was in.
----@field ends number By holt.now(): until then the lease is certainly valid.
 local Job = {}
 Job.__index = Job
 
