@@ -195,10 +195,14 @@ end
 
 --- object:export() and object:import() -------------------------------------------------------------------------------
 
----Add `ttls` and `initial` to the export of a map or record, if it has any.
+---Add `entries` to the export of a map or record; and `ttls` and `initial`, if it has any.
 ---@param handle holt.Map|holt.Record
 ---@param result table
-function M.export_marks(handle, result)
+function M.export_entries(handle, result)
+  result.entries = {}
+  for key, value in handle:pairs() do
+    table.insert(result.entries, { key, value })
+  end
   local view <close>, about = core.object_view(handle.node, handle.name, true)
   local default = handle.ttl and handle.ttl > 0 and 0 or nil -- an import would give such an entry the handle's ttl
   if not view or not about or (about.marks == 0 and not default) then
@@ -219,10 +223,15 @@ function M.export_marks(handle, result)
   result.ttls, result.initial = ttls[1] and ttls, initial[1] ~= nil and initial or nil
 end
 
----Add `jobs`, `ids`, `next` and `paused` to the export of a queue.
+---Add `items`, `head`, `tail`, `jobs`, `ids`, `next` and `paused` to the export of a queue.
 ---@param queue holt.Queue
 ---@param result table
 function M.export_jobs(queue, result)
+  result.items = {}
+  for i, item in queue:pairs() do
+    result.items[i] = item
+  end
+  result.head, result.tail = core.object_ends(queue[1])
   local view <close>, about = core.queue_view(queue.node, queue.name)
   if not view or not about then
     return
@@ -272,25 +281,39 @@ local LISTS = {
   initial = function() end,
 }
 
+---What can be wrong with an item of the list that each export of a kind has.
+---@type table<string, fun(item: any): string|nil>
+local CONTENT = {
+  map = function(entry)
+    return (type(entry) ~= "table" or entry[1] == nil or entry[1] ~= entry[1] or entry[2] == nil) and "must be { key, value }" or nil
+  end,
+  record = function(entry)
+    local is_wrong = type(entry) ~= "table" or type(entry[1]) ~= "string" or entry[2] == nil
+    return is_wrong and "must be { field, value }, the field a string" or nil
+  end,
+  queue = function() end,
+}
+
 local KNOWN = {
   map = { "kind", "name", "revision", "entries", "ttls", "initial" },
   record = { "kind", "name", "revision", "entries", "initial" },
   queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "next", "paused" },
 }
 
----Raise at the script's line if an optional part of an export is wrong; warn of fields that no export has.
+---Raise at the script's line if a part of an export is wrong; warn of fields that no export has.
 ---@param handle holt.Object
 ---@param given table
 function M.check(handle, given)
+  object.check_export(handle, given, handle.kind == "queue" and "items" or "entries", CONTENT[handle.kind], 4)
   local known = lists.set(KNOWN[handle.kind])
   for _, name in ipairs(KNOWN[handle.kind]) do
     if LISTS[name] and given[name] ~= nil then
-      object.check_export(handle, given, name, LISTS[name], 5)
+      object.check_export(handle, given, name, LISTS[name], 4)
     end
   end
   local wrong = known.next and given.next ~= nil and M.RULES.next(given.next)
   if wrong then
-    error(("queue:import: 'next' %s"):format(wrong), 4)
+    error(("queue:import: 'next' %s"):format(wrong), 3)
   end
   for name in pairs(given) do
     if not known[name] then

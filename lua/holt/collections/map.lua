@@ -300,24 +300,8 @@ function Map:page(opts)
   return object.caught(pcall(read_page, self, range, opts.max_bytes))
 end
 
-function Map.internal.export_into(self, result)
-  result.entries = {}
-  for key, value in self:pairs() do
-    table.insert(result.entries, { key, value })
-  end
-  contents.export_marks(self, result)
-end
-
-local function entry_problem(entry)
-  if type(entry) ~= "table" or entry[1] == nil or entry[1] ~= entry[1] or entry[2] == nil then
-    return "must be { key, value }"
-  end
-end
-
-function Map.internal.check_import(self, given)
-  object.check_export(self, given, "entries", entry_problem, 4)
-  contents.check(self, given)
-end
+Map.internal.export_into = contents.export_entries
+Map.internal.check_import = contents.check
 
 function Map.internal.import_list(self, given, has_old_members)
   local list = {}

@@ -123,20 +123,8 @@ function Queue:pairs(opts)
   return loop.over(next_item, view)
 end
 
-function Queue.internal.export_into(self, result)
-  result.items = {}
-  for i, item in self:pairs() do
-    result.items[i] = item
-  end
-  result.head, result.tail = core.object_ends(self[1])
-  contents.export_jobs(self, result)
-end
-
-function Queue.internal.check_import(self, given)
-  object.check_export(self, given, "items", function() end, 4)
-  contents.check(self, given)
-end
-
+Queue.internal.export_into = contents.export_jobs
+Queue.internal.check_import = contents.check
 Queue.internal.import_list = contents.import_jobs
 
 function Queue.internal.changed(self, type, _, old, new, count, bytes, is_last)

@@ -232,24 +232,11 @@ function Record:update_all_if(new, expected, opts)
 end
 
 function Record.internal.export_into(self, result)
-  result.entries = {}
-  for field, value in self:pairs() do
-    table.insert(result.entries, { field, value })
-  end
+  contents.export_entries(self, result)
   tables.sort_by(result.entries, 1)
-  contents.export_marks(self, result)
 end
 
-local function entry_problem(entry)
-  if type(entry) ~= "table" or type(entry[1]) ~= "string" or entry[2] == nil then
-    return "must be { field, value }, the field a string"
-  end
-end
-
-function Record.internal.check_import(self, given)
-  object.check_export(self, given, "entries", entry_problem, 4)
-  contents.check(self, given)
-end
+Record.internal.check_import = contents.check
 
 function Record.internal.import_list(self, given, has_old_members)
   local list = {}
