@@ -4,6 +4,7 @@
 local codecs = require("holt.collections.codecs")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local loop = require("holt.util.loop")
 local initial = require("holt.collections.initial")
 local must = require("holt.util.must")
@@ -21,17 +22,21 @@ local WRITTEN = core.constants.touch.written
 local get, write, patience = core.object_get, core.object_write, core.patience
 local check_key, check_value = object.check_key, object.check_value
 
-local RULES = {
+---The options of a handle that maps share with records and remote maps.
+---@type table<string, holt.OptionRule>
+M.RULES = {
   codec = { "string|table" },
-  key_codec = { "string|table" },
-  value_codec = { "string|table" },
   equal = { "function" },
-  initial = { "table" },
   request_timeout = { "seconds" },
   max_batch_bytes = { "integer", min = 1 },
   events_max = { "integer", min = 1 },
-  ttl = { "seconds", min = 0.001 },
 }
+local RULES = tables.merged(M.RULES, {
+  key_codec = { "string|table" },
+  value_codec = { "string|table" },
+  initial = { "table" },
+  ttl = { "seconds", min = 0.001 },
+})
 local WRITE_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, ttl = { "seconds" } }
 local SET_RULES = tables.merged(WRITE_RULES, { with_revision = { "boolean" } })
 local REMOVE_RULES = tables.merged(object.WRITE_RULES, { with_revision = { "boolean" } })
@@ -205,25 +210,33 @@ local function entries(self, op, given)
   return list
 end
 
+---Run the operations of a method on several keys of a map or record: true and, by key, what was there.
+---`insert_all` gives true, or false and what is there.
+---@param self holt.Object
+---@param method "set_all"|"insert_all"|"remove_all"
+---@param list table[]
+---@param opts? table
+---@param is_whole boolean In one step, however many they are.
+---@return any ...
+function M.write_all(self, method, list, opts, is_whole)
+  return object.run(self, list, object.timeout(self, method, opts), function(done, bytes)
+    if method == "insert_all" and not lists.find(done, false) then
+      return true
+    end
+    return method ~= "insert_all", object.by_key(list, bytes, self[1])
+  end, false, is_whole, object.fence(opts))
+end
+
 ---Put all entries of a table in: true and, by key, what was there.
 function Map:set_all(given, opts)
   object.check_table(self, "set_all", given)
-  return object.run(self, entries(self, OP.set, given), object.timeout(self, "set_all", opts), function(_, bytes, list)
-    return true, object.by_key(list, bytes, self[1])
-  end, false, false, object.fence(opts))
+  return M.write_all(self, "set_all", entries(self, OP.set, given), opts, false)
 end
 
 ---Put those in whose key is not there: true, or false and, by key, what is there.
 function Map:insert_all(given, opts)
   object.check_table(self, "insert_all", given)
-  return object.run(self, entries(self, OP.insert, given), object.timeout(self, "insert_all", opts), function(done, bytes, list)
-    for i = 1, #list do
-      if not done[i] then
-        return false, object.by_key(list, bytes, self[1])
-      end
-    end
-    return true
-  end, false, false, object.fence(opts))
+  return M.write_all(self, "insert_all", entries(self, OP.insert, given), opts, false)
 end
 
 ---Take several keys out: true and, by key, what was there.
@@ -233,9 +246,7 @@ function Map:remove_all(keys, opts)
   for i, key in ipairs(keys) do
     list[i] = { op = OP.remove, key = key }
   end
-  return object.run(self, list, object.timeout(self, "remove_all", opts), function(_, bytes)
-    return true, object.by_key(list, bytes, self[1])
-  end, false, false, object.fence(opts))
+  return M.write_all(self, "remove_all", list, opts, false)
 end
 
 local function open_view(self, method, opts)
@@ -349,7 +360,27 @@ function Map.internal.changed(self, type, key, old, new, count, bytes)
   end
 end
 
+M.changed = Map.internal.changed
+
 object.finish(Map, "map", "kind", { get = true, set = true })
+
+---The codecs that the options of a map or remote map name.
+---@param what string The function, for messages: "node:map"
+---@param node holt.Node
+---@param given table
+---@param level integer
+---@return holt.ObjectCodec key
+---@return holt.ObjectCodec value
+function M.codecs_of(what, node, given, level)
+  local known = node.cluster_settings.codecs
+  local key = codecs.resolve(what, "key_codec", given.key_codec, known, level + 1)
+  local value_name = given.value_codec ~= nil and "value_codec" or "codec"
+  local value = codecs.resolve(what, value_name, given[value_name], known, level + 1)
+  if not key.canonical then
+    error(what .. ": a key codec must be canonical (equal keys, equal bytes): msgpack, raw, or a table with canonical = true", level + 1)
+  end
+  return key, value
+end
 
 ---Get or create; returns at once.
 ---@param node holt.Node
@@ -358,16 +389,7 @@ object.finish(Map, "map", "kind", { get = true, set = true })
 ---@param level integer
 function M.new(node, name, given, level)
   given = options.check("node:map", given, RULES)
-  local known = node.cluster_settings.codecs
-  local key = codecs.resolve("node:map", "key_codec", given.key_codec, known, level)
-  local value_name = given.value_codec ~= nil and "value_codec" or "codec"
-  local value = codecs.resolve("node:map", value_name, given[value_name], known, level)
-  if not key.canonical then
-    error(
-      "node:map: a key codec must be canonical (equal keys, equal bytes): msgpack, raw, or a table with canonical = true",
-      level
-    )
-  end
+  local key, value = M.codecs_of("node:map", node, given, level)
   local self = object.new(node, Map, name, { kind = "map", key = key, value = value, events = EVENTS, options = given })
   self.ttl = given.ttl or false -- an existing field is found without the metatable
   initial.entries(self, entries(self, OP.initial, given.initial or {}), level)

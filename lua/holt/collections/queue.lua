@@ -10,21 +10,19 @@ local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
 
 local M = {}
 
 local OP = object.ops("queue")
 local write = core.object_write
 
-local RULES = {
+local RULES = tables.merged(jobs.RULES, {
   codec = { "string|table" },
   request_timeout = { "seconds" },
   max_batch_bytes = { "integer", min = 1 },
   events_max = { "integer", min = 1 },
-}
-for name, rule in pairs(jobs.RULES) do
-  RULES[name] = rule
-end
+})
 local POP_RULES = { wait = { "seconds" }, timeout = { "seconds" } }
 local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 

@@ -5,7 +5,7 @@ local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local initial = require("holt.collections.initial")
-local lists = require("holt.util.lists")
+local maps = require("holt.collections.map")
 local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
@@ -16,15 +16,7 @@ local M = {}
 local OP, IF = object.ops("record"), object.IF
 local write = core.object_write
 
-local RULES = {
-  codec = { "string|table" },
-  codecs = { "table" },
-  equal = { "function" },
-  initial = { "table" },
-  request_timeout = { "seconds" },
-  max_batch_bytes = { "integer", min = 1 },
-  events_max = { "integer", min = 1 },
-}
+local RULES = tables.merged(maps.RULES, { codecs = { "table" }, initial = { "table" } })
 local EVENTS = { "insert", "update", "remove", "clear", "resync", "close" }
 
 ---@class holt.Record: holt.Object
@@ -144,22 +136,13 @@ end
 ---Set each field that is not there: true, or false and those that were.
 function Record:insert_all(given, opts)
   check_fields(self, "insert_all", given)
-  local list = fields_of(self, OP.insert, given)
-  return object.run(self, list, object.timeout(self, "insert_all", opts), function(done, bytes)
-    if lists.find(done, false) then
-      return false, object.by_key(list, bytes, self[1])
-    end
-    return true
-  end, false, true, object.fence(opts))
+  return maps.write_all(self, "insert_all", fields_of(self, OP.insert, given), opts, true)
 end
 
 ---Set several fields in one step: true and those that were there.
 function Record:set_all(given, opts)
   check_fields(self, "set_all", given)
-  local list = fields_of(self, OP.set, given)
-  return object.run(self, list, object.timeout(self, "set_all", opts), function(_, bytes)
-    return true, object.by_key(list, bytes, self[1])
-  end, false, true, object.fence(opts))
+  return maps.write_all(self, "set_all", fields_of(self, OP.set, given), opts, true)
 end
 
 -- Conditions on all fields of `expected`: by bytes where they are canonical, else by revision once looked at.
@@ -248,21 +231,8 @@ end
 
 -- Of the raw box: values are bytes here.
 function Record.internal.changed(self, type, field, old, new, count, bytes)
-  if type == "replaced" or type == "resync" then
-    self.events:miss(type == "resync" and count or nil)
-    return
-  end
-  local events, box = self.events, box_of(self, field)
-  old, new = object.decode(box, old), object.decode(box, new)
-  if type == "insert" then
-    events:fire_bounded(bytes, "insert", field, new)
-  elseif type == "update" then
-    events:fire_bounded(bytes, "update", field, old, new)
-  elseif type == "remove" then
-    events:fire_bounded(bytes, "remove", field, old)
-  elseif type == "clear" then
-    events:fire_bounded(bytes, "clear")
-  end
+  local box = box_of(self, field)
+  maps.changed(self, type, field, object.decode(box, old), object.decode(box, new), count, bytes)
 end
 
 object.finish(Record, "record", "kind", { get = true })

@@ -9,6 +9,7 @@
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local functions = require("holt.collections.remote.functions")
+local maps = require("holt.collections.map")
 local object = require("holt.collections.object")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
@@ -22,17 +23,12 @@ local words = require("holt.collections.remote.words")
 local M = {}
 
 local decode = require("holt.collections.remote.ask").decode
-local RULES = {
+local RULES = tables.merged(maps.RULES, {
   store = { "table" },
-  codec = { "string|table" },
   key_codec = { "string|table" },
   value_codec = { "string|table" },
-  equal = { "function" },
   no_events = { "boolean" },
-  request_timeout = { "seconds" },
-  max_batch_bytes = { "integer", min = 1 },
-  events_max = { "integer", min = 1 },
-}
+})
 local BATCH_MAX = 1 -- seconds that a handle which stops leading waits for the operations that its store is running
 local EVENTS = { "insert", "update", "remove", "clear", "resync", "close" }
 
@@ -253,16 +249,7 @@ end
 ---@return holt.RemoteMap
 function M.new(node, name, given, level)
   given = options.check("node:remote_map", given, RULES)
-  local known = node.cluster_settings.codecs
-  local key = codecs.resolve("node:remote_map", "key_codec", given.key_codec, known, level)
-  local value_name = given.value_codec ~= nil and "value_codec" or "codec"
-  local value = codecs.resolve("node:remote_map", value_name, given[value_name], known, level)
-  if not key.canonical then
-    error(
-      "node:remote_map: a key codec must be canonical (equal keys, equal bytes): msgpack, raw, or a table with canonical = true",
-      level
-    )
-  end
+  local key, value = maps.codecs_of("node:remote_map", node, given, level)
   local self = object.new(node, RemoteMap, name, { kind = "remote_map", key = key, value = value, events = EVENTS, options = given })
   self.coded, self.asked, self.is_silent = self[1], {}, given.no_events
   self.views = { self.coded }
