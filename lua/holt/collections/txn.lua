@@ -395,14 +395,14 @@ for _, method in ipairs({ "cancel", "promote" }) do
 end
 
 -- An operation on a leased job, on condition that the lease holds. `is_last`: the commit ends the lease.
-local function lease_operation(self, method, job, arguments, is_last)
+local function lease_operation(self, method, job, args_of, is_last)
   if not jobs.is_job(job) then
     error(("t:%s: expected a job of queue:reserve or queue:work, got %s"):format(method, type(job)), 3)
   end
   local draft = draft_of(self, job.queue, method, QUEUE, 4)
   condition(self, draft, IF.leased, core.lease_key(job.number), job.fence)
   self[is_last and "acks" or "extended"][#self.conditions // 5] = job
-  job_operation(self, draft, method, false, arguments(job))
+  job_operation(self, draft, method, false, args_of(job))
 end
 
 local function ack_args(job)
