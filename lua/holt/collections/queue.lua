@@ -6,24 +6,23 @@ local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local jobs = require("holt.collections.jobs")
 local loop = require("holt.util.loop")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
 
 local M = {}
 
 local OP = object.ops("queue")
 local write = core.object_write
 
-local RULES = {
+local RULES = tables.merged(jobs.RULES, {
   codec = { "string|table" },
   request_timeout = { "seconds" },
   max_batch_bytes = { "integer", min = 1 },
   events_max = { "integer", min = 1 },
-}
-for name, rule in pairs(jobs.RULES) do
-  RULES[name] = rule
-end
+})
 local POP_RULES = { wait = { "seconds" }, timeout = { "seconds" } }
 local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 
@@ -48,9 +47,7 @@ function Queue:push(...)
   if count == 0 then
     return true
   end
-  return object.run(self, list, core.patience(self.timeout), function()
-    return true
-  end, false, true)
+  return object.run(self, list, core.patience(self.timeout), nil, false, true)
 end
 
 local close = Queue.close
@@ -110,13 +107,7 @@ end
 
 ---The first item, which stays.
 function Queue:peek(opts)
-  if opts ~= nil then
-    local ok, err = object.prepare(self, "peek", opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  local revision, item = core.object_peek(self[1])
+  local revision, item = object.read(self, "peek", opts, core.object_peek, self[1])
   if not revision and item then
     return nil, item
   end
@@ -126,27 +117,12 @@ end
 ---For each place and item, from first to last, as they were when the loop began.
 function Queue:pairs(opts)
   object.must_prepare(self, "pairs", opts)
-  local next_item, err, _, view = core.object_pairs(self[1])
-  if not next_item then
-    error(err, 0)
-  end
+  local next_item, _, _, view = must(core.object_pairs(self[1]))
   return loop.over(next_item, view)
 end
 
-function Queue.internal.export_into(self, result)
-  result.items = {}
-  for i, item in self:pairs() do
-    result.items[i] = item
-  end
-  result.head, result.tail = core.object_ends(self[1])
-  contents.export_jobs(self, result)
-end
-
-function Queue.internal.check_import(self, given)
-  object.check_export(self, given, "items", function() end, 4)
-  contents.check(self, given)
-end
-
+Queue.internal.export_into = contents.export_jobs
+Queue.internal.check_import = contents.check
 Queue.internal.import_list = contents.import_jobs
 
 function Queue.internal.changed(self, type, _, old, new, count, bytes, is_last)

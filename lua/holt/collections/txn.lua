@@ -5,15 +5,19 @@
 -- The body runs behind a barrier, so a transaction that only reads needs no entry. An optimistic one leaves the barrier out, since the
 -- conditions of its entry find a stale read; if it makes no entry, it runs again behind a barrier.
 -- @module holt.collections.txn
+local arguments = require("holt.util.arguments")
 local backlog = require("holt.collections.backlog")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local jobs = require("holt.collections.job")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local ranges = require("holt.collections.range")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -27,34 +31,14 @@ local WHOLE_SIZE = 256 -- entries, doubled with each run that was overtaken
 local GONE = {}
 local OBJECTS_MAX = core.constants.limit.command_objects
 
-local function set_of(...)
-  local set = {}
-  for _, kind in ipairs(object.kinds_of(...)) do
-    set[kind] = true
-  end
-  return set
-end
-
 local READING = { get = true, entry = true, insert = true, remove = true, peek = true, pop = true, pairs = true, size = true }
-local KEYED, QUEUE, ANY = set_of("entries"), set_of("items"), set_of("entries", "items")
+local KEYED, QUEUE = lists.set(object.kinds_of("entries")), lists.set(object.kinds_of("items"))
+local ANY = tables.merged(KEYED, QUEUE)
 local COUNTER = { counter = true }
 
 ---@class holt.Txn
 local Txn = {}
 Txn.__index = Txn
-
-local function must(value, err)
-  if value == nil then
-    error(err, 0)
-  end
-  return value
-end
-
--- How many entries or items an object has, and its revision.
-local function size_of(box)
-  local size, revision = core.object_size(box)
-  return must(size, revision), revision
-end
 
 local function check_open(self, method, level)
   if self.is_over then
@@ -67,13 +51,8 @@ local function draft_of(self, handle, method, kinds, level)
   level = level or 3
   check_open(self, method, level)
   if type(handle) ~= "table" or not handle.kind or not kinds[handle.kind] then
-    local names = {}
-    for kind in pairs(kinds) do
-      names[#names + 1] = kind
-    end
-    table.sort(names)
     local given = type(handle) == "table" and handle.kind or type(handle)
-    error(("t:%s: expected %s, got %s"):format(method, object.a(table.concat(names, " or ")), object.a(given)), level)
+    error(("t:%s: expected %s, got %s"):format(method, object.a(table.concat(lists.keys(kinds), " or ")), object.a(given)), level)
   end
   if handle.node ~= self.node then
     local text = "t:%s: %s '%s' is a handle of node '%s', this transaction is one of '%s'"
@@ -136,7 +115,7 @@ end
 -- The whole object has been looked at: it must not change.
 local function read_whole(self, draft)
   if not draft.is_whole then
-    local size, revision = size_of(draft.handle[1])
+    local size, revision = must(core.object_size(draft.handle[1]))
     draft.is_whole, draft.size = true, size
     condition(self, draft, IF.unchanged, false, revision)
   end
@@ -147,11 +126,11 @@ end
 local function stored(self, draft, key, key_bytes)
   local box = box_for(draft, key)
   if self.overtaken >= 2 and draft.stored == nil then
-    draft.stored = size_of(box) <= WHOLE_SIZE * 2 ^ self.overtaken and {}
+    draft.stored = must(core.object_size(box)) <= WHOLE_SIZE * 2 ^ self.overtaken and {}
     if draft.stored then
-      local next_entry, err, _, view = core.object_pairs(object.view(draft.handle, codecs.raw, codecs.raw), true)
+      local next_entry, _, _, view = must(core.object_pairs(object.view(draft.handle, codecs.raw, codecs.raw), true))
       self.views[#self.views + 1] = view
-      for at, bytes, revision in must(next_entry, err) do
+      for at, bytes, revision in next_entry do
         draft.stored[at] = { revision, bytes }
       end
     end
@@ -342,8 +321,8 @@ end
 local function items_of(self, draft, is_first_enough)
   if not draft.items then
     read_whole(self, draft)
-    local next_item, err, _, view = core.object_pairs(draft.handle[1], true)
-    draft.next_item, self.views[#self.views + 1] = must(next_item, err), view
+    local next_item, _, _, view = must(core.object_pairs(draft.handle[1], true))
+    draft.next_item, self.views[#self.views + 1] = next_item, view
     draft.items, draft.behind = {}, 0 -- items of a lower priority, which come after pushed ones
   end
   local items = draft.items
@@ -416,14 +395,14 @@ for _, method in ipairs({ "cancel", "promote" }) do
 end
 
 -- An operation on a leased job, on condition that the lease holds. `is_last`: the commit ends the lease.
-local function lease_operation(self, method, job, arguments, is_last)
+local function lease_operation(self, method, job, args_of, is_last)
   if not jobs.is_job(job) then
     error(("t:%s: expected a job of queue:reserve or queue:work, got %s"):format(method, type(job)), 3)
   end
   local draft = draft_of(self, job.queue, method, QUEUE, 4)
   condition(self, draft, IF.leased, core.lease_key(job.number), job.fence)
   self[is_last and "acks" or "extended"][#self.conditions // 5] = job
-  job_operation(self, draft, method, false, arguments(job))
+  job_operation(self, draft, method, false, args_of(job))
 end
 
 local function ack_args(job)
@@ -492,18 +471,14 @@ local function entries_of(self, draft, range)
   if not draft.is_cleared then
     local is_unwritten = next(draft.values) == nil
     local limit = is_unwritten and handle.spec.key ~= codecs.msgpack and range.limit or nil -- such keys are stored in their order
-    local next_entry, err, _, view = core.object_pairs(handle.watched, true, range.prefix, range.after, limit)
-    if not next_entry then
-      error(err, 0)
-    end
+    local next_entry, _, _, view = must(core.object_pairs(handle.watched, true, range.prefix, range.after, limit))
     local _ <close> = view
     for bytes, value in next_entry do
       local _, key = core.object_decode(handle[1], bytes, true)
       local written = draft.values[bytes]
       seen[bytes] = true
       if written == nil and handle.views then -- each field has its codec
-        local is_decoded, decoded = core.object_decode(box_for(draft, key), value)
-        list[#list + 1] = { bytes, key, must(is_decoded, decoded) and decoded }
+        list[#list + 1] = { bytes, key, object.decoded(box_for(draft, key), value) }
       elseif written == nil then
         list[#list + 1] = { bytes, key, value }
       elseif written ~= GONE then
@@ -516,10 +491,7 @@ local function entries_of(self, draft, range)
       list[#list + 1] = { bytes, written.key, written.value }
     end
   end
-  table.sort(list, function(a, b)
-    return a[1] < b[1]
-  end)
-  return list
+  return tables.sort_by(list, 1)
 end
 
 ---For each key and value of a map or record, or place and item of a queue.
@@ -735,9 +707,7 @@ end
 ---@param body fun(t: holt.Txn): ...
 ---@param opts? { timeout?: number, fence?: integer, optimistic?: boolean }
 function M.run(node, body, opts)
-  if type(body) ~= "function" then
-    error(("node:txn: expected a function, got %s"):format(type(body)), options.script_level())
-  end
+  arguments.expect("node:txn", body, "function")
   opts = options.check("node:txn", opts, RULES)
   local deadline = core.now() + (opts.timeout or core.patience(node.cluster_settings.request_timeout))
   local job = jobs.by_task[core.current() or false] or {} -- a body that is cut short cannot name the job that it would acknowledge
