@@ -82,19 +82,19 @@ local function refuse(format, ...)
   error("holt.node: " .. format:format(...), options.script_level())
 end
 
--- A codec of the user's, whose functions take and return plain values, in the shape the runtime calls.
-local function wrap(name, codec)
+---A codec of the user's, whose functions take and return plain values, in the shape the runtime calls. Errors begin with `label`.
+function M.wrap(label, codec)
   return function(...)
     local ok, bytes, problem = pcall(codec.encode, ...)
     if not ok or type(bytes) ~= "string" then
       local cause = ok and (problem or ("encode gave a " .. type(bytes) .. ", not a string")) or bytes
-      return errors.fail("codec", ("codec '%s': %s"):format(name, errors.text(cause)), { cause = cause })
+      return errors.fail("codec", ("%s: %s"):format(label, errors.text(cause)), { cause = cause })
     end
     return bytes
   end, function(bytes)
     local results = table.pack(pcall(codec.decode, bytes))
     if not results[1] then
-      return errors.fail("codec", ("codec '%s': %s"):format(name, errors.text(results[2])), { cause = results[2] })
+      return errors.fail("codec", ("%s: %s"):format(label, errors.text(results[2])), { cause = results[2] })
     end
     return table.unpack(results, 1, results.n) -- true, and the values
   end
@@ -112,7 +112,7 @@ local function custom(name, codec)
     refuse("codec '%s' needs both functions, encode and decode", name)
   end
   arguments.refuse_if(("holt.node: codec '%s'"):format(name), options.problems(given, rules))
-  local encode, decode = wrap(name, given)
+  local encode, decode = M.wrap(("codec '%s'"):format(name), given)
   return { id = given.id or M.first_custom_id, encode = encode, decode = decode }
 end
 

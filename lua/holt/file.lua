@@ -4,6 +4,7 @@ local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local semaphore = require("holt.util.semaphore")
 
@@ -108,12 +109,7 @@ function File:read_line()
   return errors.fail("too_large", ("%s has a line of more than %d bytes; read it in pieces"):format(self.path, READ_MAX))
 end
 
-function File:lines()
-  return function()
-    local line, err = self:read_line()
-    return err and error(err, 0) or line
-  end
-end
+File.lines = loop.lines
 
 function File:seek(offset)
   check_mode(self, "seek", true)

@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 
@@ -47,12 +48,7 @@ function Pipe:read_line(timeout)
   return until_end(self, options.pass(self.stream.read_line, self.stream, timeout))
 end
 
-function Pipe:lines()
-  return function()
-    local line, err = self:read_line()
-    return err and error(err, 0) or line
-  end
-end
+Pipe.lines = loop.lines
 
 function Pipe:write(text, timeout)
   local ok, err = options.pass(self.stream.write, self.stream, text, timeout)

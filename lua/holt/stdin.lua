@@ -6,6 +6,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 
@@ -65,10 +66,7 @@ end
 ---@return fun(): string|nil
 function M:lines()
   check_self(self, "lines")
-  return function()
-    local line, err = self:read_line()
-    return err and error(err, 0) or line
-  end
+  return loop.lines(self)
 end
 
 return M

@@ -83,11 +83,8 @@ end
 ---@return holt.TopologyNode[]
 function M.ring(names)
   local nodes, clients = names_of("ring", names)
-  for i = 1, #nodes - 1 do
-    join(nodes, i, i + 1)
-  end
-  if #nodes > 2 then
-    join(nodes, #nodes, 1)
+  for i = 1, #nodes > 2 and #nodes or #nodes - 1 do -- two nodes have one link
+    join(nodes, i, i % #nodes + 1)
   end
   return lists.joined(nodes, clients)
 end

@@ -20,6 +20,7 @@ local responses = require("holt.http.response")
 local schema = require("holt.api.schema")
 local scope = require("holt.script.scope")
 local show = require("holt.util.show")
+local tables = require("holt.util.tables")
 local tokens = require("holt.api.tokens")
 local wide = require("holt.util.wide")
 
@@ -102,10 +103,7 @@ local function read_fields(operation, fields, request)
     local text = fields[name] and request.headers[header:lower()]
     found[name] = text and schema.from_text(text, properties[name]) or found[name]
   end
-  for name, text in pairs(request.params) do
-    found[name] = text
-  end
-  return found
+  return tables.assign(found, request.params)
 end
 
 ---@param door holt.api.Door

@@ -10,7 +10,7 @@ local options = require("holt.util.options")
 local M = {}
 
 local NONE = {}
-local EXACT = { description = "The field without `_exact`, in a form that loses nothing. An answer has it only where plain JSON is not "
+M.EXACT = { description = "The field without `_exact`, in a form that loses nothing. An answer has it only where plain JSON is not "
   .. "exact; in a request it wins." }
 
 ---@class holt.api.Schema
@@ -81,14 +81,12 @@ function M.object(properties, ...)
   local all = {}
   for name, field in pairs(properties) do
     all[name] = field
-    if field ~= EXACT and (not field.type or field["x-bytes"] or field.items and not field.items.type) then
-      all[name .. "_exact"] = EXACT
+    if field ~= M.EXACT and (not field.type or field["x-bytes"] or field.items and not field.items.type) then
+      all[name .. "_exact"] = M.EXACT
     end
   end
   return { type = "object", properties = all, required = ... and { ... } }
 end
-
-M.EXACT = EXACT
 M.STALE = M.boolean("Read what this member has, without asking the others. It works without a quorum.")
 M.FENCE = M.integer("The fence of a lock or a job: the write is refused after one of a later holder.", 1)
 
@@ -119,7 +117,7 @@ end
 local function suggestion(name, properties)
   local known = {}
   for other, field in pairs(properties) do
-    known[#known + 1] = field ~= EXACT and other or nil
+    known[#known + 1] = field ~= M.EXACT and other or nil
   end
   table.sort(known)
   local near = options.nearest(name, known)
@@ -139,7 +137,7 @@ local function object_problem(value, schema, place, is_lenient)
       return ("there is no field '%s%s'; %s"):format(prefix, name:sub(1, 64), suggestion(name:sub(1, 64), properties))
     elseif item == json.null and not (is_lenient and field and not field.type) then
       value[name] = nil
-    elseif field == EXACT then
+    elseif field == M.EXACT then
       twins = twins or {}
       twins[name:sub(1, -#"_exact" - 1)], value[name] = item, nil
     elseif field then

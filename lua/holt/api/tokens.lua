@@ -7,6 +7,7 @@
 -- @module holt.api.tokens
 local core = require("holt.core")
 local crypto = require("holt.crypto")
+local paths = require("holt.util.paths")
 
 local M = {}
 
@@ -59,17 +60,6 @@ function M.allows(token, right, name)
   return token.rules:allow(right, name)
 end
 
----@param path string
----@return string|nil text
----@return string? problem
-local function read(path)
-  local file <close>, why = io.open(path, "rb")
-  if not file then
-    return nil, why
-  end
-  return file:read("a")
-end
-
 ---@class holt.api.TokenFile
 ---@field path string
 ---@field tokens table<string, holt.api.Token> By the digest of each.
@@ -85,7 +75,7 @@ local files = setmetatable({}, { __mode = "v" })
 ---@param file holt.api.TokenFile
 ---@return string|nil problem
 local function refresh(file)
-  local text, problem = read(file.path)
+  local text, problem = paths.read(file.path)
   if text and text == file.text then
     file.tokens = file.next
   else

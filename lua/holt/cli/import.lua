@@ -14,6 +14,7 @@ local input = require("holt.cli.journal.input")
 local object = require("holt.collections.object")
 local reading = require("holt.cli.lib.entries.read")
 local spool = require("holt.cli.lib.spool")
+local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
@@ -166,7 +167,7 @@ local function try(carrier, of, sample)
   elseif not ok then
     stop(answer.exit, "nothing was changed", "line %d: %s", sample.line, answer.message)
   elseif answer.code then
-    stop(transfer.exit(answer.code), "nothing was changed", "line %d: %s [%s]", sample.line, answer.message, answer.code)
+    stop(asking.EXIT[answer.code] or 1, "nothing was changed", "line %d: %s [%s]", sample.line, answer.message, answer.code)
   end
   return answer.replaces
 end
@@ -179,9 +180,7 @@ function Import:try(carrier, is_strict)
     for _, sample in pairs(self.largest[of]) do
       samples[#samples + 1] = sample
     end
-    table.sort(samples, function(a, b)
-      return a.line < b.line
-    end)
+    tables.sort_by(samples, "line")
     local replaces
     for _, sample in ipairs(samples) do
       replaces = try(carrier, of, sample)
@@ -219,7 +218,7 @@ function Import:write(carrier)
     end
     last = answer.done > 0 and line(answer.done) or last
     if answer.code then
-      stop(transfer.exit(answer.code), done(answer.code), "line %d: %s [%s]", line(answer.done + 1), answer.message, answer.code)
+      stop(asking.EXIT[answer.code] or 1, done(answer.code), "line %d: %s [%s]", line(answer.done + 1), answer.message, answer.code)
     end
   end
 end

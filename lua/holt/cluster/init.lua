@@ -5,6 +5,7 @@ local events = require("holt.cluster.events")
 local membership = require("holt.cluster.membership")
 local quota = require("holt.cluster.quota")
 local settings = require("holt.cluster.settings")
+local tables = require("holt.util.tables")
 
 local M = {
   methods = membership.methods,
@@ -22,9 +23,7 @@ M.methods.set_quota = quota.set
 ---@param extension holt.ClusterExtension
 function M.register(extension)
   table.insert(events.observers, extension)
-  for name, method in pairs(extension.methods) do
-    M.methods[name] = method
-  end
+  tables.assign(M.methods, extension.methods)
 end
 
 ---Give a node that is being made the fields of the cluster and of its extensions.

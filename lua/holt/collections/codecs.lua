@@ -49,23 +49,6 @@ local JSON = of_functions(ID.json, false, json)
 M.raw, M.msgpack, M.json = RAW, MSGPACK, JSON
 local BUILT_IN = { raw = RAW, msgpack = MSGPACK, json = JSON }
 
-local function wrap(name, given)
-  return function(...)
-    local ok, bytes = pcall(given.encode, ...)
-    if not ok or type(bytes) ~= "string" then
-      local why = ok and ("encode gave a " .. type(bytes) .. ", not a string") or tostring(bytes)
-      return errors.fail("codec", ("%s: %s"):format(name, why))
-    end
-    return bytes
-  end, function(bytes)
-    local results = table.pack(pcall(given.decode, bytes))
-    if not results[1] then
-      return errors.fail("codec", ("%s: %s"):format(name, tostring(results[2])))
-    end
-    return table.unpack(results, 1, results.n)
-  end
-end
-
 local function custom(what, name, given, level)
   local fields = { encode = given.encode or given[1], decode = given.decode or given[2] }
   fields.id, fields.canonical = given.id, given.canonical
@@ -76,7 +59,7 @@ local function custom(what, name, given, level)
   if problem then
     error(("%s: %s: %s"):format(what, name, problem), level + 1)
   end
-  return new(fields.id or codec.first_custom_id, fields.canonical == true, wrap(name, fields))
+  return new(fields.id or codec.first_custom_id, fields.canonical == true, codec.wrap(name, fields))
 end
 
 local Unknown = {}

@@ -24,7 +24,7 @@ local KINDS = {
 }
 
 -- Whether a subject is one of a pattern: * stands for one word, > for one or more at the end.
-local function covers(pattern, subject)
+function M.covers(pattern, subject)
   local next_word = subject:gmatch("[^.]+")
   for wanted in pattern:gmatch("[^.]+") do
     local word = next_word()
@@ -38,8 +38,6 @@ local function covers(pattern, subject)
   end
   return next_word() == nil
 end
-
-M.covers = covers
 
 -- A node's `emit` tells all watches, for as long as there are any.
 local taps = setmetatable({}, { __mode = "k" }) -- node -> { tell = { function = true }, emit, before }
@@ -85,7 +83,7 @@ local function watch_events(node, pattern, tell)
     tell({ type = "event", subject = event.subject, origin = event.origin }, select("#", ...), ...)
   end
   local function on_own(subject, ...)
-    if covers(pattern, subject) then
+    if M.covers(pattern, subject) then
       tell({ type = "event", subject = subject, origin = node.name }, select("#", ...), ...)
     end
   end

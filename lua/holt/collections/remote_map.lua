@@ -38,9 +38,7 @@ local EVENTS = { "insert", "update", "remove", "clear", "resync", "close" }
 ---@field store? table Runs the operations when this node leads.
 local RemoteMap = object.class({ "ready", "on", "once", "off", "destroy", "close" })
 
-for name, method in pairs(tables.merged(require("holt.collections.remote.read"), (require("holt.collections.remote.write")))) do
-  RemoteMap[name] = method
-end
+tables.assign(RemoteMap, tables.merged(require("holt.collections.remote.read"), (require("holt.collections.remote.write"))))
 
 --- Changes from the cluster --------------------------------------------------------------------------------------------
 

@@ -231,9 +231,7 @@ function Session:run(request)
         error(errors.new("canceled", "interrupted"), 0)
       end
       return chunk(function(locals)
-        for name, value in pairs(locals) do
-          self.kept[name] = value
-        end
+        tables.assign(self.kept, locals)
       end)
     end, function(value)
       return { value = value, traceback = debug.traceback(nil, 2) }

@@ -4,6 +4,7 @@
 -- @module holt.link.tls
 local core = require("holt.core")
 local errors = require("holt.errors")
+local paths = require("holt.util.paths")
 
 local M = {}
 
@@ -15,28 +16,17 @@ local SOON = 30 * DAY -- a certificate that ends within this time is warned abou
 
 local REVOKED = "revoked.crl"
 
-local function read(path)
-  local file, why, number = io.open(path, "rb")
-  if not file then
-    return nil, why, number
-  end
-  local text
-  text, why, number = file:read("a")
-  file:close()
-  return text, text == nil and path .. ": " .. why or nil, number
-end
-
 ---The text of a file of keys, and of the revocation list beside it.
 ---@param path string
 ---@return string|nil
 ---@return holt.Error? err not_found, permission, io
 function M.read(path)
-  local text, why, number = read(path)
+  local text, why, number = paths.read(path)
   if not text then
     local code = number == 2 and "not_found" or number == 13 and "permission" or "io"
     return errors.fail(code, ("cannot read the keys: %s; give the path of the node's PEM file"):format(why))
   end
-  local list, problem, problem_number = read((path:match("^(.*/)[^/]*$") or "") .. REVOKED)
+  local list, problem, problem_number = paths.read((path:match("^(.*/)[^/]*$") or "") .. REVOKED)
   if not list and problem_number ~= 2 then
     return errors.fail("io", "cannot read the list of revoked certificates: " .. problem)
   end

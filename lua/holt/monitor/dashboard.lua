@@ -6,6 +6,7 @@ local core = require("holt.core")
 local inspect = require("holt.monitor.inspect")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local lists = require("holt.util.lists")
 local privacy = require("holt.monitor.privacy")
 local schema = require("holt.api.schema")
 local show = require("holt.util.show")
@@ -100,10 +101,7 @@ end
 
 local function state(node, kept, rules)
   local status, graph = privacy.status(node, rules), inspect.graph(node)
-  local readable = {}
-  for _, queue in ipairs(status.queues or {}) do
-    readable[#readable + 1] = rules:allow("read", queue.name) and queue or nil
-  end
+  local readable = lists.filter(status.queues or {}, function(queue) return rules:allow("read", queue.name) end)
   status.peers, status.queues = distinct_peers(status), readable
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)

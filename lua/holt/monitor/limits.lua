@@ -1,6 +1,7 @@
 --- What a node has in use of everything that has a limit: `limits` of its status.
 -- @module holt.monitor.limits
 local core = require("holt.core")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -8,11 +9,7 @@ local M = {}
 ---@param node holt.Node
 ---@return table<string, holt.Limit>
 function M.of(node)
-  local limits = core.node_limits(node)
-  for name, limit in pairs(core.node_link_limits(node) or {}) do
-    limits[name] = limit
-  end
-  return limits
+  return tables.assign(core.node_limits(node), (core.node_link_limits(node)))
 end
 
 ---The limits that were reached, as lines for people.

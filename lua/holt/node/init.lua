@@ -25,6 +25,7 @@ local scope = require("holt.script.scope")
 local secret = require("holt.util.secret")
 local shutdown = require("holt.node.shutdown")
 local status = require("holt.node.status")
+local tables = require("holt.util.tables")
 local tls = require("holt.link.tls")
 local transport = require("holt.link.transport")
 local watchdog = require("holt.node.watchdog")
@@ -45,9 +46,7 @@ local MSGPACK = core.constants.codec.msgpack
 local Node = {}
 Node.__index = Node
 for _, part in ipairs({ cluster, links, pubsub, requests, shutdown, status }) do -- links.methods.ready replaces the cluster's
-  for name, method in pairs(part.methods) do
-    Node[name] = method
-  end
+  tables.assign(Node, part.methods)
 end
 
 ---A journal of this node, got or made: durable, signed events that every holder ends up with.
@@ -219,9 +218,7 @@ function M.new(given)
     error(("holt.node: %s"):format(err.message), 2)
   end
   node[1] = box
-  for key, value in pairs(core.node_identity(node)) do
-    node[key] = value
-  end
+  tables.assign(node, core.node_identity(node))
   for id, custom in pairs(plan.customs) do
     core.node_codec(node, id, custom.encode, custom.decode)
   end

@@ -10,6 +10,7 @@ local scope = require("holt.script.scope")
 local settings = require("holt.connector.settings")
 local statement = require("holt.postgres.statement")
 local stats = require("holt.connector.stats")
+local tables = require("holt.util.tables")
 local targets = require("holt.postgres.target")
 local transaction = require("holt.postgres.transaction")
 
@@ -80,11 +81,8 @@ function Postgres:listen(channels, f, opts)
 end
 
 function Postgres:status()
-  local pool, count = self.pool, 0
-  for _ in pairs(self.listeners) do
-    count = count + 1
-  end
-  return { connections = pool.count, idle = #pool.idle, waiting = pool.waiters.count, listeners = count,
+  local pool = self.pool
+  return { connections = pool.count, idle = #pool.idle, waiting = pool.waiters.count, listeners = tables.count(self.listeners),
     closed = pool.is_closed or false, error = pool.problem }
 end
 

@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local prepared = require("holt.postgres.prepared")
 local tables = require("holt.util.tables")
@@ -164,10 +165,8 @@ local function types_of(pool, connection, call)
     return pool.types[call.sql]
   end
   local answer = connection:describe(call.sql, call.deadline)
-  local oids, unknown, found, types = answer.types or {}, {}, {}, {}
-  for _, oid in ipairs(oids) do
-    unknown[#unknown + 1] = not values.KNOWN[oid] and oid or nil
-  end
+  local oids, found, types = answer.types or {}, {}, {}
+  local unknown = lists.filter(oids, function(oid) return not values.KNOWN[oid] end)
   if unknown[1] and not (answer.failure or answer.lost or answer.stop) then
     answer = connection:run(RESOLVE, call.deadline, math.huge, { "{" .. table.concat(unknown, ",") .. "}" }, {})
   end

@@ -106,11 +106,9 @@ local odd_folders = {}
 -- The file of a module in one of these folders.
 local function find_in(folders, name)
   for _, folder in ipairs(folders) do
-    for _, ending in ipairs { ".lua", "/init.lua" } do
-      local path = folder .. name:gsub("%.", "/") .. ending
-      if paths.exists(path) then
-        return path
-      end
+    local path = paths.of_module(folder, name)
+    if path then
+      return path
     end
   end
 end

@@ -1,6 +1,6 @@
 --- The registry of the open nodes of this Lua state, so that an error of a task reaches their listeners.
 -- @module holt.script.nodes
-local tables = require("holt.util.tables")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -10,11 +10,7 @@ M.open = setmetatable({}, { __mode = "k" })
 ---The nodes of this state that are open.
 ---@return holt.Node[]
 function M.all()
-  local list = {}
-  for node in pairs(M.open) do
-    list[#list + 1] = node
-  end
-  return tables.sort_by(list, "name")
+  return lists.keys(M.open, function(a, b) return a.name < b.name end)
 end
 
 return M

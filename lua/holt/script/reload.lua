@@ -27,9 +27,7 @@ local function restore(values, before)
   for key in pairs(tables.merged(values)) do
     values[key] = before[key]
   end
-  for key, value in pairs(before) do
-    values[key] = value
-  end
+  tables.assign(values, before)
 end
 
 ---Whether two values of options ask for the same. Functions and objects are made anew by each run, and count as alike.

@@ -134,10 +134,7 @@ end
 -- The members of a majority that a client knows of and can reach, by name.
 local function useful_members(place, statuses, has_cut)
   local clusters, count = clusters_of(statuses)
-  local names, useful = { table.unpack(place.wants or {}) }, {}
-  for _, member in ipairs(statuses[place.name].members) do
-    names[#names + 1] = member.name
-  end
+  local names, useful = lists.joined(place.wants, lists.pluck(statuses[place.name].members, "name")), {}
   for _, name in ipairs(names) do
     local found = statuses[name] and not is_client(statuses[name]) and statuses[name].cluster
     local is_in_reach = found and found.leader and not has_cut(place.name, name)

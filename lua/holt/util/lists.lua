@@ -88,13 +88,14 @@ end
 
 ---The keys of a table, sorted.
 ---@param t table
+---@param is_before? fun(a: any, b: any): boolean
 ---@return any[]
-function M.keys(t)
+function M.keys(t, is_before)
   local keys = {}
   for key in pairs(t) do
     keys[#keys + 1] = key
   end
-  table.sort(keys)
+  table.sort(keys, is_before)
   return keys
 end
 

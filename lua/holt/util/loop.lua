@@ -129,4 +129,14 @@ function M.over(step, held)
   return iterator, nil, FIRST
 end
 
+---An iterator over the lines of a file, a pipe or a connection. It raises the error of a read.
+---@param reader table It has the method `read_line`.
+---@return fun(): string|nil
+function M.lines(reader)
+  return function()
+    local line, err = reader:read_line()
+    return err and error(err, 0) or line
+  end
+end
+
 return M

@@ -10,6 +10,29 @@ function M.exists(path)
   return file ~= nil
 end
 
+---The bytes of a file; or nil, the reason with the path, and the system's number of the error.
+---@param path string
+---@return string|nil bytes
+---@return string? why
+---@return integer? number
+function M.read(path)
+  local file <close>, why, number = io.open(path, "rb")
+  if not file then
+    return nil, why, number
+  end
+  local bytes, problem, code = (file --[[@as table]]):read("a")
+  return bytes, problem and ("%s: %s"):format(path, problem), code
+end
+
+---The file of a Lua module in a folder, whose path ends with a slash.
+---@param folder string
+---@param name string
+---@return string|nil
+function M.of_module(folder, name)
+  local stem = folder .. name:gsub("%.", "/")
+  return M.exists(stem .. ".lua") and stem .. ".lua" or M.exists(stem .. "/init.lua") and stem .. "/init.lua" or nil
+end
+
 ---Whether `path` is the folder `parent` or lies in it, by its text alone.
 ---@param path string
 ---@param parent string

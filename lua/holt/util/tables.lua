@@ -1,5 +1,7 @@
 --- Plain tables: compared, merged, counted and sorted. Pure.
 -- @module holt.util.tables
+local lists = require("holt.util.lists")
+
 local M = {}
 
 ---Whether two tables have the same keys, with values that `is_same` accepts. It decides how deep the comparison goes.
@@ -22,15 +24,24 @@ function M.equal(a, b, is_same, context)
   return true
 end
 
+---Set the fields of `from` in `into`, and return `into`.
+---@param into table
+---@param from? table
+---@return table
+function M.assign(into, from)
+  for key, value in pairs(from or {}) do
+    into[key] = value
+  end
+  return into
+end
+
 ---A new table with the fields of all these; a later one wins.
 ---@param ... table|nil
 ---@return table
 function M.merged(...)
   local result = {}
   for i = 1, select("#", ...) do
-    for key, value in pairs((select(i, ...)) or {}) do
-      result[key] = value
-    end
+    M.assign(result, (select(i, ...)))
   end
   return result
 end
@@ -49,12 +60,7 @@ end
 ---@param t table
 ---@return any[]
 function M.keys(t)
-  local keys = {}
-  for key in pairs(t) do
-    keys[#keys + 1] = key
-  end
-  table.sort(keys, function(a, b) return tostring(a) < tostring(b) end)
-  return keys
+  return lists.keys(t, function(a, b) return tostring(a) < tostring(b) end)
 end
 
 ---Sort a list by one field of its items, and return it.

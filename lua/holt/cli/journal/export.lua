@@ -1,4 +1,5 @@
 --- holt journal export: every entry as a line of JSON.
+local core = require("holt.core")
 local lists = require("holt.util.lists")
 local open = require("holt.cli.journal.open")
 local progress_bar = require("holt.util.progress")
@@ -26,7 +27,7 @@ local verb = {
 
 local function export(log, from, values)
   local names, stats = open.names(log, values.only), log:stats()
-  local total, shows = stats.next - stats.first, not term.is_terminal(1)
+  local total, shows = stats.next - stats.first, not core.is_terminal(1)
   local reader <close> = log:read({ from = from, filter = names, key = values.key })
   local count = 0
   local bad = stream.print(reader, values, function(entry)

@@ -6,6 +6,7 @@
 -- - UTF-16 is read to its end before the first line is returned.
 local errors = require("holt.errors")
 local lines = require("holt.cli.journal.lines")
+local must = require("holt.util.must")
 local text = require("holt.util.text")
 
 local M = {}
@@ -149,10 +150,7 @@ local function decode(first, read, what)
   for piece in is_wide and read or function() end do
     parts[#parts + 1] = piece
   end
-  local decoded, err = text.decode(table.concat(parts), what)
-  if not decoded then
-    error(err, 0)
-  end
+  local decoded = must(text.decode(table.concat(parts), what))
   return is_wide and decoded or nil
 end
 

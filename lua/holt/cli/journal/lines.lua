@@ -7,6 +7,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local must = require("holt.util.must")
 local term = require("holt.cli.lib.term")
 local wide = require("holt.util.wide")
 
@@ -105,11 +106,7 @@ function text_of_value(value, depth)
   elseif kind == "number" and (value ~= value or value == math.huge or value == -math.huge) then
     return ('{"$number":"%s"}'):format(value ~= value and "nan" or value > 0 and "inf" or "-inf")
   elseif kind ~= "table" then
-    local text, err = json.encode(value)
-    if not text then
-      error(err, 0)
-    end
-    return text
+    return (must(json.encode(value)))
   elseif depth >= DEEPEST then
     fail("tables are nested more than 100 deep")
   end

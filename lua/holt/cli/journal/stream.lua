@@ -6,6 +6,7 @@
 -- - Nobody reads standard output any more: it ends.
 local core = require("holt.core")
 local errors = require("holt.errors")
+local must = require("holt.util.must")
 local source = require("holt.cli.journal.input")
 local lines = require("holt.cli.journal.lines")
 local open = require("holt.cli.journal.open")
@@ -27,10 +28,7 @@ local function lines_of_input()
       return io.stdin:read(PIECE)
     end, "standard input")
   end
-  local stream, err = core.stdio(0)
-  if not stream then
-    error(err, 0)
-  end
+  local stream = must(core.stdio(0))
   return source.lines(function()
     return (stream:read())
   end, "standard input")

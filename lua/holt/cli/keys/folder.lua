@@ -12,6 +12,7 @@ local core = require("holt.core")
 local index = require("holt.cli.keys.index")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
+local paths = require("holt.util.paths")
 local shell = require("holt.util.shell")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
@@ -32,22 +33,8 @@ M.FLAG = { "dir", value = "DIR", help = "the authority's folder (keys)" }
 local Folder = {}
 Folder.__index = Folder
 
----The content of a file; nil and the reason.
----@param path string
----@return string|nil
----@return string? why
-function M.read(path)
-  local file <close>, why = io.open(path, "rb")
-  if not file then
-    return nil, why
-  end
-  local text
-  text, why = file:read("a")
-  return text, why and ("%s: %s"):format(path, why)
-end
-
 local function must_read(path)
-  local text, why = M.read(path)
+  local text, why = paths.read(path)
   return text or transfer.fail("%s", why)
 end
 
@@ -86,11 +73,11 @@ local FILES = { "authority.key", "issued.ndjson", "revoked.crl", "authority.pem"
 
 -- An authority is there already, or what is left of one.
 local function refuse_old(path)
-  local has_key, has_certificate = M.read(path .. "/authority.key"), M.read(path .. "/authority.pem")
+  local has_key, has_certificate = paths.read(path .. "/authority.key"), paths.read(path .. "/authority.pem")
   if has_certificate then
     transfer.fail("%s/authority.pem exists already, and is not replaced; %s makes the keys of a node, --dir takes another folder", path,
       M.command(path, "issue NAME"))
-  elseif has_key and (M.read(path .. "/issued.ndjson") or "") ~= "" then
+  elseif has_key and (paths.read(path .. "/issued.ndjson") or "") ~= "" then
     transfer.fail("%s has an authority whose certificate is missing; take authority.pem from a backup, or give another folder with --dir",
       path)
   elseif has_key then
@@ -123,7 +110,7 @@ function M.create(values)
 end
 
 local function check_authority(path)
-  local text, why = M.read(path .. "/authority.pem")
+  local text, why = paths.read(path .. "/authority.pem")
   if not text and why:find("No such file", 1, true) then
     transfer.fail("there is no authority in the folder %s; %s makes one", path, M.command(path, "init"))
   end
@@ -193,7 +180,7 @@ function Folder:issue(name, rules, days)
   local entry = { name = name, serial = made.serial, from = made.from, expires = made.expires, rules = made.rules }
   table.insert(self.issued, entry)
   self:save_index() -- first: what is not in the index cannot be revoked
-  local list = M.read(self.path .. "/revoked.crl") or self:write_list()
+  local list = paths.read(self.path .. "/revoked.crl") or self:write_list()
   transfer.must(self.files:write(file_of(name), own .. self.certificate .. list))
   return self.path .. "/" .. file_of(name), entry
 end
@@ -203,7 +190,7 @@ function Folder:update_nodes(list)
   local seen = {}
   for _, entry in ipairs(self.issued) do
     local name = file_of(entry.name)
-    local text, why = M.read(self.path .. "/" .. name)
+    local text, why = paths.read(self.path .. "/" .. name)
     if text and not seen[name] then
       transfer.must(self.files:write(name, text:gsub(LIST, ""):gsub("[^\n]$", "%0\n") .. list))
     elseif not text and not why:find("No such file", 1, true) then
@@ -215,7 +202,7 @@ end
 
 -- Lists are numbered by the time they are made, so that the numbers grow even where the last list is lost.
 local function next_number(path)
-  local found = core.keys_read(M.read(path) or "")
+  local found = core.keys_read(paths.read(path) or "")
   local last = found and found.lists[1] and found.lists[1].number or 0
   return math.max(math.floor(core.wall()), last + 1)
 end

@@ -4,6 +4,7 @@ local folder = require("holt.cli.keys.folder")
 local index = require("holt.cli.keys.index")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local paths = require("holt.util.paths")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
@@ -149,7 +150,7 @@ return {
     if not word then
       return show_issued(values)
     end
-    local text, why = folder.read(word)
+    local text, why = paths.read(word)
     local is_file = ENDINGS[word:match("%.(%l+)$")]
     if text and (is_file or text:find("-----BEGIN ", 1, true)) then
       return show_file(word, text, values)

@@ -9,8 +9,7 @@ local term = require("holt.cli.lib.term")
 
 local M = {}
 
-local EXIT = { no_quorum = 3, timeout = 4, unknown = 6, no_responder = 7 }
-M.EXIT = EXIT
+M.EXIT = { no_quorum = 3, timeout = 4, unknown = 6, no_responder = 7 }
 M.TIMEOUT = 5 -- seconds, where the user gave none
 local PATIENCE = 10 -- seconds in addition to the time-out of the operation, where the user gave none
 local GRACE = 1 -- the same, where the user gave one and the node has shown that it is not busy
@@ -218,7 +217,7 @@ local function client_by_address(values, given, is_for_subjects)
   end
   local client, err = require("holt.cli.lib.remote").client(values, addresses, is_for_subjects)
   if not client then
-    return nil, tostring(err), err.code == "invalid" and 2 or EXIT[err.code] or 1
+    return nil, tostring(err), err.code == "invalid" and 2 or M.EXIT[err.code] or 1
   end
   return client
 end
@@ -314,9 +313,9 @@ end
 local function lost_answer(err, changes)
   local why = M.silence(err)
   if changes then
-    return ("no answer: %s; whether it was done is unknown, look before you try again [unknown]"):format(why), EXIT.unknown
+    return ("no answer: %s; whether it was done is unknown, look before you try again [unknown]"):format(why), M.EXIT.unknown
   end
-  return ("no answer: %s [%s]"):format(why, err.code), EXIT[err.code] or 1
+  return ("no answer: %s [%s]"):format(why, err.code), M.EXIT[err.code] or 1
 end
 
 ---Ask over a connection, and close it: the answer; or nil, the message, and the exit code.
@@ -333,7 +332,7 @@ function M.question(client, values, request, changes)
   if answer ~= nil or not err then
     return answer
   elseif has_answered then
-    return nil, tostring(err), EXIT[err.code] or 1
+    return nil, tostring(err), M.EXIT[err.code] or 1
   end
   return nil, lost_answer(err, changes and was_asked)
 end

@@ -18,7 +18,7 @@ local KEY_JSON = { "json-key", help = "the key is JSON, not a text: 7 is a numbe
 
 -- An argument of the command line: decoded if it is JSON, else the text itself; nil and a message for a number that would be rounded.
 -- With `what`, the argument's name, a text that looks like JSON gets a warning.
-local function value_of(text, what)
+function M.value_of(text, what)
   local value, err = json.decode(text)
   if err then
     if what and text:find("^%s*[{[]") then
@@ -32,8 +32,6 @@ local function value_of(text, what)
   end
   return value
 end
-
-M.value_of = value_of
 
 -- With --json-key, decode the key in a field of the request. Returns what is wrong with it.
 local function read_key(request, field, values, prefix)
@@ -79,7 +77,7 @@ M.get = verbs.new("get", {
   end,
   show = function(answer, values, request)
     local key = request.key
-    local is_doubtful = key and not values.json_key and type(value_of(key)) ~= "string"
+    local is_doubtful = key and not values.json_key and type(M.value_of(key)) ~= "string"
     return show_found(values, answer, is_doubtful and "'%s' has nothing under the text '%s'; is the key no text? give --json-key"
       or "'%s' has nothing under %s", request.name, values.json_key and key ~= nil and json.encode(key) or key or "its head")
   end,
@@ -99,7 +97,7 @@ M.set = verbs.new("set", {
     if problem or values.text then
       return problem
     end
-    request.value, problem = value_of(request.value, "the value")
+    request.value, problem = M.value_of(request.value, "the value")
     return problem and "set: " .. problem
   end,
   show = verbs.silent,
@@ -113,7 +111,7 @@ M.push = verbs.new("push", {
   prepare = function(request, values, arguments)
     request.values = table.move(arguments, 2, #arguments, 1, json.array())
     for i, text in ipairs(values.text and {} or request.values) do
-      local item, problem = value_of(text, "item " .. i)
+      local item, problem = M.value_of(text, "item " .. i)
       if problem then
         return ("push: item %d: %s"):format(i, problem)
       end
@@ -158,7 +156,7 @@ M.keys = verbs.new("keys", {
     end
   end,
   show = function(list, values, request)
-    if #list == 0 and values.after and not values.json_key and type(value_of(values.after)) ~= "string" then
+    if #list == 0 and values.after and not values.json_key and type(M.value_of(values.after)) ~= "string" then
       term.say("'%s' has no key after the text '%s'; is the key no text? give --json-key", request.name, values.after)
     end
     for _, item in ipairs(list) do

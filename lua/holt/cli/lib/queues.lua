@@ -1,6 +1,7 @@
 --- The verbs of holt queue: their help and their output. The rest comes from the table of operations.
 -- @module holt.cli.lib.queues
 local backlog = require("holt.collections.backlog")
+local core = require("holt.core")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
 local term = require("holt.cli.lib.term")
@@ -71,7 +72,7 @@ M.peek = {
   },
   show = function(list, values, request)
     for _, job in ipairs(list) do
-      term.print(values.json and assert(json.encode(job)) or jobs.line(job, nil, term.is_terminal(1)))
+      term.print(values.json and assert(json.encode(job)) or jobs.line(job, nil, core.is_terminal(1)))
     end
     if #list == 0 then
       term.say("queue '%s' has no ready job", request.name)

@@ -6,16 +6,6 @@ local text = require("holt.util.text")
 
 local M = {}
 
-local function module_file(folder, name)
-  for _, ending in ipairs({ ".lua", "/init.lua" }) do
-    local path = folder .. name:gsub("%.", "/") .. ending
-    if paths.exists(path) then
-      return path
-    end
-  end
-  return nil
-end
-
 ---@class holt.Sources
 ---@field mark string Another text when a file has changed.
 ---@field problem? string The first syntax error, or why the script cannot be read.
@@ -39,7 +29,7 @@ function M.read(script)
       marks[i] = path .. " " .. err.message
     end
     for name in (source or ""):gmatch("require%s*%(?%s*[\"']([%w_%-%./]+)[\"']") do
-      local file = module_file(folder, name)
+      local file = paths.of_module(folder, name)
       if file and not seen[file] then
         seen[file] = true
         files[#files + 1] = file

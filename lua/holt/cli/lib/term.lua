@@ -16,13 +16,6 @@ end
 
 local is_coloured = { [1] = wants_colour(1), [2] = wants_colour(2) }
 
----Whether standard output (1) or error (2) is a terminal.
----@param number 1|2
----@return boolean
-function M.is_terminal(number)
-  return core.is_terminal(number)
-end
-
 ---`text` in a colour, where the stream shows colours.
 ---@param number 1|2 Standard output or error.
 ---@param colour string

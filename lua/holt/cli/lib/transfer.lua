@@ -5,7 +5,7 @@ local term = require("holt.cli.lib.term")
 
 local M = {}
 
-local EXIT = { no_quorum = 3, timeout = 4, unknown = 6 }
+local EXIT = asking.EXIT
 local PATIENCE = 10 -- seconds in addition to the time-out: a request may be many writes
 
 ---@class holt.Carrier
@@ -29,11 +29,6 @@ function Carrier:ask(action, request)
     error({ message = tostring(err), exit = EXIT[err.code] or 1, code = err.code }, 0)
   end
   error({ message = ("no answer: %s [%s]"):format(asking.silence(err), err.code), exit = EXIT[err.code] or 1, is_unsure = was_asked }, 0)
-end
-
----The exit code for the error in an answer.
-function M.exit(code)
-  return EXIT[code] or 1
 end
 
 ---Stop with a message.

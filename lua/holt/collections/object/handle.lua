@@ -14,7 +14,7 @@ local BATCH_BYTES = 256 * 1024
 local EVENTS_MAX, EVENTS_BYTES, LISTENERS_MAX = 100000, 64 * 1024 * 1024, 1000
 
 -- Listeners of an open handle are subscriptions of its node. `event` has `count` of them now.
-local function count_listeners(self, event, count)
+function M.count_listeners(self, event, count)
   if self.listening then
     core.subscriptions_add(self.node, count - (self.listening[event] or 0))
     self.listening[event] = count
@@ -50,7 +50,7 @@ function M.new(node, class, name, spec)
   self.listening = {}
   local events = table.move(spec.events, 1, #spec.events, 1, { [#spec.events + 1] = "destroy" })
   self.events = emitter.new(("%s '%s'"):format(spec.kind, name), events, function(event, count)
-    count_listeners(self, event, count)
+    M.count_listeners(self, event, count)
     M.follow(self)
   end)
   M.bound(self, self.events)
@@ -113,7 +113,5 @@ function M.must_wait(self)
   local size, err = core.object_size(self[1], true)
   return not size and err.code == "again"
 end
-
-M.count_listeners = count_listeners
 
 return M

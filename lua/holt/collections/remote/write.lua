@@ -164,27 +164,25 @@ local function write_all(self, verb, keys, list, opts)
   return go_on()
 end
 
--- The keys of a table in an order that is the same each time, and each of them followed by its value.
-local function entries(given)
+-- Write the entries of a table, in an order that is the same each time.
+local function write_entries(self, verb, given, opts)
   local keys, list = tables.keys(given), {}
   for i, key in ipairs(keys) do
     list[2 * i - 1], list[2 * i] = key, given[key]
   end
-  return keys, list
+  return write_all(self, verb, keys, list, opts)
 end
 
 ---Set all entries of a table: true and the previous values by key.
 function RemoteMap:set_all(given, opts)
   object.check_table(self, "set_all", given)
-  local keys, list = entries(given)
-  return write_all(self, "set", keys, list, opts)
+  return write_entries(self, "set", given, opts)
 end
 
 ---Add the entries whose keys do not exist: true, or false and the present values by key.
 function RemoteMap:insert_all(given, opts)
   object.check_table(self, "insert_all", given)
-  local keys, list = entries(given)
-  return write_all(self, "insert", keys, list, opts)
+  return write_entries(self, "insert", given, opts)
 end
 
 ---Remove several keys: true and the previous values by key.

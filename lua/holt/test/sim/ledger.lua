@@ -6,6 +6,7 @@
 local dice = require("holt.test.sim.dice")
 local errors = require("holt.errors")
 local parcel = require("holt.test.sim.parcel")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -227,9 +228,7 @@ local function explain_after(search, call, first, hash)
   search.is_done[call] = true
   local is_explained = explain(search, first, hash)
   search.is_done[call] = nil
-  for cell, old in pairs(before) do
-    search.state[cell] = old
-  end
+  tables.assign(search.state, before)
   return is_explained
 end
 

@@ -3,6 +3,7 @@
 -- luacheck: ignore 121 122
 local core = require("holt.core")
 local dice = require("holt.test.sim.dice")
+local tables = require("holt.util.tables")
 
 local WEAK = { __mode = "k" }
 local MEMORY = 1 << 20 -- bytes that a state seems to hold: the true size depends on hashes
@@ -152,9 +153,7 @@ local function simulate_clocks()
     local year, month = t.year + (t.month - 3) // 12, (t.month - 3) % 12 -- years begin in March, so leap days come last
     local days = year * 365 + year // 4 - year // 100 + year // 400 + (153 * month + 2) // 5 + t.day - 719469
     local time = math.floor(days * 86400 + (t.hour or 12) * 3600 + (t.min or 0) * 60 + (t.sec or 0))
-    for field, value in pairs(date("!*t", time)) do
-      t[field] = value
-    end
+    tables.assign(t, date("!*t", time))
     return time
   end
   function os.date(format, time)
