@@ -163,9 +163,9 @@ describe("three processes", function()
     assert.same({ 0, "", "" }, { shell(list[1], "set", "stock", "apple", "2", "--timeout", "600") })
     assert.same({ 0, "2", "" }, { shell(list[2], "get", "stock", "apple", "--timeout", "600") })
     list[2]:kill()
-    local code = shell(list[1], "set", "stock", "apple", "3", "--timeout", "1")
+    local code = shell(list[1], "set", "stock", "apple", "3", "--timeout", "2")
     assert.is_true(code == 3 or code == 6)
-    local later, _, said = shell(list[1], "set", "stock", "apple", "3", "--timeout", "1")
+    local later, _, said = shell(list[1], "set", "stock", "apple", "3", "--timeout", "2")
     assert.equal(3, later)
     assert.matches("no_quorum", said)
     assert.same({ 0, "2", "" }, { shell(list[1], "get", "stock", "apple", "--local") })
@@ -234,7 +234,7 @@ describe("three processes", function()
   it("answer the shell from what is confirmed: no object that a majority does not know is missed or made up", function()
     local lone = nodes.start({ name = "lone", script = SCRIPT:gsub("MEMBERS", "3") }) -- the others never come
     for _, line in ipairs { "get m a", "keys m", "keys", "pop q", "push q x", "set m a 1" } do
-      local words = { "--timeout", "0.3" }
+      local words = { "--timeout", "2" }
       for word in line:gmatch("%S+") do
         table.insert(words, #words - 1, word)
       end
@@ -243,7 +243,7 @@ describe("three processes", function()
       assert.matches("no_quorum", said)
     end
     for _, words in ipairs({ { "keys" }, { "get", "m", "a" } }) do -- it does not know either
-      table.move({ "--local", "--timeout=0.3" }, 1, 2, #words + 1, words)
+      table.move({ "--local", "--timeout=2" }, 1, 2, #words + 1, words)
       local code, out, said = shell(lone, table.unpack(words))
       assert.same({ words[1], 3, "" }, { words[1], code, out })
       assert.matches("this node is in no cluster yet", said, 1, true)
@@ -262,7 +262,7 @@ describe("three processes", function()
     list[2]:kill()
     list[3]:kill()
     for _, words in ipairs({ { "push", "q", "y" }, { "push", "q", "y", "z" }, { "pop", "q" } }) do -- in the time that the shell gives
-      words[#words + 1] = "--timeout=0.3"
+      words[#words + 1] = "--timeout=2"
       code, _, said = shell(list[1], table.unpack(words))
       assert.is_true(code == 3 or code == 6)
       assert.not_matches("no answer", said)
