@@ -38,11 +38,9 @@ end
 function M.of_script(node, kind, name)
   local numbers = asked_by(scope.current())
   local list = lists.filter(M.open_objects(node, kind, name), function(handle) return numbers[handle] end)
-  if list[2] then
-    table.sort(list, function(a, b)
-      return numbers[a] < numbers[b]
-    end)
-  end
+  table.sort(list, function(a, b)
+    return numbers[a] < numbers[b]
+  end)
   return list
 end
 

@@ -398,6 +398,10 @@ function codec.protobuf(schema_of_node) end
 ---@return table
 function codec.plan(settings) end
 
+---The two functions of a user's codec, guarded; for the runtime.
+---@package
+function codec.wrap(label, given) end
+
 holt.codec = codec
 
 return holt

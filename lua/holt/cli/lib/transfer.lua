@@ -38,10 +38,7 @@ end
 
 ---Return `value`, or stop with the message of `err`.
 function M.must(value, err)
-  if not value then
-    error({ message = tostring(err), exit = 1 }, 0)
-  end
-  return value
+  return value or M.fail("%s", err)
 end
 
 ---Run `f(carrier)`, and return the exit code.
