@@ -1,6 +1,6 @@
 /* jobs.c - local reads of the jobs of queues: figures, one job, and views of all jobs in pages.
  *
- * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id, from,
+ * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id, tenant, from,
  * error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder. */
 #include "binding/binding.h"
 #include "binding/object_impl.h"
@@ -36,6 +36,7 @@ static void push_job(lua_State *L, const struct holt_job_info *job) {
   set_integer(L, "attempts", job->attempts);
   set_text(L, "key", job->key);
   set_text(L, "id", job->id);
+  set_text(L, "tenant", job->tenant);
   set_text(L, "from", job->from);
   set_text(L, "error", job->error);
   set_text(L, "traceback", job->traceback);
@@ -210,7 +211,42 @@ static int l_queue_remembers(lua_State *L) {
   return 1;
 }
 
-/* queue_view(node, name, state) -> view, { kind, options, is_paused, next, size } | nil | nil, err */
+/* queue_tenant(node, name, tenant) -> { ready, waiting, delayed, leased, dead, failing, is_paused } | nil, err */
+static int l_queue_tenant(lua_State *L) {
+  static const struct holt_object nothing = {.kind = HOLT_KIND_QUEUE};
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_tenant", 3);
+  struct holt_buf tenant, name = holt_buf_text(luaL_checkstring(L, 2));
+  tenant.data = (const uint8_t *)luaL_checklstring(L, 3, &tenant.len);
+  luaL_argcheck(L, tenant.len > 0 && tenant.len <= HOLT_JOB_TENANT_MAX, 3, "not the name of a tenant");
+  const struct holt_object *queue;
+  uint64_t now_ms, dead = 0;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  struct holt_tenant_summary summary;
+  holt_queue_tenant(queue != NULL ? queue : &nothing, tenant, &summary);
+  struct holt_collections *all = holt_cluster_collections(holt__open_cluster(holt__node_of(L, 1), NULL));
+  for (size_t i = 0; (queue = holt_collections_at(all, i)) != NULL; i++)
+    if (queue->kind == HOLT_KIND_QUEUE) dead += holt_queue_tenant_letters(queue, name, tenant);
+  lua_createtable(L, 0, 7);
+  for (int state = 1; state < HOLT_JOB_STATES; state++) set_integer(L, STATES[state], summary.counts[state]);
+  set_integer(L, "dead", dead);
+  set_integer(L, "failing", summary.failing);
+  lua_pushboolean(L, summary.is_paused);
+  lua_setfield(L, -2, "is_paused");
+  return 1;
+}
+
+/* Append { tenant, left_ms } to the list on top. */
+static void add_pause(void *arg, struct holt_buf tenant, uint64_t left_ms) {
+  lua_State *L = arg;
+  lua_createtable(L, 0, 2);
+  set_text(L, "tenant", tenant);
+  set_integer(L, "left_ms", left_ms);
+  lua_rawseti(L, -2, (lua_Integer)lua_rawlen(L, -2) + 1);
+}
+
+/* queue_view(node, name, state) -> view, { kind, options, is_paused, paused_tenants, next, size } | nil | nil, err */
 static int l_queue_view(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
   if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_view", 3);
@@ -238,6 +274,9 @@ static int l_queue_view(lua_State *L) {
   lua_setfield(L, -2, "options");
   lua_pushboolean(L, summary.is_paused);
   lua_setfield(L, -2, "is_paused");
+  lua_newtable(L);
+  holt_queue_paused_tenants(queue, now_ms, add_pause, L);
+  lua_setfield(L, -2, "paused_tenants");
   set_integer(L, "next", queue->tail);
   set_integer(L, "size", size);
   return 2;
@@ -249,7 +288,7 @@ static enum holt_view_step step_job(lua_State *L, struct holt_queue_view *view, 
   enum holt_view_step step = holt_queue_view_job(view, &job);
   if (step != HOLT_VIEW_FOUND) return step;
   push_job(L, &job);
-  *bytes += job.body.len + job.key.len + job.id.len + job.error.len + job.traceback.len + job.from.len;
+  *bytes += job.body.len + job.key.len + job.id.len + job.error.len + job.traceback.len + job.from.len + job.tenant.len;
   return step;
 }
 
@@ -306,7 +345,8 @@ void holt__binding_jobs(lua_State *L) {
                                        {"queue_first_of_key", l_queue_first_of_key},
                                        {"queue_job", l_queue_job},
                                        {"queue_remembers", l_queue_remembers},
-                                       {"queue_view", l_queue_view},
+                                       {"queue_tenant", l_queue_tenant},
+ {"queue_view", l_queue_view},
                                        {NULL, NULL}};
   luaL_newmetatable(L, VIEW);
   luaL_setfuncs(L, ends, 0);

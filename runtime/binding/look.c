@@ -70,8 +70,8 @@ static int l_object_peek(lua_State *L) {
   return push_item(L, object, there != NULL ? holt_object_peek(there) : NULL);
 }
 
-/* object_size(box, is_now) -> entries, revision (0: the object does not exist yet), items in its side trees |
- * nil, err; is_now: never waits */
+/* object_size(box, is_now) -> entries, revision (0: the object does not exist yet), items in its side trees,
+ * jobs that are available | nil, err; is_now: never waits */
 static int l_object_size(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   bool is_now = lua_toboolean(L, 2);
@@ -85,7 +85,9 @@ static int l_object_size(lua_State *L) {
   for (int side = 0; there != NULL && side < HOLT_SIDES; side++)
     beside += (lua_Integer)there->sides[side].count;
   lua_pushinteger(L, beside);
-  return 3;
+  if (object->kind != HOLT_KIND_QUEUE) return 3;
+  lua_pushinteger(L, there != NULL ? (lua_Integer)holt_queue_available(there) : 0);
+  return 4;
 }
 
 /* object_number(box, place) -> the number that the kind stores at that place, 0 at first | nil, err */

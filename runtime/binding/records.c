@@ -54,6 +54,8 @@ static int l_result_of(lua_State *L) {
   case HOLT_OP_PUT:
   case HOLT_OP_PUT_AT:
   case HOLT_OP_PUT_BACK:
+  case HOLT_OP_PUT_FOR:
+  case HOLT_OP_PUT_BACK_FOR:
   case HOLT_OP_RESERVE:
   case HOLT_OP_RETRY:
     push_u64(L, &in);

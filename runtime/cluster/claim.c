@@ -5,7 +5,7 @@
  *
  * - The claims of one turn go to the leader in a CLAIM message, under their numbers in this node's session.
  * - The leader proposes a claim while the queue has more items than accepted claims that are not applied yet.
- *   From then on it is an operation like any other.
+ *   From then on it is an operation like any other. For a reserve, the jobs of held tenants do not count.
  * - It answers the others with DECLINED and the last index of its log. Such an operation is refused once this
  *   node has applied that index: its caller then sees why, and does not spin.
  * - The leader has applied less than the sender: it cannot judge, and proposes every claim.
@@ -84,11 +84,12 @@ static bool copy_name(void *arg, struct holt_buf name) {
 static bool accept_claim(struct holt_cluster *c, const struct holt_raft_entry *entry, bool is_behind,
                          uint64_t *queue) {
   char name[256] = "";
-  int rc = holt_command_names(holt__entry_command(holt_buf(entry->data, entry->len)), copy_name, name);
+  struct holt_buf command = holt__entry_command(holt_buf(entry->data, entry->len));
+  int rc = holt_command_names(command, copy_name, name);
   const struct holt_object *object = holt_collections_find(c->machine.collections, name);
   *queue = holt_hash_bytes(1, name, strlen(name));
   uintptr_t count = count_of(c, *queue);
-  bool is_empty = !object || (object->kind == HOLT_KIND_QUEUE && object->tree.count <= count);
+  bool is_empty = !object || (object->kind == HOLT_KIND_QUEUE && holt_queue_items_for(object, command) <= count);
   if (rc == 0 && is_empty && !is_behind) return false;
   set_count(c, *queue, count + 1);
   return true;

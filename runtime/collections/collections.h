@@ -33,7 +33,7 @@ enum holt_kind {
 const char *holt_kind_name(uint8_t kind);
 
 /* numbers[HOLT_FENCE] of every object: the highest fencing token of any write to it. */
-enum { HOLT_SIDES = 4, HOLT_NUMBERS = 4, HOLT_FENCE = 3, HOLT_TALLIES = 7 };
+enum { HOLT_SIDES = 4, HOLT_NUMBERS = 4, HOLT_FENCE = 3, HOLT_TALLIES = 9 };
 /* The side of a map or record with the keys that HOLT_OP_INITIAL has seen; their values are empty. */
 enum { HOLT_SIDE_INITIAL = 1 };
 
@@ -127,6 +127,10 @@ enum holt_op {
                      * -> DONE and the job: the given number, unless the queue has given that one before */
   HOLT_OP_REMEMBER, /* job, time; id -> DONE: a put of this id is refused for so long */
   HOLT_OP_SKIP_TO,  /* job -> DONE: the next job gets at least this number */
+  HOLT_OP_PUT_FOR,  /* value, delay, priority, remember, time of day; key, id, tenant -> as HOLT_OP_PUT */
+  HOLT_OP_PAUSE_TENANT, /* 1 or 0, for how long (0: no end); tenant -> DONE, or REFUSED: it is so already,
+ * or for longer */
+  HOLT_OP_PUT_BACK_FOR, /* as HOLT_OP_PUT_BACK, with the tenant as a further text */
   HOLT_OPS
 };
 
@@ -155,7 +159,7 @@ enum holt_nack {
 /* The fields of an operation on the wire, in this order: key, value, expected, then its numbers, then its
  * texts. */
 enum holt_op_field { HOLT_HAS_KEY = 1, HOLT_HAS_VALUE = 2, HOLT_HAS_EXPECTED = 4 };
-enum { HOLT_OP_NUMBERS_MAX = 6, HOLT_OP_TEXTS_MAX = 5 };
+enum { HOLT_OP_NUMBERS_MAX = 6, HOLT_OP_TEXTS_MAX = 6 };
 
 /* The meaning of a result's value. */
 enum holt_result_type {

@@ -6,6 +6,7 @@
  *   jobs.c        the moves between states, and deadlines
  *   job_work.c    the operations of producers and workers
  *   job_steer.c   the operations of operators and of an import
+ *   job_tenant.c  tenants and their limits; job_turn.c has their lines
  *   job_view.c    reading */
 #ifndef HOLT_COLLECTIONS_JOB_IMPL_H
 #define HOLT_COLLECTIONS_JOB_IMPL_H
@@ -32,6 +33,7 @@ struct holt__job {
    * others there by `requeued_at`, a revision. `requeued_at` 0: its place is its number. */
   uint64_t behind, requeued_at;
   struct holt_buf key, id, dead, error, traceback, from;
+  struct holt_buf tenant;
   struct holt_buf body;
 };
 
@@ -78,6 +80,11 @@ void holt__job_store(struct holt__run *run, struct holt_object *queue, const str
 void holt__job_erase(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
 /* Put a ready job into the queue's tree. */
 void holt__job_offer(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* Take a loaded ready job out of that tree, before its record is written or removed. */
+void holt__job_withdraw(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
+/* The key of a ready job in that tree. */
+enum { HOLT__READY_KEY_MAX = 40 };
+struct holt_buf holt__job_ready_key(uint8_t out[HOLT__READY_KEY_MAX], const struct holt__job *job);
 
 /* False: the item is NULL, or damaged. */
 bool holt__id_read(const struct holt_item *item, struct holt__id *out);
@@ -92,10 +99,13 @@ enum {
   HOLT__BY_AGE = 'a',
   HOLT__LAST_ERROR = 'e',
   HOLT__BY_ORIGIN = 'f',
+  HOLT__BY_TENANT = 'g',
   HOLT__BY_ID = 'i',
   HOLT__BY_TIME = 't'
 };
 
+/* Whether the job's last attempt failed, and it gets another one. */
+bool holt__job_is_failing(const struct holt__job *job);
 /* Count a record in (`step` 1) or out (-1). */
 void holt__index_record(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
                         int step);

@@ -5,15 +5,16 @@
  *
  *   BY_AGE      a second, big-endian    -> how many jobs were first ready in it u64, the first such time u64
  *   BY_ORIGIN   the name of a queue     -> how many dead letters came from it u64, 0 u64
+ *   BY_TENANT   u8 + tenant, that name  -> the same for one tenant
  *   BY_ID       u16 + id, number        -> nothing: a dead letter, whose id its queue does not remember
  *   LAST_ERROR                          -> number u64, u16 + id, the error
  *   BY_TIME     see job_alarm.c */
 #include <string.h>
 
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
 enum { FAILING = HOLT_JOB_STATES, FAILURES }; /* places in tallies, after those of the states */
-_Static_assert((int)FAILURES < (int)HOLT_TALLIES, "every tally has a place");
+_Static_assert((int)FAILURES < (int)HOLT__HELD_BACK, "every tally has a place");
 
 enum { NAME_BYTES_MAX = 255 };
 
@@ -66,9 +67,14 @@ static struct holt_buf letter_key(struct holt_writer *out, struct holt_buf id, u
   return holt_buf(out->data, out->len);
 }
 
+static struct holt_buf tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX], struct holt_buf tenant, struct holt_buf from) {
+  return holt__tenant_key(out, HOLT__BY_TENANT, tenant, holt_buf(from.data, from.len < NAME_BYTES_MAX ? from.len : NAME_BYTES_MAX));
+}
+
 static void count_letter(struct holt_object *queue, const struct holt__job *letter, int step) {
-  uint8_t origin[NAME_BYTES_MAX + 1];
+  uint8_t origin[HOLT__TENANT_KEY_MAX];
   count(queue, origin_key(origin, letter->from), step, 0);
+  if (letter->tenant.len > 0) count(queue, tenant_key(origin, letter->tenant, letter->from), step, 0);
   if (letter->id.len == 0) return;
   struct holt_writer room = {0};
   struct holt_buf key = letter_key(&room, letter->id, letter->number);
@@ -92,6 +98,12 @@ uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf fro
   return item ? holt_get_u64(holt_item_value(item).data) : 0;
 }
 
+uint64_t holt_queue_tenant_letters(const struct holt_object *queue, struct holt_buf from, struct holt_buf tenant) {
+  uint8_t room[HOLT__TENANT_KEY_MAX];
+  const struct holt_item *item = holt_tree_get(&queue->index, tenant_key(room, tenant, from));
+  return item ? holt_get_u64(holt_item_value(item).data) : 0;
+}
+
 void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_STATES],
                       void (*origin)(void *arg, struct holt_buf from), void *arg) {
   memcpy(counts, queue->tallies, HOLT_JOB_STATES * sizeof counts[0]);
@@ -105,8 +117,8 @@ void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_
 
 /* --- Records ------------------------------------------------------------------------------------------- */
 
-static bool has_failed(const struct holt__job *job) {
-  return job->error.len > 0 || job->attempts > (job->state == HOLT_JOB_LEASED ? 1U : 0U);
+bool holt__job_is_failing(const struct holt__job *job) {
+  return job->from.len == 0 && (job->error.len > 0 || job->attempts > (job->state == HOLT_JOB_LEASED ? 1U : 0U));
 }
 
 void holt__index_record(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
@@ -114,7 +126,7 @@ void holt__index_record(struct holt_collections *c, struct holt_object *queue, c
   queue->tallies[job->state] += (uint64_t)step;
   if (job->from.len > 0)
     count_letter(queue, job, step);
-  else if (has_failed(job))
+  else if (holt__job_is_failing(job))
     queue->tallies[FAILING] += (uint64_t)step;
   if (job->state == HOLT_JOB_DELAYED && job->at_ms != 0) holt__alarm_count(c, queue, job, step);
 }

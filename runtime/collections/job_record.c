@@ -9,15 +9,15 @@
  * sides[HOLT__JOBS] maps a job's number (big-endian) to its record; a plain ready job has none. A record:
  * state u8, rank u8, attempts, attempts_max u32; due_ms, fence, holder, backoff_min_ms, backoff_max_ms u64;
  * with the flag HAS_TIMES in the state (version 3) since_ms, at_ms u64; with IS_REQUEUED (version 4) behind,
- * requeued_at u64; key, id, dead, error, traceback, from, each u16 + bytes; then the body, unless the job is
- * ready.
+ * requeued_at u64; key, id, dead, error, traceback, from, each u16 + bytes; with HAS_TENANT (version 4) the
+ * tenant, u8 + bytes; then the body, unless the job is ready.
  *
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
 
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
-enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, TEXTS = 6, ID_BYTES = 16 };
+enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, HAS_TENANT = 0x20, STATE_BITS = 0x0f, TEXTS = 6, ID_BYTES = 16 };
 enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
 
 /* The offsets of a record's fields. Its texts begin at AT_SINCE, AT_BEHIND or AT_END, by its flags. */
@@ -62,10 +62,11 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   const uint8_t *at = holt_item_value(record).data, *end = at + record->value_len;
   if (record->key_len != PLACE_BYTES || record->value_len < AT_SINCE) return false;
   bool has_times = at[AT_STATE] & HAS_TIMES, is_requeued = at[AT_STATE] & IS_REQUEUED;
+  bool has_tenant = at[AT_STATE] & HAS_TENANT;
   if (record->value_len < head_bytes_of(at[AT_STATE])) return false;
   job->record = job->ready = NULL;
   job->number = holt__position_of(record->bytes);
-  job->state = at[AT_STATE] & (IS_REQUEUED - 1);
+  job->state = at[AT_STATE] & STATE_BITS;
   job->rank = at[AT_RANK];
   job->attempts = holt_get_u32(at + AT_ATTEMPTS);
   job->attempts_max = holt_get_u32(at + AT_ATTEMPTS_MAX);
@@ -84,6 +85,12 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
     if (end - at < 2 || end - at - 2 < holt_get_u16(at)) return false;
     *texts[i] = holt_buf(at + 2, holt_get_u16(at));
     at += 2 + texts[i]->len;
+  }
+  job->tenant = holt_buf(NULL, 0);
+  if (has_tenant) {
+    if (end - at < 1 || end - at - 1 < *at) return false;
+    job->tenant = holt_buf(at + 1, *at);
+    at += 1 + job->tenant.len;
   }
   job->body = holt_buf(at, (size_t)(end - at));
   return job->state >= HOLT_JOB_READY && job->state < HOLT_JOB_STATES;
@@ -104,7 +111,7 @@ static uint64_t number_of(const struct holt_item *ready) {
                                                 : holt__job_item_place(ready);
 }
 
-static struct holt_buf ready_key(uint8_t out[REQUEUED_PLACE_BYTES], const struct holt__job *job) {
+struct holt_buf holt__job_ready_key(uint8_t out[HOLT__READY_KEY_MAX], const struct holt__job *job) {
   bool is_requeued = job->requeued_at != 0;
   size_t len = is_requeued ? REQUEUED_PLACE_BYTES : job->since_ms != 0 ? TIMED_PLACE_BYTES : PLACE_BYTES;
   holt__position_key(out, is_requeued ? job->behind : job->number);
@@ -177,7 +184,7 @@ void holt__job_seek_after(struct holt_cursor *cursor, const struct holt_tree *tr
 
 struct holt_item *holt__job_requeued_item(const struct holt_tree *tree, const struct holt__job *job) {
   uint8_t key[REQUEUED_PLACE_BYTES];
-  return job->requeued_at != 0 ? holt_tree_get(tree, ready_key(key, job)) : NULL;
+  return job->requeued_at != 0 ? holt_tree_get(tree, holt__job_ready_key(key, job)) : NULL;
 }
 
 bool holt__job_seek_rank(struct holt_cursor *cursor, const struct holt_tree *tree, int *rank) {
@@ -239,6 +246,10 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
   size_t head_bytes = head_bytes_of(flags), text_bytes = 0;
   size_t body_bytes = job->state != HOLT_JOB_READY ? job->body.len : 0;
   for (int i = 0; i < TEXTS; i++) text_bytes += 2 + texts[i].len;
+  if (job->tenant.len > 0) {
+    flags |= HAS_TENANT;
+    text_bytes += 1 + job->tenant.len;
+  }
   uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
   at[AT_STATE] = job->state | flags;
   at[AT_RANK] = job->rank;
@@ -259,6 +270,10 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
   }
   at += head_bytes;
   for (int i = 0; i < TEXTS; i++) at = holt__job_put_text(at, texts[i]);
+  if (job->tenant.len > 0) {
+    *at++ = (uint8_t)job->tenant.len;
+    at = (uint8_t *)memcpy(at, job->tenant.data, job->tenant.len) + job->tenant.len;
+  }
   if (body_bytes > 0) memcpy(at, job->body.data, body_bytes);
 }
 
@@ -273,19 +288,28 @@ void holt__job_store(struct holt__run *run, struct holt_object *queue, const str
   holt__index_record(run->c, queue, job, 1);
   holt__run_side_put(run, queue, HOLT__JOBS, holt_buf(place, sizeof place), holt_buf(out.data, out.len));
   holt_writer_free(&out);
+  if (job->tenant.len > 0) holt__tenant_note(run, queue, job->record, job);
 }
 
 void holt__job_erase(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   if (!job->record) return;
   count_out(run, queue, job->record);
   holt__run_side_take(run, queue, HOLT__JOBS, holt_item_key(job->record));
+  if (job->tenant.len > 0) holt__tenant_note(run, queue, job->record, NULL);
 }
 
 void holt__job_offer(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   uint8_t room[REQUEUED_PLACE_BYTES];
-  struct holt_buf key = ready_key(room, job);
+  struct holt_buf key = holt__job_ready_key(room, job);
   if (run->c->version == 1) room[0] = 0;
+  if (job->tenant.len == 0) holt__turn_join(run, queue, job->tenant, key);
   holt__run_put(run, queue, key, job->body);
+}
+
+void holt__job_withdraw(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
+  struct holt_buf key = holt_item_key(job->ready);
+  holt__run_take(run, queue, key, HOLT_CHANGE_REMOVE);
+  if (job->tenant.len == 0) holt__turn_leave(run, queue, job->tenant, key, job->state == HOLT_JOB_LEASED);
 }
 
 /* --- Ids ----------------------------------------------------------------------------------------------- */

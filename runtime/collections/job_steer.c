@@ -2,7 +2,7 @@
  * remember, skip_to). */
 #include <string.h>
 
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
 static void pause_queue(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__run_open(run, queue);
@@ -30,6 +30,7 @@ static bool send_back(struct holt__run *run, struct holt_object *queue, const st
   struct holt__job job = {.rank = letter->rank,
                           .key = letter->key,
                           .id = letter->id,
+                          .tenant = letter->tenant,
                           .error = letter->error,
                           .traceback = letter->traceback,
                           .body = letter->body};
@@ -109,6 +110,7 @@ static void put_back(struct holt__run *run, struct holt_object *queue, const str
                           .error = op->texts[2],
                           .traceback = op->texts[3],
                           .from = op->texts[4],
+                          .tenant = op->texts[5],
                           .body = op->value};
   if (age_ms > 0 && age_ms < HOLT__FAR_MS) job.since_ms = run->c->now_ms + HOLT__FAR_MS - age_ms;
   skip_numbers(run, queue, op->numbers[0]);
@@ -156,6 +158,14 @@ const struct holt__op_type holt__op_put_back = {{.name = "put_back",
                                                  .version = 3,
                                                  .result = HOLT_RESULT_BYTES},
                                                 put_back};
+const struct holt__op_type holt__op_put_back_for = {{.name = "put_back_for",
+                                                     .op = HOLT_OP_PUT_BACK_FOR,
+                                                     .fields = HOLT_HAS_VALUE,
+                                                     .numbers = 6,
+                                                     .texts = 6,
+                                                     .version = 4,
+                                                     .result = HOLT_RESULT_BYTES},
+                                                    put_back};
 const struct holt__op_type holt__op_remember = {
     {.name = "remember", .op = HOLT_OP_REMEMBER, .numbers = 2, .texts = 1, .version = 3}, remember};
 const struct holt__op_type holt__op_skip_to = {

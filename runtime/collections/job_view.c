@@ -36,6 +36,7 @@ static void describe(const struct holt__job *job, uint64_t now_ms, struct holt_j
       .holder = job->holder,
       .key = job->key,
       .id = job->id,
+      .tenant = job->tenant,
       .error = job->error,
       .traceback = job->traceback,
       .body = job->body,

@@ -1,7 +1,7 @@
 /* job_work.c - the operations of producers and workers: put, reserve, ack, nack, extend. */
 #include <string.h>
 
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
 enum { BURST_US = 100000, PAUSED_MS = 1000, ANSWER_HEAD_BYTES = 21 };
 
@@ -10,6 +10,8 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
   struct holt__job job = {.rank = holt__rank_of((int64_t)op->numbers[1]),
                           .key = op->texts[0],
                           .id = op->texts[1],
+                          .tenant = op->texts[2],
+                          .at_ms = op->numbers[3],
                           .body = op->value};
   struct holt__id known;
   if (holt__id_load(queue, job.id, &known)) {
@@ -57,7 +59,7 @@ static void answer_job(struct holt__run *run, const struct holt__job *job) {
 }
 
 static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt_item *first = holt_tree_first(&queue->tree);
+  struct holt_item *first = holt__turn_next(queue);
   bool is_paused = queue->numbers[HOLT__PAUSED] != 0;
   uint64_t wait_ms = is_paused ? PAUSED_MS : first ? hold_back_ms(run, queue, op->numbers[4]) : 0;
   if (!first || wait_ms > 0) {
@@ -77,7 +79,7 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   job.holder = op->numbers[5];
   job.dead = op->texts[0];
   answer_job(run, &job);
-  holt__run_take(run, queue, holt_item_key(first), HOLT_CHANGE_REMOVE);
+  holt__job_withdraw(run, queue, &job);
   holt__job_store(run, queue, &job);
   holt__job_arm(run->c, queue, &job);
   holt__job_close(&job);
@@ -166,6 +168,14 @@ const struct holt__op_type holt__op_put_at = {{.name = "put_at",
                                                .version = 3,
                                                .result = HOLT_RESULT_BYTES},
                                               put};
+const struct holt__op_type holt__op_put_for = {{.name = "put_for",
+                                                .op = HOLT_OP_PUT_FOR,
+                                                .fields = HOLT_HAS_VALUE,
+                                                .numbers = 4,
+                                                .texts = 3,
+                                                .version = 4,
+                                                .result = HOLT_RESULT_BYTES},
+                                               put};
 const struct holt__op_type holt__op_reserve = {{.name = "reserve",
                                                 .op = HOLT_OP_RESERVE,
                                                 .numbers = 6,

@@ -18,7 +18,7 @@
  * does not order by key. A retry puts it back, as a new job. */
 #include <string.h>
 
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
 enum { REF_JOB = 'j', REF_ID = 'i' }; /* the object of a deadline */
 
@@ -131,7 +131,7 @@ void holt__job_enter(struct holt__run *run, struct holt_object *queue, struct ho
     job->since_ms = run->c->now_ms + HOLT__FAR_MS;
     holt__index_age(queue, job->since_ms, 1);
   }
-  size_t text_bytes = job->key.len + job->id.len + job->error.len + job->from.len;
+  size_t text_bytes = job->key.len + job->id.len + job->error.len + job->from.len + job->tenant.len;
   if (!is_ready) job->requeued_at = 0;
   if (is_ready && job->attempts == 0 && text_bytes == 0 && job->requeued_at == 0)
     holt__job_erase(run, queue, job); /* a plain job */
@@ -170,7 +170,7 @@ void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct ho
 }
 
 void holt__job_finish(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  if (job->ready) holt__run_take(run, queue, holt_item_key(job->ready), HOLT_CHANGE_REMOVE);
+  if (job->ready) holt__job_withdraw(run, queue, job);
   holt__job_erase(run, queue, job);
   holt__index_age(queue, job->since_ms, -1);
   struct holt__id known;
@@ -254,6 +254,7 @@ static void id_due(struct holt__run *run, struct holt_object *queue, struct holt
 }
 
 void holt__job_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref) {
+  if (holt__tenant_due(run, queue, ref)) return;
   if (ref.data[0] == REF_ID) {
     id_due(run, queue, holt_buf(ref.data + 1, ref.len - 1));
     return;
@@ -279,6 +280,7 @@ void holt__job_restored(struct holt_collections *c, struct holt_object *queue, i
   if (side == HOLT__JOBS && holt__job_read(item, &job)) holt__job_arm(c, queue, &job);
   if (side == HOLT__IDS && holt__id_read(item, &known))
     arm_id(c, queue, holt_item_key(item), known.until_ms, true);
+  if (side == HOLT__MORE) holt__tenant_restored(c, queue, item);
   holt__index_restored(c, queue, side, item);
 }
 

@@ -1,7 +1,7 @@
 /* queue.c - the kind queue: push, pop and clear. Each item is a job; job_impl.h lists the files of jobs. */
 #include <string.h>
 
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
 #define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
 
@@ -33,9 +33,15 @@ static bool is_fitting(const struct holt__op *op) {
   case HOLT_OP_PUT:
   case HOLT_OP_PUT_AT:
     return has_fitting_names(op);
+  case HOLT_OP_PUT_FOR:
+    return has_fitting_names(op) && op->texts[2].len <= HOLT_JOB_TENANT_MAX &&
+           (op->numbers[0] == 0 || op->numbers[3] == 0);
+  case HOLT_OP_PAUSE_TENANT:
+    return op->texts[0].len > 0 && op->texts[0].len <= HOLT_JOB_TENANT_MAX;
   case HOLT_OP_PUT_BACK:
+  case HOLT_OP_PUT_BACK_FOR:
     return has_fitting_names(op) && op->numbers[0] < NUMBER_END && op->numbers[2] <= UINT32_MAX &&
-           op->texts[4].len <= UINT8_MAX;
+           op->texts[4].len <= UINT8_MAX && op->texts[5].len <= HOLT_JOB_TENANT_MAX;
   case HOLT_OP_REMEMBER:
   case HOLT_OP_SKIP_TO:
     return op->numbers[0] < NUMBER_END && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
@@ -58,6 +64,9 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_FENCE] = &holt__op_fence,
             [HOLT_OP_PUT] = &holt__op_put,
             [HOLT_OP_PUT_AT] = &holt__op_put_at,
+            [HOLT_OP_PUT_FOR] = &holt__op_put_for,
+            [HOLT_OP_PUT_BACK_FOR] = &holt__op_put_back_for,
+            [HOLT_OP_PAUSE_TENANT] = &holt__op_pause_tenant,
             [HOLT_OP_RESERVE] = &holt__op_reserve,
             [HOLT_OP_ACK] = &holt__op_ack,
             [HOLT_OP_NACK] = &holt__op_nack,

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/rand.h"
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
 enum {
   OBJECT_BYTES = 1280, /* its struct, its place in the lists, and its head in the frozen snapshot */
@@ -21,7 +21,7 @@ enum {
   ITEM_BYTES = 72,     /* its head, that of the allocator, and its share of a node that is half full */
   JOB_KEY_BYTES = 16,
   RECORD_BYTES = 96,                   /* of a job, with its key and without its texts */
-  OP_BYTES_MAX = 8 * ITEM_BYTES + 256, /* what one operation adds beside its keys, values and texts */
+  OP_BYTES_MAX = 14 * ITEM_BYTES + 2048, /* what one operation adds beside its keys, values and texts */
   COPIES_MAX = 3,                      /* of one of these in the state */
   RESERVE_SHARE = 8,
   ERROR_BYTES_MAX = 200, /* of a failed job, while the state is over its quota */
@@ -138,15 +138,16 @@ static uint64_t mark(const struct target *target, const struct holt__op *op) {
 static uint64_t put_job(struct target *target, const struct holt__op *op) {
   struct holt_buf key = op->texts[0], id = op->texts[1];
   struct holt__id known;
-  if (op->op != HOLT_OP_PUT_BACK && target->object && holt__id_load(target->object, id, &known)) return 0;
+  bool is_back = op->op == HOLT_OP_PUT_BACK || op->op == HOLT_OP_PUT_BACK_FOR;
+  if (!is_back && target->object && holt__id_load(target->object, id, &known)) return 0;
   target->has_puts = true;
   uint64_t bytes = ITEM_BYTES + JOB_KEY_BYTES + op->value.len, text_bytes = 0;
   for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) text_bytes += op->texts[i].len;
-  bool is_plain = text_bytes == 0 && op->numbers[0] == 0 && op->op != HOLT_OP_PUT_BACK;
+  bool is_plain = text_bytes == 0 && op->numbers[0] == 0 && op->numbers[3] == 0 && !is_back;
   if (!is_plain) bytes += 2 * ITEM_BYTES + RECORD_BYTES + text_bytes;
   if (key.len > 0) bytes += ITEM_BYTES + key.len + 9;
   if (id.len > 0) bytes += 2 * (ITEM_BYTES + id.len + 16);
-  return bytes;
+  return bytes + holt__tenant_growth(target->object, op->texts[is_back ? 5 : 2], ITEM_BYTES);
 }
 
 static void ack(struct estimate *e, struct target *target, const struct holt__op *op) {
@@ -194,10 +195,14 @@ static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
   case HOLT_OP_PUT:
   case HOLT_OP_PUT_AT:
   case HOLT_OP_PUT_BACK:
+  case HOLT_OP_PUT_FOR:
+  case HOLT_OP_PUT_BACK_FOR:
     return put_job(target, op);
   case HOLT_OP_REMEMBER:
   case HOLT_OP_ACQUIRE:
     return 2 * (ITEM_BYTES + op->texts[0].len + 32);
+  case HOLT_OP_PAUSE_TENANT:
+    return op->numbers[0] != 0 ? 2 * (ITEM_BYTES + op->texts[0].len + 10) : 0;
   case HOLT_OP_REMOTE_ASK:
     return ITEM_BYTES + op->value.len + 17;
   case HOLT_OP_COUNT_ADD:

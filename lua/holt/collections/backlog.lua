@@ -10,6 +10,7 @@ local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
+local tenants = require("holt.collections.tenants")
 
 local M = {}
 
@@ -29,6 +30,7 @@ M.FILTERS = { "ready", "leased", "delayed", "waiting", "dead", "failing" }
 
 local GET_RULES = { or_bytes = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local JOBS_RULES = tables.merged(GET_RULES, { state = { "string", values = M.FILTERS } })
+local COUNTS_RULES = tables.merged(object.READ_RULES, { tenant = { "string" } })
 local STEER_RULES = { timeout = { "seconds" } }
 
 -- A reader fails when the node is closed, and at a client that no member serves. The functions of this module raise that error.
@@ -196,6 +198,7 @@ local function info_of(job, name, holder)
     priority = job.priority,
     attempts = job.attempts,
     key = job.key,
+    tenant = job.tenant,
     error = job.error,
     traceback = job.traceback,
     from = job.from,
@@ -300,7 +303,8 @@ local function send_back(node, name, revision, letter, deadline)
   for i, queue in ipairs({ name, letter.from }) do
     boxes[i] = core.object_new(node, object.number("queue"), queue, "", RAW, RAW, math.max(0, deadline - core.now()))
   end
-  local job = { priority = letter.priority, key = letter.key, id = letter.id, error = letter.error, traceback = letter.traceback }
+  local job = { priority = letter.priority, key = letter.key, id = letter.id, error = letter.error, traceback = letter.traceback,
+    tenant = letter.tenant }
   local put_back, args = contents.put_back(job)
   local ops = { 1, OP.cancel, false, false, { letter.number, "" }, 2, put_back, false, letter.bytes, args }
   local ok, done = object.submit(node, deadline, false, boxes, { 1, object.IF.unchanged, false, false, revision }, ops)
@@ -432,13 +436,19 @@ function M.extend(Queue)
     return seconds(left_ms), err
   end
 
-  ---@param opts? holt.ReadOptions
+  ---@param opts? holt.CountOptions
   ---@return holt.JobCounts|nil
   ---@return holt.Error? err
   function Queue:counts(opts)
-    local figures, err = prepare(self, "counts", opts)
+    opts = options.check("queue:counts", opts, COUNTS_RULES)
+    if opts.tenant then
+      tenants.check("queue:counts", opts.tenant)
+    end
+    local figures, err = prepare(self, "counts", { linearizable = opts.linearizable, timeout = opts.timeout })
     if not figures then
       return nil, err
+    elseif opts.tenant then
+      return core.queue_tenant(self.node, self.name, opts.tenant)
     end
     local counts, holders, problem = counts_of(figures), try(core.queue_figures, self.node, ALL, self.name)
     if not holders then

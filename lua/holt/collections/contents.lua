@@ -30,6 +30,7 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field age? number Seconds since it was first ready.
 ---@field key? string
 ---@field id? string
+---@field tenant? string
 ---@field error? string
 ---@field traceback? string
 ---@field from? string Of a dead letter: the queue that it was in.
@@ -38,6 +39,10 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field id string
 ---@field number? integer Of its job.
 ---@field remember number Seconds that are left.
+
+---@class holt.ExportedPause
+---@field tenant string
+---@field seconds? number That are left; without them the pause has no end.
 
 ---@alias holt.FieldRule fun(value: any): string|nil What the value must be, if it is something else.
 
@@ -89,13 +94,15 @@ M.RULES = {
   state = text(16),
   key = text(1024, true),
   id = text(1024),
+  tenant = text(core.constants.limit.tenant),
+  seconds = seconds("seconds"),
   error = text(65535),
   traceback = text(65535),
   from = text(255, true),
 }
 
 ---The fields of a job besides its body, in the order of an export.
-M.JOB_FIELDS = { "priority", "key", "id", "delay", "at", "number", "state", "attempts", "age", "from", "error", "traceback" }
+M.JOB_FIELDS = { "priority", "key", "id", "tenant", "delay", "at", "number", "state", "attempts", "age", "from", "error", "traceback" }
 
 ---Seconds as milliseconds, rounded up unless the rest is an error of the float.
 ---@param value number|nil
@@ -139,6 +146,7 @@ function M.next_jobs(view)
       age = seconds_of(job.age_ms),
       key = job.key,
       id = job.id,
+      tenant = job.tenant,
       error = job.error,
       traceback = job.traceback,
       from = job.from,
@@ -158,6 +166,17 @@ function M.next_ids(view)
   return list
 end
 
+---The paused tenants of a queue's view; nil if there is none.
+---@param about { paused_tenants?: { tenant: string, left_ms: integer }[] }
+---@return holt.ExportedPause[]|nil
+function M.paused_tenants(about)
+  local list = {}
+  for i, pause in ipairs(about.paused_tenants or {}) do
+    list[i] = { tenant = pause.tenant, seconds = seconds_of(pause.left_ms) }
+  end
+  return list[1] and list
+end
+
 ---Call `f` for each entry in a piece of a map's or record's view. A key without a value was set by `initial`, and removed.
 ---@param bytes string
 ---@param is_removed boolean The piece has such keys.
@@ -174,7 +193,7 @@ end
 
 --- Writing -----------------------------------------------------------------------------------------------------------
 
----The operation that puts a job back, and its arguments. Older members know only the options of `put`.
+---The operation that puts a job back, and its arguments. Older members know only the options of `put`, and refuse a tenant.
 ---@param job holt.ExportedJob
 ---@param has_old_members? boolean
 ---@return integer op
@@ -182,9 +201,11 @@ end
 function M.put_back(job, has_old_members)
   local op, ms = object.ops("queue"), M.ms
   local priority, key, id = job.priority or 0, job.key or "", job.id or ""
-  if not has_old_members then
-    return op.put_back, { job.number or 0, priority, job.attempts or 0, ms(job.delay), job.delay and 0 or ms(job.at), ms(job.age),
-      key, id, job.error or "", job.traceback or "", job.from or "" }
+  local tenant = job.tenant ~= "" and job.tenant or nil
+  if tenant or not has_old_members then
+    local code = tenant and op.put_back_for or op.put_back
+    return code, { job.number or 0, priority, job.attempts or 0, ms(job.delay), job.delay and 0 or ms(job.at), ms(job.age),
+      key, id, job.error or "", job.traceback or "", job.from or "", tenant }
   end
   local delay = ms(job.delay or job.at and job.at - core.wall())
   if delay == 0 and priority == 0 and key == "" and id == "" then
@@ -223,7 +244,7 @@ function M.export_entries(handle, result)
   result.ttls, result.initial = ttls[1] and ttls, initial[1] ~= nil and initial or nil
 end
 
----Add `items`, `head`, `tail`, `jobs`, `ids`, `next` and `paused` to the export of a queue.
+---Add `items`, `head`, `tail`, `jobs`, `ids`, `next`, `paused` and `paused_tenants` to the export of a queue.
 ---@param queue holt.Queue
 ---@param result table
 function M.export_jobs(queue, result)
@@ -247,6 +268,7 @@ function M.export_jobs(queue, result)
     job.body = object.decoded(queue[1], job.body)
   end
   result.jobs, result.ids, result.next, result.paused = jobs[1] and jobs, ids[1] and ids, about.next, about.is_paused or nil
+  result.paused_tenants = M.paused_tenants(about)
 end
 
 ---@param given any
@@ -275,6 +297,9 @@ local LISTS = {
   ids = function(known)
     return fields_problem(known, "id", { "id", "number", "remember" })
   end,
+  paused_tenants = function(pause)
+    return fields_problem(pause, "tenant", { "tenant", "seconds" }) or pause.tenant == "" and "has an empty 'tenant'" or nil
+  end,
   ttls = function(pair)
     return (type(pair) ~= "table" or pair[1] == nil or M.RULES.ttl(pair[2])) and "must be { key, seconds }" or nil
   end,
@@ -297,7 +322,7 @@ local CONTENT = {
 local KNOWN = {
   map = { "kind", "name", "revision", "entries", "ttls", "initial" },
   record = { "kind", "name", "revision", "entries", "initial" },
-  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "next", "paused" },
+  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "next", "paused", "paused_tenants" },
 }
 
 ---Raise at the script's line if a part of an export is wrong; warn of fields that no export has.
@@ -383,7 +408,8 @@ end
 ---@param job holt.ExportedJob
 ---@return boolean
 local function is_plain(job)
-  return not (job.priority or job.attempts or job.delay or job.at or job.key or job.id or job.error or job.traceback or job.from)
+  return not (job.priority or job.attempts or job.delay or job.at or job.key or job.id or job.error or job.traceback or job.from
+    or job.tenant)
 end
 
 ---The operations that replace a queue's content by an export.
@@ -396,6 +422,9 @@ function M.import_jobs(queue, given, has_old_members)
   local list = { { op = op.clear } }
   if given.paused ~= nil then
     list[2] = { op = op.pause, args = { given.paused and 1 or 0 } }
+  end
+  for _, pause in ipairs(given.paused_tenants or {}) do
+    list[#list + 1] = { op = op.pause_tenant, args = { 1, M.ms(pause.seconds), pause.tenant } }
   end
   local jobs, expected = chosen_jobs(queue, given), 0
   for _, job in ipairs(jobs) do

@@ -10,6 +10,7 @@ local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
+local tenants = require("holt.collections.tenants")
 local whole = require("holt.collections.whole")
 local workers = require("holt.collections.workers")
 
@@ -31,6 +32,7 @@ local PUT_RULES = {
   priority = { "integer", min = -100, max = 100 },
   key = { "string" },
   id = { "string" },
+  tenant = { "string" },
   remember = { "seconds" },
   timeout = { "seconds" },
   fence = { "integer" },
@@ -436,7 +438,7 @@ local function doubt_time(queue, method, opts)
   end
 end
 
----The operation `put` or `put_at`, with its arguments.
+---The operation `put`, `put_at` or `put_for`, with its arguments.
 ---@param queue holt.Queue
 ---@param method string For messages.
 ---@param level integer How many functions lie between this one and the script.

@@ -1,6 +1,7 @@
 --- The tasks of one handle that wait for items of its queue. A new item wakes one of them, the one that has waited longest.
 --
--- - A task takes a turn before it asks the cluster. There are at most as many turns as items.
+-- - A task takes a turn before it asks the cluster. There are at most as many turns as items; the jobs of a tenant at its limit
+--   do not count.
 -- - A woken task that takes no turn (it was canceled, its time is over, its script ends) wakes the next one.
 -- - The cluster holds jobs back (a pause, a rate): the line narrows to one turn, and widens by one with each job.
 -- @module holt.collections.line
@@ -34,10 +35,11 @@ Line.__index = Line
 ---@package
 ---@return number
 function Line:room()
-  local size = object_size(self.queue[1], true)
+  local size, _, _, available = object_size(self.queue[1], true)
   if not size then
     return math.huge
   end
+  size = self.rate >= 0 and available or size
   return (size < self.width and size or self.width) - self.turns
 end
 

@@ -137,7 +137,7 @@ function Queue.internal.changed(self, type, _, old, new, count, bytes, is_last)
     self.was_empty = false
     events:fire_bounded(0, "empty")
   end
-  if is_last and self.was_empty and type == "insert" then
+  if is_last and self.was_empty and (type == "insert" or type == "arrived") then
     self.was_empty = false
     events:fire_bounded(0, "not_empty")
   end

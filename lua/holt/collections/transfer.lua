@@ -69,11 +69,17 @@ function actions.list(node, request)
   return must(node:objects())
 end
 
--- A view of a queue as a source of pieces: lists of jobs, then of ids, in MessagePack.
-local function in_pieces(view)
-  local has_jobs = true
+-- A view of a queue as a source of pieces: lists of paused tenants, of jobs, then of ids, in MessagePack.
+local function in_pieces(view, about)
+  local has_jobs, pauses = true, contents.paused_tenants(about)
+  about.paused_tenants = nil
   return {
     read = function()
+      if pauses then
+        local piece = must(core.msgpack_encode({ paused_tenants = pauses }))
+        pauses = nil
+        return piece, false
+      end
       local jobs = has_jobs and contents.next_jobs(view) or nil
       has_jobs = jobs ~= nil
       local ids = not jobs and contents.next_ids(view) or nil
@@ -95,7 +101,7 @@ function actions.view(node, request)
       fail("unsupported", "your holt is older than this node's, and cannot export all jobs of a queue; take the newer one")
     end
     source, about = core.queue_view(node, request.name)
-    source = source and in_pieces(source)
+    source = source and in_pieces(source, about)
   end
   if not source then
     fail(about and about.code or "not_found", "%s", about and about.message or ("there is no object '%s'"):format(request.name))
@@ -157,6 +163,10 @@ end
 
 function builders.pause(op, list, _, _, is_paused)
   table.move({ 1, op.pause, false, false, { is_paused } }, 1, 5, #list + 1, list)
+end
+
+function builders.pause_tenant(op, list, _, _, left_ms, _, tenant)
+  table.move({ 1, op.pause_tenant, false, false, { 1, left_ms, tenant } }, 1, 5, #list + 1, list)
 end
 
 function builders.create() end -- a command creates the objects that it names

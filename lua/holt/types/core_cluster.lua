@@ -183,6 +183,7 @@ function core.object_peek(box) end
 ---@return integer|nil count
 ---@return integer|holt.Error revision 0: the object does not exist yet.
 ---@return integer|nil beside The number of further items of the object: for a queue, jobs that are not ready, and ids.
+---@return integer|nil available Of a queue: its ready jobs, less those that the limits of their tenants hold back.
 function core.object_size(box, is_now) end
 
 ---@param box holt.Box
@@ -255,8 +256,8 @@ function core.object_select(box, keys, prefix, after, limit) end
 ---@type fun(op: integer, bytes: string): integer, integer, integer
 function core.result_of(op, bytes) end
 
----Number, fence, attempts, key, id, from, error, traceback and body in the result of a reserve.
----@type fun(bytes: string): integer, integer, integer, string?, string?, string?, string?, string?, string
+---Number, fence, attempts, key, id, from, error, traceback, body and tenant in the result of a reserve.
+---@type fun(bytes: string): integer, integer, integer, string?, string?, string?, string?, string?, string, string?
 function core.job_of(bytes) end
 
 ---@type fun(value: string): string
@@ -334,6 +335,7 @@ function core.object_past(box, since, prefix) end
 ---@field attempts integer
 ---@field key? string
 ---@field id? string
+---@field tenant? string
 ---@field from? string
 ---@field error? string
 ---@field traceback? string
@@ -366,7 +368,7 @@ function core.object_past(box, since, prefix) end
 ---@param name string
 ---@param state? string Without it all jobs, in the order of their numbers.
 ---@return holt.QueueView|nil view
----@return table|holt.Error|nil about kind, options, is_paused, next, size.
+---@return table|holt.Error|nil about kind, options, is_paused, paused_tenants, next, size.
 function core.queue_view(node, name, state) end
 
 ---The job with this id, else the one with this number.
@@ -391,6 +393,13 @@ function core.queue_first_of_key(node, name, key) end
 ---@return integer|nil ms For how long the queue still remembers the id; 0: it does not.
 ---@return holt.Error? err
 function core.queue_remembers(node, name, id) end
+
+---@param node holt.Node
+---@param name string
+---@param tenant string
+---@return holt.JobCounts|nil counts
+---@return holt.Error? err
+function core.queue_tenant(node, name, tenant) end
 
 ---@param node holt.Node
 ---@param most integer The first so many queues, and as many more that had a failure.

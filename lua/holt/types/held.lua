@@ -7,6 +7,7 @@
 ---@field body any The value that was put.
 ---@field id string The `id` of `queue:put`, else its number.
 ---@field key string|nil Jobs of one key run one at a time, in order.
+---@field tenant string|nil As given to `queue:put`.
 ---@field fence integer Higher for each next lease. Give it to writes: then those of earlier workers are refused.
 ---@field attempts integer How many times it was begun, with this one.
 ---@field error string|nil Why the last attempt failed.
@@ -73,6 +74,7 @@ function Job:detach() end
 ---@field priority integer
 ---@field attempts integer How many times it was begun.
 ---@field key string|nil
+---@field tenant string|nil
 ---@field error string|nil Why the last attempt failed.
 ---@field traceback string|nil Where it failed.
 ---@field from string|nil Of a dead letter: the queue it was in.
@@ -81,7 +83,7 @@ function Job:detach() end
 ---@field at number|nil The time of day that it waits for.
 ---@field lease number|nil Seconds that are left of its lease.
 
----What `queue:counts` gives.
+---What `queue:counts` gives. For one tenant it has the states, `failing` and `is_paused`.
 ---@class holt.JobCounts
 ---@field name? string Of the queue; only in `node:status()` and `node:queues()`.
 ---@field letters? table<string, integer> Only in `node:queues()`: how many dead letters it holds, by the queue that they came from.

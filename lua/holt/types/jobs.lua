@@ -20,6 +20,7 @@
 ---@field at? number Run the job at this time of day, as `os.time()` gives it, by the leader's wall clock. Ignored beside `delay`.
 ---@field priority? integer From -100 to 100; the highest go first. Default 0.
 ---@field key? string Jobs of one key run one at a time, in order: a delayed job blocks the later ones.
+---@field tenant? string Whose job it is, in 1 to 255 bytes. Within a priority, tenants take turns.
 ---@field id? string A second job with this id is refused.
 ---@field remember? number Seconds for which the id is remembered. Default: the option of the queue.
 
@@ -129,6 +130,9 @@ function Queue:retry(options) end
 ---@class holt.JobListOptions: holt.JobReadOptions
 ---@field state? holt.JobState|"failing"
 
+---@class holt.CountOptions: holt.ReadOptions
+---@field tenant? string Count only the jobs of this tenant.
+
 ---The number of the job that is first in line for a key; nil if the key has no job.
 ---@param key string
 ---@return integer|nil number
@@ -149,13 +153,13 @@ function Queue:remembers(id) end
 function Queue:get(id, options) end
 
 ---For each job, as they were when the loop began, in the order in which they were put; with `state = "ready"` in the order in which
----workers get them. Without `state`: all but the dead ones. "failing" gives those whose last attempt failed, in any state.
+---`pop` takes them. Without `state`: all but the dead ones. "failing" gives those whose last attempt failed, in any state.
 ---@param options? holt.JobListOptions
 ---@return fun(): holt.JobInfo|nil
 function Queue:jobs(options) end
 
 ---How many jobs are in each state, the age of the oldest, and the last error. Its cost does not depend on the number of jobs.
----@param options? holt.ReadOptions
+---@param options? holt.CountOptions
 ---@return holt.JobCounts|nil counts
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:counts(options) end

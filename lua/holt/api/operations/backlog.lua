@@ -25,6 +25,7 @@ local JOB = schema.object({
   from = schema.bytes("Of a dead letter: the queue that it was in."), age = { type = "number", description = "Seconds since it was put." },
   delay = { type = "number", description = "Seconds until it is ready." }, at = { type = "number", description = "Seconds since 1970." },
   lease = { type = "number", description = "Seconds until its lease ends." },
+  tenant = schema.bytes(""),
   behind = schema.bytes("After a promote: the earlier job of its key that still blocks it."),
 }, "id", "number", "queue", "state", "body", "priority", "attempts")
 

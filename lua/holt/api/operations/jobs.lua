@@ -33,7 +33,7 @@ local function put(call, request)
   must(once.commit(call, queue, { ids = ids, duplicates = not may_be_duplicate and duplicates or nil }, function(t)
     for i, job in ipairs(request.jobs) do
       receipts[i] = t:put(queue, job.body, { id = ids[i], remember = not job.id and 0 or nil, key = job.key, delay = job.delay,
-        at = job.at, priority = job.priority })
+        at = job.at, priority = job.priority, tenant = job.tenant })
     end
   end))
   for i, receipt in ipairs(receipts) do
@@ -59,7 +59,7 @@ local function reserve(call, request)
       job:give_back()
     else
       list[i] = { lease = job:detach(), id = job.id, key = job.key, body = job.body, attempts = job.attempts, fence = job.fence,
-        error = job.error }
+        error = job.error, tenant = job.tenant }
     end
   end
   return { jobs = list }
@@ -118,6 +118,7 @@ return {
       body = BODY,
       id = schema.text("A job whose id the queue has, or remembers, is not put again.", 1024),
       key = schema.text("Jobs of one key run one at a time, in order.", 1024),
+      tenant = schema.text("Within a priority, tenants take turns.", 255),
       delay = schema.seconds("Seconds until it is ready.", 0),
       at = schema.seconds("In place of `delay`: when it is ready, in seconds since 1970.", 0, AT_MAX),
       priority = schema.integer("The highest go first. Default 0.", -100, 100),
@@ -135,7 +136,7 @@ return {
     answer = schema.object({ jobs = schema.list("Empty if there is none.", schema.object({
       lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
       attempts = schema.integer("This one included."), fence = schema.integer("Rises with each lease."),
-      error = schema.bytes("Why the last attempt failed."),
+      error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
     }, "lease", "id", "body", "attempts", "fence")) }, "jobs"),
     run = reserve,
   },

@@ -38,7 +38,7 @@ function M.state(job)
   return left and ("%s for %s"):format(job.state, M.span(left)) or job.state
 end
 
----A job on one line: id, the state if given, attempts, key, body, origin, error.
+---A job on one line: id, the state if given, attempts, tenant, key, body, origin, error.
 ---@param job holt.JobInfo
 ---@param state? string
 ---@param is_labeled? boolean Say "attempts" before their number. Programs read the lines of `peek` without it.
@@ -46,6 +46,7 @@ end
 function M.line(job, state, is_labeled)
   local words = { M.text(job.id), state }
   words[#words + 1] = (is_labeled and "attempts %d" or "%d"):format(job.attempts)
+  words[#words + 1] = job.tenant and ("tenant " .. M.text(job.tenant))
   words[#words + 1] = job.key and ("key " .. M.text(job.key))
   words[#words + 1] = M.text(assert(json.encode(job.body)))
   words[#words + 1] = job.from and ("from " .. M.text(job.from))

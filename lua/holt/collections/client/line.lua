@@ -135,7 +135,9 @@ function Line:attempt(take, visibility, timeout, may_wait, has_waited)
     local ok, err = core.cluster_wait(queue.node, "barrier", timeout or core.patience(queue.timeout))
     if not ok then
       return nil, err
-    elseif core.object_size(queue[1]) == 0 then
+    end
+    local size, _, _, available = core.object_size(queue[1])
+    if (self.rate >= 0 and available or size) == 0 then
       return false, 0
     end
   end

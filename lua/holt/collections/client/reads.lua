@@ -113,7 +113,7 @@ for _, reader in ipairs({ "object_size", "object_number", "object_ends", "object
   end
 end
 
-for _, reader in ipairs({ "queue_job", "queue_first_of_key", "queue_remembers" }) do
+for _, reader in ipairs({ "queue_job", "queue_first_of_key", "queue_remembers", "queue_tenant" }) do
   M[reader] = function(node, name, ...)
     local target = targets.named(node, "queue", name)
     if not target then

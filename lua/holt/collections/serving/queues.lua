@@ -1,5 +1,5 @@
---- Clients wait at their member for the items of a queue. It gives one turn for each item, none for jobs while the queue is paused,
--- and none faster than the clients' rate. The other side is holt.collections.client.line.
+--- Clients wait at their member for the items of a queue. It gives one turn for each item, none for jobs while the queue is paused
+-- or their tenant is at its limit, and none faster than the clients' rate. The other side is holt.collections.client.line.
 -- @module holt.collections.serving.queues
 local core = require("holt.core")
 local desks = require("holt.collections.serving.desk")
@@ -15,7 +15,8 @@ local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, 
 local RULES = {
   kind = "queue",
   room = function(desk)
-    local size, err = core.object_size(desk.box, true)
+    local size, err, _, available = core.object_size(desk.box, true)
+    size = desk.about ~= POP and available or size
     if not size then -- for an object of another kind, the claim says what is wrong
       return err.code == "wrong_kind" and math.maxinteger // 2 or 0, true
     elseif size > 0 and desk.about ~= POP and core.object_number(desk.box, PAUSED) ~= 0 then

@@ -38,11 +38,12 @@ for sort, names in pairs({
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
-  job = "item* priority key* group* id* remember delay at number state attempts age from* error* traceback*",
+  job = "item* priority key* group* id* tenant* remember delay at number state attempts age from* error* traceback*",
   id = "remembered* number remember",
+  pause = "paused_tenant* seconds",
 }) do
   local known = {}
-  for name, star in names:gmatch("(%l+)(%*?)") do
+  for name, star in names:gmatch("([%l_]+)(%*?)") do
     known[#known + 1], known[name], known[name .. "64"] = name, true, star == "*" or nil
   end
   FIELDS[sort] = known
@@ -213,6 +214,15 @@ function Reader:remembered(line)
   return { remember > 0 and pack("remember", nil, nil, option(line, "number"), contents.ms(remember), nil, id) or nil }
 end
 
+---@private
+---@param line table
+---@return string[]
+function Reader:paused_tenant(line)
+  self:name_unknown(line, "pause")
+  local tenant = option(line, "paused_tenant", "tenant") or wrong('"paused_tenant" is the name of a tenant')
+  return { pack("pause_tenant", nil, nil, contents.ms(option(line, "seconds")), nil, tenant) }
+end
+
 -- A line with "number" is a job of an export, whose id has a line of its own if it is remembered. Any other is treated as `put` would.
 ---@private
 ---@param line table
@@ -238,7 +248,7 @@ function Reader:job(line, of)
     end
     self.ids[job.id], remember = true, remember or contents.REMEMBER
   end
-  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback)
+  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.tenant)
   if is_put and not next(job) then
     return { pack("push", nil, body) }
   elseif is_put and (not job.id or remember == contents.REMEMBER) then
@@ -285,6 +295,8 @@ function Reader:parse(text)
     return self:entry(line, of)
   elseif has(line, "remembered") and not has(line, "item") then
     return self:remembered(line)
+  elseif has(line, "paused_tenant") and not has(line, "item") then
+    return self:paused_tenant(line)
   end
   return self:job(line, of --[[@as holt.ImportedObject]])
 end

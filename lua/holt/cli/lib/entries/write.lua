@@ -81,6 +81,16 @@ function M.jobs(about, jobs)
   return table.concat(list)
 end
 
+---@param pauses holt.ExportedPause[]
+---@return string
+function M.paused_tenants(pauses)
+  local list = {}
+  for i, pause in ipairs(pauses) do
+    list[i] = line({ part("paused_tenant", pause.tenant), pause.seconds and part("seconds", pause.seconds) })
+  end
+  return table.concat(list)
+end
+
 ---@param ids holt.ExportedId[]
 ---@return string
 function M.ids(ids)
