@@ -64,6 +64,22 @@ static void set_letters(void *arg, struct holt_buf from) {
   lua_rawset(origins->L, -3);
 }
 
+/* Add `stamp`, and if that is not 0 `settings`: the stored options, named as in core.constants. */
+static void set_settings(lua_State *L, const struct holt_object *queue) {
+  static const char *const NAMES[HOLT_OPTION_DEAD] = {
+      "visibility", "timeout", "attempts", "backoff_min",    "backoff_max",
+      "remember",   "keep",    "rate",     "tenant_workers", "tenant_rate"};
+  struct holt_queue_settings stored;
+  holt_queue_settings(queue, &stored);
+  set_integer(L, "stamp", stored.stamp);
+  if (stored.stamp == 0) return;
+  lua_newtable(L);
+  for (int i = 0; i < HOLT_OPTION_DEAD; i++)
+    if (stored.numbers[i] != HOLT_JOB_NONE) set_integer(L, NAMES[i], stored.numbers[i]);
+  set_text(L, "dead", stored.dead);
+  lua_setfield(L, -2, "settings");
+}
+
 /* { ready, waiting, delayed, leased, failing, failures, age_ms, is_paused, letters = { origin = n },
  * failed = { number, id, error } } */
 static void push_figures(lua_State *L, const struct holt_object *queue, uint64_t now_ms) {
@@ -78,6 +94,8 @@ static void push_figures(lua_State *L, const struct holt_object *queue, uint64_t
   set_integer(L, "failing", summary.failing);
   set_integer(L, "failures", summary.failures);
   set_integer(L, "age_ms", summary.age_ms);
+  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
+  if (summary.lasting != 0) set_integer(L, "lasting", summary.lasting);
   lua_pushboolean(L, summary.is_paused);
   lua_setfield(L, -2, "is_paused");
   if (!summary.has_failed) return;
@@ -103,7 +121,9 @@ static int l_object_jobs(lua_State *L) {
   if (rc != 0)
     return rc == HOLT_EAGAIN ? holt__object_await(L, object, l_object_jobs, 2) : holt_lua_fail(L, &err);
   const struct holt_object *queue = there != NULL ? there : &nothing;
-  push_figures(L, queue, holt_cluster_clock_ms(holt__open_cluster(object->node, NULL)));
+  struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
+  push_figures(L, queue, holt_cluster_clock_ms(cluster));
+  if (holt_collections_version(holt_cluster_collections(cluster)) >= 4) set_settings(L, queue);
   lua_newtable(L);
   struct holt_cursor cursor;
   struct holt_job_info job;
@@ -238,6 +258,8 @@ static int l_queue_view(lua_State *L) {
   lua_setfield(L, -2, "options");
   lua_pushboolean(L, summary.is_paused);
   lua_setfield(L, -2, "is_paused");
+  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
+  set_settings(L, queue);
   set_integer(L, "next", queue->tail);
   set_integer(L, "size", size);
   return 2;

@@ -89,8 +89,8 @@ enum holt_op {
   /* Items that are leased, see jobs.c. A `job` is the job number that a put or a reserve returned, a `fence`
    * the fencing token of the reserve; times are milliseconds. */
   HOLT_OP_PUT, /* value, delay, priority, remember; key, id -> DONE, or REFUSED: the id is known; the job */
-  HOLT_OP_RESERVE, /* visibility, attempts, backoff_min, backoff_max, rate (a thousand seconds), holder; dead
-                    * -> DONE and the job, or REFUSED and how long to wait at least: HOLT_JOB_… */
+  HOLT_OP_RESERVE, /* visibility, attempts, backoff_min, backoff_max, pace (see jobs.h), holder; dead -> DONE
+                    * and the job, or REFUSED and how long to wait at least; HOLT_JOB_NONE: wrong stamp */
   HOLT_OP_ACK,     /* job, fence        -> DONE, or REFUSED: the lease is lost */
   HOLT_OP_NACK,    /* job, fence, delay, flags; error, traceback -> the same: enum holt_nack */
   HOLT_OP_EXTEND,  /* job, fence, visibility -> the same */
@@ -121,12 +121,15 @@ enum holt_op {
   HOLT_OP_MARK_INITIAL, /* key           -> DONE: HOLT_OP_INITIAL of this key is refused from now on */
   HOLT_OP_PUT_AT,       /* as HOLT_OP_PUT, with a time of day (since 1970) in place of the delay */
   HOLT_OP_CANCEL,       /* job; id -> DONE, or REFUSED: there is no such job; see holt_queue_find */
-  HOLT_OP_PROMOTE,  /* job; id -> DONE: its delay is over, or REFUSED: there is no such job with a delay */
-  HOLT_OP_PUT_BACK, /* value, job, priority, attempts, delay, time of day, age; key, id, error, traceback,
-                     * from
-                     * -> DONE and the job: the given number, unless the queue has given that one before */
-  HOLT_OP_REMEMBER, /* job, time; id -> DONE: a put of this id is refused for so long */
-  HOLT_OP_SKIP_TO,  /* job -> DONE: the next job gets at least this number */
+  HOLT_OP_PROMOTE,   /* job; id -> DONE: its delay is over, or REFUSED: there is no such job with a delay */
+  HOLT_OP_PUT_BACK,  /* value, job, priority, attempts, delay, time of day, age; key, id, error, traceback,
+                      * from
+                      * -> DONE and the job: the given number, unless the queue has given that one before */
+  HOLT_OP_REMEMBER,  /* job, time; id -> DONE: a put of this id is refused for so long */
+  HOLT_OP_SKIP_TO,   /* job -> DONE: the next job gets at least this number */
+  HOLT_OP_CONFIGURE, /* enum holt_queue_option, its number or HOLT_JOB_NONE; dead -> DONE, or REFUSED: the
+                      * queue has stored the same */
+  HOLT_OP_PAUSE_FOR, /* time -> DONE: the pause ends then, or REFUSED: a longer pause is under way */
   HOLT_OPS
 };
 

@@ -3,6 +3,8 @@
  *   job_record.c  the bytes of jobs and ids; no other file knows them
  *   job_index.c   what is derived from them: counts, ages, the last error
  *   job_alarm.c   jobs that wait for a time of day
+ *   job_rate.c    the limit of a rate
+ *   job_options.c stored options, pauses, and whether a reserve may have a job
  *   jobs.c        the moves between states, and deadlines
  *   job_work.c    the operations of producers and workers
  *   job_steer.c   the operations of operators and of an import
@@ -12,8 +14,8 @@
 
 #include "collections/kind.h"
 
-enum { HOLT__JOBS, HOLT__KEYS, HOLT__IDS };                    /* places in sides */
-enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__NEXT_US };      /* places in numbers */
+enum { HOLT__JOBS, HOLT__KEYS, HOLT__IDS, HOLT__MORE };        /* places in sides */
+enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__SLOT_US };      /* places in numbers */
 enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 }; /* a lower rank goes first */
 enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
 #define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
@@ -120,6 +122,45 @@ void holt__alarm_count(struct holt_collections *c, struct holt_object *queue, co
                        int step);
 /* All jobs of the queue are about to be removed. */
 void holt__alarm_clear(struct holt_collections *c, const struct holt_object *queue);
+
+/* --- job_rate.c ---------------------------------------------------------------------------------------- */
+
+/* `last_us`: the state of one limit, 0 at first. `rate`: jobs in a thousand seconds, 0: no limit. */
+/* How long the next job must wait; 0: it may begin. */
+uint64_t holt__rate_wait_ms(uint64_t last_us, uint64_t rate, uint64_t now_ms);
+/* The state after a job has begun; never 0. */
+uint64_t holt__rate_count(uint64_t last_us, uint64_t rate, uint64_t now_ms);
+/* From this time on the state is as good as 0, and need not be kept. */
+uint64_t holt__rate_idle_ms(uint64_t last_us, uint64_t rate);
+
+/* --- job_options.c ------------------------------------------------------------------------------------- */
+
+enum { HOLT__REF_PAUSE = 'o' }; /* the deadline that ends a pause */
+
+/* As in enum holt_queue_option; 0: not stored. `dead` is borrowed until the options change. */
+struct holt__queue_options {
+  uint64_t visibility_ms, timeout_ms, attempts, backoff_min_ms, backoff_max_ms, remember_ms, keep_ms;
+  uint64_t rate, tenant_workers, tenant_rate;
+  struct holt_buf dead;
+};
+
+void holt__queue_options(const struct holt_object *queue, struct holt__queue_options *out);
+/* For how long a put that asks for `asked_ms` has its id remembered. */
+uint64_t holt__queue_remember_ms(const struct holt_object *queue, uint64_t asked_ms);
+/* Whether a reserve may have the next job, which is then counted for the rate. Otherwise answers REFUSED. */
+bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64_t pace, bool has_job);
+/* Begin or end a pause. `until_ms`: when it ends by itself; 0: never. */
+void holt__queue_pause(struct holt__run *run, struct holt_object *queue, bool is_paused, uint64_t until_ms);
+uint64_t holt__queue_resumes_ms(const struct holt_object *queue); /* that time */
+/* How many items of its sides outlast a clear. */
+uint64_t holt__queue_lasting(const struct holt_object *queue);
+/* What a HOLT_OP_CONFIGURE adds at most. `queue` may be NULL. */
+uint64_t holt__options_added_bytes(const struct holt_object *queue, const struct holt__op *op);
+/* An item of sides[HOLT__MORE] was loaded from a snapshot. */
+void holt__options_restored(struct holt_collections *c, struct holt_object *queue,
+                            const struct holt_item *item);
+
+extern const struct holt__op_type holt__op_clear_queue, holt__op_configure, holt__op_pause_for;
 
 /* --- jobs.c -------------------------------------------------------------------------------------------- */
 

@@ -152,6 +152,9 @@ void holt_queue_summarize(const struct holt_object *queue, uint64_t now_ms, stru
   *out = (struct holt_queue_summary){.failing = queue->tallies[FAILING],
                                      .failures = queue->tallies[FAILURES],
                                      .is_paused = queue->numbers[HOLT__PAUSED] != 0};
+  uint64_t resumes_ms = holt__queue_resumes_ms(queue);
+  out->pause_ms = resumes_ms > now_ms ? resumes_ms - now_ms : resumes_ms != 0;
+  out->lasting = holt__queue_lasting(queue);
   const struct holt_item *oldest = holt__index_seek(queue, holt_buf((uint8_t[]){HOLT__BY_AGE}, 1), 1);
   if (oldest) out->age_ms = holt__job_age_ms(holt_get_u64(holt_item_value(oldest).data + 8), now_ms);
   const struct holt_item *last = holt_tree_get(&queue->index, holt_buf(ERROR_KEY, sizeof ERROR_KEY));

@@ -5,9 +5,7 @@
 #include "collections/job_impl.h"
 
 static void pause_queue(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  holt__run_open(run, queue);
-  queue->numbers[HOLT__PAUSED] = op->numbers[0] != 0;
-  holt__run_shut(run, queue);
+  holt__queue_pause(run, queue, op->numbers[0] != 0, 0);
   holt__run_answer(run, true, NULL);
 }
 

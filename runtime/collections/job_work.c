@@ -3,7 +3,7 @@
 
 #include "collections/job_impl.h"
 
-enum { BURST_US = 100000, PAUSED_MS = 1000, ANSWER_HEAD_BYTES = 21 };
+enum { ANSWER_HEAD_BYTES = 21 };
 
 /* The first number of the operation is a delay, or for HOLT_OP_PUT_AT a time of day. */
 static void put(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
@@ -21,20 +21,10 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
     job.at_ms = op->numbers[0];
   else if (op->numbers[0] > 0)
     job.due_ms = holt__job_after(run, op->numbers[0]);
-  if (job.id.len > 0) holt__id_remember(run, queue, job.id, job.number, op->numbers[2]);
+  if (job.id.len > 0)
+    holt__id_remember(run, queue, job.id, job.number, holt__queue_remember_ms(queue, op->numbers[2]));
   holt__job_admit(run, queue, &job);
   holt__job_answer(run, true, job.number);
-}
-
-/* How long to wait for the rate limit (jobs in a thousand seconds); 0: no wait, and the job is counted. */
-static uint64_t hold_back_ms(struct holt__run *run, struct holt_object *queue, uint64_t rate) {
-  if (rate == 0) return 0;
-  uint64_t now_us = run->c->now_ms * 1000, next_us = queue->numbers[HOLT__NEXT_US];
-  if (next_us > now_us + BURST_US) return (next_us - now_us - BURST_US) / 1000 + 1;
-  holt__run_open(run, queue);
-  queue->numbers[HOLT__NEXT_US] = (next_us > now_us ? next_us : now_us) + 1000000000 / rate;
-  holt__run_shut(run, queue);
-  return 0;
 }
 
 /* The job as bytes for its worker: number, fence u64, attempts u32, rank u8, then texts u16 + bytes: key, id,
@@ -58,12 +48,7 @@ static void answer_job(struct holt__run *run, const struct holt__job *job) {
 
 static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_item *first = holt_tree_first(&queue->tree);
-  bool is_paused = queue->numbers[HOLT__PAUSED] != 0;
-  uint64_t wait_ms = is_paused ? PAUSED_MS : first ? hold_back_ms(run, queue, op->numbers[4]) : 0;
-  if (!first || wait_ms > 0) {
-    holt__job_answer(run, false, wait_ms);
-    return;
-  }
+  if (!holt__queue_admits(run, queue, op->numbers[4], first != NULL)) return;
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
   job.state = HOLT_JOB_LEASED;

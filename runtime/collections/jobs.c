@@ -254,6 +254,10 @@ static void id_due(struct holt__run *run, struct holt_object *queue, struct holt
 }
 
 void holt__job_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref) {
+  if (ref.data[0] == HOLT__REF_PAUSE) {
+    holt__queue_pause(run, queue, false, 0);
+    return;
+  }
   if (ref.data[0] == REF_ID) {
     id_due(run, queue, holt_buf(ref.data + 1, ref.len - 1));
     return;
@@ -279,6 +283,7 @@ void holt__job_restored(struct holt_collections *c, struct holt_object *queue, i
   if (side == HOLT__JOBS && holt__job_read(item, &job)) holt__job_arm(c, queue, &job);
   if (side == HOLT__IDS && holt__id_read(item, &known))
     arm_id(c, queue, holt_item_key(item), known.until_ms, true);
+  if (side == HOLT__MORE) holt__options_restored(c, queue, item);
   holt__index_restored(c, queue, side, item);
 }
 

@@ -47,12 +47,46 @@ uint64_t holt_queue_first_of_key(const struct holt_object *queue, struct holt_bu
 /* For how long the queue still remembers an id; 0: it does not, or only as long as the job exists. */
 uint64_t holt_queue_remembers_ms(const struct holt_object *queue, struct holt_buf id, uint64_t now_ms);
 
+/* --- Stored options ------------------------------------------------------------------------------------ */
+
+/* Times are milliseconds, and rates are jobs in a thousand seconds. Logs contain these numbers. */
+enum holt_queue_option {
+  HOLT_OPTION_VISIBILITY,
+  HOLT_OPTION_TIMEOUT,
+  HOLT_OPTION_ATTEMPTS,
+  HOLT_OPTION_BACKOFF_MIN,
+  HOLT_OPTION_BACKOFF_MAX,
+  HOLT_OPTION_REMEMBER,
+  HOLT_OPTION_KEEP,
+  HOLT_OPTION_RATE,
+  HOLT_OPTION_TENANT_WORKERS,
+  HOLT_OPTION_TENANT_RATE,
+  HOLT_OPTION_DEAD /* the only text */
+};
+enum { HOLT_REMEMBER_USUAL_MS = 86400000 }; /* in a put it stands for the stored option, if there is one */
+enum { HOLT_RATE_SLACK_MS = 40 };           /* by so much a rate stretches each second: job_rate.c */
+
+/* The `pace` of a reserve is a rate, which holds unless one is stored. With this bit, from version 4 on, bits
+ * 32 to 62 are the stamp of the options that the worker knows, and the rate below them holds only for a queue
+ * without a stamp. */
+#define HOLT_PACE_HAS_STAMP (UINT64_C(1) << 63)
+
+struct holt_queue_settings {
+  uint64_t numbers[HOLT_OPTION_DEAD]; /* HOLT_JOB_NONE: not stored */
+  struct holt_buf dead;
+  uint32_t stamp; /* changes with the options; 0: the queue has never had any */
+};
+
+void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out);
+
 /* --- Figures: their cost does not depend on the number of jobs ----------------------------------------- */
 
 struct holt_queue_summary {
   uint64_t failing;  /* jobs whose last attempt failed, and that get another one */
   uint64_t failures; /* failed attempts that this member has applied since it loaded or cleared the queue */
   uint64_t age_ms;   /* of the oldest job, at most a second too high; 0: no job has an age */
+  uint64_t pause_ms; /* what is left of a pause that ends by itself; 0: there is no such pause */
+  uint64_t lasting;  /* items of its sides that outlast a clear */
   bool is_paused;
   bool has_failed; /* and these describe the last failed attempt: */
   uint64_t failed_number;

@@ -198,6 +198,8 @@ static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
   case HOLT_OP_REMEMBER:
   case HOLT_OP_ACQUIRE:
     return 2 * (ITEM_BYTES + op->texts[0].len + 32);
+  case HOLT_OP_CONFIGURE:
+    return holt__options_added_bytes(target->object, op);
   case HOLT_OP_REMOTE_ASK:
     return ITEM_BYTES + op->value.len + 17;
   case HOLT_OP_COUNT_ADD:

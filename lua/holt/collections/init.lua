@@ -51,7 +51,7 @@ end
 local BACKOFF_RULES = { min = { "any" }, max = { "any" } }
 
 -- How deep the tables of an option are compared by their content. Others, such as a `store`, must be the same table.
-local DEPTHS = { backoff = 1, codec = 1, key_codec = 1, value_codec = 1, codecs = 2 }
+local DEPTHS = { backoff = 1, per_tenant = 1, codec = 1, key_codec = 1, value_codec = 1, codecs = 2 }
 
 -- Whether two values are equal, with plain tables compared down to `depth`.
 local function is_equal(a, b, depth)
@@ -73,6 +73,16 @@ local function check_object(self, method, name, level)
   end
 end
 
+---@param handle any
+---@return any handle
+local function hand_out(handle)
+  registry.note(handle)
+  if handle.internal.asked_for then
+    handle.internal.asked_for(handle)
+  end
+  return handle
+end
+
 local function open(self, kind, name, given)
   check_object(self, kind, name, 3)
   local id = kind .. "\0" .. name
@@ -85,8 +95,7 @@ local function open(self, kind, name, given)
       if given and given.initial then
         require("holt.collections.initial").again(list[i])
       end
-      registry.note(list[i])
-      return list[i]
+      return hand_out(list[i])
     end
   end
   local object = classes.of(kind).new(self, name, given, 4)
@@ -97,12 +106,11 @@ local function open(self, kind, name, given)
   end
   object.given = {}
   for key, value in pairs(given or {}) do -- a copy: the script may change its table
-    object.given[key] = key == "backoff" and type(value) == "table" and { min = value.min, max = value.max } or value
+    object.given[key] = (key == "backoff" or key == "per_tenant") and type(value) == "table" and tables.merged(value) or value
   end
   self.objects_open[id] = list
   list[#list + 1] = object
-  registry.note(object)
-  return object
+  return hand_out(object)
 end
 
 -- A shared object, got or created: the first write creates it for everyone.

@@ -8,6 +8,7 @@ local core = require("holt.core")
 local jobs = require("holt.collections.job")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
+local queue_options = require("holt.collections.queue_options")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
 local whole = require("holt.collections.whole")
@@ -16,10 +17,7 @@ local workers = require("holt.collections.workers")
 local M = {}
 
 local OP = object.ops("queue")
-local VISIBILITY, REMEMBER = 30, 24 * 3600 -- seconds
-local BACKOFF_MIN, BACKOFF_MAX = 1, 300
 local TEXT_MAX = core.constants.limit.job_text -- bytes of a key or an id
-local NAME_MAX = 255
 local RETRIES_MAX = core.constants.limit.retries -- of one operation
 local BATCH_BYTES = 512 * 1024 -- of the jobs that `reserve_many` adds to its first; the log keeps an answer of up to 1 MiB
 local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
@@ -36,58 +34,13 @@ local PUT_RULES = {
   fence = { "integer" },
 }
 local RESERVE_RULES = { wait = { "seconds" }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds" } }
+local PAUSE_RULES = { seconds = { "seconds" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local RETRY_RULES = { from = { "string|table" }, id = { "string|integer" }, timeout = { "seconds" } }
 local WORK_RULES = { workers = { "integer", min = 1 }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds", min = 0.001 } }
 
----The options of a queue that concern jobs.
----@type table<string, holt.OptionRule>
-M.RULES = {
-  visibility = { "seconds", min = 0.05 },
-  timeout = { "seconds", min = 0.001 },
-  attempts = { "integer", min = 1, max = 1000000000 },
-  backoff = { "seconds|table" },
-  dead = { "string" },
-  rate = { "number", min = 0.001 },
-  remember = { "seconds" },
-}
-
----The message for invalid options, or nil.
-function M.problem(name, given)
-  local backoff = given.backoff
-  if type(backoff) == "table" then
-    local min, max = backoff.min or BACKOFF_MIN, backoff.max or BACKOFF_MAX
-    if type(min) ~= "number" or type(max) ~= "number" or min < 0 or max < min then
-      return "option 'backoff' is a number of seconds, or { min = 1, max = 300 }"
-    end
-  end
-  local dead = given.dead or (given.attempts and name .. ".dead")
-  if dead == name then
-    return "option 'dead' names the queue itself; dead letters need another one"
-  elseif dead and (dead == "" or #dead > NAME_MAX or dead:find("\0", 1, true)) then
-    return ("the queue of dead letters needs a name of 1 to %d bytes without a zero byte; give option 'dead'"):format(NAME_MAX)
-  end
-end
-
--- The policy that goes with each lease.
-local function policy(given, name)
-  local backoff = type(given.backoff) == "table" and given.backoff or { min = given.backoff }
-  local min = backoff.min or BACKOFF_MIN
-  return {
-    visibility = given.visibility or VISIBILITY,
-    visibility_ms = ms(given.visibility or VISIBILITY),
-    timeout = given.timeout,
-    attempts = given.attempts or 0,
-    min = ms(min),
-    max = ms(backoff.max or math.max(min, BACKOFF_MAX)),
-    rate = given.rate and math.max(1, math.floor(given.rate * 1000 + 0.5)) or 0,
-    dead = given.dead or (given.attempts and name .. ".dead") or "",
-    remember = given.remember or REMEMBER,
-  }
-end
-
 --- The queue ----------------------------------------------------------------------------------------------------------
 
--- The answer to a reserve that was sent at `asked`: the job, or nil and the shortest time to wait.
+-- The answer to a reserve that was sent at `asked`: the job, or nil and the shortest time to wait; below 0 for an outdated policy.
 local function leased(self, done, bytes, asked, visibility)
   if done then
     return jobs.new(self, bytes, asked, visibility)
@@ -147,7 +100,7 @@ end
 
 -- Ask the cluster for the next job: returns the job; nil and the shortest time to wait; or nil and the error. If the caller is
 -- canceled, the job is given back.
-local function take(self, visibility, timeout, may_wait)
+local function take_once(self, visibility, timeout, may_wait)
   if self.has_dead and not self.closed then
     return ask(self, visibility, timeout, may_wait)
   end
@@ -156,6 +109,21 @@ local function take(self, visibility, timeout, may_wait)
   end, function(job, err)
     undo(visibility, job, err)
   end)
+end
+
+-- The same by the options that are stored now. Without `visibility` that of the policy holds.
+local function take(self, visibility, timeout, may_wait)
+  timeout = self.is_beginning and queue_options.await(self, timeout) or timeout
+  while true do
+    local job, found = take_once(self, visibility or self.policy.visibility, timeout, may_wait)
+    if type(found) ~= "number" or found >= 0 then
+      return job, found
+    end
+    local figures, err = queue_options.learn(self)
+    if not figures then
+      return nil, err
+    end
+  end
 end
 
 -- `take` also tells how long to wait, which is no error.
@@ -318,6 +286,9 @@ function M.extend(Queue)
       return numbered(self, done, bytes)
     end
     local args, write_options = M.put_args(self, "queue:put", item, opts, 1), opts and object.write_options(opts)
+    if self.is_beginning then
+      write_options = { timeout = queue_options.await(self, opts and opts.timeout), fence = opts and opts.fence }
+    end
     local done, found = object.change(self, "put", OP[args.op], write_options, args, shape)
     if done == nil and found.code == "wrong_version" and args.op == "put_at" then
       return object.change(self, "put", OP.put, write_options, M.put_args(self, "queue:put", item, opts, 1, true), shape)
@@ -332,7 +303,7 @@ function M.extend(Queue)
     if wait > 0 then
       self.node.backend.follow(self)
     end
-    return hold(lease(self, opts.visibility or self.policy.visibility, opts.timeout, core.now() + wait, function()
+    return hold(lease(self, opts.visibility, opts.timeout, core.now() + wait, function()
       return self.closed
     end))
   end
@@ -363,17 +334,29 @@ function M.extend(Queue)
     return list
   end
 
-  Queue.attach = jobs.attach
+  function Queue:attach(lease_text)
+    if not self.settings.stamp then
+      queue_options.learn(self)
+    end
+    return jobs.attach(self, lease_text)
+  end
 
   ---The name of the queue that takes the dead letters of this handle's jobs; nil: there is none.
   function Queue:dead_letter_queue()
+    if not (self.settings.stamp and object.must_wait(self)) then -- a client asks once, and its reserves keep it up to date
+      queue_options.learn(self)
+    end
     return self.policy.dead ~= "" and self.policy.dead or nil
   end
 
   -- Stop all members from reserving jobs, and let them go on.
   for method, is_paused in pairs({ pause = 1, resume = 0 }) do
     Queue[method] = function(self, opts)
-      return object.change(self, method, OP.pause, opts, { numbers = { is_paused } }, function()
+      local op, number = OP.pause, is_paused
+      if method == "pause" and options.check("queue:pause", opts, PAUSE_RULES).seconds then
+        op, number, opts = OP.pause_for, ms(opts.seconds), object.write_options(opts)
+      end
+      return object.change(self, method, op, opts, { numbers = { number } }, function()
         return true
       end)
     end
@@ -415,13 +398,12 @@ function M.extend(Queue)
     opts = options.check("queue:work", opts, WORK_RULES)
     arguments.expect("queue:work", f, "function", "a function that does a job")
     self.node.backend.follow(self)
-    local visibility = opts.visibility or self.policy.visibility
-    local settings = { count = opts.workers or 1, visibility = visibility, timeout = opts.timeout or self.policy.timeout }
+    local settings = { count = opts.workers or 1, visibility = opts.visibility, timeout = opts.timeout }
     return workers.new(self, settings, f, function(is_over)
       if self.job_line:wait(math.huge, is_over) and is_over() then
         return nil
       end
-      return lease(self, visibility, nil, math.huge, is_over)
+      return lease(self, opts.visibility, nil, math.huge, is_over)
     end)
   end
 end
@@ -458,14 +440,13 @@ function M.put_args(queue, method, item, opts, level, has_old_members)
   return {
     op = is_timed and "put_at" or "put",
     value = item,
-    numbers = { ms(is_timed and opts.at or delay), opts.priority or 0, ms(opts.remember or queue.policy.remember) },
+    numbers = { ms(is_timed and opts.at or delay), opts.priority or 0, queue_options.remember_ms(queue, opts.remember) },
     texts = { opts.key or "", opts.id or "" },
   }
 end
 
 ---Initialise the fields of a new handle that concern jobs.
-function M.begin(queue, given)
-  queue.policy = policy(given, queue.name)
+function M.begin(queue)
   queue.leases = setmetatable({}, { __mode = "k" }) -- the lease of a job that the script has dropped expires
   queue.has_put, queue.doubts = false, {}
   queue.has_dead = queue.node.backend.least_version >= 2 and queue.policy.dead == "" or nil -- all members support jobs

@@ -9,7 +9,9 @@ local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
+local queue_options = require("holt.collections.queue_options")
 local scope = require("holt.script.scope")
+local values = require("holt.collections.queue_values")
 local tables = require("holt.util.tables")
 
 local M = {}
@@ -17,7 +19,7 @@ local M = {}
 local OP = object.ops("queue")
 local write = core.object_write
 
-local RULES = tables.merged(jobs.RULES, {
+local RULES = tables.merged(values.RULES, {
   codec = { "string|table" },
   request_timeout = { "seconds" },
   max_batch_bytes = { "integer", min = 1 },
@@ -57,6 +59,9 @@ function Queue:close()
   local is_closed = close(self)
   self.pop_line:wake_all()
   self.job_line:wake_all()
+  if self.twin then
+    self.twin:close()
+  end
   return is_closed
 end
 
@@ -156,7 +161,7 @@ local clear = Queue.clear
 -- The queue also holds jobs that are leased, delayed or wait for their key, and the accepted ids.
 local function has_nothing(self)
   local size, _, beside = core.object_size(self[1])
-  return size == 0 and beside == 0
+  return size == 0 and (beside == 0 or beside == (core.object_jobs(self[1]) or {}).lasting)
 end
 
 ---Remove all items, also those that are leased, delayed or wait for their key, and forget the accepted ids;
@@ -174,14 +179,40 @@ function Queue:clear(opts)
   return clear(self, opts)
 end
 
+local destroy = Queue.destroy
+
+---The next `node:queue` with this handle's options stores them anew.
+function Queue:destroy(opts)
+  local done, err = destroy(self, opts)
+  self.settings.run = nil
+  return done, err
+end
+
+Queue.internal.asked_for = queue_options.store
+
+---A handle with the same codec for which only the stored options hold; until there are any, those of this handle.
+---@param self holt.Queue
+---@return holt.Queue
+function Queue.internal.by_stored_options(self)
+  if not self.twin and next(self.settings.own) then
+    local given = {}
+    for name, value in pairs(self.given) do
+      given[name] = not values.RULES[name] and value or nil
+    end
+    self.twin = M.new(self.node, self.name, given, 1, self.settings.own)
+  end
+  return self.twin or self
+end
+
+queue_options.extend(Queue)
 jobs.extend(Queue)
 backlog.extend(Queue)
 object.finish(Queue, "queue", "kind")
 
 ---Get or create; returns at once.
-function M.new(node, name, given, level)
+function M.new(node, name, given, level, fallback)
   given = options.check("node:queue", given, RULES)
-  local problem = jobs.problem(name, given)
+  local problem = values.problem(name, given)
   if problem then
     error("node:queue: " .. problem, level)
   end
@@ -193,8 +224,11 @@ function M.new(node, name, given, level)
     events = EVENTS,
     options = given,
   })
-  jobs.begin(self, given)
-  self.pop_line, self.job_line = node.backend.line(self, -1), node.backend.line(self, self.policy.rate) -- a pause holds back only jobs
+  queue_options.begin(self, given, fallback)
+  jobs.begin(self)
+  self.twin = false
+  self.pop_line = node.backend.line(self, -1) -- a pause holds back only jobs
+  self.job_line = node.backend.line(self, (fallback or self.settings.own).rate or 0)
   return self
 end
 

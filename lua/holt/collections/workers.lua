@@ -70,7 +70,8 @@ end
 
 local function keep(self)
   while self.running > 0 do
-    self.ended:wait(self.visibility / RENEWALS)
+    self.changed:wait(self.visibility / RENEWALS)
+    self.changed:shut()
     for _, worker in ipairs(self.list) do
       local job = worker.job
       if job and not job.is_over and not worker.is_renewing then
@@ -84,7 +85,7 @@ end
 -- Cancel the functions that outlast the option `timeout`.
 local function limit_runs(self)
   while self.running > 0 do
-    local now, next_due = core.now(), core.now() + self.timeout
+    local now, next_due = core.now(), core.now() + (self.timeout or math.huge)
     for _, worker in ipairs(self.list) do
       if worker.is_inside and worker.due <= now then
         worker.due, worker.is_overdue = now + CANCEL_AGAIN, true
@@ -92,7 +93,21 @@ local function limit_runs(self)
       end
       next_due = worker.is_inside and math.min(next_due, worker.due) or next_due
     end
-    self.ended:wait(next_due - now)
+    self.limit_changed:wait(next_due - now)
+    self.limit_changed:shut()
+  end
+end
+
+-- The stored options of the queue may have changed since the last job.
+local function follow_policy(self, job)
+  local timeout = self.own_timeout or self.queue.policy.timeout
+  if job.visibility < self.visibility then
+    self.visibility = job.visibility
+    self.changed:open()
+  end
+  if timeout ~= self.timeout then
+    self.timeout = timeout
+    self.limit_changed:open()
   end
 end
 
@@ -175,7 +190,8 @@ end
 -- Run the function: whether it returned, and its first two results or what it raised.
 local function call(self, worker, job)
   worker.is_inside, worker.is_canceled, worker.is_overdue = true, false, false
-  worker.due = self.timeout and core.now() + self.timeout
+  follow_policy(self, job)
+  worker.timeout, worker.due = self.timeout, core.now() + (self.timeout or math.huge)
   jobs.by_task[worker.current] = job
   local has_returned, result, why = xpcall(self.f, worker.note_raised, job.body, job)
   worker.is_inside, jobs.by_task[worker.current] = false, nil
@@ -197,7 +213,7 @@ local function run(self, worker, job)
   end
   local is_done = has_returned and not (result == nil and why ~= nil)
   if not is_done and worker.is_overdue then
-    has_returned, result = false, errors.new("timeout", ("it did not end within %g s (option 'timeout')"):format(self.timeout))
+    has_returned, result = false, errors.new("timeout", ("it did not end within %g s (option 'timeout')"):format(worker.timeout))
   end
   if not has_returned and not self.is_left and not (errors.is(result) and result.code == "canceled") then
     tell_raised(self.queue, job, result)
@@ -254,7 +270,8 @@ local function leave(self)
   self.running = self.running - 1
   if self.running == 0 then
     scope.remove(self)
-    self.ended:open()
+    self.changed:open()
+    self.limit_changed:open()
   end
 end
 
@@ -346,9 +363,7 @@ local WORKER = scope.kind({
       hire(self)
     end
     core.go_quiet(keep, self)
-    if self.timeout then
-      core.go_quiet(limit_runs, self)
-    end
+    core.go_quiet(limit_runs, self)
   end,
   drain = stop_taking,
   work = function(self, visit)
@@ -381,13 +396,13 @@ local WORKER = scope.kind({
 })
 
 ---@param queue holt.Queue
----@param settings { count: integer, visibility: number, timeout?: number }
+---@param settings { count: integer, visibility?: number, timeout?: number }
 ---@param f fun(body: any, job: holt.Job): ...
 ---@param lease fun(is_over: fun(): boolean): holt.Job|nil, holt.Error|nil Waits for a job, until is_over.
 ---@return holt.Workers
 function M.new(queue, settings, f, lease)
-  local self = setmetatable({ queue = queue, count = settings.count, visibility = settings.visibility, timeout = settings.timeout, f = f,
-    lease = lease, list = {}, running = 0, ended = core.gate() }, Workers)
+  local self = setmetatable({ queue = queue, count = settings.count, visibility = settings.visibility or queue.policy.visibility, f = f,
+    own_timeout = settings.timeout, lease = lease, list = {}, running = 0, changed = core.gate(), limit_changed = core.gate() }, Workers)
   function self.is_over()
     return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
   end

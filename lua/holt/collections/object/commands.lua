@@ -385,7 +385,11 @@ end
 ---@return holt.Error? err
 function M.may_exist(self, deadline)
   local ok, err = core.cluster_wait(self.node, "barrier", math.max(0, deadline - core.now()))
-  return ok and select(2, core.object_size(self[1])) ~= 0, err
+  if not ok then
+    return nil, err
+  end
+  local _, revision, beside = core.object_size(self[1])
+  return revision ~= 0 or beside > 0 -- a queue with nothing but options has no revision
 end
 
 return M
