@@ -1,7 +1,7 @@
 /* jobs.c - local reads of the jobs of queues: figures, one job, and views of all jobs in pages.
  *
- * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id, tenant, from,
- * error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder. */
+ * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id,
+ * tenant, from, error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder. */
 #include "binding/binding.h"
 #include "binding/object_impl.h"
 
@@ -65,8 +65,24 @@ static void set_letters(void *arg, struct holt_buf from) {
   lua_rawset(origins->L, -3);
 }
 
-/* { ready, waiting, delayed, leased, failing, failures, age_ms, is_paused, letters = { origin = n },
- * failed = { number, id, error } } */
+/* Add `stamp`, and if that is not 0 `settings`: the stored options, named as in core.constants. */
+static void set_settings(lua_State *L, const struct holt_object *queue) {
+  static const char *const NAMES[HOLT_OPTION_DEAD] = {
+      "visibility", "timeout", "attempts", "backoff_min",    "backoff_max",
+      "remember",   "keep",    "rate",     "tenant_workers", "tenant_rate"};
+  struct holt_queue_settings stored;
+  holt_queue_settings(queue, &stored);
+  set_integer(L, "stamp", stored.stamp);
+  if (stored.stamp == 0) return;
+  lua_newtable(L);
+  for (int i = 0; i < HOLT_OPTION_DEAD; i++)
+    if (stored.numbers[i] != HOLT_JOB_NONE) set_integer(L, NAMES[i], stored.numbers[i]);
+  set_text(L, "dead", stored.dead);
+  lua_setfield(L, -2, "settings");
+}
+
+/* { ready, available, waiting, delayed, leased, failing, failures, age_ms, is_paused, letters = { origin = n
+ * }, failed = { number, id, error } } */
 static void push_figures(lua_State *L, const struct holt_object *queue, uint64_t now_ms) {
   uint64_t counts[HOLT_JOB_STATES];
   lua_createtable(L, 0, 12);
@@ -77,8 +93,11 @@ static void push_figures(lua_State *L, const struct holt_object *queue, uint64_t
   struct holt_queue_summary summary;
   holt_queue_summarize(queue, now_ms, &summary);
   set_integer(L, "failing", summary.failing);
+  set_integer(L, "available", holt_queue_available(queue));
   set_integer(L, "failures", summary.failures);
   set_integer(L, "age_ms", summary.age_ms);
+  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
+  if (summary.lasting != 0) set_integer(L, "lasting", summary.lasting);
   lua_pushboolean(L, summary.is_paused);
   lua_setfield(L, -2, "is_paused");
   if (!summary.has_failed) return;
@@ -104,7 +123,9 @@ static int l_object_jobs(lua_State *L) {
   if (rc != 0)
     return rc == HOLT_EAGAIN ? holt__object_await(L, object, l_object_jobs, 2) : holt_lua_fail(L, &err);
   const struct holt_object *queue = there != NULL ? there : &nothing;
-  push_figures(L, queue, holt_cluster_clock_ms(holt__open_cluster(object->node, NULL)));
+  struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
+  push_figures(L, queue, holt_cluster_clock_ms(cluster));
+  if (holt_collections_version(holt_cluster_collections(cluster)) >= 4) set_settings(L, queue);
   lua_newtable(L);
   struct holt_cursor cursor;
   struct holt_job_info job;
@@ -211,7 +232,8 @@ static int l_queue_remembers(lua_State *L) {
   return 1;
 }
 
-/* queue_tenant(node, name, tenant) -> { ready, waiting, delayed, leased, dead, failing, is_paused } | nil, err */
+/* queue_tenant(node, name, tenant) -> { ready, waiting, delayed, leased, dead, failing, is_paused } | nil,
+ * err */
 static int l_queue_tenant(lua_State *L) {
   static const struct holt_object nothing = {.kind = HOLT_KIND_QUEUE};
   const struct lua_node *node = holt__node_of(L, 1);
@@ -246,7 +268,8 @@ static void add_pause(void *arg, struct holt_buf tenant, uint64_t left_ms) {
   lua_rawseti(L, -2, (lua_Integer)lua_rawlen(L, -2) + 1);
 }
 
-/* queue_view(node, name, state) -> view, { kind, options, is_paused, paused_tenants, next, size } | nil | nil, err */
+/* queue_view(node, name, state) -> view, { kind, options, is_paused, paused_tenants, next, size } | nil |
+ * nil, err */
 static int l_queue_view(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
   if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_view", 3);
@@ -274,6 +297,8 @@ static int l_queue_view(lua_State *L) {
   lua_setfield(L, -2, "options");
   lua_pushboolean(L, summary.is_paused);
   lua_setfield(L, -2, "is_paused");
+  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
+  set_settings(L, queue);
   lua_newtable(L);
   holt_queue_paused_tenants(queue, now_ms, add_pause, L);
   lua_setfield(L, -2, "paused_tenants");
@@ -288,7 +313,8 @@ static enum holt_view_step step_job(lua_State *L, struct holt_queue_view *view, 
   enum holt_view_step step = holt_queue_view_job(view, &job);
   if (step != HOLT_VIEW_FOUND) return step;
   push_job(L, &job);
-  *bytes += job.body.len + job.key.len + job.id.len + job.error.len + job.traceback.len + job.from.len + job.tenant.len;
+  *bytes += job.body.len + job.key.len + job.id.len + job.error.len + job.traceback.len + job.from.len +
+            job.tenant.len;
   return step;
 }
 
@@ -346,7 +372,7 @@ void holt__binding_jobs(lua_State *L) {
                                        {"queue_job", l_queue_job},
                                        {"queue_remembers", l_queue_remembers},
                                        {"queue_tenant", l_queue_tenant},
- {"queue_view", l_queue_view},
+                                       {"queue_view", l_queue_view},
                                        {NULL, NULL}};
   luaL_newmetatable(L, VIEW);
   luaL_setfuncs(L, ends, 0);

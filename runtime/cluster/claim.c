@@ -89,7 +89,8 @@ static bool accept_claim(struct holt_cluster *c, const struct holt_raft_entry *e
   const struct holt_object *object = holt_collections_find(c->machine.collections, name);
   *queue = holt_hash_bytes(1, name, strlen(name));
   uintptr_t count = count_of(c, *queue);
-  bool is_empty = !object || (object->kind == HOLT_KIND_QUEUE && holt_queue_items_for(object, command) <= count);
+  bool is_empty =
+      !object || (object->kind == HOLT_KIND_QUEUE && holt_queue_items_for(object, command) <= count);
   if (rc == 0 && is_empty && !is_behind) return false;
   set_count(c, *queue, count + 1);
   return true;

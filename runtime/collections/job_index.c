@@ -67,8 +67,10 @@ static struct holt_buf letter_key(struct holt_writer *out, struct holt_buf id, u
   return holt_buf(out->data, out->len);
 }
 
-static struct holt_buf tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX], struct holt_buf tenant, struct holt_buf from) {
-  return holt__tenant_key(out, HOLT__BY_TENANT, tenant, holt_buf(from.data, from.len < NAME_BYTES_MAX ? from.len : NAME_BYTES_MAX));
+static struct holt_buf tenant_key(uint8_t out[HOLT__TENANT_KEY_MAX], struct holt_buf tenant,
+                                  struct holt_buf from) {
+  return holt__tenant_key(out, HOLT__BY_TENANT, tenant,
+                          holt_buf(from.data, from.len < NAME_BYTES_MAX ? from.len : NAME_BYTES_MAX));
 }
 
 static void count_letter(struct holt_object *queue, const struct holt__job *letter, int step) {
@@ -98,7 +100,8 @@ uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf fro
   return item ? holt_get_u64(holt_item_value(item).data) : 0;
 }
 
-uint64_t holt_queue_tenant_letters(const struct holt_object *queue, struct holt_buf from, struct holt_buf tenant) {
+uint64_t holt_queue_tenant_letters(const struct holt_object *queue, struct holt_buf from,
+                                   struct holt_buf tenant) {
   uint8_t room[HOLT__TENANT_KEY_MAX];
   const struct holt_item *item = holt_tree_get(&queue->index, tenant_key(room, tenant, from));
   return item ? holt_get_u64(holt_item_value(item).data) : 0;
@@ -118,7 +121,8 @@ void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_
 /* --- Records ------------------------------------------------------------------------------------------- */
 
 bool holt__job_is_failing(const struct holt__job *job) {
-  return job->from.len == 0 && (job->error.len > 0 || job->attempts > (job->state == HOLT_JOB_LEASED ? 1U : 0U));
+  return job->from.len == 0 &&
+         (job->error.len > 0 || job->attempts > (job->state == HOLT_JOB_LEASED ? 1U : 0U));
 }
 
 void holt__index_record(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job,
@@ -164,6 +168,9 @@ void holt_queue_summarize(const struct holt_object *queue, uint64_t now_ms, stru
   *out = (struct holt_queue_summary){.failing = queue->tallies[FAILING],
                                      .failures = queue->tallies[FAILURES],
                                      .is_paused = queue->numbers[HOLT__PAUSED] != 0};
+  uint64_t resumes_ms = holt__queue_resumes_ms(queue);
+  out->pause_ms = resumes_ms > now_ms ? resumes_ms - now_ms : resumes_ms != 0;
+  out->lasting = holt__queue_lasting(queue);
   const struct holt_item *oldest = holt__index_seek(queue, holt_buf((uint8_t[]){HOLT__BY_AGE}, 1), 1);
   if (oldest) out->age_ms = holt__job_age_ms(holt_get_u64(holt_item_value(oldest).data + 8), now_ms);
   const struct holt_item *last = holt_tree_get(&queue->index, holt_buf(ERROR_KEY, sizeof ERROR_KEY));

@@ -23,10 +23,11 @@ enum {
 /* Places in a tenant. */
 enum {
   DUE_MS,
-  HELD_BACK,  /* of its ready jobs, those that may not begin */
-  TURN, RANK, /* its place in the rotation; TURN 0: it is out */
-  SLOT_US,    /* job_rate.c */
-  COUNTS,     /* of its jobs, by state */
+  HELD_BACK, /* of its ready jobs, those that may not begin */
+  TURN,
+  RANK,    /* its place in the rotation; TURN 0: it is out */
+  SLOT_US, /* job_rate.c */
+  COUNTS,  /* of its jobs, by state */
   FIELDS = COUNTS + HOLT_JOB_STATES
 };
 
@@ -54,8 +55,8 @@ static uint64_t deadline_of(const struct holt_item *item) {
 }
 
 /* Write an item, or remove it if `value` is empty. `before_ms`: the deadline that it had. */
-static void store(struct holt__run *run, struct holt_object *queue, struct holt_buf key, struct holt_buf value,
-                  uint64_t before_ms) {
+static void store(struct holt__run *run, struct holt_object *queue, struct holt_buf key,
+                  struct holt_buf value, uint64_t before_ms) {
   uint64_t due_ms = value.len > 0 ? holt_get_u64(value.data) : 0;
   if (due_ms != before_ms && before_ms != 0) holt__due_remove(run->c, queue, before_ms, key);
   if (due_ms != before_ms && due_ms != 0) holt__due_add(run->c, queue, due_ms, key);
@@ -124,7 +125,8 @@ static void settle(struct holt__run *run, struct holt_object *queue, struct tena
                    const struct holt__queue_options *options) {
   uint64_t *fields = tenant->fields, *stored = tenant->stored;
   apply_limits(tenant, options, is_paused(queue, tenant->name), run->c->now_ms);
-  struct holt__turn turn = available_of(fields) > 0 ? holt__turn_of(queue, tenant->name) : (struct holt__turn){0};
+  struct holt__turn turn =
+      available_of(fields) > 0 ? holt__turn_of(queue, tenant->name) : (struct holt__turn){0};
   fields[TURN] = turn.number;
   fields[RANK] = turn.rank;
   if (fields[TURN] != stored[TURN] || fields[RANK] != stored[RANK]) {
@@ -233,7 +235,8 @@ static void pause_tenant(struct holt__run *run, struct holt_object *queue, const
 }
 
 const struct holt__op_type holt__op_pause_tenant = {
-    {.name = "pause_tenant", .op = HOLT_OP_PAUSE_TENANT, .numbers = 2, .texts = 1, .version = 4}, pause_tenant};
+    {.name = "pause_tenant", .op = HOLT_OP_PAUSE_TENANT, .numbers = 2, .texts = 1, .version = 4},
+    pause_tenant};
 
 static void seek_pauses(struct holt_cursor *cursor, const struct holt_tree *side) {
   holt_cursor_seek(cursor, side, holt_buf((uint8_t[]){HOLT__TENANT_PAUSE}, 1));
@@ -244,7 +247,8 @@ static const struct holt_item *next_pause(struct holt_cursor *cursor) {
   return item && item->bytes[0] == HOLT__TENANT_PAUSE ? item : NULL;
 }
 
-void holt__tenants_keep_pauses(struct holt__run *run, struct holt_object *queue, const struct holt_tree *side) {
+void holt__tenants_keep_pauses(struct holt__run *run, struct holt_object *queue,
+                               const struct holt_tree *side) {
   struct holt_cursor cursor;
   seek_pauses(&cursor, side);
   for (const struct holt_item *item; (item = next_pause(&cursor)) != NULL;)
@@ -270,7 +274,8 @@ bool holt__tenant_due(struct holt__run *run, struct holt_object *queue, struct h
   return true;
 }
 
-void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue, const struct holt_item *item) {
+void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue,
+                           const struct holt_item *item) {
   struct holt_buf key = holt_item_key(item);
   bool is_named = key.len > HOLT__TENANT_KEY_HEAD && key.len == (size_t)HOLT__TENANT_KEY_HEAD + key.data[1];
   if (is_named && key.data[0] == HOLT__TENANT) {
@@ -302,7 +307,8 @@ uint64_t holt_queue_items_for(const struct holt_object *queue, struct holt_buf c
   return op.op == HOLT_OP_POP ? queue->tree.count : holt_queue_available(queue);
 }
 
-void holt_queue_tenant(const struct holt_object *queue, struct holt_buf name, struct holt_tenant_summary *out) {
+void holt_queue_tenant(const struct holt_object *queue, struct holt_buf name,
+                       struct holt_tenant_summary *out) {
   struct tenant tenant;
   load(queue, name, &tenant);
   *out = (struct holt_tenant_summary){.failing = tenant.stored[COUNTS + FAILING],

@@ -56,12 +56,15 @@ void holt__tenant_note(struct holt__run *run, struct holt_object *queue, const s
 /* The stored limits of tenants have changed. */
 void holt__tenants_review(struct holt__run *run, struct holt_object *queue);
 /* The queue was cleared: put back the pauses of `side`, which is what sides[HOLT__MORE] was before. */
-void holt__tenants_keep_pauses(struct holt__run *run, struct holt_object *queue, const struct holt_tree *side);
-/* What a new job adds for its tenant at most, if an item costs so much beside its bytes. `queue` may be NULL. */
+void holt__tenants_keep_pauses(struct holt__run *run, struct holt_object *queue,
+                               const struct holt_tree *side);
+/* What a new job adds for its tenant at most, if an item costs so much beside its bytes. `queue` may be NULL.
+ */
 uint64_t holt__tenant_growth(const struct holt_object *queue, struct holt_buf tenant, uint64_t item_bytes);
 /* The handlers of the kind. False: the deadline is not of this file. */
 bool holt__tenant_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
-void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue, const struct holt_item *item);
+void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue,
+                           const struct holt_item *item);
 
 extern const struct holt__op_type holt__op_pause_tenant;
 extern const struct holt__op_type holt__op_put_for, holt__op_put_back_for; /* job_work.c, job_steer.c */

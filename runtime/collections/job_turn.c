@@ -1,8 +1,9 @@
 /* job_turn.c - the lines of ready jobs, and the rotation in which `reserve` takes them.
  *
  * All ready jobs stay in the queue's tree. A line is the jobs of one tenant and one rank, as keys of that
- * tree. It has a turn: it gets the last one of its rank when it begins, and again each time it is served. Only
- * the best line of a tenant is in the rotation, so a tenant leaves and returns in one step (job_tenant.c).
+ * tree. It has a turn: it gets the last one of its rank when it begins, and again each time it is served.
+ * Only the best line of a tenant is in the rotation, so a tenant leaves and returns in one step
+ * (job_tenant.c).
  *
  * While a rank has lines of tenants, its plain jobs, those without a tenant, are one more line. They may be
  * millions when the first tenant comes, so that line lists only some: at least the first of them, and each
@@ -60,7 +61,8 @@ static void round_store(struct holt__run *run, struct holt_object *queue, uint8_
 }
 
 bool holt__turn_has_rounds(const struct holt_object *queue) {
-  return seek(&queue->sides[HOLT__MORE], holt_buf((uint8_t[]){HOLT__ROTATION, 0}, ROUND_KEY_BYTES), 1) != NULL;
+  return seek(&queue->sides[HOLT__MORE], holt_buf((uint8_t[]){HOLT__ROTATION, 0}, ROUND_KEY_BYTES), 1) !=
+         NULL;
 }
 
 void holt__turn_rotate(struct holt__run *run, struct holt_object *queue, struct holt_buf tenant,
@@ -167,9 +169,9 @@ struct holt__turn holt__turn_of(const struct holt_object *queue, struct holt_buf
 /* NULL: all lines of the rank are out of the rotation. */
 static struct holt_item *next_of_rank(const struct holt_object *queue, uint8_t rank, uint64_t plain_turn) {
   uint8_t key[ROUND_KEY_BYTES + 1] = {HOLT__ROTATION, rank};
-  const struct holt_item *first =
-      seek(&queue->sides[HOLT__MORE], holt_buf(key, sizeof key), ROUND_KEY_BYTES);
-  if (first && plain_turn != 0 && plain_turn < holt__position_of(first->bytes + ROUND_KEY_BYTES)) first = NULL;
+  const struct holt_item *first = seek(&queue->sides[HOLT__MORE], holt_buf(key, sizeof key), ROUND_KEY_BYTES);
+  if (first && plain_turn != 0 && plain_turn < holt__position_of(first->bytes + ROUND_KEY_BYTES))
+    first = NULL;
   if (!first && plain_turn == 0) return NULL;
   struct holt_buf tenant = first ? holt_item_value(first) : PLAIN;
   const struct holt_item *listed = first_listed(queue, tenant, rank);

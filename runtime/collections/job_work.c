@@ -3,7 +3,7 @@
 
 #include "collections/job_tenant.h"
 
-enum { BURST_US = 100000, PAUSED_MS = 1000, ANSWER_HEAD_BYTES = 21 };
+enum { ANSWER_HEAD_BYTES = 21, LEASED_BYTES_MAX = 768 << 10 }; /* the log keeps an answer of up to 1 MiB */
 
 /* The first number of the operation is a delay, or for HOLT_OP_PUT_AT a time of day. */
 static void put(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
@@ -23,49 +23,45 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
     job.at_ms = op->numbers[0];
   else if (op->numbers[0] > 0)
     job.due_ms = holt__job_after(run, op->numbers[0]);
-  if (job.id.len > 0) holt__id_remember(run, queue, job.id, job.number, op->numbers[2]);
+  if (job.id.len > 0)
+    holt__id_remember(run, queue, job.id, job.number, holt__queue_remember_ms(queue, op->numbers[2]));
   holt__job_admit(run, queue, &job);
   holt__job_answer(run, true, job.number);
 }
 
-/* How long to wait for the rate limit (jobs in a thousand seconds); 0: no wait, and the job is counted. */
-static uint64_t hold_back_ms(struct holt__run *run, struct holt_object *queue, uint64_t rate) {
-  if (rate == 0) return 0;
-  uint64_t now_us = run->c->now_ms * 1000, next_us = queue->numbers[HOLT__NEXT_US];
-  if (next_us > now_us + BURST_US) return (next_us - now_us - BURST_US) / 1000 + 1;
-  holt__run_open(run, queue);
-  queue->numbers[HOLT__NEXT_US] = (next_us > now_us ? next_us : now_us) + 1000000000 / rate;
-  holt__run_shut(run, queue);
-  return 0;
-}
-
 /* The job as bytes for its worker: number, fence u64, attempts u32, rank u8, then texts u16 + bytes: key, id,
- * from, error, traceback; then the body. */
-static void answer_job(struct holt__run *run, const struct holt__job *job) {
+ * from, error, traceback; then the body. For a worker of version 4 or later, a job with a tenant has
+ * HOLT_JOB_HAS_TENANT in place of its rank, and the tenant as a further text. */
+static void answer_job(struct holt__run *run, const struct holt__job *job, bool knows_tenants) {
+  bool has_tenant = knows_tenants && job->tenant.len > 0;
   struct holt_writer out = {0};
   struct holt_buf texts[] = {job->key, job->id, job->from, job->error, job->traceback};
-  size_t len = ANSWER_HEAD_BYTES + job->body.len;
+  size_t len = ANSWER_HEAD_BYTES + job->body.len + (has_tenant ? 2 + job->tenant.len : 0);
   for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) len += 2 + texts[i].len;
   uint8_t *at = holt_writer_grow(&out, len);
   holt_put_u64(at, job->number);
   holt_put_u64(at + 8, job->fence);
   holt_put_u32(at + 16, job->attempts);
-  at[20] = job->rank;
+  at[20] = has_tenant ? HOLT_JOB_HAS_TENANT : job->rank;
   at += ANSWER_HEAD_BYTES;
   for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) at = holt__job_put_text(at, texts[i]);
+  if (has_tenant) at = holt__job_put_text(at, job->tenant);
+  run->leased_bytes += len;
   if (job->body.len > 0) memcpy(at, job->body.data, job->body.len);
   holt__run_answer_bytes(run, true, holt_buf(out.data, out.len));
   holt_writer_free(&out);
 }
 
+/* A worker that reserves several jobs in one command cannot know whose turn it is, and so their size. */
+static bool fits_answer(const struct holt__run *run, const struct holt_item *ready) {
+  return run->leased_bytes == 0 || run->leased_bytes + ready->value_len <= LEASED_BYTES_MAX ||
+         run->c->version < 4;
+}
+
 static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_item *first = holt__turn_next(queue);
-  bool is_paused = queue->numbers[HOLT__PAUSED] != 0;
-  uint64_t wait_ms = is_paused ? PAUSED_MS : first ? hold_back_ms(run, queue, op->numbers[4]) : 0;
-  if (!first || wait_ms > 0) {
-    holt__job_answer(run, false, wait_ms);
-    return;
-  }
+  if (first && !fits_answer(run, first)) first = NULL;
+  if (!holt__queue_admits(run, queue, op->numbers[4], first != NULL)) return;
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
   job.state = HOLT_JOB_LEASED;
@@ -78,7 +74,7 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   job.backoff_max_ms = op->numbers[3];
   job.holder = op->numbers[5];
   job.dead = op->texts[0];
-  answer_job(run, &job);
+  answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP);
   holt__job_withdraw(run, queue, &job);
   holt__job_store(run, queue, &job);
   holt__job_arm(run->c, queue, &job);

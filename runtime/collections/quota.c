@@ -20,9 +20,9 @@ enum {
   ROOT_BYTES = 512,    /* the first node of a tree */
   ITEM_BYTES = 72,     /* its head, that of the allocator, and its share of a node that is half full */
   JOB_KEY_BYTES = 16,
-  RECORD_BYTES = 96,                   /* of a job, with its key and without its texts */
+  RECORD_BYTES = 96,                     /* of a job, with its key and without its texts */
   OP_BYTES_MAX = 14 * ITEM_BYTES + 2048, /* what one operation adds beside its keys, values and texts */
-  COPIES_MAX = 3,                      /* of one of these in the state */
+  COPIES_MAX = 3,                        /* of one of these in the state */
   RESERVE_SHARE = 8,
   ERROR_BYTES_MAX = 200, /* of a failed job, while the state is over its quota */
   FAILURE_BYTES = 4 * ITEM_BYTES + RECORD_BYTES + ERROR_BYTES_MAX, /* the most that a failure adds */
@@ -201,6 +201,8 @@ static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
   case HOLT_OP_REMEMBER:
   case HOLT_OP_ACQUIRE:
     return 2 * (ITEM_BYTES + op->texts[0].len + 32);
+  case HOLT_OP_CONFIGURE:
+    return holt__options_added_bytes(target->object, op);
   case HOLT_OP_PAUSE_TENANT:
     return op->numbers[0] != 0 ? 2 * (ITEM_BYTES + op->texts[0].len + 10) : 0;
   case HOLT_OP_REMOTE_ASK:

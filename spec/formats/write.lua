@@ -41,6 +41,11 @@ if arg[1] == "5" then
   assert(hooks:put("down"))
   assert(hooks:put("up"))
   assert(hooks:reserve()):nack({ delay = 0 })
+  local renders = node:queue("renders", { per_tenant = { workers = 2 } })
+  for i, tenant in ipairs({ "acme", "acme", "globex", "initech" }) do
+    assert(renders:put("page " .. i, { tenant = tenant }))
+  end
+  assert(renders:pause({ tenant = "initech" }))
 end
 local log = assert(node:journal("orders", { codec = "json" }))
 for i = 1, 20 do

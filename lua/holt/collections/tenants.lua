@@ -1,4 +1,4 @@
---- The tenants of a queue: their names, and `pause`, `resume` and `counts` for one of them.
+--- The tenants of a queue: their names, their puts, and their pauses. runtime/collections/job_tenant.c has the limits.
 -- @module holt.collections.tenants
 local core = require("holt.core")
 local job = require("holt.collections.job")
@@ -21,6 +21,22 @@ function M.check(call, tenant)
   end
 end
 
+---Turn the operation `put` or `put_at` into `put_for`.
+---@param call string For the message.
+---@param args { op: string, numbers: integer[], texts: string[] }
+---@param tenant string
+---@return table args
+function M.put_args(call, args, tenant)
+  M.check(call, tenant)
+  local numbers = args.numbers
+  numbers[4] = 0
+  if args.op == "put_at" then
+    numbers[1], numbers[4] = 0, numbers[1]
+  end
+  args.op, args.texts[3] = "put_for", tenant
+  return args
+end
+
 ---@param queue holt.Queue
 ---@param method "pause"|"resume"
 ---@param opts { tenant: string, seconds?: number, timeout?: number, fence?: integer }
@@ -29,7 +45,8 @@ end
 function M.pause(queue, method, opts)
   M.check("queue:" .. method, opts.tenant)
   local numbers = { method == "pause" and 1 or 0, opts.seconds and math.max(1, job.ms(opts.seconds)) or 0 }
-  return object.change(queue, method, OP.pause_tenant, object.write_options(opts), { numbers = numbers, texts = { opts.tenant } }, function()
+  local args = { numbers = numbers, texts = { opts.tenant } }
+  return object.change(queue, method, OP.pause_tenant, object.write_options(opts), args, function()
     return true
   end)
 end

@@ -348,6 +348,7 @@ function core.object_past(box, since, prefix) end
 ---@class holt.QueueFigures
 ---@field name string Only from `queue_figures`.
 ---@field ready integer
+---@field available? integer Of those, the jobs that no limit of their tenant holds back.
 ---@field waiting integer
 ---@field delayed integer
 ---@field leased integer

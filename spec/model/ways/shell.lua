@@ -40,7 +40,7 @@ end
 
 local function info(job)
   return with({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = shown(job.body), priority = job.priority,
-    attempts = job.attempts, key = job.key, error = job.error, from = job.from }, "key error from")
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant }, "key error from tenant")
 end
 
 local function steered(o)
@@ -74,6 +74,7 @@ form("retry", "queue_retry_job", named, function(o) return o.count > 0 and { 1 }
   function(s) return s.id ~= nil end)
 form("purge", "queue_purge", plain, count)
 form("pause", "queue_pause", function(s) return { is_over = not s.is_paused } end, yes)
+form("tenant_counts", "tenant_counts", function(s) return { tenant = s.tenant } end, function(o) return { o } end)
 form("destroy", "destroy", plain, yes)
 
 return M
