@@ -26,6 +26,18 @@ describe("holt queue", function()
       return true]])
   end)
 
+  it("pauses, counts and resumes one tenant", function()
+    local at = "--control=" .. node.control
+    node:eval("return assert(mail:put('x', { tenant = 'acme', id = 'x', priority = 1 }))")
+    assert.same({ 0, "", "" }, { queue("pause", "mail", "--tenant", "acme", "--seconds", "3600", at) })
+    assert.same({ 0, "ready    1\nleased   0\ndelayed  0\nwaiting  0\ndead     0\nfailing  0\npaused   yes", "" },
+      { queue("counts", "mail", "--tenant", "acme", at) })
+    assert.equal("plain", node:eval("return mail:reserve().body"))
+    assert.same({ 0, 'x  0  tenant acme  "x"', "" }, { queue("peek", "mail", at) })
+    assert.same({ 0, "", "" }, { queue("resume", "mail", "--tenant", "acme", at) })
+    assert.equal("acme", node:eval("return mail:reserve().tenant"))
+  end)
+
   it("lists how many jobs of each state there are, and shows the next ones", function()
     local at = "--control=" .. node.control
     local code, out = queue("list", at)

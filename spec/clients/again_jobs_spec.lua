@@ -11,6 +11,7 @@ again(_ENV, "jobs", {
 again(_ENV, "job_steering", { ["in a simulated cluster"] = "it starts members of its own" })
 again(_ENV, "job_slips", { ["the shell"] = "it starts a member of its own" })
 again(_ENV, "fences")
+again(_ENV, "tenants")
 again(_ENV, "emitters", {
   ["a member that is gone"] = "only a member can leave",
   ["lose no event of a burst"] = "it takes too long: each of its 22,000 events is a question to the member",

@@ -1,6 +1,6 @@
 /* A command for the cluster's objects, as the leader reads it from another member: the names that it looks up
  * in the sender's certificate lie within the command. Applied twice, it leaves a state that a snapshot
- * restores. */
+ * restores, with the same deadlines. */
 #include "base/assert.h"
 #include "collections/collections.h"
 
@@ -25,6 +25,10 @@ static void apply(struct holt_buf command) {
   for (size_t len; (len = holt_frozen_read(frozen, piece, sizeof piece)) > 0;)
     HOLT_ASSERT(holt_restore_feed(restore, holt_buf(piece, len)) == 0);
   HOLT_ASSERT(holt_restore_finish(restore, &copy) == 0);
+  holt_collections_stand(copy, 2, 2000);
+  holt_collections_advance(c, 3, UINT32_MAX);
+  holt_collections_advance(copy, 3, UINT32_MAX);
+  HOLT_ASSERT(holt_collections_hash(c) == holt_collections_hash(copy));
   holt_collections_free(copy);
   holt_restore_free(restore);
   holt_frozen_free(frozen);

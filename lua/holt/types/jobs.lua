@@ -106,13 +106,13 @@ function Queue:dead_letter_queue() end
 function Queue:work(options, f) end
 
 ---Let no member reserve jobs until `resume`.
----@param options? holt.WriteOptions
+---@param options? holt.WriteOptions|{ tenant?: string } `tenant`: only the jobs of this tenant.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:pause(options) end
 
 ---Let members reserve jobs again.
----@param options? holt.WriteOptions
+---@param options? holt.WriteOptions|{ tenant?: string } `tenant`: end the pause of this tenant, and not that of the queue.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:resume(options) end

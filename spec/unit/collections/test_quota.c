@@ -73,7 +73,7 @@ static void the_count_follows_what_the_allocator_gives(void **state) {
 
 enum { QUOTA = 60000, MARGIN = 4000 }; /* the estimate leaves out the first node of each tree */
 
-static void write_command(struct holt_rand *rand, struct holt_writer *out) {
+static void write_command(struct holt_rand *rand, bool has_tenants, struct holt_writer *out) {
   static const uint8_t MAP_OPS[] = {HOLT_OP_SET,    HOLT_OP_SET,       HOLT_OP_SET,    HOLT_OP_INSERT,
                                     HOLT_OP_UPDATE, HOLT_OP_UPDATE_IF, HOLT_OP_REMOVE, HOLT_OP_REMOVE_IF,
                                     HOLT_OP_TOUCH,  HOLT_OP_INITIAL};
@@ -94,6 +94,8 @@ static void write_command(struct holt_rand *rand, struct holt_writer *out) {
     args.numbers[0] = 500 * holt_rand_below(rand, 2);
     args.numbers[1] = holt_rand_below(rand, 2);
     for (int i = 0; i < 2; i++) args.texts[i] = holt_buf(&key, holt_rand_below(rand, 2));
+    if (has_tenants && op == HOLT_OP_PUT) op = HOLT_OP_PUT_FOR;
+    args.texts[2] = args.key;
     holt_command_op_args(&command, object, op, &args);
   }
   holt_command_end(&command);
@@ -117,16 +119,17 @@ static void restart(struct replica *b) {
 
 static void members_refuse_alike_and_the_state_stays_at_the_quota(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 10; seed++) {
+  for (uint64_t seed = 1; seed <= 15; seed++) {
+    uint8_t version = seed <= 10 ? 3 : 4;
     struct holt_rand rand;
     holt_rand_seed(&rand, seed);
-    struct replica a = replica_new(3), b = replica_new(3);
+    struct replica a = replica_new(version), b = replica_new(version);
     holt_collections_set_quota(a.c, holt_quota_begin(a.c, QUOTA));
     holt_collections_set_quota(b.c, holt_quota_begin(b.c, QUOTA));
     int refusals = 0;
     for (int i = 0; i < 3000; i++) {
       struct holt_writer command = {0};
-      write_command(&rand, &command);
+      write_command(&rand, version >= 4, &command);
       replica_pass(&a, 10);
       replica_pass(&b, 10);
       uint64_t hash = holt_collections_hash(a.c);
