@@ -26,6 +26,17 @@ describe("holt queue", function()
       return true]])
   end)
 
+  it("shows and changes the stored options, and pauses for a time", function()
+    local at = "--control=" .. node.control
+    assert.same({ 0, "attempts       1\nrate           0.5\ntenant-workers 4\n", "" },
+      { queue("options", "mail", "--rate", "0.5", "--tenant-workers", "4", at) })
+    assert.equal(0, (queue("options", "mail", "--rate", "none", "--tenant-workers", "none", "--job-timeout", "9", at)))
+    assert.same({ attempts = 1, timeout = 9 }, json.decode((select(2, queue("options", "mail", "--json", at)))))
+    assert.same({ 2, 2 }, { queue("options", "mail", "--rate", "fast", at), (queue("options", "mail", "--attempts", "0", at)) })
+    assert.equal(0, (queue("pause", "mail", "--seconds", "7200", at)))
+    assert.matches("paused   for %d", (select(2, queue("counts", "mail", at))))
+  end)
+
   it("lists how many jobs of each state there are, and shows the next ones", function()
     local at = "--control=" .. node.control
     local code, out = queue("list", at)

@@ -38,6 +38,7 @@ if stock.destroy then -- from format 4 on
 end
 if arg[1] == "5" then
   local hooks = node:queue("hooks")
+  assert(node:queue("texts", { rate = 2.5, attempts = 3 }):ready(20) and node:queue("texts"):pause({ seconds = 1e9 }))
   assert(hooks:put("down"))
   assert(hooks:put("up"))
   assert(hooks:reserve()):nack({ delay = 0 })

@@ -268,6 +268,16 @@ end, function(handle, values)
   same({ { body = values[1] } }, drain(handle, "body"))
 end)
 
+row("queue", "with stored options, and paused for a time", queue, function(handle, values)
+  assert(handle:put(values[1]) and handle:pause({ seconds = LONG }))
+  assert(handle:configure({ rate = 0.5, backoff = 0, dead = "gone\255", per_tenant = { workers = 4 } }))
+end, function(handle)
+  same({ attempts = 2, visibility = LONG, rate = 0.5, backoff = { min = 0, max = 300 }, dead = "gone\255", per_tenant = { workers = 4 } },
+    handle:options())
+  local counts = handle:counts()
+  same({ true, true }, { counts.is_paused, counts.resumes_in > LONG / 2 and counts.resumes_in <= LONG })
+end)
+
 row("queue", "with dead letters", queue, function(handle, values)
   for i = 1, 2 do
     assert(handle:put(values[i], { key = "k", id = "id" .. i }))

@@ -197,6 +197,23 @@ for _, place in ipairs { "member", "client" } do
       assert.equal(42, member:counter("hits"):get())
     end)
 
+    it("follows the stored options, not those of the script, and needs the right to the dead letter queue that they name", function()
+      assert(node:queue("mail", { visibility = 5 }):put("a job", { id = "m" }))
+      local function patch(changes, token)
+        return "PATCH", "/queues/mail/options", { options = changes }, nil, token
+      end
+      assert.same({ 403, "denied" }, (refusal(patch({ dead = "failed" }, "worker"))))
+      assert.same({ 400, "invalid" }, (refusal(patch({ rate = true }))))
+      local changes = { visibility = 5000, attempts = 1, dead = "failed" }
+      assert.same(changes, ok(patch(changes, "mailer")).options)
+      assert.same({ 403, "denied" }, (refusal("POST", "/queues/mail/reserve", {}, nil, "worker")))
+      local lease = ok("POST", "/queues/mail/reserve", {}, nil, "mailer").jobs[1].lease
+      assert.is_true(ok("GET", "/queues/mail/job?job=m").lease > 4000)
+      ok("POST", "/queues/mail/nack", { leases = { lease } })
+      assert.equal("failed", ok("GET", "/queues/mail/job?job=m").queue)
+      assert.is_true(ok("POST", "/queues/mail/pause", { seconds = 5000 }).resumes_in > 4000)
+    end)
+
     it("needs the right to a queue of dead letters, and to the origin of a letter", function()
       bury("mail", "m")
       bury("pay", "p")

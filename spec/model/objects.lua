@@ -31,6 +31,7 @@ local function reset(object)
   object.exists, object.fence = false, nil
   object.entries = {} -- of a map: by key
   object.jobs, object.ids, object.next, object.is_paused = {}, {}, 0, false -- of a queue
+  object.options = {} -- of a queue: those that only `configure` stores
   object.sum = 0 -- of a counter
 end
 
@@ -384,6 +385,15 @@ define("queue", "write", {
     queue.exists, queue.is_paused = true, step.is_paused
     return {}
   end,
+  configure = function(_, queue, step)
+    queue.exists = true
+    for _, name in ipairs({ "timeout", "remember" }) do
+      if step.changes[name] ~= nil then
+        queue.options[name] = step.changes[name] or nil
+      end
+    end
+    return queue.options
+  end,
   purge = function(_, queue)
     local count = #queue.jobs
     empty(queue)
@@ -408,6 +418,9 @@ define("queue", "read", {
       jobs[i] = view(queue, job)
     end
     return { jobs = jobs, has_more = has_more }
+  end,
+  options = function(_, queue)
+    return queue.options
   end,
   counts = function(world, queue)
     local counts = { ready = 0, leased = 0, delayed = 0, waiting = 0, failing = 0 }
@@ -504,7 +517,7 @@ function M.allows(world, step, may)
       return false
     end
   end
-  if step.op == "reserve" and object.dead and not may("write", object.dead) then
+  if (step.op == "reserve" or step.op == "configure") and object.dead and not may("write", object.dead) then
     return false
   elseif object.dead and LETTERS[step.op] and not may(LETTERS[step.op], object.dead) then
     return nil

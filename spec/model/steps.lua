@@ -226,6 +226,12 @@ local DRAWS = {
     return step and { id = step.id, is_wide = d.way.retries_widely or step.id ~= nil }
   end },
   pause = { 1, function(d) return { is_paused = not d.object.is_paused and d.dice:roll(2) == 1 } end },
+  configure = { 1, function(d) -- with the options of the scripts, which a destroy may have removed
+    local times = { M.HOUR, 2 * M.HOUR, false }
+    return { changes = { attempts = d.object.attempts, dead = d.object.dead, backoff = { min = M.HOUR, max = M.HOUR },
+      [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times) } }
+  end },
+  options = { 1, plain },
   purge = { 1, function(d) return d.dice:roll(2) == 1 and {} end },
   peek = { 1, plain },
   job = { 3, job_id },

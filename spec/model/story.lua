@@ -23,6 +23,7 @@ local function brief(text)
 end
 
 ---The script of each node opens a queue with dead letters before anything uses it there, so that its options hold for all ways.
+---Storing them creates the queue.
 function Story:meet(node)
   if self.has_met[node] then
     return
@@ -31,7 +32,9 @@ function Story:meet(node)
   local opens = {}
   for _, object in ipairs(self.world.objects) do
     local options = { attempts = object.attempts, dead = object.dead, backoff = { min = steps.HOUR, max = steps.HOUR } }
-    opens[#opens + 1] = object.kind == "queue" and ("queue(%q, %s)"):format(object.name, values.text(options)) or nil
+    opens[#opens + 1] = object.kind == "queue" and ("(queue(%q, %s):options() or true)"):format(object.name, values.text(options)) or nil
+    local may_store = rules.allow(node.rules, "write", object.name) and rules.allow(node.rules, "write", object.dead or object.name)
+    object.exists, self.fresh = object.exists or object.kind == "queue" and may_store, false
   end
   assert(script.send(self.session, { node = node, scope = self.seed }, table.concat(opens, " and ") .. " and true")[1])
 end
@@ -70,20 +73,21 @@ end
 
 ---@return boolean was_taken
 function Story:take(call, form, step)
+  local second = self.session.cluster.nodes[self.dice:roll(3)]
+  step.is_repeated, step.node = self:is_repeated(call, step), call.node
+  self:meet(call.node)
+  self:meet(step.is_repeated and second or call.node)
   local may_be_local = call.node == self.fresh and objects.operations[step.op].right == "read" and call.way ~= verb
   step.is_local = may_be_local and self.dice:roll(2) == 1 or nil
-  step.is_repeated, step.node = self:is_repeated(call, step), call.node
   local wanted, outcome, has_written = self:expect(call, form, step)
   if not wanted then
     return false
   end
-  self:meet(call.node)
   local request = form.ask(step, outcome)
   local calls = { call }
   if step.is_repeated then
     request.key = ("%d-%d"):format(self.seed, #self.lines)
-    calls[2] = setmetatable({ node = self.session.cluster.nodes[self.dice:roll(3)] }, { __index = call })
-    self:meet(calls[2].node)
+    calls[2] = setmetatable({ node = second }, { __index = call })
   end
   for _, one in ipairs(calls) do
     local line = { call = one, step = step, told = call.way.tell(request), has_written = has_written }

@@ -116,8 +116,8 @@ function Call:find(request, opts)
   end
   local handle, is_new = must(node:object(name, { kinds = opts.kinds, default = opts.default, any_codec = opts.any_codec,
     linearizable = not request.stale, timeout = self.timeout }))
-  if not is_new then
-    return handle
+  if not is_new then -- the script's own options of a queue do not hold for other programs
+    return handle.kind == "queue" and handle.internal.by_stored_options(handle) or handle
   end
   shared[node] = shared[node] or {}
   local id = not opts.any_codec and handle.kind .. "\0" .. name or nil

@@ -5,6 +5,8 @@ local schema = require("holt.api.schema")
 
 local M = {}
 
+local HAS_BODY = { POST = true, PUT = true, PATCH = true }
+
 M.STATUSES = setmetatable({ codec = 400, unsupported = 501, wrong_kind = 409, option_conflict = 409, compacted = 410 },
   { __index = Connection.STATUSES })
 
@@ -17,7 +19,7 @@ M.HEADERS = { if_match = "If-Match", if_none_match = "If-None-Match", last_event
 ---@return table<string, "path"|"query"|"header"|"body"> places
 function M.of(operation)
   local method, path, query = operation.route:match("^(%u+) ([^?]*)(.*)$")
-  local places, rest, properties = {}, (method == "POST" or method == "PUT") and "body" or "query", operation.request.properties or {}
+  local places, rest, properties = {}, HAS_BODY[method] and "body" or "query", operation.request.properties or {}
   for name, field in pairs(properties) do
     local mark = "{" .. (field == schema.EXACT and name:sub(1, -#"_exact" - 1) or name) .. "}"
     local place = path:find(mark, 1, true) and "path" or query:find(mark, 1, true) and "query" or M.HEADERS[name] and "header" or rest

@@ -8,7 +8,7 @@ local verb = {
   name = "queue",
   usage = "holt queue VERB [QUEUE] [options]",
   summary = "Look at the jobs of shared queues, and steer them. Verbs: list, peek, retry, purge, pause, resume, counts, jobs, get, "
-    .. "cancel, promote; holt queue VERB --help says more about one.",
+    .. "cancel, promote, options; holt queue VERB --help says more about one.",
   examples = {
     { "holt queue list --node n1", "how many jobs are ready, leased, delayed, waiting and dead, by queue" },
     { "holt queue peek mail.dead --node n1", "dead letters with what went wrong" },
@@ -16,11 +16,12 @@ local verb = {
     { "holt queue cancel mail m-17 --node n1", "the job with this id is removed" },
     { "holt queue retry mail --node n1", "all dead letters of 'mail' go back into it" },
     { "holt queue pause mail --node n1", "no worker takes a job of it until holt queue resume" },
+    { "holt queue options mail --rate 10 --node n1", "its workers together take at most ten jobs a second" },
     { "holt queue purge mail.dead --node n1", "everything in it is thrown away" },
   },
   flags = {},
   arguments = { min = 0, max = 1000, names = "VERB" },
-  verbs = { "list", "peek", "retry", "purge", "pause", "resume", "counts", "jobs", "get", "cancel", "promote" },
+  verbs = { "list", "peek", "retry", "purge", "pause", "resume", "counts", "jobs", "get", "cancel", "promote", "options" },
 }
 
 for _, operation in ipairs(require("holt.api").list) do

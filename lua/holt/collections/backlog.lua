@@ -55,6 +55,7 @@ local function counts_of(figures)
     failures = figures.failures,
     oldest = figures.age_ms / 1000,
     is_paused = figures.is_paused,
+    resumes_in = figures.pause_ms and figures.pause_ms / 1000,
     last_error = failed and (failed.error or ""),
   }
 end

@@ -1,10 +1,11 @@
---- What an export holds besides keys and values, and the operations that put it back: the jobs of a queue, its remembered ids and its
--- pause; the expiry of entries, and the keys that `initial` has set. `object:export()` and `holt export` share these forms.
+--- What an export holds besides keys and values, and the operations that put it back: the jobs of a queue, its remembered ids, options
+-- and pause; the expiry of entries, and the keys that `initial` has set. `object:export()` and `holt export` share these forms.
 -- @module holt.collections.contents
 local core = require("holt.core")
 local lists = require("holt.util.lists")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
+local queue_values = require("holt.collections.queue_values")
 
 local M = {}
 
@@ -85,6 +86,7 @@ M.RULES = {
   age = seconds("seconds"),
   remember = seconds("seconds"),
   ttl = seconds("seconds"),
+  resumes_in = seconds("seconds"),
   at = seconds("seconds since 1970"),
   state = text(16),
   key = text(1024, true),
@@ -193,6 +195,43 @@ function M.put_back(job, has_old_members)
   return op.put, { delay, priority, ms(M.REMEMBER), key, not job.from and id or "" }
 end
 
+---The stored options of a queue, and the time that is left of its pause, as an export has them.
+---@param about { settings?: holt.QueueValues, pause_ms?: integer } Of the queue's view.
+---@return holt.StoredQueueOptions|nil settings
+---@return number|nil resumes_in
+function M.settings_of(about)
+  return about.settings and next(about.settings) and queue_values.options(about.settings), seconds_of(about.pause_ms)
+end
+
+---What is wrong with these two fields of an export, or nil.
+---@param name string Of the queue.
+---@param given { settings: any, resumes_in: any }
+---@return string|nil
+function M.settings_problem(name, given)
+  local wrong = given.resumes_in ~= nil and M.RULES.resumes_in(given.resumes_in)
+  if wrong then
+    return "'resumes_in' " .. wrong
+  elseif given.settings ~= nil then
+    wrong = type(given.settings) ~= "table" and "it must have options by name" or queue_values.problem(name, given.settings, true)
+  end
+  return wrong and "'settings': " .. wrong or nil
+end
+
+---The operations that put them back, each as { op, args }. The options replace all that the queue has.
+---@param given { settings?: table, resumes_in?: number }
+---@return table[]
+function M.settings_back(given)
+  local op, list = object.ops("queue"), {}
+  for i, args in ipairs(given.settings and queue_values.operations(queue_values.of(given.settings), true) or {}) do
+    list[i] = { op = op.configure, args = args }
+  end
+  if given.resumes_in then
+    list[#list + 1] = { op = op.pause, args = { 0 } }
+    list[#list + 1] = { op = op.pause_for, args = { M.ms(given.resumes_in) } }
+  end
+  return list
+end
+
 --- object:export() and object:import() -------------------------------------------------------------------------------
 
 ---Add `entries` to the export of a map or record; and `ttls` and `initial`, if it has any.
@@ -223,7 +262,7 @@ function M.export_entries(handle, result)
   result.ttls, result.initial = ttls[1] and ttls, initial[1] ~= nil and initial or nil
 end
 
----Add `items`, `head`, `tail`, `jobs`, `ids`, `next` and `paused` to the export of a queue.
+---Add `items`, `head`, `tail`, `jobs`, `ids`, `next`, `paused`, `resumes_in` and `settings` to the export of a queue.
 ---@param queue holt.Queue
 ---@param result table
 function M.export_jobs(queue, result)
@@ -247,6 +286,7 @@ function M.export_jobs(queue, result)
     job.body = object.decoded(queue[1], job.body)
   end
   result.jobs, result.ids, result.next, result.paused = jobs[1] and jobs, ids[1] and ids, about.next, about.is_paused or nil
+  result.settings, result.resumes_in = M.settings_of(about)
 end
 
 ---@param given any
@@ -297,7 +337,7 @@ local CONTENT = {
 local KNOWN = {
   map = { "kind", "name", "revision", "entries", "ttls", "initial" },
   record = { "kind", "name", "revision", "entries", "initial" },
-  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "next", "paused" },
+  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "next", "paused", "resumes_in", "settings" },
 }
 
 ---Raise at the script's line if a part of an export is wrong; warn of fields that no export has.
@@ -314,6 +354,10 @@ function M.check(handle, given)
   local wrong = handle.kind == "queue" and given.next ~= nil and M.RULES.next(given.next)
   if wrong then
     error(("queue:import: 'next' %s"):format(wrong), 3)
+  end
+  wrong = known["settings"] and M.settings_problem(handle.name, given)
+  if wrong then
+    error("queue:import: " .. wrong, 4)
   end
   for name in pairs(given) do
     if not known[name] then
@@ -396,6 +440,9 @@ function M.import_jobs(queue, given, has_old_members)
   local list = { { op = op.clear } }
   if given.paused ~= nil then
     list[2] = { op = op.pause, args = { given.paused and 1 or 0 } }
+  end
+  for _, step in ipairs(has_old_members and {} or M.settings_back(given)) do
+    list[#list + 1] = step
   end
   local jobs, expected = chosen_jobs(queue, given), 0
   for _, job in ipairs(jobs) do

@@ -353,7 +353,7 @@ function M.extend(Queue)
   for method, is_paused in pairs({ pause = 1, resume = 0 }) do
     Queue[method] = function(self, opts)
       local op, number = OP.pause, is_paused
-      if method == "pause" and options.check("queue:pause", opts, PAUSE_RULES).seconds then
+      if opts and method == "pause" and options.check("queue:pause", opts, PAUSE_RULES).seconds then
         op, number, opts = OP.pause_for, ms(opts.seconds), object.write_options(opts)
       end
       return object.change(self, method, op, opts, { numbers = { number } }, function()

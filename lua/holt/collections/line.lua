@@ -3,22 +3,26 @@
 -- - A task takes a turn before it asks the cluster. There are at most as many turns as items.
 -- - A woken task that takes no turn (it was canceled, its time is over, its script ends) wakes the next one.
 -- - The cluster holds jobs back (a pause, a rate): the line narrows to one turn, and widens by one with each job.
+-- - The queue has a rate: each turn waits for a slot of its own, so that the cluster need not refuse it.
 -- @module holt.collections.line
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local queue_options = require("holt.collections.queue_options")
 local scope = require("holt.script.scope")
 
 local M = {}
 
 local PAUSED = core.constants.place.paused
-local DOZE = 0.25 -- seconds between two checks whether workers must end, or the queue was resumed
-local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, as in the cluster
+local DOZE = 0.25 -- seconds between two checks whether workers must end, or the queue was resumed or has a new rate
+local AHEAD = 0.25 -- seconds of a rate that turns may be under way for
+local SLACK = core.constants.job.rate_slack_ms / 2000 -- seconds: half of what the cluster lets a job be early
 
 local object_size, gate_wake, now = core.object_size, core.gate_wake, core.now
 
 ---@class holt.Line
 ---@field package width number The most turns at a time.
 ---@field package rate integer
+---@field package interval number Seconds between two jobs, by the rate that `next_slot` was made of.
 ---@field package next_slot number When the rate allows the next job.
 ---@field package queue holt.Queue
 ---@field package gate holt.Gate
@@ -78,11 +82,26 @@ function Line:wait(deadline, is_over)
   return true
 end
 
+---@param self holt.Line
+local function follow_rate(self)
+  local interval = self.rate >= 0 and self.queue.policy.interval or 0
+  if interval ~= self.interval then
+    self.interval, self.next_slot = interval, 0
+  end
+end
+
+---Sleep until `deadline`, until `is_over`, or until the queue has a new rate.
+---@param self holt.Line
 ---@param deadline number
 ---@param is_over fun(): boolean
-local function doze(deadline, is_over)
-  while now() < deadline and not is_over() do
+local function doze(self, deadline, is_over)
+  local interval = self.interval
+  while now() < deadline and not is_over() and self.interval == interval do
     core.sleep(math.min(DOZE, math.max(0, deadline - now())))
+    if now() < deadline then
+      queue_options.learn(self.queue)
+      follow_rate(self)
+    end
   end
 end
 
@@ -92,26 +111,31 @@ end
 ---Run `take` in a turn, and return its results after the time for which the cluster holds jobs back. Only jobs need the last two arguments.
 ---@type fun(self, take: holt.Take, visibility?: number, timeout?: number, may_wait: boolean, has_waited: boolean, ...: any): any, any
 function Line:attempt(take, visibility, timeout, may_wait, _, deadline, is_over)
-  local queue, rate = self.queue, self.rate
+  local queue = self.queue
   self.turns = self.turns + 1
   local _ <close> = self.turn
-  local is_paced = rate > 0 and 1000 / rate > BURST
-  if is_paced and may_wait then
-    self.width = 1
-    doze(math.min(deadline, self.next_slot), is_over)
-    self.next_slot = now() + 1000 / rate
+  follow_rate(self)
+  if self.interval > 0 and may_wait then
+    self.width = math.min(self.width, math.ceil(AHEAD / self.interval))
+    if self.turns > self.width then
+      return nil, 0
+    end
+    local slot = math.max(self.next_slot, now() - SLACK)
+    self.next_slot = slot + self.interval
+    doze(self, math.min(deadline, slot), is_over)
     if not queue.closed and (is_over() or not scope.admit(queue.node)) then -- its script began to end meanwhile
       return nil, 0
     end
   end
   local item, found = take(queue, visibility, timeout, may_wait)
-  if item and not is_paced then
+  if item then
     self.width = self.width + 1
   elseif found == 0 then
     self.next_slot = 0
   elseif type(found) == "number" and may_wait then
+    follow_rate(self)
     self.next_slot, self.width = now() + found, 1
-    doze(math.min(deadline, self.next_slot), is_over)
+    doze(self, math.min(deadline, self.next_slot), is_over)
     while (core.object_number(queue[1], PAUSED) or 0) ~= 0 and now() < deadline and not is_over() do
       core.sleep(DOZE)
     end
@@ -120,11 +144,11 @@ function Line:attempt(take, visibility, timeout, may_wait, _, deadline, is_over)
 end
 
 ---@param queue holt.Queue
----@param rate integer Jobs in a thousand seconds; 0: no limit; -1: the line is for `pop`.
+---@param rate integer -1: the line is for `pop`. Otherwise the rate is that of the handle's policy.
 ---@return holt.Line
 function M.new(queue, rate)
   local self = setmetatable({ queue = queue, rate = rate, gate = core.gate(), turns = 0, waiting = 0, width = math.huge, next_slot = 0,
-    is_taken = false }, Line)
+    interval = 0, is_taken = false }, Line)
   self.turn = defer(function()
     self.turns = self.turns - 1
     self:wake()

@@ -29,6 +29,7 @@ local POP_RULES = { wait = { "seconds" }, timeout = { "seconds" } }
 local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 
 ---@class holt.Queue: holt.Object
+---@field package twin holt.Queue|false
 local Queue = object.class()
 
 ---Append items, all in one step.

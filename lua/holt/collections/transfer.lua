@@ -159,6 +159,12 @@ function builders.pause(op, list, _, _, is_paused)
   table.move({ 1, op.pause, false, false, { is_paused } }, 1, 5, #list + 1, list)
 end
 
+function builders.settings(_, list, fields)
+  for _, step in ipairs(list.has_old_members and {} or contents.settings_back((select(2, core.msgpack_decode(fields))))) do
+    table.move({ 1, step.op, false, false, step.args }, 1, 5, #list + 1, list)
+  end
+end
+
 function builders.create() end -- a command creates the objects that it names
 
 function builders.job(_, list, fields, body)

@@ -353,6 +353,10 @@ function core.object_past(box, since, prefix) end
 ---@field failures integer
 ---@field age_ms integer
 ---@field is_paused boolean
+---@field pause_ms? integer Until the pause ends by itself.
+---@field lasting? integer Items of its sides that outlast a clear.
+---@field stamp? integer Of its stored options; 0: it has none. Only from `object_jobs`, and from version 4 on.
+---@field settings? holt.QueueValues Those options.
 ---@field letters table<string, integer> The dead letters in it, by their original queue.
 ---@field failed? { number: integer, id?: string, error?: string }
 

@@ -95,6 +95,7 @@ function Job:detach() end
 ---@field oldest number The highest `age` of a job in the queue, to within a second; 0 if none has one.
 ---@field last_error string|nil Why the last failed attempt failed.
 ---@field is_paused boolean
+---@field resumes_in number|nil Seconds until the pause ends by itself.
 
 ---What `queue:work` returns.
 ---@class holt.Workers

@@ -2,6 +2,8 @@
 -- luacheck: ignore 241
 -- Queues and their jobs. See docs/use/jobs.md.
 
+---A handle stores those from `visibility` on with the queue. The stored ones hold for each option that a handle does not name; for
+---`rate` and `per_tenant` they always hold.
 ---@class holt.QueueOptions
 ---@field codec? string|table As of a map.
 ---@field request_timeout? number Seconds that an operation waits. Default: the option of the node.
@@ -12,8 +14,34 @@
 ---@field attempts? integer A job that failed so many times becomes a dead letter. Default: no limit.
 ---@field backoff? number|{ min?: number, max?: number } Seconds before the next attempt; they double each time, from min (1) to max (300).
 ---@field dead? string The queue for dead letters. Default, with `attempts`: NAME.dead.
----@field rate? number Reserve at most so many jobs in a second, on all members together.
+---@field rate? number No second has more reserved jobs, rounded up, over all workers. About 96 % of it is sustained.
 ---@field remember? number Seconds for which an id is remembered after its `put`; also as long as its job exists. Default 86400.
+---@field keep? number Seconds for which a finished job keeps its result. Default: it keeps none.
+---@field per_tenant? { workers?: integer, rate?: number } The most leased jobs of each tenant, and its most jobs in a second.
+
+---The options of a queue that are stored with it. One that is absent has its default.
+---@class holt.StoredQueueOptions
+---@field visibility? number
+---@field timeout? number
+---@field attempts? integer
+---@field backoff? { min: number, max: number }
+---@field dead? string
+---@field rate? number
+---@field remember? number
+---@field keep? number
+---@field per_tenant? { workers?: integer, rate?: number }
+
+---New values for stored options; `false` removes one.
+---@class holt.QueueChanges
+---@field visibility? number|false
+---@field timeout? number|false
+---@field attempts? integer|false
+---@field backoff? number|{ min?: number, max?: number }|false Both ends are set together.
+---@field dead? string|false
+---@field rate? number|false
+---@field remember? number|false
+---@field keep? number|false
+---@field per_tenant? { workers?: integer|false, rate?: number|false }|false A field that is not named stays.
 
 ---@class holt.PutOptions
 ---@field delay? number Run the job after so many seconds.
@@ -104,10 +132,26 @@ function Queue:dead_letter_queue() end
 ---@overload fun(self: holt.Queue, f: (fun(body: any, job: holt.Job): ...), options?: holt.WorkOptions): holt.Workers
 function Queue:work(options, f) end
 
----Let no member reserve jobs until `resume`.
----@param options? holt.WriteOptions
+---The options that are stored with the queue.
+---@param options? holt.ReadOptions
+---@return holt.StoredQueueOptions|nil stored
+---@return holt.Error? err no_quorum, timeout, closed
+function Queue:options(options) end
+
+---Change stored options, all in one step; the others stay. Leases that have begun keep their options.
+---@param changes holt.QueueChanges
+---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err no_quorum, unknown, timeout, closed
+---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
+function Queue:configure(changes, options) end
+
+---@class holt.PauseOptions: holt.WriteOptions
+---@field seconds? number The pause ends by itself after so long. A longer pause that is under way stays, also one without an end.
+
+---Let no member reserve jobs until `resume`, or for some `seconds`.
+---@param options? holt.PauseOptions
+---@return true|nil ok
+---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:pause(options) end
 
 ---Let members reserve jobs again.

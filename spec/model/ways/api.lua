@@ -17,7 +17,7 @@ end
 ---The target and the body.
 local function render(request)
   local method, path, fields = table.unpack(request)
-  if method == "POST" or method == "PUT" then
+  if method == "POST" or method == "PUT" or method == "PATCH" then
     return "/v1" .. path, json.encode(fields)
   end
   local query = {}
@@ -155,6 +155,19 @@ form("jobs", "job_list", function(s)
 end, function(o) return ok({ jobs = list(o.jobs, info), has_more = o.has_more }) end, { needs_object = true })
 for _, op in ipairs({ "cancel", "promote" }) do
   form(op, "job_" .. op, function(s) return post("queues", op, s, { job = s.id }) end, steered, { needs_object = true })
+end
+
+local function stored(o)
+  return ok({ options = with({ timeout = o.timeout, remember = o.remember }, "timeout remember") })
+end
+
+form("options", "queue_options", function(s) return { "GET", ("/queues/%s/options"):format(s.name), { stale = s.is_local } } end, stored,
+  { needs_object = true })
+form("configure", "queue_configure", function(s) return { "PATCH", ("/queues/%s/options"):format(s.name), { options = s.changes } } end,
+  stored, { needs_object = true })
+for action, is_paused in pairs({ pause = true, resume = false }) do
+  form("pause", "queue_" .. action, function(s) return post("queues", action, s, {}) end,
+    function() return ok({ is_paused = is_paused }) end, { needs_object = true, fits = function(s) return s.is_paused == is_paused end })
 end
 form("retry", "job_retry", function(s) return post("queues", "retry", s, { job = s.id }) end,
   function(o) return o.count > 0 and ok({ count = 1 }) or M.failure("not_found") end,

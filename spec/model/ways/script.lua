@@ -125,6 +125,9 @@ form("cancel", function(s) return call(s, "cancel", s.id) end, done)
 form("promote", function(s) return call(s, "promote", s.id) end, done)
 form("retry", function(s) return call(s, "retry", { id = s.id }) end, function(o) return { o.count } end)
 form("pause", function(s) return call(s, s.is_paused and "pause" or "resume") end, yes)
+form("configure", function(s) return call(s, "configure", s.changes) end, yes)
+form("options", function(s) return call(s, "options", read(s)) end,
+  function(o) return { values.with({ timeout = o.timeout, remember = o.remember }, "timeout remember") } end)
 form("purge", function(s) return call(s, "clear") end, yes)
 form("job", function(s) return call(s, "get", s.id, read(s)) end, function(o) return { (info(o.job)) } end)
 form("jobs", function(s) return ("all(nil, %s)"):format(call(s, "jobs", read(s, { state = s.state }))) end,

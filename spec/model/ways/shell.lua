@@ -47,6 +47,10 @@ local function steered(o)
   return o.job and o.done ~= false and { info(o.job) } or M.failure("not_found")
 end
 
+local function stored(o)
+  return with({ timeout = o.timeout, remember = o.remember }, "timeout remember")
+end
+
 form("set", "set", function(s) return { key = s.key, value = s.value } end, found("found"))
 form("remove", "remove", keyed, found("found"))
 form("get", "get", keyed, found("value"))
@@ -74,6 +78,10 @@ form("retry", "queue_retry_job", named, function(o) return o.count > 0 and { 1 }
   function(s) return s.id ~= nil end)
 form("purge", "queue_purge", plain, count)
 form("pause", "queue_pause", function(s) return { is_over = not s.is_paused } end, yes)
+form("pause", "queue_pause_for", plain, function() return { with({ is_paused = true }) } end, function(s) return s.is_paused end)
+form("options", "queue_options", plain, function(o) return { with({ options = stored(o) }) } end)
+form("configure", "queue_configure", function(s) return { options = s.changes } end,
+  function(o) return { with({ options = stored(o) }) } end)
 form("destroy", "destroy", plain, yes)
 
 return M

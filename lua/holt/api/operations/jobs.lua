@@ -15,7 +15,7 @@ local AT_MAX = 1e11 -- seconds; a later time is one in milliseconds
 local NAME = schema.text("The name of the queue.", 255)
 local BODY, ID = { description = "Any JSON value but null." }, "The id that it was put with, else its number."
 local LEASES = schema.list("The leases, as reserve gave them.", schema.text("", 64), 1, BATCH_MAX)
-local VISIBILITY = schema.seconds("Seconds from now until the lease ends. Default: as the script has opened the queue, else 30.", 0.05)
+local VISIBILITY = schema.seconds("Seconds from now until the lease ends. Default: the stored option of the queue, else 30.", 0.05)
 local LOST = schema.object({ lost = schema.list("The leases that had ended. If all had, the status is 409.", schema.text("")) }, "lost")
 
 ---A record has its answer before the commit. So a job without an id gets a UUID, and duplicates are added to the record afterwards.
@@ -54,14 +54,16 @@ local function reserve(call, request)
   local taken = call:wait(request.wait, function(seconds)
     return (must(queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility })))
   end)
+  local dead = queue:dead_letter_queue() -- the options may have changed during the wait
   for i, job in ipairs(taken or {}) do
-    if call.has_left then
+    if call.has_left or dead and not call:may("dead_letters", dead) then
       job:give_back()
     else
       list[i] = { lease = job:detach(), id = job.id, key = job.key, body = job.body, attempts = job.attempts, fence = job.fence,
         error = job.error }
     end
   end
+  call:reach("dead_letters", dead)
   return { jobs = list }
 end
 
@@ -164,6 +166,9 @@ return {
     request = schema.object({ name = NAME, leases = LEASES, visibility = VISIBILITY }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
+      if not request.visibility then
+        must(call:open("queue", request):options()) -- the handle learns the present default
+      end
       return finish(call, request, "extend", request.visibility)
     end,
   },

@@ -57,7 +57,7 @@ end
 ---@param counts holt.JobCounts
 ---@return string[]
 function M.notes(counts)
-  local notes = { counts.is_paused and "paused" or nil }
+  local notes = { counts.resumes_in and "paused for " .. M.span(counts.resumes_in) or counts.is_paused and "paused" or nil }
   if (counts.failing or 0) > 0 then
     notes[#notes + 1] = ("%d failing"):format(counts.failing)
   end

@@ -50,6 +50,7 @@ M.counts = {
       return print_json(counts)
     end
     counts.oldest, counts.paused = counts.oldest and jobs.span(counts.oldest), counts.is_paused and "yes" or "no"
+    counts.paused = counts.resumes_in and "for " .. jobs.span(counts.resumes_in) or counts.paused
     counts.error = counts.last_error and harmless(counts.last_error)
     for _, field in ipairs(COUNT_FIELDS) do
       if counts[field] then
@@ -182,9 +183,18 @@ M.purge = {
   examples = { { "holt queue purge mail.dead --node n1", "the dead letters of 'mail'" } },
 }
 
+M.options = require("holt.cli.lib.queue_options")
+
 M.pause = {
   summary = "Let no worker of any node take a job of the queue. Jobs at work go on, new ones are accepted, `pop` still takes.",
-  examples = { { "holt queue pause mail --node n1", "until holt queue resume mail" } },
+  examples = {
+    { "holt queue pause mail --node n1", "until holt queue resume mail" },
+    { "holt queue pause mail --seconds 600 --node n1", "for ten minutes; holt queue counts shows the time left" },
+  },
+  flags = { { "seconds", value = "SECONDS", help = "end the pause after so long; a longer one under way stays", kind = "seconds" } },
+  prepare = function(request, values)
+    request.method, request.seconds = values.seconds and "queue_pause_for" or request.method, values.seconds
+  end,
   show = verbs.silent,
 }
 

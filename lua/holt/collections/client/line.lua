@@ -14,6 +14,7 @@ local M = {}
 
 local PATIENCE = 3600 -- seconds until the question is asked anew
 local PAUSE = 0.2 -- seconds after a refusal
+local AHEAD = 0.1 -- seconds of a rate that one grant may have
 
 local serial = 0
 
@@ -21,6 +22,7 @@ local serial = 0
 ---@field is_rarely_used boolean The client opens its session with its first claim, and not when it begins to wait.
 ---@field package queue holt.Queue
 ---@field package rate integer
+---@field package next_slot number When the rate allows the next claim.
 ---@field package waiters holt.WaitQueue
 ---@field package is_busy boolean
 ---@field package asking? { task: holt.Task, id?: integer } The open question.
@@ -139,8 +141,14 @@ function Line:attempt(take, visibility, timeout, may_wait, has_waited)
       return false, 0
     end
   end
+  local interval = self.rate >= 0 and queue.policy.interval or 0
+  if turn and interval > 0 and interval < AHEAD then -- the cluster would refuse most of a grant's claims if they came at once
+    local wait = math.min(math.max(0, self.next_slot - core.now()), AHEAD)
+    self.next_slot = core.now() + wait + interval
+    core.sleep(wait)
+  end
   local item, found = take(queue, visibility, timeout, may_wait)
-  self.is_busy = item and self.rate <= 0 or false
+  self.is_busy = item and (self.rate < 0 or queue.policy.interval == 0) or false
   if turn and item then
     turn.held_back = nil
   elseif turn and type(found) == "number" and found > 0 then
@@ -150,10 +158,11 @@ function Line:attempt(take, visibility, timeout, may_wait, has_waited)
 end
 
 ---@param queue holt.Queue
----@param rate integer Jobs in a thousand seconds; 0: no limit; -1: the line is for `pop`.
+---@param rate integer Jobs in a thousand seconds, unless the queue has stored options; 0: no limit; -1: the line is for `pop`.
 ---@return holt.ClientLine
 function M.new(queue, rate)
-  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, is_rarely_used = false }, Line)
+  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, is_rarely_used = false,
+    next_slot = 0 }, Line)
 end
 
 return M

@@ -17,7 +17,7 @@ local count_listeners = handle.count_listeners
 
 local IMPORT_RULES = { events = { "boolean" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
 M.LOST_ON_OLD_MEMBERS = "not all members run this version of holt, so numbers, attempts, errors and origins of jobs, ids of finished "
-  .. "jobs and the marks of `initial` are left out"
+  .. "jobs, stored options, the end of a pause and the marks of `initial` are left out"
 
 ---@class holt.Object
 ---@field name string

@@ -388,8 +388,8 @@ function M.may_exist(self, deadline)
   if not ok then
     return nil, err
   end
-  local _, revision, beside = core.object_size(self[1])
-  return revision ~= 0 or beside > 0 -- a queue with nothing but options has no revision
+  local _, revision, in_sides = core.object_size(self[1])
+  return revision ~= 0 or (in_sides or 0) > 0 -- a queue with nothing but options has no revision
 end
 
 return M

@@ -1,16 +1,28 @@
 --- Clients wait at their member for the items of a queue. It gives one turn for each item, none for jobs while the queue is paused,
--- and none faster than the clients' rate. The other side is holt.collections.client.line.
+-- and none faster than its rate. The other side is holt.collections.client.line.
 -- @module holt.collections.serving.queues
 local core = require("holt.core")
 local desks = require("holt.collections.serving.desk")
+local values = require("holt.collections.queue_values")
 
 local M = { now = {}, later = {} }
 
 local POP = -1 -- in place of a rate: a pause does not hold these waiters back
 local PAUSED = core.constants.place.paused
-local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, as in the cluster
+local BURST = 0.1 -- seconds: the share of a rate that may be granted at once
 
----`about` of a desk is the rate, in jobs for a thousand seconds; `needed_until` is the time of the next turn by that rate.
+---The stored options of the queue may have changed.
+---@param desk holt.Desk
+local function follow_rate(desk)
+  local about, stored = desk.about, (core.object_jobs(desk.box) or {}).settings
+  local interval = values.interval(stored and (stored.rate or 0) or about.rate)
+  if interval ~= about.interval then
+    about.interval, desk.needed_until = interval, 0
+  end
+end
+
+---`about` of a desk has the `rate` of its clients, in jobs for a thousand seconds, and the `interval` between two turns in seconds.
+---`needed_until` is the time of the next turn.
 ---@type holt.DeskRules
 local RULES = {
   kind = "queue",
@@ -18,16 +30,19 @@ local RULES = {
     local size, err = core.object_size(desk.box, true)
     if not size then -- for an object of another kind, the claim says what is wrong
       return err.code == "wrong_kind" and math.maxinteger // 2 or 0, true
-    elseif size > 0 and desk.about ~= POP and core.object_number(desk.box, PAUSED) ~= 0 then
-      return 0, true
+    elseif size > 0 and desk.about.rate ~= POP then
+      if core.object_number(desk.box, PAUSED) ~= 0 then
+        return 0, true
+      end
+      follow_rate(desk)
     end
-    return size, size > 0 and desk.about > 0
+    return size, size > 0 and desk.about.interval > 0
   end,
   give = function(desk, count)
-    if desk.about <= 0 then
+    local now, each = core.now(), desk.about.interval
+    if each == 0 then
       return count
     end
-    local now, each = core.now(), 1000 / desk.about
     local from = math.max(desk.needed_until, now - BURST)
     count = from > now and 0 or math.min(count, 1 + math.floor((now - from) / each))
     desk.needed_until = from + count * each
@@ -45,7 +60,7 @@ local RULES = {
 function M.later.wait(asker, name, rate, id, wanted)
   desks.check_count(rate, POP)
   desks.check_count(wanted, 1)
-  return desks.open(asker, RULES, name, rate, rate):wait(asker, id, wanted)
+  return desks.open(asker, RULES, name, rate, { rate = rate, interval = 0 }):wait(asker, id, wanted)
 end
 
 ---@param asker holt.Asker
@@ -55,8 +70,8 @@ end
 ---@param held_back? number Seconds for which the cluster holds the next job back; nil: the turns have got jobs.
 function M.now.finish(asker, name, rate, id, held_back)
   local desk = desks.find(asker, RULES, name, rate)
-  if desk and desk:finish(asker, id) and desk.about > 0 and held_back then
-    desk.needed_until = core.now() + math.min(held_back, 1000 / desk.about)
+  if desk and desk:finish(asker, id) and desk.about.interval > 0 and held_back then
+    desk.needed_until = core.now() + math.min(held_back, desk.about.interval)
   end
 end
 

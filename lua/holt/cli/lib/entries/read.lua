@@ -34,7 +34,7 @@ local FIELDS = {}
 for sort, names in pairs({
   map_head = "object* kind options",
   record_head = "object* kind options",
-  queue_head = "object* kind options next paused",
+  queue_head = "object* kind options next paused resumes_in settings dead*",
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
@@ -42,7 +42,7 @@ for sort, names in pairs({
   id = "remembered* number remember",
 }) do
   local known = {}
-  for name, star in names:gmatch("(%l+)(%*?)") do
+  for name, star in names:gmatch("([%l_]+)(%*?)") do
     known[#known + 1], known[name], known[name .. "64"] = name, true, star == "*" or nil
   end
   FIELDS[sort] = known
@@ -177,6 +177,15 @@ function Reader:head(line)
     end
     local is_paused, next = switch(line, "paused"), option(line, "next")
     items = { pack("clear"), is_paused ~= nil and pack("pause", nil, nil, is_paused and 1 or 0) or nil }
+    local more = { settings = line.settings, resumes_in = line.resumes_in }
+    if type(more.settings) == "table" and has(line, "dead") then -- a name that is not UTF-8
+      more.settings.dead = bytes(line, "dead", field.RAW)
+    end
+    local problem = contents.settings_problem(name, more)
+    if problem then
+      wrong("%s", problem)
+    end
+    items[#items + 1] = (more.settings or more.resumes_in) and pack("settings", core.msgpack_encode(more)) or nil
     of.last = next and pack("skip", nil, nil, next)
   end
   self.of, self.objects[name] = of, of

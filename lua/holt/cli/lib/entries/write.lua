@@ -3,6 +3,7 @@
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local field = require("holt.cli.lib.entries.field")
+local json = require("holt.json")
 
 local M = {}
 
@@ -14,6 +15,8 @@ local M = {}
 ---@field now? integer The cluster's clock, of a map.
 ---@field next? integer Of a queue, with is_paused.
 ---@field is_paused? boolean
+---@field pause_ms? integer
+---@field settings? holt.QueueValues
 
 ---@param parts string[]
 ---@return string
@@ -46,6 +49,12 @@ function M.head(name, about)
     parts[#parts + 1] = part("next", about.next)
   end
   parts[#parts + 1] = about.is_paused and '"paused":true' or nil
+  local settings, resumes_in = contents.settings_of(about)
+  parts[#parts + 1] = resumes_in and part("resumes_in", resumes_in)
+  if settings and settings.dead and not utf8.len(settings.dead) then
+    parts[#parts + 1], settings.dead = part("dead", settings.dead), nil
+  end
+  parts[#parts + 1] = settings and '"settings":' .. assert(json.encode(settings))
   return line(parts)
 end
 

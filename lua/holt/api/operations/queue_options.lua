@@ -1,0 +1,100 @@
+--- The operations on the stored options of a queue, and on its pause. They work whatever the queue's codec.
+-- @module holt.api.operations.queue_options
+local calls = require("holt.api.call")
+local schema = require("holt.api.schema")
+local tables = require("holt.util.tables")
+local values = require("holt.collections.queue_values")
+
+local fail, must = calls.fail, calls.must
+local QUEUE = { kinds = { "queue" }, any_codec = true }
+local NAME = schema.text("The name of the queue.", 255)
+
+---@param description string
+---@return holt.api.Schema
+local function number(description)
+  return { type = "number", description = description }
+end
+
+local OPTIONS = schema.object({
+  visibility = number("Seconds for which a job is leased."),
+  timeout = number("Seconds after which the function of a worker is canceled."),
+  attempts = schema.integer("A job that failed so many times becomes a dead letter."),
+  backoff = schema.object({ min = number("Seconds before the second attempt."), max = number("Seconds that the wait doubles up to.") }),
+  dead = schema.text("The queue for dead letters."),
+  rate = number("The most jobs that are reserved in a second."),
+  remember = number("Seconds for which an id is remembered."),
+  keep = number("Seconds for which the result of a job is kept."),
+  per_tenant = schema.object({ workers = schema.integer("The most leased jobs of one tenant."), rate = number("As of the queue.") }),
+})
+local STORED = schema.object({ options = OPTIONS, is_paused = schema.boolean(""),
+  resumes_in = number("Seconds until a pause ends by itself.") }, "options", "is_paused")
+
+---The same fields, each of which may also be false.
+---@param of holt.api.Schema
+---@return holt.api.Schema
+local function removable(of)
+  local fields = {}
+  for name, field in pairs(of.properties or {}) do
+    fields[name] = tables.merged(field.properties and removable(field) or field, { type = { field.type, "boolean" } })
+  end
+  return schema.object(fields)
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function read(call, request)
+  local queue = call:find(request, QUEUE)
+  local stored, counts = must(queue:options(call:reading(request))), must(queue:counts({ timeout = call.timeout }))
+  return { options = stored, is_paused = counts.is_paused, resumes_in = counts.resumes_in }
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function configure(call, request)
+  local problem = values.problem(calls.name_of(request), request.options, true)
+  if problem then
+    fail("invalid", "%s", problem)
+  end
+  call:reach("dead_letters", request.options.dead or nil)
+  must(call:find(request, QUEUE):configure(request.options, { timeout = call.timeout }))
+  return read(call, { name = request.name, stale = true })
+end
+
+---@type table<string, table>
+return {
+  queue_options = {
+    route = "GET /v1/queues/{name}/options", method = "queue_options", verb = "queue options QUEUE", rights = { name = "read" },
+    errors = { "not_found" },
+    summary = "Read the options that are stored with a queue, and whether it is paused.",
+    request = schema.object({ name = NAME, stale = schema.STALE }, "name"), answer = STORED, run = read,
+  },
+  queue_configure = {
+    route = "PATCH /v1/queues/{name}/options", method = "queue_configure", rights = { name = "write", dead_letters = "write" },
+    errors = { "not_found" },
+    summary = "Change stored options of a queue, all in one step. `false` removes an option, and those that are not named stay.",
+    request = schema.object({ name = NAME, options = removable(OPTIONS) }, "name", "options"), answer = STORED, run = configure,
+  },
+  queue_pause = {
+    route = "POST /v1/queues/{name}/pause", method = "queue_pause_for", rights = { name = "write" }, errors = { "not_found" },
+    summary = "Let no worker reserve a job for so many seconds, or until the queue is resumed. A longer pause that is under way stays.",
+    request = schema.object({ name = NAME, seconds = schema.seconds("Default: until the queue is resumed.", 0) }, "name"), answer = STORED,
+    run = function(call, request)
+      if (request.seconds or 0) < 0 then -- the shell's fields have no limits
+        fail("invalid", "'seconds' must be at least 0")
+      end
+      must(call:find(request, QUEUE):pause({ seconds = request.seconds, timeout = call.timeout }))
+      return read(call, { name = request.name, stale = true })
+    end,
+  },
+  queue_resume = {
+    route = "POST /v1/queues/{name}/resume", rights = { name = "write" }, errors = { "not_found" },
+    summary = "End the pause of a queue.",
+    request = schema.object({ name = NAME }, "name"), answer = STORED,
+    run = function(call, request)
+      must(call:find(request, QUEUE):resume({ timeout = call.timeout }))
+      return read(call, { name = request.name, stale = true })
+    end,
+  },
+}

@@ -1,0 +1,188 @@
+-- The stored options of a queue, its rate, and its pause for a time.
+local cluster = require("spec.helper.cluster")
+local test = require("holt.test")
+local virtual = require("spec.helper.virtual")
+
+local ALL = { visibility = 7, timeout = 0.25, attempts = 3, backoff = { min = 0, max = 9 }, dead = "failed", rate = 2.5, remember = 0,
+  keep = 60, per_tenant = { workers = 4, rate = 0.5 } }
+
+describe("the options of a queue", function()
+  cluster.guard(before_each, after_each)
+
+  it("are stored by a handle that does nothing else, outlast clear, and go with destroy", function()
+    local node = cluster.start(1)[1]
+    local queue = node:queue("q", ALL)
+    assert.same(ALL, queue:options())
+    assert(queue:put(1) and queue:clear())
+    assert.same(ALL, queue:options())
+    assert.is_true(queue:destroy())
+    assert.same({}, queue:options())
+    assert.same(ALL, node:queue("q", ALL):options())
+    assert.is_true(queue:destroy()) -- it had nothing but options
+  end)
+
+  it("are changed and removed one by one", function()
+    local queue = cluster.start(1)[1]:queue("q", { rate = 5, attempts = 2, backoff = 3, per_tenant = { workers = 1, rate = 2 } })
+    assert.is_true(queue:configure({ rate = false, keep = 1.1, backoff = false, per_tenant = { rate = false } }))
+    assert.same({ attempts = 2, keep = 1.1, per_tenant = { workers = 1 } }, queue:options())
+    for words, changes in pairs({ ["did you mean 'rate'"] = { rat = false }, ["at least 0.001"] = { rate = 0 }, itself = { dead = "q" },
+      ["'per_tenant': option 'workers'"] = { per_tenant = { workers = 0 } }, ["'backoff'"] = { backoff = { mn = 1 } } }) do
+      assert.error_matches(function() queue:configure(changes) end, words)
+    end
+  end)
+
+  it("are no change for transactions and listeners", function()
+    local node, runs, heard = cluster.start(1)[1], 0, {}
+    local queue = node:queue("q")
+    for _, event in ipairs({ "add", "remove", "empty", "not_empty", "resync" }) do
+      queue:on(event, function() heard[#heard + 1] = event end)
+    end
+    local revision = queue:export().revision
+    assert(queue:configure({ rate = 5 }) and queue:clear())
+    assert.equal(revision, queue:export().revision)
+    assert(node:txn(function(t)
+      runs = runs + 1
+      t:push(queue, t:size(queue))
+    end))
+    revision = queue:export().revision
+    assert(queue:configure({ rate = 6 }))
+    assert.equal(revision, queue:export().revision)
+    test.wait_until("the events", function() return heard[2] end)
+    assert.same({ 1, { "add", "not_empty" } }, { runs, heard })
+  end)
+
+  it("hold for a worker that names none, also after a change", function()
+    virtual(2, function(s, a, b)
+      s:eval(b, [[
+        queue, seen = node:queue("q"), {}
+        queue:work(function(seconds, job) seen[#seen + 1] = job.visibility holt.sleep(seconds) end)]])
+      s:eval(a, "queue = node:queue('q', { visibility = 1, timeout = 3, attempts = 1, dead = 'failed', remember = 5 })")
+      s:eval(a, "assert(queue:put(2) and queue:put(10, { id = 'long' }))")
+      s:run(6)
+      assert.same({ 1, 1 }, s:eval(b, "return seen"))
+      assert.matches("within 3 s", s:eval(b, "return node:queue('failed'):get('long').error"))
+      s:eval(a, "assert(queue:configure({ visibility = 9, timeout = false }) and queue:put(10))")
+      s:run(11)
+      assert.same({ { 1, 1, 9 }, 1 }, { s:eval(b, "return seen, queue:counts().dead") })
+      assert.near(5, s:eval(b, "assert(queue:put(0, { id = 'a' })) return queue:remembers('a')"), 0.5)
+      assert.near(86400, s:eval(b, "assert(queue:put(0, { id = 'b', remember = 86400 })) return queue:remembers('b')"), 0.5)
+    end, "ignore")
+  end)
+
+  it("of a handle hold for that handle, but for the rate", function()
+    virtual(1, function(s, a)
+      assert.same({ 5, 3 }, { s:eval(a, [[
+        local queue = node:queue("q", { visibility = 5, rate = 0.01 })
+        assert(queue:configure({ visibility = 50, rate = false }) and queue:push(1, 2, 3))
+        local list = queue:reserve_many(3)
+        return list[1].visibility, #list]]) })
+    end)
+  end)
+end)
+
+describe("the rate of a queue", function()
+  -- The most times within one second.
+  local function peak(times)
+    local most, first = 0, 1
+    table.sort(times)
+    for last, time in ipairs(times) do
+      while time - times[first] >= 0.98 do -- less what the way to a worker may differ
+        first = first + 1
+      end
+      most = math.max(most, last - first + 1)
+    end
+    return most
+  end
+
+  for way, code in pairs({
+    work = "queue:work({ workers = 20 }, note)",
+    reserve_many = "holt.go(function() while true do for _ in ipairs(queue:reserve_many(50, { wait = 9 })) do note() end end end)",
+  }) do
+    for _, rate in ipairs({ 60, 2.5 }) do
+      it(("of %g holds in each second after an idle time, with %s at two nodes, and is nearly reached"):format(rate, way), function()
+        virtual(2, function(s, a, b)
+          s:eval(a, ("assert(node:queue('q'):configure({ rate = %g }) and node:queue('q'):put(0))"):format(rate))
+          for _, name in ipairs({ a, b }) do
+            s:eval(name, "queue, times = node:queue('q'), {} local function note() times[#times + 1] = holt.time.now() end " .. code)
+          end
+          s:run(3)
+          s:eval(a, "assert(queue:push(('x'):rep(300):byte(1, -1)))")
+          s:run(4)
+          local times, more = s:eval(a, "return times"), s:eval(b, "return times")
+          table.move(more, 1, #more, #times + 1, times)
+          assert.is_true(peak(times) <= math.ceil(rate), peak(times))
+          assert.is_true(#times - 1 >= 0.94 * 4 * rate, #times)
+        end)
+      end)
+    end
+  end
+
+  it("is nearly reached over links with a delay", function()
+    virtual(3, function(s, a, b)
+      s:eval(a, "queue = node:queue('q', { rate = 100 }) assert(queue:ready() and queue:push(('x'):rep(600):byte(1, -1)))")
+      local worker = s:eval(a, "return node:leader()") == a and b or a
+      s:delay(0.04, worker)
+      s:eval(worker, "done = 0 node:queue('q'):work({ workers = 50 }, function() done = done + 1 end)")
+      s:run(2)
+      local before = s:eval(worker, "return done")
+      s:run(3)
+      assert.near(3 * 96, s:eval(worker, "return done") - before, 3 * 10)
+    end)
+  end)
+
+  it("changes for workers that wait for their next job", function()
+    virtual(2, function(s, a, b)
+      s:eval(a, "queue = node:queue('q', { rate = 0.01 }) assert(queue:ready() and queue:push(1, 2, 3, 4))")
+      s:eval(b, "done = 0 node:queue('q', { rate = 0.01 }):work({ workers = 2 }, function() done = done + 1 end)")
+      s:run(5)
+      assert.equal(1, s:eval(b, "return done"))
+      s:eval(a, "assert(queue:configure({ rate = 50 }))")
+      s:run(0.6)
+      assert.equal(4, s:eval(b, "return done"))
+    end)
+  end)
+end)
+
+describe("a pause for a time", function()
+  it("ends by itself, also after clear, and shortens no other pause", function()
+    virtual(1, function(s, a)
+      s:eval(a, [[
+        queue, done = node:queue("q"), 0
+        assert(queue:pause({ seconds = 5 }) and queue:pause({ seconds = 1 }) and queue:put(1) and queue:clear() and queue:put(2))
+        queue:work(function() done = done + 1 end)]])
+      s:run(4)
+      assert.near(1, s:eval(a, "return queue:counts().resumes_in"), 0.2)
+      assert.equal(0, s:eval(a, "return done"))
+      s:run(1.5)
+      assert.same({ 1, false }, { s:eval(a, "return done, queue:counts().is_paused") })
+      s:eval(a, "assert(queue:pause({ seconds = 1 }) and queue:pause() and queue:pause({ seconds = 1 }))")
+      s:run(3)
+      assert.same({ true }, { s:eval(a, "local counts = queue:counts() return counts.resumes_in or counts.is_paused") })
+    end)
+  end)
+end)
+
+describe("a script with options at a member", function()
+  local SCRIPT = [[
+    node = require("holt").node { cluster = { members = 3 } }
+    queue = node:queue("q", { rate = wanted or 5 })
+    assert(not is_broken, "broken")
+  ]]
+
+  test.sim("stores them once a run, and not from a refused reload", { script = test.write("options.lua", SCRIPT), nodes = 3, seeds = 1,
+    errors = "ignore" }, function(s)
+    local function stored()
+      s:run(1)
+      return s:eval(2, "return queue:options({ linearizable = true }).rate, node:status().cluster.applied")
+    end
+    s:ready()
+    local rate, applied = stored()
+    s:reload(1)
+    assert.same({ 5, 5, applied }, { rate, stored() })
+    s:eval(1, "assert(queue:configure({ rate = 1 })) node:queue('q', { rate = 5 }) wanted, is_broken = 7, true")
+    pcall(s.reload, s, 1)
+    assert.equal(1, (stored()))
+    s:reload(3)
+    assert.equal(5, (stored()))
+  end)
+end)
