@@ -167,7 +167,7 @@ describe("holt queue", function()
   end)
 
   it("says which verbs there are", function()
-    local verbs = "list, peek, retry, purge, pause, resume, counts, jobs, get, cancel, promote"
+    local verbs = "list, peek, retry, purge, pause, resume, counts, jobs, get, cancel, promote, options"
     local code, _, told = queue("lst")
     assert.same({ 2, "holt: queue: there is no verb 'lst', did you mean: holt queue list" }, { code, told })
     assert.same({ 2, "", "holt: queue: which verb? there are: " .. verbs }, { queue() })

@@ -112,6 +112,16 @@ describe("a client that may use only some queues", function()
     assert.equal(1, hub:eval("return node:queue('mail'):size()"))
   end)
 
+  it("needs the right to a stored dead letter queue, and opens a queue whose options it may not store", function()
+    local hub = start_hub()
+    local mailer = start("mailer", hub, "mail = node:queue('mail')", keys("issue", "mailer", "use shop", "write mail", "read pay"))
+    hub:eval("assert(node:queue('mail'):put('another'))")
+    assert.equal("denied", code_of(mailer, "mail:reserve()"))
+    assert.equal("denied", code_of(mailer, "mail:configure { dead = 'pay' }"))
+    assert.same({ attempts = 1, dead = "failed" },
+      mailer:eval("local pay = node:queue('pay', { rate = 1 }) assert(pay:ready()) return pay:options()"))
+  end)
+
   it("is told how many dead letters a queue has, and that it may not read them", function()
     local hub = start_hub()
     local flag = keys("issue", "support", "use shop", "write mail")

@@ -1,11 +1,12 @@
 --- The operations on the stored options of a queue, and on its pause. They work whatever the queue's codec.
 -- @module holt.api.operations.queue_options
 local calls = require("holt.api.call")
+local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
 local values = require("holt.collections.queue_values")
 
-local fail, must = calls.fail, calls.must
+local fail = calls.fail
 local QUEUE = { kinds = { "queue" }, any_codec = true }
 local NAME = schema.text("The name of the queue.", 255)
 
