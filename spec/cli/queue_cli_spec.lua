@@ -28,7 +28,7 @@ describe("holt queue", function()
 
   it("shows and changes the stored options, and pauses for a time", function()
     local at = "--control=" .. node.control
-    assert.same({ 0, "attempts       1\nrate           0.5\ntenant-workers 4\n", "" },
+    assert.same({ 0, "attempts       1\nrate           0.5\ntenant-workers 4", "" },
       { queue("options", "mail", "--rate", "0.5", "--tenant-workers", "4", at) })
     assert.equal(0, (queue("options", "mail", "--rate", "none", "--tenant-workers", "none", "--job-timeout", "9", at)))
     assert.same({ attempts = 1, timeout = 9 }, json.decode((select(2, queue("options", "mail", "--json", at)))))

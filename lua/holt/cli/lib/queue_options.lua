@@ -26,7 +26,7 @@ local FLAGS = {
 local function prepare(request, given)
   local changes = {}
   for _, flag in ipairs(FLAGS) do
-    local text = given[flag[1]]
+    local text = given[flag[1]:gsub("-", "_")]
     local value = text ~= "none" and (flag.option == "dead" and text or tonumber(text or ""))
     if text and value == nil then
       return ("--%s takes a number, or none to remove the option; got '%s'"):format(flag[1], text)
