@@ -229,6 +229,12 @@ local DRAWS = {
     return step and { id = step.id, is_wide = d.way.retries_widely or step.id ~= nil }
   end },
   pause = { 1, function(d) return { is_paused = not d.object.is_paused and d.dice:roll(2) == 1 } end },
+  configure = { 1, function(d) -- with the options of the scripts, which a destroy may have removed
+    local times = { M.HOUR, 2 * M.HOUR, false }
+    return { changes = { attempts = d.object.attempts, dead = d.object.dead, backoff = { min = M.HOUR, max = M.HOUR },
+      [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times) } }
+  end },
+  options = { 1, plain },
   pause_tenant = { 2, function(d) return { tenant = d.dice:pick(TENANTS), is_paused = d.dice:roll(3) == 1 } end },
   tenant_counts = { 2, function(d) return { tenant = d.dice:pick(TENANTS) } end },
   purge = { 1, function(d) return d.dice:roll(2) == 1 and {} end },
