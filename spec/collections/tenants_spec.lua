@@ -160,6 +160,17 @@ describe("workers of a queue with tenants", function()
     end)
   end)
 
+  it("leave the job of a paused tenant to a pop that waits", function()
+    virtual(2, function(s, first, second)
+      s:eval(second, [[holt.go(function() popped = node:queue("renders"):pop({ wait = 100 }) end)]])
+      s:eval(first, [[assert(node:queue("renders"):pause({ tenant = "a" }))]])
+      s:run(1)
+      s:eval(first, [[assert(node:queue("renders"):put("a1", { tenant = "a" }))]])
+      s:run(1)
+      assert.equal("a1", s:eval(second, "return popped"))
+    end)
+  end)
+
   it("begin at most `rate` jobs of each tenant in a second, and nearly that many", function()
     virtual(1, function(s, name)
       s:eval(name, WORK:format("{ rate = 5 }") .. [[

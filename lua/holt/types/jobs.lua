@@ -148,6 +148,7 @@ function Queue:configure(changes, options) end
 
 ---@class holt.PauseOptions: holt.WriteOptions
 ---@field seconds? number The pause ends by itself after so long. A longer pause that is under way stays, also one without an end.
+---@field tenant? string Pause only the jobs of this tenant.
 
 ---Let no member reserve jobs until `resume`, or for some `seconds`.
 ---@param options? holt.PauseOptions
@@ -158,7 +159,7 @@ function Queue:pause(options) end
 ---Let members reserve jobs again.
 ---@param options? holt.WriteOptions|{ tenant?: string } `tenant`: end the pause of this tenant, and not that of the queue.
 ---@return true|nil ok
----@return holt.Error? err no_quorum, unknown, timeout, closed
+---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:resume(options) end
 
 ---Of a queue of dead letters: put them back into the queues that they came from. With `id` only that letter, which `get` would find:

@@ -28,7 +28,7 @@ local RULES = {
   kind = "queue",
   room = function(desk)
     local size, err, _, available = core.object_size(desk.box, true)
-    size = desk.about ~= POP and available or size
+    size = desk.about.rate ~= POP and available or size
     if not size then -- for an object of another kind, the claim says what is wrong
       return err.code == "wrong_kind" and math.maxinteger // 2 or 0, true
     elseif size > 0 and desk.about.rate ~= POP then
