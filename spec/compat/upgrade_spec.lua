@@ -157,6 +157,32 @@ describe("members of an older release that are started again with this one", fun
     assert.equal(old:eval(hash), new:eval(hash))
   end)
 
+  releases.one("HOLT_OLD", "refuse tenants until the last member is updated; then an old client works on their jobs", function(OLD, NEW)
+    local function start(name, cluster, connect)
+      return nodes.start({ name = name, connect = { connect }, script = ("node = require('holt').node { cluster = %s }"):format(cluster),
+        flags = not cluster:find("client") and { "--data=" .. nodes.folder() .. "/" .. name } or nil })
+    end
+    local new = start("new", "{ members = 2 }")
+    local client = start("client", "{ client = true }", new)
+    nodes.executable = OLD
+    local old, old_client = start("old", "{ members = 2 }", new), start("old-client", "{ client = true }", new)
+    for _, node in ipairs({ new, client }) do
+      assert.same({ "wrong_version", "wrong_version", "wrong_version", true }, { node:eval([[
+        assert(node:ready(20))
+        local queue = node:queue("renders")
+        return select(2, queue:put(0, { tenant = "a" })).code, select(2, queue:pause({ tenant = "a" })).code,
+          select(2, node:txn(function(t) t:put(queue, 0, { tenant = "a" }) end)).code, queue:put(0) and queue:reserve():ack()]], 60) })
+    end
+    nodes.executable = NEW
+    assert.equal(0, old:stop())
+    old:restart()
+    new:wait_for("node:queue('renders'):put('page', { tenant = 'a', key = 'k' })", 30)
+    assert.same({ "page", "k", true }, { old_client:eval([[
+      assert(node:ready(20))
+      local job = assert(node:queue("renders"):reserve({ wait = 20 }))
+      return job.body, job.key, job:ack()]], 60) })
+  end)
+
   releases.each("refuse a folder that this one has written", function(OLD)
     local script = nodes.write("one.lua", "node = require('holt').node { cluster = { members = 1 } } assert(node:ready(20)) node:close()")
     local function run(program)

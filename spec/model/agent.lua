@@ -28,7 +28,7 @@ local function new_scope(id)
   function scope.hold(slot, lease, err)
     scope.held[slot] = lease
     return lease and { id = lease.id, key = lease.key, body = lease.body, attempts = lease.attempts, error = lease.error,
-      fence = lease.fence }, err
+      fence = lease.fence, tenant = lease.tenant }, err
   end
   ---The rounds of a loop, at most `count`.
   function scope.all(count, ...)

@@ -182,7 +182,7 @@ for _, verb in ipairs({ "pause", "resume" }) do
 end
 form("tenant_counts", "tenant_counts", function(s)
   return { "GET", ("/queues/%s/tenant"):format(s.name), { tenant = s.tenant, stale = s.is_local } }
-end, ok, { needs_object = true })
+end, function(o) return ok(o) end, { needs_object = true })
 
 form("add", "counter_add", function(s) return post("counters", "add", s, { amount = s.amount }) end,
   function(o) return ok({ value = o.sum }) end)
