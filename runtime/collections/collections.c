@@ -361,6 +361,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   run.c = c;
   run.revision = revision;
   run.answer = answer;
+  run.leased_bytes = 0;
   run.is_silent = run.was_done = false;
   uint32_t at = 0;
   int rc = holt__command_view(&view, command);

@@ -278,6 +278,18 @@ end, function(handle)
   same({ true, true }, { counts.is_paused, counts.resumes_in > LONG / 2 and counts.resumes_in <= LONG })
 end)
 
+row("queue", "with tenants, one of them paused", queue, function(handle, values)
+  for i, tenant in ipairs({ "a", "a", "\255ä", "held\255" }) do
+    assert(handle:put(values[i], { tenant = tenant }))
+  end
+  assert(handle:pause({ tenant = "held\255", seconds = LONG }) and handle:pause({ tenant = "idle" }))
+end, function(handle, values)
+  same({ { body = values[1], tenant = "a" }, { body = values[3], tenant = "\255ä" }, { body = values[2], tenant = "a" } },
+    drain(handle, "body", "tenant"))
+  assert(handle:counts({ tenant = "idle" }).is_paused and handle:resume({ tenant = "held\255" }))
+  same({ { body = values[4], tenant = "held\255" } }, drain(handle, "body", "tenant"))
+end)
+
 row("queue", "with dead letters", queue, function(handle, values)
   for i = 1, 2 do
     assert(handle:put(values[i], { key = "k", id = "id" .. i }))

@@ -27,6 +27,8 @@ local VALUES = { lua = joined(PLAIN_VALUES, NOT_JSON), json = joined(PLAIN_VALUE
   http = joined(joined(PLAIN_VALUES, LISTS), NOT_JSON) }
 local IDS, AMOUNTS = { "j1", "j2", "j3", "a/b", "..", "é ?" }, { 1, 1, 5, -3, 0, 1 << 53, math.maxinteger, math.mininteger }
 
+local TENANTS = { "acme", "acme", "b", "é /?" }
+
 local Dice = {}
 Dice.__index = Dice
 
@@ -156,6 +158,7 @@ local function job(d)
   local drawn = { body = value(d), id = dice:rarely(2, IDS), key = dice:rarely(3, { "k", "k", "é" }) }
   drawn.priority, drawn.delay = dice:rarely(4, { -100, 1, 100 }), dice:rarely(6, { M.HOUR })
   drawn.at = not drawn.delay and dice:rarely(8, { PAST, FUTURE }) or nil
+  drawn.tenant = dice:rarely(2, TENANTS)
   return drawn
 end
 
@@ -232,6 +235,8 @@ local DRAWS = {
       [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times) } }
   end },
   options = { 1, plain },
+  pause_tenant = { 2, function(d) return { tenant = d.dice:pick(TENANTS), is_paused = d.dice:roll(3) == 1 } end },
+  tenant_counts = { 2, function(d) return { tenant = d.dice:pick(TENANTS) } end },
   purge = { 1, function(d) return d.dice:roll(2) == 1 and {} end },
   peek = { 1, plain },
   job = { 3, job_id },

@@ -63,7 +63,7 @@ local function export_jobs(carrier, about, write, exported)
           about.name, job.from)
       end
     end
-    write(writing.jobs(about, piece.jobs or {}) .. writing.ids(piece.ids or {}))
+    write(writing.paused_tenants(piece.paused_tenants or {}) .. writing.jobs(about, piece.jobs or {}) .. writing.ids(piece.ids or {}))
   until answer.bytes == ""
   if leased > 0 then
     term.say("export: queue '%s' has %d leased jobs. A lease stays in its cluster: after an import they are ready, and run again",
@@ -82,6 +82,7 @@ local function export_one(carrier, name, write, exported)
     transfer.fail("this node runs an older holt, which cannot export all jobs of queue '%s'; restart it with yours", name)
   end
   about.name, about.options = name, core.from_base64(about.options)
+  about.settings = about.settings and select(2, core.msgpack_decode(assert(core.from_base64(about.settings))))
   about.codecs = field.codecs(about.options)
   tell_codecs(name, about)
   write(writing.head(name, about))

@@ -11,6 +11,7 @@ local options = require("holt.util.options")
 local queue_options = require("holt.collections.queue_options")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
+local tenants = require("holt.collections.tenants")
 local whole = require("holt.collections.whole")
 local workers = require("holt.collections.workers")
 
@@ -29,12 +30,14 @@ local PUT_RULES = {
   priority = { "integer", min = -100, max = 100 },
   key = { "string" },
   id = { "string" },
+  tenant = { "string" },
   remember = { "seconds" },
   timeout = { "seconds" },
   fence = { "integer" },
 }
 local RESERVE_RULES = { wait = { "seconds" }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds" } }
-local PAUSE_RULES = { seconds = { "seconds" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
+local RESUME_RULES = { tenant = { "string" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
+local PAUSE_RULES = tables.merged(RESUME_RULES, { seconds = { "seconds" } })
 local RETRY_RULES = { from = { "string|table" }, id = { "string|integer" }, timeout = { "seconds" } }
 local WORK_RULES = { workers = { "integer", min = 1 }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds", min = 0.001 } }
 
@@ -211,10 +214,10 @@ local function count_ready(self, most)
   for i, job in ipairs(counts and ready or {}) do
     bytes = bytes + #job.bytes + #(job.key or "") + #(job.id or "") + #(job.from or "") + #(job.error or "") + #(job.traceback or "")
     if bytes > BATCH_BYTES then
-      return i - 1
+      return math.min(i - 1, counts.available or i)
     end
   end
-  return counts and #ready or 0
+  return counts and math.min(#ready, counts.available or #ready) or 0
 end
 
 -- Add up to `most` ready jobs to the list of a first one, in one entry of the log. After an error the list stays as it is.
@@ -353,7 +356,10 @@ function M.extend(Queue)
   for method, is_paused in pairs({ pause = 1, resume = 0 }) do
     Queue[method] = function(self, opts)
       local op, number = OP.pause, is_paused
-      if opts and method == "pause" and options.check("queue:pause", opts, PAUSE_RULES).seconds then
+      local given = options.check("queue:" .. method, opts or nil, method == "pause" and PAUSE_RULES or RESUME_RULES)
+      if given.tenant then
+        return tenants.pause(self, method, given)
+      elseif given.seconds then
         op, number, opts = OP.pause_for, ms(opts.seconds), object.write_options(opts)
       end
       return object.change(self, method, op, opts, { numbers = { number } }, function()
@@ -418,7 +424,7 @@ local function doubt_time(queue, method, opts)
   end
 end
 
----The operation `put` or `put_at`, with its arguments.
+---The operation `put`, `put_at` or `put_for`, with its arguments.
 ---@param queue holt.Queue
 ---@param method string For messages.
 ---@param level integer How many functions lie between this one and the script.
@@ -437,12 +443,13 @@ function M.put_args(queue, method, item, opts, level, has_old_members)
   end
   local delay = opts.delay or (opts.at and math.max(0, opts.at - core.wall())) or 0
   local is_timed = delay > 0 and not opts.delay and not has_old_members
-  return {
+  local args = {
     op = is_timed and "put_at" or "put",
     value = item,
     numbers = { ms(is_timed and opts.at or delay), opts.priority or 0, queue_options.remember_ms(queue, opts.remember) },
     texts = { opts.key or "", opts.id or "" },
   }
+  return opts.tenant and tenants.put_args(method, args, opts.tenant) or args
 end
 
 ---Initialise the fields of a new handle that concern jobs.

@@ -41,7 +41,7 @@ local function range(s)
 end
 
 local function put_options(job)
-  return { id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at }
+  return { id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at, tenant = job.tenant }
 end
 
 local function form(op, ask, answer)
@@ -100,7 +100,7 @@ form("holders", function(s) return ("assert(node:barrier()) and #assert(node:hol
 
 local function info(job)
   return job and with({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
-    attempts = job.attempts, key = job.key, error = job.error, from = job.from }, "key error from")
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant }, "key error from tenant")
 end
 
 local function finished(o)
@@ -116,7 +116,8 @@ form("reserve", function(s, o)
   return ("hold(%d, %s)"):format(o.jobs and o.jobs[1] and o.jobs[1].lease.slot or 0, call(s, "reserve", { visibility = HOUR }))
 end, function(o)
   local job = o.jobs[1]
-  return { job and { id = job.id, key = job.key, body = job.body, attempts = job.attempts, error = job.error, fence = job.lease.fence } }
+  return { job and { id = job.id, key = job.key, body = job.body, attempts = job.attempts, error = job.error, fence = job.lease.fence,
+    tenant = job.tenant } }
 end)
 form("ack", function(s) return ("held[%d]:ack()"):format(s.lease.slot) end, finished)
 form("extend", function(s) return ("held[%d]:extend(%d)"):format(s.lease.slot, HOUR) end, finished)
@@ -128,6 +129,8 @@ form("pause", function(s) return call(s, s.is_paused and "pause" or "resume") en
 form("configure", function(s) return call(s, "configure", s.changes) end, yes)
 form("options", function(s) return call(s, "options", read(s)) end,
   function(o) return { values.with({ timeout = o.timeout, remember = o.remember }, "timeout remember") } end)
+form("pause_tenant", function(s) return call(s, s.is_paused and "pause" or "resume", { tenant = s.tenant }) end, yes)
+form("tenant_counts", function(s) return call(s, "counts", read(s, { tenant = s.tenant })) end, function(o) return { o } end)
 form("purge", function(s) return call(s, "clear") end, yes)
 form("job", function(s) return call(s, "get", s.id, read(s)) end, function(o) return { (info(o.job)) } end)
 form("jobs", function(s) return ("all(nil, %s)"):format(call(s, "jobs", read(s, { state = s.state }))) end,
