@@ -104,6 +104,7 @@ end
 WORDS["docs/use/cluster.md"] = { finish = has_answers(5) }
 WORDS["docs/use/maps.md"] = { begin = start_cluster, finish = has_answers(25) }
 WORDS["docs/use/jobs.md"] = { begin = start_cluster, finish = has_answers(10) }
+WORDS["docs/use/queue-options.md"] = { begin = start_cluster }
 WORDS["docs/use/locks.md"] = { begin = start_cluster }
 WORDS["docs/use/transactions.md"] = { begin = start_cluster }
 WORDS["docs/use/objects.md"] = {

@@ -175,7 +175,9 @@ function M.store(queue)
         start(queue, run)
       end
     end)
-  elseif not settings.run or not object.must_wait(queue) and (M.learn(queue) or {}).stamp == 0 then -- new, or destroyed since
+  elseif not settings.run or settings.run ~= run and #scope.runs() <= 1 then -- with two runs, a handler may be the old code
+    start(queue, run)
+  elseif not object.must_wait(queue) and (M.learn(queue) or {}).stamp == 0 then -- the queue was destroyed
     start(queue, run)
   end
 end

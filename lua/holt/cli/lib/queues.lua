@@ -203,7 +203,7 @@ M.pause = {
     { "holt queue pause mail --node n1", "until holt queue resume mail" },
     { "holt queue pause mail --seconds 600 --node n1", "for ten minutes; holt queue counts shows the time left" },
   },
-  flags = { { "seconds", value = "SECONDS", help = "end the pause after so long; a longer one under way stays", kind = "seconds" }, TENANT },
+  flags = { { "seconds", value = "SECONDS", help = "end the pause after so long; a longer one stays", kind = "seconds" }, TENANT },
   prepare = function(request, values)
     request.method, request.seconds = values.seconds and "queue_pause_for" or request.method, values.seconds
     for_tenant("tenant_pause")(request, values)
