@@ -283,7 +283,7 @@ function M.export_entries(handle, result)
   result.ttls, result.initial = ttls[1] and ttls, initial[1] ~= nil and initial or nil
 end
 
----Add `items`, `head`, `tail`, `jobs`, `ids`, `next`, `paused`, `paused_tenants`, `resumes_in` and `settings` to the export of a queue.
+---Add `items`, `head`, `tail`, `jobs`, `ids`, `next`, `paused`, `resumes_in`, `paused_tenants` and `settings` to the export of a queue.
 ---@param queue holt.Queue
 ---@param result table
 function M.export_jobs(queue, result)
@@ -362,7 +362,8 @@ local CONTENT = {
 local KNOWN = {
   map = { "kind", "name", "revision", "entries", "ttls", "initial" },
   record = { "kind", "name", "revision", "entries", "initial" },
-  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "next", "paused", "resumes_in", "settings", "paused_tenants" },
+  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "next", "paused", "resumes_in", "paused_tenants",
+    "settings" },
 }
 
 ---Raise at the script's line if a part of an export is wrong; warn of fields that no export has.

@@ -356,7 +356,7 @@ function M.extend(Queue)
   for method, is_paused in pairs({ pause = 1, resume = 0 }) do
     Queue[method] = function(self, opts)
       local op, number = OP.pause, is_paused
-      local given = options.check("queue:" .. method, opts, method == "pause" and PAUSE_RULES or RESUME_RULES)
+      local given = options.check("queue:" .. method, opts or nil, method == "pause" and PAUSE_RULES or RESUME_RULES)
       if given.tenant then
         return tenants.pause(self, method, given)
       elseif given.seconds then
