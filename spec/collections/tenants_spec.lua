@@ -67,7 +67,8 @@ describe("the tenants of a queue", function()
     put_all(queue, "a1 b1")
     assert(queue:put("a2", { tenant = "a", key = "k", at = 4102444800 }) and queue:put("a3", { tenant = "a", key = "k" }))
     assert.equal("b1", (reserve_all(queue)))
-    assert.same({ ready = 1, leased = 0, delayed = 1, waiting = 1, dead = 0, failing = 0, is_paused = true }, queue:counts({ tenant = "a" }))
+    assert.same({ ready = 1, leased = 0, delayed = 1, waiting = 1, dead = 0, failing = 0, is_paused = true },
+      queue:counts({ tenant = "a" }))
     assert.same({ 1, false, false }, { queue:counts({ tenant = "b" }).leased, queue:counts({ tenant = "b" }).is_paused,
       queue:counts().is_paused })
     assert.equal(4102444800, queue:get(2).at)
@@ -138,7 +139,8 @@ describe("workers of a queue with tenants", function()
         s:eval(name, WORK:format("nil"))
       end
       local function count(tenant)
-        return s:eval(others[1], ("return #(began.%s or {})"):format(tenant)) + s:eval(others[2], ("return #(began.%s or {})"):format(tenant))
+        return s:eval(others[1], ("return #(began.%s or {})"):format(tenant))
+          + s:eval(others[2], ("return #(began.%s or {})"):format(tenant))
       end
       local function applied()
         return s:eval("n1", "assert(node:barrier()) return node:status().cluster.applied")

@@ -159,13 +159,15 @@ describe("members of an older release that are started again with this one", fun
 
   releases.one("HOLT_OLD", "refuse tenants until the last member is updated; then an old client works on their jobs", function(OLD, NEW)
     local function start(name, cluster, connect)
-      return nodes.start({ name = name, connect = { connect }, script = ("node = require('holt').node { cluster = %s }"):format(cluster),
-        flags = not cluster:find("client") and { "--data=" .. nodes.folder() .. "/" .. name } or nil })
+      local script = ("node = require('holt').node { cluster = %s }"):format(cluster or "{ client = true }")
+      return nodes.start({ name = name, script = script, connect = { connect }, listen = cluster ~= nil,
+        flags = cluster and { "--data=" .. nodes.folder() .. "/" .. name } })
     end
     local new = start("new", "{ members = 2 }")
-    local client = start("client", "{ client = true }", new)
     nodes.executable = OLD
-    local old, old_client = start("old", "{ members = 2 }", new), start("old-client", "{ client = true }", new)
+    local old, old_client = start("old", "{ members = 2 }", new), start("old-client", nil, new)
+    nodes.executable = NEW
+    local client = start("client", nil, new)
     for _, node in ipairs({ new, client }) do
       assert.same({ "wrong_version", "wrong_version", "wrong_version", true }, { node:eval([[
         assert(node:ready(20))
@@ -173,7 +175,6 @@ describe("members of an older release that are started again with this one", fun
         return select(2, queue:put(0, { tenant = "a" })).code, select(2, queue:pause({ tenant = "a" })).code,
           select(2, node:txn(function(t) t:put(queue, 0, { tenant = "a" }) end)).code, queue:put(0) and queue:reserve():ack()]], 60) })
     end
-    nodes.executable = NEW
     assert.equal(0, old:stop())
     old:restart()
     new:wait_for("node:queue('renders'):put('page', { tenant = 'a', key = 'k' })", 30)

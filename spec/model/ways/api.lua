@@ -94,13 +94,13 @@ end, function(o)
     entries = list(o.entries, function(e) return exactly({ key = e.key, value = e.value, revision = e.revision }, "key value") end) })
 end)
 form("watch", "map_watch", function(s, o)
-  return { "GET", ("/maps/%s/changes"):format(s.name), { since = s.revision.value, prefix = s.prefix ~= "" and s.prefix or nil },
+  return { "GET", ("/maps/%s/changes"):format(s.name), { since = s.revision.value, prefix = s.prefix },
     events = #(o.changes or {}) }
 end, function(o)
   return { 200, list(o.changes, function(c)
     return exactly({ type = c.type, key = c.key, value = c.value, revision = c.revision }, "key value")
   end) }
-end)
+end, { fits = function(s) return s.prefix ~= "" end })
 
 local function post(kind, action, s, fields)
   return { "POST", ("/%s/%s/%s"):format(kind, s.name, action), fields }

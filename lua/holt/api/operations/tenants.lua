@@ -26,7 +26,8 @@ return {
   tenant_pause = {
     route = "POST /v1/queues/{name}/tenant/pause", method = "tenant_pause", rights = { name = "write" }, errors = { "not_found" },
     summary = "Let no worker take a job of one tenant.",
-    request = schema.object({ name = NAME, tenant = TENANT, seconds = schema.seconds("Default: until it is resumed.", 0) }, "name", "tenant"),
+    request = schema.object({ name = NAME, tenant = TENANT, seconds = schema.seconds("Default: until it is resumed.", 0) },
+      "name", "tenant"),
     answer = schema.object({}),
     run = function(call, request)
       must(call:find(request, QUEUE):pause({ tenant = request.tenant, seconds = request.seconds, timeout = call.timeout }))
