@@ -97,6 +97,21 @@ M.beside = beside
 
 local RAISING = 0.02 -- seconds between two checks whether the members have agreed on a version
 
+local FIRST_NEW_OP = kinds.ops("queue").configure -- of version 4; later operations have higher numbers
+
+-- A client does not know the cluster's version, and its members call an operation that they do not have invalid.
+---@param node holt.Node
+---@param ops table
+---@return boolean
+local function is_too_new(node, ops)
+  for i = 2, node.backend.holds_state(node) and 0 or #ops, 5 do
+    if ops[i] >= FIRST_NEW_OP then
+      return true
+    end
+  end
+  return false
+end
+
 ---core.command with a deadline; waits while the members are about to agree on a version that has the operations.
 ---@param node holt.Node
 ---@param deadline number
@@ -107,7 +122,9 @@ local RAISING = 0.02 -- seconds between two checks whether the members have agre
 function M.submit(node, deadline, is_silent, boxes, conditions, ops)
   while true do
     local ok, done, bytes, revision = core.command(node, math.max(0, deadline - core.now()), is_silent, boxes, conditions, ops)
-    if ok ~= nil or done.code ~= "again" then
+    if ok == nil and done.code == "invalid" and is_too_new(node, ops) then
+      return errors.fail("wrong_version", "a member runs an older holt that does not know this operation; update that one")
+    elseif ok ~= nil or done.code ~= "again" then
       return ok, done, bytes, revision
     elseif core.now() >= deadline then
       return errors.fail("no_quorum", done.message .. "; see holt status")
