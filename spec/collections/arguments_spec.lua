@@ -76,7 +76,7 @@ describe("a call of the shared objects", function()
   local function arguments_for(item, object, event)
     local held = item.name == "attach" and new_job() or item.name:find("_lock$") and node:lock(fresh())
     local by_name = { f = nothing, body = nothing, name = event or fresh(), text = "0 3 * * *", event = "e", node = "n1", key = "k",
-      field = "k", keys = {}, entries = {}, fields = {}, new = { k = 1 }, timeout = PATIENCE, err = "no",
+      field = "k", keys = {}, changes = {}, entries = {}, fields = {}, new = { k = 1 }, timeout = PATIENCE, err = "no",
       options = { id = item.name == "every" and fresh() or nil },
       id = "1", lease = held and held:detach(),
       object = node:map("m"), queue = node:queue("q"), counter = node:counter("c"),
