@@ -72,7 +72,7 @@ describe("the HTTP API", function()
   end
 
   local function wait_for_polls(member, queue, count)
-    nodes[member]:wait_for(("node:queue(%q).job_line.waiting == %d"):format(queue, count))
+    nodes[member]:wait_for(("(node:queue(%q).twin or node:queue(%q)).job_line.waiting == %d"):format(queue, queue, count))
   end
 
   describe("at a running cluster", function()
