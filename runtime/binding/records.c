@@ -54,6 +54,8 @@ static int l_result_of(lua_State *L) {
   case HOLT_OP_PUT:
   case HOLT_OP_PUT_AT:
   case HOLT_OP_PUT_BACK:
+  case HOLT_OP_PUT_FOR:
+  case HOLT_OP_PUT_BACK_FOR:
   case HOLT_OP_RESERVE:
   case HOLT_OP_RETRY:
     push_u64(L, &in);
@@ -77,14 +79,14 @@ static int l_result_of(lua_State *L) {
   }
 }
 
-/* job_of(bytes) -> number, fence, attempts, key, id, from, error, traceback, the bytes of the body: the
- * result of a reserve (job_work.c). An empty text is nil. */
+/* job_of(bytes) -> number, fence, attempts, key, id, from, error, traceback, the bytes of the body, tenant:
+ * the result of a reserve (job_work.c). An empty text is nil. */
 static int l_job_of(lua_State *L) {
   struct holt_reader in = check_reader(L, 1);
   push_u64(L, &in);
   push_u64(L, &in);
   lua_pushinteger(L, holt_read_u32(&in));
-  holt_read_u8(&in); /* its rank */
+  bool has_tenant = holt_read_u8(&in) == HOLT_JOB_HAS_TENANT;
   for (int i = 0; i < 5; i++) {
     struct holt_buf text = holt_read_bytes(&in, holt_read_u16(&in));
     if (text.len > 0)
@@ -92,8 +94,10 @@ static int l_job_of(lua_State *L) {
     else
       lua_pushnil(L);
   }
+  struct holt_buf tenant = holt_read_bytes(&in, has_tenant ? holt_read_u16(&in) : 0);
   push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
-  return finish(L, &in, 9);
+  if (has_tenant) push_bytes(L, tenant);
+  return finish(L, &in, 9 + has_tenant);
 }
 
 /* holder_of(value) -> the name in an entry of a semaphore (semaphore.c) */

@@ -18,9 +18,11 @@ enum holt_job_state {
   HOLT_JOB_STATES
 };
 enum { HOLT_JOB_TEXT_MAX = 1024 };    /* bytes of a key or an id */
+enum { HOLT_JOB_TENANT_MAX = 255 };   /* bytes of the name of a tenant */
 enum { HOLT_JOB_RETRIES_MAX = 4096 }; /* dead letters that one HOLT_OP_RETRY moves */
 enum { HOLT_QUEUE_PAUSED };           /* the place in a queue's numbers that is not 0 during a pause */
 enum { HOLT_JOB_RANK = 0x80 };        /* minus its priority: the first byte of a ready job's key */
+enum { HOLT_JOB_HAS_TENANT = 0xff };  /* no rank: see the answer to a reserve, job_work.c */
 #define HOLT_JOB_NONE UINT64_MAX      /* as the number of a job, or as an age */
 
 struct holt_job_info {
@@ -32,7 +34,7 @@ struct holt_job_info {
   uint64_t at_ms;   /* the time of day that it waits for, since 1970; 0: none */
   uint64_t age_ms;  /* since it was first ready; HOLT_JOB_NONE: it was not, or not since version 3 */
   uint64_t holder;  /* the member that has its lease */
-  struct holt_buf key, id, error, traceback, body;
+  struct holt_buf key, id, tenant, error, traceback, body;
   struct holt_buf from; /* of a dead letter: the queue it was in */
 };
 
@@ -47,12 +49,46 @@ uint64_t holt_queue_first_of_key(const struct holt_object *queue, struct holt_bu
 /* For how long the queue still remembers an id; 0: it does not, or only as long as the job exists. */
 uint64_t holt_queue_remembers_ms(const struct holt_object *queue, struct holt_buf id, uint64_t now_ms);
 
+/* --- Stored options ------------------------------------------------------------------------------------ */
+
+/* Times are milliseconds, and rates are jobs in a thousand seconds. Logs contain these numbers. */
+enum holt_queue_option {
+  HOLT_OPTION_VISIBILITY,
+  HOLT_OPTION_TIMEOUT,
+  HOLT_OPTION_ATTEMPTS,
+  HOLT_OPTION_BACKOFF_MIN,
+  HOLT_OPTION_BACKOFF_MAX,
+  HOLT_OPTION_REMEMBER,
+  HOLT_OPTION_KEEP,
+  HOLT_OPTION_RATE,
+  HOLT_OPTION_TENANT_WORKERS,
+  HOLT_OPTION_TENANT_RATE,
+  HOLT_OPTION_DEAD /* the only text */
+};
+enum { HOLT_REMEMBER_USUAL_MS = 86400000 }; /* in a put it stands for the stored option, if there is one */
+enum { HOLT_RATE_SLACK_MS = 40 };           /* by so much a rate stretches each second: job_rate.c */
+
+/* The `pace` of a reserve is a rate, which holds unless one is stored. With this bit, from version 4 on, bits
+ * 32 to 62 are the stamp of the options that the worker knows, and the rate below them holds only for a queue
+ * without a stamp. */
+#define HOLT_PACE_HAS_STAMP (UINT64_C(1) << 63)
+
+struct holt_queue_settings {
+  uint64_t numbers[HOLT_OPTION_DEAD]; /* HOLT_JOB_NONE: not stored */
+  struct holt_buf dead;
+  uint32_t stamp; /* changes with the options; 0: the queue has never had any */
+};
+
+void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out);
+
 /* --- Figures: their cost does not depend on the number of jobs ----------------------------------------- */
 
 struct holt_queue_summary {
   uint64_t failing;  /* jobs whose last attempt failed, and that get another one */
   uint64_t failures; /* failed attempts that this member has applied since it loaded or cleared the queue */
   uint64_t age_ms;   /* of the oldest job, at most a second too high; 0: no job has an age */
+  uint64_t pause_ms; /* what is left of a pause that ends by itself; 0: there is no such pause */
+  uint64_t lasting;  /* items of its sides that outlast a clear */
   bool is_paused;
   bool has_failed; /* and these describe the last failed attempt: */
   uint64_t failed_number;
@@ -67,6 +103,25 @@ void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_
 /* How many dead letters of the queue `from` are in `queue`. */
 uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf from);
 
+/* How many ready jobs workers may take now as far as their tenants go; a pause or rate of the queue aside. */
+uint64_t holt_queue_available(const struct holt_object *queue);
+/* How many items there are for a command that takes one: those, or for a pop all that are ready. */
+uint64_t holt_queue_items_for(const struct holt_object *queue, struct holt_buf command);
+
+struct holt_tenant_summary {
+  uint64_t counts[HOLT_JOB_STATES], failing;
+  bool is_paused;
+};
+
+void holt_queue_tenant(const struct holt_object *queue, struct holt_buf tenant,
+                       struct holt_tenant_summary *out);
+/* As holt_queue_letters, of one tenant. */
+uint64_t holt_queue_tenant_letters(const struct holt_object *queue, struct holt_buf from,
+                                   struct holt_buf tenant);
+/* Call `each` for the paused tenants; `left_ms` 0: the pause has no end. Nothing is held meanwhile. */
+void holt_queue_paused_tenants(const struct holt_object *queue, uint64_t now_ms,
+                               void (*each)(void *arg, struct holt_buf tenant, uint64_t left_ms), void *arg);
+
 /* --- Views: all jobs as they were at one moment -------------------------------------------------------- */
 
 struct holt_queue_view;
@@ -79,7 +134,7 @@ struct holt_job_id {
 enum holt_view_step { HOLT_VIEW_END, HOLT_VIEW_FOUND, HOLT_VIEW_SKIPPED };
 
 /* A view of the jobs in `state`, or with 0 in all states. Jobs come in the order of their numbers; for
- * HOLT_JOB_READY in the order in which workers get them. It shares the queue's trees. Returned: the caller's.
+ * HOLT_JOB_READY in the order in which `pop` takes them. It shares the queue's trees. Returned: the caller's.
  */
 struct holt_queue_view *holt_queue_view_new(const struct holt_object *queue, int state, uint64_t now_ms);
 void holt_queue_view_free(struct holt_queue_view *view); /* NULL is nothing */

@@ -16,6 +16,7 @@ struct holt__run {
   bool is_silent;
   struct holt_writer *answer;                            /* NULL: no answer is needed */
   bool was_done;                                         /* the result of the previous operation */
+  size_t leased_bytes;                                   /* of the jobs in the answer */
   struct holt_object *objects[HOLT_COMMAND_OBJECTS_MAX]; /* NULL: it does not exist */
   uint8_t uses[HOLT_COMMAND_OBJECTS_MAX];                /* of each: enum use in collections.c */
 };

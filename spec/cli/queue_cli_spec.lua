@@ -26,6 +26,29 @@ describe("holt queue", function()
       return true]])
   end)
 
+  it("shows and changes the stored options, and pauses for a time", function()
+    local at = "--control=" .. node.control
+    assert.same({ 0, "attempts       1\nrate           0.5\ntenant-workers 4", "" },
+      { queue("options", "mail", "--rate", "0.5", "--tenant-workers", "4", at) })
+    assert.equal(0, (queue("options", "mail", "--rate", "none", "--tenant-workers", "none", "--job-timeout", "9", at)))
+    assert.same({ attempts = 1, timeout = 9 }, json.decode((select(2, queue("options", "mail", "--json", at)))))
+    assert.same({ 2, 2 }, { queue("options", "mail", "--rate", "fast", at), (queue("options", "mail", "--attempts", "0", at)) })
+    assert.equal(0, (queue("pause", "mail", "--seconds", "7200", at)))
+    assert.matches("paused   for %d", (select(2, queue("counts", "mail", at))))
+  end)
+
+  it("pauses, counts and resumes one tenant", function()
+    local at = "--control=" .. node.control
+    node:eval("return assert(mail:put('x', { tenant = 'acme', id = 'x', priority = 1 }))")
+    assert.same({ 0, "", "" }, { queue("pause", "mail", "--tenant", "acme", "--seconds", "3600", at) })
+    assert.same({ 0, "ready    1\nleased   0\ndelayed  0\nwaiting  0\ndead     0\nfailing  0\npaused   yes", "" },
+      { queue("counts", "mail", "--tenant", "acme", at) })
+    assert.equal("plain", node:eval("return mail:reserve().body"))
+    assert.same({ 0, 'x  0  tenant acme  "x"', "" }, { queue("peek", "mail", at) })
+    assert.same({ 0, "", "" }, { queue("resume", "mail", "--tenant", "acme", at) })
+    assert.equal("acme", node:eval("return mail:reserve().tenant"))
+  end)
+
   it("lists how many jobs of each state there are, and shows the next ones", function()
     local at = "--control=" .. node.control
     local code, out = queue("list", at)
@@ -156,7 +179,7 @@ describe("holt queue", function()
   end)
 
   it("says which verbs there are", function()
-    local verbs = "list, peek, retry, purge, pause, resume, counts, jobs, get, cancel, promote"
+    local verbs = "list, peek, retry, purge, pause, resume, counts, jobs, get, cancel, promote, options"
     local code, _, told = queue("lst")
     assert.same({ 2, "holt: queue: there is no verb 'lst', did you mean: holt queue list" }, { code, told })
     assert.same({ 2, "", "holt: queue: which verb? there are: " .. verbs }, { queue() })

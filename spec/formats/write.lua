@@ -38,9 +38,15 @@ if stock.destroy then -- from format 4 on
 end
 if arg[1] == "5" then
   local hooks = node:queue("hooks")
+  assert(node:queue("texts", { rate = 2.5, attempts = 3 }):ready(20) and node:queue("texts"):pause({ seconds = 1e9 }))
   assert(hooks:put("down"))
   assert(hooks:put("up"))
   assert(hooks:reserve()):nack({ delay = 0 })
+  local renders = node:queue("renders", { per_tenant = { workers = 2 } })
+  for i, tenant in ipairs({ "acme", "acme", "globex", "initech" }) do
+    assert(renders:put("page " .. i, { tenant = tenant }))
+  end
+  assert(renders:pause({ tenant = "initech" }))
 end
 local log = assert(node:journal("orders", { codec = "json" }))
 for i = 1, 20 do

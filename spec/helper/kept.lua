@@ -268,6 +268,28 @@ end, function(handle, values)
   same({ { body = values[1] } }, drain(handle, "body"))
 end)
 
+row("queue", "with stored options, and paused for a time", queue, function(handle, values)
+  assert(handle:put(values[1]) and handle:pause({ seconds = LONG }))
+  assert(handle:configure({ rate = 0.5, backoff = 0, dead = "gone\255", per_tenant = { workers = 4 } }))
+end, function(handle)
+  same({ attempts = 2, visibility = LONG, rate = 0.5, backoff = { min = 0, max = 300 }, dead = "gone\255", per_tenant = { workers = 4 } },
+    handle:options())
+  local counts = handle:counts()
+  same({ true, true }, { counts.is_paused, counts.resumes_in > LONG / 2 and counts.resumes_in <= LONG })
+end)
+
+row("queue", "with tenants, one of them paused", queue, function(handle, values)
+  for i, tenant in ipairs({ "a", "a", "\255ä", "held\255" }) do
+    assert(handle:put(values[i], { tenant = tenant }))
+  end
+  assert(handle:pause({ tenant = "held\255", seconds = LONG }) and handle:pause({ tenant = "idle" }))
+end, function(handle, values)
+  same({ { body = values[1], tenant = "a" }, { body = values[3], tenant = "\255ä" }, { body = values[2], tenant = "a" } },
+    drain(handle, "body", "tenant"))
+  assert(handle:counts({ tenant = "idle" }).is_paused and handle:resume({ tenant = "held\255" }))
+  same({ { body = values[4], tenant = "held\255" } }, drain(handle, "body", "tenant"))
+end)
+
 row("queue", "with dead letters", queue, function(handle, values)
   for i = 1, 2 do
     assert(handle:put(values[i], { key = "k", id = "id" .. i }))

@@ -31,6 +31,8 @@ local function reset(object)
   object.exists, object.fence = false, nil
   object.entries = {} -- of a map: by key
   object.jobs, object.ids, object.next, object.is_paused = {}, {}, 0, false -- of a queue
+  object.options = {} -- of a queue: those that only `configure` stores
+  object.lines, object.paused_tenants = {}, {}
   object.sum = 0 -- of a counter
 end
 
@@ -242,9 +244,34 @@ local function next_turn(world)
   return world.turn
 end
 
+local function line_of(job)
+  return job.priority .. " " .. (job.tenant or "")
+end
+
+---The ready jobs of a tenant and a priority are a line. It gets the last turn when it begins, and when it was `served`.
+local function update_lines(world, queue, served)
+  local lines = {}
+  for _, job in ipairs(ready_jobs(queue)) do
+    local line = line_of(job)
+    lines[line] = lines[line] or line ~= served and queue.lines[line] or next_turn(world)
+  end
+  queue.lines = lines
+end
+
+local function next_job(queue)
+  local best
+  for _, job in ipairs(filter(ready_jobs(queue), function(job) return not queue.paused_tenants[job.tenant or ""] end)) do
+    if not best or job.priority == best.priority and queue.lines[line_of(job)] < queue.lines[line_of(best)] then
+      best = job
+    end
+  end
+  return best
+end
+
 local function enter(world, queue, job)
   job.queue, job.number, job.turn = queue, queue.next, next_turn(world)
   queue.exists, queue.next, queue.jobs[#queue.jobs + 1], job.first_turn = true, queue.next + 1, job, job.turn
+  update_lines(world, queue)
   return job
 end
 
@@ -268,7 +295,7 @@ end
 local function view(queue, job)
   return job and { id = job.id or tostring(job.number), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
     state = job.queue == queue and state_of(queue, job) or "dead", priority = job.priority, attempts = job.attempts, error = job.error,
-    from = job.from, lease = job.lease }
+    from = job.from, lease = job.lease, tenant = job.tenant }
 end
 
 local function put(world, queue, given)
@@ -277,7 +304,7 @@ local function put(world, queue, given)
     return { is_duplicate = true, id = given.id, number = known.number }
   end
   local job = enter(world, queue, { body = given.body, id = given.id, key = given.key, priority = given.priority or 0, attempts = 0,
-    is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
+    tenant = given.tenant, is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
   if job.id then
     queue.ids[job.id] = { number = job.number }
   end
@@ -331,9 +358,14 @@ define("queue", "write", {
     if queue.dead and not queue.has_reserved[step.node] then -- the first reserve of a handle, also if there is no job
       world.by_name[queue.dead].exists, queue.has_reserved[step.node] = true, true
     end
-    for i, job in ipairs((first_of(ready_jobs(queue), queue.is_paused and 0 or step.count))) do
+    for i = 1, queue.is_paused and 0 or step.count or math.huge do
+      local job = next_job(queue)
+      if not job then
+        break
+      end
       job.lease, job.attempts = grant(world, queue, step), job.attempts + 1
       job.lease.job, job.lease.fence, jobs[i] = job, values.unknown(world.fences), view(queue, job)
+      update_lines(world, queue, line_of(job))
     end
     return { jobs = jobs }
   end,
@@ -384,6 +416,19 @@ define("queue", "write", {
     queue.exists, queue.is_paused = true, step.is_paused
     return {}
   end,
+  configure = function(_, queue, step)
+    queue.exists = true
+    for _, name in ipairs({ "timeout", "remember" }) do
+      if step.changes[name] ~= nil then
+        queue.options[name] = step.changes[name] or nil
+      end
+    end
+    return queue.options
+  end,
+  pause_tenant = function(_, queue, step)
+    queue.exists, queue.paused_tenants[step.tenant] = queue.exists or step.is_paused, step.is_paused
+    return {}
+  end,
   purge = function(_, queue)
     local count = #queue.jobs
     empty(queue)
@@ -409,10 +454,23 @@ define("queue", "read", {
     end
     return { jobs = jobs, has_more = has_more }
   end,
+  options = function(_, queue)
+    return queue.options
+  end,
   counts = function(world, queue)
     local counts = { ready = 0, leased = 0, delayed = 0, waiting = 0, failing = 0 }
     counts.dead, counts.is_paused = #letters_of(world, queue), queue.is_paused
     for _, job in ipairs(queue.jobs) do
+      local state = state_of(queue, job)
+      counts[state], counts.failing = counts[state] + 1, counts.failing + (job.is_failing and 1 or 0)
+    end
+    return counts
+  end,
+  tenant_counts = function(world, queue, step)
+    local function is_its(job) return job.tenant == step.tenant end
+    local counts = { ready = 0, leased = 0, delayed = 0, waiting = 0, failing = 0 }
+    counts.dead, counts.is_paused = #filter(letters_of(world, queue), is_its), queue.paused_tenants[step.tenant] or false
+    for _, job in ipairs(filter(queue.jobs, is_its)) do
       local state = state_of(queue, job)
       counts[state], counts.failing = counts[state] + 1, counts.failing + (job.is_failing and 1 or 0)
     end
@@ -439,7 +497,11 @@ local function run(world, step)
   if operation.kind and operation.kind ~= object.kind then
     return { error = "wrong_kind" }
   end
-  return operation.run(world, object, step)
+  local outcome = operation.run(world, object, step)
+  for _, other in ipairs(world.objects) do
+    update_lines(world, other)
+  end
+  return outcome
 end
 
 local function is_guard_broken(world, step)
@@ -504,7 +566,7 @@ function M.allows(world, step, may)
       return false
     end
   end
-  if step.op == "reserve" and object.dead and not may("write", object.dead) then
+  if (step.op == "reserve" or step.op == "configure") and object.dead and not may("write", object.dead) then
     return false
   elseif object.dead and LETTERS[step.op] and not may(LETTERS[step.op], object.dead) then
     return nil

@@ -195,7 +195,7 @@ end
 ---@return holt.Job|nil
 ---@return holt.Error? err The body cannot be decoded; the job was already reported as failed.
 function M.new(queue, bytes, asked, visibility)
-  local number, fence, attempts, key, id, from, err, traceback, encoded = core.job_of(bytes)
+  local number, fence, attempts, key, id, from, err, traceback, encoded, tenant = core.job_of(bytes)
   local job = setmetatable({
     queue = queue,
     number = number,
@@ -203,6 +203,7 @@ function M.new(queue, bytes, asked, visibility)
     attempts = attempts,
     key = key,
     id = id or tostring(number),
+    tenant = tenant,
     from = from,
     error = err,
     traceback = traceback,

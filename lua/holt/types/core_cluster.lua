@@ -183,6 +183,7 @@ function core.object_peek(box) end
 ---@return integer|nil count
 ---@return integer|holt.Error revision 0: the object does not exist yet.
 ---@return integer|nil beside The number of further items of the object: for a queue, jobs that are not ready, and ids.
+---@return integer|nil available Of a queue: its ready jobs, less those that the limits of their tenants hold back.
 function core.object_size(box, is_now) end
 
 ---@param box holt.Box
@@ -255,8 +256,8 @@ function core.object_select(box, keys, prefix, after, limit) end
 ---@type fun(op: integer, bytes: string): integer, integer, integer
 function core.result_of(op, bytes) end
 
----Number, fence, attempts, key, id, from, error, traceback and body in the result of a reserve.
----@type fun(bytes: string): integer, integer, integer, string?, string?, string?, string?, string?, string
+---Number, fence, attempts, key, id, from, error, traceback, body and tenant in the result of a reserve.
+---@type fun(bytes: string): integer, integer, integer, string?, string?, string?, string?, string?, string, string?
 function core.job_of(bytes) end
 
 ---@type fun(value: string): string
@@ -334,6 +335,7 @@ function core.object_past(box, since, prefix) end
 ---@field attempts integer
 ---@field key? string
 ---@field id? string
+---@field tenant? string
 ---@field from? string
 ---@field error? string
 ---@field traceback? string
@@ -346,6 +348,7 @@ function core.object_past(box, since, prefix) end
 ---@class holt.QueueFigures
 ---@field name string Only from `queue_figures`.
 ---@field ready integer
+---@field available? integer Of those, the jobs that no limit of their tenant holds back.
 ---@field waiting integer
 ---@field delayed integer
 ---@field leased integer
@@ -353,6 +356,10 @@ function core.object_past(box, since, prefix) end
 ---@field failures integer
 ---@field age_ms integer
 ---@field is_paused boolean
+---@field pause_ms? integer Until the pause ends by itself.
+---@field lasting? integer Items of its sides that outlast a clear.
+---@field stamp? integer Of its stored options; 0: it has none. Only from `object_jobs`, and from version 4 on.
+---@field settings? holt.QueueValues Those options.
 ---@field letters table<string, integer> The dead letters in it, by their original queue.
 ---@field failed? { number: integer, id?: string, error?: string }
 
@@ -366,7 +373,7 @@ function core.object_past(box, since, prefix) end
 ---@param name string
 ---@param state? string Without it all jobs, in the order of their numbers.
 ---@return holt.QueueView|nil view
----@return table|holt.Error|nil about kind, options, is_paused, next, size.
+---@return table|holt.Error|nil about kind, options, is_paused, paused_tenants, next, size.
 function core.queue_view(node, name, state) end
 
 ---The job with this id, else the one with this number.
@@ -391,6 +398,13 @@ function core.queue_first_of_key(node, name, key) end
 ---@return integer|nil ms For how long the queue still remembers the id; 0: it does not.
 ---@return holt.Error? err
 function core.queue_remembers(node, name, id) end
+
+---@param node holt.Node
+---@param name string
+---@param tenant string
+---@return holt.JobCounts|nil counts
+---@return holt.Error? err
+function core.queue_tenant(node, name, tenant) end
 
 ---@param node holt.Node
 ---@param most integer The first so many queues, and as many more that had a failure.

@@ -17,7 +17,7 @@ end
 ---The target and the body.
 local function render(request)
   local method, path, fields = table.unpack(request)
-  if method == "POST" or method == "PUT" then
+  if method == "POST" or method == "PUT" or method == "PATCH" then
     return "/v1" .. path, json.encode(fields)
   end
   local query = {}
@@ -94,13 +94,13 @@ end, function(o)
     entries = list(o.entries, function(e) return exactly({ key = e.key, value = e.value, revision = e.revision }, "key value") end) })
 end)
 form("watch", "map_watch", function(s, o)
-  return { "GET", ("/maps/%s/changes"):format(s.name), { since = s.revision.value, prefix = s.prefix ~= "" and s.prefix or nil },
+  return { "GET", ("/maps/%s/changes"):format(s.name), { since = s.revision.value, prefix = s.prefix },
     events = #(o.changes or {}) }
 end, function(o)
   return { 200, list(o.changes, function(c)
     return exactly({ type = c.type, key = c.key, value = c.value, revision = c.revision }, "key value")
   end) }
-end)
+end, { fits = function(s) return s.prefix ~= "" end })
 
 local function post(kind, action, s, fields)
   return { "POST", ("/%s/%s/%s"):format(kind, s.name, action), fields }
@@ -118,7 +118,8 @@ form("unlock", "lock_release", function(s) return post("locks", "release", s, { 
 for _, op in ipairs({ "put", "push" }) do
   form(op, "job_put", function(s)
     return post("queues", "jobs", s, { jobs = list(s.jobs, function(job)
-      return sent({ body = job.body, id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at }, "body")
+      return sent({ body = job.body, id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at,
+        tenant = job.tenant }, "body")
     end) })
   end, function(o, s)
     local duplicates = list(o.jobs, function(job) return job.is_duplicate end)
@@ -129,7 +130,7 @@ end
 form("reserve", "job_reserve", function(s) return post("queues", "reserve", s, { count = s.count, visibility = HOUR }) end, function(o)
   return ok({ jobs = list(o.jobs, function(job)
     return exactly({ lease = job.lease.text, fence = job.lease.fence, id = job.id, key = job.key, body = job.body,
-      attempts = job.attempts, error = job.error }, "body", "key error")
+      attempts = job.attempts, error = job.error, tenant = job.tenant }, "body", "key error tenant")
   end) })
 end)
 for _, op in ipairs({ "ack", "nack", "extend" }) do
@@ -141,7 +142,7 @@ end
 
 local function info(job)
   return exactly({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
-    attempts = job.attempts, key = job.key, error = job.error, from = job.from }, "body", "key error from")
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant }, "body", "key error from tenant")
 end
 
 local function steered(o)
@@ -156,11 +157,32 @@ end, function(o) return ok({ jobs = list(o.jobs, info), has_more = o.has_more })
 for _, op in ipairs({ "cancel", "promote" }) do
   form(op, "job_" .. op, function(s) return post("queues", op, s, { job = s.id }) end, steered, { needs_object = true })
 end
+
+local function stored(o)
+  return ok({ options = with({ timeout = o.timeout, remember = o.remember }, "timeout remember") })
+end
+
+form("options", "queue_options", function(s) return { "GET", ("/queues/%s/options"):format(s.name), { stale = s.is_local } } end, stored,
+  { needs_object = true })
+form("configure", "queue_configure", function(s) return { "PATCH", ("/queues/%s/options"):format(s.name), { options = s.changes } } end,
+  stored, { needs_object = true })
+for action, is_paused in pairs({ pause = true, resume = false }) do
+  form("pause", "queue_" .. action, function(s) return post("queues", action, s, {}) end,
+    function() return ok({ is_paused = is_paused }) end, { needs_object = true, fits = function(s) return s.is_paused == is_paused end })
+end
 form("retry", "job_retry", function(s) return post("queues", "retry", s, { job = s.id }) end,
   function(o) return o.count > 0 and ok({ count = 1 }) or M.failure("not_found") end,
   { needs_object = true, fits = function(s) return s.id ~= nil end })
 form("retry", "job_retry_all", function(s) return post("queues", "retry_all", s, {}) end, function(o) return ok({ count = o.count }) end,
   { needs_object = true, fits = function(s) return s.id == nil end })
+
+for _, verb in ipairs({ "pause", "resume" }) do
+  form("pause_tenant", "tenant_" .. verb, function(s) return post("queues", "tenant/" .. verb, s, { tenant = s.tenant }) end,
+    function() return ok({}) end, { needs_object = true, fits = function(s) return s.is_paused == (verb == "pause") end })
+end
+form("tenant_counts", "tenant_counts", function(s)
+  return { "GET", ("/queues/%s/tenant"):format(s.name), { tenant = s.tenant, stale = s.is_local } }
+end, function(o) return ok(o) end, { needs_object = true })
 
 form("add", "counter_add", function(s) return post("counters", "add", s, { amount = s.amount }) end,
   function(o) return ok({ value = o.sum }) end)

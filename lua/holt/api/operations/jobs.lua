@@ -15,7 +15,7 @@ local AT_MAX = 1e11 -- seconds; a later time is one in milliseconds
 local NAME = schema.text("The name of the queue.", 255)
 local BODY, ID = { description = "Any JSON value but null." }, "The id that it was put with, else its number."
 local LEASES = schema.list("The leases, as reserve gave them.", schema.text("", 64), 1, BATCH_MAX)
-local VISIBILITY = schema.seconds("Seconds from now until the lease ends. Default: as the script has opened the queue, else 30.", 0.05)
+local VISIBILITY = schema.seconds("Seconds from now until the lease ends. Default: the stored option of the queue, else 30.", 0.05)
 local LOST = schema.object({ lost = schema.list("The leases that had ended. If all had, the status is 409.", schema.text("")) }, "lost")
 
 ---A record has its answer before the commit. So a job without an id gets a UUID, and duplicates are added to the record afterwards.
@@ -33,7 +33,7 @@ local function put(call, request)
   must(once.commit(call, queue, { ids = ids, duplicates = not may_be_duplicate and duplicates or nil }, function(t)
     for i, job in ipairs(request.jobs) do
       receipts[i] = t:put(queue, job.body, { id = ids[i], remember = not job.id and 0 or nil, key = job.key, delay = job.delay,
-        at = job.at, priority = job.priority })
+        at = job.at, priority = job.priority, tenant = job.tenant })
     end
   end))
   for i, receipt in ipairs(receipts) do
@@ -54,14 +54,16 @@ local function reserve(call, request)
   local taken = call:wait(request.wait, function(seconds)
     return (must(queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility })))
   end)
+  local dead = queue:dead_letter_queue() -- the options may have changed during the wait
   for i, job in ipairs(taken or {}) do
-    if call.has_left then
+    if call.has_left or dead and not call:may("dead_letters", dead) then
       job:give_back()
     else
       list[i] = { lease = job:detach(), id = job.id, key = job.key, body = job.body, attempts = job.attempts, fence = job.fence,
-        error = job.error }
+        error = job.error, tenant = job.tenant }
     end
   end
+  call:reach("dead_letters", dead)
   return { jobs = list }
 end
 
@@ -118,6 +120,7 @@ return {
       body = BODY,
       id = schema.text("A job whose id the queue has, or remembers, is not put again.", 1024),
       key = schema.text("Jobs of one key run one at a time, in order.", 1024),
+      tenant = schema.text("Within a priority, tenants take turns.", 255),
       delay = schema.seconds("Seconds until it is ready.", 0),
       at = schema.seconds("In place of `delay`: when it is ready, in seconds since 1970.", 0, AT_MAX),
       priority = schema.integer("The highest go first. Default 0.", -100, 100),
@@ -135,7 +138,7 @@ return {
     answer = schema.object({ jobs = schema.list("Empty if there is none.", schema.object({
       lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
       attempts = schema.integer("This one included."), fence = schema.integer("Rises with each lease."),
-      error = schema.bytes("Why the last attempt failed."),
+      error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
     }, "lease", "id", "body", "attempts", "fence")) }, "jobs"),
     run = reserve,
   },
@@ -164,6 +167,9 @@ return {
     request = schema.object({ name = NAME, leases = LEASES, visibility = VISIBILITY }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
+      if not request.visibility then
+        must(call:open("queue", request):options()) -- the handle learns the present default
+      end
       return finish(call, request, "extend", request.visibility)
     end,
   },

@@ -34,15 +34,16 @@ local FIELDS = {}
 for sort, names in pairs({
   map_head = "object* kind options",
   record_head = "object* kind options",
-  queue_head = "object* kind options next paused",
+  queue_head = "object* kind options next paused resumes_in settings dead*",
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
-  job = "item* priority key* group* id* remember delay at number state attempts age from* error* traceback*",
+  job = "item* priority key* group* id* tenant* remember delay at number state attempts age from* error* traceback*",
   id = "remembered* number remember",
+  pause = "paused_tenant* seconds",
 }) do
   local known = {}
-  for name, star in names:gmatch("(%l+)(%*?)") do
+  for name, star in names:gmatch("([%l_]+)(%*?)") do
     known[#known + 1], known[name], known[name .. "64"] = name, true, star == "*" or nil
   end
   FIELDS[sort] = known
@@ -177,6 +178,15 @@ function Reader:head(line)
     end
     local is_paused, next = switch(line, "paused"), option(line, "next")
     items = { pack("clear"), is_paused ~= nil and pack("pause", nil, nil, is_paused and 1 or 0) or nil }
+    local more = { settings = line.settings, resumes_in = line.resumes_in }
+    if type(more.settings) == "table" and has(line, "dead") then -- a name that is not UTF-8
+      more.settings.dead = bytes(line, "dead", field.RAW)
+    end
+    local problem = contents.settings_problem(name, more)
+    if problem then
+      wrong("%s", problem)
+    end
+    items[#items + 1] = (more.settings or more.resumes_in) and pack("settings", core.msgpack_encode(more)) or nil
     of.last = next and pack("skip", nil, nil, next)
   end
   self.of, self.objects[name] = of, of
@@ -213,6 +223,15 @@ function Reader:remembered(line)
   return { remember > 0 and pack("remember", nil, nil, option(line, "number"), contents.ms(remember), nil, id) or nil }
 end
 
+---@private
+---@param line table
+---@return string[]
+function Reader:paused_tenant(line)
+  self:name_unknown(line, "pause")
+  local tenant = option(line, "paused_tenant", "tenant") or wrong('"paused_tenant" is the name of a tenant')
+  return { pack("pause_tenant", nil, nil, contents.ms(option(line, "seconds")), nil, tenant) }
+end
+
 -- A line with "number" is a job of an export, whose id has a line of its own if it is remembered. Any other is treated as `put` would.
 ---@private
 ---@param line table
@@ -238,7 +257,7 @@ function Reader:job(line, of)
     end
     self.ids[job.id], remember = true, remember or contents.REMEMBER
   end
-  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback)
+  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.tenant)
   if is_put and not next(job) then
     return { pack("push", nil, body) }
   elseif is_put and (not job.id or remember == contents.REMEMBER) then
@@ -285,6 +304,8 @@ function Reader:parse(text)
     return self:entry(line, of)
   elseif has(line, "remembered") and not has(line, "item") then
     return self:remembered(line)
+  elseif has(line, "paused_tenant") and not has(line, "item") then
+    return self:paused_tenant(line)
   end
   return self:job(line, of --[[@as holt.ImportedObject]])
 end
