@@ -64,11 +64,22 @@ static void set_letters(void *arg, struct holt_buf from) {
   lua_rawset(origins->L, -3);
 }
 
+static void set_flow(lua_State *L, const struct holt_object *queue, uint64_t unattended_ms) {
+  const struct holt_queue_flow *flow = holt_queue_flow(queue);
+  set_integer(L, "finished", flow->finished);
+  set_integer(L, "waits", flow->waits.count);
+  set_integer(L, "waited_ms", flow->waits.sum_ms);
+  set_integer(L, "runs", flow->runs.count);
+  set_integer(L, "ran_ms", flow->runs.sum_ms);
+  set_integer(L, "unattended_ms", unattended_ms);
+}
+
 /* { ready, waiting, delayed, leased, failing, failures, age_ms, is_paused, letters = { origin = n },
- * failed = { number, id, error } } */
-static void push_figures(lua_State *L, const struct holt_object *queue, uint64_t now_ms) {
-  uint64_t counts[HOLT_JOB_STATES];
-  lua_createtable(L, 0, 12);
+ * failed = { number, id, error } }, and the fields of set_flow */
+static void push_figures(lua_State *L, const struct holt_object *queue, struct holt_cluster *cluster) {
+  uint64_t counts[HOLT_JOB_STATES], now_ms = holt_cluster_clock_ms(cluster);
+  lua_createtable(L, 0, 16);
+  set_flow(L, queue, holt_queue_unattended_ms(holt_cluster_collections(cluster), queue, now_ms));
   lua_newtable(L);
   holt_queue_count(queue, counts, set_letters, &(struct origins){L, queue});
   lua_setfield(L, -2, "letters");
@@ -103,7 +114,7 @@ static int l_object_jobs(lua_State *L) {
   if (rc != 0)
     return rc == HOLT_EAGAIN ? holt__object_await(L, object, l_object_jobs, 2) : holt_lua_fail(L, &err);
   const struct holt_object *queue = there != NULL ? there : &nothing;
-  push_figures(L, queue, holt_cluster_clock_ms(holt__open_cluster(object->node, NULL)));
+  push_figures(L, queue, holt__open_cluster(object->node, NULL));
   lua_newtable(L);
   struct holt_cursor cursor;
   struct holt_job_info job;
@@ -115,6 +126,17 @@ static int l_object_jobs(lua_State *L) {
     lua_rawseti(L, -2, i);
   }
   return 2;
+}
+
+static void set_times(lua_State *L, const char *name, const struct holt_job_times *times) {
+  lua_createtable(L, HOLT_JOB_TIME_BOUNDS + 1, 1);
+  for (int i = 0; i <= HOLT_JOB_TIME_BOUNDS; i++) {
+    lua_pushinteger(L, (lua_Integer)times->buckets[i]);
+    lua_rawseti(L, -2, i + 1);
+  }
+  lua_pushnumber(L, (double)times->sum_ms / 1000);
+  lua_setfield(L, -2, "sum");
+  lua_setfield(L, -2, name);
 }
 
 static bool has_failed(const struct holt_object *queue) {
@@ -139,7 +161,7 @@ static int l_queue_figures(lua_State *L) {
   for (size_t i = 0; count / 2 < most && (queue = holt_collections_at(all, i)) != NULL; i++) {
     if (queue->kind != HOLT_KIND_QUEUE || (count >= most && !has_failed(queue))) continue;
     if (from.data != NULL && holt_queue_letters(queue, from) == 0) continue;
-    push_figures(L, queue, holt_cluster_clock_ms(cluster));
+    push_figures(L, queue, cluster);
     set_text(L, "name", holt_buf_text(queue->name));
     lua_rawseti(L, -2, ++count);
   }
@@ -208,6 +230,25 @@ static int l_queue_remembers(lua_State *L) {
   if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
   lua_pushinteger(L, queue != NULL ? (lua_Integer)holt_queue_remembers_ms(queue, id, now_ms) : 0);
   return 1;
+}
+
+/* queue_times(node, name) -> { wait = { count, …, sum = seconds }, run = the same }, { bound in seconds, … }
+ * | nil; at a member */
+static int l_queue_times(lua_State *L) {
+  const struct holt_object *queue;
+  uint64_t now_ms;
+  struct holt_err err;
+  if (holt__has_readers(holt__node_of(L, 1)) || find_queue(L, &queue, &now_ms, &err) != 0 || queue == NULL)
+    return 0;
+  lua_createtable(L, 0, 2);
+  set_times(L, "wait", &holt_queue_flow(queue)->waits);
+  set_times(L, "run", &holt_queue_flow(queue)->runs);
+  lua_createtable(L, HOLT_JOB_TIME_BOUNDS, 0);
+  for (int i = 0; i < HOLT_JOB_TIME_BOUNDS; i++) {
+    lua_pushnumber(L, holt_job_time_bounds_ms[i] / 1e3);
+    lua_rawseti(L, -2, i + 1);
+  }
+  return 2;
 }
 
 /* queue_view(node, name, state) -> view, { kind, options, is_paused, next, size } | nil | nil, err */
@@ -306,6 +347,7 @@ void holt__binding_jobs(lua_State *L) {
                                        {"queue_first_of_key", l_queue_first_of_key},
                                        {"queue_job", l_queue_job},
                                        {"queue_remembers", l_queue_remembers},
+                                       {"queue_times", l_queue_times},
                                        {"queue_view", l_queue_view},
                                        {NULL, NULL}};
   luaL_newmetatable(L, VIEW);

@@ -102,6 +102,7 @@ static int io_persist(void *arg, const struct holt_raft_persist *persist) {
 
 static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   struct holt_cluster *c = arg;
+  holt_collections_set_replaying(c->machine.collections, !holt_cluster_has_state(c));
   holt__machine_apply(&c->machine, entry, &c->applied);
   c->deadlines += c->applied.deadlines;
   c->applied_ms = holt__cluster_now(c);

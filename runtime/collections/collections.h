@@ -55,6 +55,7 @@ struct holt_object {
   uint64_t due_ms;                /* the first of them; 0: none */
   struct holt_tree index;         /* what a kind derives from the above; in no snapshot and no hash */
   uint64_t tallies[HOLT_TALLIES]; /* the same */
+  struct holt_queue_flow *flow;   /* owned; NULL: nothing has passed through it. See job_flow.c */
   uint64_t identity, items_hash;  /* the machine's own: parts of the state's hash */
   uint32_t watchers;              /* how many want its changes told: see holt_collections_on_change */
   uint64_t lineage;               /* see holt_object_lineage */

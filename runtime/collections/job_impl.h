@@ -2,6 +2,7 @@
  *
  *   job_record.c  the bytes of jobs and ids; no other file knows them
  *   job_index.c   what is derived from them: counts, ages, the last error
+ *   job_flow.c    what has passed through the queue, for monitors
  *   job_alarm.c   jobs that wait for a time of day
  *   jobs.c        the moves between states, and deadlines
  *   job_work.c    the operations of producers and workers
@@ -112,6 +113,18 @@ struct holt_item *holt__index_seek(const struct holt_object *queue, struct holt_
 /* An item of the queue was loaded from a snapshot: `side` as in struct holt__kind. */
 void holt__index_restored(struct holt_collections *c, struct holt_object *queue, int side,
                           const struct holt_item *item);
+
+/* --- job_flow.c ---------------------------------------------------------------------------------------- */
+
+/* Jobs may have become free for workers: the time without a worker begins anew. */
+void holt__flow_stir(const struct holt_collections *c, struct holt_object *queue);
+void holt__flow_put(struct holt_object *queue);
+/* A ready job is about to be leased or popped. */
+void holt__flow_taken(const struct holt_collections *c, struct holt_object *queue,
+                      const struct holt__job *job, enum holt_queue_use use);
+/* A lease ends. `started_ms` 0: its start is unknown. */
+void holt__flow_ran(const struct holt_collections *c, struct holt_object *queue, uint64_t started_ms);
+void holt__flow_finished(const struct holt_collections *c, struct holt_object *queue);
 
 /* --- job_alarm.c --------------------------------------------------------------------------------------- */
 

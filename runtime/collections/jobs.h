@@ -67,6 +67,36 @@ void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_
 /* How many dead letters of the queue `from` are in `queue`. */
 uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf from);
 
+/* --- Flow: what has passed through a queue at this member (job_flow.c) --------------------------------- */
+
+enum { HOLT_JOB_TIME_BOUNDS = 12 };
+/* The longest time of each bucket; one more bucket has no bound. */
+extern const uint32_t holt_job_time_bounds_ms[HOLT_JOB_TIME_BOUNDS];
+
+struct holt_job_times {
+  uint64_t count, sum_ms, buckets[HOLT_JOB_TIME_BOUNDS + 1];
+};
+
+/* By the last pop or reserve; before the first, by a put. */
+enum holt_queue_use { HOLT_USE_UNKNOWN, HOLT_USE_ITEMS, HOLT_USE_JOBS };
+
+struct holt_queue_flow {
+  uint64_t finished;           /* jobs that were acknowledged or popped */
+  struct holt_job_times waits; /* from ready until taken, for each attempt */
+  struct holt_job_times runs;  /* from the reserve until the lease ended, in any way but a cancel */
+  uint64_t stirred_ms;         /* the last time that workers acted, or that jobs became free for them */
+  enum holt_queue_use use;
+};
+
+/* Returned: never NULL; borrowed until the next command. */
+const struct holt_queue_flow *holt_queue_flow(const struct holt_object *queue);
+/* For how long a worker could have taken a job of the queue, while none did and none had a lease. 0 for a
+ * queue that holds dead letters, or whose items are popped. */
+uint64_t holt_queue_unattended_ms(const struct holt_collections *c, const struct holt_object *queue,
+                                  uint64_t now_ms);
+/* Whether the next entries are from before this member started: no figure counts them. */
+void holt_collections_set_replaying(struct holt_collections *c, bool is_replaying);
+
 /* --- Views: all jobs as they were at one moment -------------------------------------------------------- */
 
 struct holt_queue_view;

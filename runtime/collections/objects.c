@@ -139,6 +139,7 @@ static void bury_trees(struct holt_object *object, struct holt_grave *grave) {
 
 static void object_free(struct holt_object *object) {
   free((void *)(uintptr_t)object->options.data);
+  free(object->flow);
   free(object);
 }
 

@@ -18,6 +18,8 @@ static void pop(struct holt__run *run, struct holt_object *queue, const struct h
   if (!first) return;
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
+  holt__flow_taken(run->c, queue, &job, HOLT_USE_ITEMS);
+  holt__flow_finished(run->c, queue);
   holt__job_consume(run, queue, &job);
   holt__job_close(&job);
 }

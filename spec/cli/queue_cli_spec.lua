@@ -58,6 +58,14 @@ describe("holt queue", function()
     assert.equal(0, node:eval("return require('holt.core').object_jobs(mail[1]).leased"))
   end)
 
+  it("tells what has passed through a queue, and its workers", function()
+    local at = "--control=" .. node.control
+    node:eval("fast = node:queue('fast') assert(fast:put(1)) fast:work({ workers = 2 }, function() end)")
+    node:wait_for("node:queues()[1].finished == 1 and node:queues()[1].idle_workers == 2")
+    assert.matches("\nfinished 1\nwaited   %d+ m?s on average\nran      %d+ m?s on average\nworkers  0 busy, 2 idle at this member$",
+      (select(2, queue("counts", "fast", at))))
+  end)
+
   it("counts, lists, shows, promotes and cancels jobs", function()
     local at = "--control=" .. node.control
     local counts = json.decode((select(2, queue("counts", "mail", "--json", at))))
@@ -165,5 +173,23 @@ describe("holt queue", function()
       assert.equal(0, ok)
       assert.matches("^Examples:\n  holt queue " .. verb, out)
     end
+  end)
+end)
+
+describe("holt schedules", function()
+  it("lists the schedules of a node that is in no cluster", function()
+    local node = nodes.start({ name = "alone", script = [[
+      local node = require("holt").node {}
+      node:every({ interval = 1, id = "tick" }, function(due) last = due end)
+      node:every("0 0 29 2 *", { id = "leap\27" }, print)]] })
+    local function list(...)
+      local program = nodes.holt("schedules", "--control", node.control, ...)
+      assert.equal(0, program:wait())
+      return program:output("stdout")
+    end
+    local first = node:wait_for("last")
+    assert.matches("^last +next .*\n%- +%d+%-02%-29T00:00:00Z  %- +leap\\27 %(0 0 29 2 %* utc%)\n%S+Z  %S+Z  alone +tick", list())
+    local tick = json.decode(list("--json"):match("\n(.*)"))
+    assert.is_true(tick.last >= first and tick.next > tick.last)
   end)
 end)

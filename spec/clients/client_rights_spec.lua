@@ -134,6 +134,11 @@ describe("a client that may use only some queues", function()
       keys("issue", "cron", "use shop", "write holt.schedules", "write holt.schedule.report"))
     cron:wait_for("has_run")
     assert.equal("denied", code_of(cron, "node:queue('holt.schedule.other.dead'):put(1)"))
+    local function list(...)
+      return run("schedules", "--connect", hub:address(), keys("issue", ...))
+    end
+    assert.matches("cron +report %(every 1 s%)$", (select(2, list("viewer", "use shop", "read holt.schedules"))))
+    assert.matches("may not read 'holt.schedules'", (select(3, list("guest", "use shop", "read mail"))))
   end)
 end)
 

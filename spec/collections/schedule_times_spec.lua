@@ -51,6 +51,34 @@ describe("a simulated schedule", function()
     local first = changed // 30 * 30 + 30
     assert.same({ first, first + 30, first + 60 }, { table.unpack(s:eval(1, "return dues"), 1, 3) })
   end)
+
+  test.sim("is listed with its last and next run, in its zone, and with the first run that it has missed", ALONE, function(s)
+    local list = "return require('holt.api').perform(node, 'schedule_list', {})"
+    s:ready()
+    assert.same({}, s:eval(1, list))
+    s:eval(1, "plan('@yearly', { id = 'a', zone = 'Asia/Tokyo' }) poll = plan(nil, { id = 'b', interval = 100 })")
+    s:run(250)
+    local last, year = s:eval(1, "poll:close() return dues[#dues], os.date('!*t').year")
+    local yearly, poll = table.unpack(s:eval(1, list))
+    assert.same({ id = "a", plan = "0 0 1 1 * Asia/Tokyo", next = yearly.next }, yearly)
+    assert.equal(year .. "-12-31 15:00", os.date("!%F %R", yearly.next))
+    assert.same({ id = "b", plan = "every 100 s", last = last, node = "n1", next = last + 100 }, poll)
+    s:run(200)
+    assert.equal(last + 100, s:eval(1, list)[2].missed)
+  end)
+
+  local PAIR = { script = ALONE.script, nodes = 1, clients = 1, seeds = 1 }
+  test.sim("warns once when another node has other times under its id", PAIR, function(s)
+    s:ready()
+    s:eval("n1", "plan(nil, { id = 'sweep', interval = 2 }) plan(nil, { id = 'same', interval = 2 })")
+    s:run(1)
+    s:eval("c1", "plan(nil, { id = 'sweep', interval = 3 }) plan(nil, { id = 'same', interval = 2 })")
+    s:run(30)
+    for name, words in pairs({ n1 = "'every 2 s' here, but 'every 3 s'", c1 = "'every 3 s' here, but 'every 2 s'" }) do
+      assert.matches("schedule 'sweep' is " .. words, s:output(name))
+      assert.equal(1, select(2, s:output(name):gsub("its own id", "")))
+    end
+  end)
 end)
 
 describe("a schedule", function()

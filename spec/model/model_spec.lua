@@ -19,6 +19,7 @@ local NO_MODEL = {
   call_send = "calls are not shared objects",
   journal_append = "journals are not in the cluster's log",
   journal_read = "journals are not in the cluster's log",
+  schedule_list = "it is about times of day",
   object_member = "it is about the membership",
   object_quota = "it is about the whole state",
   object_transfer = "it carries exports and backups, in a form that is not public",

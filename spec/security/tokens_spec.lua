@@ -83,7 +83,8 @@ end)
 describe("a port with tokens", function()
   local PATHS = { "/status", "/metrics", "/ready", "/health", "/dashboard", "/dashboard/state", "/dashboard/objects",
     "/dashboard/object?kind=map&name=customers", "/dashboard/object?kind=queue&name=pay", "/dashboard/object?kind=queue&name=pay.dead",
-    "/dashboard/object?kind=queue&name=mail" }
+    "/dashboard/object?kind=queue&name=mail", "/dashboard/jobs?name=pay", "/dashboard/jobs?name=pay&state=dead",
+    "/dashboard/job?name=pay&id=1", "/dashboard/job?name=pay.dead&id=0", "/dashboard/job?name=mail&id=1" }
   local SECRETS = { "private address", "body of mail", "body of pay", "error of mail", "error of pay", "error of a handler" }
   local url
 

@@ -121,7 +121,7 @@ local function print_cluster(status)
   end
 end
 
--- A line for each of the first queues that have jobs, or are paused.
+-- A line for each of the first queues that have jobs or idle workers, or are paused.
 local function print_queues(queues)
   local count = 0
   for _, queue in ipairs(queues) do
@@ -130,6 +130,8 @@ local function print_queues(queues)
       words[#words + 1] = queue[state] > 0 and ("%d %s"):format(queue[state], state) or nil
     end
     words[#words + 1] = queue.oldest >= 1 and "oldest " .. jobs.span(queue.oldest) or nil
+    local idle = queue.idle_workers or 0
+    words[#words + 1] = idle > 0 and ("%d idle worker%s here"):format(idle, idle > 1 and "s" or "") or nil
     words = lists.joined(words, jobs.notes(queue))
     local is_failing = queue.failing + queue.dead > 0
     count = count + (#words > 0 and 1 or 0)
@@ -139,7 +141,7 @@ local function print_queues(queues)
     end
   end
   if count > QUEUES_MAX then
-    term.print(("queues   %d have jobs; holt queue list shows all"):format(count))
+    term.print(("queues   %d are in use; holt queue list shows all"):format(count))
   end
 end
 

@@ -27,6 +27,9 @@ M.STATES = { "ready", "leased", "delayed", "waiting", "dead" }
 ---What a list of jobs can be limited to: a state, or the failing jobs, which can be in several states.
 M.FILTERS = { "ready", "leased", "delayed", "waiting", "dead", "failing" }
 
+---Seconds after which ready jobs that nobody takes count as without a worker.
+M.UNATTENDED = 15
+
 local GET_RULES = { or_bytes = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local JOBS_RULES = tables.merged(GET_RULES, { state = { "string", values = M.FILTERS } })
 local STEER_RULES = { timeout = { "seconds" } }
@@ -53,10 +56,20 @@ local function counts_of(figures)
     dead = 0,
     failing = figures.failing,
     failures = figures.failures,
+    finished = figures.finished,
+    waits = figures.finished and { count = figures.waits, seconds = figures.waited_ms / 1000 },
+    runs = figures.finished and { count = figures.runs, seconds = figures.ran_ms / 1000 },
+    unattended = figures.finished and figures.unattended_ms / 1000,
     oldest = figures.age_ms / 1000,
     is_paused = figures.is_paused,
     last_error = failed and (failed.error or ""),
   }
+end
+
+---@param counts holt.JobCounts
+---@return boolean
+function M.lacks_worker(counts)
+  return (counts.unattended or 0) >= M.UNATTENDED
 end
 
 -- Count the dead letters that `holder` has of the queue `name`. After a restart they are all that tells its last error.
@@ -80,6 +93,7 @@ local function overview(node, most)
   for i, figures in ipairs(found) do
     list[i] = counts_of(figures)
     list[i].name, list[i].letters, by_name[figures.name] = figures.name, figures.letters, list[i]
+    list[i].idle_workers = node.backend.idle_workers(node, figures.name)
   end
   for _, holder in ipairs(found) do
     for name in pairs(holder.letters) do

@@ -41,6 +41,12 @@ function Line:room()
   return (size < self.width and size or self.width) - self.turns
 end
 
+---How many tasks wait for an item, ask for one, or are held back.
+---@return integer
+function Line:idle()
+  return self.waiting + self.turns
+end
+
 ---There may be an item: wake a task.
 function Line:wake()
   if self.waiting > 0 and self:room() > 0 then

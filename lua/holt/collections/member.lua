@@ -102,6 +102,16 @@ function M.line(queue, rate)
   return require("holt.collections.line").new(queue, rate)
 end
 
+---How many tasks of this node and of its clients wait for a job of a queue. A client gives nil.
+---@type fun(node: holt.Node, name: string): integer|nil
+function M.idle_workers(node, name)
+  local count = require("holt.collections.serving.queues").idle_workers(node, name)
+  for _, queue in ipairs(require("holt.collections.registry").open_objects(node, "queue", name)) do
+    count = count + (queue --[[@as table]]).job_line:idle()
+  end
+  return count
+end
+
 ---A place in a line before that of the log, for a request for a lock. A member waits in the log alone.
 ---@type fun(door: holt.Door, limit: integer): holt.LockPlace|nil
 function M.place() end

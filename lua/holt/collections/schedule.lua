@@ -8,6 +8,7 @@
 --   between the two steps nor queued twice.
 -- - Missed due times (no member was running, or none claimed it within LATE seconds): skipped, run once, or all run, by `missed`.
 -- - The map also has the plan (text and zone, or interval) and when it last changed: a plan misses nothing from before that.
+--   `is_new` marks an entry whose `due` is the first start, and no claim.
 -- @module holt.collections.schedule
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
@@ -51,10 +52,11 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private node holt.Node
 ---@field private due holt.Due
 ---@field private plan string What decides the due times, as a text.
+---@field private rival? string The other plan of its id that the log has named.
 ---@field private began integer When the script made it.
 ---@field private runs table<table, true> The claim and the run under way.
 ---@field private owner any The run of the script that made it.
----@field private claimed? { due: integer } Outside a cluster: the newest claimed due time.
+---@field private claimed? { due: integer, is_new?: boolean } Outside a cluster: the newest claimed due time.
 ---@field private ran? { from: integer, to: number } The due time and the end of the last run at this node.
 local Schedule = {}
 Schedule.__index = Schedule
@@ -79,8 +81,19 @@ local function announce(self, found)
   if self.is_announced or found.plan == self.plan then
     return found
   end
-  local entry = { due = found.due, node = found.node, plan = self.plan, since = found.plan and self.began }
+  local entry = { due = found.due, node = found.node, is_new = found.is_new, plan = self.plan, since = found.plan and self.began }
   return self.node.backend.await_schedule(self.map, self.id, found) and self.map:update_if(self.id, entry, found) and entry or nil
+end
+
+-- Another plan was written after this one, so both are in use. Warn once for each.
+---@param self holt.Schedule
+---@param found { plan?: string }
+local function warn_of_rival(self, found)
+  if self.is_announced and not self.is_closed and found.plan and found.plan ~= self.plan and found.plan ~= self.rival then
+    self.rival = found.plan
+    core.log("warn", ("%s: schedule '%s' is '%s' here, but '%s' at another node, and only one of them runs at a due time; unless a "
+      .. "deploy is changing it, give each its own id"):format(self.node.name, self.id, self.plan, found.plan))
+  end
 end
 
 -- The newest claimed due time. At the first start it is the present, so that no earlier due time counts as missed.
@@ -94,13 +107,14 @@ local function last_of(self)
   elseif not found and not self.node.backend.await_schedule(self.map, self.id, {}) then
     return nil
   elseif not found then
-    local first = { due = math.floor(core.wall()), node = self.node.name, plan = self.plan }
+    local first = { due = math.floor(core.wall()), node = self.node.name, plan = self.plan, is_new = true }
     local done, there = self.map:insert(self.id, first)
     if done == nil then
       return nil, there
     end
     found = done and first or there
   end
+  warn_of_rival(self, found)
   self.found = announce(self, found)
   if not self.found then
     return nil
@@ -113,7 +127,7 @@ end
 local function claim(self, due)
   if not self.map then
     local is_first = due > self.claimed.due
-    self.claimed.due = math.max(due, self.claimed.due)
+    self.claimed.due, self.claimed.is_new = math.max(due, self.claimed.due), nil
     return is_first
   end
   local claimed = { due = due, node = self.node.name, plan = self.plan }
@@ -233,7 +247,7 @@ local function inherit(self, namesakes)
       return other.claimed
     end
   end
-  return { due = self.began }
+  return { due = self.began, is_new = true }
 end
 
 -- True if the same run of the script has an open schedule with this id, which competes for the same due times.
@@ -379,6 +393,62 @@ local function warn_of_slips(self, given, is_twice, level)
   if given.interval and self.offset_of then
     warn("option 'zone' has no effect on an interval, which counts from 1970 in UTC; give a text such as \"0 0 * * *\"")
   end
+end
+
+--- Listing -----------------------------------------------------------------------------------------------------------
+
+---@class holt.ScheduleInfo Times are in seconds since 1970.
+---@field id string
+---@field plan? string
+---@field last? integer The newest due time that was claimed.
+---@field node? string The node that claimed it.
+---@field next? integer
+---@field missed? integer The first due time since then, if no node has claimed it in time.
+
+-- The reverse of the field `plan`. Gives nothing for a plan or a zone that this node cannot read.
+---@param plan string
+---@return holt.Due|nil
+---@return function? offset_of
+local function read_plan(plan)
+  local interval = math.tointeger(tonumber(plan:match("^every ([1-9]%d*) s$")) or 0.5)
+  if interval then
+    return { interval = interval }
+  end
+  local text, name = plan:match("^(.*) (%S+)$")
+  local is_known, offset_of = pcall(zone_of, name, 0)
+  return text and is_known and cron.parse(text) or nil, offset_of
+end
+
+---What an entry of the map says about its schedule.
+---@param id string
+---@param entry { due: integer, node?: string, plan?: string, since?: integer, is_new?: boolean }
+---@return holt.ScheduleInfo
+function M.describe(id, entry)
+  local plan = type(entry.plan) == "string" and entry.plan or nil
+  local info, now, due, offset_of = { id = id, plan = plan }, core.wall(), read_plan(plan or "")
+  local is_off_plan = due and not entry.since and cron.next(due, entry.due - 1, offset_of) ~= entry.due -- an older holt sets no `is_new`
+  if not (entry.is_new or is_off_plan) then
+    info.last, info.node = entry.due, entry.node
+  end
+  if due then
+    local first = cron.next(due, math.max(entry.due, math.tointeger(entry.since or 0) or 0), offset_of)
+    info.next = cron.next(due, math.max(now, entry.due), offset_of)
+    info.missed = first and now - first > LATE and first or nil
+  end
+  return info
+end
+
+---The open schedules of a node that is in no cluster.
+---@param node holt.Node
+---@return holt.ScheduleInfo[]
+function M.of_node(node)
+  local list = {}
+  for id, namesakes in pairs(opened[node] or {}) do
+    for _, one in ipairs(namesakes --[[@as table[] ]]) do
+      list[#list + 1] = M.describe(id, { due = one.claimed.due, is_new = one.claimed.is_new, node = node.name, plan = one.plan })
+    end
+  end
+  return list
 end
 
 ---See node:every.

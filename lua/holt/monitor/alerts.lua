@@ -1,6 +1,7 @@
 --- What needs a person's attention at a node, each with the advice of `holt explain`.
 -- @module holt.monitor.alerts
 local WAY_OUT = require("holt.util.advice")
+local backlog = require("holt.collections.backlog")
 local core = require("holt.core")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
@@ -18,6 +19,8 @@ local ADVICE = { -- of alerts that are no error codes
   near_quota = "At the quota, writes that grow the state are refused. Remove entries, start workers, or raise the quota: "
     .. "`holt member quota SIZE` (docs/run/full-state.md).",
   small_member = "This member may run out of memory. Give it more, or lower the quota (docs/run/full-state.md).",
+  no_worker = ("No worker has taken or held a job for %d s. Start one; or look into the workers' logs, and at the queue's name and "
+    .. "their rights."):format(backlog.UNATTENDED),
   failing_jobs = "They are tried again after their back-off. `holt queue jobs QUEUE` shows each with its error.",
   dead_letters = "They have used up their attempts. `holt queue jobs QUEUE --state dead` shows them, "
     .. "`holt queue retry QUEUE` puts them back.",
@@ -47,8 +50,11 @@ local function of_quota(add, cluster, has_refused)
   end
 end
 
-local function of_queue(add, queue)
+local function of_queue(add, queue, has_quorum)
   local name, why = queue.name, (queue.last_error or "") ~= "" and "; the last error: " .. queue.last_error or ""
+  if has_quorum and backlog.lacks_worker(queue) then
+    add("warning", "no_worker", "Queue '%s' has %d ready job%s and no worker", name, queue.ready, queue.ready > 1 and "s" or "")
+  end
   if queue.failing > 0 then
     add("warning", "failing_jobs", "Queue '%s' has %d failing job%s%s", name, queue.failing, queue.failing > 1 and "s" or "", why)
   end
@@ -121,7 +127,7 @@ return function(node, status, seen, rules)
     end
   end
   for _, queue in ipairs(status.queues or {}) do
-    of_queue(add, queue)
+    of_queue(add, queue, status.cluster.quorum)
   end
   journals.alert(add, has_risen, status.journals)
   return list

@@ -1,7 +1,8 @@
---- The routes of the dashboard: the page, the state that it polls, and a look into objects.
+--- The routes of the dashboard: the page, the state that it polls, and a look into objects and jobs.
 -- @module holt.monitor.dashboard
 local alerts = require("holt.monitor.alerts")
 local api = require("holt.api")
+local backlog = require("holt.collections.backlog")
 local core = require("holt.core")
 local inspect = require("holt.monitor.inspect")
 local json = require("holt.json")
@@ -12,6 +13,7 @@ local schema = require("holt.api.schema")
 local show = require("holt.util.show")
 
 local LISTED_MAX, ROWS_MAX, SEARCHED_MAX, TEXT_MAX = 100, 50, 10000, 500
+local BODY_MAX, BRIEF_MAX = 8000, 80 -- bytes of a text of one job, and of a body in a list
 local QUEUES_MAX, OLD = 20, 60 -- rows of the table of jobs; seconds from which a job counts as old
 local LAG_EVERY = 0.5 -- seconds between two questions to the leader
 local NO_STORE = { ["Cache-Control"] = "no-store" }
@@ -83,8 +85,11 @@ end
 -- The queues that need attention come first, then those with old jobs.
 local function queues_of(status)
   local all, list = status.queues, json.array()
+  for _, queue in ipairs(all) do
+    queue.lacks_worker = backlog.lacks_worker(queue)
+  end
   table.sort(all, function(a, b)
-    local a_fails, b_fails = a.failing + a.dead > 0, b.failing + b.dead > 0
+    local a_fails, b_fails = a.failing + a.dead > 0 or a.lacks_worker, b.failing + b.dead > 0 or b.lacks_worker
     if a_fails ~= b_fails then
       return a_fails
     elseif (a.oldest >= OLD) ~= (b.oldest >= OLD) then
@@ -126,9 +131,15 @@ local function objects(node, word, rules)
   return { list = list, count = count }
 end
 
+---@param text string
+---@param most integer Bytes.
+---@return string
+local function cut(text, most)
+  return show.utf8(#text > most and text:sub(1, most):gsub("[\xC0-\xFF][\x80-\xBF]*$", "") .. "…" or text)
+end
+
 local function text_of(value)
-  local text = show.text(value, { is_plain = true })
-  return show.utf8(#text > TEXT_MAX and text:sub(1, TEXT_MAX):gsub("[\xC0-\xFF][\x80-\xBF]*$", "") .. "…" or text)
+  return cut(show.text(value, { is_plain = true }), TEXT_MAX)
 end
 
 local function rows_of(handle, word)
@@ -163,17 +174,72 @@ local LOOK = {
   end,
 }
 
-local function look(node, query, rules)
-  local function may(right, name)
-    return rules:allow(right, name)
+---@alias holt.AskOperation fun(operation: holt.api.Operation, request: table): any
+
+---@param ask holt.AskOperation
+---@param query table<string, string>
+---@return table
+local function object_page(ask, query)
+  return ask(LOOK, { name = query.name, find = query.find, stale = true })
+end
+
+--- Jobs ---------------------------------------------------------------------------------------------------------------
+
+-- A field of an answer of the API as a text: a string as it is, unless `is_value`; anything else in JSON.
+---@param value any
+---@param most integer
+---@param is_value? boolean
+---@return string|nil
+local function field_text(value, most, is_value)
+  local text = not is_value and (type(value) == "table" and value.text or value) or value ~= nil and jsonable.encode(value)
+  return text and cut(text, most) or nil
+end
+
+---@param ask holt.AskOperation
+---@param query table<string, string>
+---@return table
+local function jobs_page(ask, query)
+  local request = { name = query.name, state = query.state ~= "" and query.state or nil, count = ROWS_MAX, stale = true }
+  local found, rows = ask(api.by_name.job_list, request), json.array()
+  for i, job in ipairs(found.jobs) do
+    rows[i] = { id = field_text(job.id, math.maxinteger), number = job.id_exact and job.number, queue = field_text(job.queue, TEXT_MAX),
+      state = job.state, tenant = field_text(job.tenant, TEXT_MAX), attempts = job.attempts, body = field_text(job.body, BRIEF_MAX, true) }
   end
-  local caller = { timeout = 1, is_shell = true, may = rules ~= privacy.ALL and may or nil }
-  local ok, result = pcall(api.run, node, LOOK, { name = query.name, find = query.find, stale = true }, caller)
-  if ok then
-    return 200, result, NO_STORE
+  return { rows = rows, note = found.has_more and ("The first %d jobs."):format(#rows) or nil }
+end
+
+---@param ask holt.AskOperation
+---@param query table<string, string> With `number` for a job whose id is no UTF-8.
+---@return table
+local function job_page(ask, query)
+  local job = ask(api.by_name.job_get, { name = query.name, job = tonumber(query.number or "") or query.id, stale = true })
+  for _, field in ipairs({ "id", "queue", "key", "tenant", "from", "error", "traceback" }) do
+    job[field] = field_text(job[field], BODY_MAX)
   end
-  local err = jsonable.error(result)
-  return err.code == "denied" and 403 or 200, { rows = json.array(), note = show.utf8(err.message) }, NO_STORE
+  job.body, job.body_exact = field_text(job.body, BODY_MAX, true), nil
+  return { job = job }
+end
+
+--- Routes -------------------------------------------------------------------------------------------------------------
+
+-- The handler of a page that runs operations with the rights of its visitor. An error becomes a note.
+---@param node holt.Node
+---@param page fun(ask: holt.AskOperation, query: table<string, string>): table
+---@return function
+local function looking(node, page)
+  return function(request, rules)
+    local function may(right, name)
+      return rules:allow(right, name)
+    end
+    local ok, result = pcall(page, function(operation, fields)
+      return api.run(node, operation, fields, { timeout = 1, is_shell = true, may = rules ~= privacy.ALL and may or nil })
+    end, request.query)
+    if ok then
+      return 200, result, NO_STORE
+    end
+    local err = jsonable.error(result)
+    return err.code == "denied" and 403 or 200, { rows = json.array(), note = show.utf8(err.message) }, NO_STORE
+  end
 end
 
 ---The handlers, by path. Each gets the request, and the rules of its visitor.
@@ -195,8 +261,8 @@ return function(node)
     ["/dashboard/objects"] = function(request, rules)
       return 200, objects(node, request.query.find or "", rules), NO_STORE
     end,
-    ["/dashboard/object"] = function(request, rules)
-      return look(node, request.query, rules)
-    end,
+    ["/dashboard/object"] = looking(node, object_page),
+    ["/dashboard/jobs"] = looking(node, jobs_page),
+    ["/dashboard/job"] = looking(node, job_page),
   }
 end

@@ -25,8 +25,12 @@ polyline { fill: none; stroke: var(--accent); stroke-width: 2; vector-effect: no
 table { width: 100%; margin-bottom: 10px; border-collapse: collapse; font-variant-numeric: tabular-nums }
 th { color: var(--dim); font-weight: normal; text-align: left } td { border-top: 1px solid var(--line); vertical-align: top }
 th, td { min-width: 4em; padding: 5px 8px 5px 0 } #rows td { font: 13px/1.5 ui-monospace, monospace }
-#jobs div, #of-journals div { overflow-x: auto } #queues :is(th, td) { white-space: nowrap }
-#queues td:first-child { min-width: 9em; white-space: normal } #queues td:last-child { min-width: 26em; white-space: normal }
+:is(#jobs, #of-journals, #of-queue, #of-job) div { overflow-x: auto } #queues :is(th, td) { white-space: nowrap }
+#queues td:first-child { min-width: 9em; white-space: normal } #queues td:last-child { min-width: 16em; white-space: normal }
+#job td:first-child { width: 7em; color: var(--dim) } #job td:last-child { white-space: pre-wrap } code { font-size: 13px }
+:is(#job-list, #history) :is(th, td:not(:first-child, :last-child)) { white-space: nowrap }
+:is(#job-list, #history) td:last-child { min-width: 10em } form { display: flex; gap: 8px; align-items: baseline }
+select { padding: 7px; border: 1px solid var(--line); border-radius: 5px; background: var(--card); font: inherit }
 input { width: 100%; margin-bottom: 6px; padding: 7px; border: 1px solid var(--line); border-radius: 5px; background: none; font: inherit }
 button { padding: 0; border: 0; background: none; color: var(--accent); font: inherit; text-align: left; cursor: pointer;
   text-decoration: underline }
@@ -54,6 +58,19 @@ local PAGE = [[
   <div id="alerts"></div>
   <div id="charts"></div>
   <section id="jobs" hidden><h2>Jobs</h2><div><table id="queues"></table></div><p id="queues-note" class="dim"></p></section>
+  <section id="of-queue" hidden>
+    <h2 id="queue"></h2><p id="queue-options" class="dim"></p>
+    <form id="find-job">
+      <select id="job-state" aria-label="State of the jobs">
+        <option value="">all but dead<option>ready<option>leased<option>delayed<option>waiting<option>failing<option>dead
+      </select>
+      <input id="job-id" type="search" placeholder="Id of a job" aria-label="Id of a job"><button>Show</button>
+    </form>
+    <div><table id="job-list"></table></div><p id="job-list-note" class="dim"></p>
+  </section>
+  <section id="of-job" hidden>
+    <h2 id="job-title"></h2><p id="job-note" class="dim"></p><table id="job"></table><div><table id="history"></table></div>
+  </section>
   <section id="of-journals" hidden><h2>Journals</h2><div><table id="journals"></table></div></section>
   <section><h2>Topology</h2><svg id="graph" viewBox="0 0 400 280" role="img" aria-label="Nodes and their links"></svg></section>
   <section>

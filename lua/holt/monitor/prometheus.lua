@@ -10,6 +10,7 @@ local peers_of = require("holt.monitor.peers")
 local privacy = require("holt.monitor.privacy")
 
 local OBJECTS_MAX = 10000 -- with a series each; holt_objects counts all
+local TIMED_MAX = 200 -- queues whose histograms have buckets
 
 -- Each: the name without holt_, the field that has its value, the help. Names of counters end with _total.
 local STATS = {
@@ -67,7 +68,15 @@ local QUEUES = {
   { "queue_failing_jobs", "failing", "Jobs whose last attempt failed, and that get another one." },
   { "queue_failures_total", "failures", "Failed attempts of jobs." },
   { "queue_oldest_job_age_seconds", "oldest", "Since the oldest job of the queue was first ready." },
+  { "queue_finished_jobs_total", "finished", "Jobs of the whole queue that were acknowledged or popped." },
+  { "queue_busy_workers", "leased", "Leases that are held in the whole cluster, by scripts, clients and users of the API." },
+  { "queue_idle_workers", "idle_workers", "Workers that wait at this member: its own, its clients' and long polls. Sum over members." },
+  { "queue_unattended_seconds", "unattended", "For how long jobs have been free to take, while no worker took or held one." },
   { "queue_paused", "is_paused", "Whether the queue is paused." },
+}
+local QUEUE_TIMES = {
+  { "wait", "From when a job was ready until it was taken, for each attempt." },
+  { "run", "From the reserve of a job until its lease ended, for each attempt." },
 }
 local HISTOGRAMS = {
   { "event", "From emit until the handler ended, without the time on the wire." },
@@ -122,9 +131,34 @@ local function put_objects(out, node)
   end
 end
 
+-- Only queues that a job was taken from have histograms; beyond TIMED_MAX of them, one bucket.
+---@param out string[]
+---@param node holt.Node
+---@param list holt.JobCounts[]
+local function put_queue_times(out, node, list)
+  local timed = {}
+  for _, counts in ipairs(list) do
+    local waits, runs = assert(counts.waits), assert(counts.runs)
+    if waits.count + runs.count > 0 then
+      local label, times, bounds = metric.label("queue", counts.name), core.queue_times(node, assert(counts.name))
+      if #timed >= TIMED_MAX then
+        times, bounds = { wait = { waits.count, sum = waits.seconds }, run = { runs.count, sum = runs.seconds } }, {}
+      end
+      timed[#timed + 1] = { label = label, times = times, bounds = bounds }
+    end
+  end
+  for _, kind in ipairs(timed[1] and QUEUE_TIMES or {}) do
+    local name = ("holt_queue_%s_duration_seconds"):format(kind[1])
+    metric.put_head(out, name, "histogram", kind[2])
+    for _, queue in ipairs(timed) do
+      metric.put_histogram(out, name, queue.label, queue.times[kind[1]], queue.bounds)
+    end
+  end
+end
+
 local function put_queues(out, node, rules)
-  local queues, states, last_errors = {}, {}, {}
-  for _, counts in ipairs(backlog.brief(node)) do
+  local list, queues, states, last_errors = backlog.brief(node), {}, {}, {}
+  for _, counts in ipairs(list) do
     local label = metric.label("queue", counts.name)
     queues[label] = counts
     for _, state in ipairs(backlog.STATES) do
@@ -136,6 +170,7 @@ local function put_queues(out, node, rules)
   end
   put(out, { { "queue_jobs", 1, "Jobs of a queue by state; dead ones are in its dead letter queue." } }, states)
   put(out, QUEUES, queues)
+  put_queue_times(out, node, list)
   put(out, { { "queue_last_error_info", 1, "The last error of a queue that has failing or dead jobs." } }, last_errors)
 end
 

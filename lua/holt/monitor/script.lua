@@ -2,7 +2,7 @@
 -- @module holt.monitor.script
 return [==[
 "use strict";
-const STATE_MS = 250, OBJECTS_MS = 1000, ANSWER_MS = 2000, POINTS = 60, DRAWN_MAX = 60;
+const STATE_MS = 250, OBJECTS_MS = 1000, ANSWER_MS = 2000, POINTS = 60, FLOW_S = 10, DRAWN_MAX = 60;
 const SVG = new Set(["svg", "polyline", "line", "circle", "text", "title"]);
 const $ = id => document.getElementById(id);
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 }).format;
@@ -35,7 +35,7 @@ const table = (id, head, rows) => show(id, row("th", rows.length ? head : ["None
 async function get(path, query = {}) {
   const url = `${location.origin}${location.pathname}/${path}?${new URLSearchParams(query)}`;
   const response = await fetch(url, { signal: AbortSignal.timeout(ANSWER_MS) });
-  if (!response.ok && !(path === "object" && response.status === 403)) throw new Error(`status ${response.status}`);
+  if (!response.ok && !(query.name && response.status === 403)) throw new Error(`status ${response.status}`);
   return response.json(); // an object that is denied has a note
 }
 
@@ -99,14 +99,31 @@ function span(seconds) {
   return `${Math.round(seconds / size)} ${unit}`;
 }
 
-function showQueues({ list, count }) {
+const duration = seconds => seconds < 2 ? `${Math.round(seconds * 1000)} ms` : span(seconds);
+const timeText = seconds => new Date(seconds * 1000).toLocaleString("sv");
+let flows = [];
+
+// The rate and the mean times of a queue, since the oldest state that is kept.
+function flowOf(queue, now) {
+  const first = flows.find(({ queues }) => queues.get(queue.name)?.finished <= queue.finished), then = first.queues.get(queue.name);
+  const mean = (a, b) => b.count > a.count ? duration((b.seconds - a.seconds) / (b.count - a.count)) : null;
+  return [now - first.now >= 1 ? short((queue.finished - then.finished) / (now - first.now)) : null, mean(then.waits, queue.waits),
+    mean(then.runs, queue.runs)];
+}
+
+function showQueues({ queues: { list, count }, now, boot }) {
   const alarming = number => number > 0 ? marked("warning", number) : number;
+  flows = [...flows.filter(flow => flow.boot === boot && now - flow.now <= FLOW_S),
+    { boot, now, queues: new Map(list.map(queue => [queue.name, queue])) }];
   $("jobs").hidden = count === 0;
-  table("queues", ["queue", "ready", "leased", "delayed", "waiting", "failing", "dead", "oldest", "last error"], list.map(queue => [
-    queue.name + (queue.is_paused ? " (paused)" : ""), queue.ready, queue.leased, queue.delayed, queue.waiting, alarming(queue.failing),
-    alarming(queue.dead), queue.oldest > 0 ? span(queue.oldest) : null,
+  const head = ["queue", "ready", "leased", "delayed", "waiting", "failing", "dead", "oldest", "jobs/s", "waited", "ran", "workers"];
+  table("queues", [...head, "last error"], list.map(queue => [
+    make("span", {}, make("button", { "data-queue": queue.name }, queue.name), queue.is_paused ? " (paused)" : ""), queue.ready,
+    queue.leased, queue.delayed, queue.waiting, alarming(queue.failing), alarming(queue.dead), queue.oldest > 0 ? span(queue.oldest) : null,
+    ...flowOf(queue, now), queue.lacks_worker ? marked("warning", "none") : `${queue.leased} busy, ${queue.idle_workers} idle`,
     queue.last_error ? marked(queue.failing + queue.dead > 0 ? "warning" : "dim", queue.last_error) : null]));
-  show("queues-note", list.length < count ? `${list.length} of ${count} queues; holt queue list shows all.` : "");
+  show("queues-note", (list.length < count ? `${list.length} of ${count} queues; holt queue list shows all. ` : "")
+    + `Rates and mean times cover ${FLOW_S} s. Idle workers are those at this member and its clients; all else is of the whole cluster.`);
 }
 
 function showJournals(journals) {
@@ -149,7 +166,7 @@ function showState(state) {
   table("groups", ["group", "patterns"], state.groups.map(group => [group.name, group.patterns.join(", ")]));
   table("links", ["peer", "state", "buffered", "dropped"], state.links.filter(link => link.from === state.name).sort(by("to")).map(link => [
     link.to, link.up ? marked("good", "up") : marked("error", "down"), link.buffered, link.dropped]));
-  showQueues(state.queues);
+  showQueues(state);
   showJournals(state.journals);
   showGraph(state, leader);
   showCharts(state);
@@ -172,6 +189,49 @@ async function showObjects() {
   table("rows", jobs ? ["place", "item"] : ["key", "value"], rows);
 }
 
+let queueName, opened;
+
+// Only on demand: the search for a state may pass over all jobs.
+async function showJobList() {
+  const name = queueName, state = $("job-state").value, { rows, note, options } = await get("jobs", { name, state });
+  if (name !== queueName || state !== $("job-state").value) return;
+  const hasTenants = rows.some(job => job.tenant), tenant = cell => hasTenants ? [cell] : [];
+  $("of-queue").hidden = false;
+  show("queue", `Jobs of ${name}`);
+  show("queue-options", options ? `Stored options: ${options}` : "");
+  table("job-list", ["id", "state", ...tenant("tenant"), "attempts", "body"], rows.map(job => [
+    make("button", { "data-name": job.queue, "data-id": job.id, "data-number": job.number ?? "" }, job.id), job.state,
+    ...tenant(job.tenant), job.attempts, make("code", {}, job.body)]));
+  show("job-list-note", note ?? "");
+}
+
+async function showJob() {
+  const asked = opened;
+  if (!asked) return;
+  const { job = {}, note } = await get("job", asked);
+  if (asked !== opened) return;
+  const code = text => text && make("code", {}, text), after = (words, seconds) => seconds && `${words} ${span(seconds)}`;
+  const fields = {
+    state: job.state, holder: job.holder, lease: after("ends in", job.lease), ready: job.at ? timeText(job.at) : after("in", job.delay),
+    tenant: job.tenant, key: job.key, priority: job.priority || null, attempts: job.attempts, age: job.age && span(job.age),
+    from: job.from, body: code(job.body), result: code(job.result), error: job.error, traceback: code(job.traceback),
+  };
+  $("of-job").hidden = false;
+  $("history").hidden = !job.history?.length;
+  show("job-title", `Job ${asked.id} of ${asked.name}`);
+  show("job-note", note ?? "");
+  show("job", ...Object.entries(fields).filter(([, value]) => value != null).map(cells => row("td", cells)));
+  table("history", ["attempt by", "started", "ran", "error"], (job.history ?? []).map(attempt =>
+    [attempt.by, attempt.started && timeText(attempt.started), attempt.duration == null ? null : duration(attempt.duration), attempt.error]));
+}
+
+async function openJob(job) {
+  opened = job;
+  await showJob();
+  $("of-job").scrollIntoView({ block: "nearest" });
+}
+
+const refreshJob = () => showJob().catch(() => {});
 const refreshObjects = () => showObjects().catch(() => {}); // refreshState tells of a node that is gone
 
 async function refreshState() {
@@ -196,7 +256,21 @@ $("objects").addEventListener("click", async ({ target }) => {
   await refreshObjects();
   $("object").scrollIntoView({ block: "nearest" });
 });
+$("queues").addEventListener("click", async ({ target }) => {
+  if (!target.dataset.queue) return;
+  queueName = target.dataset.queue;
+  await showJobList();
+  $("of-queue").scrollIntoView({ block: "nearest" });
+});
+$("job-list").addEventListener("click", ({ target }) => target.dataset.name && openJob({ ...target.dataset }));
+$("job-state").addEventListener("change", showJobList);
+$("find-job").addEventListener("submit", event => {
+  event.preventDefault();
+  if ($("job-id").value) openJob({ name: queueName, id: $("job-id").value });
+  else showJobList();
+});
 document.addEventListener("input", refreshObjects);
 repeat(refreshState, STATE_MS);
 repeat(refreshObjects, OBJECTS_MS);
+repeat(refreshJob, OBJECTS_MS);
 ]==]

@@ -351,6 +351,12 @@ function core.object_past(box, since, prefix) end
 ---@field leased integer
 ---@field failing integer
 ---@field failures integer
+---@field finished? integer This and the next five: see job_flow.c. A member of an earlier release gives none.
+---@field waits integer
+---@field waited_ms integer
+---@field runs integer
+---@field ran_ms integer
+---@field unattended_ms integer
 ---@field age_ms integer
 ---@field is_paused boolean
 ---@field letters table<string, integer> The dead letters in it, by their original queue.
@@ -391,6 +397,13 @@ function core.queue_first_of_key(node, name, key) end
 ---@return integer|nil ms For how long the queue still remembers the id; 0: it does not.
 ---@return holt.Error? err
 function core.queue_remembers(node, name, id) end
+
+---The histograms of a queue at a member.
+---@param node holt.Node
+---@param name string
+---@return { wait: table, run: table }|nil histograms
+---@return number[] bounds In seconds.
+function core.queue_times(node, name) end
 
 ---@param node holt.Node
 ---@param most integer The first so many queues, and as many more that had a failure.

@@ -92,6 +92,11 @@ function Job:detach() end
 ---@field dead integer Its dead letters, in any queue.
 ---@field failing integer Jobs whose last attempt failed, and that get another one. Each also counts in its state.
 ---@field failures integer Failed attempts. This member counts them from when it loaded or cleared the queue.
+---@field finished? integer Jobs that were acknowledged or popped, since this member started or got a snapshot.
+---@field waits? { count: integer, seconds: number } Since then: how often a job was taken, and the sum of the times for which it was ready.
+---@field runs? { count: integer, seconds: number } Since then: how many leases have ended, and the sum of their durations.
+---@field unattended? number Seconds for which jobs have been free to take, while no worker in the cluster took or held one.
+---@field idle_workers? integer Workers that wait for a job at this member or its clients. Only in a member's `status()` and `queues()`.
 ---@field oldest number The highest `age` of a job in the queue, to within a second; 0 if none has one.
 ---@field last_error string|nil Why the last failed attempt failed.
 ---@field is_paused boolean

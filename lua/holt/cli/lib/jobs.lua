@@ -1,5 +1,6 @@
 --- Jobs and the counts of queues, in words for a terminal.
 -- @module holt.cli.lib.jobs
+local backlog = require("holt.collections.backlog")
 local json = require("holt.json")
 local show = require("holt.util.show")
 
@@ -23,6 +24,14 @@ function M.span(seconds)
     end
   end
   return ("%.0f s"):format(seconds)
+end
+
+---The mean of some times, if there are any.
+---@param times? { count: integer, seconds: number }
+---@return string|nil
+function M.mean(times)
+  local mean = times and times.count > 0 and times.seconds / times.count
+  return mean and (mean < 2 and ("%.0f ms"):format(1000 * mean) or M.span(mean)) .. " on average" or nil
 end
 
 ---The state of a job in words, with the time that belongs to it.
@@ -60,6 +69,9 @@ function M.notes(counts)
   local notes = { counts.is_paused and "paused" or nil }
   if (counts.failing or 0) > 0 then
     notes[#notes + 1] = ("%d failing"):format(counts.failing)
+  end
+  if backlog.lacks_worker(counts) then
+    notes[#notes + 1] = "no worker for " .. M.span(counts.unattended)
   end
   return notes
 end

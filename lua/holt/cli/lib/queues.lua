@@ -8,7 +8,8 @@ local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.verbs")
 
 local harmless, print_json = jobs.text, verbs.print_json
-local COUNT_FIELDS = { "ready", "leased", "delayed", "waiting", "dead", "failing", "oldest", "paused", "error" }
+local COUNT_FIELDS = { "ready", "leased", "delayed", "waiting", "dead", "failing", "oldest", "paused", "finished", "waited", "ran",
+  "workers", "error" }
 local JOB_FIELDS = { "id", "number", "state", "priority", "key", "attempts", "age", "from", "body", "error" }
 local AS_OBJECT, AS_BEFORE = { "json", help = "print it as a JSON object" }, { "json", help = "print the job as it was before" }
 
@@ -36,7 +37,8 @@ M.list = {
 }
 
 M.counts = {
-  summary = "Print how many jobs a queue has in each state, how many are failing, the age of the oldest, and the last error.",
+  summary = "Print how many jobs a queue has in each state, how many are failing, the age of the oldest, its workers, and the last "
+    .. "error. Finished jobs and their times count from the start of the member.",
   examples = {
     { "holt queue counts mail --node n1", "one figure a line" },
     { "holt queue counts mail --json --node n1 | jq .oldest", "for programs; the age is in seconds" },
@@ -51,6 +53,9 @@ M.counts = {
     end
     counts.oldest, counts.paused = counts.oldest and jobs.span(counts.oldest), counts.is_paused and "yes" or "no"
     counts.error = counts.last_error and harmless(counts.last_error)
+    counts.waited, counts.ran = jobs.mean(counts.waits), jobs.mean(counts.runs)
+    counts.workers = backlog.lacks_worker(counts) and "none for " .. jobs.span(counts.unattended)
+      or counts.idle_workers and ("%d busy, %d idle at this member"):format(counts.leased, counts.idle_workers)
     for _, field in ipairs(COUNT_FIELDS) do
       if counts[field] then
         term.print(("%-8s %s"):format(field, counts[field]))

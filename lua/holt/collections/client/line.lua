@@ -1,6 +1,7 @@
 --- The tasks of a client's handle that wait for items of its queue: holt.collections.line without the queue's changes.
 --
 -- - One question to the member stands for all waiting tasks. Its reply is a grant of turns, for those that have waited longest.
+-- - The number of waiting tasks has changed: the question is asked anew within RECOUNT, because the member counts idle workers by it.
 -- - The last turn of a grant has ended: the member is told, and gives what is left to other clients.
 -- - The last claim got an item: the next task claims without a turn.
 -- - The member refuses the question: each task gets a turn after a pause, and its claim says what is wrong.
@@ -13,6 +14,7 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local PATIENCE = 3600 -- seconds until the question is asked anew
+local RECOUNT = 1 -- seconds
 local PAUSE = 0.2 -- seconds after a refusal
 
 local serial = 0
@@ -23,10 +25,12 @@ local serial = 0
 ---@field package rate integer
 ---@field package waiters holt.WaitQueue
 ---@field package is_busy boolean
----@field package asking? { task: holt.Task, id?: integer } The open question.
+---@field package asking? holt.Asking The open question.
 ---@field package offer? holt.Grant Of the task that has just left `wait`.
 local Line = {}
 Line.__index = Line
+
+---@alias holt.Asking { task: holt.Task, id?: integer, count?: integer, recount?: holt.Task }
 
 ---Closing it ends one of its turns.
 ---@class holt.Grant
@@ -56,7 +60,7 @@ end
 Grant.__close = end_turn
 
 ---@param self holt.ClientLine
----@param asking { id?: integer }
+---@param asking holt.Asking
 local function ask_for_turns(self, asking)
   local node = self.queue.node
   if not self.is_rarely_used then -- or each job that meets a fresh client would wait for a session
@@ -64,7 +68,7 @@ local function ask_for_turns(self, asking)
   end
   while self.asking == asking and self.waiters.first do
     serial = serial + 1
-    asking.id = serial
+    asking.id, asking.count = serial, self.waiters.count
     local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, self.waiters.count)
     if (count or 0) == 0 and not (err and err.code == "timeout") then
       core.sleep(PAUSE)
@@ -80,16 +84,50 @@ local function ask_for_turns(self, asking)
   end
 end
 
+---@param line holt.ClientLine
+local function begin_asking(line)
+  line.asking = {}
+  line.asking.task = core.go_quiet(ask_for_turns, line, line.asking)
+end
+
+---@param line holt.ClientLine
+---@param asking holt.Asking
+local function withdraw(line, asking)
+  line.asking = nil
+  asking.task:cancel()
+  if asking.recount then
+    asking.recount:cancel()
+  end
+  if asking.id then -- a grant may be on its way
+    tell_finished(line, asking.id, 0)
+  end
+end
+
+---@param line holt.ClientLine
+---@param asking holt.Asking
+local function recount(line, asking)
+  core.sleep(RECOUNT)
+  asking.recount = nil
+  if line.asking == asking and asking.count ~= line.waiters.count then
+    withdraw(line, asking)
+    begin_asking(line)
+  end
+end
+
+-- A task begins or ends to wait beside others.
+---@param line holt.ClientLine
+---@param asking holt.Asking
+local function recount_soon(line, asking)
+  if asking.count and not asking.recount and line.rate >= 0 then
+    asking.recount = core.go_quiet(recount, line, asking)
+  end
+end
+
 -- Withdraw the question once no task waits.
 ---@param line holt.ClientLine
 local function leave(line)
-  local asking = line.asking
-  if asking and not line.waiters.first then
-    line.asking = nil
-    asking.task:cancel()
-    if asking.id then -- a grant may be on its way
-      tell_finished(line, asking.id, 0)
-    end
+  if line.asking then
+    (line.waiters.first and recount_soon or withdraw)(line, line.asking)
   end
 end
 
@@ -114,9 +152,10 @@ function Line:wait(deadline, is_over)
     return true
   end
   local _ <close> = defer(leave, self)
-  if not self.asking then
-    self.asking = {}
-    self.asking.task = core.go_quiet(ask_for_turns, self, self.asking)
+  if self.asking then
+    recount_soon(self, self.asking)
+  else
+    begin_asking(self)
   end
   local grant = self.waiters:wait(deadline, { is_over = is_over })
   if grant and not self.queue.closed and not (is_over and is_over()) and core.now() < deadline then

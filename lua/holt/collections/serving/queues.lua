@@ -2,11 +2,13 @@
 -- and none faster than the clients' rate. The other side is holt.collections.client.line.
 -- @module holt.collections.serving.queues
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local desks = require("holt.collections.serving.desk")
 
 local M = { now = {}, later = {} }
 
 local POP = -1 -- in place of a rate: a pause does not hold these waiters back
+local IDLE_MAX = 1000000 -- workers that one question counts as
 local PAUSED = core.constants.place.paused
 local BURST = 0.1 -- seconds: the share of a rate that may be reserved at once, as in the cluster
 
@@ -35,6 +37,26 @@ local RULES = {
   end,
 }
 
+---@type table<holt.Node, table<string, integer>>
+local idle = setmetatable({}, { __mode = "k" })
+
+---@param node holt.Node
+---@param name string
+---@param step integer
+local function count_idle(node, name, step)
+  idle[node] = idle[node] or {}
+  local count = (idle[node][name] or 0) + step
+  idle[node][name] = count ~= 0 and count or nil
+end
+
+---How many workers of clients wait at this member for a job of the queue.
+---@param node holt.Node
+---@param name string
+---@return integer
+function M.idle_workers(node, name)
+  return (idle[node] or {})[name] or 0
+end
+
 ---Wait for up to `wanted` turns; returns how many.
 ---@param asker holt.Asker
 ---@param name string
@@ -45,7 +67,10 @@ local RULES = {
 function M.later.wait(asker, name, rate, id, wanted)
   desks.check_count(rate, POP)
   desks.check_count(wanted, 1)
-  return desks.open(asker, RULES, name, rate, rate):wait(asker, id, wanted)
+  local desk, workers = desks.open(asker, RULES, name, rate, rate), rate ~= POP and math.min(wanted, IDLE_MAX) or 0
+  count_idle(asker.node, name, workers)
+  local _ <close> = defer(function() count_idle(asker.node, name, -workers) end)
+  return (desk:wait(asker, id, wanted))
 end
 
 ---@param asker holt.Asker

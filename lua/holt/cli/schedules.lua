@@ -1,0 +1,42 @@
+--- holt schedules: the schedules of a cluster, with their last and next run.
+local jobs = require("holt.cli.lib.jobs")
+local term = require("holt.cli.lib.term")
+local verbs = require("holt.cli.lib.verbs")
+
+---@param time? integer
+---@return string
+local function time_text(time)
+  local is_time, text = pcall(os.date, "!%Y-%m-%dT%H:%M:%SZ", time)
+  return time and is_time and text --[[@as string]] or "-"
+end
+
+---@param list holt.ScheduleInfo[]
+local function print_table(list)
+  local format = "%-20s  %-20s  %-12s  %s"
+  term.print(format:format("last", "next", "claimed by", "schedule"))
+  for _, one in ipairs(list) do
+    local about = jobs.text(one.id) .. (one.plan and " (" .. jobs.text(one.plan) .. ")" or "")
+      .. (one.missed and "; not run since it was due at " .. time_text(one.missed) or "")
+    term.print(format:format(time_text(one.last), time_text(one.next), jobs.text(one.node or "-"), about))
+  end
+end
+
+return verbs.new("schedules", {
+  summary = "Print the schedules with their last and next run. Times are due times, in UTC.",
+  examples = {
+    { "holt schedules --node n1", "one line a schedule" },
+    { "holt schedules --json --node n1 | jq 'select(.missed)'", "those that no node runs; times are seconds since 1970" },
+  },
+  flags = { { "json", help = "one JSON object a schedule" } },
+  show = function(list, values)
+    if values.json then
+      for _, one in ipairs(list) do
+        verbs.print_json(one)
+      end
+    elseif #list > 0 then
+      print_table(list)
+    else
+      term.say("there is no schedule; a script makes one with node:every")
+    end
+  end,
+})
