@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/utf8.h"
+
 static const struct {
   int code;
   const char *word;
@@ -39,14 +41,21 @@ bool holt_err_is_shortage(int code) {
   return code == HOLT_ENOSPC || code == HOLT_ENOFILES || code == HOLT_ENOMEM;
 }
 
+/* The message has filled its room, and may end within a character. */
+static void end_at_character(struct holt_err *err) {
+  size_t len = sizeof err->message - 1;
+  if (err->message[len - 1] & 0x80) err->message[holt_utf8_cut((uint8_t *)err->message, len, len - 1)] = '\0';
+}
+
 int holt_err_set(struct holt_err *err, int code, const char *format, ...) {
   if (err == NULL) return code;
   va_list args;
   va_start(args, format);
   err->code = code;
   err->node[0] = '\0';
-  vsnprintf(err->message, sizeof err->message, format, args);
+  int len = vsnprintf(err->message, sizeof err->message, format, args);
   va_end(args);
+  if (len >= (int)sizeof err->message) end_at_character(err);
   return code;
 }
 
@@ -64,7 +73,8 @@ int holt_err_prefix(struct holt_err *err, const char *format, ...) {
   va_end(args);
   if (n >= 0 && (size_t)n < sizeof err->message) { /* what does not fit is cut */
     int room = (int)(sizeof err->message - (size_t)n);
-    snprintf(err->message + n, (size_t)room, ": %.*s", room, old);
+    n += snprintf(err->message + n, (size_t)room, ": %.*s", room, old);
   }
+  if (n >= (int)sizeof err->message) end_at_character(err);
   return err->code;
 }

@@ -119,7 +119,8 @@ void holt__on_change(void *arg, struct holt_object *object, enum holt_change_typ
   struct lua_object *watching = holt_map_get(&node->watching_by_name, name_hash(object->name));
   uint64_t count = object->kind == HOLT_KIND_COUNTER ? object->numbers[0] : object->tree.count;
   for (; watching != NULL; watching = watching->same_name) {
-    if (!means(watching, object)) continue;
+    bool is_wanted = type == HOLT_CHANGE_CLEAR || watching->is_for_results == (type == HOLT_CHANGE_FINISH);
+    if (!is_wanted || !means(watching, object)) continue;
     if (type != HOLT_CHANGE_INSERT || now != NULL)
       push_change(watching, holt_change_name(type), old, now, count, revision);
     else if (watching->newest == NULL || watching->newest->type != ARRIVED)

@@ -19,6 +19,7 @@ static const struct {
     {"limit", "command_objects", HOLT_COMMAND_OBJECTS_MAX},
     {"limit", "depth", HOLT_CODEC_DEPTH_MAX},
     {"limit", "job_text", HOLT_JOB_TEXT_MAX},
+    {"limit", "result", HOLT_JOB_RESULT_MAX},
     {"limit", "retries", HOLT_JOB_RETRIES_MAX},
     {"limit", "values", HOLT_CODEC_VALUES_MAX},
     {"nack", "backoff", HOLT_NACK_BACKOFF},

@@ -1,7 +1,7 @@
 /* jobs.c - local reads of the jobs of queues: figures, one job, and views of all jobs in pages.
  *
  * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id, from,
- * error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder. */
+ * error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder, history. */
 #include "binding/binding.h"
 #include "binding/object_impl.h"
 
@@ -26,6 +26,38 @@ static void set_integer(lua_State *L, const char *name, uint64_t value) {
   lua_setfield(L, -2, name);
 }
 
+/* { { ago_ms, duration_ms, is_running, node, worker, error }, … } */
+static void set_history(lua_State *L, const struct holt_job_info *job) {
+  struct holt_job_attempt attempts[HOLT_JOB_HISTORY_MAX];
+  int count = holt_job_attempts(job, attempts);
+  if (count == 0) return;
+  lua_createtable(L, count, 0);
+  for (int i = 0; i < count; i++) {
+    lua_createtable(L, 0, 6);
+    set_integer(L, "ago_ms", attempts[i].ago_ms);
+    set_integer(L, "duration_ms", attempts[i].duration_ms);
+    lua_pushboolean(L, attempts[i].is_running);
+    lua_setfield(L, -2, "is_running");
+    set_text(L, "node", attempts[i].node);
+    set_text(L, "worker", attempts[i].worker);
+    set_text(L, "error", attempts[i].error);
+    lua_rawseti(L, -2, i + 1);
+  }
+  lua_setfield(L, -2, "history");
+}
+
+/* { state, number, id, bytes, error, keep_ms } */
+static void push_result(lua_State *L, const struct holt_job_result *result) {
+  static const char *const OUTCOMES[] = {"pending", "done", "failed"};
+  lua_createtable(L, 0, 6);
+  set_text(L, "state", holt_buf_text(OUTCOMES[result->state]));
+  set_integer(L, "number", result->number);
+  set_text(L, "id", result->id);
+  set_text(L, "bytes", result->value);
+  set_text(L, "error", result->error);
+  set_integer(L, "keep_ms", result->left_ms);
+}
+
 static void push_job(lua_State *L, const struct holt_job_info *job) {
   lua_createtable(L, 0, 8);
   push_text(L, job->body);
@@ -39,6 +71,7 @@ static void push_job(lua_State *L, const struct holt_job_info *job) {
   set_text(L, "from", job->from);
   set_text(L, "error", job->error);
   set_text(L, "traceback", job->traceback);
+  set_history(L, job);
   if (job->age_ms != HOLT_JOB_NONE) set_integer(L, "age_ms", job->age_ms);
   if (job->state == HOLT_JOB_LEASED) {
     set_integer(L, "lease_ms", job->left_ms);
@@ -178,6 +211,22 @@ static int l_queue_job(lua_State *L) {
   return 1;
 }
 
+/* queue_result(node, name, number, id) -> result | nil | nil, err; only at a member */
+static int l_queue_result(lua_State *L) {
+  uint64_t number = (uint64_t)luaL_checkinteger(L, 3), now_ms;
+  struct holt_buf id;
+  id.data = (const uint8_t *)luaL_checklstring(L, 4, &id.len);
+  const struct holt_object *queue;
+  struct holt_job_result result;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  if (queue != NULL && holt_queue_result(queue, id, number, now_ms, &result))
+    push_result(L, &result);
+  else
+    lua_pushnil(L);
+  return 1;
+}
+
 /* queue_first_of_key(node, name, key) -> number | nil | nil, err */
 static int l_queue_first_of_key(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
@@ -238,6 +287,8 @@ static int l_queue_view(lua_State *L) {
   lua_setfield(L, -2, "options");
   lua_pushboolean(L, summary.is_paused);
   lua_setfield(L, -2, "is_paused");
+  lua_pushboolean(L, holt_queue_has_results(queue));
+  lua_setfield(L, -2, "has_results");
   set_integer(L, "next", queue->tail);
   set_integer(L, "size", size);
   return 2;
@@ -250,6 +301,7 @@ static enum holt_view_step step_job(lua_State *L, struct holt_queue_view *view, 
   if (step != HOLT_VIEW_FOUND) return step;
   push_job(L, &job);
   *bytes += job.body.len + job.key.len + job.id.len + job.error.len + job.traceback.len + job.from.len;
+  *bytes += job.history.len;
   return step;
 }
 
@@ -262,6 +314,15 @@ static enum holt_view_step step_id(lua_State *L, struct holt_queue_view *view, s
   set_integer(L, "number", id.number);
   set_integer(L, "remember_ms", id.left_ms);
   *bytes += id.id.len;
+  return step;
+}
+
+static enum holt_view_step step_result(lua_State *L, struct holt_queue_view *view, size_t *bytes) {
+  struct holt_job_result result;
+  enum holt_view_step step = holt_queue_view_result(view, &result);
+  if (step != HOLT_VIEW_FOUND) return step;
+  push_result(L, &result);
+  *bytes += result.id.len + result.value.len + result.error.len;
   return step;
 }
 
@@ -290,6 +351,11 @@ static int l_view_ids(lua_State *L) {
   return read_page(L, step_id);
 }
 
+/* view:results(bytes) -> the same for results */
+static int l_view_results(lua_State *L) {
+  return read_page(L, step_result);
+}
+
 static int l_view_close(lua_State *L) {
   struct holt_queue_view **view = luaL_checkudata(L, 1, VIEW);
   holt_queue_view_free(*view);
@@ -299,13 +365,14 @@ static int l_view_close(lua_State *L) {
 
 void holt__binding_jobs(lua_State *L) {
   static const luaL_Reg methods[] = {
-      {"jobs", l_view_jobs}, {"ids", l_view_ids}, {"close", l_view_close}, {NULL, NULL}};
+      {"jobs", l_view_jobs}, {"ids", l_view_ids}, {"results", l_view_results}, {"close", l_view_close}, {NULL, NULL}};
   static const luaL_Reg ends[] = {{"__gc", l_view_close}, {"__close", l_view_close}, {NULL, NULL}};
   static const luaL_Reg functions[] = {{"object_jobs", l_object_jobs},
                                        {"queue_figures", l_queue_figures},
                                        {"queue_first_of_key", l_queue_first_of_key},
                                        {"queue_job", l_queue_job},
                                        {"queue_remembers", l_queue_remembers},
+                                       {"queue_result", l_queue_result},
                                        {"queue_view", l_queue_view},
                                        {NULL, NULL}};
   luaL_newmetatable(L, VIEW);

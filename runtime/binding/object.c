@@ -128,6 +128,7 @@ static int l_object_watch(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer most = luaL_optinteger(L, 4, CHANGES_MAX);
   luaL_argcheck(L, most > 0, 4, "a number above 0");
+  bool is_for_results = lua_toboolean(L, 5);
   lua_settop(L, 3);
   if (lua_isnil(L, 3)) {
     unwatch(L, object);
@@ -137,6 +138,7 @@ static int l_object_watch(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
   if (object->watch_ref != LUA_NOREF || cluster == NULL || object->is_closed) return 0;
   object->changes_max = (size_t)most;
+  object->is_for_results = is_for_results;
   object->missed = 0;
   object->watch_ref = luaL_ref(L, LUA_REGISTRYINDEX);
   object->self_ref = luaL_ref(L, LUA_REGISTRYINDEX);

@@ -28,6 +28,7 @@ struct lua_object {
   struct lua_object *same_name; /* then: the next one whose name has the same hash */
   int watch_ref, self_ref;      /* the Lua function that is told of changes, and its first argument */
   size_t queued, queued_bytes, changes_max; /* changes that wait to be told, see change.c */
+  bool is_for_results;                      /* it is told of jobs that leave, not of items */
   size_t missed;                            /* left out, to be told by "resync" */
   uint64_t patience_ms;                     /* how long a local read waits for the state of this member */
   struct change *newest;                    /* the one queued last, while it waits */

@@ -51,8 +51,12 @@ static int l_result_of(lua_State *L) {
   lua_Integer op = luaL_checkinteger(L, 1);
   struct holt_reader in = check_reader(L, 2);
   switch (op) {
-  case HOLT_OP_PUT:
+  case HOLT_OP_PUT: /* the number, and the id if the queue has given one */
   case HOLT_OP_PUT_AT:
+    push_u64(L, &in);
+    if (holt_reader_left(&in) == 0) return finish(L, &in, 1);
+    push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
+    return finish(L, &in, 2);
   case HOLT_OP_PUT_BACK:
   case HOLT_OP_RESERVE:
   case HOLT_OP_RETRY:
@@ -77,14 +81,14 @@ static int l_result_of(lua_State *L) {
   }
 }
 
-/* job_of(bytes) -> number, fence, attempts, key, id, from, error, traceback, the bytes of the body: the
+/* job_of(bytes) -> number, fence, attempts, key, id, from, error, traceback, the bytes of the body, is_kept: the
  * result of a reserve (job_work.c). An empty text is nil. */
 static int l_job_of(lua_State *L) {
   struct holt_reader in = check_reader(L, 1);
   push_u64(L, &in);
   push_u64(L, &in);
   lua_pushinteger(L, holt_read_u32(&in));
-  holt_read_u8(&in); /* its rank */
+  bool is_kept = holt_read_u8(&in) == HOLT_JOB_IS_KEPT;
   for (int i = 0; i < 5; i++) {
     struct holt_buf text = holt_read_bytes(&in, holt_read_u16(&in));
     if (text.len > 0)
@@ -93,7 +97,8 @@ static int l_job_of(lua_State *L) {
       lua_pushnil(L);
   }
   push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
-  return finish(L, &in, 9);
+  lua_pushboolean(L, is_kept);
+  return finish(L, &in, 10);
 }
 
 /* holder_of(value) -> the name in an entry of a semaphore (semaphore.c) */

@@ -122,6 +122,7 @@ void holt__feeds_on_change(void *arg, struct holt_object *object, enum holt_chan
                            struct holt_item *old, struct holt_item *now, uint64_t revision) {
   struct holt_cluster *c = arg;
   if (c->ops->on_change) c->ops->on_change(c->arg, object, type, old, now, revision);
+  if (type == HOLT_CHANGE_FINISH) return; /* clients wait for results at their member */
   struct topic *topic = c->leaves && c->leaves->topics.count > 0 ? find_topic(c, object->name) : NULL;
   if (!topic) return;
   HOLT_LIST_EACH(&topic->feeds, at, next) {

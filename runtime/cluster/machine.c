@@ -169,6 +169,13 @@ static int code_of(enum holt_session_verdict verdict) {
   }
 }
 
+static const char *name_of(void *arg, uint64_t id) {
+  const struct holt__machine *machine = arg;
+  const struct holt__label *label = holt__machine_label(machine, id);
+  const struct holt__enrolled *client = label || id == 0 ? NULL : holt_map_get(&machine->roster.by_id, id);
+  return label ? label->name : client ? client->name : "";
+}
+
 /* An operation by its session. */
 struct named {
   struct holt_sessions *sessions;
@@ -184,6 +191,7 @@ static enum holt_session_verdict operate(struct holt__machine *machine, uint64_t
   applied->code = code_of(verdict);
   if (verdict == HOLT_SESSION_NEW) {
     applied->room.len = 0;
+    holt_collections_name_by(machine->collections, name_of, machine);
     holt_collections_apply(machine->collections, index, command, &applied->room);
     size_t bare_len = applied->room.len;
     holt_answer_add_revision(&applied->room, index);

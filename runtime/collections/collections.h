@@ -125,8 +125,15 @@ enum holt_op {
   HOLT_OP_PUT_BACK, /* value, job, priority, attempts, delay, time of day, age; key, id, error, traceback,
                      * from
                      * -> DONE and the job: the given number, unless the queue has given that one before */
-  HOLT_OP_REMEMBER, /* job, time; id -> DONE: a put of this id is refused for so long */
+  HOLT_OP_REMEMBER, /* job, time; id -> DONE: a put of this id is refused for so long. From version 4 on, time 0
+                     * after an operation that was done frees an id that has no job */
   HOLT_OP_SKIP_TO,  /* job -> DONE: the next job gets at least this number */
+  HOLT_OP_FINISH,  /* value, job, fence; why there is no value -> as HOLT_OP_ACK, with a result */
+  HOLT_OP_KEEP,    /* value, job, whether it failed, time; id, error -> DONE: a result is kept for so long */
+  HOLT_OP_FAIL,    /* job, fence; error, traceback, dead -> as HOLT_OP_NACK of a last attempt. `dead` takes the
+                    * letter if the lease names no queue for it */
+  HOLT_OP_RECALL,  /* time since its start, duration; node, worker, error -> DONE: the job that the previous
+                    * operation has put back has had this attempt */
   HOLT_OPS
 };
 
@@ -313,6 +320,7 @@ enum holt_change_type {
   HOLT_CHANGE_CLEAR,
   HOLT_CHANGE_EXPIRE,  /* like REMOVE: the entry expired */
   HOLT_CHANGE_DESTROY, /* follows the CLEAR of an object that is destroyed */
+  HOLT_CHANGE_FINISH,  /* a job has left its queue: the value of `old` is its number, big-endian */
   HOLT_CHANGES
 };
 /* "insert", "update" … */

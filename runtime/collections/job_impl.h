@@ -6,6 +6,9 @@
  *   jobs.c        the moves between states, and deadlines
  *   job_work.c    the operations of producers and workers
  *   job_steer.c   the operations of operators and of an import
+ *   job_name.c    ids and numbers
+ *   job_history.c the last attempts of a job
+ *   job_result.c  how jobs have ended
  *   job_view.c    reading */
 #ifndef HOLT_COLLECTIONS_JOB_IMPL_H
 #define HOLT_COLLECTIONS_JOB_IMPL_H
@@ -17,6 +20,7 @@ enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__NEXT_US };      /* places in numb
 enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 }; /* a lower rank goes first */
 enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
 #define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
+enum { HOLT__ALIAS_BYTES = 32, HOLT__REF_RESULT = 'k' };
 
 struct holt__job {
   struct holt_item *record; /* held: as it is stored; texts and body may point into it. NULL: it has none */
@@ -33,6 +37,9 @@ struct holt__job {
   uint64_t behind, requeued_at;
   struct holt_buf key, id, dead, error, traceback, from;
   struct holt_buf body;
+  struct holt_buf history;
+  struct holt_item *written;        /* held: has `history` once that has changed */
+  uint8_t alias[HOLT__ALIAS_BYTES]; /* has `id` once job_name.c has given one */
 };
 
 static inline uint64_t holt__job_age_ms(uint64_t since_ms, uint64_t now_ms) {
@@ -120,6 +127,34 @@ void holt__alarm_count(struct holt_collections *c, struct holt_object *queue, co
                        int step);
 /* All jobs of the queue are about to be removed. */
 void holt__alarm_clear(struct holt_collections *c, const struct holt_object *queue);
+
+/* --- job_name.c, job_history.c, job_result.c ----------------------------------------------------------- */
+
+/* A job enters the queue: give an alias to it, or to the job whose number is its id. */
+void holt__job_name(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
+
+/* An attempt of `job->holder` begins; it ends with `job->error`. The caller stores and closes the job. */
+void holt__history_begin(struct holt__run *run, struct holt__job *job, struct holt_buf worker);
+void holt__history_end(struct holt__run *run, struct holt__job *job, bool was_tried);
+
+bool holt__result_is_kept(const struct holt_object *queue);
+/* The job is about to leave: keep state, value and error of `result`, if the queue keeps results. */
+void holt__result_keep(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                       struct holt_job_result result);
+/* Tell the watchers that a job has left. */
+void holt__result_tell(struct holt__run *run, struct holt_object *queue, uint64_t number);
+void holt__result_forget(struct holt__run *run, struct holt_object *queue, uint64_t number);
+/* The number of the result under an id; HOLT_JOB_NONE: none. `disown`: the id names another job now. */
+uint64_t holt__result_number(const struct holt_object *queue, struct holt_buf id);
+void holt__result_disown(struct holt__run *run, struct holt_object *queue, struct holt_buf id);
+/* Stand before the first result in sides[3]. `read` is false for the item behind the last, and for NULL. */
+void holt__result_seek(struct holt_cursor *cursor, const struct holt_tree *side);
+bool holt__result_read(const struct holt_item *item, uint64_t now_ms, struct holt_job_result *out);
+void holt__result_restored(struct holt_collections *c, struct holt_object *queue,
+                           const struct holt_item *item);
+
+extern const struct holt__op_type holt__op_finish, holt__op_fail; /* job_work.c */
+extern const struct holt__op_type holt__op_recall, holt__op_keep;
 
 /* --- jobs.c -------------------------------------------------------------------------------------------- */
 

@@ -9,8 +9,8 @@
  * sides[HOLT__JOBS] maps a job's number (big-endian) to its record; a plain ready job has none. A record:
  * state u8, rank u8, attempts, attempts_max u32; due_ms, fence, holder, backoff_min_ms, backoff_max_ms u64;
  * with the flag HAS_TIMES in the state (version 3) since_ms, at_ms u64; with IS_REQUEUED (version 4) behind,
- * requeued_at u64; key, id, dead, error, traceback, from, each u16 + bytes; then the body, unless the job is
- * ready.
+ * requeued_at u64; key, id, dead, error, traceback, from, each u16 + bytes; with HAS_HISTORY (version 4)
+ * the history, u16 + bytes; then the body, unless the job is ready.
  *
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
@@ -18,6 +18,7 @@
 #include "collections/job_impl.h"
 
 enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, TEXTS = 6, ID_BYTES = 16 };
+enum { HAS_HISTORY = 0x10, STATE_BITS = 0x0f };
 enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
 
 /* The offsets of a record's fields. Its texts begin at AT_SINCE, AT_BEHIND or AT_END, by its flags. */
@@ -65,7 +66,7 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   if (record->value_len < head_bytes_of(at[AT_STATE])) return false;
   job->record = job->ready = NULL;
   job->number = holt__position_of(record->bytes);
-  job->state = at[AT_STATE] & (IS_REQUEUED - 1);
+  job->state = at[AT_STATE] & STATE_BITS;
   job->rank = at[AT_RANK];
   job->attempts = holt_get_u32(at + AT_ATTEMPTS);
   job->attempts_max = holt_get_u32(at + AT_ATTEMPTS_MAX);
@@ -84,6 +85,13 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
     if (end - at < 2 || end - at - 2 < holt_get_u16(at)) return false;
     *texts[i] = holt_buf(at + 2, holt_get_u16(at));
     at += 2 + texts[i]->len;
+  }
+  job->written = NULL;
+  job->history = holt_buf(NULL, 0);
+  if (holt_item_value(record).data[AT_STATE] & HAS_HISTORY) {
+    if (end - at < 2 || end - at - 2 < holt_get_u16(at)) return false;
+    job->history = holt_buf(at + 2, holt_get_u16(at));
+    at += 2 + job->history.len;
   }
   job->body = holt_buf(at, (size_t)(end - at));
   return job->state >= HOLT_JOB_READY && job->state < HOLT_JOB_STATES;
@@ -155,7 +163,8 @@ void holt__job_load_ready(const struct holt_object *queue, struct holt_item *rea
 void holt__job_close(struct holt__job *job) {
   holt_item_drop(job->record);
   holt_item_drop(job->ready);
-  job->record = job->ready = NULL;
+  holt_item_drop(job->written);
+  job->record = job->ready = job->written = NULL;
 }
 
 /* --- Finding ------------------------------------------------------------------------------------------- */
@@ -239,6 +248,10 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
   size_t head_bytes = head_bytes_of(flags), text_bytes = 0;
   size_t body_bytes = job->state != HOLT_JOB_READY ? job->body.len : 0;
   for (int i = 0; i < TEXTS; i++) text_bytes += 2 + texts[i].len;
+  if (job->history.len > 0) {
+    flags |= HAS_HISTORY;
+    text_bytes += 2 + job->history.len;
+  }
   uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
   at[AT_STATE] = job->state | flags;
   at[AT_RANK] = job->rank;
@@ -259,6 +272,7 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
   }
   at += head_bytes;
   for (int i = 0; i < TEXTS; i++) at = holt__job_put_text(at, texts[i]);
+  if (job->history.len > 0) at = holt__job_put_text(at, job->history);
   if (body_bytes > 0) memcpy(at, job->body.data, body_bytes);
 }
 

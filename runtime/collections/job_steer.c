@@ -11,12 +11,14 @@ static void pause_queue(struct holt__run *run, struct holt_object *queue, const 
   holt__run_answer(run, true, NULL);
 }
 
-/* Add a job that was accepted before. Its id names it as long as it exists, and keeps the time it has. */
+/* Add a job that was accepted before. Its id names it as long as it exists, and keeps the time it has.
+ * From version 4 on the job comes without its id, if another job has that. */
 static void readmit(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
   job->number = holt__job_number(run, queue);
+  struct holt__id known;
+  bool is_known = job->from.len == 0 && holt__id_load(queue, job->id, &known);
+  if (is_known && run->c->version >= 4 && holt__id_has_job(queue, job->id, known)) job->id.len = 0;
   if (job->id.len > 0 && job->from.len == 0) {
-    struct holt__id known;
-    holt__id_load(queue, job->id, &known);
     known.number = job->number;
     holt__id_store(run, queue, job->id, known);
   }
@@ -32,6 +34,7 @@ static bool send_back(struct holt__run *run, struct holt_object *queue, const st
                           .id = letter->id,
                           .error = letter->error,
                           .traceback = letter->traceback,
+                          .history = letter->history,
                           .body = letter->body};
   readmit(run, origin, &job);
   return true;
@@ -67,6 +70,8 @@ static void cancel(struct holt__run *run, struct holt_object *queue, const struc
     if (holt__id_load(queue, job.id, &known) && known.number == job.number)
       holt__id_forget(run, queue, job.id);
     holt__job_disarm(run->c, queue, &job);
+    struct holt_job_result result = {.state = HOLT_JOB_FAILED, .error = holt_buf_text("it was canceled")};
+    holt__result_keep(run, queue, &job, result);
     holt__job_consume(run, queue, &job);
   }
   holt__job_close(&job);
@@ -123,6 +128,7 @@ static void remember(struct holt__run *run, struct holt_object *queue, const str
   struct holt__id known;
   bool has_job = holt__id_load(queue, id, &known) && holt__id_has_job(queue, id, known);
   bool is_done = id.len > 0 && op->numbers[1] > 0;
+  if (!is_done && !has_job && run->was_done && run->c->version >= 4) holt__id_forget(run, queue, id);
   if (is_done) {
     holt__id_forget(run, queue, id);
     holt__id_remember(run, queue, id, has_job ? known.number : op->numbers[0], op->numbers[1]);

@@ -20,6 +20,8 @@ struct holt_queue_view {
   struct lane *lanes;
   size_t lane_count;
   struct holt_cursor next_id;
+  struct holt_tree results; /* shared */
+  struct holt_cursor next_result;
   int state;
   uint64_t now_ms;
 };
@@ -39,6 +41,8 @@ static void describe(const struct holt__job *job, uint64_t now_ms, struct holt_j
       .error = job->error,
       .traceback = job->traceback,
       .body = job->body,
+      .history = job->history,
+      .now_ms = now_ms,
       .from = job->from};
 }
 
@@ -56,6 +60,7 @@ bool holt_queue_job(const struct holt_object *queue, const struct holt_item *ite
   struct holt__job job;
   if (!holt__job_read_ready(&queue->sides[HOLT__JOBS], item, &job)) return false;
   job.since_ms = 0;
+  job.history.len = 0;
   describe(&job, 0, out);
   return true;
 }
@@ -85,6 +90,8 @@ struct holt_queue_view *holt_queue_view_new(const struct holt_object *queue, int
   view->ready = holt_tree_share(&queue->tree);
   view->records = holt_tree_share(&queue->sides[HOLT__JOBS]);
   view->ids = holt_tree_share(&queue->sides[HOLT__IDS]);
+  view->results = holt_tree_share(&queue->sides[3]);
+  holt__result_seek(&view->next_result, &view->results);
   view->state = state;
   view->now_ms = now_ms;
   holt_cursor_seek(&view->next_id, &view->ids, holt_buf(NULL, 0));
@@ -102,6 +109,7 @@ void holt_queue_view_free(struct holt_queue_view *view) {
   holt_tree_clear(&view->ready);
   holt_tree_clear(&view->records);
   holt_tree_clear(&view->ids);
+  holt_tree_clear(&view->results);
   free(view->lanes);
   free(view);
 }
@@ -146,4 +154,9 @@ enum holt_view_step holt_queue_view_id(struct holt_queue_view *view, struct holt
                               .number = known.number,
                               .left_ms = known.until_ms > view->now_ms ? known.until_ms - view->now_ms : 1};
   return HOLT_VIEW_FOUND;
+}
+
+enum holt_view_step holt_queue_view_result(struct holt_queue_view *view, struct holt_job_result *out) {
+  bool is_found = holt__result_read(holt_cursor_next(&view->next_result), view->now_ms, out);
+  return is_found ? HOLT_VIEW_FOUND : HOLT_VIEW_END;
 }

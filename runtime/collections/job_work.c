@@ -5,6 +5,15 @@
 
 enum { BURST_US = 100000, PAUSED_MS = 1000, ANSWER_HEAD_BYTES = 21 };
 
+/* The number u64; then the id, if the queue has given one. */
+static void answer_put(struct holt__run *run, const struct holt__job *job) {
+  uint8_t bytes[8 + HOLT__ALIAS_BYTES];
+  size_t alias_bytes = job->id.data == job->alias ? job->id.len : 0;
+  holt_put_u64(bytes, job->number);
+  memcpy(bytes + 8, job->alias, alias_bytes);
+  holt__run_answer_bytes(run, true, holt_buf(bytes, 8 + alias_bytes));
+}
+
 /* The first number of the operation is a delay, or for HOLT_OP_PUT_AT a time of day. */
 static void put(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job = {.rank = holt__rank_of((int64_t)op->numbers[1]),
@@ -23,7 +32,7 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
     job.due_ms = holt__job_after(run, op->numbers[0]);
   if (job.id.len > 0) holt__id_remember(run, queue, job.id, job.number, op->numbers[2]);
   holt__job_admit(run, queue, &job);
-  holt__job_answer(run, true, job.number);
+  answer_put(run, &job);
 }
 
 /* How long to wait for the rate limit (jobs in a thousand seconds); 0: no wait, and the job is counted. */
@@ -37,9 +46,9 @@ static uint64_t hold_back_ms(struct holt__run *run, struct holt_object *queue, u
   return 0;
 }
 
-/* The job as bytes for its worker: number, fence u64, attempts u32, rank u8, then texts u16 + bytes: key, id,
+/* The job as bytes for its worker: number, fence u64, attempts u32, rank u8 or HOLT_JOB_IS_KEPT, then texts u16 + bytes: key, id,
  * from, error, traceback; then the body. */
-static void answer_job(struct holt__run *run, const struct holt__job *job) {
+static void answer_job(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job) {
   struct holt_writer out = {0};
   struct holt_buf texts[] = {job->key, job->id, job->from, job->error, job->traceback};
   size_t len = ANSWER_HEAD_BYTES + job->body.len;
@@ -48,7 +57,7 @@ static void answer_job(struct holt__run *run, const struct holt__job *job) {
   holt_put_u64(at, job->number);
   holt_put_u64(at + 8, job->fence);
   holt_put_u32(at + 16, job->attempts);
-  at[20] = job->rank;
+  at[20] = holt__result_is_kept(queue) ? HOLT_JOB_IS_KEPT : job->rank;
   at += ANSWER_HEAD_BYTES;
   for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) at = holt__job_put_text(at, texts[i]);
   if (job->body.len > 0) memcpy(at, job->body.data, job->body.len);
@@ -76,7 +85,8 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   job.backoff_max_ms = op->numbers[3];
   job.holder = op->numbers[5];
   job.dead = op->texts[0];
-  answer_job(run, &job);
+  holt__history_begin(run, &job, op->texts[1]);
+  answer_job(run, queue, &job);
   holt__run_take(run, queue, holt_item_key(first), HOLT_CHANGE_REMOVE);
   holt__job_store(run, queue, &job);
   holt__job_arm(run->c, queue, &job);
@@ -115,6 +125,8 @@ static void ack(struct holt__run *run, struct holt_object *queue, const struct h
   if (!take_lease(run, queue, op, &job)) return;
   if (job.fence > run->c->version_3_at) /* no lease follows this one, so the fence names the job */
     holt__grants_add(&run->c->fences.jobs, (struct holt__grant){job.fence, job.fence});
+  struct holt_job_result result = {.state = HOLT_JOB_DONE, .value = op->value, .error = op->texts[0]};
+  holt__result_keep(run, queue, &job, result);
   holt__job_consume(run, queue, &job);
   holt__job_close(&job);
 }
@@ -138,6 +150,18 @@ static void nack(struct holt__run *run, struct holt_object *queue, const struct 
     job.traceback = op->texts[1];
   }
   holt__job_come_again(run, queue, &job, was_tried, delay_ms);
+  holt__job_close(&job);
+}
+
+/* If an object of another kind has the name of the dead letter queue, the job is tried again. */
+static void fail(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  if (!take_lease(run, queue, op, &job)) return;
+  job.error = op->texts[0];
+  job.traceback = op->texts[1];
+  job.attempts_max = job.attempts;
+  if (job.dead.len == 0) job.dead = op->texts[2];
+  holt__job_come_again(run, queue, &job, true, backoff_ms(&job));
   holt__job_close(&job);
 }
 
@@ -175,6 +199,11 @@ const struct holt__op_type holt__op_reserve = {{.name = "reserve",
                                                reserve};
 const struct holt__op_type holt__op_ack = {{.name = "ack", .op = HOLT_OP_ACK, .numbers = 2, .version = 2},
                                            ack};
+const struct holt__op_type holt__op_finish = {
+    {.name = "finish", .op = HOLT_OP_FINISH, .fields = HOLT_HAS_VALUE, .numbers = 2, .texts = 1, .version = 4},
+    ack};
+const struct holt__op_type holt__op_fail = {
+    {.name = "fail", .op = HOLT_OP_FAIL, .numbers = 2, .texts = 3, .version = 4}, fail};
 const struct holt__op_type holt__op_nack = {
     {.name = "nack", .op = HOLT_OP_NACK, .numbers = 4, .texts = 2, .version = 2}, nack};
 const struct holt__op_type holt__op_extend = {

@@ -131,7 +131,7 @@ void holt__job_enter(struct holt__run *run, struct holt_object *queue, struct ho
     job->since_ms = run->c->now_ms + HOLT__FAR_MS;
     holt__index_age(queue, job->since_ms, 1);
   }
-  size_t text_bytes = job->key.len + job->id.len + job->error.len + job->from.len;
+  size_t text_bytes = job->key.len + job->id.len + job->error.len + job->from.len + job->history.len;
   if (!is_ready) job->requeued_at = 0;
   if (is_ready && job->attempts == 0 && text_bytes == 0 && job->requeued_at == 0)
     holt__job_erase(run, queue, job); /* a plain job */
@@ -160,6 +160,7 @@ uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue) {
 }
 
 void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
+  holt__job_name(run, queue, job);
   if (is_ordered(job)) {
     struct holt_writer room = {0};
     holt__run_side_put(run, queue, HOLT__KEYS, key_place(&room, job->key, job->number), holt_buf(NULL, 0));
@@ -173,6 +174,7 @@ void holt__job_finish(struct holt__run *run, struct holt_object *queue, const st
   if (job->ready) holt__run_take(run, queue, holt_item_key(job->ready), HOLT_CHANGE_REMOVE);
   holt__job_erase(run, queue, job);
   holt__index_age(queue, job->since_ms, -1);
+  holt__result_tell(run, queue, job->number);
   struct holt__id known;
   if (holt__id_load(queue, job->id, &known) && known.number == job->number && known.until_ms == 0)
     holt__id_forget(run, queue, job->id);
@@ -225,12 +227,14 @@ static bool bury(struct holt__run *run, struct holt_object *queue, const struct 
   letter.number = holt__job_number(run, letters);
   holt__job_admit(run, letters, &letter);
   holt__index_error(letters, &letter, run->revision);
+  holt__result_keep(run, queue, job, (struct holt_job_result){.state = HOLT_JOB_FAILED, .error = job->error});
   holt__job_finish(run, queue, job);
   return true;
 }
 
 void holt__job_come_again(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
                           bool was_tried, uint64_t delay_ms) {
+  holt__history_end(run, job, was_tried);
   if (was_tried) holt__index_failure(queue, job, run->revision);
   if (was_tried && job->attempts == 1) holt__quota_note_first_failure(run->c);
   bool was_last = was_tried && job->attempts_max > 0 && job->attempts >= job->attempts_max;
@@ -254,6 +258,10 @@ static void id_due(struct holt__run *run, struct holt_object *queue, struct holt
 }
 
 void holt__job_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref) {
+  if (ref.data[0] == HOLT__REF_RESULT) {
+    holt__result_forget(run, queue, holt__position_of(ref.data + ref.len - 8));
+    return;
+  }
   if (ref.data[0] == REF_ID) {
     id_due(run, queue, holt_buf(ref.data + 1, ref.len - 1));
     return;
@@ -279,6 +287,7 @@ void holt__job_restored(struct holt_collections *c, struct holt_object *queue, i
   if (side == HOLT__JOBS && holt__job_read(item, &job)) holt__job_arm(c, queue, &job);
   if (side == HOLT__IDS && holt__id_read(item, &known))
     arm_id(c, queue, holt_item_key(item), known.until_ms, true);
+  if (side == 3) holt__result_restored(c, queue, item);
   holt__index_restored(c, queue, side, item);
 }
 

@@ -34,6 +34,8 @@ struct holt_job_info {
   uint64_t holder;  /* the member that has its lease */
   struct holt_buf key, id, error, traceback, body;
   struct holt_buf from; /* of a dead letter: the queue it was in */
+  struct holt_buf history; /* see holt_job_attempts, which also needs: */
+  uint64_t now_ms;
 };
 
 /* The job with this id. If the queue does not know the id, the job with this number, unless it has another
@@ -46,6 +48,39 @@ bool holt_queue_job(const struct holt_object *queue, const struct holt_item *ite
 uint64_t holt_queue_first_of_key(const struct holt_object *queue, struct holt_buf key);
 /* For how long the queue still remembers an id; 0: it does not, or only as long as the job exists. */
 uint64_t holt_queue_remembers_ms(const struct holt_object *queue, struct holt_buf id, uint64_t now_ms);
+
+/* --- Attempts and results ------------------------------------------------------------------------------ */
+
+enum { HOLT_JOB_HISTORY_MAX = 5 };         /* attempts that a job remembers */
+enum { HOLT_JOB_RESULT_MAX = 256 * 1024 }; /* bytes of a result's value */
+enum { HOLT_JOB_IS_KEPT = 0xff }; /* in the answer to a reserve: the queue keeps results */
+
+struct holt_job_attempt {
+  uint64_t ago_ms, duration_ms; /* since its start; so far */
+  bool is_running;
+  struct holt_buf node, worker, error;
+};
+
+/* The last attempts of a job, the oldest first. Returns how many. */
+int holt_job_attempts(const struct holt_job_info *job, struct holt_job_attempt out[HOLT_JOB_HISTORY_MAX]);
+/* The name of the member or client with this id, "" if it has none; borrowed during one command. All members
+ * must give the same name at the same entry. */
+typedef const char *(*holt_name_cb)(void *arg, uint64_t id);
+void holt_collections_name_by(struct holt_collections *c, holt_name_cb cb, void *arg);
+
+enum holt_job_outcome { HOLT_JOB_PENDING, HOLT_JOB_DONE, HOLT_JOB_FAILED };
+
+struct holt_job_result {
+  enum holt_job_outcome state;
+  uint64_t number, left_ms;
+  struct holt_buf id, value; /* value: empty if there is none */
+  struct holt_buf error;     /* why it has failed; or why a job that is done has lost its value */
+};
+
+/* The outcome of a job, which is named as for holt_queue_find. False: neither job nor result is there. */
+bool holt_queue_result(const struct holt_object *queue, struct holt_buf id, uint64_t number, uint64_t now_ms,
+                       struct holt_job_result *out);
+bool holt_queue_has_results(const struct holt_object *queue);
 
 /* --- Figures: their cost does not depend on the number of jobs ----------------------------------------- */
 
@@ -86,6 +121,7 @@ void holt_queue_view_free(struct holt_queue_view *view); /* NULL is nothing */
 /* Each step looks at one job, or at one id; it finds the ids that are remembered for a time. */
 enum holt_view_step holt_queue_view_job(struct holt_queue_view *view, struct holt_job_info *out);
 enum holt_view_step holt_queue_view_id(struct holt_queue_view *view, struct holt_job_id *out);
+enum holt_view_step holt_queue_view_result(struct holt_queue_view *view, struct holt_job_result *out);
 
 /* --- Times of day -------------------------------------------------------------------------------------- */
 

@@ -60,6 +60,8 @@ struct holt_collections {
   size_t watch_count;
   holt_change_cb on_change;
   void *arg;
+  holt_name_cb name_of;
+  void *name_arg;
   uint8_t version;
   struct holt__past *past; /* a ring */
   size_t past_first, past_count, past_cap;
@@ -156,6 +158,9 @@ struct holt__run;
 bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view);
 /* Shorten the texts of an operation that the quota never refuses. */
 void holt__quota_trim(const struct holt_collections *c, struct holt__op *op);
+bool holt__quota_is_exceeded(const struct holt_collections *c);
+/* Whether there is room for a job's result. Results may take half of the reserve. */
+bool holt__quota_fits_result(const struct holt_collections *c, size_t id_bytes, size_t other_bytes);
 /* A job fails for the first time: raise the reserve above what that adds. */
 void holt__quota_note_first_failure(struct holt_collections *c);
 

@@ -7,7 +7,7 @@
 
 static void push(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job = {.number = holt__job_number(run, queue), .rank = HOLT__RANK, .body = op->value};
-  holt__job_enter(run, queue, &job);
+  holt__job_admit(run, queue, &job);
   holt__run_answer(run, true, NULL);
 }
 
@@ -36,6 +36,11 @@ static bool is_fitting(const struct holt__op *op) {
   case HOLT_OP_PUT_BACK:
     return has_fitting_names(op) && op->numbers[0] < NUMBER_END && op->numbers[2] <= UINT32_MAX &&
            op->texts[4].len <= UINT8_MAX;
+  case HOLT_OP_FINISH:
+    return op->value.len <= HOLT_JOB_RESULT_MAX;
+  case HOLT_OP_FAIL:
+    return op->texts[2].len <= UINT8_MAX;
+  case HOLT_OP_KEEP:
   case HOLT_OP_REMEMBER:
   case HOLT_OP_SKIP_TO:
     return op->numbers[0] < NUMBER_END && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
@@ -61,6 +66,10 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_RESERVE] = &holt__op_reserve,
             [HOLT_OP_ACK] = &holt__op_ack,
             [HOLT_OP_NACK] = &holt__op_nack,
+            [HOLT_OP_FINISH] = &holt__op_finish,
+            [HOLT_OP_FAIL] = &holt__op_fail,
+            [HOLT_OP_KEEP] = &holt__op_keep,
+            [HOLT_OP_RECALL] = &holt__op_recall,
             [HOLT_OP_EXTEND] = &holt__op_extend,
             [HOLT_OP_PAUSE] = &holt__op_pause,
             [HOLT_OP_RETRY] = &holt__op_retry,

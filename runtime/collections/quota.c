@@ -161,6 +161,11 @@ static void ack(struct estimate *e, struct target *target, const struct holt__op
   e->has_ack = true;
 }
 
+/* The result, its deadline, and its id. */
+static uint64_t result_bytes(uint64_t id_bytes, uint64_t other_bytes) {
+  return 2 * ITEM_BYTES + 48 + other_bytes + (id_bytes > 0 ? ITEM_BYTES + 16 + 2 * id_bytes : 0);
+}
+
 /* Marks of `initial` outlast a clear. */
 static void empty(struct target *target, const struct holt__op *op) {
   const struct holt_object *object = target->object;
@@ -206,7 +211,12 @@ static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
   case HOLT_OP_POP:
     target->pops += !target->has_puts;
     return 0;
+  case HOLT_OP_KEEP:
+    return result_bytes(op->texts[0].len, op->texts[1].len + op->value.len);
+  case HOLT_OP_RECALL:
+    return 19 + op->texts[0].len + op->texts[1].len + op->texts[2].len;
   case HOLT_OP_ACK:
+  case HOLT_OP_FINISH:
     ack(e, target, op);
     return 0;
   case HOLT_OP_CLEAR:
@@ -283,9 +293,18 @@ bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view) 
   return is_admitted;
 }
 
+bool holt__quota_is_exceeded(const struct holt_collections *c) {
+  return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes;
+}
+
+bool holt__quota_fits_result(const struct holt_collections *c, size_t id_bytes, size_t other_bytes) {
+  uint64_t limit = reserve_begin(c->quota) + c->quota.max_bytes / RESERVE_SHARE / 2;
+  return c->quota.max_bytes == 0 || c->bytes + result_bytes(id_bytes, other_bytes) <= limit;
+}
+
 /* Failures must not fill the memory: a traceback can be a hundred times the size of its job. */
 void holt__quota_trim(const struct holt_collections *c, struct holt__op *op) {
-  if (op->op != HOLT_OP_NACK || c->quota.max_bytes == 0 || c->bytes <= c->quota.max_bytes) return;
+  if ((op->op != HOLT_OP_NACK && op->op != HOLT_OP_FAIL) || !holt__quota_is_exceeded(c)) return;
   struct holt_buf *error = &op->texts[0];
   op->texts[1].len = 0;
   if (error->len <= ERROR_BYTES_MAX) return;

@@ -38,6 +38,7 @@ local OBJECT_ERRORS = {
 ---@type table<string, holt.api.Operation>
 M.by_name = tables.merged(require("holt.api.operations.bus"), require("holt.api.operations.maps"), require("holt.api.operations.jobs"),
   require("holt.api.operations.backlog"), require("holt.api.operations.counters"), require("holt.api.operations.locks"),
+  require("holt.api.operations.results"),
   require("holt.api.operations.journals"), require("holt.api.operations.objects"), (require("holt.api.operations.cluster")))
 
 ---In the order of their names.

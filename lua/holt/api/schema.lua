@@ -6,6 +6,7 @@
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local options = require("holt.util.options")
+local show = require("holt.util.show")
 
 local M = {}
 
@@ -134,7 +135,7 @@ local function object_problem(value, schema, place, is_lenient)
   for name, item in pairs(value) do
     local field = properties[name]
     if not field and not is_lenient then
-      return ("there is no field '%s%s'; %s"):format(prefix, name:sub(1, 64), suggestion(name:sub(1, 64), properties))
+      return ("there is no field '%s%s'; %s"):format(prefix, show.cut(name, 64), suggestion(name:sub(1, 64), properties))
     elseif item == json.null and not (is_lenient and field and not field.type) then
       value[name] = nil
     elseif field == M.EXACT then

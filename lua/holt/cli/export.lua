@@ -63,7 +63,7 @@ local function export_jobs(carrier, about, write, exported)
           about.name, job.from)
       end
     end
-    write(writing.jobs(about, piece.jobs or {}) .. writing.ids(piece.ids or {}))
+    write(writing.jobs(about, piece.jobs or {}) .. writing.ids(piece.ids or {}) .. writing.results(piece.results or {}))
   until answer.bytes == ""
   if leased > 0 then
     term.say("export: queue '%s' has %d leased jobs. A lease stays in its cluster: after an import they are ready, and run again",

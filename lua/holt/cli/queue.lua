@@ -8,7 +8,7 @@ local verb = {
   name = "queue",
   usage = "holt queue VERB [QUEUE] [options]",
   summary = "Look at the jobs of shared queues, and steer them. Verbs: list, peek, retry, purge, pause, resume, counts, jobs, get, "
-    .. "cancel, promote; holt queue VERB --help says more about one.",
+    .. "result, cancel, promote; holt queue VERB --help says more about one.",
   examples = {
     { "holt queue list --node n1", "how many jobs are ready, leased, delayed, waiting and dead, by queue" },
     { "holt queue peek mail.dead --node n1", "dead letters with what went wrong" },
@@ -20,7 +20,7 @@ local verb = {
   },
   flags = {},
   arguments = { min = 0, max = 1000, names = "VERB" },
-  verbs = { "list", "peek", "retry", "purge", "pause", "resume", "counts", "jobs", "get", "cancel", "promote" },
+  verbs = { "list", "peek", "retry", "purge", "pause", "resume", "counts", "jobs", "get", "result", "cancel", "promote" },
 }
 
 for _, operation in ipairs(require("holt.api").list) do

@@ -4,6 +4,7 @@ local arguments = require("holt.util.arguments")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.collections.object")
@@ -29,7 +30,8 @@ M.FILTERS = { "ready", "leased", "delayed", "waiting", "dead", "failing" }
 
 local GET_RULES = { or_bytes = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local JOBS_RULES = tables.merged(GET_RULES, { state = { "string", values = M.FILTERS } })
-local STEER_RULES = { timeout = { "seconds" } }
+local STEER_RULES = { promote = { timeout = { "seconds" } }, cancel = { timeout = { "seconds" }, keep_origin = { "boolean" } } }
+local NOT_FOR_ORIGIN = { denied = true, wrong_kind = true, limit = true } -- a letter is canceled all the same
 
 -- A reader fails when the node is closed, and at a client that no member serves. The functions of this module raise that error.
 -- Call `f`, and return the error of a reader that it raises.
@@ -188,6 +190,7 @@ end
 ---@param holder? string
 ---@return holt.JobInfo
 local function info_of(job, name, holder)
+  local last = job.history and job.history[#job.history]
   return {
     id = job.id or tostring(job.number),
     number = job.number,
@@ -203,6 +206,8 @@ local function info_of(job, name, holder)
     delay = seconds(job.delay_ms),
     at = seconds(job.at_ms),
     lease = seconds(job.lease_ms),
+    holder = last and last.is_running and (last.worker and ("%s/%s"):format(last.node or "", last.worker) or last.node) or nil,
+    history = contents.history_of(job, true),
   }
 end
 
@@ -261,29 +266,68 @@ end
 
 --- Steering -----------------------------------------------------------------------------------------------------------
 
+---@param node holt.Node
+---@param name string
+---@param deadline number
+---@return holt.Box
+local function raw_box(node, name, deadline)
+  return core.object_new(node, object.number("queue"), name, "", RAW, RAW, math.max(0, deadline - core.now()))
+end
+
+-- Remove a dead letter from the queue `holder`, and free its id in its original queue if this node may write to that.
+---@param node holt.Node
+---@param holder string
+---@param letter holt.StoredJob
+---@param deadline number
+---@param keeps_id? boolean
+---@return boolean|nil done
+---@return holt.Error? err
+local function cancel_letter(node, holder, letter, deadline, keeps_id)
+  local boxes, ops = { raw_box(node, holder, deadline) }, { 1, OP.cancel, false, false, { letter.number, "" } }
+  if letter.id and letter.from ~= holder and not keeps_id then
+    boxes[2], ops = raw_box(node, letter.from, deadline), lists.joined(ops, { 2, OP.remember, false, false, { 0, 0, letter.id } })
+  end
+  local ok, done = object.submit(node, deadline, false, boxes, {}, ops)
+  if not ok and boxes[2] and NOT_FOR_ORIGIN[done.code] then
+    return cancel_letter(node, holder, letter, deadline, true)
+  end
+  return object.applied(function(_, _, all)
+    return all[1]
+  end, nil, ok, done)
+end
+
 -- Run `cancel` or `promote` on the queue `name`, whatever its codec. A cancel that finds no job removes its dead letter.
 ---@param node holt.Node
 ---@param name string
 ---@param op integer
 ---@param id string|integer
 ---@param timeout number
+---@param keeps_id? boolean
 ---@return boolean|nil done
 ---@return holt.Error? err
-local function steer(node, name, op, id, timeout)
-  local box = core.object_new(node, object.number("queue"), name, "", RAW, RAW, timeout)
+local function steer(node, name, op, id, timeout, keeps_id)
+  local deadline = core.now() + timeout
   local function shape(_, _, done)
     if done[1] or op ~= OP.cancel then
       return done[1]
     end
     local letter, holder = try(find_letter, node, name, id)
     if letter then
-      return steer(node, holder, op, letter.number, timeout)
+      return cancel_letter(node, holder, letter, core.now() + timeout, keeps_id)
     elseif holder then
       return nil, holder
     end
     return false
   end
-  local ok, done = object.submit(node, core.now() + timeout, false, { box }, {}, { 1, op, false, false, { M.address(id) } })
+  local job
+  if op == OP.cancel and not keeps_id then
+    node.backend.limit_read(name, timeout)
+    job = core.queue_job(node, name, M.address(id))
+  end
+  if job and job.from then
+    return cancel_letter(node, name, job, deadline, keeps_id)
+  end
+  local ok, done = object.submit(node, deadline, false, { raw_box(node, name, deadline) }, {}, { 1, op, false, false, { M.address(id) } })
   return object.applied(shape, nil, ok, done)
 end
 
@@ -296,13 +340,13 @@ end
 ---@return integer|nil count
 ---@return holt.Error? err
 local function send_back(node, name, revision, letter, deadline)
-  local boxes = {}
-  for i, queue in ipairs({ name, letter.from }) do
-    boxes[i] = core.object_new(node, object.number("queue"), queue, "", RAW, RAW, math.max(0, deadline - core.now()))
-  end
+  local boxes = { raw_box(node, name, deadline), raw_box(node, letter.from, deadline) }
   local job = { priority = letter.priority, key = letter.key, id = letter.id, error = letter.error, traceback = letter.traceback }
   local put_back, args = contents.put_back(job)
   local ops = { 1, OP.cancel, false, false, { letter.number, "" }, 2, put_back, false, letter.bytes, args }
+  for _, attempt in ipairs(contents.history_of(letter) or {}) do
+    table.move({ 2, OP.recall, false, false, contents.recall(attempt) }, 1, 5, #ops + 1, ops)
+  end
   local ok, done = object.submit(node, deadline, false, boxes, { 1, object.IF.unchanged, false, false, revision }, ops)
   return object.applied(function(_, is_moved)
     return is_moved and 1 or 0
@@ -453,11 +497,11 @@ function M.extend(Queue)
   for _, method in ipairs({ "cancel", "promote" }) do
     Queue[method] = function(self, id, opts)
       M.check_id("queue:" .. method, id)
-      local timeout = options.check("queue:" .. method, opts, STEER_RULES).timeout or core.patience(self.timeout)
+      opts = options.check("queue:" .. method, opts, STEER_RULES[method])
       if self.closed then
         return object.fail(self, "closed", "this handle is closed")
       end
-      return steer(self.node, self.name, OP[method], id, timeout)
+      return steer(self.node, self.name, OP[method], id, opts.timeout or core.patience(self.timeout), opts.keep_origin)
     end
   end
 end

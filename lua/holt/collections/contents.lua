@@ -1,8 +1,10 @@
 --- What an export holds besides keys and values, and the operations that put it back: the jobs of a queue, its remembered ids and its
 -- pause; the expiry of entries, and the keys that `initial` has set. `object:export()` and `holt export` share these forms.
 -- @module holt.collections.contents
+local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 
@@ -15,6 +17,8 @@ local PIECE = 192 * 1024
 local NUMBER_MAX = (1 << 55) - 1
 local FAR = 1e12 -- seconds
 local AGES_MAX = 10000 -- jobs; beyond that plain items lose their age, so that many still fit into one entry of the log
+local NONE = {}
+local NO_RESULTS = { results = function() end } -- in place of a view: an older member knows no such pages
 local WRITTEN = core.constants.touch.written
 
 M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has it
@@ -33,6 +37,15 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field error? string
 ---@field traceback? string
 ---@field from? string Of a dead letter: the queue that it was in.
+---@field history? holt.Attempt[]
+
+---@class holt.ExportedResult
+---@field number integer Of its job.
+---@field keep number Seconds that are left.
+---@field failed? boolean
+---@field id? string
+---@field value? any
+---@field error? string
 
 ---@class holt.ExportedId
 ---@field id string
@@ -92,7 +105,38 @@ M.RULES = {
   error = text(65535),
   traceback = text(65535),
   from = text(255, true),
+  keep = seconds("seconds"),
+  started = seconds("seconds since 1970"),
+  duration = seconds("seconds"),
+  node = text(255),
+  worker = text(255),
 }
+
+---@param given any
+---@param needed string
+---@param fields string[]
+---@return string|nil
+local function fields_problem(given, needed, fields)
+  if type(given) ~= "table" or given[needed] == nil then
+    return ("must be a table with '%s'"):format(needed)
+  end
+  for _, name in ipairs(fields) do
+    local wrong = given[name] ~= nil and M.RULES[name](given[name])
+    if wrong then
+      return ("is wrong: '%s' %s"):format(name, wrong)
+    end
+  end
+  return nil
+end
+
+---@type holt.FieldRule
+function M.RULES.history(list)
+  for _, attempt in pairs(type(list) == "table" and list or { list }) do
+    if fields_problem(attempt, "started", { "started", "duration", "node", "worker", "error" }) then
+      return "is a list of attempts, each with `started`, and maybe `duration`, `node`, `worker` and `error`"
+    end
+  end
+end
 
 ---The fields of a job besides its body, in the order of an export.
 M.JOB_FIELDS = { "priority", "key", "id", "delay", "at", "number", "state", "attempts", "age", "from", "error", "traceback" }
@@ -116,6 +160,31 @@ end
 ---@return number|nil seconds nil for 0.
 local function seconds_of(ms)
   return ms and ms ~= 0 and math.min(ms / 1000, FAR) or nil
+end
+
+---The attempts of a job. Their times of day go by this node's wall clock.
+---@param job holt.StoredJob
+---@param with_running? boolean Also the attempt under way.
+---@return holt.Attempt[]|nil
+function M.history_of(job, with_running)
+  local list = job.history and {}
+  for _, attempt in ipairs(job.history or NONE) do
+    list[#list + 1] = (with_running or not attempt.is_running) and { node = attempt.node, worker = attempt.worker, error = attempt.error,
+      started = math.max(0, M.ms(core.wall()) - attempt.ago_ms) / 1000, duration = attempt.duration_ms / 1000 } or nil
+  end
+  return list and list[1] and list
+end
+
+---The next results of a queue's view, with their values in MessagePack; nil at the end.
+---@param view holt.QueueView
+---@return holt.ExportedResult[]|nil
+function M.next_results(view)
+  local list = view:results(PIECE)
+  for i, kept in ipairs(list or NONE) do
+    list[i] = { number = kept.number, keep = seconds_of(kept.keep_ms), failed = kept.state == "failed" or nil, id = kept.id,
+      value = kept.bytes, error = kept.error }
+  end
+  return list
 end
 
 ---The next jobs of a queue's view, with their bodies as bytes; nil at the end.
@@ -142,6 +211,7 @@ function M.next_jobs(view)
       error = job.error,
       traceback = job.traceback,
       from = job.from,
+      history = M.history_of(job),
     }
   end
   return list
@@ -193,6 +263,20 @@ function M.put_back(job, has_old_members)
   return op.put, { delay, priority, ms(M.REMEMBER), key, not job.from and id or "" }
 end
 
+---The arguments of the operation `recall`, which follows the one that puts the job back.
+---@param attempt holt.Attempt
+---@return table
+function M.recall(attempt)
+  return { M.ms(core.wall() - attempt.started), M.ms(attempt.duration), attempt.node or "", attempt.worker or "", attempt.error or "" }
+end
+
+---The arguments of the operation `keep`.
+---@param kept holt.ExportedResult
+---@return table
+function M.keep(kept)
+  return { kept.number, kept.failed and 1 or 0, M.ms(kept.keep or M.REMEMBER), kept.id or "", kept.error or "" }
+end
+
 --- object:export() and object:import() -------------------------------------------------------------------------------
 
 ---Add `entries` to the export of a map or record; and `ttls` and `initial`, if it has any.
@@ -223,7 +307,7 @@ function M.export_entries(handle, result)
   result.ttls, result.initial = ttls[1] and ttls, initial[1] ~= nil and initial or nil
 end
 
----Add `items`, `head`, `tail`, `jobs`, `ids`, `next` and `paused` to the export of a queue.
+---Add `items`, `head`, `tail`, `jobs`, `ids`, `results`, `next` and `paused` to the export of a queue.
 ---@param queue holt.Queue
 ---@param result table
 function M.export_jobs(queue, result)
@@ -243,34 +327,27 @@ function M.export_jobs(queue, result)
   for list in M.next_ids, view do
     table.move(list, 1, #list, #ids + 1, ids)
   end
+  for list in M.next_results, about.has_results and view or NO_RESULTS do
+    for _, kept in ipairs(list) do
+      kept.value = kept.value and select(2, must(core.msgpack_decode(kept.value)))
+    end
+    result.results = table.move(list, 1, #list, #(result.results or NONE) + 1, result.results or {})
+  end
   for _, job in ipairs(jobs) do
     job.body = object.decoded(queue[1], job.body)
   end
   result.jobs, result.ids, result.next, result.paused = jobs[1] and jobs, ids[1] and ids, about.next, about.is_paused or nil
 end
 
----@param given any
----@param needed string
----@param fields string[]
----@return string|nil
-local function fields_problem(given, needed, fields)
-  if type(given) ~= "table" or given[needed] == nil then
-    return ("must be a table with '%s'"):format(needed)
-  end
-  for _, name in ipairs(fields) do
-    local wrong = given[name] ~= nil and M.RULES[name](given[name])
-    if wrong then
-      return ("is wrong: '%s' %s"):format(name, wrong)
-    end
-  end
-  return nil
-end
-
 ---What can be wrong with an item of each optional list of an export.
 ---@type table<string, fun(item: any): string|nil>
 local LISTS = {
   jobs = function(job)
-    return fields_problem(job, "body", M.JOB_FIELDS)
+    return fields_problem(job, "body", M.JOB_FIELDS) or fields_problem(job, "body", { "history" })
+  end,
+  results = function(kept)
+    return fields_problem(kept, "number", { "number", "keep", "id", "error" })
+      or kept.value ~= nil and not core.msgpack_encode(kept.value) and "has a value that cannot be encoded" or nil
   end,
   ids = function(known)
     return fields_problem(known, "id", { "id", "number", "remember" })
@@ -297,7 +374,7 @@ local CONTENT = {
 local KNOWN = {
   map = { "kind", "name", "revision", "entries", "ttls", "initial" },
   record = { "kind", "name", "revision", "entries", "initial" },
-  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "next", "paused" },
+  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "results", "next", "paused" },
 }
 
 ---Raise at the script's line if a part of an export is wrong; warn of fields that no export has.
@@ -383,7 +460,8 @@ end
 ---@param job holt.ExportedJob
 ---@return boolean
 local function is_plain(job)
-  return not (job.priority or job.attempts or job.delay or job.at or job.key or job.id or job.error or job.traceback or job.from)
+  return not (job.priority or job.attempts or job.delay or job.at or job.key or job.id or job.error or job.traceback or job.from
+    or job.history)
 end
 
 ---The operations that replace a queue's content by an export.
@@ -406,12 +484,20 @@ function M.import_jobs(queue, given, has_old_members)
       list[#list + 1] = { op = op.skip_to, args = { job.number } }
     end
     list[#list + 1], expected = { op = code, value = job.body, args = args }, (job.number or expected) + 1
+    for _, attempt in ipairs(not has_old_members and job.history or NONE) do
+      list[#list + 1] = { op = op.recall, args = M.recall(attempt) }
+    end
   end
   if has_old_members then
     return list
   end
   for _, known in ipairs(given.ids or {}) do
     list[#list + 1] = { op = op.remember, args = { known.number or 0, M.ms(known.remember or M.REMEMBER), known.id } }
+  end
+  local raw = object.view(queue, codecs.raw, codecs.raw)
+  for _, kept in ipairs(given.results or NONE) do
+    local bytes = kept.value ~= nil and core.msgpack_encode(kept.value) or ""
+    list[#list + 1] = { op = op.keep, value = bytes, box = raw, args = M.keep(kept) }
   end
   if given.next then
     list[#list + 1] = { op = op.skip_to, args = { given.next } }

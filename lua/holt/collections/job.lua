@@ -1,17 +1,21 @@
 --- One job: an item of a queue while it is leased to this node.
 -- @module holt.collections.job
 local core = require("holt.core")
+local errors = require("holt.errors")
 local leases = require("holt.collections.lease")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
+local show = require("holt.util.show")
 
 local M = {}
 
 local OP = object.ops("queue")
 local BY_BACKOFF, UNTRIED = core.constants.nack.backoff, core.constants.nack.untried
 local ERROR_MAX, TRACEBACK_MAX = 4000, 16000
+local RESULT_MAX, NAME_MAX = core.constants.limit.result, 255 -- bytes
 local FAR = 1e12 -- seconds
 local WAIT_RULES = { timeout = { "seconds" } }
+local ACK_RULES = { result = { "any" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local NACK_RULES = { delay = { "seconds" }, error = { "any" }, timeout = { "seconds" } }
 
 ---Milliseconds for the C side; infinity becomes a very large number.
@@ -79,23 +83,88 @@ function Job:is_held()
   return not self.is_over and core.now() < self.ends
 end
 
+---@param value any
+---@param most integer
+---@return string
+local function text_of(value, most)
+  return value == nil and "" or show.cut(type(value) == "string" and value or core.error_text(value), most)
+end
+
+-- The job is done, but its result cannot be kept: those who ask for it are told why, and the log is told once for a handle.
+---@param job holt.Job
+---@param problem string
+---@return string
+local function without_result(job, problem)
+  local queue, why = job.queue, text_of("the result was not kept: " .. problem, ERROR_MAX)
+  if not queue.doubts.result then
+    queue.doubts.result = true
+    core.log("warn", ("%s: queue '%s': job %s is done, but %s"):format(queue.node.name, queue.name, job.id, why))
+  end
+  return why
+end
+
+---The operation that acknowledges a job: "finish" if there is a result that the queue may keep, else "ack".
+---@param job holt.Job
+---@param result any
+---@return "ack"|"finish" operation
+---@return string|false value
+---@return table arguments
+function M.ack_op(job, result)
+  if result == nil or not job.is_kept then
+    return "ack", false, { job.number, job.fence }
+  end
+  local bytes, err = core.msgpack_encode(result)
+  local problem = err and err.message
+    or #bytes > RESULT_MAX and ("it has %d bytes, and at most %d are allowed"):format(#bytes, RESULT_MAX)
+  return "finish", not problem and bytes or "", { job.number, job.fence, problem and without_result(job, problem) or "" }
+end
+
+---@param job holt.Job
+---@param done boolean[]
+---@return true|nil
+---@return holt.Error? err
+local function first_acknowledged(job, _, done)
+  return acknowledged(job, done[1])
+end
+
+-- No result keeps a job from finishing. In a cluster with older members no queue keeps results.
+---@param job holt.Job
+---@param result any
+---@param timeout? number
+---@return true|nil
+---@return holt.Error? err
+local function ack_with(job, result, timeout)
+  local queue, name, value, args = job.queue, M.ack_op(job, result)
+  local deadline = core.now() + (timeout or core.patience(queue.timeout))
+  local ok, done = object.submit(queue.node, deadline, false, { queue[1] }, {}, { 1, OP[name], false, value, args })
+  if not ok and done.code == "too_large" then
+    args[3] = without_result(job, "it does not fit into an entry of the log (cluster.max_entry_bytes)")
+    ok, done = object.submit(queue.node, deadline, false, { queue[1] }, {}, { 1, OP.finish, false, "", args })
+  elseif not ok and (done.code == "wrong_version" or done.code == "invalid") then
+    return finish(job, "ack", OP.ack, { timeout = timeout }, { job.number, job.fence })
+  end
+  return object.applied(first_acknowledged, job, ok, done)
+end
+
 ---Acknowledge the job: it is removed from the queue. `nil, err` (`timeout`) if the lease had already expired.
----@param opts? { timeout?: number }
+---@param opts? { result?: any, timeout?: number, fence?: integer }
 ---@return true|nil
 ---@return holt.Error? err
 function Job:ack(opts)
+  if opts then
+    opts = options.check("job:ack", opts, ACK_RULES)
+    if opts.result ~= nil and opts.fence then
+      error("job:ack: give 'result' or 'fence'; node:txn takes a fence, and t:ack a result", 2)
+    elseif opts.result ~= nil and self.is_kept and not self.is_over then
+      return ack_with(self, opts.result, opts.timeout)
+    end
+    opts = object.write_options(opts)
+  end
   if opts or self.is_over then
     return finish(self, "ack", OP.ack, opts, { self.number, self.fence })
   end
   local queue = self.queue
   return object.applied(acknowledged, self, core.object_apply(queue[1], OP.ack, core.patience(queue.timeout), nil, self.number, self.fence))
-end
-
-local function text_of(value, most)
-  if value == nil then
-    return ""
-  end
-  return (type(value) == "string" and value or core.error_text(value)):sub(1, most)
 end
 
 ---The numbers and texts of a nack.
@@ -134,6 +203,76 @@ end
 ---@return holt.Error? err
 function Job:give_back(opts)
   return M.give_back(self, options.check("job:give_back", opts, WAIT_RULES).timeout)
+end
+
+-- If the cluster has not taken a `snooze` or `fail`, a worker must not acknowledge the job, whatever its function returns.
+---@param job holt.Job
+---@param ok true|nil
+---@param err? holt.Error
+---@return true|nil
+---@return holt.Error? err
+local function or_undone(job, ok, err)
+  if ok then
+    return true
+  end
+  job.txn_error = err
+  return nil, err
+end
+
+---The numbers and texts of the nack that snoozes a job.
+---@param job holt.Job
+---@param method string For the message.
+---@param seconds any
+---@return integer[] numbers
+---@return string[] texts
+function M.snooze_args(job, method, seconds)
+  if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
+    error(("%s: expected a number of seconds, 0 or more, got %s"):format(method, tostring(seconds)), options.script_level())
+  end
+  return { job.number, job.fence, M.ms(seconds), UNTRIED }, { "", "" }
+end
+
+---The job comes again after so many seconds, and this attempt does not count.
+---@param seconds number
+---@param opts? { timeout?: number }
+---@return true|nil
+---@return holt.Error? err
+function Job:snooze(seconds, opts)
+  local numbers, texts = M.snooze_args(self, "job:snooze", seconds)
+  return or_undone(self, finish(self, "snooze", OP.nack, options.check("job:snooze", opts, WAIT_RULES), numbers, texts))
+end
+
+---The queue that gets the letter of a `fail`.
+---@param queue holt.Queue
+---@return string
+function M.letters_of(queue)
+  return queue:dead_letter_queue() or show.cut(queue.name, NAME_MAX - #".dead") .. ".dead"
+end
+
+---The numbers and texts of a fail. The last text is the name of the dead letter queue, which the command must create.
+---@param job holt.Job
+---@param why any
+---@return integer[] numbers
+---@return string[] texts
+function M.fail_args(job, why)
+  return { job.number, job.fence }, { text_of(errors.is(why) and why.message or why, ERROR_MAX), "", M.letters_of(job.queue) }
+end
+
+---The job becomes a dead letter now, whatever attempts it has left.
+---@param why? any
+---@param opts? { timeout?: number }
+---@return true|nil
+---@return holt.Error? err
+function Job:fail(why, opts)
+  opts = options.check("job:fail", opts, WAIT_RULES)
+  if self.is_over then
+    return lost(self)
+  end
+  local numbers, texts = M.fail_args(self, why)
+  local args = { numbers = numbers, texts = texts, beside = texts[3], is_held = true }
+  return or_undone(self, object.change(self.queue, "fail", OP.fail, opts, args, function(done)
+    return finished(self, done)
+  end))
 end
 
 ---Ask the cluster whether the lease still holds. Nothing changes.
@@ -195,7 +334,7 @@ end
 ---@return holt.Job|nil
 ---@return holt.Error? err The body cannot be decoded; the job was already reported as failed.
 function M.new(queue, bytes, asked, visibility)
-  local number, fence, attempts, key, id, from, err, traceback, encoded = core.job_of(bytes)
+  local number, fence, attempts, key, id, from, err, traceback, encoded, is_kept = core.job_of(bytes)
   local job = setmetatable({
     queue = queue,
     number = number,
@@ -206,6 +345,7 @@ function M.new(queue, bytes, asked, visibility)
     from = from,
     error = err,
     traceback = traceback,
+    is_kept = is_kept, -- the queue keeps results
     visibility = visibility,
     ends = asked + visibility,
   }, Job)
@@ -230,7 +370,7 @@ function M.attach(queue, lease)
     return nil, fence
   end
   return setmetatable({ queue = queue, number = number, fence = fence, id = tostring(number), attempts = 0,
-    visibility = queue.policy.visibility, ends = 0 }, Job)
+    visibility = queue.policy.visibility, ends = 0, is_kept = true }, Job)
 end
 
 M.ack, M.is_held = Job.ack, Job.is_held -- for workers: without the check of `self` that the next line adds

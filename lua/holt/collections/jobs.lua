@@ -211,7 +211,7 @@ end
 
 local function numbered(self, done, bytes)
   self.has_put = true -- so all members support it
-  return done, core.result_of(OP.put, bytes)
+  return done, (core.result_of(OP.put, bytes))
 end
 
 -- The next job; waits for one until the deadline, or is_over. Only the log says that there is none: the last try is no claim.

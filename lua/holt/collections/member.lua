@@ -102,6 +102,13 @@ function M.line(queue, rate)
   return require("holt.collections.line").new(queue, rate)
 end
 
+---The results of jobs, once one of them is not pending or `wait` seconds are over.
+---@type fun(queue: holt.Queue, ids: (string|integer)[], wait: number, timeout: number): holt.StoredResult[]|nil, holt.Error?
+function M.results(queue, ids, wait, timeout)
+  local await = require("holt.collections.results").await
+  return require("holt.collections.object").caught(pcall(await, queue.node, queue.name, ids, wait, timeout, queue))
+end
+
 ---A place in a line before that of the log, for a request for a lock. A member waits in the log alone.
 ---@type fun(door: holt.Door, limit: integer): holt.LockPlace|nil
 function M.place() end

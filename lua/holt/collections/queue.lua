@@ -9,6 +9,7 @@ local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
+local results = require("holt.collections.results")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
 
@@ -57,6 +58,7 @@ function Queue:close()
   local is_closed = close(self)
   self.pop_line:wake_all()
   self.job_line:wake_all()
+  results.dismiss(self)
   return is_closed
 end
 
@@ -176,6 +178,7 @@ end
 
 jobs.extend(Queue)
 backlog.extend(Queue)
+results.extend(Queue)
 object.finish(Queue, "queue", "kind")
 
 ---Get or create; returns at once.

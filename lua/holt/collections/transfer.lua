@@ -69,15 +69,16 @@ function actions.list(node, request)
   return must(node:objects())
 end
 
--- A view of a queue as a source of pieces: lists of jobs, then of ids, in MessagePack.
-local function in_pieces(view)
+-- A view of a queue as a source of pieces: lists of jobs, then of ids, then of results, in MessagePack.
+local function in_pieces(view, has_results)
   local has_jobs = true
   return {
     read = function()
       local jobs = has_jobs and contents.next_jobs(view) or nil
       has_jobs = jobs ~= nil
       local ids = not jobs and contents.next_ids(view) or nil
-      return (jobs or ids) and must(core.msgpack_encode({ jobs = jobs, ids = ids })) or "", false
+      local results = not (jobs or ids) and has_results and contents.next_results(view) or nil
+      return (jobs or ids or results) and must(core.msgpack_encode({ jobs = jobs, ids = ids, results = results })) or "", false
     end,
     close = function()
       view:close()
@@ -95,7 +96,7 @@ function actions.view(node, request)
       fail("unsupported", "your holt is older than this node's, and cannot export all jobs of a queue; take the newer one")
     end
     source, about = core.queue_view(node, request.name)
-    source = source and in_pieces(source)
+    source = source and in_pieces(source, about.has_results)
   end
   if not source then
     fail(about and about.code or "not_found", "%s", about and about.message or ("there is no object '%s'"):format(request.name))
@@ -161,16 +162,24 @@ end
 
 function builders.create() end -- a command creates the objects that it names
 
-function builders.job(_, list, fields, body)
-  local code, args = contents.put_back(select(2, core.msgpack_decode(fields)), list.has_old_members)
-  table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
-end
-
 -- An operation that older members do not have, and that an import into their cluster does without.
 local function newer(list, ...)
   if not list.has_old_members then
     table.move({ 1, ... }, 1, 5, #list + 1, list)
   end
+end
+
+function builders.job(op, list, fields, body)
+  local _, job = core.msgpack_decode(fields)
+  local code, args = contents.put_back(job, list.has_old_members)
+  table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
+  for _, attempt in ipairs(job.history or {}) do
+    newer(list, op.recall, false, false, contents.recall(attempt))
+  end
+end
+
+function builders.result(op, list, fields, value)
+  newer(list, op.keep, false, value, contents.keep((select(2, core.msgpack_decode(fields)))))
 end
 
 function builders.remember(op, list, _, _, number, remember, _, id)

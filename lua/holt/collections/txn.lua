@@ -25,6 +25,7 @@ local IF = object.IF
 local RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, optimistic = { "boolean" } }
 local SET_RULES = { map = { ttl = { "seconds" } }, record = {} }
 local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
+local ACK_RULES = { result = { "any" } }
 local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
 local UNSUPPORTED = { wrong_version = true, invalid = true } -- a client hears the latter
 local WHOLE_SIZE = 256 -- entries, doubled with each run that was overtaken
@@ -369,9 +370,15 @@ function Txn:put(handle, item, opts)
   local given = table.move(args.texts, 1, #args.texts, #args.numbers + 1, args.numbers)
   self.wanted = math.max(self.wanted, args.op == "put_at" and 3 or 0)
   return job_operation(self, draft, args.op, must(core.object_encode(handle[1], item)), given, function(receipt, done, bytes)
-    receipt.number, receipt.is_duplicate = core.result_of(object.ops("queue").put, bytes), not done
-    receipt.id = args.texts[2] ~= "" and args.texts[2] or tostring(receipt.number)
+    local number, alias = core.result_of(object.ops("queue").put, bytes)
+    receipt.number, receipt.is_duplicate = number, not done
+    receipt.id = args.texts[2] ~= "" and args.texts[2] or alias or tostring(receipt.number)
   end)
+end
+
+-- The draft of the queue `name`, which has dead letters of the handle's queue.
+local function letters_draft(self, handle, name, method)
+  return draft_of(self, { object.beside(handle, name), kind = "queue", name = name, node = self.node }, method, QUEUE, 4)
 end
 
 -- Remove a job or its dead letter, or end its delay. Each returns a table that has `is_done` after the commit.
@@ -383,45 +390,60 @@ for _, method in ipairs({ "cancel", "promote" }) do
     if method == "cancel" then
       letter, holder = backlog.locate(self.node, handle.name, id)
     end
+    local origin = draft
     if letter and holder then
-      local letters = { object.beside(handle, holder), kind = "queue", name = holder, node = self.node }
-      draft, id = draft_of(self, letters, method, QUEUE), letter.number
+      draft, id = letters_draft(self, handle, holder, method), letter.number
       read_whole(self, draft)
     end
-    return job_operation(self, draft, method, false, { backlog.address(id) }, function(receipt, done)
+    local receipt = job_operation(self, draft, method, false, { backlog.address(id) }, function(receipt, done)
       receipt.is_done = done
     end)
+    if letter and holder then
+      operation(self, origin, "remember", false, false, { 0, 0, letter.id })
+    end
+    return receipt
   end
 end
 
--- An operation on a leased job, on condition that the lease holds. `is_last`: the commit ends the lease.
-local function lease_operation(self, method, job, args_of, is_last)
+-- Require that the lease of a job holds; returns the draft of its queue. `how`: what the commit does to the lease.
+local function lease_of(self, method, job, how)
   if not jobs.is_job(job) then
     error(("t:%s: expected a job of queue:reserve or queue:work, got %s"):format(method, type(job)), 3)
   end
   local draft = draft_of(self, job.queue, method, QUEUE, 4)
   condition(self, draft, IF.leased, core.lease_key(job.number), job.fence)
-  self[is_last and "acks" or "extended"][#self.conditions // 5] = job
-  job_operation(self, draft, method, false, args_of(job))
-end
-
-local function ack_args(job)
-  return { job.number, job.fence }
+  self[how == "extend" and "extended" or "acks"][#self.conditions // 5] = job
+  self.is_nacked[job] = how == "nack" or self.is_nacked[job]
+  return draft
 end
 
 ---Acknowledge a job together with the writes of this transaction. If its lease is lost, the transaction does nothing.
-function Txn:ack(job)
-  lease_operation(self, "ack", job, ack_args, true)
+function Txn:ack(job, opts)
+  local draft, result = lease_of(self, "ack", job, "ack"), options.check("t:ack", opts, ACK_RULES).result
+  if self.version < 4 then -- no queue keeps results
+    result = nil
+  end
+  local name, value, args = jobs.ack_op(job, result)
+  self.wanted = name == "finish" and 4 or self.wanted
+  job_operation(self, draft, name, value, args)
 end
 
 ---The same for `job:nack`.
 function Txn:nack(job, opts)
   opts = options.check("t:nack", opts, NACK_RULES)
-  lease_operation(self, "nack", job, function()
-    local numbers, texts = jobs.nack_args(job, opts)
-    return table.move(texts, 1, #texts, #numbers + 1, numbers)
-  end, true)
-  self.is_nacked[job] = true
+  job_operation(self, lease_of(self, "nack", job, "nack"), "nack", false, lists.joined(jobs.nack_args(job, opts)))
+end
+
+---The same for `job:snooze`.
+function Txn:snooze(job, seconds)
+  job_operation(self, lease_of(self, "snooze", job, "nack"), "nack", false, lists.joined(jobs.snooze_args(job, "t:snooze", seconds)))
+end
+
+---The same for `job:fail`.
+function Txn:fail(job, why)
+  local draft = lease_of(self, "fail", job, "nack")
+  letters_draft(self, job.queue, jobs.letters_of(job.queue), "fail")
+  job_operation(self, draft, "fail", false, lists.joined(jobs.fail_args(job, why)))
 end
 
 ---The same for `job:extend`.
@@ -429,12 +451,11 @@ function Txn:extend(job, seconds)
   if seconds ~= nil and (type(seconds) ~= "number" or seconds ~= seconds or seconds <= 0) then
     error("t:extend: expected a number of seconds above 0, got " .. tostring(seconds), 2)
   end
-  lease_operation(self, "extend", job, function()
-    local ends = core.now() + (seconds or job.visibility)
-    job.ends = math.min(job.ends, ends) -- a shorter time may count though its answer is lost
-    return { job.number, job.fence, jobs.ms(seconds or job.visibility) }, function(_, done)
-      job.ends = done and ends or job.ends
-    end
+  local draft = lease_of(self, "extend", job, "extend")
+  local ends = core.now() + (seconds or job.visibility)
+  job.ends = math.min(job.ends, ends) -- a shorter time may count though its answer is lost
+  job_operation(self, draft, "extend", false, { job.number, job.fence, jobs.ms(seconds or job.visibility) }, function(_, done)
+    job.ends = done and ends or job.ends
   end)
 end
 

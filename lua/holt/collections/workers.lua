@@ -98,12 +98,12 @@ end
 
 --- One job ------------------------------------------------------------------------------------------------------------
 
--- Report the result, while the lease is valid.
+-- Report the outcome, while the lease is valid. `why` is the error, or the result of a job that is done.
 local function settle(job, is_done, why)
   repeat
     local ok, err
     if is_done then
-      ok, err = jobs.ack(job)
+      ok, err = jobs.ack(job, job.is_kept and { result = why } or nil)
     elseif quota.is_refusal(why) then
       ok, err = jobs.give_back(job, nil, FULL_DELAY)
     else
@@ -213,7 +213,7 @@ local function run(self, worker, job)
   elseif has_returned and result == false then
     warn_of_false(self, why)
   end
-  settle(job, is_done, has_returned and why or result)
+  settle(job, is_done, not is_done and has_returned and why or result)
 end
 
 -- Log an error that affects all jobs only once.

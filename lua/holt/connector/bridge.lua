@@ -16,6 +16,7 @@ local lists = require("holt.util.lists")
 local mapping = require("holt.connector.mapping")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
+local show = require("holt.util.show")
 local stats = require("holt.connector.stats")
 local tables = require("holt.util.tables")
 
@@ -124,7 +125,8 @@ Bridge.__index = Bridge
 ---@param why any
 function Bridge:drop(code, what, name, why)
   self.counts.dropped, self.stats.dropped = self.counts.dropped + 1, self.stats.dropped + 1
-  self.last_error = errors.new(code, ("%s %q is dropped: %s"):format(what, name:sub(1, 300), errors.is(why) and why.message or why))
+  self.last_error = errors.new(code, ("%s %q is dropped: %s"):format(what, show.cut(name, 300),
+    errors.is(why) and why.message or why))
   if core.now() >= (self.told[code] or -math.huge) + SILENCE then
     self.told[code] = core.now()
     core.log("warn", ("%s: bridge %s: %s (%d so far)"):format(self.node.name, self.name, self.last_error.message, self.counts.dropped))

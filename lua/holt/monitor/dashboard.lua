@@ -128,7 +128,7 @@ end
 
 local function text_of(value)
   local text = show.text(value, { is_plain = true })
-  return show.utf8(#text > TEXT_MAX and text:sub(1, TEXT_MAX):gsub("[\xC0-\xFF][\x80-\xBF]*$", "") .. "…" or text)
+  return show.utf8(#text > TEXT_MAX and show.cut(text, TEXT_MAX) .. "…" or text)
 end
 
 local function rows_of(handle, word)

@@ -14,6 +14,7 @@ local errors = require("holt.errors")
 local handlers = require("holt.script.handlers")
 local mapping = require("holt.connector.mapping")
 local message = require("holt.nats.message")
+local show = require("holt.util.show")
 local subscription = require("holt.nats.subscription")
 
 local M = {}
@@ -47,7 +48,7 @@ end
 ---@return holt.Error? err
 local function respond_error(request, err)
   local code = err.code == "no_responder" and err.may_have_run and "unreachable" or err.code
-  local text = (err.remote and err.remote.message or err.message):sub(1, TEXT_MAX):gsub("%c", " ")
+  local text = show.cut(err.remote and err.remote.message or err.message, TEXT_MAX):gsub("%c", " ")
   local headers = { ["Nats-Service-Error"] = text:find("%S") and text or code, ["Nats-Service-Error-Code"] = STATUS[code] or "500" }
   if code == "no_responder" then
     headers.Status = "503" -- clients of NATS report this as "no responders"

@@ -844,7 +844,18 @@ function Txn:abort(err) end
 ---Acknowledge a job together with the writes of this transaction: they happen exactly once. If the lease is lost, the transaction does
 ---nothing, and gives `timeout`.
 ---@param job holt.Job
-function Txn:ack(job) end
+---@param options? { result?: any }
+function Txn:ack(job, options) end
+
+---The same for `job:snooze`.
+---@param job holt.Job
+---@param seconds number
+function Txn:snooze(job, seconds) end
+
+---The same for `job:fail`.
+---@param job holt.Job
+---@param why? any
+function Txn:fail(job, why) end
 
 ---The same for `job:nack`.
 ---@param job holt.Job

@@ -145,7 +145,9 @@ function core.object_close(box) end
 ---@param box holt.Box
 ---@param self any
 ---@param f function|nil
-function core.object_watch(box, self, f) end
+---@param most? integer Changes that may wait.
+---@param is_for_results? boolean Of a queue: in place of its items, "finish" tells the number of each job that leaves, as `old`.
+function core.object_watch(box, self, f, most, is_for_results) end
 
 ---@param box holt.Box
 ---@param value any
@@ -342,6 +344,15 @@ function core.object_past(box, since, prefix) end
 ---@field age_ms? integer
 ---@field lease_ms? integer
 ---@field holder? integer
+---@field history? { ago_ms: integer, duration_ms: integer, is_running: boolean, node?: string, worker?: string, error?: string }[]
+
+---@class holt.StoredResult
+---@field state "pending"|"done"|"failed"|"unknown"
+---@field number integer
+---@field keep_ms integer
+---@field id? string
+---@field bytes? string Its value, in MessagePack.
+---@field error? string
 
 ---@class holt.QueueFigures
 ---@field name string Only from `queue_figures`.
@@ -360,6 +371,7 @@ function core.object_past(box, since, prefix) end
 ---@class holt.QueueView
 ---@field jobs fun(self: holt.QueueView, bytes: integer): holt.StoredJob[]|nil
 ---@field ids fun(self: holt.QueueView, bytes: integer): { id: string, number: integer, remember_ms: integer }[]|nil
+---@field results fun(self: holt.QueueView, bytes: integer): holt.StoredResult[]|nil
 ---@field close fun(self: holt.QueueView)
 
 ---@param node holt.Node
@@ -377,6 +389,10 @@ function core.queue_view(node, name, state) end
 ---@return holt.StoredJob|nil job
 ---@return holt.Error? err
 function core.queue_job(node, name, number, id) end
+
+---The outcome of that job, at a member; nil: there is neither the job nor its result.
+---@type fun(node: holt.Node, name: string, number: integer, id: string): holt.StoredResult|nil, holt.Error?
+function core.queue_result(node, name, number, id) end
 
 ---@param node holt.Node
 ---@param name string

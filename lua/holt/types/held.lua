@@ -20,10 +20,26 @@ local Job = {}
 function Job:is_held() end
 
 ---Report that the job is done: it is removed from the queue. `timeout`: the lease had already expired.
----@param options? { timeout?: number }
+---A queue with `keep` keeps the `result`. One that cannot be encoded or has more than 256 KiB is left out, with a warning.
+---@param options? { result?: any, timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
 function Job:ack(options) end
+
+---Give the job back for so many seconds; this attempt does not count. What a function of `work` returns afterwards means nothing.
+---@param seconds number
+---@param options? { timeout?: number }
+---@return true|nil ok
+---@return holt.Error? err timeout, no_quorum, unknown, closed
+function Job:snooze(seconds, options) end
+
+---Make a dead letter of the job now, whatever attempts it has left; in NAME.dead if the queue names no other. What a function of
+---`work` returns afterwards means nothing.
+---@param why? any
+---@param options? { timeout?: number }
+---@return true|nil ok
+---@return holt.Error? err timeout, no_quorum, unknown, closed, wrong_kind, option_conflict, wrong_version
+function Job:fail(why, options) end
 
 ---Report a failure: the job is tried again after `delay` seconds, by default those of the queue's `backoff`. After its last attempt it
 ---becomes a dead letter.
@@ -80,6 +96,23 @@ function Job:detach() end
 ---@field delay number|nil Seconds that are left of its delay or back-off.
 ---@field at number|nil The time of day that it waits for.
 ---@field lease number|nil Seconds that are left of its lease.
+---@field holder string|nil The node that has its lease; after a slash the worker, if that gave a name.
+---@field history holt.Attempt[]|nil Its last five attempts, the oldest first, with the one under way.
+
+---One attempt of a job.
+---@class holt.Attempt
+---@field node string|nil The member or client that reserved the job.
+---@field worker string|nil The option `worker` of that reserve.
+---@field started number Seconds since 1970. Too late by the time for which the cluster was down since.
+---@field duration number Seconds; so far, if it is under way.
+---@field error string|nil The first 200 bytes of why it failed.
+
+---How a job has ended, as `queue:results` tells it.
+---@class holt.JobResult
+---@field id string|integer As it was asked for.
+---@field state "done"|"failed"|"pending"|"unknown" "failed": dead or canceled. "unknown": there is neither the job nor its result.
+---@field result any
+---@field error string|nil Why it has failed; or why a job that is done has lost its result.
 
 ---What `queue:counts` gives.
 ---@class holt.JobCounts

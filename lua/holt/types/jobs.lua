@@ -160,10 +160,29 @@ function Queue:jobs(options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:counts(options) end
 
----Remove a job, in any state, and forget its id; that of a dead letter stays remembered. False if there is none. If a worker has the
----job, it loses its lease.
+---@class holt.ResultOptions: holt.ReadOptions
+---@field wait? number Seconds to wait for the end of a job. Default 0.
+
+---How a job of a queue with `keep` has ended: true and its result; or false and why it is dead or canceled. `timeout`: it has not
+---ended. `not_found`: there is neither the job nor its result.
 ---@param id string|integer As of `get`.
----@param options? { timeout?: number }
+---@param options? holt.ResultOptions
+---@return boolean|nil is_done
+---@return any result Or why it has failed, or the error: timeout, not_found, no_quorum, closed
+---@return string? lost Why a job that is done has lost its result.
+function Queue:result(id, options) end
+
+---The same for up to 1,000 jobs. The wait ends as soon as one of them is not pending. Those beyond 1 MiB of results count as pending.
+---@param ids (string|integer)[]
+---@param options? holt.ResultOptions
+---@return holt.JobResult[]|nil results
+---@return holt.Error? err no_quorum, timeout, closed
+function Queue:results(ids, options) end
+
+---Remove a job, in any state, and forget its id. False if there is none. If a worker has the job, it loses its lease. The id of a dead
+---letter is free in its original queue again, unless this node may not write to that.
+---@param id string|integer As of `get`.
+---@param options? { keep_origin?: boolean, timeout?: number } `keep_origin`: the original queue goes on remembering a letter's id.
 ---@return boolean|nil canceled
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:cancel(id, options) end

@@ -57,9 +57,13 @@ function M.harmless(text)
   return (text:gsub("\1", "\27"))
 end
 
--- Where the text may be cut: not within a character.
-local function cut(text, most)
-  while most > 0 and (text:byte(most + 1) or 0) & 0xC0 == 0x80 do
+---At most so many bytes of the text, and no part of a character.
+---@param text string
+---@param most integer
+---@return string
+function M.cut(text, most)
+  local least = math.max(0, most - 3)
+  while most > least and (text:byte(most + 1) or 0) & 0xC0 == 0x80 do
     most = most - 1
   end
   return text:sub(1, most)
@@ -70,7 +74,7 @@ local ESCAPES = { ["\n"] = "\\n", ["\r"] = "\\r", ["\t"] = "\\t", ['"'] = '\\"',
 local function quoted(self, text, most)
   local rest = #text - most
   if rest > 0 then
-    text = cut(text, most)
+    text = M.cut(text, most)
   end
   local escaped = text:gsub('[%c"\\]', function(c)
     return ESCAPES[c] or ("\\%03d"):format(c:byte())

@@ -25,6 +25,11 @@ local JOB = schema.object({
   from = schema.bytes("Of a dead letter: the queue that it was in."), age = { type = "number", description = "Seconds since it was put." },
   delay = { type = "number", description = "Seconds until it is ready." }, at = { type = "number", description = "Seconds since 1970." },
   lease = { type = "number", description = "Seconds until its lease ends." },
+  holder = schema.bytes("The node that has its lease; after a slash the worker, if that gave a name."),
+  history = schema.list("Its last five attempts, the oldest first, with the one under way.", schema.object({
+    node = schema.bytes(""), worker = schema.bytes(""), started = { type = "number", description = "Seconds since 1970." },
+    duration = { type = "number", description = "Seconds." }, error = schema.bytes("Its first 200 bytes."),
+  }, "started", "duration")),
   behind = schema.bytes("After a promote: the earlier job of its key that still blocks it."),
 }, "id", "number", "queue", "state", "body", "priority", "attempts")
 
@@ -80,7 +85,8 @@ end
 local function cancel(call, request)
   local job = find_job(call, request)
   call:reach("dead_letters", job.queue)
-  if not must(call:find({ name = job.queue }, QUEUE):cancel(job.number, { timeout = call.timeout })) then
+  local options = { timeout = call.timeout, keep_origin = not (job.from and call:may("origin", job.from)) }
+  if not must(call:find({ name = job.queue }, QUEUE):cancel(job.number, options)) then
     fail("not_found", "job '%s' has just left queue '%s'", job.id, request.name)
   end
   return job
@@ -175,7 +181,7 @@ return {
   },
   job_cancel = {
     route = "POST /v1/queues/{name}/cancel", method = "queue_cancel", verb = "queue cancel QUEUE ID", errors = { "not_found" },
-    rights = { name = "write", searched_letters = "read", dead_letters = "write" },
+    rights = MOVES,
     summary = "Remove one job, in any state, or its dead letter. Gives it as it was before.",
     request = ONE_JOB, answer = JOB, run = cancel,
   },

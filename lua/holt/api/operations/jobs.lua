@@ -2,6 +2,7 @@
 -- @module holt.api.operations.jobs
 local calls = require("holt.api.call")
 local core = require("holt.core")
+local jobs = require("holt.collections.job")
 local json = require("holt.json")
 local must = require("holt.util.must")
 local once = require("holt.api.once")
@@ -62,7 +63,7 @@ local function reserve(call, request)
         error = job.error }
     end
   end
-  return { jobs = list }
+  return { jobs = list, visibility = taken and taken[1] and taken[1].visibility or request.visibility or queue.policy.visibility }
 end
 
 ---A transaction names only its first lease that has ended. Ask about all, at once, and take out those that have ended.
@@ -80,8 +81,8 @@ end
 ---Do one step with each lease that still holds, in one transaction.
 ---@param call holt.api.Call
 ---@param request table
----@param step "ack"|"nack"|"extend" The method of the transaction.
----@param argument? any
+---@param step "ack"|"nack"|"snooze"|"fail"|"extend" The method of the transaction.
+---@param argument? any For all leases; or a function of the place of one.
 ---@return table answer
 local function finish(call, request, step, argument)
   local queue, held, is_taken = call:open("queue", request), {}, {}
@@ -96,7 +97,7 @@ local function finish(call, request, step, argument)
     local committed, err = once.commit(call, queue, answer, function(t)
       for i = 1, #request.leases do
         if held[i] then
-          t[step](t, held[i], argument)
+          t[step](t, held[i], type(argument) == "function" and argument(i) or argument)
         end
       end
     end)
@@ -131,21 +132,51 @@ return {
     route = "POST /v1/queues/{name}/reserve", rights = { name = "write", dead_letters = "write" },
     summary = "Lease the next jobs. With `wait` it is a long poll, which ends with the first job.",
     request = schema.object({ name = NAME, count = schema.integer("At most so many. Default 1.", 1, BATCH_MAX), visibility = VISIBILITY,
-      wait = schema.seconds("Seconds to wait for a job. Default 0.", 0, 20) }, "name"),
+      wait = schema.seconds("Seconds to wait for a job. Default 0.", 0, 20),
+      worker = schema.text("A name for this worker, which `get` shows as the holder of its jobs.", 64) }, "name"),
     answer = schema.object({ jobs = schema.list("Empty if there is none.", schema.object({
       lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
       attempts = schema.integer("This one included."), fence = schema.integer("Rises with each lease."),
       error = schema.bytes("Why the last attempt failed."),
-    }, "lease", "id", "body", "attempts", "fence")) }, "jobs"),
+    }, "lease", "id", "body", "attempts", "fence")), visibility = { type = "number", description = "The seconds of the leases." } }, "jobs"),
     run = reserve,
   },
   job_ack = {
     route = "POST /v1/queues/{name}/ack", rights = { name = "write" }, errors = { "fenced" }, is_atomic = true,
     summary = "Finish jobs.",
-    request = schema.object({ name = NAME, leases = LEASES }, "name", "leases"),
+    request = schema.object({ name = NAME, leases = LEASES,
+      results = schema.list("For each lease a result, or null. A queue with the option `keep` keeps them, up to 256 KiB each.", {}),
+    }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
-      return finish(call, request, "ack")
+      local results = request.results
+      if results and #results ~= #request.leases then
+        fail("invalid", "'results' has %d items for %d leases; give null for a job without a result", #results, #request.leases)
+      end
+      return finish(call, request, "ack", results and function(i)
+        return results[i] == json.null and {} or { result = results[i] }
+      end)
+    end,
+  },
+  job_snooze = {
+    route = "POST /v1/queues/{name}/snooze", rights = { name = "write" }, errors = { "fenced" }, is_atomic = true,
+    summary = "Give jobs back for later. Their attempts do not count.",
+    request = schema.object({ name = NAME, leases = LEASES, seconds = schema.seconds("Until they are ready; 0: at once.", 0) },
+      "name", "leases", "seconds"),
+    answer = LOST,
+    run = function(call, request)
+      return finish(call, request, "snooze", request.seconds)
+    end,
+  },
+  job_fail = {
+    route = "POST /v1/queues/{name}/fail", rights = { name = "write", dead_letters = "write" }, errors = { "fenced" }, is_atomic = true,
+    summary = "Make dead letters of jobs now, whatever attempts they have left.",
+    request = schema.object({ name = NAME, leases = LEASES, error = schema.text("Why; the first 4,000 bytes are kept.") }, "name",
+      "leases"),
+    answer = LOST,
+    run = function(call, request)
+      call:reach("dead_letters", jobs.letters_of(call:open("queue", request)))
+      return finish(call, request, "fail", request.error)
     end,
   },
   job_nack = {

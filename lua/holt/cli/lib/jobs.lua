@@ -53,6 +53,15 @@ function M.line(job, state, is_labeled)
   return table.concat(words, "  ")
 end
 
+---An attempt on one line: start, duration, node and worker, error.
+---@param attempt holt.Attempt
+---@return string
+function M.attempt(attempt)
+  return ("%s  %.3f s  %s%s%s"):format(os.date("!%Y-%m-%dT%H:%M:%SZ", math.floor(attempt.started)), attempt.duration,
+    M.text(attempt.node or "?"), attempt.worker and "/" .. M.text(attempt.worker) or "",
+    attempt.error and "  " .. M.text(attempt.error) or "")
+end
+
 ---The figures of a queue that its counts by state do not show, as a list of phrases.
 ---@param counts holt.JobCounts
 ---@return string[]

@@ -9,7 +9,7 @@ local verbs = require("holt.cli.lib.verbs")
 
 local harmless, print_json = jobs.text, verbs.print_json
 local COUNT_FIELDS = { "ready", "leased", "delayed", "waiting", "dead", "failing", "oldest", "paused", "error" }
-local JOB_FIELDS = { "id", "number", "state", "priority", "key", "attempts", "age", "from", "body", "error" }
+local JOB_FIELDS = { "id", "number", "state", "holder", "priority", "key", "attempts", "age", "from", "body", "error" }
 local AS_OBJECT, AS_BEFORE = { "json", help = "print it as a JSON object" }, { "json", help = "print the job as it was before" }
 
 ---@type table<string, holt.VerbText>
@@ -113,7 +113,7 @@ M.get = {
   summary = "Print one job, in any state. ID is the id that it was put with; a job without one has its number as its id. "
     .. "Exit code 1 when there is none.",
   examples = {
-    { "holt queue get mail m-17 --node n1", "its state, body, attempts and last error" },
+    { "holt queue get mail m-17 --node n1", "its state, holder, body and last attempts" },
     { "holt queue get mail m-17 --json --node n1 | jq -r .state", "for programs" },
   },
   flags = { AS_OBJECT },
@@ -129,9 +129,37 @@ M.get = {
         term.print(("%-9s %s"):format(field, type(value) == "number" and value or harmless(value)))
       end
     end
+    for _, attempt in ipairs(job.history or {}) do
+      term.print(("%-9s %s"):format("attempt", jobs.attempt(attempt)))
+    end
     for line in (type(job.traceback) == "string" and job.traceback or ""):gmatch("[^\n]+") do
       term.print(harmless(line))
     end
+  end,
+}
+
+M.result = {
+  summary = "Print the result of a job, as JSON. The queue needs the option `keep`. Exit code 1 when the job is dead, canceled or "
+    .. "unknown, 4 when it has not ended.",
+  examples = {
+    { "holt queue result reports r-17 --wait 60 --node n1", "wait for the job to end" },
+    { "holt queue result reports r-17 --json --node n1 | jq -r .state", "done, failed, pending or unknown" },
+  },
+  flags = { { "wait", value = "SECONDS", help = "wait for the job to end (0)", kind = "seconds" }, AS_OBJECT },
+  show = function(found, values, request)
+    local job = ("job '%s' of queue '%s'"):format(harmless(found.id), request.name)
+    if values.json then
+      print_json(found)
+    elseif found.state == "pending" then
+      term.say("%s has not ended; --wait SECONDS waits for it", job)
+    elseif found.state == "unknown" then
+      term.say("there is no %s and no result of it; a queue keeps results for `keep` seconds", job)
+    elseif found.state == "failed" or found.error then
+      term.say("%s %s: %s", job, found.state == "done" and "is done" or "has failed", harmless(found.error or "no reason was given"))
+    elseif found.result ~= nil then
+      print_json(found.result)
+    end
+    return found.state == "done" and 0 or found.state == "pending" and 4 or 1
   end,
 }
 

@@ -38,6 +38,7 @@ return {
   end,
 
   line = require("holt.collections.client.line").new,
+  results = require("holt.collections.client.results"),
   place = require("holt.collections.client.lock").place,
   await_schedule = function(map, id, found) -- of the clients of one member, one tries
     return ask.call(map.node, core.patience(map.timeout), "schedules.wait", id, found.due, found.plan)

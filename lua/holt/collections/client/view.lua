@@ -71,6 +71,12 @@ function View:ids(bytes)
   return not self.is_closed and self:turn("ids", bytes) or nil
 end
 
+---@param bytes integer
+---@return holt.StoredResult[]|nil
+function View:results(bytes)
+  return not self.is_closed and self:turn("results", bytes) or nil
+end
+
 function View:close()
   if not self.is_closed then
     self.is_closed = true

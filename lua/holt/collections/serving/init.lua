@@ -18,6 +18,7 @@ local PARTS = {
   emitters = true,
   locks = true,
   queues = true,
+  results = true,
   schedules = true,
   subjects = true,
 }

@@ -112,7 +112,7 @@ local function turn(view, method, bytes)
   if method == "entries" then
     return core.object_page(view, bytes)
   end
-  assert(method == "read" or method == "jobs" or method == "ids", "not a kind of page")
+  assert(method == "read" or method == "jobs" or method == "ids" or method == "results", "not a kind of page")
   return view[method](view, bytes)
 end
 

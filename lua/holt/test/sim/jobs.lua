@@ -110,8 +110,9 @@ function Jobs:extended(_, number, fence, ends)
   self.leases[number .. " " .. fence].ends = self.ledger:time(ends)
 end
 
-function Jobs:released(_, now, number, fence)
-  local lease = self.leases[number .. " " .. fence]
+function Jobs:released(_, now, number, fence, may_be_dead)
+  local job, lease = job_of(self, number), self.leases[number .. " " .. fence]
+  job.may_be_dead = job.may_be_dead or may_be_dead
   lease.released = math.min(lease.released, self.ledger:time(now))
 end
 

@@ -104,7 +104,12 @@ function on_job.nack(name, own, job, ...)
   return own(job, ...)
 end
 
-on_job.give_back = on_job.nack
+on_job.give_back, on_job.snooze = on_job.nack, on_job.nack
+
+function on_job.fail(name, own, job, ...)
+  tell("job", name, "released", core.now(), job.number, job.fence, true)
+  return own(job, ...)
+end
 
 function on_job.extend(name, own, job, seconds, ...)
   if type(seconds) == "number" and core.now() + seconds < job.ends then
@@ -192,6 +197,12 @@ local STEPS = {
 -- These may shorten a lease, whether the transaction commits or not.
 function STEPS.nack(_, _, _, job)
   tell("job", names[job.queue], "released", core.now(), job.number, job.fence)
+end
+
+STEPS.snooze = STEPS.nack
+
+function STEPS.fail(_, _, _, job)
+  tell("job", names[job.queue], "released", core.now(), job.number, job.fence, true)
 end
 
 function STEPS.extend(_, _, _, job)

@@ -38,7 +38,8 @@ for sort, names in pairs({
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
-  job = "item* priority key* group* id* remember delay at number state attempts age from* error* traceback*",
+  job = "item* priority key* group* id* remember delay at number state attempts age from* error* traceback* history",
+  result = "ended keep id* result* failed error*",
   id = "remembered* number remember",
 }) do
   local known = {}
@@ -213,6 +214,17 @@ function Reader:remembered(line)
   return { remember > 0 and pack("remember", nil, nil, option(line, "number"), contents.ms(remember), nil, id) or nil }
 end
 
+---@private
+---@param line table
+---@return string[]
+function Reader:result(line)
+  self:name_unknown(line, "result")
+  local number = option(line, "ended", "number") or wrong('"ended" is the number of a job')
+  local kept = { number = number, keep = option(line, "keep"), failed = switch(line, "failed"), id = option(line, "id"),
+    error = option(line, "error") }
+  return { pack("result", core.msgpack_encode(kept), has(line, "result") and bytes(line, "result", core.constants.codec.msgpack) or "") }
+end
+
 -- A line with "number" is a job of an export, whose id has a line of its own if it is remembered. Any other is treated as `put` would.
 ---@private
 ---@param line table
@@ -224,7 +236,7 @@ function Reader:job(line, of)
   for _, name in ipairs(contents.JOB_FIELDS) do
     job[name] = option(line, name)
   end
-  job.key, job.state = option(line, "group", "key") or job.key, nil
+  job.key, job.state, job.history = option(line, "group", "key") or job.key, nil, option(line, "history")
   local remember = option(line, "remember")
   if job.at and job.delay then
     self.warn('"at" is ignored beside "delay"')
@@ -238,7 +250,7 @@ function Reader:job(line, of)
     end
     self.ids[job.id], remember = true, remember or contents.REMEMBER
   end
-  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback)
+  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.history)
   if is_put and not next(job) then
     return { pack("push", nil, body) }
   elseif is_put and (not job.id or remember == contents.REMEMBER) then
@@ -285,6 +297,8 @@ function Reader:parse(text)
     return self:entry(line, of)
   elseif has(line, "remembered") and not has(line, "item") then
     return self:remembered(line)
+  elseif has(line, "ended") and not has(line, "item") then
+    return self:result(line)
   end
   return self:job(line, of --[[@as holt.ImportedObject]])
 end

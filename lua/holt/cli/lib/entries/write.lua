@@ -3,6 +3,8 @@
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local field = require("holt.cli.lib.entries.field")
+local json = require("holt.json")
+local show = require("holt.util.show")
 
 local M = {}
 
@@ -76,6 +78,12 @@ function M.jobs(about, jobs)
     for _, name in ipairs(contents.JOB_FIELDS) do
       parts[#parts + 1] = job[name] and part(name == "key" and "group" or name, job[name])
     end
+    for _, attempt in ipairs(job.history or {}) do
+      for _, name in ipairs({ "node", "worker", "error" }) do
+        attempt[name] = attempt[name] and show.utf8(attempt[name])
+      end
+    end
+    parts[#parts + 1] = job.history and '"history":' .. assert(json.encode(job.history))
     list[i] = line(parts)
   end
   return table.concat(list)
@@ -87,6 +95,20 @@ function M.ids(ids)
   local list = {}
   for i, known in ipairs(ids) do
     list[i] = line({ part("remembered", known.id), part("number", known.number), part("remember", known.remember) })
+  end
+  return table.concat(list)
+end
+
+---@param results holt.ExportedResult[]
+---@return string
+function M.results(results)
+  local list = {}
+  for i, kept in ipairs(results) do
+    local parts = { part("ended", kept.number), part("keep", kept.keep), kept.id and part("id", kept.id) }
+    parts[#parts + 1] = kept.value and field.write("result", core.constants.codec.msgpack, kept.value)
+    parts[#parts + 1] = kept.failed and '"failed":true' or nil
+    parts[#parts + 1] = kept.error and part("error", kept.error)
+    list[i] = line(parts)
   end
   return table.concat(list)
 end

@@ -1,0 +1,53 @@
+--- The operations that tell how jobs have ended. They work whatever the queue's codec.
+-- @module holt.api.operations.results
+local must = require("holt.util.must")
+local schema = require("holt.api.schema")
+local tables = require("holt.util.tables")
+
+local QUEUE = { kinds = { "queue" }, default = "queue", any_codec = true }
+local NAME, WAIT = schema.text("The name of the queue.", 255), schema.seconds("Seconds to wait. Default 0.", 0, 20)
+local ID = tables.merged(schema.bytes("Its id; for a job without one, its number.", 1024), { type = { "string", "integer" } })
+local RESULT = schema.object({
+  id = ID,
+  state = { type = "string", enum = { "done", "failed", "pending", "unknown" },
+    description = "failed: dead or canceled. unknown: the queue has neither the job nor, by its option `keep`, a result." },
+  result = { description = "What its worker gave." },
+  error = schema.bytes("Why it has failed; or why a job that is done has lost its result."),
+}, "id", "state")
+
+---@param call holt.api.Call
+---@param request table
+---@param ids (string|number)[]
+---@return holt.JobResult[]
+local function results(call, request, ids)
+  local queue = call:find(request, QUEUE)
+  for i, id in ipairs(ids) do
+    ids[i] = type(id) == "number" and math.tointeger(id) or id
+  end
+  return call:wait(request.wait, function(seconds)
+    return (must(queue:results(ids, tables.merged(call:reading(request), { wait = seconds }))))
+  end) or {}
+end
+
+---@type table<string, table>
+return {
+  job_results = {
+    route = "POST /v1/queues/{name}/results", rights = { name = "read" },
+    summary = "Tell how jobs have ended. With `wait` it is a long poll, which ends as soon as one of them is not pending.",
+    request = schema.object({ name = NAME, ids = schema.list("", ID, 1, 1000), wait = WAIT }, "name", "ids"),
+    answer = schema.object({ results = schema.list("One for each id. Those beyond 1 MiB of results count as pending.", RESULT) },
+      "results"),
+    run = function(call, request)
+      return { results = results(call, request, request.ids) }
+    end,
+  },
+  job_result = {
+    method = "queue_result", verb = "queue result QUEUE ID", rights = { name = "read" },
+    summary = "Tell how one job has ended: `state`, `result` and `error`.",
+    request = schema.object({ name = NAME, job = ID, wait = WAIT }, "name", "job"),
+    answer = RESULT,
+    run = function(call, request)
+      return results(call, request, { request.job })[1]
+    end,
+  },
+}
