@@ -89,8 +89,8 @@ enum holt_op {
   /* Items that are leased, see jobs.c. A `job` is the job number that a put or a reserve returned, a `fence`
    * the fencing token of the reserve; times are milliseconds. */
   HOLT_OP_PUT, /* value, delay, priority, remember; key, id -> DONE, or REFUSED: the id is known; the job */
-  HOLT_OP_RESERVE, /* visibility, attempts, backoff_min, backoff_max, rate (a thousand seconds), holder; dead
-                    * -> DONE and the job, or REFUSED and how long to wait at least: HOLT_JOB_… */
+  HOLT_OP_RESERVE, /* visibility, attempts, backoff_min, backoff_max, pace (see jobs.h), holder; dead -> DONE
+                    * and the job, or REFUSED and how long to wait at least; HOLT_JOB_NONE: wrong stamp */
   HOLT_OP_ACK,     /* job, fence        -> DONE, or REFUSED: the lease is lost */
   HOLT_OP_NACK,    /* job, fence, delay, flags; error, traceback -> the same: enum holt_nack */
   HOLT_OP_EXTEND,  /* job, fence, visibility -> the same */
@@ -125,15 +125,18 @@ enum holt_op {
   HOLT_OP_PUT_BACK, /* value, job, priority, attempts, delay, time of day, age; key, id, error, traceback,
                      * from
                      * -> DONE and the job: the given number, unless the queue has given that one before */
-  HOLT_OP_REMEMBER, /* job, time; id -> DONE: a put of this id is refused for so long. From version 4 on, time 0
-                     * after an operation that was done frees an id that has no job */
+  HOLT_OP_REMEMBER, /* job, time; id -> DONE: a put of this id is refused for so long. From version 4 on, time
+                     * 0 after an operation that was done frees an id that has no job */
   HOLT_OP_SKIP_TO,  /* job -> DONE: the next job gets at least this number */
-  HOLT_OP_FINISH,  /* value, job, fence; why there is no value -> as HOLT_OP_ACK, with a result */
-  HOLT_OP_KEEP,    /* value, job, whether it failed, time; id, error -> DONE: a result is kept for so long */
-  HOLT_OP_FAIL,    /* job, fence; error, traceback, dead -> as HOLT_OP_NACK of a last attempt. `dead` takes the
-                    * letter if the lease names no queue for it */
-  HOLT_OP_RECALL,  /* time since its start, duration; node, worker, error -> DONE: the job that the previous
-                    * operation has put back has had this attempt */
+  HOLT_OP_CONFIGURE, /* enum holt_queue_option, its number or HOLT_JOB_NONE; dead -> DONE, or REFUSED: the
+                      * queue has stored the same */
+  HOLT_OP_PAUSE_FOR, /* time -> DONE: the pause ends then, or REFUSED: a longer pause is under way */
+  HOLT_OP_FINISH,    /* value, job, fence; why there is no value -> as HOLT_OP_ACK, with a result */
+  HOLT_OP_KEEP,   /* value, job, whether it failed, time; id, error -> DONE: a result is kept for so long */
+  HOLT_OP_FAIL,   /* job, fence; error, traceback, dead -> as HOLT_OP_NACK of a last attempt. `dead` takes the
+                   * letter if the lease names no queue for it */
+  HOLT_OP_RECALL, /* time since its start, duration; node, worker, error -> DONE: the job that the previous
+                   * operation has put back has had this attempt */
   HOLT_OPS
 };
 

@@ -63,7 +63,8 @@ void holt__job_name(struct holt__run *run, struct holt_object *queue, struct hol
   if (job->id.len > 0) {
     holt__result_disown(run, queue, job->id);
     displace(run, queue, job->id);
-  } else if (queue->sides[HOLT__IDS].count + queue->sides[HOLT__JOBS].count + queue->sides[3].count > 0 &&
+  } else if (queue->sides[HOLT__IDS].count + queue->sides[HOLT__JOBS].count + queue->sides[HOLT__MORE].count >
+                 0 &&
              is_taken(queue, holt_buf(digits, write_digits(digits, job->number)))) {
     give_alias(run, queue, job);
   }

@@ -12,7 +12,7 @@
 #include "base/utf8.h"
 #include "collections/job_impl.h"
 
-enum { SIDE = 3, RESULTS = HOLT__REF_RESULT, BY_NUMBER = 'n', BY_ID = 'i' };
+enum { SIDE = HOLT__MORE, RESULTS = HOLT__REF_RESULT, BY_NUMBER = 'n', BY_ID = 'i' };
 enum { PLACE_BYTES = 10, ID_KEY_BYTES_MAX = 2 + HOLT_JOB_TEXT_MAX, SHORT_ERROR_BYTES = 200 };
 
 static struct holt_buf number_key(uint8_t out[PLACE_BYTES], uint64_t number) {
@@ -96,7 +96,8 @@ bool holt_queue_result(const struct holt_object *queue, struct holt_buf id, uint
 
 void holt__result_disown(struct holt__run *run, struct holt_object *queue, struct holt_buf id) {
   uint8_t room[ID_KEY_BYTES_MAX];
-  if (holt__result_number(queue, id) != HOLT_JOB_NONE) holt__run_side_take(run, queue, SIDE, id_key(room, id));
+  if (holt__result_number(queue, id) != HOLT_JOB_NONE)
+    holt__run_side_take(run, queue, SIDE, id_key(room, id));
 }
 
 void holt__result_forget(struct holt__run *run, struct holt_object *queue, uint64_t number) {

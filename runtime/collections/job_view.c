@@ -90,7 +90,7 @@ struct holt_queue_view *holt_queue_view_new(const struct holt_object *queue, int
   view->ready = holt_tree_share(&queue->tree);
   view->records = holt_tree_share(&queue->sides[HOLT__JOBS]);
   view->ids = holt_tree_share(&queue->sides[HOLT__IDS]);
-  view->results = holt_tree_share(&queue->sides[3]);
+  view->results = holt_tree_share(&queue->sides[HOLT__MORE]);
   holt__result_seek(&view->next_result, &view->results);
   view->state = state;
   view->now_ms = now_ms;

@@ -3,7 +3,7 @@
 
 #include "collections/job_impl.h"
 
-enum { BURST_US = 100000, PAUSED_MS = 1000, ANSWER_HEAD_BYTES = 21 };
+enum { ANSWER_HEAD_BYTES = 21 };
 
 /* The number u64; then the id, if the queue has given one. */
 static void answer_put(struct holt__run *run, const struct holt__job *job) {
@@ -30,24 +30,14 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
     job.at_ms = op->numbers[0];
   else if (op->numbers[0] > 0)
     job.due_ms = holt__job_after(run, op->numbers[0]);
-  if (job.id.len > 0) holt__id_remember(run, queue, job.id, job.number, op->numbers[2]);
+  if (job.id.len > 0)
+    holt__id_remember(run, queue, job.id, job.number, holt__queue_remember_ms(queue, op->numbers[2]));
   holt__job_admit(run, queue, &job);
   answer_put(run, &job);
 }
 
-/* How long to wait for the rate limit (jobs in a thousand seconds); 0: no wait, and the job is counted. */
-static uint64_t hold_back_ms(struct holt__run *run, struct holt_object *queue, uint64_t rate) {
-  if (rate == 0) return 0;
-  uint64_t now_us = run->c->now_ms * 1000, next_us = queue->numbers[HOLT__NEXT_US];
-  if (next_us > now_us + BURST_US) return (next_us - now_us - BURST_US) / 1000 + 1;
-  holt__run_open(run, queue);
-  queue->numbers[HOLT__NEXT_US] = (next_us > now_us ? next_us : now_us) + 1000000000 / rate;
-  holt__run_shut(run, queue);
-  return 0;
-}
-
-/* The job as bytes for its worker: number, fence u64, attempts u32, rank u8 or HOLT_JOB_IS_KEPT, then texts u16 + bytes: key, id,
- * from, error, traceback; then the body. */
+/* The job as bytes for its worker: number, fence u64, attempts u32, rank u8 or HOLT_JOB_IS_KEPT, then texts
+ * u16 + bytes: key, id, from, error, traceback; then the body. */
 static void answer_job(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job) {
   struct holt_writer out = {0};
   struct holt_buf texts[] = {job->key, job->id, job->from, job->error, job->traceback};
@@ -67,12 +57,7 @@ static void answer_job(struct holt__run *run, const struct holt_object *queue, c
 
 static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_item *first = holt_tree_first(&queue->tree);
-  bool is_paused = queue->numbers[HOLT__PAUSED] != 0;
-  uint64_t wait_ms = is_paused ? PAUSED_MS : first ? hold_back_ms(run, queue, op->numbers[4]) : 0;
-  if (!first || wait_ms > 0) {
-    holt__job_answer(run, false, wait_ms);
-    return;
-  }
+  if (!holt__queue_admits(run, queue, op->numbers[4], first != NULL)) return;
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
   job.state = HOLT_JOB_LEASED;
@@ -199,9 +184,13 @@ const struct holt__op_type holt__op_reserve = {{.name = "reserve",
                                                reserve};
 const struct holt__op_type holt__op_ack = {{.name = "ack", .op = HOLT_OP_ACK, .numbers = 2, .version = 2},
                                            ack};
-const struct holt__op_type holt__op_finish = {
-    {.name = "finish", .op = HOLT_OP_FINISH, .fields = HOLT_HAS_VALUE, .numbers = 2, .texts = 1, .version = 4},
-    ack};
+const struct holt__op_type holt__op_finish = {{.name = "finish",
+                                               .op = HOLT_OP_FINISH,
+                                               .fields = HOLT_HAS_VALUE,
+                                               .numbers = 2,
+                                               .texts = 1,
+                                               .version = 4},
+                                              ack};
 const struct holt__op_type holt__op_fail = {
     {.name = "fail", .op = HOLT_OP_FAIL, .numbers = 2, .texts = 3, .version = 4}, fail};
 const struct holt__op_type holt__op_nack = {

@@ -270,9 +270,13 @@ function Job:fail(why, opts)
   end
   local numbers, texts = M.fail_args(self, why)
   local args = { numbers = numbers, texts = texts, beside = texts[3], is_held = true }
-  return or_undone(self, object.change(self.queue, "fail", OP.fail, opts, args, function(done)
+  local ok, err = object.change(self.queue, "fail", OP.fail, opts, args, function(done)
     return finished(self, done)
-  end))
+  end)
+  if not ok and not err.is_lost then
+    err.message = ("job %s has failed (%s), but may not have reached '%s': %s"):format(self.id, texts[1], texts[3], err.message)
+  end
+  return or_undone(self, ok, err)
 end
 
 ---Ask the cluster whether the lease still holds. Nothing changes.

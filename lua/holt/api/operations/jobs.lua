@@ -138,7 +138,8 @@ return {
       lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
       attempts = schema.integer("This one included."), fence = schema.integer("Rises with each lease."),
       error = schema.bytes("Why the last attempt failed."),
-    }, "lease", "id", "body", "attempts", "fence")), visibility = { type = "number", description = "The seconds of the leases." } }, "jobs"),
+    }, "lease", "id", "body", "attempts", "fence")),
+    visibility = { type = "number", description = "The seconds of the leases." } }, "jobs"),
     run = reserve,
   },
   job_ack = {
