@@ -27,4 +27,9 @@ void holt_binding_rooms(lua_State *L);
 void holt_binding_views(lua_State *L);
 void holt_binding_defaults(lua_State *L);
 
+/* task.c. A gate lives as long as its Lua value. Opening is allowed in callbacks of the env. */
+struct lua_gate;
+struct lua_gate *holt__check_gate(lua_State *L, int index);
+void holt__lua_gate_open(struct lua_gate *gate);
+
 #endif /* HOLT_BINDING_BINDING_H */

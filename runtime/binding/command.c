@@ -8,7 +8,8 @@
  * - Refused at once, for the node or the handle is closed: nil, err too, but other tasks run first: a loop
  * around such a call must not hold up the end of the process.
  * - The task is canceled: nobody waits any more; it may be done all the same.
- * - The node closes: nil, closed. */
+ * - The node closes: nil, closed.
+ * - A reserve gets a job while other Lua computes: the loop gives the job back, see l_object_take. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +27,7 @@ enum shape {
   SHAPE_IF,      /* true | false, found */
   SHAPE_REPLY,   /* bytes */
   SHAPE_BYTES,   /* done, bytes or false */
+  SHAPE_JOB,     /* as l_object_take says */
   SHAPE_LIST     /* as l_command says */
 };
 
@@ -45,11 +47,15 @@ struct cluster_call {
   lua_CFunction read;       /* runs once this member has the state; NULL: nothing */
   int read_count;           /* its arguments */
   struct holt_writer answer;
+  struct holt_timer recall; /* of a reserve whose `lease_ms` is not 0 */
+  uint64_t lease_ms;
+  bool is_recalled;
 };
 
 static void call_free(struct cluster_call *call) {
   if (call->is_open && call->node->node != NULL)
     holt_cluster_cancel(holt_node_cluster(call->node->node), &call->request);
+  if (call->lease_ms != 0) holt_timer_stop(&call->recall);
   holt_list_remove(&call->node_list);
   if (call->object != NULL) holt__object_release(call->object);
   holt__node_release(call->node);
@@ -198,6 +204,18 @@ static int push_list(lua_State *L, struct holt_answer *answer) {
   return 4;
 }
 
+/* done and bytes of the last operation; whether the first one was done */
+static int push_job(lua_State *L, struct holt_answer *answer) {
+  struct holt_result first = {0};
+  holt_answer_next(answer, &first);
+  struct holt_result last = first;
+  for (struct holt_result next; holt_answer_next(answer, &next) == 0;) last = next;
+  lua_pushboolean(L, last.is_done);
+  push_bytes(L, &last);
+  lua_pushboolean(L, first.is_done);
+  return 3;
+}
+
 static int push_answer(lua_State *L, struct lua_node *node, const struct blame *blame, enum shape shape,
                        struct holt_buf bytes) {
   if (shape == SHAPE_NOTHING) {
@@ -224,6 +242,7 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
     push_bytes(L, &result);
     return 2;
   }
+  if (shape == SHAPE_JOB) return push_job(L, &answer);
   return shape == SHAPE_LIST ? push_list(L, &answer)
                              : push_write(L, blame->object, &answer, shape == SHAPE_IF);
 }
@@ -257,6 +276,14 @@ static struct holt_buf take_answer(lua_State *L, struct cluster_call *call) {
   return holt_buf(node->answer.data, node->answer.len);
 }
 
+/* In place of the results of push_job, which are on top. */
+static int push_recalled(lua_State *L) {
+  lua_pushboolean(L, 0);
+  lua_pushboolean(L, 1);
+  lua_pushvalue(L, -3);
+  return 3;
+}
+
 /* Place 1 of the stack is the box of the object, or the node's table. */
 static int call_finish(lua_State *L, struct holt_wait *wait) {
   struct cluster_call *call = HOLT_CONTAINER(wait, struct cluster_call, wait);
@@ -272,13 +299,17 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
   lua_CFunction read = call->read;
   int read_count = call->read_count;
   enum shape shape = call->shape;
+  bool is_recalled = call->is_recalled;
   struct holt_buf answer = take_answer(L, call);
   call_free(call); /* whose box at 1 keeps node and object */
   if (code == 0 && read != NULL) {
     lua_settop(L, read_count);
     return read(L);
   }
-  if (code == 0) return push_answer(L, node, &blame, shape, answer);
+  if (code == 0) {
+    int count = push_answer(L, node, &blame, shape, answer);
+    return is_recalled && count == 3 && lua_toboolean(L, -3) ? push_recalled(L) : count;
+  }
   if (code == HOLT_EUNKNOWN && number != 0) return fail_unknown(L, node, &blame, shape, number);
   blame.words = answer;
   if (code == HOLT_ENOTFOUND && strcmp(blame.what, "outcome") == 0)
@@ -296,8 +327,9 @@ static void call_abandon(lua_State *L, struct holt_wait *wait) {
   struct blame blame = {.object = call->object};
   struct lua_node *node = call->node;
   uint64_t number = call->request.number;
+  enum shape shape = call->shape;
   call_free(call); /* the box at 1 keeps node and object */
-  fail_unknown(L, node, &blame, SHAPE_BYTES, number);
+  fail_unknown(L, node, &blame, shape, number);
 }
 
 static struct cluster_call *call_new(struct lua_node *node, struct lua_object *object, const char *what,
@@ -318,7 +350,7 @@ static struct cluster_call *call_new(struct lua_node *node, struct lua_object *o
 
 static int park(lua_State *L, struct cluster_call *call) {
   holt_wait_init(&call->wait, L, call_finish, call_cancel);
-  if (call->shape == SHAPE_BYTES) call->wait.abandon = call_abandon;
+  if (call->shape == SHAPE_BYTES || call->shape == SHAPE_JOB) call->wait.abandon = call_abandon;
   return holt_wait_park(L, &call->wait);
 }
 
@@ -370,20 +402,49 @@ static int l_outcome(lua_State *L) {
 
 /* --- Writes -------------------------------------------------------------------------------------------- */
 
-static int submit(lua_State *L, struct lua_node *node, struct lua_object *object, uint64_t timeout_ms,
-                  enum shape shape, bool is_claim) {
-  struct holt_err err;
-  struct holt_cluster *cluster = holt__open_cluster(node, &err);
-  if (cluster == NULL) return refuse(L, node, &err);
+/* Submit the node's command. NULL, with a sentence: it is refused. */
+static struct cluster_call *begin(lua_State *L, struct lua_node *node, struct lua_object *object,
+                                  uint64_t timeout_ms, enum shape shape, bool is_claim,
+                                  struct holt_err *err) {
+  struct holt_cluster *cluster = holt__open_cluster(node, err);
+  if (cluster == NULL) return NULL;
   if (!holt__quota_admit(L, node, cluster)) {
-    holt__quota_refusal(node, object, &err);
-    return refuse(L, node, &err);
+    holt__quota_refusal(node, object, err);
+    return NULL;
   }
   struct cluster_call *call = call_new(node, object, "this operation", shape);
   call->began_ns = holt__probe_ns(node);
   struct holt_buf command = holt_buf(node->command.data, node->command.len);
   (is_claim ? holt_cluster_claim : holt_cluster_submit)(cluster, &call->request, command, timeout_ms);
-  return park(L, call);
+  return call;
+}
+
+static int submit(lua_State *L, struct lua_node *node, struct lua_object *object, uint64_t timeout_ms,
+                  enum shape shape, bool is_claim) {
+  struct holt_err err;
+  struct cluster_call *call = begin(L, node, object, timeout_ms, shape, is_claim, &err);
+  return call != NULL ? park(L, call) : refuse(L, node, &err);
+}
+
+void holt__submit_op(const struct lua_object *object, struct holt_cluster_request *request, uint8_t op,
+                     const struct holt_op_args *args, uint64_t timeout_ms) {
+  struct holt_writer bytes = {0}; /* Lua may be in the middle of the node's command */
+  struct holt_command command;
+  holt_command_begin(&command, &bytes, false);
+  uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
+  holt_command_op_args(&command, number, op, args);
+  holt_command_end(&command);
+  holt_cluster_submit(holt_node_cluster(object->node->node), request, holt_buf(bytes.data, bytes.len),
+                      timeout_ms);
+  holt_writer_free(&bytes);
+}
+
+bool holt__last_result(struct holt_buf bytes, struct holt_result *result) {
+  struct holt_answer answer;
+  bool has_any = false;
+  if (holt_answer_read(&answer, bytes) != 0 || answer.type != HOLT_ANSWER_DONE) return false;
+  for (struct holt_result next; holt_answer_next(&answer, &next) == 0; has_any = true) *result = next;
+  return has_any;
 }
 
 /* object_write(box, op, timeout, key, value, expected) -> true, old | false, found | nil, err */
@@ -420,21 +481,31 @@ static int l_object_write(lua_State *L) {
                 false);
 }
 
-static int apply(lua_State *L, enum shape result, bool is_claim) {
-  struct lua_object *object = holt__check_object(L, 1);
-  lua_Integer op = luaL_checkinteger(L, 2);
+static const struct holt_op_shape *check_op(lua_State *L, const struct lua_object *object, int at) {
+  lua_Integer op = luaL_checkinteger(L, at);
   const struct holt_op_shape *shape =
       op > 0 && op < HOLT_OPS ? holt_op_shape(object->kind, (uint8_t)op) : NULL;
   if (shape == NULL || (shape->fields & ~HOLT_HAS_VALUE) != 0)
-    return luaL_argerror(L, 2, "not an operation of this kind without a key");
+    luaL_argerror(L, at, "not an operation of this kind without a key");
+  return shape;
+}
+
+/* The numbers and texts of an operation, from place `at` on. Returns the place behind them. */
+static int check_args(lua_State *L, const struct holt_op_shape *shape, int at, struct holt_op_args *args) {
+  for (int i = 0; i < shape->numbers; i++) args->numbers[i] = (uint64_t)luaL_checkinteger(L, at++);
+  for (int i = 0; i < shape->texts; i++, at++) {
+    args->texts[i].data = (const uint8_t *)luaL_checklstring(L, at, &args->texts[i].len);
+    luaL_argcheck(L, args->texts[i].len <= HOLT_KEY_MAX, at, "too long");
+  }
+  return at;
+}
+
+static int apply(lua_State *L, enum shape result, bool is_claim) {
+  struct lua_object *object = holt__check_object(L, 1);
+  const struct holt_op_shape *shape = check_op(L, object, 2);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
   struct holt_op_args args = {0};
-  int at = 5;
-  for (int i = 0; i < shape->numbers; i++) args.numbers[i] = (uint64_t)luaL_checkinteger(L, at++);
-  for (int i = 0; i < shape->texts; i++, at++) {
-    args.texts[i].data = (const uint8_t *)luaL_checklstring(L, at, &args.texts[i].len);
-    luaL_argcheck(L, args.texts[i].len <= HOLT_KEY_MAX, at, "too long");
-  }
+  check_args(L, shape, 5, &args);
   holt_wait_check(L);
   struct lua_node *node = object->node;
   struct holt_err err;
@@ -446,7 +517,7 @@ static int apply(lua_State *L, enum shape result, bool is_claim) {
   node->command.len = 0;
   holt_command_begin(&command, &node->command, false);
   uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
-  holt_command_op_args(&command, number, (uint8_t)op, &args);
+  holt_command_op_args(&command, number, shape->op, &args);
   holt_command_end(&command);
   return submit(L, node, object, timeout_ms, result, is_claim);
 }
@@ -457,19 +528,113 @@ static int l_object_apply(lua_State *L) {
   return apply(L, SHAPE_BYTES, false);
 }
 
-/* object_claim(box, op, timeout, nil, number, …, text, …): a reserve as by object_apply, or a pop as by
- * object_write, that the leader may decline: see holt_cluster_claim. The log reports what is wrong with a
- * handle that cannot read its queue. */
+/* Whether the leader may decline a command on this queue: see holt_cluster_claim. The log reports what is
+ * wrong with a handle that cannot read its queue. HOLT_ECLOSED with a sentence, else 0. */
+static int may_claim(struct lua_object *object, bool *out, struct holt_err *err) {
+  int rc = holt__object_find(object, &(struct holt_object *){NULL}, err);
+  *out = rc == 0 || (rc == HOLT_EAGAIN && holt_cluster_is_client(holt__open_cluster(object->node, NULL)));
+  return rc == HOLT_ECLOSED ? rc : 0;
+}
+
+/* object_claim(box, op, timeout): a pop as by object_write, which the leader may decline */
 static int l_object_claim(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
-  lua_Integer op = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, op == HOLT_OP_POP || op == HOLT_OP_RESERVE, 2, "neither pop nor reserve");
+  luaL_argcheck(L, luaL_checkinteger(L, 2) == HOLT_OP_POP, 2, "not a pop");
   struct holt_err err;
-  int rc = holt__object_find(object, &(struct holt_object *){NULL}, &err);
-  if (rc == HOLT_ECLOSED) return refuse(L, object->node, &err);
-  bool is_client = rc == HOLT_EAGAIN && holt_cluster_is_client(holt__open_cluster(object->node, NULL));
-  return apply(L, op == HOLT_OP_POP ? SHAPE_WRITE : SHAPE_BYTES, rc == 0 || is_client);
+  bool is_claim;
+  if (may_claim(object, &is_claim, &err) != 0) return refuse(L, object->node, &err);
+  return apply(L, SHAPE_WRITE, is_claim);
 }
+
+/* --- Reserves ------------------------------------------------------------------------------------------ */
+
+enum { RECALL_LOOK_MS = 20, RECALL_VERSION = 4 };
+#define FOR_EVER_MS ((uint64_t)1 << 50)
+
+/* The reserve has its answer, and its task has not run. */
+static void give_back(struct cluster_call *call) {
+  struct holt_result job;
+  if (call->code != 0 || !holt__last_result(holt_buf(call->answer.data, call->answer.len), &job)) return;
+  if (!job.is_done || job.value.len < 16) return;
+  struct holt_op_args nack = {
+      .numbers = {holt_get_u64(job.value.data), holt_get_u64(job.value.data + 8), 0, HOLT_NACK_UNTRIED}};
+  holt__submit_op(call->object, NULL, HOLT_OP_NACK, &nack, call->lease_ms);
+  call->is_recalled = true;
+}
+
+/* The reserve is committed, and this member has yet to apply it. */
+static void recall(struct cluster_call *call, struct holt_cluster *cluster,
+                   const struct holt_raft_entry *entry) {
+  if (holt_cluster_knows(cluster, RECALL_VERSION, &(struct holt_err){0}) != 0) return;
+  struct holt_op_args args = {.numbers = {entry->index, entry->stamp_ms + call->lease_ms}};
+  holt__submit_op(call->object, NULL, HOLT_OP_UNRESERVE, &args, call->lease_ms);
+  call->is_recalled = true;
+  holt_cluster_cancel(cluster, &call->request); /* after a time-out err:outcome would give the job */
+  holt_cluster_outcome(cluster, &call->request, call->request.number, FOR_EVER_MS);
+}
+
+static void on_recall(void *arg) {
+  struct cluster_call *call = arg;
+  struct holt_cluster *cluster = holt__open_cluster(call->node, NULL);
+  if (cluster == NULL) return;
+  bool is_held = holt_env_is_held(holt_script_env(call->node->script));
+  const struct holt_raft_entry *entry =
+      is_held && call->is_open ? holt_cluster_committed(cluster, &call->request) : NULL;
+  if (entry != NULL)
+    recall(call, cluster, entry);
+  else if (is_held && !call->is_open)
+    give_back(call);
+  else
+    holt_timer_start(&call->recall, RECALL_LOOK_MS);
+}
+
+/* object_take(box, timeout, patience, box of dead letters | nil, op, value, number, …, text, …, [op, …])
+ * -> done and bytes of the reserve, whether the first operation was done | nil, err.
+ *
+ * A reserve for a caller that waits for jobs, which may follow the acknowledgement of its last job. Alone it
+ * is a claim. If Lua still computes `patience` seconds later, so that the caller cannot begin its job, the
+ * loop gives the job back: done is false, and bytes true. */
+static int l_object_take(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  uint64_t timeout_ms = holt_lua_check_seconds(L, 2), patience_ms = holt_lua_check_seconds(L, 3);
+  const struct lua_object *dead = lua_toboolean(L, 4) ? holt__check_object(L, 4) : NULL;
+  struct lua_node *node = object->node;
+  const struct holt_op_shape *shapes[2];
+  struct holt_op_args args[2] = {0};
+  int count = 0, at = 5;
+  do {
+    shapes[count] = check_op(L, object, at);
+    if (shapes[count]->fields & HOLT_HAS_VALUE)
+      args[count].value.data = (const uint8_t *)luaL_checklstring(L, at + 1, &args[count].value.len);
+    at = check_args(L, shapes[count], at + 2, &args[count]);
+  } while (++count < 2 && at <= lua_gettop(L));
+  holt_wait_check(L);
+  struct holt_err err;
+  bool is_claim = false;
+  struct holt_cluster *cluster = holt__open_cluster(node, &err);
+  if (cluster == NULL || (count == 1 && dead == NULL && may_claim(object, &is_claim, &err) != 0) ||
+      holt__object_room(node, object, &err) != 0 ||
+      (dead != NULL && holt__object_room(node, dead, &err) != 0))
+    return refuse(L, node, &err);
+  struct holt_command command;
+  node->command.len = 0;
+  holt_command_begin(&command, &node->command, false);
+  uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
+  if (dead != NULL) holt_command_object(&command, dead->kind, dead->name, dead->options);
+  for (int i = 0; i < count; i++) {
+    if (holt_cluster_knows(cluster, shapes[i]->version, &err) != 0) return refuse(L, node, &err);
+    holt_command_op_args(&command, number, shapes[i]->op, &args[i]);
+  }
+  holt_command_end(&command);
+  struct cluster_call *call = begin(L, node, object, timeout_ms, SHAPE_JOB, is_claim, &err);
+  if (call == NULL) return refuse(L, node, &err);
+  call->lease_ms = args[count - 1].numbers[0];
+  holt_timer_init(&call->recall, holt_script_env(node->script), on_recall, call);
+  if (call->lease_ms != 0) holt_timer_start(&call->recall, patience_ms);
+  return park(L, call);
+}
+
+/* --- Commands of any shape ----------------------------------------------------------------------------- */
 
 /* Bytes at `place` of the list at `index`; false or nil is none. They live as long as the list. */
 static struct holt_buf list_bytes(lua_State *L, int index, lua_Integer place) {
@@ -675,13 +840,10 @@ static int l_client_ask(lua_State *L) {
 }
 
 void holt__binding_commands(lua_State *L) {
-  static const luaL_Reg functions[] = {{"object_write", l_object_write},
-                                       {"object_apply", l_object_apply},
-                                       {"object_claim", l_object_claim},
-                                       {"command", l_command},
-                                       {"cluster_wait", l_cluster_wait},
-                                       {"client_ask", l_client_ask},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"object_write", l_object_write}, {"object_apply", l_object_apply},
+                                       {"object_claim", l_object_claim}, {"object_take", l_object_take},
+                                       {"command", l_command},           {"cluster_wait", l_cluster_wait},
+                                       {"client_ask", l_client_ask},     {NULL, NULL}};
   lua_pushvalue(L, -2);
   lua_pushvalue(L, -2);
   luaL_setfuncs(L, functions, 1);

@@ -362,6 +362,7 @@ void holt_binding_objects(lua_State *L) {
   holt__binding_look(L); /* with the same metatable as upvalue */
   holt__binding_commands(L);
   holt__binding_jobs(L);
+  holt__binding_renewals(L);
   holt__binding_hand_over(L);
   holt__binding_constants(L);
   holt__binding_records(L);

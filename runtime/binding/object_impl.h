@@ -75,6 +75,7 @@ void holt__subscription_push(lua_State *L, struct holt_buf key);
 void holt__binding_look(lua_State *L);
 void holt__binding_commands(lua_State *L);
 void holt__binding_jobs(lua_State *L);
+void holt__binding_renewals(lua_State *L);
 void holt__binding_hand_over(lua_State *L);
 void holt__binding_constants(lua_State *L);
 void holt__binding_records(lua_State *L);
@@ -86,6 +87,11 @@ bool holt__has_readers(const struct lua_node *node);
 /* Call the node's function for `reader` with the first `count` arguments. It may wait. The last act of the
  * function. */
 int holt__hand_over(lua_State *L, const struct lua_node *node, const char *reader, int count);
+/* Submit one operation without Lua, also from a callback; the cluster is open. `request` may be NULL. */
+void holt__submit_op(const struct lua_object *object, struct holt_cluster_request *request, uint8_t op,
+                     const struct holt_op_args *args, uint64_t timeout_ms);
+/* The result of a command's last operation; it borrows from `bytes`. False: the answer has none. */
+bool holt__last_result(struct holt_buf bytes, struct holt_result *result);
 /* Calls under way about this object end with HOLT_ECLOSED. */
 void holt__object_calls_shut(struct lua_object *object);
 

@@ -169,6 +169,14 @@ static int l_on_slow(lua_State *L) {
   return 0;
 }
 
+/* on_grace(fn): see holt_script_on_grace */
+static int l_on_grace(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  lua_settop(L, 1);
+  holt_script_on_grace(L);
+  return 0;
+}
+
 /* watch_counts() -> slow runs, seconds the longest took, turns of the loop from within a run */
 static int l_watch_counts(lua_State *L) {
   struct holt_watch_counts counts;
@@ -237,7 +245,6 @@ static const struct holt_job signal_job = {.push = signal_push, .ended = signal_
 static bool signal_run(struct holt_script *script, struct holt_script_source *source) {
   struct signal_watch *watch = HOLT_CONTAINER(source, struct signal_watch, source);
   if (watch->is_final) holt_script_interrupt(script, NULL);
-  if (watch->is_end) holt_script_end(script, watch->name);
   while (watch->pending > 0) {
     watch->pending--;
     if (watch->ref != LUA_NOREF) holt_task_run(script, &signal_job, watch, NULL);
@@ -250,6 +257,7 @@ static void on_signal(void *arg, int number) {
   struct signal_watch *watch = arg;
   watch->pending++;
   if (watch->is_final) holt_script_interrupt(watch->script, watch->name);
+  if (watch->is_end) holt_script_end(watch->script, watch->name);
   holt_source_ready(watch->script, &watch->source);
 }
 
@@ -325,6 +333,7 @@ void holt_binding_system(lua_State *L) {
                                        {"exit_code", l_exit_code},
                                        {"watch", l_watch},
                                        {"on_slow", l_on_slow},
+                                       {"on_grace", l_on_grace},
                                        {"watch_counts", l_watch_counts},
                                        {"was_interrupted", l_was_interrupted},
                                        {"checksum", l_checksum},

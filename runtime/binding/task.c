@@ -419,6 +419,13 @@ static int l_lifetime(lua_State *L) {
   return 1;
 }
 
+/* limit_run(deadline | nil) -> whether the former deadline has raised its error: see holt_watch_limit */
+static int l_limit_run(lua_State *L) {
+  uint64_t deadline_ms = lua_isnoneornil(L, 1) ? 0 : holt_lua_check_seconds(L, 1);
+  lua_pushboolean(L, holt_watch_limit(holt_script_of(L), deadline_ms));
+  return 1;
+}
+
 static int l_task_count(lua_State *L) {
   lua_pushinteger(L, (lua_Integer)holt_script_task_count(holt_script_of(L)));
   return 1;
@@ -426,13 +433,22 @@ static int l_task_count(lua_State *L) {
 
 /* --- gates: wait until somebody opens ------------------------------------------------------------- */
 
-struct gate {
+struct lua_gate {
   struct holt_list waiters;
   bool is_open;
 };
 
+struct lua_gate *holt__check_gate(lua_State *L, int index) {
+  return luaL_checkudata(L, index, GATE_TYPE);
+}
+
+void holt__lua_gate_open(struct lua_gate *gate) {
+  gate->is_open = true;
+  wake_all(&gate->waiters);
+}
+
 static int l_gate(lua_State *L) {
-  struct gate *gate = lua_newuserdatauv(L, sizeof *gate, 0);
+  struct lua_gate *gate = lua_newuserdatauv(L, sizeof *gate, 0);
   holt_list_init(&gate->waiters);
   gate->is_open = false;
   luaL_setmetatable(L, GATE_TYPE);
@@ -448,7 +464,7 @@ static int gate_finish(lua_State *L, struct holt_wait *wait) {
 }
 
 static int l_gate_wait(lua_State *L) {
-  struct gate *gate = luaL_checkudata(L, 1, GATE_TYPE);
+  struct lua_gate *gate = holt__check_gate(L, 1);
   uint64_t timeout_ms = check_timeout(L, 2);
   if (gate->is_open) {
     lua_pushboolean(L, 1);
@@ -461,22 +477,20 @@ static int l_gate_wait(lua_State *L) {
 }
 
 static int l_gate_open(lua_State *L) {
-  struct gate *gate = luaL_checkudata(L, 1, GATE_TYPE);
-  gate->is_open = true;
-  wake_all(&gate->waiters);
+  holt__lua_gate_open(holt__check_gate(L, 1));
   return 0;
 }
 
 /* gate_wake(gate): let the task through that has waited longest; the gate stays as it is */
 static int l_gate_wake(lua_State *L) {
-  struct gate *gate = luaL_checkudata(L, 1, GATE_TYPE);
+  struct lua_gate *gate = holt__check_gate(L, 1);
   struct holt_list *node = holt_list_shift(&gate->waiters);
   if (node != NULL) holt_wait_wake(&HOLT_CONTAINER(node, struct waiter, node)->wait);
   return 0;
 }
 
 static int l_gate_shut(lua_State *L) {
-  struct gate *gate = luaL_checkudata(L, 1, GATE_TYPE);
+  struct lua_gate *gate = holt__check_gate(L, 1);
   gate->is_open = false;
   return 0;
 }
@@ -484,7 +498,7 @@ static int l_gate_shut(lua_State *L) {
 /* Whoever waits has the gate on its stack, so at the end of the state there may be waiters left: let them go.
  */
 static int l_gate_gc(lua_State *L) {
-  struct gate *gate = luaL_checkudata(L, 1, GATE_TYPE);
+  struct lua_gate *gate = holt__check_gate(L, 1);
   while (holt_list_shift(&gate->waiters) != NULL) {
   }
   return 0;
@@ -525,6 +539,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"current", l_current},
                                        {"canceler", l_canceler},
                                        {"lifetime", l_lifetime},
+                                       {"limit_run", l_limit_run},
                                        {"gate", l_gate},
                                        {"gate_wake", l_gate_wake},
                                        {"error_text", l_error_text},

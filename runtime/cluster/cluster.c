@@ -100,8 +100,22 @@ static int io_persist(void *arg, const struct holt_raft_persist *persist) {
   return c->store ? holt__disk_persist(c, persist) : 1;
 }
 
+static void log_dead(void *arg, const char *queue, const char *dead, const struct holt_job_info *job) {
+  const struct holt_cluster *c = arg;
+  char number[24];
+  snprintf(number, sizeof number, "%llu", (unsigned long long)job->number);
+  struct holt_buf id = job->id.len > 0 ? job->id : holt_buf_text(number);
+  struct holt_buf why = job->error.len > 0 ? job->error : holt_buf_text("no reason was given");
+  const uint8_t *line_end = memchr(why.data, '\n', why.len);
+  holt_log(HOLT_LOG_WARN, "%s: job %.*s of queue '%s' is a dead letter in '%s' after attempt %u: %.*s",
+           c->node_name, (int)id.len, (const char *)id.data, queue, dead, job->attempts,
+           line_end ? (int)(line_end - why.data) : (int)why.len, (const char *)why.data);
+}
+
+/* The process that has appended an entry logs its dead letters: no other member does, and no replay. */
 static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   struct holt_cluster *c = arg;
+  holt_collections_on_dead(c->machine.collections, entry->term == c->led_term ? log_dead : NULL, c);
   holt__machine_apply(&c->machine, entry, &c->applied);
   c->deadlines += c->applied.deadlines;
   c->applied_ms = holt__cluster_now(c);
@@ -134,6 +148,7 @@ static void io_observe(void *arg, const struct holt_raft_event *event, const str
     c->term = update->term;
     holt__cluster_tell(c, HOLT_CLUSTER_TERM, "", "", c->term);
   }
+  if (update->role == HOLT_RAFT_LEADER) c->led_term = c->term;
   set_role(c, update->role);
   holt__cluster_set_leader(c, update->leader);
 }

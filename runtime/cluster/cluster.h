@@ -131,7 +131,8 @@ struct holt_cluster_request {
   uint64_t number;
 };
 
-/* Propose `command` (collections.h; copied). `request->cb` and arg are set by the caller. */
+/* Propose `command` (collections.h; copied). `request->cb` and arg are set by the caller. `request` NULL:
+ * nobody hears how it ends. */
 void holt_cluster_submit(struct holt_cluster *cluster, struct holt_cluster_request *request,
                          struct holt_buf command, uint64_t timeout_ms);
 /* The same for a command whose one operation takes an item of a queue. The leader may decline it without an
@@ -158,6 +159,10 @@ void holt_cluster_ready(struct holt_cluster *cluster, struct holt_cluster_reques
  * member was taken out or its session was lost). */
 void holt_cluster_outcome(struct holt_cluster *cluster, struct holt_cluster_request *request, uint64_t number,
                           uint64_t timeout_ms);
+/* The entry of an operation that is committed, and that this member has yet to apply, as while a script holds
+ * the loop; borrowed until the next call. NULL: there is none, or this is a client. */
+const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *cluster,
+                                                     const struct holt_cluster_request *request);
 /* Forget the caller; an operation may happen all the same. cb does not run. */
 void holt_cluster_cancel(struct holt_cluster *cluster, struct holt_cluster_request *request);
 

@@ -121,7 +121,8 @@ struct holt__op {
   struct holt_list queue;               /* in unsent, while it waits to be proposed */
   struct holt_cluster_request *request; /* NULL: nobody waits any more */
   uint64_t seq, deadline_ms, sent_ms;
-  uint64_t declined_at; /* claim.c: the index that it waits for */
+  uint64_t committed_at; /* its index, if holt_cluster_committed has come by it; else 0 */
+  uint64_t declined_at;  /* claim.c: the index that it waits for */
   enum holt__op_place place;
   uint32_t tries_open;     /* proposals under way that may have been appended */
   uint32_t tries_doubtful; /* … when the first was denied: as many more denials may be of a whole batch */
@@ -312,6 +313,8 @@ struct holt_cluster {
   /* what was told last */
   enum holt_raft_role role;
   uint64_t leader, term, commit_told;
+  uint64_t led_term;  /* the last term in which this process was the leader */
+  uint64_t looked_to; /* holt_cluster_committed has read the log up to this index */
   char leader_name[HOLT_NAME_MAX + 1];
   bool has_quorum, is_joined;
   uint64_t settled_as; /* the id under which this node had the state last; 0: never in this process */

@@ -357,6 +357,29 @@ void holt_cluster_cancel(struct holt_cluster *c, struct holt_cluster_request *re
   if (c->removing == request) c->removing = NULL;
 }
 
+static bool is_in_conf(const struct holt_cluster *c) {
+  const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
+  for (uint32_t i = 0; i < conf->count; i++)
+    if (conf->members[i].id == c->self) return true;
+  return false;
+}
+
+/* The session of a member that was removed is closed: its entries do nothing. */
+const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *c,
+                                                     const struct holt_cluster_request *request) {
+  if (!c->raft || !c->is_session_open || !is_in_conf(c)) return NULL;
+  if (c->looked_to < c->driver.applied || c->looked_to > c->driver.apply_to) c->looked_to = c->driver.applied;
+  for (; c->looked_to < c->driver.apply_to; c->looked_to++) {
+    const struct holt_raft_entry *entry = holt_raft_entry_at(c->raft, c->looked_to + 1);
+    if (!entry) break;
+    bool is_ours = entry->type == HOLT_RAFT_COMMAND && entry->client == c->client;
+    struct holt__op *op = is_ours ? holt_map_get(&c->op_by_seq, entry->seq) : NULL;
+    if (op && op->committed_at == 0) op->committed_at = entry->index;
+  }
+  const struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
+  return op && op->committed_at > c->driver.applied ? holt_raft_entry_at(c->raft, op->committed_at) : NULL;
+}
+
 /* --- What the core says -------------------------------------------------------------------------------- */
 
 void holt__requests_done(struct holt_cluster *c, const struct holt_raft_done *done) {

@@ -65,6 +65,11 @@ void holt_collections_on_change(struct holt_collections *c, holt_change_cb cb, v
   c->arg = arg;
 }
 
+void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg) {
+  c->on_dead = cb;
+  c->dead_arg = arg;
+}
+
 /* --- Hash ---------------------------------------------------------------------------------------------- */
 
 uint64_t holt__item_hash(const struct holt_object *object, int side, const struct holt_item *item) {

@@ -121,12 +121,14 @@ enum holt_op {
   HOLT_OP_MARK_INITIAL, /* key           -> DONE: HOLT_OP_INITIAL of this key is refused from now on */
   HOLT_OP_PUT_AT,       /* as HOLT_OP_PUT, with a time of day (since 1970) in place of the delay */
   HOLT_OP_CANCEL,       /* job; id -> DONE, or REFUSED: there is no such job; see holt_queue_find */
-  HOLT_OP_PROMOTE,  /* job; id -> DONE: its delay is over, or REFUSED: there is no such job with a delay */
-  HOLT_OP_PUT_BACK, /* value, job, priority, attempts, delay, time of day, age; key, id, error, traceback,
-                     * from
-                     * -> DONE and the job: the given number, unless the queue has given that one before */
-  HOLT_OP_REMEMBER, /* job, time; id -> DONE: a put of this id is refused for so long */
-  HOLT_OP_SKIP_TO,  /* job -> DONE: the next job gets at least this number */
+  HOLT_OP_PROMOTE,   /* job; id -> DONE: its delay is over, or REFUSED: there is no such job with a delay */
+  HOLT_OP_PUT_BACK,  /* value, job, priority, attempts, delay, time of day, age; key, id, error, traceback,
+                      * from
+                      * -> DONE and the job: the given number, unless the queue has given that one before */
+  HOLT_OP_REMEMBER,  /* job, time; id -> DONE: a put of this id is refused for so long */
+  HOLT_OP_SKIP_TO,   /* job -> DONE: the next job gets at least this number */
+  HOLT_OP_UNRESERVE, /* the revision of a reserve, the end of its lease -> DONE: the job is given back
+                      * untried, or REFUSED: there is none */
   HOLT_OPS
 };
 
@@ -326,6 +328,9 @@ typedef void (*holt_change_cb)(void *arg, struct holt_object *object, enum holt_
  * exist yet. Watching is this member's own affair: it is in no snapshot and no hash. */
 void holt_collections_watch(struct holt_collections *c, const char *name, bool is_wanted);
 void holt_collections_on_change(struct holt_collections *c, holt_change_cb cb, void *arg);
+/* Told during apply of each job that becomes a dead letter; all is borrowed. `cb` NULL: nobody is told. */
+typedef void (*holt_dead_cb)(void *arg, const char *queue, const char *dead, const struct holt_job_info *job);
+void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg);
 
 /* Of the entry applied last. */
 uint64_t holt_collections_revision(const struct holt_collections *c);

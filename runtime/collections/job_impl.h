@@ -123,6 +123,8 @@ void holt__alarm_clear(struct holt_collections *c, const struct holt_object *que
 
 /* --- jobs.c -------------------------------------------------------------------------------------------- */
 
+enum { HOLT__DUE_JOB = 'j' }; /* the reference of a job's deadline begins with it; its number follows */
+
 /* The time by the cluster's clock in `delay_ms`; never 0. */
 uint64_t holt__job_after(const struct holt__run *run, uint64_t delay_ms);
 /* Take the number for a new job. */
@@ -162,5 +164,6 @@ extern const struct holt__op_type holt__op_put, holt__op_put_at, holt__op_reserv
     holt__op_nack, holt__op_extend; /* job_work.c */
 extern const struct holt__op_type holt__op_pause, holt__op_retry, holt__op_cancel, holt__op_promote,
     holt__op_put_back, holt__op_remember, holt__op_skip_to; /* job_steer.c */
+extern const struct holt__op_type holt__op_unreserve;       /* job_unreserve.c */
 
 #endif /* HOLT_COLLECTIONS_JOB_IMPL_H */

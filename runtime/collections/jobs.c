@@ -20,7 +20,7 @@
 
 #include "collections/job_impl.h"
 
-enum { REF_JOB = 'j', REF_ID = 'i' }; /* the object of a deadline */
+enum { REF_JOB = HOLT__DUE_JOB, REF_ID = 'i' }; /* the object of a deadline */
 
 uint64_t holt__job_after(const struct holt__run *run, uint64_t delay_ms) {
   uint64_t then_ms = run->c->now_ms + (delay_ms < HOLT__FAR_MS ? delay_ms : HOLT__FAR_MS);
@@ -225,6 +225,9 @@ static bool bury(struct holt__run *run, struct holt_object *queue, const struct 
   letter.number = holt__job_number(run, letters);
   holt__job_admit(run, letters, &letter);
   holt__index_error(letters, &letter, run->revision);
+  struct holt_job_info told = {
+      .number = job->number, .attempts = job->attempts, .id = job->id, .error = job->error};
+  if (run->c->on_dead) run->c->on_dead(run->c->dead_arg, queue->name, letters->name, &told);
   holt__job_finish(run, queue, job);
   return true;
 }

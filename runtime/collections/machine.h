@@ -60,6 +60,8 @@ struct holt_collections {
   size_t watch_count;
   holt_change_cb on_change;
   void *arg;
+  holt_dead_cb on_dead;
+  void *dead_arg;
   uint8_t version;
   struct holt__past *past; /* a ring */
   size_t past_first, past_count, past_cap;

@@ -61,6 +61,7 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_RESERVE] = &holt__op_reserve,
             [HOLT_OP_ACK] = &holt__op_ack,
             [HOLT_OP_NACK] = &holt__op_nack,
+            [HOLT_OP_UNRESERVE] = &holt__op_unreserve,
             [HOLT_OP_EXTEND] = &holt__op_extend,
             [HOLT_OP_PAUSE] = &holt__op_pause,
             [HOLT_OP_RETRY] = &holt__op_retry,

@@ -166,6 +166,9 @@ size_t holt_script_task_count(const struct holt_script *script);
 void holt_watch_set(struct holt_script *script, uint64_t tick_ms, uint64_t limit_ms);
 /* A call of ours that holds the loop once, such as an opening, is over: it is not told, what comes is. */
 void holt_watch_excuse(struct holt_script *script);
+/* If the running task computes after `deadline_ms` (of holt_env_clock_ns; 0: none), `canceled` is raised in
+ * it, and again each second; never within holt's own Lua. Returns whether its former deadline has done so. */
+bool holt_watch_limit(struct holt_script *script, uint64_t deadline_ms);
 /* Call the Lua function on top of L's stack, which is popped: f(where, seconds), where is "file:line". It
  * must not wait. */
 void holt_watch_on_slow(lua_State *L);
@@ -187,6 +190,11 @@ void holt_script_interrupt(struct holt_script *script, const char *why);
 /* The process ends, for that reason (static): whatever holds the loop for a second from now on is ended in
  * the same way. */
 void holt_script_end(struct holt_script *script, const char *why);
+/* Ask the Lua function on top of L's stack, which is popped, before such an error: f(seconds since
+ * holt_script_end) returns for how many seconds after that end the running task may compute. The five seconds
+ * come that much later, too. It runs in the middle of the task, and must not wait. A second request ends the
+ * grace. */
+void holt_script_on_grace(lua_State *L);
 /* Whether such an error has been raised. */
 bool holt_script_was_interrupted(const struct holt_script *script);
 

@@ -15,12 +15,14 @@ struct holt_task {
   const struct holt_job *job;
   void *arg;
   uint64_t serial;        /* unique for each run of a task, because the struct is reused */
+  uint64_t deadline_ms;   /* see holt_watch_limit; 0: none */
   struct holt_wait *wait; /* the innermost wait while parked */
   enum holt_task_state state;
   bool is_cancel_pending;
   bool has_parked;
   bool has_failed; /* the body raised; its failure value is the result */
   bool is_kept;
+  bool is_overdue; /* its deadline has raised an error */
 };
 
 /* See watch.c. What the tick looks at is volatile: it comes between any two instructions. */
@@ -43,11 +45,13 @@ struct holt__watch {
   struct holt_script_source source;
   uint64_t told_ns; /* to be told: how long it took */
   struct holt_watch_counts counts;
-  const char *why;                      /* the process was asked to end */
-  const char *ending;                   /* the same, once the script has been told: the process is ending */
-  unsigned asked;                       /* how many times */
+  const char *why;    /* the process was asked to end */
+  const char *ending; /* the same, also once the script has been told: the process is ending */
+  unsigned asked;     /* how many times */
   uint64_t asked_ns, latest_ns, end_ns; /* first and last request, without repeated signals */
   bool was_interrupted;
+  bool is_hurried; /* it was asked twice */
+  int grace_ref;
 };
 
 struct holt_script {

@@ -99,6 +99,8 @@ static struct holt_task *take(struct holt_script *script, const struct holt_job 
   task->has_parked = false;
   task->has_failed = false;
   task->is_kept = false;
+  task->deadline_ms = 0;
+  task->is_overdue = false;
   holt_list_push(&script->live, &task->live);
   script->live_count++;
   return task;

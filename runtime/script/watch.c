@@ -4,7 +4,7 @@
  * a signal handler. The loop has not turned since the last tick: it arms a hook on that coroutine, which Lua
  *   calls before its next instruction. (lua.c does the same to answer Ctrl-C.)
  * - The hook turns the loop without Lua, writes a warning once a run, raises an error if the process is to
- * end.
+ * end or the task's deadline has come.
  * - Nothing runs at a tick: the tick stops; whoever enters Lua next starts it. So a node that sleeps has
  * none, and a busy one pays no system call for a handler.
  * - The hook is armed still: a C function takes long. The tick stops, it could only disturb; the hook starts
@@ -96,21 +96,61 @@ static void warn(struct holt_script *script, lua_State *L, uint64_t held_ns) {
       watch->where, (double)held_ns / 1e9);
 }
 
-/* Somebody wants the process to end (`why`), has asked so often, and this has not let it for so long. May
- * raise. */
-static void interrupt(struct holt_script *script, lua_State *L, const char *why, unsigned asked,
-                      uint64_t waited_ns) {
-  if (asked < 2 && waited_ns < GRACE_NS) return;
+struct grace {
+  int ref;
+  uint64_t ending_ns, allowed_ns;
+};
+
+static void ask_grace(lua_State *L, void *arg) {
+  struct grace *grace = arg;
+  lua_rawgeti(L, LUA_REGISTRYINDEX, grace->ref);
+  lua_pushnumber(L, (lua_Number)grace->ending_ns / 1e9);
+  lua_call(L, 1, 1);
+  lua_Number seconds = lua_tonumber(L, -1);
+  if (seconds > 0) grace->allowed_ns = seconds < 1e9 ? (uint64_t)(seconds * 1e9) : UINT64_MAX;
+}
+
+/* For how long the running code has kept the process from ending. Of the grace of work one second counts. */
+static uint64_t delay_ns(struct holt_script *script, uint64_t now_ns, uint64_t held_ns) {
+  const struct holt__watch *watch = &script->watch;
+  uint64_t waited_ns = now_ns - (watch->why != NULL ? watch->asked_ns : watch->end_ns);
+  if (held_ns < waited_ns) waited_ns = held_ns; /* it began later, or gave way once */
+  if (waited_ns < GRACE_NS || watch->ending == NULL || watch->is_hurried || watch->grace_ref == LUA_NOREF)
+    return waited_ns;
+  struct grace grace = {.ref = watch->grace_ref, .ending_ns = now_ns - watch->end_ns};
+  holt_lua_call(script, ask_grace, &grace, NULL);
+  if (grace.ending_ns < grace.allowed_ns) return 0;
+  uint64_t over_ns = grace.ending_ns - grace.allowed_ns + GRACE_NS;
+  return over_ns < waited_ns ? over_ns : waited_ns;
+}
+
+/* Somebody wants the process to end, or its running code. May raise. */
+static void interrupt(struct holt_script *script, lua_State *L, uint64_t now_ns, uint64_t held_ns) {
+  struct holt__watch *watch = &script->watch;
+  const char *why = watch->why != NULL ? watch->why : watch->ending;
+  uint64_t waited_ns = delay_ns(script, now_ns, held_ns);
+  if (watch->asked < 2 && waited_ns < GRACE_NS) return;
   char where[128];
   find_where(L, where);
-  if (asked > 2 || waited_ns >= FINAL_NS) {
+  if (watch->asked > 2 || (waited_ns >= FINAL_NS && watch->was_interrupted)) {
     holt_log(HOLT_LOG_ERROR, "%s: %s holds the loop and catches every error: the process ends here", why,
              where);
     fflush(NULL);
     _exit(1);
   }
-  script->watch.was_interrupted = true;
+  watch->was_interrupted = true;
   holt_lua_raise(L, HOLT_ECANCELED, "%s: ended by %s, for it held the loop", where, why);
+}
+
+/* The process goes on after this error, so holt's own Lua must not be left halfway. May raise. */
+static void enforce_limit(struct holt_task *task, lua_State *L, uint64_t now_ns) {
+  lua_Debug at;
+  if (task == NULL || task->deadline_ms == 0 || now_ns / 1000000 < task->deadline_ms) return;
+  if (!lua_getstack(L, 0, &at) || !lua_getinfo(L, "Sl", &at) || strncmp(at.source, "@lua/holt/", 10) == 0)
+    return;
+  task->deadline_ms = (now_ns + GRACE_NS) / 1000000;
+  task->is_overdue = true;
+  holt_lua_raise(L, HOLT_ECANCELED, "%s:%d: this task was canceled", at.short_src, at.currentline);
 }
 
 /* Ctrl-C in plain lua5.4: its handler has set a hook on the main thread, which a task keeps from running. */
@@ -159,11 +199,9 @@ static void on_hook(lua_State *L, lua_Debug *debug) {
     stop(script);
   else if (!watch->is_ticking)
     holt__watch_start(script);
-  uint64_t now_ns = holt_env_clock_ns(script->env), ending_ns = now_ns - watch->end_ns;
-  if (watch->why != NULL)
-    interrupt(script, L, watch->why, watch->asked, now_ns - watch->asked_ns);
-  else if (watch->ending != NULL) /* this, which began later or gave way once, holds the end up */
-    interrupt(script, L, watch->ending, 1, held_ns < ending_ns ? held_ns : ending_ns);
+  uint64_t now_ns = holt_env_clock_ns(script->env);
+  if (watch->why != NULL || watch->ending != NULL) interrupt(script, L, now_ns, held_ns);
+  if (may_turn(script)) enforce_limit(script->current, L, now_ns);
   if (is_host_interrupting(script, L)) {
     char where[128];
     watch->host_hook = lua_gethook(script->L); /* the report of this error runs there, and is not meant */
@@ -214,7 +252,7 @@ void holt__watch_over(struct holt_script *script) {
 }
 
 void holt__watch_init(struct holt_script *script) {
-  script->watch.sink_ref = LUA_NOREF;
+  script->watch.sink_ref = script->watch.grace_ref = LUA_NOREF;
   script->watch.tick_ms = TICK_MS;
   holt_source_init(&script->watch.source, run_source);
 }
@@ -233,6 +271,15 @@ void holt_watch_set(struct holt_script *script, uint64_t tick_ms, uint64_t limit
 
 void holt_watch_excuse(struct holt_script *script) {
   script->watch.since_ns = holt_env_clock_ns(script->env);
+}
+
+bool holt_watch_limit(struct holt_script *script, uint64_t deadline_ms) {
+  struct holt_task *task = script->current;
+  if (task == NULL) return false;
+  bool was_overdue = task->is_overdue;
+  task->deadline_ms = deadline_ms;
+  task->is_overdue = false;
+  return was_overdue;
 }
 
 void holt_watch_on_slow(lua_State *L) {
@@ -262,8 +309,16 @@ void holt_script_interrupt(struct holt_script *script, const char *why) {
 
 void holt_script_end(struct holt_script *script, const char *why) {
   struct holt__watch *watch = &script->watch;
-  if (watch->ending == NULL) watch->end_ns = holt_env_clock_ns(script->env);
+  uint64_t now_ns = holt_env_clock_ns(script->env);
+  if (watch->ending == NULL) watch->end_ns = now_ns;
+  watch->is_hurried = now_ns - watch->end_ns > ECHO_NS;
   watch->ending = why;
+}
+
+void holt_script_on_grace(lua_State *L) {
+  struct holt__watch *watch = &holt_script_of(L)->watch;
+  luaL_unref(L, LUA_REGISTRYINDEX, watch->grace_ref);
+  watch->grace_ref = luaL_ref(L, LUA_REGISTRYINDEX);
 }
 
 bool holt_script_was_interrupted(const struct holt_script *script) {

@@ -144,8 +144,8 @@ local function script_lines(traceback, message)
   return "\n" .. table.concat(lines, "\n")
 end
 
--- SIGTERM and SIGINT: close the nodes and end; a second signal ends the process at once. Code that holds the loop for a second more
--- is ended by an error, and the process with 1.
+-- SIGTERM and SIGINT: close the nodes and end; a second signal ends the process at once. Code that holds the loop for a second more,
+-- or work for `drain_timeout`, is ended by an error, and the process with 1.
 local function watch_signals(context)
   signals.on_end(function(name)
     core.log("info", name .. ": closing")
@@ -186,6 +186,9 @@ end
 
 local function new_context(drain_timeout)
   local context = { nodes = {} }
+  core.on_grace(function(waited)
+    return drain.grace(context.nodes, drain_timeout, waited)
+  end)
   function context.stop()
     if require("holt.node").is_ending then
       return

@@ -2,7 +2,8 @@
 --
 -- - A task takes a turn before it asks the cluster. There are at most as many turns as items.
 -- - A woken task that takes no turn (it was canceled, its time is over, its script ends) wakes the next one.
--- - The cluster holds jobs back (a pause, a rate): the line narrows to one turn, and widens by one with each job.
+-- - The cluster holds jobs back (a pause, a rate), or a job came while Lua computed: the line narrows to one turn, and widens by one
+--   with each job.
 -- @module holt.collections.line
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -39,6 +40,17 @@ function Line:room()
     return math.huge
   end
   return (size < self.width and size or self.width) - self.turns
+end
+
+---Whether a task would take its turn without a wait.
+---@return boolean
+function Line:is_open()
+  return self:room() > 0 and self.next_slot <= now()
+end
+
+---The process could not begin a job that it had taken.
+function Line:narrow()
+  self.width = 1
 end
 
 ---There may be an item: wake a task.

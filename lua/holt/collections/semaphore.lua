@@ -1,4 +1,4 @@
---- Locks and semaphores: `node:lock(name)`, `node:semaphore(name, limit)`. They are leases: renewed by this module while
+--- Locks and semaphores: `node:lock(name)`, `node:semaphore(name, limit)`. They are leases: renewed by the loop while
 -- the node lives, lost when it cannot reach its cluster in time.
 --
 -- A holder counts its lease from before it sent the request, so it stops before the cluster gives the place to another holder.
@@ -19,7 +19,7 @@ local whole = require("holt.collections.whole")
 local M = {}
 
 local OP = object.ops("semaphore")
-local TTL, RENEWALS = 10, 3 -- seconds; how often a lease is renewed within its time
+local TTL, CHECKS = 10, 3 -- seconds; how often within that time the handles of a lease are checked
 local LOOK = 1 -- seconds between two checks whether the lock was granted, in case the event was missed
 local LEAVING = 1 -- the most seconds for releasing a lock when its scope closes
 local REFUSAL_PAUSE = 0.05 -- seconds; a loop around a request that is refused must not spin while the node closes
@@ -81,11 +81,17 @@ end
 ---@class holt.Lock
 ---@field private hold holt.LockHold
 local Lock = {}
-Lock.__index = Lock
+
+---@param lock holt.Lock
+---@param key any
+---@return any
+function Lock.__index(lock, key)
+  return key == "ends" and lock.hold.lease.ends or Lock[key]
+end
 
 ---What stands for one handle of a lease. It refers to the handle weakly, and so notices when the script has dropped it.
 ---@class holt.LockHold
----@field lease table What this module renews.
+---@field lease table What the loop renews.
 ---@field handle holt.Lock[]
 ---@field events holt.Emitter
 ---@field taker holt.LockTaker
@@ -119,9 +125,10 @@ function Lock:on(name, f)
   return self
 end
 
--- The lock is not held from here on; the task that renews it ends.
+-- The lock is not held from here on; the task that watches it ends.
 local function finish(lease)
   lease.is_over = true
+  lease.renewal:stop()
   lease.node.locks[lease] = nil
   lease.ending:open()
   for hold in pairs(lease.holds) do
@@ -226,7 +233,7 @@ HOLD = scope.kind({
 
 local function new_handle(lease, taker)
   local hold = { lease = lease, taker = taker, events = emitter.new("lock", { "lost" }) }
-  local lock = setmetatable({ hold = hold, name = lease.name, fence = lease.fence, ends = lease.ends, events = hold.events }, Lock)
+  local lock = setmetatable({ hold = hold, name = lease.name, fence = lease.fence, events = hold.events }, Lock)
   hold.handle, lease.holds[hold] = setmetatable({ lock }, { __mode = "v" }), true
   scope.add_to(taker.scope, HOLD, hold, lease.node)
   return lock
@@ -250,35 +257,15 @@ local function give_back_dropped(lease)
   end
 end
 
--- A function, because a local variable of the task that renews would keep the lock from being collected.
-local function extend(lease, ends)
-  lease.ends = ends
-  for hold in pairs(lease.holds) do
-    local lock = hold.handle[1]
-    if lock then
-      lock.ends = ends
-    end
-  end
+local function renew(lease, ttl)
+  lease.ttl = ttl
+  lease.renewal:start(lease, ms(ttl), lease.ticket)
 end
 
-local function renew(lease)
-  local pause = lease.ttl / RENEWALS
-  while holds(lease) do
-    lease.ending:wait(math.min(pause, math.max(0, lease.ends - core.now())))
+-- The renewal opens `ending` when the lease is lost.
+local function watch(lease)
+  while not lease.ending:wait(lease.ttl / CHECKS) do
     give_back_dropped(lease)
-    local asked, left = core.now(), lease.ends - core.now()
-    if lease.is_over or left <= 0 then
-      break
-    end
-    local done = object.change(lease.door, "renew", OP.renew, { timeout = left }, { numbers = { lease.ticket, ms(lease.ttl) } })
-    if done then
-      extend(lease, asked + lease.ttl)
-      pause = lease.ttl / RENEWALS
-    elseif done == false then
-      break -- another holder has it
-    else
-      pause = lease.ttl / RENEWALS / 10 -- the next answer may be the last one that arrives in time
-    end
   end
   if not lease.is_over then
     finish(lease)
@@ -310,7 +297,6 @@ local function held(door, ticket, fence, since, opts)
     ticket = ticket,
     fence = fence,
     limit = opts.limit,
-    ttl = opts.ttl,
     ends = since + opts.ttl,
     ending = core.gate(),
     holds = {},
@@ -318,7 +304,9 @@ local function held(door, ticket, fence, since, opts)
   door.users = door.users + 1
   door.node.locks = door.node.locks or {}
   door.node.locks[lease] = true
-  core.go_quiet(renew, lease)
+  lease.renewal = core.renewal(door[1], lease.ending)
+  renew(lease, opts.ttl)
+  core.go_quiet(watch, lease)
   return new_handle(lease, opts.taker)
 end
 
@@ -499,7 +487,7 @@ local function inherit(node, name, request)
   while taker.role == "top" or taker.role == "task" do
     local lease, is_top = find_former(node, name, request.limit, taker.scope)
     if is_top then
-      lease.ttl = request.ttl
+      renew(lease, request.ttl)
       return new_handle(lease, taker)
     elseif not lease or taker.role == "top" then
       return nil

@@ -314,11 +314,28 @@ function M.join(task)
   return task:join()
 end
 
+local asked_at ---@type number|nil When the signal came, if Lua has computed since.
+
+---For how long after the signal the running task may compute. It is called in the middle of that task: see core.on_grace.
+---@param nodes holt.Node[]
+---@param timeout? number As for `stop`.
+---@param waited number Seconds since the signal.
+---@return number
+function M.grace(nodes, timeout, waited)
+  asked_at = core.now() - waited
+  local current = core.current()
+  local is_work = (scope.context() or {}).role == "work" or each_work(new("stop", any, 0, ""), function(task)
+    return task == current
+  end)
+  return is_work and (M.longest_timeout(nodes) or timeout or TIMEOUT) or 0
+end
+
 ---Stop the process, up to its exit. Call it once.
 ---@param nodes holt.Node[] The open ones.
 ---@param timeout? number Without it the longest `drain_timeout` of the nodes.
 function M.stop(nodes, timeout)
   local self = new("stop", any, M.longest_timeout(nodes) or timeout or TIMEOUT, nodes[1] and nodes[1].name .. ": " or "")
+  self.deadline = asked_at and asked_at + self.timeout or self.deadline
   notify.extend_timeout(self.timeout + 10) -- the steps after the drain have a second each
   stopped = core.gate()
   for _, node in ipairs(nodes) do

@@ -185,6 +185,15 @@ function core.checksum(before, text) end
 ---@param limit number
 function core.watch(tick, limit) end
 
+---Ask `f(seconds since the signal)` for how many seconds after a final signal the running task may compute; f must not wait.
+---@param f fun(waited: number): number
+function core.on_grace(f) end
+
+---Raise `canceled` in the running task if it computes after `deadline`.
+---@param deadline? number By `core.now`; nil: there is none.
+---@return boolean was_overdue The former deadline has raised that error.
+function core.limit_run(deadline) end
+
 ---Run `f(where, seconds)` for each piece of Lua that held the loop beyond the limit, once it is over; f must not wait.
 ---@param f fun(where: string, seconds: number)
 function core.on_slow(f) end

@@ -234,14 +234,43 @@ function core.command(node, timeout, is_silent, boxes, conditions, operations) e
 ---@return string|false|holt.Error bytes
 function core.object_apply(box, op, timeout, value, ...) end
 
----A reserve as by `object_apply`, or a pop as by `object_write`, for a caller that waits for items. The leader may decline it.
+---A pop as by `object_write`, for a caller that waits for items. The leader may decline it.
 ---@param box holt.Box
 ---@param op integer
 ---@param timeout number
----@param ... nil|integer|string nil, the numbers of the operation, then its texts.
 ---@return boolean|nil done
 ---@return any found
-function core.object_claim(box, op, timeout, ...) end
+function core.object_claim(box, op, timeout) end
+
+---A reserve for a caller that waits for jobs, alone or behind an acknowledgement. Alone the leader may decline it.
+---@param box holt.Box
+---@param timeout number
+---@param patience number If Lua still computes after so many seconds, the loop gives the job back.
+---@param dead? holt.Box The command creates this queue.
+---@param ... nil|integer|string For each operation its number, the bytes of its value or nil, its numbers, then its texts.
+---@return boolean|nil done Of the reserve.
+---@return string|boolean|holt.Error bytes True: the job was given back.
+---@return boolean? is_first_done
+function core.object_take(box, timeout, patience, dead, ...) end
+
+---The loop renews one lease at a time, also while Lua computes.
+---@class holt.Renewal
+local Renewal = {}
+
+---Renew a job, or a lock by its ticket, and keep `holder.ends` up to date, until `holder.is_over`.
+---@param holder { ends: number, is_over?: boolean }
+---@param milliseconds integer
+---@param number integer
+---@param fence? integer Of a job.
+function Renewal:start(holder, milliseconds, number, fence) end
+
+---@return boolean is_refused The cluster has said that the lease is lost.
+function Renewal:stop() end
+
+---@param box holt.Box Of a queue or a semaphore.
+---@param gate holt.Gate It opens when a lease is lost.
+---@return holt.Renewal
+function core.renewal(box, gate) end
 
 ---The numbers of C by group and name, such as `condition.absent`: see runtime/binding/constants.c.
 ---@type table<string, table<string, integer>>

@@ -3,6 +3,7 @@
 -- - One question to the member stands for all waiting tasks. Its reply is a grant of turns, for those that have waited longest.
 -- - The last turn of a grant has ended: the member is told, and gives what is left to other clients.
 -- - The last claim got an item: the next task claims without a turn.
+-- - A job came while Lua computed: the line asks for one turn at a time, and for one more with each job.
 -- - The member refuses the question: each task gets a turn after a pause, and its claim says what is wrong.
 -- @module holt.collections.client.line
 local ask = require("holt.collections.client.ask")
@@ -23,6 +24,7 @@ local serial = 0
 ---@field package rate integer
 ---@field package waiters holt.WaitQueue
 ---@field package is_busy boolean
+---@field package width number The most turns of one grant.
 ---@field package asking? { task: holt.Task, id?: integer } The open question.
 ---@field package offer? holt.Grant Of the task that has just left `wait`.
 local Line = {}
@@ -65,7 +67,7 @@ local function ask_for_turns(self, asking)
   while self.asking == asking and self.waiters.first do
     serial = serial + 1
     asking.id = serial
-    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, self.waiters.count)
+    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, math.min(self.waiters.count, self.width))
     if (count or 0) == 0 and not (err and err.code == "timeout") then
       core.sleep(PAUSE)
       count = self.waiters.count
@@ -95,6 +97,17 @@ end
 
 ---The member watches the queue, so changes that listeners hear wake no task.
 function Line.wake() end
+
+---Whether a task would claim without a wait.
+---@return boolean
+function Line:is_open()
+  return self.is_busy
+end
+
+---The process could not begin a job that it had taken.
+function Line:narrow()
+  self.width = 1
+end
 
 ---Wake the tasks whose wait is over.
 function Line:wake_all()
@@ -141,6 +154,7 @@ function Line:attempt(take, visibility, timeout, may_wait, has_waited)
   end
   local item, found = take(queue, visibility, timeout, may_wait)
   self.is_busy = item and self.rate <= 0 or false
+  self.width = item and self.width + 1 or self.width
   if turn and item then
     turn.held_back = nil
   elseif turn and type(found) == "number" and found > 0 then
@@ -153,7 +167,8 @@ end
 ---@param rate integer Jobs in a thousand seconds; 0: no limit; -1: the line is for `pop`.
 ---@return holt.ClientLine
 function M.new(queue, rate)
-  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, is_rarely_used = false }, Line)
+  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, width = math.huge,
+    is_rarely_used = false }, Line)
 end
 
 return M
