@@ -91,6 +91,17 @@ function Job:ack(opts)
   return object.applied(acknowledged, self, core.object_apply(queue[1], OP.ack, core.patience(queue.timeout), nil, self.number, self.fence))
 end
 
+---The operation that acknowledges a job, for a command that does more. `M.finished` takes its result.
+---@param job holt.Job
+---@return integer op
+---@return string|nil value
+---@return integer number
+---@return integer fence
+---@return string? text
+function M.ack_args(job)
+  return OP.ack, nil, job.number, job.fence
+end
+
 local function text_of(value, most)
   if value == nil then
     return ""
@@ -178,7 +189,6 @@ function Job:extend(seconds, opts)
     is_held = true,
   }, function(done)
     if not done then
-      self.is_lost = self.is_lost or not self.is_over -- an acknowledgement may have overtaken this call
       self.is_over, self.queue.leases[self] = true, nil
       return lost(self)
     end

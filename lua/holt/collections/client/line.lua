@@ -67,7 +67,8 @@ local function ask_for_turns(self, asking)
   while self.asking == asking and self.waiters.first do
     serial = serial + 1
     asking.id = serial
-    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, math.min(self.waiters.count, self.width))
+    local wanted = math.min(self.waiters.count, self.width)
+    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, wanted)
     if (count or 0) == 0 and not (err and err.code == "timeout") then
       core.sleep(PAUSE)
       count = self.waiters.count
