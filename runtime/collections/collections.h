@@ -90,7 +90,8 @@ enum holt_op {
    * the fencing token of the reserve; times are milliseconds. */
   HOLT_OP_PUT, /* value, delay, priority, remember; key, id -> DONE, or REFUSED: the id is known; the job */
   HOLT_OP_RESERVE, /* visibility, attempts, backoff_min, backoff_max, pace (see jobs.h), holder; dead -> DONE
-                    * and the job, or REFUSED and how long to wait at least; HOLT_JOB_NONE: wrong stamp */
+                    * and the job, or REFUSED and how long to wait at least; HOLT_JOB_NONE: wrong stamp.
+                    * From version 4 on, a zero byte and the name of the worker may follow `dead` */
   HOLT_OP_ACK,     /* job, fence        -> DONE, or REFUSED: the lease is lost */
   HOLT_OP_NACK,    /* job, fence, delay, flags; error, traceback -> the same: enum holt_nack */
   HOLT_OP_EXTEND,  /* job, fence, visibility -> the same */
@@ -137,6 +138,8 @@ enum holt_op {
                    * letter if the lease names no queue for it */
   HOLT_OP_RECALL, /* time since its start, duration; node, worker, error -> DONE: the job that the previous
                    * operation has put back has had this attempt */
+  HOLT_OP_UNRESERVE, /* the revision of a reserve, the end of its lease -> DONE: the job is given back
+                      * untried, or REFUSED: there is none */
   HOLT_OPS
 };
 
@@ -337,6 +340,9 @@ typedef void (*holt_change_cb)(void *arg, struct holt_object *object, enum holt_
  * exist yet. Watching is this member's own affair: it is in no snapshot and no hash. */
 void holt_collections_watch(struct holt_collections *c, const char *name, bool is_wanted);
 void holt_collections_on_change(struct holt_collections *c, holt_change_cb cb, void *arg);
+/* Told during apply of each job that becomes a dead letter; all is borrowed. `cb` NULL: nobody is told. */
+typedef void (*holt_dead_cb)(void *arg, const char *queue, const char *dead, const struct holt_job_info *job);
+void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg);
 
 /* Of the entry applied last. */
 uint64_t holt_collections_revision(const struct holt_collections *c);

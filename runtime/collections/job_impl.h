@@ -174,8 +174,9 @@ extern const struct holt__op_type holt__op_clear_queue, holt__op_configure, holt
 /* A job enters the queue: give an alias to it, or to the job whose number is its id. */
 void holt__job_name(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
 
-/* An attempt of `job->holder` begins; it ends with `job->error`. The caller stores and closes the job. */
-void holt__history_begin(struct holt__run *run, struct holt__job *job, struct holt_buf worker);
+/* An attempt of `job->holder` begins; it ends with `job->error`. The caller stores and closes the job.
+ * `begin` takes the name of the worker out of `job->dead`: see HOLT_OP_RESERVE. */
+void holt__history_begin(struct holt__run *run, struct holt__job *job);
 void holt__history_end(struct holt__run *run, struct holt__job *job, bool was_tried);
 
 bool holt__result_is_kept(const struct holt_object *queue);
@@ -199,6 +200,8 @@ extern const struct holt__op_type holt__op_finish, holt__op_fail; /* job_work.c 
 extern const struct holt__op_type holt__op_recall, holt__op_keep;
 
 /* --- jobs.c -------------------------------------------------------------------------------------------- */
+
+enum { HOLT__DUE_JOB = 'j' }; /* the reference of a job's deadline begins with it; its number follows */
 
 /* The time by the cluster's clock in `delay_ms`; never 0. */
 uint64_t holt__job_after(const struct holt__run *run, uint64_t delay_ms);
@@ -239,5 +242,6 @@ extern const struct holt__op_type holt__op_put, holt__op_put_at, holt__op_reserv
     holt__op_nack, holt__op_extend; /* job_work.c */
 extern const struct holt__op_type holt__op_pause, holt__op_retry, holt__op_cancel, holt__op_promote,
     holt__op_put_back, holt__op_remember, holt__op_skip_to; /* job_steer.c */
+extern const struct holt__op_type holt__op_unreserve;       /* job_unreserve.c */
 
 #endif /* HOLT_COLLECTIONS_JOB_IMPL_H */

@@ -70,7 +70,7 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   job.backoff_max_ms = op->numbers[3];
   job.holder = op->numbers[5];
   job.dead = op->texts[0];
-  holt__history_begin(run, &job, op->texts[1]);
+  holt__history_begin(run, &job);
   answer_job(run, queue, &job);
   holt__run_take(run, queue, holt_item_key(first), HOLT_CHANGE_REMOVE);
   holt__job_store(run, queue, &job);

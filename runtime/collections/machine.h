@@ -62,6 +62,8 @@ struct holt_collections {
   void *arg;
   holt_name_cb name_of;
   void *name_arg;
+  holt_dead_cb on_dead;
+  void *dead_arg;
   uint8_t version;
   struct holt__past *past; /* a ring */
   size_t past_first, past_count, past_cap;

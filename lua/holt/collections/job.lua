@@ -167,6 +167,22 @@ function Job:ack(opts)
   return object.applied(acknowledged, self, core.object_apply(queue[1], OP.ack, core.patience(queue.timeout), nil, self.number, self.fence))
 end
 
+---The operation that acknowledges a job, for a command that does more. `M.finished` takes its result.
+---@param job holt.Job
+---@param result any
+---@return integer op
+---@return string|nil value
+---@return integer number
+---@return integer fence
+---@return string? text
+function M.ack_args(job, result)
+  if result == nil or not job.is_kept then
+    return OP.ack, nil, job.number, job.fence
+  end
+  local _, value, args = M.ack_op(job, result)
+  return OP.finish, value --[[@as string]], table.unpack(args)
+end
+
 ---The numbers and texts of a nack.
 ---@param job holt.Job
 ---@param opts { delay?: number, error?: any }
@@ -321,7 +337,6 @@ function Job:extend(seconds, opts)
     is_held = true,
   }, function(done)
     if not done then
-      self.is_lost = self.is_lost or not self.is_over -- an acknowledgement may have overtaken this call
       self.is_over, self.queue.leases[self] = true, nil
       return lost(self)
     end

@@ -69,14 +69,14 @@ function Queue:pairs(options) end
 function Queue:put(item, options) end
 
 ---Lease the next job; nil if there is none within `wait` seconds.
----@param options? { wait?: number, visibility?: number, timeout?: number }
+---@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `worker`: a name that `get` shows.
 ---@return holt.Job|nil job
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:reserve(options) end
 
 ---Lease up to `count` jobs: the first as `reserve` does, and in one more step those that are ready, up to 512 KiB of them.
 ---@param count integer
----@param options? { wait?: number, visibility?: number, timeout?: number }
+---@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `worker`: a name that `get` shows.
 ---@return holt.Job[]|nil jobs Empty if there is none.
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:reserve_many(count, options) end

@@ -53,7 +53,7 @@ local function reserve(call, request)
   local queue, list = call:open("queue", request), {}
   call:reach("dead_letters", queue:dead_letter_queue())
   local taken = call:wait(request.wait, function(seconds)
-    return (must(queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility })))
+    return (must(queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility, worker = request.worker })))
   end)
   for i, job in ipairs(taken or {}) do
     if call.has_left then
