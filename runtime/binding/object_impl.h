@@ -28,6 +28,7 @@ struct lua_object {
   struct lua_object *same_name; /* then: the next one whose name has the same hash */
   int watch_ref, self_ref;      /* the Lua function that is told of changes, and its first argument */
   size_t queued, queued_bytes, changes_max; /* changes that wait to be told, see change.c */
+  bool is_for_results;                      /* it is told of jobs that leave, not of items */
   size_t missed;                            /* left out, to be told by "resync" */
   uint64_t patience_ms;                     /* how long a local read waits for the state of this member */
   struct change *newest;                    /* the one queued last, while it waits */
@@ -75,6 +76,7 @@ void holt__subscription_push(lua_State *L, struct holt_buf key);
 void holt__binding_look(lua_State *L);
 void holt__binding_commands(lua_State *L);
 void holt__binding_jobs(lua_State *L);
+void holt__binding_renewals(lua_State *L);
 void holt__binding_hand_over(lua_State *L);
 void holt__binding_constants(lua_State *L);
 void holt__binding_records(lua_State *L);
@@ -86,6 +88,11 @@ bool holt__has_readers(const struct lua_node *node);
 /* Call the node's function for `reader` with the first `count` arguments. It may wait. The last act of the
  * function. */
 int holt__hand_over(lua_State *L, const struct lua_node *node, const char *reader, int count);
+/* Submit one operation without Lua, also from a callback; the cluster is open. `request` may be NULL. */
+void holt__submit_op(const struct lua_object *object, struct holt_cluster_request *request, uint8_t op,
+                     const struct holt_op_args *args, uint64_t timeout_ms);
+/* The result of a command's last operation; it borrows from `bytes`. False: the answer has none. */
+bool holt__last_result(struct holt_buf bytes, struct holt_result *result);
 /* Calls under way about this object end with HOLT_ECLOSED. */
 void holt__object_calls_shut(struct lua_object *object);
 

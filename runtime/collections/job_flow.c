@@ -50,9 +50,10 @@ void holt__flow_taken(const struct holt_collections *c, struct holt_object *queu
     add_time(c, &queue->flow->waits, holt__job_age_ms(job->since_ms, c->now_ms));
 }
 
-void holt__flow_ran(const struct holt_collections *c, struct holt_object *queue, uint64_t started_ms) {
+void holt__flow_ran(const struct holt_collections *c, struct holt_object *queue, const struct holt__job *job) {
   holt__flow_stir(c, queue);
-  if (started_ms != 0) add_time(c, &queue->flow->runs, since(started_ms, c->now_ms));
+  uint64_t ran_ms = holt__history_running_ms(job, c->now_ms);
+  if (ran_ms != HOLT_JOB_NONE) add_time(c, &queue->flow->runs, ran_ms);
 }
 
 void holt__flow_finished(const struct holt_collections *c, struct holt_object *queue) {
@@ -82,7 +83,10 @@ uint64_t holt_queue_unattended_ms(const struct holt_collections *c, const struct
   if (queue->tree.count == 0 || queue->tallies[HOLT_JOB_LEASED] > 0 || has_letters || !is_for_workers(queue))
     return 0;
   if (queue->numbers[HOLT__PAUSED] != 0) return 0;
-  uint64_t from_ms = holt_queue_flow(queue)->stirred_ms, allowed_ms = queue->numbers[HOLT__NEXT_US] / 1000;
+  struct holt__queue_options options;
+  holt__queue_options(queue, &options);
+  uint64_t from_ms = holt_queue_flow(queue)->stirred_ms, slot_us = queue->numbers[HOLT__SLOT_US];
+  uint64_t allowed_ms = c->version < 4 ? slot_us / 1000 : holt__rate_idle_ms(slot_us, options.rate);
   if (from_ms < c->loaded_ms) from_ms = c->loaded_ms;
   return since(from_ms > allowed_ms ? from_ms : allowed_ms, now_ms);
 }

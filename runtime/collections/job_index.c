@@ -132,8 +132,8 @@ void holt__index_error(struct holt_object *queue, const struct holt__job *job, u
   holt_writer_free(&out);
 }
 
-void holt__index_failure(struct holt_object *queue, const struct holt__job *job, uint64_t revision) {
-  queue->tallies[FAILURES]++;
+void holt__index_failure(const struct holt_collections *c, struct holt_object *queue, const struct holt__job *job, uint64_t revision) {
+  queue->tallies[FAILURES] += !c->is_replaying;
   holt__index_error(queue, job, revision);
 }
 

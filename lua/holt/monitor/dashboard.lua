@@ -15,6 +15,8 @@ local show = require("holt.util.show")
 local LISTED_MAX, ROWS_MAX, SEARCHED_MAX, TEXT_MAX = 100, 50, 10000, 500
 local BODY_MAX, BRIEF_MAX = 8000, 80 -- bytes of a text of one job, and of a body in a list
 local QUEUES_MAX, OLD = 20, 60 -- rows of the table of jobs; seconds from which a job counts as old
+local JOB_NUMBERS = { "priority", "attempts", "age", "delay", "at", "lease" }
+local JOB_TEXTS = { "state", "holder", "tenant", "key", "from", "error", "traceback" }
 local LAG_EVERY = 0.5 -- seconds between two questions to the leader
 local NO_STORE = { ["Cache-Control"] = "no-store" }
 
@@ -135,7 +137,7 @@ end
 ---@param most integer Bytes.
 ---@return string
 local function cut(text, most)
-  return show.utf8(#text > most and text:sub(1, most):gsub("[\xC0-\xFF][\x80-\xBF]*$", "") .. "…" or text)
+  return show.utf8(#text > most and show.cut(text, most) .. "…" or text)
 end
 
 local function text_of(value)
@@ -205,19 +207,32 @@ local function jobs_page(ask, query)
     rows[i] = { id = field_text(job.id, math.maxinteger), number = job.id_exact and job.number, queue = field_text(job.queue, TEXT_MAX),
       state = job.state, tenant = field_text(job.tenant, TEXT_MAX), attempts = job.attempts, body = field_text(job.body, BRIEF_MAX, true) }
   end
-  return { rows = rows, note = found.has_more and ("The first %d jobs."):format(#rows) or nil }
+  local stored = ask(api.by_name.queue_options, { name = query.name, stale = true }).options
+  return { rows = rows, note = found.has_more and ("The first %d jobs."):format(#rows) or nil, options = stored }
 end
 
 ---@param ask holt.AskOperation
 ---@param query table<string, string> With `number` for a job whose id is no UTF-8.
 ---@return table
 local function job_page(ask, query)
-  local job = ask(api.by_name.job_get, { name = query.name, job = tonumber(query.number or "") or query.id, stale = true })
-  for _, field in ipairs({ "id", "queue", "key", "tenant", "from", "error", "traceback" }) do
-    job[field] = field_text(job[field], BODY_MAX)
+  local request = { name = query.name, job = tonumber(query.number or "") or query.id, stale = true }
+  local is_there, job = pcall(ask, api.by_name.job_get, request)
+  if not is_there then -- it may have left a result
+    local ended = jsonable.error(job).code == "not_found" and ask(api.by_name.job_result, request)
+    job = ended and ended.state ~= "unknown" and ended or error(job, 0)
   end
-  job.body, job.body_exact = field_text(job.body, BODY_MAX, true), nil
-  return { job = job }
+  local shown = { body = field_text(job.body, BODY_MAX, true), result = field_text(job.result, BODY_MAX, true), history = json.array() }
+  for _, field in ipairs(JOB_NUMBERS) do
+    shown[field] = job[field]
+  end
+  for _, field in ipairs(JOB_TEXTS) do
+    shown[field] = field_text(job[field], BODY_MAX)
+  end
+  for i, attempt in ipairs(job.history or {}) do
+    shown.history[i] = { node = field_text(attempt.node, TEXT_MAX), worker = field_text(attempt.worker, TEXT_MAX),
+      started = attempt.started, duration = attempt.duration, error = field_text(attempt.error, TEXT_MAX) }
+  end
+  return { job = shown }
 end
 
 --- Routes -------------------------------------------------------------------------------------------------------------

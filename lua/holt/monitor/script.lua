@@ -198,7 +198,8 @@ async function showJobList() {
   const hasTenants = rows.some(job => job.tenant), tenant = cell => hasTenants ? [cell] : [];
   $("of-queue").hidden = false;
   show("queue", `Jobs of ${name}`);
-  show("queue-options", options ? `Stored options: ${options}` : "");
+  const stored = Object.entries(options ?? {}).map(([option, value]) => `${option} ${JSON.stringify(value)}`).sort();
+  show("queue-options", stored.length ? `Stored options: ${stored.join(", ")}` : "");
   table("job-list", ["id", "state", ...tenant("tenant"), "attempts", "body"], rows.map(job => [
     make("button", { "data-name": job.queue, "data-id": job.id, "data-number": job.number ?? "" }, job.id), job.state,
     ...tenant(job.tenant), job.attempts, make("code", {}, job.body)]));
@@ -222,7 +223,7 @@ async function showJob() {
   show("job-note", note ?? "");
   show("job", ...Object.entries(fields).filter(([, value]) => value != null).map(cells => row("td", cells)));
   table("history", ["attempt by", "started", "ran", "error"], (job.history ?? []).map(attempt =>
-    [attempt.by, attempt.started && timeText(attempt.started), attempt.duration == null ? null : duration(attempt.duration), attempt.error]));
+    [[attempt.node, attempt.worker].filter(Boolean).join("/"), timeText(attempt.started), duration(attempt.duration), attempt.error]));
 }
 
 async function openJob(job) {

@@ -62,11 +62,20 @@ function M.line(job, state, is_labeled)
   return table.concat(words, "  ")
 end
 
+---An attempt on one line: start, duration, node and worker, error.
+---@param attempt holt.Attempt
+---@return string
+function M.attempt(attempt)
+  return ("%s  %.3f s  %s%s%s"):format(os.date("!%Y-%m-%dT%H:%M:%SZ", math.floor(attempt.started)), attempt.duration,
+    M.text(attempt.node or "?"), attempt.worker and "/" .. M.text(attempt.worker) or "",
+    attempt.error and "  " .. M.text(attempt.error) or "")
+end
+
 ---The figures of a queue that its counts by state do not show, as a list of phrases.
 ---@param counts holt.JobCounts
 ---@return string[]
 function M.notes(counts)
-  local notes = { counts.is_paused and "paused" or nil }
+  local notes = { counts.resumes_in and "paused for " .. M.span(counts.resumes_in) or counts.is_paused and "paused" or nil }
   if (counts.failing or 0) > 0 then
     notes[#notes + 1] = ("%d failing"):format(counts.failing)
   end

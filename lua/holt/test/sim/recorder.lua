@@ -104,7 +104,12 @@ function on_job.nack(name, own, job, ...)
   return own(job, ...)
 end
 
-on_job.give_back = on_job.nack
+on_job.give_back, on_job.snooze = on_job.nack, on_job.nack
+
+function on_job.fail(name, own, job, ...)
+  tell("job", name, "released", core.now(), job.number, job.fence, true)
+  return own(job, ...)
+end
 
 function on_job.extend(name, own, job, seconds, ...)
   if type(seconds) == "number" and core.now() + seconds < job.ends then
@@ -128,11 +133,54 @@ local function watch_job_methods(owner)
   end
 end
 
+-- A worker's acknowledgement may share its command with the next reserve.
+local function watch_shared_acks(jobs)
+  local ack_args, finished, open = jobs.ack_args, jobs.finished, setmetatable({}, { __mode = "k" })
+  function jobs.ack_args(job, ...)
+    if names[job.queue] then
+      open[job] = next_id()
+      tell("job", names[job.queue], "ack", open[job], core.now(), job.number, job.fence)
+    end
+    return ack_args(job, ...)
+  end
+  function jobs.finished(job, ...)
+    local id = open[job]
+    open[job] = nil
+    if id then
+      return job_answered(names[job.queue], id, finished(job, ...))
+    end
+    return finished(job, ...)
+  end
+end
+
+-- The loop renews a lease without Lua: tell how far it has come when the renewal stops.
+local function watch_renewals()
+  local new = core.renewal
+  function core.renewal(...)
+    local own, job = new(...), nil
+    return {
+      start = function(_, holder, ...)
+        job = names[holder.queue or false] and holder
+        own:start(holder, ...)
+      end,
+      stop = function()
+        if job then
+          tell("job", names[job.queue], "extended", job.number, job.fence, job.ends)
+        end
+        job = nil
+        return own:stop()
+      end,
+    }
+  end
+end
+
 -- Every lease, of `reserve` and of `work`, passes through holt.collections.job.
 local function watch_leases()
   local jobs = require("holt.collections.job")
   local new, class = jobs.new, nil
   watch_job_methods(jobs)
+  watch_shared_acks(jobs)
+  watch_renewals()
   function jobs.new(queue, bytes, asked, visibility)
     local job, err = new(queue, bytes, asked, visibility)
     if job and not class then
@@ -192,6 +240,12 @@ local STEPS = {
 -- These may shorten a lease, whether the transaction commits or not.
 function STEPS.nack(_, _, _, job)
   tell("job", names[job.queue], "released", core.now(), job.number, job.fence)
+end
+
+STEPS.snooze = STEPS.nack
+
+function STEPS.fail(_, _, _, job)
+  tell("job", names[job.queue], "released", core.now(), job.number, job.fence, true)
 end
 
 function STEPS.extend(_, _, _, job)
