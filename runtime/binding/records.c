@@ -53,11 +53,13 @@ static int l_result_of(lua_State *L) {
   switch (op) {
   case HOLT_OP_PUT: /* the number, and the id if the queue has given one */
   case HOLT_OP_PUT_AT:
+  case HOLT_OP_PUT_FOR:
     push_u64(L, &in);
     if (holt_reader_left(&in) == 0) return finish(L, &in, 1);
     push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
     return finish(L, &in, 2);
   case HOLT_OP_PUT_BACK:
+  case HOLT_OP_PUT_BACK_FOR:
   case HOLT_OP_RESERVE:
   case HOLT_OP_RETRY:
     push_u64(L, &in);
@@ -81,14 +83,16 @@ static int l_result_of(lua_State *L) {
   }
 }
 
-/* job_of(bytes) -> number, fence, attempts, key, id, from, error, traceback, the bytes of the body, is_kept:
- * the result of a reserve (job_work.c). An empty text is nil. */
+/* job_of(bytes) -> number, fence, attempts, key, id, from, error, traceback, the bytes of the body, is_kept,
+ * tenant: the result of a reserve (job_work.c). An empty text is nil. */
 static int l_job_of(lua_State *L) {
   struct holt_reader in = check_reader(L, 1);
   push_u64(L, &in);
   push_u64(L, &in);
   lua_pushinteger(L, holt_read_u32(&in));
-  bool is_kept = holt_read_u8(&in) == HOLT_JOB_IS_KEPT;
+  uint8_t flags = holt_read_u8(&in);
+  if (flags < HOLT_JOB_FLAGS) flags = 0; /* a rank */
+  bool has_tenant = flags & HOLT_JOB_HAS_TENANT;
   for (int i = 0; i < 5; i++) {
     struct holt_buf text = holt_read_bytes(&in, holt_read_u16(&in));
     if (text.len > 0)
@@ -96,9 +100,11 @@ static int l_job_of(lua_State *L) {
     else
       lua_pushnil(L);
   }
+  struct holt_buf tenant = holt_read_bytes(&in, has_tenant ? holt_read_u16(&in) : 0);
   push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
-  lua_pushboolean(L, is_kept);
-  return finish(L, &in, 10);
+  lua_pushboolean(L, flags & HOLT_JOB_IS_KEPT);
+  if (has_tenant) push_bytes(L, tenant);
+  return finish(L, &in, 10 + has_tenant);
 }
 
 /* holder_of(value) -> the name in an entry of a semaphore (semaphore.c) */

@@ -117,8 +117,8 @@ static uint64_t at_most_far(uint64_t ms) {
 
 static void recall(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
-  bool is_done =
-      holt__job_load(queue, queue->tail - 1, &job) && run->was_done && job.state != HOLT_JOB_LEASED;
+  bool is_done = holt__job_find(queue, holt_buf(NULL, 0), queue->tail - 1, &job) && run->was_done &&
+                 job.state != HOLT_JOB_LEASED;
   if (is_done) {
     append(&job, (struct attempt){run->c->now_ms + HOLT__FAR_MS - at_most_far(op->numbers[0]),
                                   at_most_far(op->numbers[1]),

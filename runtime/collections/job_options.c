@@ -12,7 +12,7 @@
  * Options are no content: storing them leaves the queue's revision, on which transactions depend. */
 #include <string.h>
 
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
 enum { NUMBERS_BYTES = 8 * HOLT_OPTION_DEAD, PAUSED_MS = 1000, BURST_US = 100000, STAMP_MAX = INT32_MAX };
 
@@ -103,6 +103,8 @@ static void configure(struct holt__run *run, struct holt_object *queue, const st
   if (!is_same) {
     bool is_new = run->uses[op->object] == 0; /* the command has created it for this operation */
     store(run, queue, &settings, is_new ? 0 : queue->revision);
+    if (op->numbers[0] == HOLT_OPTION_TENANT_WORKERS || op->numbers[0] == HOLT_OPTION_TENANT_RATE)
+      holt__tenants_review(run, queue);
     wake(run, queue);
   }
   holt__run_answer(run, !is_same, NULL);
@@ -194,14 +196,18 @@ bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64
 /* --- Clearing ------------------------------------------------------------------------------------------ */
 
 uint64_t holt__queue_lasting(const struct holt_object *queue) {
-  return (uint64_t)(item_of(queue, OPTIONS_KEY) != NULL) + (item_of(queue, PAUSE_KEY) != NULL);
+  return (uint64_t)(item_of(queue, OPTIONS_KEY) != NULL) + (item_of(queue, PAUSE_KEY) != NULL) +
+         queue->tallies[HOLT__PAUSED_TENANTS];
 }
 
 static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_item *options = item_of(queue, OPTIONS_KEY);
   uint64_t until_ms = holt__queue_resumes_ms(queue);
   if (options) holt_item_hold(options);
+  struct holt_tree before = holt_tree_share(&queue->sides[HOLT__MORE]);
   holt__op_clear.run(run, queue, op);
+  holt__tenants_keep_pauses(run, queue, &before);
+  holt_tree_bury(&before, &run->c->grave);
   if (options) holt__run_side_put(run, queue, HOLT__MORE, OPTIONS_KEY, holt_item_value(options));
   if (until_ms != 0) holt__queue_pause(run, queue, true, until_ms);
   holt_item_drop(options);

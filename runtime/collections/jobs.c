@@ -18,7 +18,7 @@
  * does not order by key. A retry puts it back, as a new job. */
 #include <string.h>
 
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
 enum { REF_JOB = HOLT__DUE_JOB, REF_ID = 'i' }; /* the object of a deadline */
 
@@ -131,7 +131,8 @@ void holt__job_enter(struct holt__run *run, struct holt_object *queue, struct ho
     job->since_ms = run->c->now_ms + HOLT__FAR_MS;
     holt__index_age(queue, job->since_ms, 1);
   }
-  size_t text_bytes = job->key.len + job->id.len + job->error.len + job->from.len + job->history.len;
+  size_t text_bytes =
+      job->key.len + job->id.len + job->error.len + job->from.len + job->tenant.len + job->history.len;
   if (!is_ready) job->requeued_at = 0;
   if (is_ready && job->attempts == 0 && text_bytes == 0 && job->requeued_at == 0)
     holt__job_erase(run, queue, job); /* a plain job */
@@ -171,7 +172,7 @@ void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct ho
 }
 
 void holt__job_finish(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  if (job->ready) holt__run_take(run, queue, holt_item_key(job->ready), HOLT_CHANGE_REMOVE);
+  if (job->ready) holt__job_withdraw(run, queue, job);
   holt__job_erase(run, queue, job);
   holt__index_age(queue, job->since_ms, -1);
   holt__result_tell(run, queue, job->number);
@@ -269,6 +270,7 @@ void holt__job_due(struct holt__run *run, struct holt_object *queue, struct holt
     holt__queue_pause(run, queue, false, 0);
     return;
   }
+  if (holt__tenant_due(run, queue, ref)) return;
   if (ref.data[0] == REF_ID) {
     id_due(run, queue, holt_buf(ref.data + 1, ref.len - 1));
     return;
@@ -296,6 +298,7 @@ void holt__job_restored(struct holt_collections *c, struct holt_object *queue, i
     arm_id(c, queue, holt_item_key(item), known.until_ms, true);
   if (side == HOLT__MORE) holt__result_restored(c, queue, item);
   if (side == HOLT__MORE) holt__options_restored(c, queue, item);
+  if (side == HOLT__MORE) holt__tenant_restored(c, queue, item);
   holt__index_restored(c, queue, side, item);
 }
 

@@ -18,10 +18,13 @@ enum holt_job_state {
   HOLT_JOB_STATES
 };
 enum { HOLT_JOB_TEXT_MAX = 1024 };    /* bytes of a key or an id */
+enum { HOLT_JOB_TENANT_MAX = 255 };   /* bytes of the name of a tenant */
 enum { HOLT_JOB_RETRIES_MAX = 4096 }; /* dead letters that one HOLT_OP_RETRY moves */
 enum { HOLT_QUEUE_PAUSED };           /* the place in a queue's numbers that is not 0 during a pause */
 enum { HOLT_JOB_RANK = 0x80 };        /* minus its priority: the first byte of a ready job's key */
-#define HOLT_JOB_NONE UINT64_MAX      /* as the number of a job, or as an age */
+/* No rank has these bits: see the answer to a reserve, job_work.c. IS_KEPT: the queue keeps results. */
+enum { HOLT_JOB_FLAGS = 0xf0, HOLT_JOB_HAS_TENANT = 1, HOLT_JOB_IS_KEPT = 2 };
+#define HOLT_JOB_NONE UINT64_MAX /* as the number of a job, or as an age */
 
 struct holt_job_info {
   uint64_t number;
@@ -32,7 +35,7 @@ struct holt_job_info {
   uint64_t at_ms;   /* the time of day that it waits for, since 1970; 0: none */
   uint64_t age_ms;  /* since it was first ready; HOLT_JOB_NONE: it was not, or not since version 3 */
   uint64_t holder;  /* the member that has its lease */
-  struct holt_buf key, id, error, traceback, body;
+  struct holt_buf key, id, tenant, error, traceback, body;
   struct holt_buf from;    /* of a dead letter: the queue it was in */
   struct holt_buf history; /* see holt_job_attempts, which also needs: */
   uint64_t now_ms;
@@ -85,7 +88,6 @@ void holt_queue_settings(const struct holt_object *queue, struct holt_queue_sett
 
 enum { HOLT_JOB_HISTORY_MAX = 5 };         /* attempts that a job remembers */
 enum { HOLT_JOB_RESULT_MAX = 256 * 1024 }; /* bytes of a result's value */
-enum { HOLT_JOB_IS_KEPT = 0xff };          /* in the answer to a reserve: the queue keeps results */
 
 struct holt_job_attempt {
   uint64_t ago_ms, duration_ms; /* since its start; so far */
@@ -136,6 +138,25 @@ void holt_queue_count(const struct holt_object *queue, uint64_t counts[HOLT_JOB_
 /* How many dead letters of the queue `from` are in `queue`. */
 uint64_t holt_queue_letters(const struct holt_object *queue, struct holt_buf from);
 
+/* How many ready jobs workers may take now as far as their tenants go; a pause or rate of the queue aside. */
+uint64_t holt_queue_available(const struct holt_object *queue);
+/* How many items there are for a command that takes one: those, or for a pop all that are ready. */
+uint64_t holt_queue_items_for(const struct holt_object *queue, struct holt_buf command);
+
+struct holt_tenant_summary {
+  uint64_t counts[HOLT_JOB_STATES], failing;
+  bool is_paused;
+};
+
+void holt_queue_tenant(const struct holt_object *queue, struct holt_buf tenant,
+                       struct holt_tenant_summary *out);
+/* As holt_queue_letters, of one tenant. */
+uint64_t holt_queue_tenant_letters(const struct holt_object *queue, struct holt_buf from,
+                                   struct holt_buf tenant);
+/* Call `each` for the paused tenants; `left_ms` 0: the pause has no end. Nothing is held meanwhile. */
+void holt_queue_paused_tenants(const struct holt_object *queue, uint64_t now_ms,
+                               void (*each)(void *arg, struct holt_buf tenant, uint64_t left_ms), void *arg);
+
 /* --- Views: all jobs as they were at one moment -------------------------------------------------------- */
 
 struct holt_queue_view;
@@ -148,7 +169,7 @@ struct holt_job_id {
 enum holt_view_step { HOLT_VIEW_END, HOLT_VIEW_FOUND, HOLT_VIEW_SKIPPED };
 
 /* A view of the jobs in `state`, or with 0 in all states. Jobs come in the order of their numbers; for
- * HOLT_JOB_READY in the order in which workers get them. It shares the queue's trees. Returned: the caller's.
+ * HOLT_JOB_READY in the order in which `pop` takes them. It shares the queue's trees. Returned: the caller's.
  */
 struct holt_queue_view *holt_queue_view_new(const struct holt_object *queue, int state, uint64_t now_ms);
 void holt_queue_view_free(struct holt_queue_view *view); /* NULL is nothing */

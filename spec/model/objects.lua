@@ -31,7 +31,9 @@ local function reset(object)
   object.exists, object.fence = false, nil
   object.entries = {} -- of a map: by key
   object.jobs, object.ids, object.next, object.is_paused = {}, {}, 0, false -- of a queue
+  object.results = {} -- of a queue with `keep`: by number, and by id
   object.options = {} -- of a queue: those that only `configure` stores
+  object.lines, object.paused_tenants = {}, {}
   object.sum = 0 -- of a counter
 end
 
@@ -243,14 +245,60 @@ local function next_turn(world)
   return world.turn
 end
 
+local function line_of(job)
+  return job.priority .. " " .. (job.tenant or "")
+end
+
+---The ready jobs of a tenant and a priority are a line. It gets the last turn when it begins, and when it was `served`.
+local function update_lines(world, queue, served)
+  local lines = {}
+  for _, job in ipairs(ready_jobs(queue)) do
+    local line = line_of(job)
+    lines[line] = lines[line] or line ~= served and queue.lines[line] or next_turn(world)
+  end
+  queue.lines = lines
+end
+
+local function next_job(queue)
+  local best
+  for _, job in ipairs(filter(ready_jobs(queue), function(job) return not queue.paused_tenants[job.tenant or ""] end)) do
+    if not best or job.priority == best.priority and queue.lines[line_of(job)] < queue.lines[line_of(best)] then
+      best = job
+    end
+  end
+  return best
+end
+
 local function enter(world, queue, job)
   job.queue, job.number, job.turn = queue, queue.next, next_turn(world)
+  queue.results[job.id or false] = nil
   queue.exists, queue.next, queue.jobs[#queue.jobs + 1], job.first_turn = true, queue.next + 1, job, job.turn
+  update_lines(world, queue)
   return job
 end
 
 local function leave(job)
   job.lease, job.queue.jobs = nil, filter(job.queue.jobs, function(other) return other ~= job end)
+end
+
+---The job leaves for good, and `result` says how.
+local function finish(job, result)
+  local queue = job.queue
+  if queue.options.keep then
+    result.id, queue.results[job.number], queue.results[job.id or job.number] = job.id, result, result
+  end
+  leave(job)
+end
+
+local function bury(world, queue, job)
+  finish(job, { state = "failed", error = job.error })
+  job.from, job.is_failing = queue.name, false
+  enter(world, world.by_name[queue.dead], job)
+end
+
+---Whether the id names a job that is in the queue.
+local function has_job(queue, id)
+  return queue.ids[id] and filter(queue.jobs, function(job) return job.number == queue.ids[id].number and job.id == id end)[1]
 end
 
 local function letters_of(world, queue)
@@ -269,7 +317,7 @@ end
 local function view(queue, job)
   return job and { id = job.id or tostring(job.number), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
     state = job.queue == queue and state_of(queue, job) or "dead", priority = job.priority, attempts = job.attempts, error = job.error,
-    from = job.from, lease = job.lease }
+    from = job.from, lease = job.lease, tenant = job.tenant }
 end
 
 local function put(world, queue, given)
@@ -278,7 +326,7 @@ local function put(world, queue, given)
     return { is_duplicate = true, id = given.id, number = known.number }
   end
   local job = enter(world, queue, { body = given.body, id = given.id, key = given.key, priority = given.priority or 0, attempts = 0,
-    is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
+    tenant = given.tenant, is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
   if job.id then
     queue.ids[job.id] = { number = job.number }
   end
@@ -317,7 +365,7 @@ local function empty(queue)
   for _, job in ipairs(queue.jobs) do
     job.lease = nil
   end
-  queue.jobs, queue.ids = {}, {}
+  queue.jobs, queue.ids, queue.results = {}, {}, {}
 end
 
 define("queue", "write", {
@@ -332,20 +380,30 @@ define("queue", "write", {
     if queue.dead and not queue.has_reserved[step.node] then -- the first reserve of a handle, also if there is no job
       world.by_name[queue.dead].exists, queue.has_reserved[step.node] = true, true
     end
-    for i, job in ipairs((first_of(ready_jobs(queue), queue.is_paused and 0 or step.count))) do
+    for i = 1, queue.is_paused and 0 or step.count or math.huge do
+      local job = next_job(queue)
+      if not job then
+        break
+      end
       job.lease, job.attempts = grant(world, queue, step), job.attempts + 1
       job.lease.job, job.lease.fence, jobs[i] = job, values.unknown(world.fences), view(queue, job)
+      update_lines(world, queue, line_of(job))
     end
     return { jobs = jobs }
   end,
-  ack = with_lease(function(_, _, job) leave(job) end),
+  ack = with_lease(function(_, _, job, step) finish(job, { state = "done", result = step.result }) end),
+  snooze = with_lease(function(_, _, job, step)
+    job.lease, job.attempts, job.is_delayed, job.turn = nil, job.attempts - 1, step.seconds > 0, job.first_turn
+  end),
+  fail = with_lease(function(world, queue, job, step)
+    job.error = step.error
+    bury(world, queue, job)
+  end),
   extend = with_lease(function() end),
   nack = with_lease(function(world, queue, job, step)
     job.lease, job.error, job.is_failing = nil, step.error, true
     if queue.attempts and job.attempts >= queue.attempts then
-      leave(job)
-      job.from, job.is_failing = queue.name, false
-      enter(world, world.by_name[queue.dead], job)
+      bury(world, queue, job)
     else
       job.is_delayed, job.turn = step.delay ~= 0, next_turn(world)
     end
@@ -354,8 +412,12 @@ define("queue", "write", {
     local job = find(world, queue, step.id)
     local before = view(queue, job)
     if job then
-      leave(job)
-      local known = job.queue.ids[job.id] -- the origin of a dead letter goes on remembering its id
+      finish(job, { state = "failed", error = "it was canceled" })
+      local home = job.id and (job.queue ~= queue or not step.is_part) and world.by_name[job.from]
+      if home and not has_job(home, job.id) then
+        home.ids[job.id] = nil
+      end
+      local known = job.queue.ids[job.id]
       job.queue.ids[job.id or false] = known and known.number ~= job.number and known or nil
     end
     return { done = job ~= nil, job = before }
@@ -374,6 +436,7 @@ define("queue", "write", {
       local home = world.by_name[job.from]
       leave(job)
       job.from, job.attempts, job.is_failing = nil, 0, true
+      job.id = not has_job(home, job.id or false) and job.id or nil
       enter(world, home, job)
       if job.id then -- an id that the queue has forgotten is known only as long as this job exists
         home.ids[job.id] = { number = job.number, is_brief = not home.ids[job.id] or home.ids[job.id].is_brief }
@@ -387,12 +450,16 @@ define("queue", "write", {
   end,
   configure = function(_, queue, step)
     queue.exists = true
-    for _, name in ipairs({ "timeout", "remember" }) do
+    for _, name in ipairs({ "timeout", "remember", "keep" }) do
       if step.changes[name] ~= nil then
         queue.options[name] = step.changes[name] or nil
       end
     end
     return queue.options
+  end,
+  pause_tenant = function(_, queue, step)
+    queue.exists, queue.paused_tenants[step.tenant] = queue.exists or step.is_paused, step.is_paused
+    return {}
   end,
   purge = function(_, queue)
     local count = #queue.jobs
@@ -419,6 +486,12 @@ define("queue", "read", {
     end
     return { jobs = jobs, has_more = has_more }
   end,
+  result = function(world, queue, step)
+    local id, job = step.id, find(world, queue, step.id)
+    local by_number = type(id) == "string" and queue.results[math.tointeger(id) or false]
+    return type(id) == "string" and queue.results[id] or job and job.queue == queue and { state = "pending" } or queue.results[id]
+      or by_number and not by_number.id and by_number or { state = "unknown" }
+  end,
   options = function(_, queue)
     return queue.options
   end,
@@ -426,6 +499,16 @@ define("queue", "read", {
     local counts = { ready = 0, leased = 0, delayed = 0, waiting = 0, failing = 0 }
     counts.dead, counts.is_paused = #letters_of(world, queue), queue.is_paused
     for _, job in ipairs(queue.jobs) do
+      local state = state_of(queue, job)
+      counts[state], counts.failing = counts[state] + 1, counts.failing + (job.is_failing and 1 or 0)
+    end
+    return counts
+  end,
+  tenant_counts = function(world, queue, step)
+    local function is_its(job) return job.tenant == step.tenant end
+    local counts = { ready = 0, leased = 0, delayed = 0, waiting = 0, failing = 0 }
+    counts.dead, counts.is_paused = #filter(letters_of(world, queue), is_its), queue.paused_tenants[step.tenant] or false
+    for _, job in ipairs(filter(queue.jobs, is_its)) do
       local state = state_of(queue, job)
       counts[state], counts.failing = counts[state] + 1, counts.failing + (job.is_failing and 1 or 0)
     end
@@ -452,7 +535,11 @@ local function run(world, step)
   if operation.kind and operation.kind ~= object.kind then
     return { error = "wrong_kind" }
   end
-  return operation.run(world, object, step)
+  local outcome = operation.run(world, object, step)
+  for _, other in ipairs(world.objects) do
+    update_lines(world, other)
+  end
+  return outcome
 end
 
 local function is_guard_broken(world, step)
@@ -466,6 +553,7 @@ define(nil, "write", {
     end
     local parts = {}
     for i, part in ipairs(step.parts) do
+      part.is_part = true
       parts[i] = run(world, part)
     end
     return { parts = parts }
@@ -494,7 +582,8 @@ local function allows_txn(world, step, may)
 end
 
 ---What these operations may do to the dead letter queue. Without that right, one way refuses where another hides the letters.
-local LETTERS = { nack = "write", cancel = "write", retry = "write", job = "read", jobs = "read", counts = "read", promote = "read" }
+local LETTERS = { fail = "write", nack = "write", cancel = "write", retry = "write", job = "read", jobs = "read", counts = "read",
+  promote = "read" }
 
 ---Whether the caller has the rights for a step.
 ---@param may fun(right: string, name: string): boolean
@@ -511,6 +600,10 @@ function M.allows(world, step, may)
     return nil -- a reader may be told that there is nothing to do
   elseif not may(right, object.kind == "lock" and "lock:" .. step.name or step.name) then
     return false
+  end
+  local origin = step.op == "cancel" and (find(world, object, step.id) or {}).from
+  if origin and not may("write", origin) then
+    return nil -- the letter goes, and its id stays
   end
   for _, job in ipairs(letters or {}) do
     if not (may("write", job.from) and may("write", job.queue.name)) then

@@ -27,6 +27,8 @@ local VALUES = { lua = joined(PLAIN_VALUES, NOT_JSON), json = joined(PLAIN_VALUE
   http = joined(joined(PLAIN_VALUES, LISTS), NOT_JSON) }
 local IDS, AMOUNTS = { "j1", "j2", "j3", "a/b", "..", "é ?" }, { 1, 1, 5, -3, 0, 1 << 53, math.maxinteger, math.mininteger }
 
+local TENANTS = { "acme", "acme", "b", "é /?" }
+
 local Dice = {}
 Dice.__index = Dice
 
@@ -156,6 +158,7 @@ local function job(d)
   local drawn = { body = value(d), id = dice:rarely(2, IDS), key = dice:rarely(3, { "k", "k", "é" }) }
   drawn.priority, drawn.delay = dice:rarely(4, { -100, 1, 100 }), dice:rarely(6, { M.HOUR })
   drawn.at = not drawn.delay and dice:rarely(8, { PAST, FUTURE }) or nil
+  drawn.tenant = dice:rarely(2, TENANTS)
   return drawn
 end
 
@@ -211,7 +214,19 @@ local DRAWS = {
   push = { 2, function(d) return batch(d, function() return { body = value(d) } end) end },
   pop = { 2, plain },
   reserve = { 12, function(d) return (d.object.jobs[1] or d.dice:roll(6) == 1) and { count = d.dice:roll(d.way.batch or 1) } end },
-  ack = { 6, leased },
+  ack = { 8, function(d)
+    local step = leased(d)
+    return step and { lease = step.lease, result = d.dice:rarely(1, { false, 7, "é", { a = { 1.5 } } }) }
+  end },
+  snooze = { 5, function(d)
+    local step = leased(d)
+    return step and { lease = step.lease, seconds = d.dice:pick({ 0, M.HOUR }) }
+  end },
+  fail = { 10, function(d)
+    local step = d.object.dead and leased(d)
+    return step and step.lease.job.lease == step.lease and { lease = step.lease, error = "never" }
+  end },
+  result = { 4, function(d) return d.dice:roll(2) == 1 and job_id(d) or { id = d.dice:pick({ d.dice:pick(IDS), 0, 1, "0" }) } end },
   extend = { 3, leased },
   nack = { 40, function(d)
     local step = leased(d)
@@ -226,12 +241,14 @@ local DRAWS = {
     return step and { id = step.id, is_wide = d.way.retries_widely or step.id ~= nil }
   end },
   pause = { 1, function(d) return { is_paused = not d.object.is_paused and d.dice:roll(2) == 1 } end },
-  configure = { 1, function(d) -- with the options of the scripts, which a destroy may have removed
+  configure = { 3, function(d) -- with the options of the scripts, which a destroy may have removed
     local times = { M.HOUR, 2 * M.HOUR, false }
     return { changes = { attempts = d.object.attempts, dead = d.object.dead, backoff = { min = M.HOUR, max = M.HOUR },
-      [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times) } }
+      [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times), keep = d.dice:roll(5) > 1 and M.HOUR } }
   end },
   options = { 1, plain },
+  pause_tenant = { 2, function(d) return { tenant = d.dice:pick(TENANTS), is_paused = d.dice:roll(3) == 1 } end },
+  tenant_counts = { 2, function(d) return { tenant = d.dice:pick(TENANTS) } end },
   purge = { 1, function(d) return d.dice:roll(2) == 1 and {} end },
   peek = { 1, plain },
   job = { 3, job_id },

@@ -118,7 +118,8 @@ form("unlock", "lock_release", function(s) return post("locks", "release", s, { 
 for _, op in ipairs({ "put", "push" }) do
   form(op, "job_put", function(s)
     return post("queues", "jobs", s, { jobs = list(s.jobs, function(job)
-      return sent({ body = job.body, id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at }, "body")
+      return sent({ body = job.body, id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at,
+        tenant = job.tenant }, "body")
     end) })
   end, function(o, s)
     local duplicates = list(o.jobs, function(job) return job.is_duplicate end)
@@ -129,19 +130,20 @@ end
 form("reserve", "job_reserve", function(s) return post("queues", "reserve", s, { count = s.count, visibility = HOUR }) end, function(o)
   return ok({ jobs = list(o.jobs, function(job)
     return exactly({ lease = job.lease.text, fence = job.lease.fence, id = job.id, key = job.key, body = job.body,
-      attempts = job.attempts, error = job.error }, "body", "key error")
+      attempts = job.attempts, error = job.error, tenant = job.tenant }, "body", "key error tenant")
   end) })
 end)
-for _, op in ipairs({ "ack", "nack", "extend" }) do
+for _, op in ipairs({ "ack", "nack", "snooze", "fail", "extend" }) do
   form(op, "job_" .. op, function(s)
-    return post("queues", op, s, { leases = { s.lease.text.value }, error = s.error, delay = s.delay,
+    return post("queues", op, s, { leases = { s.lease.text.value }, error = s.error, delay = s.delay, seconds = s.seconds,
+      results = s.result ~= nil and { s.result } or nil,
       visibility = op == "extend" and HOUR or nil })
   end, held({ lost = values.EMPTY }))
 end
 
 local function info(job)
   return exactly({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
-    attempts = job.attempts, key = job.key, error = job.error, from = job.from }, "body", "key error from")
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant }, "body", "key error from tenant")
 end
 
 local function steered(o)
@@ -150,6 +152,9 @@ end
 
 form("job", "job_get", function(s) return { "GET", ("/queues/%s/job"):format(s.name), { job = s.id, stale = s.is_local } } end, steered,
   { needs_object = true, fits = function(s) return type(s.id) == "string" end })
+form("result", "job_results", function(s) return post("queues", "results", s, { ids = { s.id } }) end, function(o, s)
+  return ok({ results = { with({ id = s.id, state = o.state, result = o.result, error = o.error }, "result error") } })
+end)
 form("jobs", "job_list", function(s)
   return { "GET", ("/queues/%s/jobs"):format(s.name), { state = s.state, count = s.limit, stale = s.is_local } }
 end, function(o) return ok({ jobs = list(o.jobs, info), has_more = o.has_more }) end, { needs_object = true })
@@ -174,6 +179,14 @@ form("retry", "job_retry", function(s) return post("queues", "retry", s, { job =
   { needs_object = true, fits = function(s) return s.id ~= nil end })
 form("retry", "job_retry_all", function(s) return post("queues", "retry_all", s, {}) end, function(o) return ok({ count = o.count }) end,
   { needs_object = true, fits = function(s) return s.id == nil end })
+
+for _, verb in ipairs({ "pause", "resume" }) do
+  form("pause_tenant", "tenant_" .. verb, function(s) return post("queues", "tenant/" .. verb, s, { tenant = s.tenant }) end,
+    function() return ok({}) end, { needs_object = true, fits = function(s) return s.is_paused == (verb == "pause") end })
+end
+form("tenant_counts", "tenant_counts", function(s)
+  return { "GET", ("/queues/%s/tenant"):format(s.name), { tenant = s.tenant, stale = s.is_local } }
+end, ok, { needs_object = true })
 
 form("add", "counter_add", function(s) return post("counters", "add", s, { amount = s.amount }) end,
   function(o) return ok({ value = o.sum }) end)

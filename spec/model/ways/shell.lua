@@ -40,7 +40,7 @@ end
 
 local function info(job)
   return with({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = shown(job.body), priority = job.priority,
-    attempts = job.attempts, key = job.key, error = job.error, from = job.from }, "key error from")
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant }, "key error from tenant")
 end
 
 local function steered(o)
@@ -71,6 +71,8 @@ form("jobs", "queue_jobs", function(s) return { state = s.state, count = s.limit
 form("jobs", "queue_peek", function(s) return { count = s.limit } end, function(o) return { list(o.jobs, info) } end,
   function(s) return s.state == "ready" end)
 form("job", "queue_get", named, steered)
+form("result", "queue_result", named,
+  function(o) return { with({ state = o.state, result = o.result, error = o.error }, "result error") } end)
 form("cancel", "queue_cancel", named, steered)
 form("promote", "queue_promote", named, steered)
 form("retry", "queue_retry", plain, count, function(s) return s.id == nil end)
@@ -82,6 +84,7 @@ form("pause", "queue_pause_for", plain, function() return { with({ is_paused = t
 form("options", "queue_options", plain, function(o) return { with({ options = stored(o) }) } end)
 form("configure", "queue_configure", function(s) return { options = s.changes } end,
   function(o) return { with({ options = stored(o) }) } end)
+form("tenant_counts", "tenant_counts", function(s) return { tenant = s.tenant } end, function(o) return { o } end)
 form("destroy", "destroy", plain, yes)
 
 return M
