@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "collections/job_impl.h"
 
-const uint32_t holt_job_time_bounds_ms[HOLT_JOB_TIME_BOUNDS] = {5,    25,    100,   250,    1000,   2500,
+const uint32_t holt_job_time_bounds_ms[HOLT_JOB_TIME_BOUNDS] = {5,     25,    100,   250,    1000,   2500,
                                                                 10000, 30000, 60000, 300000, 900000, 3600000};
 
 void holt_collections_set_replaying(struct holt_collections *c, bool is_replaying) {
@@ -50,7 +50,8 @@ void holt__flow_taken(const struct holt_collections *c, struct holt_object *queu
     add_time(c, &queue->flow->waits, holt__job_age_ms(job->since_ms, c->now_ms));
 }
 
-void holt__flow_ran(const struct holt_collections *c, struct holt_object *queue, const struct holt__job *job) {
+void holt__flow_ran(const struct holt_collections *c, struct holt_object *queue,
+                    const struct holt__job *job) {
   holt__flow_stir(c, queue);
   uint64_t ran_ms = holt__history_running_ms(job, c->now_ms);
   if (ran_ms != HOLT_JOB_NONE) add_time(c, &queue->flow->runs, ran_ms);
@@ -80,9 +81,9 @@ static bool is_for_workers(const struct holt_object *queue) {
 uint64_t holt_queue_unattended_ms(const struct holt_collections *c, const struct holt_object *queue,
                                   uint64_t now_ms) {
   bool has_letters = holt__index_seek(queue, holt_buf((uint8_t[]){HOLT__BY_ORIGIN}, 1), 1) != NULL;
-  if (queue->tree.count == 0 || queue->tallies[HOLT_JOB_LEASED] > 0 || has_letters || !is_for_workers(queue))
+  bool has_free_jobs = holt_queue_available(queue) > 0 && queue->numbers[HOLT__PAUSED] == 0;
+  if (!has_free_jobs || queue->tallies[HOLT_JOB_LEASED] > 0 || has_letters || !is_for_workers(queue))
     return 0;
-  if (queue->numbers[HOLT__PAUSED] != 0) return 0;
   struct holt__queue_options options;
   holt__queue_options(queue, &options);
   uint64_t from_ms = holt_queue_flow(queue)->stirred_ms, slot_us = queue->numbers[HOLT__SLOT_US];

@@ -278,6 +278,29 @@ end, function(handle)
   same({ true, true }, { counts.is_paused, counts.resumes_in > LONG / 2 and counts.resumes_in <= LONG })
 end)
 
+row("queue", "with tenants, one of them paused", queue, function(handle, values)
+  for i, tenant in ipairs({ "a", "a", "\255ä", "held\255" }) do
+    assert(handle:put(values[i], { tenant = tenant }))
+  end
+  assert(handle:pause({ tenant = "held\255", seconds = LONG }) and handle:pause({ tenant = "idle" }))
+end, function(handle, values)
+  same({ { body = values[1], tenant = "a" }, { body = values[3], tenant = "\255ä" }, { body = values[2], tenant = "a" } },
+    drain(handle, "body", "tenant"))
+  assert(handle:counts({ tenant = "idle" }).is_paused and handle:resume({ tenant = "held\255" }))
+  same({ { body = values[4], tenant = "held\255" } }, drain(handle, "body", "tenant"))
+end)
+
+row("queue", "with results, and the attempts of a job", queue, function(handle, values)
+  assert(handle:configure({ keep = LONG }))
+  assert(handle:put(values[1], { id = "done\255" }) and handle:reserve():ack({ result = { "\255", false } }))
+  assert(handle:put(values[2]) and handle:cancel(1))
+  assert(handle:put(values[3], { id = "tried" }) and handle:reserve({ worker = "w" }):nack({ error = "busy", delay = LONG }))
+end, function(handle)
+  same({ { true, { "\255", false } }, { false, "it was canceled" } }, { { handle:result("done\255") }, { handle:result(1) } })
+  local history = handle:get("tried").history
+  same({ 1, "w", "busy" }, { #history, history[1].worker, history[1].error })
+end)
+
 row("queue", "with dead letters", queue, function(handle, values)
   for i = 1, 2 do
     assert(handle:put(values[i], { key = "k", id = "id" .. i }))

@@ -54,6 +54,23 @@ for _, place in ipairs { "member", "client" } do
       assert(queue:put("a job", { id = id }) and queue:reserve():nack { error = "declined" })
     end
 
+    it("shows who holds a job, waits for its result, and buries it only with the right to the dead letters", function()
+      assert(node:queue("mail"):configure { keep = 600 })
+      ok("POST", "/queues/mail/jobs", { jobs = { { body = 1, id = "a" }, { body = 2, id = "b" }, { body = 3, id = "c" } } })
+      local taken = ok("POST", "/queues/mail/reserve", { count = 3, worker = "py-7" }, nil, "worker")
+      local a, b, c = taken.jobs[1].lease, taken.jobs[2].lease, taken.jobs[3].lease
+      assert.equal(30, taken.visibility)
+      for _, id in ipairs { "a", "c" } do
+        assert.equal(node.name .. "/py-7", ok("GET", "/queues/mail/job?job=" .. id).holder)
+      end
+      assert.same({ 403, "denied" }, (refusal("POST", "/queues/mail/fail", { leases = { c } }, nil, "worker")))
+      assert.same({ 400, "invalid" }, (refusal("POST", "/queues/mail/ack", { leases = { a, b }, results = { 1 } })))
+      local poll = holt.go(ok, "POST", "/queues/mail/results", { ids = { "a", "b", "c" }, wait = 20 }, nil, "support")
+      ok("POST", "/queues/mail/ack", { leases = { a, b }, results = { holt.json.null, { sum = 3 } } }, nil, "worker")
+      assert.same({ { id = "a", state = "done" }, { id = "b", state = "done", result = { sum = 3 } }, { id = "c", state = "pending" } },
+        select(2, assert(poll:join())).results)
+    end)
+
     it("tells each of many writers the revision of its own write, and a repeat the same", function()
       local function put_all(is_keyed)
         local tasks, revisions = {}, {}

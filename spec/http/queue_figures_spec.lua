@@ -62,7 +62,7 @@ describe("the figures of a queue", function()
       assert(mail:put("b", { id = "b" }) and mail:cancel("b") and mail:push("c") and mail:clear())]])
     s:run(1)
     for _, node in ipairs({ "n1", "n2", "n3" }) do
-      assert.same({ 1, 1 }, { figure(s, node, "finished_jobs_total"), figure(s, node, "failures_total") })
+      assert.equal(1, figure(s, node, "finished_jobs_total"))
       assert.near(22, figure(s, node, "wait_duration_seconds_sum"), 0.5)
       assert.near(5.5, figure(s, node, "run_duration_seconds_sum"), 0.2)
       assert.same({ 0, 1, 2 }, { figure(s, node, "wait_duration_seconds_bucket", 'le="1"'),

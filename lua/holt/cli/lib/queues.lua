@@ -10,8 +10,19 @@ local verbs = require("holt.cli.lib.verbs")
 local harmless, print_json = jobs.text, verbs.print_json
 local COUNT_FIELDS = { "ready", "leased", "delayed", "waiting", "dead", "failing", "oldest", "paused", "finished", "waited", "ran",
   "workers", "error" }
-local JOB_FIELDS = { "id", "number", "state", "holder", "priority", "key", "attempts", "age", "from", "body", "error" }
+local JOB_FIELDS = { "id", "number", "state", "holder", "priority", "tenant", "key", "attempts", "age", "from", "body", "error" }
 local AS_OBJECT, AS_BEFORE = { "json", help = "print it as a JSON object" }, { "json", help = "print the job as it was before" }
+
+local TENANT = { "tenant", value = "NAME", help = "only the jobs of this tenant" }
+
+-- A tenant has methods of its own: an older node would ignore the field, and act on the whole queue.
+---@param method string
+---@return fun(request: table, values: table)
+local function for_tenant(method)
+  return function(request, values)
+    request.method, request.tenant = values.tenant and method or request.method, values.tenant
+  end
+end
 
 ---@type table<string, holt.VerbText>
 local M = {}
@@ -45,9 +56,10 @@ M.counts = {
   },
   like = "queue list",
   usage = "queue counts QUEUE",
-  flags = { AS_OBJECT },
+  flags = { AS_OBJECT, TENANT },
+  prepare = for_tenant("tenant_counts"),
   show = function(list, values)
-    local counts = list[1] ---@type table<string, any>
+    local counts = list[1] or list ---@type table<string, any>
     if values.json then
       return print_json(counts)
     end
@@ -224,9 +236,11 @@ M.pause = {
     { "holt queue pause mail --node n1", "until holt queue resume mail" },
     { "holt queue pause mail --seconds 600 --node n1", "for ten minutes; holt queue counts shows the time left" },
   },
-  flags = { { "seconds", value = "SECONDS", help = "end the pause after so long; a longer one under way stays", kind = "seconds" } },
+  flags = { { "seconds", value = "SECONDS", help = "end the pause after so long; a longer one under way stays", kind = "seconds" },
+    TENANT },
   prepare = function(request, values)
     request.method, request.seconds = values.seconds and "queue_pause_for" or request.method, values.seconds
+    return for_tenant("tenant_pause")(request, values)
   end,
   show = verbs.silent,
 }
@@ -236,8 +250,10 @@ M.resume = {
   examples = { { "holt queue resume mail --node n1", "after holt queue pause mail" } },
   like = "queue pause",
   usage = "queue resume QUEUE",
-  prepare = function(request)
-    request.is_over = true
+  flags = { TENANT },
+  prepare = function(request, values)
+    request.is_over = not values.tenant or nil
+    for_tenant("tenant_resume")(request, values)
   end,
   show = verbs.silent,
 }

@@ -38,9 +38,10 @@ for sort, names in pairs({
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
-  job = "item* priority key* group* id* remember delay at number state attempts age from* error* traceback* history",
+  job = "item* priority key* group* id* tenant* remember delay at number state attempts age from* error* traceback* history",
   result = "ended keep id* result* failed error*",
   id = "remembered* number remember",
+  pause = "paused_tenant* seconds",
 }) do
   local known = {}
   for name, star in names:gmatch("([%l_]+)(%*?)") do
@@ -234,6 +235,15 @@ function Reader:result(line)
   return { pack("result", core.msgpack_encode(kept), has(line, "result") and bytes(line, "result", core.constants.codec.msgpack) or "") }
 end
 
+---@private
+---@param line table
+---@return string[]
+function Reader:paused_tenant(line)
+  self:name_unknown(line, "pause")
+  local tenant = option(line, "paused_tenant", "tenant") or wrong('"paused_tenant" is the name of a tenant')
+  return { pack("pause_tenant", nil, nil, contents.ms(option(line, "seconds")), nil, tenant) }
+end
+
 -- A line with "number" is a job of an export, whose id has a line of its own if it is remembered. Any other is treated as `put` would.
 ---@private
 ---@param line table
@@ -259,7 +269,8 @@ function Reader:job(line, of)
     end
     self.ids[job.id], remember = true, remember or contents.REMEMBER
   end
-  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.history)
+  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.tenant
+    or job.history)
   if is_put and not next(job) then
     return { pack("push", nil, body) }
   elseif is_put and (not job.id or remember == contents.REMEMBER) then
@@ -308,6 +319,8 @@ function Reader:parse(text)
     return self:remembered(line)
   elseif has(line, "ended") and not has(line, "item") then
     return self:result(line)
+  elseif has(line, "paused_tenant") and not has(line, "item") then
+    return self:paused_tenant(line)
   end
   return self:job(line, of --[[@as holt.ImportedObject]])
 end
