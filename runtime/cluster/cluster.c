@@ -115,7 +115,8 @@ static void log_dead(void *arg, const char *queue, const char *dead, const struc
 /* The process that has appended an entry logs its dead letters: no other member does, and no replay. */
 static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   struct holt_cluster *c = arg;
-  holt_collections_set_replaying(c->machine.collections, !holt_cluster_has_state(c));
+  holt_collections_set_replaying(c->machine.collections,
+                                 entry->index <= c->replay_to || !holt_cluster_has_state(c));
   holt_collections_on_dead(c->machine.collections, entry->term == c->led_term ? log_dead : NULL, c);
   holt__machine_apply(&c->machine, entry, &c->applied);
   c->deadlines += c->applied.deadlines;
@@ -307,6 +308,7 @@ int holt__cluster_resume(struct holt_cluster *c, uint64_t cluster_id,
   int rc = make_raft(c, cluster_id, restore);
   if (rc != 0) return rc;
   bool is_member = false;
+  c->replay_to = restore && restore->count > 0 ? restore->entries[restore->count - 1].index : 0;
   holt__member_read_hints(c, restore);
   const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
   for (uint32_t i = 0; i < conf->count; i++) is_member = is_member || conf->members[i].id == c->self;
@@ -327,6 +329,7 @@ void holt__cluster_discard(struct holt_cluster *c) {
   holt__leaves_discard(c);
   holt__bury_machine(c, &c->machine);
   holt__machine_init(&c->machine);
+  c->replay_to = 0;
   holt_collections_on_change(c->machine.collections, holt__feeds_on_change, c);
   if (c->ops->on_replaced) c->ops->on_replaced(c->arg);
   set_role(c, HOLT_RAFT_FOLLOWER);

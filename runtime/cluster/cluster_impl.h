@@ -318,6 +318,7 @@ struct holt_cluster {
   char leader_name[HOLT_NAME_MAX + 1];
   bool has_quorum, is_joined;
   uint64_t settled_as; /* the id under which this node had the state last; 0: never in this process */
+  uint64_t replay_to;  /* the last entry of the log that this process found on its disk */
   uint64_t settling_as, settle_at; /* this id has the state once the entry `settle_at` is applied */
   uint64_t handing_over_ms;        /* start of the leadership transfer; 0: none */
   uint64_t closing_ms;             /* when this node began to close; 0: it is not closing */

@@ -5,9 +5,10 @@ local SCRIPT = [[
   holt = require "holt"
   node = holt.node { cluster = { members = 3, snapshot_threshold = 50 } }
   local ALL = require("holt.monitor.privacy").ALL
-  function metrics()
+  function metric(series)
     require("holt.core").probe_start(node, false)
-    return require("holt.monitor.prometheus")(node, ALL)
+    local text = require("holt.monitor.prometheus")(node, ALL)
+    return tonumber(text:match("%S+", (select(2, assert(text:find(series, 1, true))))))
   end
   function without_worker()
     local names = {}
@@ -26,9 +27,7 @@ local function sim(name, f)
 end
 
 local function figure(s, node, name, labels)
-  local text = s:eval(node, "return metrics()")
-  local _, last = text:find(('\nholt_queue_%s{queue="mail"%s} '):format(name, labels and "," .. labels or ""), 1, true)
-  return last and tonumber(text:match("%S+", last))
+  return s:eval(node, "return metric(...)", ('holt_queue_%s{queue="mail"%s} '):format(name, labels and "," .. labels or ""))
 end
 
 local function idle_workers(s)
@@ -48,7 +47,7 @@ end
 
 describe("the figures of a queue", function()
   sim("count finished jobs and the times of each attempt at every member, without delays and back-offs", function(s)
-    s:eval("c1", [[
+    s:go("c1", [[
       local mail = node:queue("mail")
       assert(mail:put("a", { delay = 100 }))
       holt.sleep(102)
@@ -60,7 +59,7 @@ describe("the figures of a queue", function()
       holt.sleep(0.5)
       assert(job:ack())
       assert(mail:put("b", { id = "b" }) and mail:cancel("b") and mail:push("c") and mail:clear())]])
-    s:run(1)
+    s:run(230)
     for _, node in ipairs({ "n1", "n2", "n3" }) do
       assert.equal(1, figure(s, node, "finished_jobs_total"))
       assert.near(22, figure(s, node, "wait_duration_seconds_sum"), 0.5)

@@ -95,10 +95,11 @@ end
 ---@return holt.JobCounts[]
 local function overview(node, most)
   local found, list, by_name = core.queue_figures(node, most), {}, {}
+  local idle = found[1] and node.backend.idle_workers(node)
   for i, figures in ipairs(found) do
     list[i] = counts_of(figures)
     list[i].name, list[i].letters, by_name[figures.name] = figures.name, figures.letters, list[i]
-    list[i].idle_workers = node.backend.idle_workers(node, figures.name)
+    list[i].idle_workers = idle and (idle[figures.name] or 0)
   end
   for _, holder in ipairs(found) do
     for name in pairs(holder.letters) do

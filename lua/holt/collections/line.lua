@@ -19,6 +19,8 @@ local DOZE = 0.25 -- seconds between two checks whether workers must end, or the
 local AHEAD = 0.25 -- seconds of a rate that turns may be under way for
 local SLACK = core.constants.job.rate_slack_ms / 2000 -- seconds: half of what the cluster lets a job be early
 
+local job_lines = setmetatable({}, { __mode = "k" }) ---@type table<holt.Line, true>
+
 local object_size, gate_wake, now = core.object_size, core.gate_wake, core.now
 
 ---@class holt.Line
@@ -46,12 +48,6 @@ function Line:room()
   end
   size = self.rate >= 0 and available or size
   return (size < self.width and size or self.width) - self.turns
-end
-
----How many tasks wait for an item, ask for one, or are held back.
----@return integer
-function Line:idle()
-  return self.waiting + self.turns
 end
 
 ---Whether a task would take its turn without a wait.
@@ -163,12 +159,24 @@ function Line:attempt(take, visibility, timeout, may_wait, _, deadline, is_over)
   return item, found
 end
 
+---Add the tasks of a node that wait for a job, ask for one, or are held back, to the counts of their queues.
+---@param node holt.Node
+---@param counts table<string, integer>
+function M.count_idle(node, counts)
+  for line in pairs(job_lines) do
+    if line.queue.node == node then
+      counts[line.queue.name] = (counts[line.queue.name] or 0) + line.waiting + line.turns
+    end
+  end
+end
+
 ---@param queue holt.Queue
 ---@param rate integer -1: the line is for `pop`. Otherwise the rate is that of the handle's policy.
 ---@return holt.Line
 function M.new(queue, rate)
   local self = setmetatable({ queue = queue, rate = rate, gate = core.gate(), turns = 0, waiting = 0, width = math.huge, next_slot = 0,
     interval = 0, is_taken = false }, Line)
+  job_lines[self] = rate >= 0 or nil
   self.turn = defer(function()
     self.turns = self.turns - 1
     self:wake()

@@ -102,14 +102,12 @@ function M.line(queue, rate)
   return require("holt.collections.line").new(queue, rate)
 end
 
----How many tasks of this node and of its clients wait for a job of a queue. A client gives nil.
----@type fun(node: holt.Node, name: string): integer|nil
-function M.idle_workers(node, name)
-  local count = require("holt.collections.serving.queues").idle_workers(node, name)
-  for _, queue in ipairs(require("holt.collections.registry").open_objects(node, "queue", name)) do
-    count = count + (queue --[[@as table]]).job_line:idle()
-  end
-  return count
+---How many tasks of this node and of its clients wait for a job, by the name of the queue. A client gives nil.
+---@type fun(node: holt.Node): table<string, integer>|nil
+function M.idle_workers(node)
+  local counts = require("holt.collections.serving.queues").idle_workers(node)
+  require("holt.collections.line").count_idle(node, counts)
+  return counts
 end
 
 ---The results of jobs, once one of them is not pending or `wait` seconds are over.

@@ -4,6 +4,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local desks = require("holt.collections.serving.desk")
+local tables = require("holt.util.tables")
 local values = require("holt.collections.queue_values")
 
 local M = { now = {}, later = {} }
@@ -65,12 +66,11 @@ local function count_idle(node, name, step)
   idle[node][name] = count ~= 0 and count or nil
 end
 
----How many workers of clients wait at this member for a job of the queue.
+---How many workers of clients wait at this member for a job, by the name of the queue. The table is new.
 ---@param node holt.Node
----@param name string
----@return integer
-function M.idle_workers(node, name)
-  return (idle[node] or {})[name] or 0
+---@return table<string, integer>
+function M.idle_workers(node)
+  return tables.merged(idle[node] or {})
 end
 
 ---Wait for up to `wanted` turns; returns how many.
