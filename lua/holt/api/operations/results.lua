@@ -4,7 +4,6 @@ local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
 
-local QUEUE = { kinds = { "queue" }, default = "queue", any_codec = true }
 local NAME, WAIT = schema.text("The name of the queue.", 255), schema.seconds("Seconds to wait. Default 0.", 0, 20)
 local ID = tables.merged(schema.bytes("Its id; for a job without one, its number.", 1024), { type = { "string", "integer" } })
 local RESULT = schema.object({
@@ -18,9 +17,10 @@ local RESULT = schema.object({
 ---@param call holt.api.Call
 ---@param request table
 ---@param ids (string|number)[]
+---@param default? "queue" A queue that does not exist counts as empty.
 ---@return holt.JobResult[]
-local function results(call, request, ids)
-  local queue = call:find(request, QUEUE)
+local function results(call, request, ids, default)
+  local queue = call:find(request, { kinds = { "queue" }, default = default, any_codec = true })
   for i, id in ipairs(ids) do
     ids[i] = type(id) == "number" and math.tointeger(id) or id
   end
@@ -38,11 +38,11 @@ return {
     answer = schema.object({ results = schema.list("One for each id. Those beyond 1 MiB of results count as pending.", RESULT) },
       "results"),
     run = function(call, request)
-      return { results = results(call, request, request.ids) }
+      return { results = results(call, request, request.ids, "queue") }
     end,
   },
   job_result = {
-    method = "queue_result", verb = "queue result QUEUE ID", rights = { name = "read" },
+    method = "queue_result", verb = "queue result QUEUE ID", rights = { name = "read" }, errors = { "not_found" },
     summary = "Tell how one job has ended: `state`, `result` and `error`.",
     request = schema.object({ name = NAME, job = ID, wait = WAIT }, "name", "job"),
     answer = RESULT,
