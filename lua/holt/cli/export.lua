@@ -83,6 +83,7 @@ local function export_one(carrier, name, write, exported)
     transfer.fail("this node runs an older holt, which cannot export all jobs of queue '%s'; restart it with yours", name)
   end
   about.name, about.options = name, core.from_base64(about.options)
+  about.settings = about.settings and select(2, core.msgpack_decode(assert(core.from_base64(about.settings))))
   about.codecs = field.codecs(about.options)
   tell_codecs(name, about)
   write(writing.head(name, about))

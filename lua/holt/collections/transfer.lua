@@ -107,6 +107,9 @@ function actions.view(node, request)
   if not source then
     fail(about and about.code or "not_found", "%s", about and about.message or ("there is no object '%s'"):format(request.name))
   end
+  if about.settings then
+    about.settings = core.to_base64(must(core.msgpack_encode(about.settings))) -- `dead` may have any bytes
+  end
   about.id, about.options = keep(node, source), core.to_base64(about.options)
   return about
 end
