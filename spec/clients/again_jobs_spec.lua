@@ -10,6 +10,7 @@ again(_ENV, "jobs", {
 })
 again(_ENV, "job_steering", { ["in a simulated cluster"] = "it starts members of its own" })
 again(_ENV, "job_slips", { ["the shell"] = "it starts a member of its own" })
+again(_ENV, "workers")
 again(_ENV, "fences")
 again(_ENV, "emitters", {
   ["a member that is gone"] = "only a member can leave",

@@ -249,6 +249,16 @@ M.CHILD = {
   { event = "sigterm", idle = false, busy = false },
 }
 
+---A job that computes is real too. Its process is a client, with this `drain_timeout`. `ends`: the spec lets the job end after the event.
+---`code`: the exit code, if the event ends the process. `next`: the attempt that the next worker gets, unless the job is done.
+M.COMPUTING = {
+  { event = "sigterm", drain_timeout = 600, ends = true, code = 0 },
+  { event = "sigterm", drain_timeout = 1.5, code = 1, next = 1 },
+  { event = "two signals", drain_timeout = 600, code = 1, next = 1 },
+  { event = "reload", drain_timeout = 600, ends = true },
+  { event = "stall", drain_timeout = 600, visibility = 1, ends = true, next = 2 },
+}
+
 ---A client of Redis is real too: whether the open transaction of a background task (idle) outlasts the event. That of a handler in the
 ---middle of its work always commits, and that of a refused run never does.
 M.REDIS = {

@@ -300,6 +300,55 @@ for _, cell in ipairs(matrix.CHILD) do
   end)
 end
 
+-- The job computes until the spec makes the file `go`. It says when it has gone on for two seconds since the file `struck`.
+local COMPUTER = [[
+  local holt = require "holt"
+  local folder, drain_timeout, visibility = %q, %s, %s
+  node = holt.node { cluster = { client = true }, drain_timeout = drain_timeout, handler_warning = 0 }
+  workers = node:queue("pieces"):work({ visibility = visibility }, function()
+    workers:close()
+    print("begins")
+    local since = math.huge
+    repeat
+      since = os.remove(folder .. "/struck") and holt.now() or since
+      if holt.now() > since + 2 then
+        since = math.huge
+        print("goes on")
+      end
+    until os.remove(folder .. "/go")
+  end)
+]]
+
+for _, cell in ipairs(matrix.COMPUTING) do
+  it(("worker, computing: %s, drain_timeout %g"):format(cell.event, cell.drain_timeout), function()
+    local hub = test.start { name = "hub", script = 'node = require("holt").node { cluster = { members = 1 } }' }
+    hub:eval("assert(node:ready(600)) queue = node:queue('pieces', { backoff = 0 })")
+    local source = COMPUTER:format(test.folder(), cell.drain_timeout, cell.visibility or 600)
+    local a = test.start { name = "a", script = source, connect = { hub }, listen = false }
+    hub:eval("assert(queue:put(1))")
+    a:wait_output("begins")
+    if cell.event == "stall" then
+      a:pause()
+      hub:wait_for("queue:size() == 1")
+      a:resume()
+    else
+      a.process:kill(cell.event == "reload" and "HUP" or "TERM")
+    end
+    if cell.drain_timeout == 600 and cell.code then
+      test.write("struck", "")
+      a:wait_output("goes on")
+    end
+    if cell.ends then
+      test.write("go", "")
+    elseif cell.event == "two signals" then
+      a.process:kill("TERM")
+    end
+    assert.equal(cell.code, cell.code and (a:wait()), a:output())
+    hub:wait_for("queue:counts().leased == 0")
+    assert.equal(cell.next, (hub:eval("(queue:reserve() or {}).attempts")))
+  end)
+end
+
 -- A background task of the first run leaves a transaction open; a handler ends its own when the spec sets a key.
 local REDIS_USER = [[
   local holt = require "holt"

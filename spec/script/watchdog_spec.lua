@@ -197,7 +197,7 @@ describe("a script that never returns", function()
   it("in a handler: it ends by an error, the nodes are closed, the code is 1", function()
     local n = nodes.start { name = "n", script = [[
       holt = require "holt"
-      node = holt.node {}
+      node = holt.node { drain_timeout = 1 }
       node.events:on("error", function(err) print(err) end)
       node.events:on("closed", function() print "closed" end)
     ]] }

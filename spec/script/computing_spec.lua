@@ -1,0 +1,100 @@
+-- Jobs and locks of a process whose Lua computes. The simulation has no watchdog, so these are real processes.
+local test = require("holt.test")
+
+local START = [[
+  holt = require "holt"
+  node = holt.node { cluster = { name = "shop", %s }, handler_warning = 0 }
+  function compute_until(name) repeat until os.remove(%q .. "/" .. name) end
+]]
+
+local function start(name, cluster, connect)
+  return test.start { name = name, script = START:format(cluster, test.folder()), connect = connect,
+    listen = not cluster:find("client") and nil }
+end
+
+for _, role in ipairs { "member", "client" } do
+  describe("a " .. role .. " that computes", function()
+    local busy, other
+
+    before_each(function()
+      other = start("other", role == "member" and "members = 2, election_timeout = 2" or "members = 1")
+      busy = start("busy", role == "member" and "members = 2, election_timeout = 2, can_lead = false" or "client = true", { other })
+      busy:eval("assert(node:ready(600))")
+    end)
+
+    it("keeps its job and its lock beyond their first lease, and sees so", function()
+      busy:eval([[
+        local queue = node:queue("q", { visibility = 3, attempts = 1 })
+        queue:work(function(_, job)
+          local lock <close> = assert(node:lock("door", { ttl = 3 }))
+          local first = math.max(job.ends, lock.ends)
+          repeat until holt.now() > first + 0.2
+          print(("held %s %s"):format(job:is_held(), lock:is_held()))
+        end)
+        assert(queue:put(1))]])
+      assert.equal("true true", busy:wait_output("held (%a+ %a+)"))
+      other:wait_for("node:queue('q'):counts().leased == 0")
+      assert.same({ 0, 0 }, { other:eval("node:queue('q'):counts().ready"), other:eval("node:queue('q.dead'):size()") })
+    end)
+
+    it("leaves the jobs that it cannot begin to another process, untried", function()
+      other:eval("assert(node:queue('q'):push(1, 2, 3, 4))")
+      busy:eval([[assert(node:barrier())
+        node:queue("q", { visibility = 600, attempts = 1 }):work({ workers = 4 }, function(n) print("begun " .. n) compute_until("go") end)
+      ]])
+      local begun = busy:wait_output("begun (%d)")
+      other:eval("seen = {} node:queue('q'):work(function(n, job) seen[#seen + 1] = n .. '/' .. job.attempts end)")
+      other:wait_for("node:queue('q'):counts().leased == 1 and node:queue('q'):size() == 0")
+      test.write("go", "")
+      other:wait_for("node:queue('q'):counts().leased == 0")
+      local expected = { "1/1", "2/1", "3/1", "4/1" }
+      table.remove(expected, tonumber(begun))
+      assert.same(expected, other:eval("table.sort(seen) return seen"))
+      assert.equal(0, (busy:stop()))
+      assert.equal(1, select(2, busy:output():gsub("begun", "")))
+    end)
+  end)
+end
+
+describe("a process that computes", function()
+  local node
+
+  before_each(function()
+    node = start("n", "members = 1")
+    node:eval("assert(node:ready(600))")
+  end)
+
+  it("ends a job at its time-out, and goes on", function()
+    node:eval([[
+      queue = node:queue("q", { attempts = 1, timeout = 0.2 })
+      queue:work(function() compute_until("never") end)
+      assert(queue:put(1, { id = "endless" }))]])
+    assert.matches("did not end within 0.2 s", node:wait_for("queue:get('endless').error"))
+    assert.equal(0, (node:stop()))
+  end)
+
+  it("still gets a job while a task computes in long pieces", function()
+    node:eval([[
+      local queue = node:queue("q")
+      assert(queue:put(1))
+      queue:work(function(_, job) attempts = job.attempts end)
+      holt.go(function()
+        while not attempts do
+          local ends = holt.now() + 0.3
+          repeat until holt.now() > ends
+          holt.sleep(0)
+        end
+        print("attempt " .. attempts)
+      end)]])
+    assert.equal("1", node:wait_output("attempt (%d+)"))
+  end)
+
+  it("says how many failures its log has left out, also at holt.exit", function()
+    node:eval([[
+      local queue = node:queue("q", { backoff = 0 })
+      queue:work(function(_, job) return job.attempts == 4 and holt.exit(0) or nil, "no" end)
+      holt.after(0.1, function() queue:put(1) end)]])
+    assert.equal(0, (node:wait()))
+    assert.matches("queue 'q': 2 more failed attempts were left out", node:output())
+  end)
+end)
