@@ -20,7 +20,7 @@ enum { GATE = 1, SLOTS, USER_VALUES = SLOTS };
 
 struct renewal {
   struct lua_object *object; /* counted; NULL once collected */
-  struct lua_gate *gate;   /* a user value */
+  struct lua_gate *gate;     /* a user value */
   lua_State *slots;          /* a user value, which never runs */
   struct holt_timer timer;
   struct holt_cluster_request request;

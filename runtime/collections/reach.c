@@ -16,7 +16,7 @@ static void tell(void *arg, struct holt_buf name) {
   struct walk *walk = arg;
   const uint8_t *zero = memchr(name.data, 0, name.len);
   if (zero) name.len = (size_t)(zero - name.data);
-  if (!walk->is_over) walk->is_over = !walk->each(walk->arg, name);
+  if (name.len > 0 && !walk->is_over) walk->is_over = !walk->each(walk->arg, name);
 }
 
 static void tell_origins(struct holt_collections *c, struct holt_buf name, struct walk *walk) {
@@ -38,6 +38,7 @@ void holt_command_reach(struct holt_collections *c, struct holt_buf command,
   for (uint32_t i = 0; i < view.op_count && !walk.is_over; i++) {
     struct holt__op op;
     holt__op_next(&view, &op);
+    if (op.op == HOLT_OP_FAIL && op.texts[2].len > 0) tell(&walk, op.texts[2]);
     if (op.op != HOLT_OP_RESERVE && op.op != HOLT_OP_RETRY && op.op != HOLT_OP_CONFIGURE) continue;
     if (op.texts[0].len > 0)
       tell(&walk, op.texts[0]);

@@ -176,8 +176,8 @@ end
 ---@param rate integer Jobs in a thousand seconds, unless the queue has stored options; 0: no limit; -1: the line is for `pop`.
 ---@return holt.ClientLine
 function M.new(queue, rate)
-  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, is_rarely_used = false,
-    next_slot = 0, width = math.huge }, Line)
+  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, width = math.huge,
+    is_rarely_used = false, next_slot = 0 }, Line)
 end
 
 return M
