@@ -53,7 +53,7 @@ end
 ---Whether a task would take its turn without a wait.
 ---@return boolean
 function Line:is_open()
-  return self:room() > 0 and self.next_slot <= now()
+  return self.queue.policy.interval == 0 and self:room() > 0
 end
 
 ---The process could not begin a job that it had taken.
