@@ -203,7 +203,7 @@ describe("a single job", function()
       local text = %q
       assert(mail:put({ to = text }, { id = text, tenant = text }) and mail:reserve():nack { error = text })
       job = assert(mail:reserve { wait = 600, worker = text })
-      assert(mail:put("odd", { id = "ÿ", delay = 600 }))]]):format(MARKUP))
+      assert(mail:put("odd", { id = "\xff", delay = 600 }))]]):format(MARKUP))
     local page = browser(a.url)
     page:screen(1200, 1250, "light")
     page:wait_text("#queues", "ticks\t[^\n]*\t[%d.]+\t%d+ m?s\t%d+ m?s\t%d busy, %d idle")

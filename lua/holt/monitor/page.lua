@@ -28,8 +28,8 @@ th, td { min-width: 4em; padding: 5px 8px 5px 0 } #rows td { font: 13px/1.5 ui-m
 :is(#jobs, #of-journals, #of-queue, #of-job) div { overflow-x: auto } #queues :is(th, td) { white-space: nowrap }
 #queues td:first-child { min-width: 9em; white-space: normal } #queues td:last-child { min-width: 16em; white-space: normal }
 #job td:first-child { width: 7em; color: var(--dim) } #job td:last-child { white-space: pre-wrap } code { font-size: 13px }
-:is(#job-list, #history) :is(th, td:not(:first-child, :last-child)) { white-space: nowrap }
-:is(#job-list, #history) td:last-child { min-width: 10em } form { display: flex; gap: 8px; align-items: baseline }
+#job-list td:nth-child(2), #history td:not(:first-child, :last-child), :is(#job-list, #history) th { white-space: nowrap }
+:is(#job-list, #history) td:is(:first-child, :last-child) { min-width: 8em } form { display: flex; gap: 8px; align-items: baseline }
 select { padding: 7px; border: 1px solid var(--line); border-radius: 5px; background: var(--card); font: inherit }
 input { width: 100%; margin-bottom: 6px; padding: 7px; border: 1px solid var(--line); border-radius: 5px; background: none; font: inherit }
 button { padding: 0; border: 0; background: none; color: var(--accent); font: inherit; text-align: left; cursor: pointer;
@@ -69,7 +69,8 @@ local PAGE = [[
     <div><table id="job-list"></table></div><p id="job-list-note" class="dim"></p>
   </section>
   <section id="of-job" hidden>
-    <h2 id="job-title"></h2><p id="job-note" class="dim"></p><table id="job"></table><div><table id="history"></table></div>
+    <h2 id="job-title">Job</h2><p id="job-note" class="dim">Choose a job to open it.</p>
+    <table id="job"></table><div><table id="history"></table></div>
   </section>
   <section id="of-journals" hidden><h2>Journals</h2><div><table id="journals"></table></div></section>
   <section><h2>Topology</h2><svg id="graph" viewBox="0 0 400 280" role="img" aria-label="Nodes and their links"></svg></section>

@@ -196,7 +196,7 @@ async function showJobList() {
   const name = queueName, state = $("job-state").value, { rows, note, options } = await get("jobs", { name, state });
   if (name !== queueName || state !== $("job-state").value) return;
   const hasTenants = rows.some(job => job.tenant), tenant = cell => hasTenants ? [cell] : [];
-  $("of-queue").hidden = false;
+  $("of-queue").hidden = $("of-job").hidden = false;
   show("queue", `Jobs of ${name}`);
   const stored = Object.entries(options ?? {}).map(([option, value]) => `${option} ${JSON.stringify(value)}`).sort();
   show("queue-options", stored.length ? `Stored options: ${stored.join(", ")}` : "");
@@ -217,7 +217,6 @@ async function showJob() {
     tenant: job.tenant, key: job.key, priority: job.priority || null, attempts: job.attempts, age: job.age && span(job.age),
     from: job.from, body: code(job.body), result: code(job.result), error: job.error, traceback: code(job.traceback),
   };
-  $("of-job").hidden = false;
   $("history").hidden = !job.history?.length;
   show("job-title", `Job ${asked.id} of ${asked.name}`);
   show("job-note", note ?? "");
