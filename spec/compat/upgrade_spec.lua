@@ -157,7 +157,7 @@ describe("members of an older release that are started again with this one", fun
     assert.equal(old:eval(hash), new:eval(hash))
   end)
 
-  releases.one("HOLT_OLD", "refuse tenants until the last member is updated; then an old client works on their jobs", function(OLD, NEW)
+  releases.one("HOLT_OLD", "refuse tenants and results until the last is updated; then an old client does such jobs", function(OLD, NEW)
     local function start(name, cluster, connect)
       return nodes.start({ name = name, connect = { connect }, script = ("node = require('holt').node { cluster = %s }"):format(cluster),
         flags = not cluster:find("client") and { "--data=" .. nodes.folder() .. "/" .. name } or nil })
@@ -172,6 +172,16 @@ describe("members of an older release that are started again with this one", fun
         local queue = node:queue("renders")
         return select(2, queue:put(0, { tenant = "a" })).code, select(2, queue:pause({ tenant = "a" })).code,
           select(2, node:txn(function(t) t:put(queue, 0, { tenant = "a" }) end)).code, queue:put(0) and queue:reserve():ack()]], 60) })
+    end
+    for _, node in ipairs({ new, client }) do -- the outcomes of jobs
+      assert.same({ true, "wrong_version", "wrong_version", true, true }, { node:eval([[
+        local queue, api = node:queue("sums"), require("holt.api")
+        assert(queue:put(0))
+        local is_snoozed, job = queue:reserve({ worker = "w" }):snooze(0), queue:reserve()
+        local refusal, unkept = select(2, job:fail("no")), select(2, queue:result(job.id))
+        local lost = api.perform(node, "job_ack", { name = "sums", leases = { job:detach() }, results = { 1 } }).lost
+        return is_snoozed, refusal.code, unkept.code, #lost == 0,
+          queue:put(1) and queue:reserve():ack({ result = 1 })]], 60) })
     end
     nodes.executable = NEW
     assert.equal(0, old:stop())

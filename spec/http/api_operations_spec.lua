@@ -71,6 +71,12 @@ for _, place in ipairs { "member", "client" } do
         select(2, assert(poll:join())).results)
     end)
 
+    it("cancels the job of a number, though a later job has its digits as an id", function()
+      local number = ok("POST", "/queues/q/jobs", { jobs = { { body = "first" } } }).numbers[1]
+      ok("POST", "/queues/q/jobs", { jobs = { { body = "second", id = tostring(number) } } })
+      assert.equal("first", ok("POST", "/queues/q/cancel", { job = number }).body)
+    end)
+
     it("tells each of many writers the revision of its own write, and a repeat the same", function()
       local function put_all(is_keyed)
         local tasks, revisions = {}, {}

@@ -144,9 +144,12 @@ end
 ---@return holt.JobResult[]|nil
 ---@return holt.Error? err
 local function read(queue, method, ids, opts)
-  local size, err = object.read(queue, method, { linearizable = opts.linearizable, timeout = opts.timeout }, core.object_size, queue[1])
-  if not size then
+  local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
+  local figures, err = object.read(queue, method, reading, core.object_jobs, queue[1])
+  if not figures then
     return nil, err
+  elseif not figures.stamp then
+    return object.fail(queue, "wrong_version", "a member runs an older holt, which keeps no results; update that one")
   end
   local list, problem = queue.node.backend.results(queue, ids, opts.wait or 0, opts.timeout or core.patience(queue.timeout))
   if queue.closed then

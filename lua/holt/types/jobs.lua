@@ -217,7 +217,7 @@ function Queue:counts(options) end
 ---@param id string|integer As of `get`.
 ---@param options? holt.ResultOptions
 ---@return boolean|nil is_done
----@return any result Or why it has failed, or the error: timeout, not_found, no_quorum, closed
+---@return any result Or why it has failed, or the error: timeout, not_found, no_quorum, closed, wrong_version
 ---@return string? lost Why a job that is done has lost its result.
 function Queue:result(id, options) end
 

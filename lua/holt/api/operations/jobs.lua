@@ -37,13 +37,15 @@ local function put(call, request)
         at = job.at, priority = job.priority, tenant = job.tenant })
     end
   end))
+  local numbers, has_nameless = {}, false
   for i, receipt in ipairs(receipts) do
-    ids[i], duplicates[i] = receipt.id, receipt.is_duplicate
+    has_nameless = has_nameless or not ids[i]
+    ids[i], duplicates[i], numbers[i] = receipt.id, receipt.is_duplicate, receipt.number
   end
   if call.caller.key and may_be_duplicate then
     once.amend(call, { ids = ids, duplicates = duplicates })
   end
-  return { ids = ids, duplicates = duplicates }
+  return { ids = ids, duplicates = duplicates, numbers = has_nameless and numbers or nil }
 end
 
 ---@param call holt.api.Call
@@ -128,6 +130,8 @@ return {
     }, "body"), 1, BATCH_MAX) }, "name", "jobs"),
     answer = schema.object({ ids = schema.list("The id of each job.", schema.text(ID)),
       duplicates = schema.list("For each job, whether it was left out for its id. A repeat can lack this field.", schema.boolean("")),
+      numbers = schema.list("If a job has no id: the number of each. A later id can take over its digits, never the number.",
+        schema.integer("")),
     }, "ids"),
     run = put,
   },

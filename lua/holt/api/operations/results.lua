@@ -32,7 +32,7 @@ end
 ---@type table<string, table>
 return {
   job_results = {
-    route = "POST /v1/queues/{name}/results", rights = { name = "read" },
+    route = "POST /v1/queues/{name}/results", rights = { name = "read" }, errors = { "wrong_version" },
     summary = "Tell how jobs have ended. With `wait` it is a long poll, which ends as soon as one of them is not pending.",
     request = schema.object({ name = NAME, ids = schema.list("", ID, 1, 1000), wait = WAIT }, "name", "ids"),
     answer = schema.object({ results = schema.list("One for each id. Those beyond 1 MiB of results count as pending.", RESULT) },
