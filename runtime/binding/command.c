@@ -48,7 +48,8 @@ struct cluster_call {
   int read_count;           /* its arguments */
   struct holt_writer answer;
   struct holt_timer recall; /* of a reserve whose `lease_ms` is not 0 */
-  uint64_t lease_ms;
+  uint64_t lease_ms, patience_ms;
+  uint64_t recall_ms; /* when its job goes back; 0: the job has not waited for Lua */
   bool is_recalled;
 };
 
@@ -576,24 +577,27 @@ static void recall(struct cluster_call *call, struct holt_cluster *cluster,
 static void on_recall(void *arg) {
   struct cluster_call *call = arg;
   struct holt_cluster *cluster = holt__open_cluster(call->node, NULL);
+  struct holt_env *env = holt_script_env(call->node->script);
   if (cluster == NULL) return;
-  bool is_held = holt_env_is_held(holt_script_env(call->node->script));
+  bool is_held = holt_env_is_held(env);
   const struct holt_raft_entry *entry =
       is_held && call->is_open ? holt_cluster_committed(cluster, &call->request) : NULL;
-  if (entry != NULL)
-    recall(call, cluster, entry);
-  else if (is_held && !call->is_open)
-    give_back(call);
-  else
+  bool is_behind_lua = entry != NULL || (is_held && !call->is_open);
+  if (is_behind_lua && call->recall_ms == 0) call->recall_ms = holt_env_now_ms(env) + call->patience_ms;
+  if (!is_behind_lua || holt_env_now_ms(env) < call->recall_ms)
     holt_timer_start(&call->recall, RECALL_LOOK_MS);
+  else if (entry != NULL)
+    recall(call, cluster, entry);
+  else
+    give_back(call);
 }
 
 /* object_take(box, timeout, patience, box of dead letters | nil, op, value, number, …, text, …, [op, …])
  * -> done and bytes of the reserve, whether the first operation was done | nil, err.
  *
  * A reserve for a caller that waits for jobs, which may follow the acknowledgement of its last job. Alone it
- * is a claim. If Lua still computes `patience` seconds later, so that the caller cannot begin its job, the
- * loop gives the job back: done is false, and bytes true. */
+ * is a claim. If the job has waited for `patience` seconds while other Lua computes, the loop gives it back:
+ * done is false, and bytes true. */
 static int l_object_take(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2), patience_ms = holt_lua_check_seconds(L, 3);
@@ -630,7 +634,8 @@ static int l_object_take(lua_State *L) {
   if (call == NULL) return refuse(L, node, &err);
   call->lease_ms = args[count - 1].numbers[0];
   holt_timer_init(&call->recall, holt_script_env(node->script), on_recall, call);
-  if (call->lease_ms != 0) holt_timer_start(&call->recall, patience_ms);
+  call->patience_ms = patience_ms;
+  if (call->lease_ms != 0) holt_timer_start(&call->recall, RECALL_LOOK_MS);
   return park(L, call);
 }
 

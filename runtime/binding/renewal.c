@@ -73,7 +73,7 @@ static void stop(struct renewal *renewal) {
   struct lua_node *node = renewal->object->node;
   holt_timer_stop(&renewal->timer);
   if (renewal->is_open && node->node != NULL)
-    holt_cluster_cancel(holt_node_cluster(node->node), &renewal->request);
+    holt_cluster_forget(holt_node_cluster(node->node), &renewal->request);
   renewal->is_open = false;
 }
 

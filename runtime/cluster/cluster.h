@@ -165,6 +165,8 @@ const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *cluste
                                                      const struct holt_cluster_request *request);
 /* Forget the caller; an operation may happen all the same. cb does not run. */
 void holt_cluster_cancel(struct holt_cluster *cluster, struct holt_cluster_request *request);
+/* The same, and the answer is not kept for holt_cluster_outcome. */
+void holt_cluster_forget(struct holt_cluster *cluster, struct holt_cluster_request *request);
 
 /* --- Membership: each answers through the request, code 0 or why not -------------------------------------
  */

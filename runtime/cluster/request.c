@@ -83,6 +83,7 @@ void holt_cluster_submit(struct holt_cluster *c, struct holt_cluster_request *re
                          struct holt_buf command, uint64_t timeout_ms) {
   static const uint8_t head = HOLT__ENTRY_OPERATION;
   struct holt__op *op = op_new(c, request, holt_buf(&head, 1), command, timeout_ms);
+  op->is_forgotten = request == NULL;
   if (op->len <= c->config.entry_bytes_max) return;
   op->code = HOLT_ETOOLARGE; /* told on the next turn */
   c->has_too_large = true;
@@ -106,7 +107,7 @@ static void op_end(struct holt_cluster *c, struct holt__op *op, int code, struct
   struct holt_cluster_request *request = op->request;
   uint64_t seq = op->seq;
   op->request = NULL;
-  if (!request && !op->is_relayed && code != HOLT_EUNKNOWN) {
+  if (!request && !op->is_relayed && !op->is_forgotten && code != HOLT_EUNKNOWN) {
     op->is_answered = true;
     op->code = code;
     uint8_t *copy = holt_alloc(answer.len + 1);
@@ -355,6 +356,12 @@ void holt_cluster_cancel(struct holt_cluster *c, struct holt_cluster_request *re
   if (c->leaving == request) c->leaving = NULL;
   if (c->transferring == request) c->transferring = NULL;
   if (c->removing == request) c->removing = NULL;
+}
+
+void holt_cluster_forget(struct holt_cluster *c, struct holt_cluster_request *request) {
+  struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
+  if (op && op->request == request) op->is_forgotten = true;
+  holt_cluster_cancel(c, request);
 }
 
 static bool is_in_conf(const struct holt_cluster *c) {

@@ -91,8 +91,8 @@ local function reserve_args(self, visibility, worker)
     core.cluster_self(self.node) or 0, signed(self, worker)
 end
 
--- What a request { queue, asked, visibility, patience, taken, finished } comes to. If the loop has given its job back, and no other request
--- has got one meanwhile, the next one has twice the patience: the process may always compute.
+-- What a request { queue, asked, visibility, dead, patience, taken, finished } comes to. If the loop has given its job back, and no other
+-- request has got one meanwhile, the next one has twice the patience: a process that always computes still gets jobs.
 local function answered(request, done, bytes, is_first_done)
   local self = request.queue
   if done == nil then
@@ -130,10 +130,20 @@ local function send_after(box, timeout, patience, op, value, number, fence, text
   return core.object_take(box, timeout, patience, nil, op, value, number, fence, OP.reserve, nil, ...)
 end
 
--- Each other reserve. It needs no task of its own: the error of a canceled caller leads to the outcome. If the caller may wait, the leader
--- may decline it without an entry of the log. With `finished` the same entry acknowledges that job.
-local function ask(self, visibility, timeout, may_wait, finished, result, worker)
-  local box, dead, patience = self[1], self.policy.dead, math.min(self.patience, visibility / 2)
+-- A reserve of a caller that does not wait. It needs no task of its own: the error of a canceled caller leads to the outcome.
+local function ask(self, visibility, timeout, worker)
+  local asked = core.now()
+  local ok, done, bytes = pcall(core.object_apply, self[1], OP.reserve, timeout or core.patience(self.timeout), nil,
+    reserve_args(self, visibility, worker))
+  if ok and done then
+    return jobs.new(self, bytes, asked, visibility)
+  end
+  return answered_or_canceled({ queue = self, asked = asked, visibility = visibility }, ok, done, bytes)
+end
+
+-- The same for a caller that waits: the leader may decline it without an entry of the log. With `finished` its entry acknowledges that job.
+local function claim(self, visibility, timeout, worker, finished, result)
+  local box, dead, patience = self[1], self.policy.dead, math.min(self.patience, visibility / 3)
   local request = { queue = self, asked = core.now(), visibility = visibility, dead = dead, patience = patience, taken = self.taken,
     finished = finished }
   timeout = timeout or core.patience(self.timeout)
@@ -141,19 +151,17 @@ local function ask(self, visibility, timeout, may_wait, finished, result, worker
     local op, value, number, fence, text = jobs.ack_args(finished, result)
     return answered_or_canceled(request,
       pcall(send_after, box, timeout, patience, op, value, number, fence, text, reserve_args(self, visibility)))
-  elseif may_wait then
-    local beside = not self.has_dead and dead ~= "" and object.beside(self, dead)
-    return answered_or_canceled(request,
-      pcall(core.object_take, box, timeout, patience, beside, OP.reserve, nil, reserve_args(self, visibility, worker)))
   end
-  return answered_or_canceled(request, pcall(core.object_apply, box, OP.reserve, timeout, nil, reserve_args(self, visibility, worker)))
+  local beside = not self.has_dead and dead ~= "" and object.beside(self, dead)
+  return answered_or_canceled(request,
+    pcall(core.object_take, box, timeout, patience, beside, OP.reserve, nil, reserve_args(self, visibility, worker)))
 end
 
 -- Ask the cluster for the next job: returns the job; nil and the shortest time to wait; or nil and the error. If the caller is
 -- canceled, the job is given back.
 local function take_once(self, visibility, timeout, may_wait, worker)
   if (self.has_dead or may_wait) and not self.closed then
-    local job, found = ask(self, visibility, timeout, may_wait, nil, nil, worker)
+    local job, found = (may_wait and claim or ask)(self, visibility, timeout, worker)
     if self.has_dead or type(found) ~= "table" or not UNUSUAL[found.code] then
       return job, found
     end
@@ -271,7 +279,7 @@ local function lease_after(self, visibility, finished, result)
     return nil
   end
   local job, found = line:attempt(function()
-    return ask(self, visibility or self.policy.visibility, nil, true, finished, result)
+    return claim(self, visibility or self.policy.visibility, nil, nil, finished, result)
   end, visibility, nil, false, false)
   return job, type(found) == "table" and without_pause(found) or nil
 end

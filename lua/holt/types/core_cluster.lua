@@ -247,7 +247,7 @@ function core.object_claim(box, op, timeout) end
 ---A reserve for a caller that waits for jobs, alone or behind an acknowledgement. Alone the leader may decline it.
 ---@param box holt.Box
 ---@param timeout number
----@param patience number If Lua still computes after so many seconds, the loop gives the job back.
+---@param patience number The loop gives back a job that has waited so many seconds while other Lua computes.
 ---@param dead? holt.Box The command creates this queue.
 ---@param ... nil|integer|string For each operation its number, the bytes of its value or nil, its numbers, then its texts.
 ---@return boolean|nil done Of the reserve.
