@@ -33,7 +33,7 @@ enum holt_kind {
 const char *holt_kind_name(uint8_t kind);
 
 /* numbers[HOLT_FENCE] of every object: the highest fencing token of any write to it. */
-enum { HOLT_SIDES = 4, HOLT_NUMBERS = 4, HOLT_FENCE = 3, HOLT_TALLIES = 7 };
+enum { HOLT_SIDES = 4, HOLT_NUMBERS = 4, HOLT_FENCE = 3, HOLT_TALLIES = 9 };
 /* The side of a map or record with the keys that HOLT_OP_INITIAL has seen; their values are empty. */
 enum { HOLT_SIDE_INITIAL = 1 };
 
@@ -132,7 +132,11 @@ enum holt_op {
   HOLT_OP_CONFIGURE, /* enum holt_queue_option, its number or HOLT_JOB_NONE; dead -> DONE, or REFUSED: the
                       * queue has stored the same */
   HOLT_OP_PAUSE_FOR, /* time -> DONE: the pause ends then, or REFUSED: a longer pause is under way */
-  HOLT_OP_FINISH,    /* value, job, fence; why there is no value -> as HOLT_OP_ACK, with a result */
+  HOLT_OP_PUT_FOR,   /* value, delay, priority, remember, time of day; key, id, tenant -> as HOLT_OP_PUT */
+  /* 1 or 0, time (0: no end); tenant -> DONE, or REFUSED: it is not paused, or already for longer */
+  HOLT_OP_PAUSE_TENANT,
+  HOLT_OP_PUT_BACK_FOR, /* as HOLT_OP_PUT_BACK, with the tenant as a further text */
+  HOLT_OP_FINISH,       /* value, job, fence; why there is no value -> as HOLT_OP_ACK, with a result */
   HOLT_OP_KEEP,   /* value, job, whether it failed, time; id, error -> DONE: a result is kept for so long */
   HOLT_OP_FAIL,   /* job, fence; error, traceback, dead -> as HOLT_OP_NACK of a last attempt. `dead` takes the
                    * letter if the lease names no queue for it */
@@ -168,7 +172,7 @@ enum holt_nack {
 /* The fields of an operation on the wire, in this order: key, value, expected, then its numbers, then its
  * texts. */
 enum holt_op_field { HOLT_HAS_KEY = 1, HOLT_HAS_VALUE = 2, HOLT_HAS_EXPECTED = 4 };
-enum { HOLT_OP_NUMBERS_MAX = 6, HOLT_OP_TEXTS_MAX = 5 };
+enum { HOLT_OP_NUMBERS_MAX = 6, HOLT_OP_TEXTS_MAX = 6 };
 
 /* The meaning of a result's value. */
 enum holt_result_type {

@@ -1,9 +1,9 @@
 /* job_work.c - the operations of producers and workers: put, reserve, ack, nack, extend. */
 #include <string.h>
 
-#include "collections/job_impl.h"
+#include "collections/job_tenant.h"
 
-enum { ANSWER_HEAD_BYTES = 21 };
+enum { ANSWER_HEAD_BYTES = 21, LEASED_BYTES_MAX = 768 << 10 }; /* the log keeps an answer of up to 1 MiB */
 
 /* The number u64; then the id, if the queue has given one. */
 static void answer_put(struct holt__run *run, const struct holt__job *job) {
@@ -19,6 +19,8 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
   struct holt__job job = {.rank = holt__rank_of((int64_t)op->numbers[1]),
                           .key = op->texts[0],
                           .id = op->texts[1],
+                          .tenant = op->texts[2],
+                          .at_ms = op->numbers[3],
                           .body = op->value};
   struct holt__id known;
   if (holt__id_load(queue, job.id, &known)) {
@@ -36,27 +38,39 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
   answer_put(run, &job);
 }
 
-/* The job as bytes for its worker: number, fence u64, attempts u32, rank u8 or HOLT_JOB_IS_KEPT, then texts
- * u16 + bytes: key, id, from, error, traceback; then the body. */
-static void answer_job(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job) {
+/* The job as bytes for its worker: number, fence u64, attempts u32, rank u8, then texts u16 + bytes: key, id,
+ * from, error, traceback; then the body. From version 4 on, HOLT_JOB_FLAGS may stand in place of the rank. A
+ * worker of that version gets the tenant as a further text. */
+static void answer_job(struct holt__run *run, const struct holt__job *job, bool knows_tenants, bool is_kept) {
+  bool has_tenant = knows_tenants && job->tenant.len > 0;
+  uint8_t flags = (has_tenant ? HOLT_JOB_HAS_TENANT : 0) | (is_kept ? HOLT_JOB_IS_KEPT : 0);
   struct holt_writer out = {0};
   struct holt_buf texts[] = {job->key, job->id, job->from, job->error, job->traceback};
-  size_t len = ANSWER_HEAD_BYTES + job->body.len;
+  size_t len = ANSWER_HEAD_BYTES + job->body.len + (has_tenant ? 2 + job->tenant.len : 0);
   for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) len += 2 + texts[i].len;
   uint8_t *at = holt_writer_grow(&out, len);
   holt_put_u64(at, job->number);
   holt_put_u64(at + 8, job->fence);
   holt_put_u32(at + 16, job->attempts);
-  at[20] = holt__result_is_kept(queue) ? HOLT_JOB_IS_KEPT : job->rank;
+  at[20] = flags ? HOLT_JOB_FLAGS | flags : job->rank;
   at += ANSWER_HEAD_BYTES;
   for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) at = holt__job_put_text(at, texts[i]);
+  if (has_tenant) at = holt__job_put_text(at, job->tenant);
+  run->leased_bytes += len;
   if (job->body.len > 0) memcpy(at, job->body.data, job->body.len);
   holt__run_answer_bytes(run, true, holt_buf(out.data, out.len));
   holt_writer_free(&out);
 }
 
+/* A worker that reserves several jobs in one command cannot know whose turn it is, and so their size. */
+static bool fits_answer(const struct holt__run *run, const struct holt_item *ready) {
+  return run->leased_bytes == 0 || run->leased_bytes + ready->value_len <= LEASED_BYTES_MAX ||
+         run->c->version < 4;
+}
+
 static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt_item *first = holt_tree_first(&queue->tree);
+  struct holt_item *first = holt__turn_next(queue);
+  if (first && !fits_answer(run, first)) first = NULL;
   if (!holt__queue_admits(run, queue, op->numbers[4], first != NULL)) return;
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
@@ -71,8 +85,8 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   job.holder = op->numbers[5];
   job.dead = op->texts[0];
   holt__history_begin(run, &job);
-  answer_job(run, queue, &job);
-  holt__run_take(run, queue, holt_item_key(first), HOLT_CHANGE_REMOVE);
+  answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP, holt__result_is_kept(queue));
+  holt__job_withdraw(run, queue, &job);
   holt__job_store(run, queue, &job);
   holt__job_arm(run->c, queue, &job);
   holt__job_close(&job);
@@ -175,6 +189,14 @@ const struct holt__op_type holt__op_put_at = {{.name = "put_at",
                                                .version = 3,
                                                .result = HOLT_RESULT_BYTES},
                                               put};
+const struct holt__op_type holt__op_put_for = {{.name = "put_for",
+                                                .op = HOLT_OP_PUT_FOR,
+                                                .fields = HOLT_HAS_VALUE,
+                                                .numbers = 4,
+                                                .texts = 3,
+                                                .version = 4,
+                                                .result = HOLT_RESULT_BYTES},
+                                               put};
 const struct holt__op_type holt__op_reserve = {{.name = "reserve",
                                                 .op = HOLT_OP_RESERVE,
                                                 .numbers = 6,

@@ -14,6 +14,7 @@ again(_ENV, "workers")
 again(_ENV, "job_outcomes")
 again(_ENV, "queue_options")
 again(_ENV, "fences")
+again(_ENV, "tenants")
 again(_ENV, "emitters", {
   ["a member that is gone"] = "only a member can leave",
   ["lose no event of a burst"] = "it takes too long: each of its 22,000 events is a question to the member",

@@ -35,6 +35,7 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field age? number Seconds since it was first ready.
 ---@field key? string
 ---@field id? string
+---@field tenant? string
 ---@field error? string
 ---@field traceback? string
 ---@field from? string Of a dead letter: the queue that it was in.
@@ -52,6 +53,10 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field id string
 ---@field number? integer Of its job.
 ---@field remember number Seconds that are left.
+
+---@class holt.ExportedPause
+---@field tenant string
+---@field seconds? number That are left; without them the pause has no end.
 
 ---@alias holt.FieldRule fun(value: any): string|nil What the value must be, if it is something else.
 
@@ -104,6 +109,8 @@ M.RULES = {
   state = text(16),
   key = text(1024, true),
   id = text(1024),
+  tenant = text(core.constants.limit.tenant),
+  seconds = seconds("seconds"),
   error = text(65535),
   traceback = text(65535),
   from = text(255, true),
@@ -141,7 +148,7 @@ function M.RULES.history(list)
 end
 
 ---The fields of a job besides its body, in the order of an export.
-M.JOB_FIELDS = { "priority", "key", "id", "delay", "at", "number", "state", "attempts", "age", "from", "error", "traceback" }
+M.JOB_FIELDS = { "priority", "key", "id", "tenant", "delay", "at", "number", "state", "attempts", "age", "from", "error", "traceback" }
 
 ---Seconds as milliseconds, rounded up unless the rest is an error of the float.
 ---@param value number|nil
@@ -210,6 +217,7 @@ function M.next_jobs(view)
       age = seconds_of(job.age_ms),
       key = job.key,
       id = job.id,
+      tenant = job.tenant,
       error = job.error,
       traceback = job.traceback,
       from = job.from,
@@ -230,6 +238,17 @@ function M.next_ids(view)
   return list
 end
 
+---The paused tenants of a queue's view; nil if there is none.
+---@param about { paused_tenants?: { tenant: string, left_ms: integer }[] }
+---@return holt.ExportedPause[]|nil
+function M.paused_tenants(about)
+  local list = {}
+  for i, pause in ipairs(about.paused_tenants or {}) do
+    list[i] = { tenant = pause.tenant, seconds = seconds_of(pause.left_ms) }
+  end
+  return list[1] and list
+end
+
 ---Call `f` for each entry in a piece of a map's or record's view. A key without a value was set by `initial`, and removed.
 ---@param bytes string
 ---@param is_removed boolean The piece has such keys.
@@ -246,7 +265,7 @@ end
 
 --- Writing -----------------------------------------------------------------------------------------------------------
 
----The operation that puts a job back, and its arguments. Older members know only the options of `put`.
+---The operation that puts a job back, and its arguments. Older members know only the options of `put`, and refuse a tenant.
 ---@param job holt.ExportedJob
 ---@param has_old_members? boolean
 ---@return integer op
@@ -254,9 +273,11 @@ end
 function M.put_back(job, has_old_members)
   local op, ms = object.ops("queue"), M.ms
   local priority, key, id = job.priority or 0, job.key or "", job.id or ""
-  if not has_old_members then
-    return op.put_back, { job.number or 0, priority, job.attempts or 0, ms(job.delay), job.delay and 0 or ms(job.at), ms(job.age),
-      key, id, job.error or "", job.traceback or "", job.from or "" }
+  local tenant = job.tenant ~= "" and job.tenant or nil
+  if tenant or not has_old_members then
+    local code = tenant and op.put_back_for or op.put_back
+    return code, { job.number or 0, priority, job.attempts or 0, ms(job.delay), job.delay and 0 or ms(job.at), ms(job.age),
+      key, id, job.error or "", job.traceback or "", job.from or "", tenant }
   end
   local delay = ms(job.delay or job.at and job.at - core.wall())
   if delay == 0 and priority == 0 and key == "" and id == "" then
@@ -346,7 +367,7 @@ function M.export_entries(handle, result)
   result.ttls, result.initial = ttls[1] and ttls, initial[1] ~= nil and initial or nil
 end
 
----Add `items`, `head`, `tail`, `jobs`, `ids`, `results`, `next`, `paused`, `resumes_in` and `settings` to the export of a queue.
+---Add all that a queue holds to its export: see KNOWN.
 ---@param queue holt.Queue
 ---@param result table
 function M.export_jobs(queue, result)
@@ -377,6 +398,7 @@ function M.export_jobs(queue, result)
   end
   result.jobs, result.ids, result.next, result.paused = jobs[1] and jobs, ids[1] and ids, about.next, about.is_paused or nil
   result.settings, result.resumes_in = M.settings_of(about)
+  result.paused_tenants = M.paused_tenants(about)
 end
 
 ---What can be wrong with an item of each optional list of an export.
@@ -391,6 +413,9 @@ local LISTS = {
   end,
   ids = function(known)
     return fields_problem(known, "id", { "id", "number", "remember" })
+  end,
+  paused_tenants = function(pause)
+    return fields_problem(pause, "tenant", { "tenant", "seconds" }) or pause.tenant == "" and "has an empty 'tenant'" or nil
   end,
   ttls = function(pair)
     return (type(pair) ~= "table" or pair[1] == nil or M.RULES.ttl(pair[2])) and "must be { key, seconds }" or nil
@@ -414,7 +439,8 @@ local CONTENT = {
 local KNOWN = {
   map = { "kind", "name", "revision", "entries", "ttls", "initial" },
   record = { "kind", "name", "revision", "entries", "initial" },
-  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "results", "next", "paused", "resumes_in", "settings" },
+  queue = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "results", "next", "paused", "resumes_in", "settings",
+    "paused_tenants" },
 }
 
 ---Raise at the script's line if a part of an export is wrong; warn of fields that no export has.
@@ -505,7 +531,7 @@ end
 ---@return boolean
 local function is_plain(job)
   return not (job.priority or job.attempts or job.delay or job.at or job.key or job.id or job.error or job.traceback or job.from
-    or job.history)
+    or job.tenant or job.history)
 end
 
 ---The operations that replace a queue's content by an export.
@@ -521,6 +547,9 @@ function M.import_jobs(queue, given, has_old_members)
   end
   for _, step in ipairs(has_old_members and {} or M.settings_back(given)) do
     list[#list + 1] = step
+  end
+  for _, pause in ipairs(given.paused_tenants or {}) do
+    list[#list + 1] = { op = op.pause_tenant, args = { 1, M.ms(pause.seconds), pause.tenant } }
   end
   local jobs, expected = chosen_jobs(queue, given), 0
   for _, job in ipairs(jobs) do

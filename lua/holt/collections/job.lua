@@ -353,7 +353,7 @@ end
 ---@return holt.Job|nil
 ---@return holt.Error? err The body cannot be decoded; the job was already reported as failed.
 function M.new(queue, bytes, asked, visibility)
-  local number, fence, attempts, key, id, from, err, traceback, encoded, is_kept = core.job_of(bytes)
+  local number, fence, attempts, key, id, from, err, traceback, encoded, is_kept, tenant = core.job_of(bytes)
   local job = setmetatable({
     queue = queue,
     number = number,
@@ -361,6 +361,7 @@ function M.new(queue, bytes, asked, visibility)
     attempts = attempts,
     key = key,
     id = id or tostring(number),
+    tenant = tenant,
     from = from,
     error = err,
     traceback = traceback,

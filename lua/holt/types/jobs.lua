@@ -48,6 +48,7 @@
 ---@field at? number Run the job at this time of day, as `os.time()` gives it, by the leader's wall clock. Ignored beside `delay`.
 ---@field priority? integer From -100 to 100; the highest go first. Default 0.
 ---@field key? string Jobs of one key run one at a time, in order: a delayed job blocks the later ones.
+---@field tenant? string Whose job it is, in 1 to 255 bytes. Within a priority, tenants take turns.
 ---@field id? string A second job with this id is refused.
 ---@field remember? number Seconds for which the id is remembered. Default: the option of the queue.
 
@@ -147,6 +148,7 @@ function Queue:configure(changes, options) end
 
 ---@class holt.PauseOptions: holt.WriteOptions
 ---@field seconds? number The pause ends by itself after so long. A longer pause that is under way stays, also one without an end.
+---@field tenant? string Pause only the jobs of this tenant.
 
 ---Let no member reserve jobs until `resume`, or for some `seconds`.
 ---@param options? holt.PauseOptions
@@ -155,9 +157,9 @@ function Queue:configure(changes, options) end
 function Queue:pause(options) end
 
 ---Let members reserve jobs again.
----@param options? holt.WriteOptions
+---@param options? holt.WriteOptions|{ tenant?: string } `tenant`: end the pause of this tenant, and not that of the queue.
 ---@return true|nil ok
----@return holt.Error? err no_quorum, unknown, timeout, closed
+---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:resume(options) end
 
 ---Of a queue of dead letters: put them back into the queues that they came from. With `id` only that letter, which `get` would find:
@@ -172,6 +174,9 @@ function Queue:retry(options) end
 
 ---@class holt.JobListOptions: holt.JobReadOptions
 ---@field state? holt.JobState|"failing"
+
+---@class holt.CountOptions: holt.ReadOptions
+---@field tenant? string Count only the jobs of this tenant.
 
 ---The number of the job that is first in line for a key; nil if the key has no job.
 ---@param key string
@@ -193,13 +198,13 @@ function Queue:remembers(id) end
 function Queue:get(id, options) end
 
 ---For each job, as they were when the loop began, in the order in which they were put; with `state = "ready"` in the order in which
----workers get them. Without `state`: all but the dead ones. "failing" gives those whose last attempt failed, in any state.
+---`pop` takes them. Without `state`: all but the dead ones. "failing" gives those whose last attempt failed, in any state.
 ---@param options? holt.JobListOptions
 ---@return fun(): holt.JobInfo|nil
 function Queue:jobs(options) end
 
 ---How many jobs are in each state, the age of the oldest, and the last error. Its cost does not depend on the number of jobs.
----@param options? holt.ReadOptions
+---@param options? holt.CountOptions
 ---@return holt.JobCounts|nil counts
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:counts(options) end
