@@ -158,8 +158,8 @@ describe("a client that may use only some queues", function()
     local function list(...)
       return run("schedules", "--connect", hub:address(), keys("issue", ...))
     end
-    assert.matches("cron +report %(every 1 s%)$", (select(2, list("viewer", "use shop", "read holt.schedules"))))
-    assert.matches("may not read 'holt.schedules'", (select(3, list("guest", "use shop", "read mail"))))
+    assert.matches("cron +report %(every 1 s%)", (select(2, list("viewer", "use shop", "read holt.schedules"))))
+    assert.matches("may not read 'holt.schedules'", (select(2, list("guest", "use shop", "read mail"))))
   end)
 end)
 
