@@ -83,6 +83,7 @@ void holt_cluster_submit(struct holt_cluster *c, struct holt_cluster_request *re
                          struct holt_buf command, uint64_t timeout_ms) {
   static const uint8_t head = HOLT__ENTRY_OPERATION;
   struct holt__op *op = op_new(c, request, holt_buf(&head, 1), command, timeout_ms);
+  op->is_forgotten = request == NULL;
   if (op->len <= c->config.entry_bytes_max) return;
   op->code = HOLT_ETOOLARGE; /* told on the next turn */
   c->has_too_large = true;
@@ -106,7 +107,7 @@ static void op_end(struct holt_cluster *c, struct holt__op *op, int code, struct
   struct holt_cluster_request *request = op->request;
   uint64_t seq = op->seq;
   op->request = NULL;
-  if (!request && !op->is_relayed && code != HOLT_EUNKNOWN) {
+  if (!request && !op->is_relayed && !op->is_forgotten && code != HOLT_EUNKNOWN) {
     op->is_answered = true;
     op->code = code;
     uint8_t *copy = holt_alloc(answer.len + 1);
@@ -355,6 +356,35 @@ void holt_cluster_cancel(struct holt_cluster *c, struct holt_cluster_request *re
   if (c->leaving == request) c->leaving = NULL;
   if (c->transferring == request) c->transferring = NULL;
   if (c->removing == request) c->removing = NULL;
+}
+
+void holt_cluster_forget(struct holt_cluster *c, struct holt_cluster_request *request) {
+  struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
+  if (op && op->request == request) op->is_forgotten = true;
+  holt_cluster_cancel(c, request);
+}
+
+static bool is_in_conf(const struct holt_cluster *c) {
+  const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
+  for (uint32_t i = 0; i < conf->count; i++)
+    if (conf->members[i].id == c->self) return true;
+  return false;
+}
+
+/* The session of a member that was removed is closed: its entries do nothing. */
+const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *c,
+                                                     const struct holt_cluster_request *request) {
+  if (!c->raft || !c->is_session_open || !is_in_conf(c)) return NULL;
+  if (c->looked_to < c->driver.applied || c->looked_to > c->driver.apply_to) c->looked_to = c->driver.applied;
+  for (; c->looked_to < c->driver.apply_to; c->looked_to++) {
+    const struct holt_raft_entry *entry = holt_raft_entry_at(c->raft, c->looked_to + 1);
+    if (!entry) break;
+    bool is_ours = entry->type == HOLT_RAFT_COMMAND && entry->client == c->client;
+    struct holt__op *op = is_ours ? holt_map_get(&c->op_by_seq, entry->seq) : NULL;
+    if (op && op->committed_at == 0) op->committed_at = entry->index;
+  }
+  const struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
+  return op && op->committed_at > c->driver.applied ? holt_raft_entry_at(c->raft, op->committed_at) : NULL;
 }
 
 /* --- What the core says -------------------------------------------------------------------------------- */

@@ -55,6 +55,7 @@ struct holt_object {
   uint64_t due_ms;                /* the first of them; 0: none */
   struct holt_tree index;         /* what a kind derives from the above; in no snapshot and no hash */
   uint64_t tallies[HOLT_TALLIES]; /* the same */
+  struct holt_queue_flow *flow;   /* owned; NULL: nothing has passed through it. See job_flow.c */
   uint64_t identity, items_hash;  /* the machine's own: parts of the state's hash */
   uint32_t watchers;              /* how many want its changes told: see holt_collections_on_change */
   uint64_t lineage;               /* see holt_object_lineage */
@@ -90,7 +91,8 @@ enum holt_op {
    * the fencing token of the reserve; times are milliseconds. */
   HOLT_OP_PUT, /* value, delay, priority, remember; key, id -> DONE, or REFUSED: the id is known; the job */
   HOLT_OP_RESERVE, /* visibility, attempts, backoff_min, backoff_max, pace (see jobs.h), holder; dead -> DONE
-                    * and the job, or REFUSED and how long to wait at least; HOLT_JOB_NONE: wrong stamp */
+                    * and the job, or REFUSED and how long to wait at least; HOLT_JOB_NONE: wrong stamp.
+                    * From version 4 on, a zero byte and the name of the worker may follow `dead` */
   HOLT_OP_ACK,     /* job, fence        -> DONE, or REFUSED: the lease is lost */
   HOLT_OP_NACK,    /* job, fence, delay, flags; error, traceback -> the same: enum holt_nack */
   HOLT_OP_EXTEND,  /* job, fence, visibility -> the same */
@@ -121,12 +123,13 @@ enum holt_op {
   HOLT_OP_MARK_INITIAL, /* key           -> DONE: HOLT_OP_INITIAL of this key is refused from now on */
   HOLT_OP_PUT_AT,       /* as HOLT_OP_PUT, with a time of day (since 1970) in place of the delay */
   HOLT_OP_CANCEL,       /* job; id -> DONE, or REFUSED: there is no such job; see holt_queue_find */
-  HOLT_OP_PROMOTE,   /* job; id -> DONE: its delay is over, or REFUSED: there is no such job with a delay */
-  HOLT_OP_PUT_BACK,  /* value, job, priority, attempts, delay, time of day, age; key, id, error, traceback,
-                      * from
-                      * -> DONE and the job: the given number, unless the queue has given that one before */
-  HOLT_OP_REMEMBER,  /* job, time; id -> DONE: a put of this id is refused for so long */
-  HOLT_OP_SKIP_TO,   /* job -> DONE: the next job gets at least this number */
+  HOLT_OP_PROMOTE,  /* job; id -> DONE: its delay is over, or REFUSED: there is no such job with a delay */
+  HOLT_OP_PUT_BACK, /* value, job, priority, attempts, delay, time of day, age; key, id, error, traceback,
+                     * from
+                     * -> DONE and the job: the given number, unless the queue has given that one before */
+  HOLT_OP_REMEMBER, /* job, time; id -> DONE: a put of this id is refused for so long. From version 4 on, time
+                     * 0 after an operation that was done frees an id that has no job */
+  HOLT_OP_SKIP_TO,  /* job -> DONE: the next job gets at least this number */
   HOLT_OP_CONFIGURE, /* enum holt_queue_option, its number or HOLT_JOB_NONE; dead -> DONE, or REFUSED: the
                       * queue has stored the same */
   HOLT_OP_PAUSE_FOR, /* time -> DONE: the pause ends then, or REFUSED: a longer pause is under way */
@@ -134,6 +137,14 @@ enum holt_op {
   /* 1 or 0, time (0: no end); tenant -> DONE, or REFUSED: it is not paused, or already for longer */
   HOLT_OP_PAUSE_TENANT,
   HOLT_OP_PUT_BACK_FOR, /* as HOLT_OP_PUT_BACK, with the tenant as a further text */
+  HOLT_OP_FINISH,       /* value, job, fence; why there is no value -> as HOLT_OP_ACK, with a result */
+  HOLT_OP_KEEP,   /* value, job, whether it failed, time; id, error -> DONE: a result is kept for so long */
+  HOLT_OP_FAIL,   /* job, fence; error, traceback, dead -> as HOLT_OP_NACK of a last attempt. `dead` takes the
+                   * letter if the lease names no queue for it */
+  HOLT_OP_RECALL, /* time since its start, duration; node, worker, error -> DONE: the job that the previous
+                   * operation has put back has had this attempt */
+  HOLT_OP_UNRESERVE, /* the revision of a reserve, the end of its lease -> DONE: the job is given back
+                      * untried, or REFUSED: there is none */
   HOLT_OPS
 };
 
@@ -320,6 +331,7 @@ enum holt_change_type {
   HOLT_CHANGE_CLEAR,
   HOLT_CHANGE_EXPIRE,  /* like REMOVE: the entry expired */
   HOLT_CHANGE_DESTROY, /* follows the CLEAR of an object that is destroyed */
+  HOLT_CHANGE_FINISH,  /* a job has left its queue: the value of `old` is its number, big-endian */
   HOLT_CHANGES
 };
 /* "insert", "update" … */
@@ -333,6 +345,9 @@ typedef void (*holt_change_cb)(void *arg, struct holt_object *object, enum holt_
  * exist yet. Watching is this member's own affair: it is in no snapshot and no hash. */
 void holt_collections_watch(struct holt_collections *c, const char *name, bool is_wanted);
 void holt_collections_on_change(struct holt_collections *c, holt_change_cb cb, void *arg);
+/* Told during apply of each job that becomes a dead letter; all is borrowed. `cb` NULL: nobody is told. */
+typedef void (*holt_dead_cb)(void *arg, const char *queue, const char *dead, const struct holt_job_info *job);
+void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg);
 
 /* Of the entry applied last. */
 uint64_t holt_collections_revision(const struct holt_collections *c);

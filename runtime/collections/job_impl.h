@@ -2,6 +2,7 @@
  *
  *   job_record.c  the bytes of jobs and ids; no other file knows them
  *   job_index.c   what is derived from them: counts, ages, the last error
+ *   job_flow.c    what has passed through the queue, for monitors
  *   job_alarm.c   jobs that wait for a time of day
  *   job_rate.c    the limit of a rate
  *   job_options.c stored options, pauses, and whether a reserve may have a job
@@ -9,6 +10,9 @@
  *   job_work.c    the operations of producers and workers
  *   job_steer.c   the operations of operators and of an import
  *   job_tenant.c  tenants and their limits; job_turn.c has their lines
+ *   job_name.c    ids and numbers
+ *   job_history.c the last attempts of a job
+ *   job_result.c  how jobs have ended
  *   job_view.c    reading */
 #ifndef HOLT_COLLECTIONS_JOB_IMPL_H
 #define HOLT_COLLECTIONS_JOB_IMPL_H
@@ -20,6 +24,7 @@ enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__SLOT_US };      /* places in numb
 enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 }; /* a lower rank goes first */
 enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
 #define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
+enum { HOLT__ALIAS_BYTES = 32, HOLT__REF_RESULT = 'k' };
 
 struct holt__job {
   struct holt_item *record; /* held: as it is stored; texts and body may point into it. NULL: it has none */
@@ -37,6 +42,9 @@ struct holt__job {
   struct holt_buf key, id, dead, error, traceback, from;
   struct holt_buf tenant;
   struct holt_buf body;
+  struct holt_buf history;
+  struct holt_item *written;        /* held: has `history` once that has changed */
+  uint8_t alias[HOLT__ALIAS_BYTES]; /* has `id` once job_name.c has given one */
 };
 
 static inline uint64_t holt__job_age_ms(uint64_t since_ms, uint64_t now_ms) {
@@ -116,7 +124,8 @@ void holt__index_age(struct holt_object *queue, uint64_t since_ms, int step);
 /* The error of this job is the queue's last one, unless that has a later revision. */
 void holt__index_error(struct holt_object *queue, const struct holt__job *job, uint64_t revision);
 /* The same for an attempt that fails now: it is counted. */
-void holt__index_failure(struct holt_object *queue, const struct holt__job *job, uint64_t revision);
+void holt__index_failure(const struct holt_collections *c, struct holt_object *queue,
+                         const struct holt__job *job, uint64_t revision);
 /* The number of the first dead letter in `queue` with this id; HOLT_JOB_NONE: none. */
 uint64_t holt__index_letter(const struct holt_object *queue, struct holt_buf id);
 /* The first item of the index from `key` on that begins with the first `shared` bytes of `key`, or NULL. */
@@ -124,6 +133,18 @@ struct holt_item *holt__index_seek(const struct holt_object *queue, struct holt_
 /* An item of the queue was loaded from a snapshot: `side` as in struct holt__kind. */
 void holt__index_restored(struct holt_collections *c, struct holt_object *queue, int side,
                           const struct holt_item *item);
+
+/* --- job_flow.c ---------------------------------------------------------------------------------------- */
+
+/* Jobs may have become free for workers: the time without a worker begins anew. */
+void holt__flow_stir(const struct holt_collections *c, struct holt_object *queue);
+void holt__flow_put(struct holt_object *queue);
+/* A ready job is about to be leased or popped. */
+void holt__flow_taken(const struct holt_collections *c, struct holt_object *queue,
+                      const struct holt__job *job, enum holt_queue_use use);
+/* The lease of a job is about to end. */
+void holt__flow_ran(const struct holt_collections *c, struct holt_object *queue, const struct holt__job *job);
+void holt__flow_finished(const struct holt_collections *c, struct holt_object *queue);
 
 /* --- job_alarm.c --------------------------------------------------------------------------------------- */
 
@@ -172,7 +193,41 @@ void holt__options_restored(struct holt_collections *c, struct holt_object *queu
 
 extern const struct holt__op_type holt__op_clear_queue, holt__op_configure, holt__op_pause_for;
 
+/* --- job_name.c, job_history.c, job_result.c ----------------------------------------------------------- */
+
+/* A job enters the queue: give an alias to it, or to the job whose number is its id. */
+void holt__job_name(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
+
+/* An attempt of `job->holder` begins; it ends with `job->error`. The caller stores and closes the job.
+ * `begin` takes the name of the worker out of `job->dead`: see HOLT_OP_RESERVE. */
+void holt__history_begin(struct holt__run *run, struct holt__job *job);
+/* For how long the attempt under way has run; HOLT_JOB_NONE: the history has none. */
+uint64_t holt__history_running_ms(const struct holt__job *job, uint64_t now_ms);
+void holt__history_end(struct holt__run *run, struct holt__job *job, bool was_tried);
+
+bool holt__result_is_kept(const struct holt_object *queue);
+/* The job is about to leave: keep state, value and error of `result`, if the queue keeps results. */
+void holt__result_keep(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                       struct holt_job_result result);
+/* Tell the watchers that a job has left. */
+void holt__result_tell(struct holt__run *run, struct holt_object *queue, uint64_t number);
+void holt__result_forget(struct holt__run *run, struct holt_object *queue, uint64_t number);
+/* The number of the result under an id; HOLT_JOB_NONE: none. `disown`: the id names another job now. */
+uint64_t holt__result_number(const struct holt_object *queue, struct holt_buf id);
+void holt__result_disown(struct holt__run *run, struct holt_object *queue, struct holt_buf id);
+/* Stand before the first result in sides[HOLT__MORE]. `read` is false for the item behind the last, and for
+ * NULL. */
+void holt__result_seek(struct holt_cursor *cursor, const struct holt_tree *side);
+bool holt__result_read(const struct holt_item *item, uint64_t now_ms, struct holt_job_result *out);
+void holt__result_restored(struct holt_collections *c, struct holt_object *queue,
+                           const struct holt_item *item);
+
+extern const struct holt__op_type holt__op_finish, holt__op_fail; /* job_work.c */
+extern const struct holt__op_type holt__op_recall, holt__op_keep;
+
 /* --- jobs.c -------------------------------------------------------------------------------------------- */
+
+enum { HOLT__DUE_JOB = 'j' }; /* the reference of a job's deadline begins with it; its number follows */
 
 /* The time by the cluster's clock in `delay_ms`; never 0. */
 uint64_t holt__job_after(const struct holt__run *run, uint64_t delay_ms);
@@ -213,5 +268,6 @@ extern const struct holt__op_type holt__op_put, holt__op_put_at, holt__op_reserv
     holt__op_nack, holt__op_extend; /* job_work.c */
 extern const struct holt__op_type holt__op_pause, holt__op_retry, holt__op_cancel, holt__op_promote,
     holt__op_put_back, holt__op_remember, holt__op_skip_to; /* job_steer.c */
+extern const struct holt__op_type holt__op_unreserve;       /* job_unreserve.c */
 
 #endif /* HOLT_COLLECTIONS_JOB_IMPL_H */

@@ -105,6 +105,7 @@ static void configure(struct holt__run *run, struct holt_object *queue, const st
     store(run, queue, &settings, is_new ? 0 : queue->revision);
     if (op->numbers[0] == HOLT_OPTION_TENANT_WORKERS || op->numbers[0] == HOLT_OPTION_TENANT_RATE)
       holt__tenants_review(run, queue);
+    holt__flow_stir(run->c, queue);
     wake(run, queue);
   }
   holt__run_answer(run, !is_same, NULL);
@@ -135,6 +136,7 @@ void holt__queue_pause(struct holt__run *run, struct holt_object *queue, bool is
   holt__run_open(run, queue);
   queue->numbers[HOLT__PAUSED] = is_paused;
   holt__run_shut(run, queue);
+  holt__flow_stir(run->c, queue);
   if (!is_paused && run->c->version >= 4) wake(run, queue);
 }
 

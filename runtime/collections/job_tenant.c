@@ -134,8 +134,10 @@ static void settle(struct holt__run *run, struct holt_object *queue, struct tena
     holt__turn_rotate(run, queue, tenant->name, turn, true);
   }
   save(run, queue, tenant);
-  if (fields[HELD_BACK] < stored[HELD_BACK] && available_of(fields) > available_of(stored))
+  if (fields[HELD_BACK] < stored[HELD_BACK] && available_of(fields) > available_of(stored)) {
+    holt__flow_stir(run->c, queue);
     holt__run_tell(run, queue, HOLT_CHANGE_INSERT, NULL, NULL);
+  }
 }
 
 static void review(struct holt__run *run, struct holt_object *queue, struct holt_buf name) {

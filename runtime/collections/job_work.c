@@ -5,6 +5,15 @@
 
 enum { ANSWER_HEAD_BYTES = 21, LEASED_BYTES_MAX = 768 << 10 }; /* the log keeps an answer of up to 1 MiB */
 
+/* The number u64; then the id, if the queue has given one. */
+static void answer_put(struct holt__run *run, const struct holt__job *job) {
+  uint8_t bytes[8 + HOLT__ALIAS_BYTES];
+  size_t alias_bytes = job->id.data == job->alias ? job->id.len : 0;
+  holt_put_u64(bytes, job->number);
+  memcpy(bytes + 8, job->alias, alias_bytes);
+  holt__run_answer_bytes(run, true, holt_buf(bytes, 8 + alias_bytes));
+}
+
 /* The first number of the operation is a delay, or for HOLT_OP_PUT_AT a time of day. */
 static void put(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job = {.rank = holt__rank_of((int64_t)op->numbers[1]),
@@ -25,15 +34,17 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
     job.due_ms = holt__job_after(run, op->numbers[0]);
   if (job.id.len > 0)
     holt__id_remember(run, queue, job.id, job.number, holt__queue_remember_ms(queue, op->numbers[2]));
+  holt__flow_put(queue);
   holt__job_admit(run, queue, &job);
-  holt__job_answer(run, true, job.number);
+  answer_put(run, &job);
 }
 
 /* The job as bytes for its worker: number, fence u64, attempts u32, rank u8, then texts u16 + bytes: key, id,
- * from, error, traceback; then the body. For a worker of version 4 or later, a job with a tenant has
- * HOLT_JOB_HAS_TENANT in place of its rank, and the tenant as a further text. */
-static void answer_job(struct holt__run *run, const struct holt__job *job, bool knows_tenants) {
+ * from, error, traceback; then the body. From version 4 on, HOLT_JOB_FLAGS may stand in place of the rank. A
+ * worker of that version gets the tenant as a further text. */
+static void answer_job(struct holt__run *run, const struct holt__job *job, bool knows_tenants, bool is_kept) {
   bool has_tenant = knows_tenants && job->tenant.len > 0;
+  uint8_t flags = (has_tenant ? HOLT_JOB_HAS_TENANT : 0) | (is_kept ? HOLT_JOB_IS_KEPT : 0);
   struct holt_writer out = {0};
   struct holt_buf texts[] = {job->key, job->id, job->from, job->error, job->traceback};
   size_t len = ANSWER_HEAD_BYTES + job->body.len + (has_tenant ? 2 + job->tenant.len : 0);
@@ -42,7 +53,7 @@ static void answer_job(struct holt__run *run, const struct holt__job *job, bool 
   holt_put_u64(at, job->number);
   holt_put_u64(at + 8, job->fence);
   holt_put_u32(at + 16, job->attempts);
-  at[20] = has_tenant ? HOLT_JOB_HAS_TENANT : job->rank;
+  at[20] = flags ? HOLT_JOB_FLAGS | flags : job->rank;
   at += ANSWER_HEAD_BYTES;
   for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) at = holt__job_put_text(at, texts[i]);
   if (has_tenant) at = holt__job_put_text(at, job->tenant);
@@ -64,6 +75,7 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   if (!holt__queue_admits(run, queue, op->numbers[4], first != NULL)) return;
   struct holt__job job;
   holt__job_load_ready(queue, first, &job);
+  holt__flow_taken(run->c, queue, &job, HOLT_USE_JOBS);
   job.state = HOLT_JOB_LEASED;
   job.requeued_at = 0;
   job.attempts++;
@@ -74,7 +86,8 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   job.backoff_max_ms = op->numbers[3];
   job.holder = op->numbers[5];
   job.dead = op->texts[0];
-  answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP);
+  holt__history_begin(run, &job);
+  answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP, holt__result_is_kept(queue));
   holt__job_withdraw(run, queue, &job);
   holt__job_store(run, queue, &job);
   holt__job_arm(run->c, queue, &job);
@@ -113,6 +126,10 @@ static void ack(struct holt__run *run, struct holt_object *queue, const struct h
   if (!take_lease(run, queue, op, &job)) return;
   if (job.fence > run->c->version_3_at) /* no lease follows this one, so the fence names the job */
     holt__grants_add(&run->c->fences.jobs, (struct holt__grant){job.fence, job.fence});
+  struct holt_job_result result = {.state = HOLT_JOB_DONE, .value = op->value, .error = op->texts[0]};
+  holt__flow_ran(run->c, queue, &job);
+  holt__flow_finished(run->c, queue);
+  holt__result_keep(run, queue, &job, result);
   holt__job_consume(run, queue, &job);
   holt__job_close(&job);
 }
@@ -136,6 +153,18 @@ static void nack(struct holt__run *run, struct holt_object *queue, const struct 
     job.traceback = op->texts[1];
   }
   holt__job_come_again(run, queue, &job, was_tried, delay_ms);
+  holt__job_close(&job);
+}
+
+/* If an object of another kind has the name of the dead letter queue, the job is tried again. */
+static void fail(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  if (!take_lease(run, queue, op, &job)) return;
+  job.error = op->texts[0];
+  job.traceback = op->texts[1];
+  job.attempts_max = job.attempts;
+  if (job.dead.len == 0) job.dead = op->texts[2];
+  holt__job_come_again(run, queue, &job, true, backoff_ms(&job));
   holt__job_close(&job);
 }
 
@@ -181,6 +210,15 @@ const struct holt__op_type holt__op_reserve = {{.name = "reserve",
                                                reserve};
 const struct holt__op_type holt__op_ack = {{.name = "ack", .op = HOLT_OP_ACK, .numbers = 2, .version = 2},
                                            ack};
+const struct holt__op_type holt__op_finish = {{.name = "finish",
+                                               .op = HOLT_OP_FINISH,
+                                               .fields = HOLT_HAS_VALUE,
+                                               .numbers = 2,
+                                               .texts = 1,
+                                               .version = 4},
+                                              ack};
+const struct holt__op_type holt__op_fail = {
+    {.name = "fail", .op = HOLT_OP_FAIL, .numbers = 2, .texts = 3, .version = 4}, fail};
 const struct holt__op_type holt__op_nack = {
     {.name = "nack", .op = HOLT_OP_NACK, .numbers = 4, .texts = 2, .version = 2}, nack};
 const struct holt__op_type holt__op_extend = {

@@ -22,8 +22,9 @@ enum { HOLT_JOB_TENANT_MAX = 255 };   /* bytes of the name of a tenant */
 enum { HOLT_JOB_RETRIES_MAX = 4096 }; /* dead letters that one HOLT_OP_RETRY moves */
 enum { HOLT_QUEUE_PAUSED };           /* the place in a queue's numbers that is not 0 during a pause */
 enum { HOLT_JOB_RANK = 0x80 };        /* minus its priority: the first byte of a ready job's key */
-enum { HOLT_JOB_HAS_TENANT = 0xff };  /* no rank: see the answer to a reserve, job_work.c */
-#define HOLT_JOB_NONE UINT64_MAX      /* as the number of a job, or as an age */
+/* No rank has these bits: see the answer to a reserve, job_work.c. IS_KEPT: the queue keeps results. */
+enum { HOLT_JOB_FLAGS = 0xf0, HOLT_JOB_HAS_TENANT = 1, HOLT_JOB_IS_KEPT = 2 };
+#define HOLT_JOB_NONE UINT64_MAX /* as the number of a job, or as an age */
 
 struct holt_job_info {
   uint64_t number;
@@ -35,7 +36,9 @@ struct holt_job_info {
   uint64_t age_ms;  /* since it was first ready; HOLT_JOB_NONE: it was not, or not since version 3 */
   uint64_t holder;  /* the member that has its lease */
   struct holt_buf key, id, tenant, error, traceback, body;
-  struct holt_buf from; /* of a dead letter: the queue it was in */
+  struct holt_buf from;    /* of a dead letter: the queue it was in */
+  struct holt_buf history; /* see holt_job_attempts, which also needs: */
+  uint64_t now_ms;
 };
 
 /* The job with this id. If the queue does not know the id, the job with this number, unless it has another
@@ -81,6 +84,38 @@ struct holt_queue_settings {
 
 void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out);
 
+/* --- Attempts and results ------------------------------------------------------------------------------ */
+
+enum { HOLT_JOB_HISTORY_MAX = 5 };         /* attempts that a job remembers */
+enum { HOLT_JOB_RESULT_MAX = 256 * 1024 }; /* bytes of a result's value */
+
+struct holt_job_attempt {
+  uint64_t ago_ms, duration_ms; /* since its start; so far */
+  bool is_running;
+  struct holt_buf node, worker, error;
+};
+
+/* The last attempts of a job, the oldest first. Returns how many. */
+int holt_job_attempts(const struct holt_job_info *job, struct holt_job_attempt out[HOLT_JOB_HISTORY_MAX]);
+/* The name of the member or client with this id, "" if it has none; borrowed during one command. All members
+ * must give the same name at the same entry. */
+typedef const char *(*holt_name_cb)(void *arg, uint64_t id);
+void holt_collections_name_by(struct holt_collections *c, holt_name_cb cb, void *arg);
+
+enum holt_job_outcome { HOLT_JOB_PENDING, HOLT_JOB_DONE, HOLT_JOB_FAILED };
+
+struct holt_job_result {
+  enum holt_job_outcome state;
+  uint64_t number, left_ms;
+  struct holt_buf id, value; /* value: empty if there is none */
+  struct holt_buf error;     /* why it has failed; or why a job that is done has lost its value */
+};
+
+/* The outcome of a job, which is named as for holt_queue_find. False: neither job nor result is there. */
+bool holt_queue_result(const struct holt_object *queue, struct holt_buf id, uint64_t number, uint64_t now_ms,
+                       struct holt_job_result *out);
+bool holt_queue_has_results(const struct holt_object *queue);
+
 /* --- Figures: their cost does not depend on the number of jobs ----------------------------------------- */
 
 struct holt_queue_summary {
@@ -122,6 +157,36 @@ uint64_t holt_queue_tenant_letters(const struct holt_object *queue, struct holt_
 void holt_queue_paused_tenants(const struct holt_object *queue, uint64_t now_ms,
                                void (*each)(void *arg, struct holt_buf tenant, uint64_t left_ms), void *arg);
 
+/* --- Flow: what has passed through a queue at this member (job_flow.c) --------------------------------- */
+
+enum { HOLT_JOB_TIME_BOUNDS = 12 };
+/* The longest time of each bucket; one more bucket has no bound. */
+extern const uint32_t holt_job_time_bounds_ms[HOLT_JOB_TIME_BOUNDS];
+
+struct holt_job_times {
+  uint64_t count, sum_ms, buckets[HOLT_JOB_TIME_BOUNDS + 1];
+};
+
+/* By the last pop or reserve; before the first, by a put. */
+enum holt_queue_use { HOLT_USE_UNKNOWN, HOLT_USE_ITEMS, HOLT_USE_JOBS };
+
+struct holt_queue_flow {
+  uint64_t finished;           /* jobs that were acknowledged or popped */
+  struct holt_job_times waits; /* from ready until taken, for each attempt */
+  struct holt_job_times runs;  /* from the reserve until the lease ended, in any way but a cancel */
+  uint64_t stirred_ms;         /* the last time that workers acted, or that jobs became free for them */
+  enum holt_queue_use use;
+};
+
+/* Returned: never NULL; borrowed until the next command. */
+const struct holt_queue_flow *holt_queue_flow(const struct holt_object *queue);
+/* For how long a worker could have taken a job of the queue, while none did and none had a lease. 0 for a
+ * queue that holds dead letters, or whose items are popped. */
+uint64_t holt_queue_unattended_ms(const struct holt_collections *c, const struct holt_object *queue,
+                                  uint64_t now_ms);
+/* Whether the next entries are from before this member started: no figure counts them. */
+void holt_collections_set_replaying(struct holt_collections *c, bool is_replaying);
+
 /* --- Views: all jobs as they were at one moment -------------------------------------------------------- */
 
 struct holt_queue_view;
@@ -141,6 +206,7 @@ void holt_queue_view_free(struct holt_queue_view *view); /* NULL is nothing */
 /* Each step looks at one job, or at one id; it finds the ids that are remembered for a time. */
 enum holt_view_step holt_queue_view_job(struct holt_queue_view *view, struct holt_job_info *out);
 enum holt_view_step holt_queue_view_id(struct holt_queue_view *view, struct holt_job_id *out);
+enum holt_view_step holt_queue_view_result(struct holt_queue_view *view, struct holt_job_result *out);
 
 /* --- Times of day -------------------------------------------------------------------------------------- */
 

@@ -214,7 +214,19 @@ local DRAWS = {
   push = { 2, function(d) return batch(d, function() return { body = value(d) } end) end },
   pop = { 2, plain },
   reserve = { 12, function(d) return (d.object.jobs[1] or d.dice:roll(6) == 1) and { count = d.dice:roll(d.way.batch or 1) } end },
-  ack = { 6, leased },
+  ack = { 8, function(d)
+    local step = leased(d)
+    return step and { lease = step.lease, result = d.dice:rarely(1, { false, 7, "é", { a = { 1.5 } } }) }
+  end },
+  snooze = { 5, function(d)
+    local step = leased(d)
+    return step and { lease = step.lease, seconds = d.dice:pick({ 0, M.HOUR }) }
+  end },
+  fail = { 10, function(d)
+    local step = d.object.dead and leased(d)
+    return step and step.lease.job.lease == step.lease and { lease = step.lease, error = "never" }
+  end },
+  result = { 4, function(d) return d.dice:roll(2) == 1 and job_id(d) or { id = d.dice:pick({ d.dice:pick(IDS), 0, 1, "0" }) } end },
   extend = { 3, leased },
   nack = { 40, function(d)
     local step = leased(d)
@@ -229,10 +241,10 @@ local DRAWS = {
     return step and { id = step.id, is_wide = d.way.retries_widely or step.id ~= nil }
   end },
   pause = { 1, function(d) return { is_paused = not d.object.is_paused and d.dice:roll(2) == 1 } end },
-  configure = { 1, function(d) -- with the options of the scripts, which a destroy may have removed
+  configure = { 3, function(d) -- with the options of the scripts, which a destroy may have removed
     local times = { M.HOUR, 2 * M.HOUR, false }
     return { changes = { attempts = d.object.attempts, dead = d.object.dead, backoff = { min = M.HOUR, max = M.HOUR },
-      [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times) } }
+      [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times), keep = d.dice:roll(5) > 1 and M.HOUR } }
   end },
   options = { 1, plain },
   pause_tenant = { 2, function(d) return { tenant = d.dice:pick(TENANTS), is_paused = d.dice:roll(3) == 1 } end },

@@ -3,7 +3,8 @@
 -- - A task takes a turn before it asks the cluster. There are at most as many turns as items; the jobs of a tenant at its limit
 --   do not count.
 -- - A woken task that takes no turn (it was canceled, its time is over, its script ends) wakes the next one.
--- - The cluster holds jobs back (a pause, a rate): the line narrows to one turn, and widens by one with each job.
+-- - The cluster holds jobs back (a pause, a rate), or a job came while Lua computed: the line narrows to one turn, and widens by one
+--   with each job.
 -- - The queue has a rate: each turn waits for a slot of its own, so that the cluster need not refuse it.
 -- @module holt.collections.line
 local core = require("holt.core")
@@ -17,6 +18,8 @@ local PAUSED = core.constants.place.paused
 local DOZE = 0.25 -- seconds between two checks whether workers must end, or the queue was resumed or has a new rate
 local AHEAD = 0.25 -- seconds of a rate that turns may be under way for
 local SLACK = core.constants.job.rate_slack_ms / 2000 -- seconds: half of what the cluster lets a job be early
+
+local job_lines = setmetatable({}, { __mode = "k" }) ---@type table<holt.Line, true>
 
 local object_size, gate_wake, now = core.object_size, core.gate_wake, core.now
 
@@ -45,6 +48,17 @@ function Line:room()
   end
   size = self.rate >= 0 and available or size
   return (size < self.width and size or self.width) - self.turns
+end
+
+---Whether a task would take its turn without a wait.
+---@return boolean
+function Line:is_open()
+  return self.queue.policy.interval == 0 and self:room() > 0
+end
+
+---The process could not begin a job that it had taken.
+function Line:narrow()
+  self.width = 1
 end
 
 ---There may be an item: wake a task.
@@ -145,12 +159,24 @@ function Line:attempt(take, visibility, timeout, may_wait, _, deadline, is_over)
   return item, found
 end
 
+---Add the tasks of a node that wait for a job, ask for one, or are held back, to the counts of their queues.
+---@param node holt.Node
+---@param counts table<string, integer>
+function M.count_idle(node, counts)
+  for line in pairs(job_lines) do
+    if line.queue.node == node then
+      counts[line.queue.name] = (counts[line.queue.name] or 0) + line.waiting + line.turns
+    end
+  end
+end
+
 ---@param queue holt.Queue
 ---@param rate integer -1: the line is for `pop`. Otherwise the rate is that of the handle's policy.
 ---@return holt.Line
 function M.new(queue, rate)
   local self = setmetatable({ queue = queue, rate = rate, gate = core.gate(), turns = 0, waiting = 0, width = math.huge, next_slot = 0,
     interval = 0, is_taken = false }, Line)
+  job_lines[self] = rate >= 0 or nil
   self.turn = defer(function()
     self.turns = self.turns - 1
     self:wake()

@@ -10,6 +10,7 @@ local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local queue_options = require("holt.collections.queue_options")
+local results = require("holt.collections.results")
 local scope = require("holt.script.scope")
 local values = require("holt.collections.queue_values")
 local tables = require("holt.util.tables")
@@ -60,6 +61,7 @@ function Queue:close()
   local is_closed = close(self)
   self.pop_line:wake_all()
   self.job_line:wake_all()
+  results.dismiss(self)
   if self.twin then
     self.twin:close()
   end
@@ -208,6 +210,7 @@ end
 queue_options.extend(Queue)
 jobs.extend(Queue)
 backlog.extend(Queue)
+results.extend(Queue)
 object.finish(Queue, "queue", "kind")
 
 ---Get or create; returns at once.

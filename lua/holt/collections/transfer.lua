@@ -69,7 +69,7 @@ function actions.list(node, request)
   return must(node:objects())
 end
 
--- A view of a queue as a source of pieces: lists of paused tenants, of jobs, then of ids, in MessagePack.
+-- A view of a queue as a source of pieces: lists of paused tenants, of jobs, of ids, then of results, in MessagePack.
 local function in_pieces(view, about)
   local has_jobs, pauses = true, contents.paused_tenants(about)
   about.paused_tenants = nil
@@ -83,7 +83,8 @@ local function in_pieces(view, about)
       local jobs = has_jobs and contents.next_jobs(view) or nil
       has_jobs = jobs ~= nil
       local ids = not jobs and contents.next_ids(view) or nil
-      return (jobs or ids) and must(core.msgpack_encode({ jobs = jobs, ids = ids })) or "", false
+      local results = not (jobs or ids) and about.has_results and contents.next_results(view) or nil
+      return (jobs or ids or results) and must(core.msgpack_encode({ jobs = jobs, ids = ids, results = results })) or "", false
     end,
     close = function()
       view:close()
@@ -180,16 +181,24 @@ end
 
 function builders.create() end -- a command creates the objects that it names
 
-function builders.job(_, list, fields, body)
-  local code, args = contents.put_back(select(2, core.msgpack_decode(fields)), list.has_old_members)
-  table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
-end
-
 -- An operation that older members do not have, and that an import into their cluster does without.
 local function newer(list, ...)
   if not list.has_old_members then
     table.move({ 1, ... }, 1, 5, #list + 1, list)
   end
+end
+
+function builders.job(op, list, fields, body)
+  local _, job = core.msgpack_decode(fields)
+  local code, args = contents.put_back(job, list.has_old_members)
+  table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
+  for _, attempt in ipairs(job.history or {}) do
+    newer(list, op.recall, false, false, contents.recall(attempt))
+  end
+end
+
+function builders.result(op, list, fields, value)
+  newer(list, op.keep, false, value, contents.keep((select(2, core.msgpack_decode(fields)))))
 end
 
 function builders.remember(op, list, _, _, number, remember, _, id)

@@ -2,7 +2,8 @@
 --
 -- - The function returns: the job is done. It returns `nil, err` or raises an error: the job is tried again later.
 -- - It fails because the state is full: the job comes again, and the attempt does not count. Its writes may use the quota's reserve.
--- - The function waits: one task for all workers renews their leases, three times within the length of a lease.
+-- - The function waits or computes: the loop renews its lease (runtime/binding/renewal.c).
+-- - Further jobs are ready: one entry of the log acknowledges the job and leases the next one.
 -- - A lease is lost (the cluster cannot be reached in time): the function is canceled, because another worker may have the job.
 -- - The function outlasts the option `timeout`: it is canceled, and the attempt has failed.
 -- - Their scope drains: they take no further job, and finish those under way. At the end of a stop these functions are canceled, and their
@@ -12,6 +13,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local failures = require("holt.collections.failures")
 local hints = require("holt.script.hints")
 local jobs = require("holt.collections.job")
 local object = require("holt.collections.object")
@@ -21,16 +23,16 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
-local RENEWALS = 3 -- within one lease
 local PAUSE = 0.2 -- seconds after a failure
 local CANCEL_AGAIN = 1 -- seconds until a function that goes on after its time-out is canceled again
 local FULL_DELAY = 1 -- seconds until a job comes again that found the state full
 local LEAVING = 1 -- the most seconds for giving a job back
-local TOLD_EVERY = 60 -- seconds between two lines in the log about failures at one place
-local PLACES_MAX = 10 -- so many places within that time
+local LONG = 0.1 -- seconds; after a job that took longer, other queues of this process may ask first
+
+local is_news = failures.is_news
 
 ---@class holt.Workers
----@field private list table[] One record a worker: task, current, cancel, job, is_inside, is_canceled, due, lost_fence.
+---@field private list table[] One record a worker: task, current, cancel, renewal, job, is_inside, is_canceled, began, due, lost_fence.
 local Workers = {}
 Workers.__index = Workers
 
@@ -46,43 +48,33 @@ end
 
 -- Another worker may have this job: cancel the function.
 local function lose(worker, job)
-  if worker.lost_fence ~= job.fence then -- once for each lease
-    worker.lost_fence = job.fence
-    core.log("warn", ("%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it%s"):format(
-      job.queue.node.name, job.queue.name, job.id, job.is_lost and ", or the job was canceled" or ""))
-  end
+  worker.lost_fence = job.fence
+  job.is_over = worker.renewal:stop()
+  core.log("warn", ("%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it%s"):format(
+    job.queue.node.name, job.queue.name, job.id, job.is_over and ", or the job was canceled" or ""))
   interrupt(worker)
 end
 
-local function renew(worker, job)
-  local ok
-  repeat
-    ok = job:extend(nil, { timeout = math.max(0, job.ends - core.now()) })
-    if not ok and job:is_held() then
-      core.sleep(math.min(PAUSE, math.max(0, job.ends - core.now())))
-    end
-  until ok or not job:is_held()
-  worker.is_renewing = false
-  if not ok and worker.job == job and (job.is_lost or not job.is_over) then
-    lose(worker, job)
-  end
-end
-
-local function keep(self)
+-- A renewal opens `lost` when its lease has ended.
+local function watch_leases(self)
   while self.running > 0 do
-    self.changed:wait(self.visibility / RENEWALS)
-    self.changed:shut()
+    self.lost:wait()
+    self.lost:shut()
     for _, worker in ipairs(self.list) do
       local job = worker.job
-      if job and not job.is_over and not worker.is_renewing then
-        worker.is_renewing = true
-        core.go_quiet(renew, worker, job)
+      if job and not job.is_over and job.ends <= core.now() and worker.lost_fence ~= job.fence then
+        lose(worker, job)
       end
     end
   end
 end
 
--- Cancel the functions that outlast the option `timeout`.
+local function release(worker)
+  worker.job = nil
+  worker.renewal:stop()
+end
+
+-- Cancel the functions that wait beyond the option `timeout`; core.limit_run does it for those that compute.
 local function limit_runs(self)
   while self.running > 0 do
     local now, next_due = core.now(), core.now() + (self.timeout or math.huge)
@@ -99,12 +91,8 @@ local function limit_runs(self)
 end
 
 -- The stored options of the queue may have changed since the last job.
-local function follow_policy(self, job)
+local function follow_policy(self)
   local timeout = self.own_timeout or self.queue.policy.timeout
-  if job.visibility < self.visibility then
-    self.visibility = job.visibility
-    self.changed:open()
-  end
   if timeout ~= self.timeout then
     self.timeout = timeout
     self.limit_changed:open()
@@ -113,12 +101,12 @@ end
 
 --- One job ------------------------------------------------------------------------------------------------------------
 
--- Report the result, while the lease is valid.
+-- Report the outcome, while the lease is valid. `why` is the error, or the result of a job that is done.
 local function settle(job, is_done, why)
   repeat
     local ok, err
     if is_done then
-      ok, err = jobs.ack(job)
+      ok, err = jobs.ack(job, job.is_kept and { result = why } or nil)
     elseif quota.is_refusal(why) then
       ok, err = jobs.give_back(job, nil, FULL_DELAY)
     else
@@ -131,20 +119,6 @@ local function settle(job, is_done, why)
       core.sleep(PAUSE)
     end
   until ok or not job:is_held()
-end
-
--- Whether the log gets a line about a failure at this place: a job that is tried again and again must not fill it.
-local function is_news(queue, place)
-  local now, told = core.now(), queue.failures_told
-  if not told or now >= told.since + TOLD_EVERY then
-    told = { since = now, count = 0, places = {} }
-    queue.failures_told = told
-  end
-  if told.places[place] or told.count >= PLACES_MAX then
-    return false
-  end
-  told.places[place], told.count = true, told.count + 1
-  return true
 end
 
 -- The function raised an error: each is an `error` event of the node; without listeners it is logged.
@@ -190,21 +164,41 @@ end
 -- Run the function: whether it returned, and its first two results or what it raised.
 local function call(self, worker, job)
   worker.is_inside, worker.is_canceled, worker.is_overdue = true, false, false
-  follow_policy(self, job)
-  worker.timeout, worker.due = self.timeout, core.now() + (self.timeout or math.huge)
+  follow_policy(self)
+  worker.timeout, worker.due = self.timeout, worker.began + (self.timeout or math.huge)
+  if worker.timeout then
+    core.limit_run(worker.due)
+  end
   jobs.by_task[worker.current] = job
   local has_returned, result, why = xpcall(self.f, worker.note_raised, job.body, job)
   worker.is_inside, jobs.by_task[worker.current] = false, nil
+  if worker.timeout and core.limit_run() then
+    worker.is_canceled, worker.is_overdue = true, true
+  end
   pieces.finish()
   if worker.is_canceled then
     pcall(core.sleep, 0) -- takes a cancellation that came too late for the function
   end
-  if has_returned and worker.is_canceled and not result and errors.is(why) and why.code == "canceled" then
+  if has_returned and not result and errors.is(why) and why.code == "canceled" and (worker.is_canceled or core.was_interrupted()) then
     return false, why -- as from `return pcall(…)`
   end
   return has_returned, result, why
 end
 
+-- Whether the function has computed until a stop ended it with this error.
+local function is_ended_by_signal(worker, err)
+  return core.was_interrupted() and not worker.is_canceled and errors.text(err):find("[canceled]", 1, true)
+end
+
+-- The results of a lease, once it is known whether a job was leased.
+local function certain(self, job, err)
+  if not job and err and err.outcome then
+    return err:outcome(self.queue.policy.visibility)
+  end
+  return job, err
+end
+
+-- Returns the next job, if the acknowledgement has brought one.
 local function run(self, worker, job)
   local has_returned, result, why = call(self, worker, job)
   local txn_error = job.txn_error or job.barrier_error
@@ -212,6 +206,7 @@ local function run(self, worker, job)
     result, why = nil, txn_error
   end
   local is_done = has_returned and not (result == nil and why ~= nil)
+  local is_cut = not is_done and (self.is_left or is_ended_by_signal(worker, has_returned and why or result))
   if not is_done and worker.is_overdue then
     has_returned, result = false, errors.new("timeout", ("it did not end within %g s (option 'timeout')"):format(worker.timeout))
   end
@@ -219,17 +214,31 @@ local function run(self, worker, job)
     tell_raised(self.queue, job, result)
   end
   if job.is_acknowledged and not is_done then
-    return tell_too_late(self.queue, job, has_returned and why or result)
+    tell_too_late(self.queue, job, has_returned and why or result)
+    return
   elseif job.is_over then -- the function has reported the result itself; or the lease is lost
     return
-  elseif not is_done and self.is_left then
-    return jobs.give_back(job, LEAVING)
+  elseif is_cut then
+    if not self.is_left then -- the drain has not named it
+      core.log("warn", ("%s: job %s of queue '%s' is given back: %s"):format(self.queue.node.name, job.id, self.queue.name,
+        core.error_text(has_returned and why or result)))
+    end
+    jobs.give_back(job, LEAVING)
+    return
   elseif has_returned and not is_done then
     tell_failed(self.queue, job, why)
   elseif has_returned and result == false then
     warn_of_false(self, why)
   end
-  settle(job, is_done, has_returned and why or result)
+  local following, err
+  if is_done and core.now() < worker.began + LONG and not self.is_over() then
+    following, err = certain(self, self.lease_after(job, result))
+  end
+  if not job.is_over then
+    settle(job, is_done, not is_done and has_returned and why or result)
+    return
+  end
+  return following, err
 end
 
 -- Log an error that affects all jobs only once.
@@ -240,18 +249,20 @@ local function complain(self, err)
   end
 end
 
-local function take_one(self, worker)
-  local job, err = self.lease(self.is_over)
-  if not job and err and err.outcome then -- the job may have been leased anyway
-    job, err = err:outcome(self.visibility)
-  end
-  if job and (self.is_over() or not jobs.is_held(job)) then
-    jobs.give_back(job, LEAVING)
-  elseif job then
+local function take_some(self, worker)
+  local job, err = certain(self, self.lease(self.is_over))
+  while job do
+    worker.began = core.now()
+    if worker.began >= job.ends or self.is_over() then
+      jobs.give_back(job, LEAVING)
+      return
+    end
     self.told, worker.job = nil, job
-    run(self, worker, job)
-    worker.job = nil
-  elseif err and not self.is_over() then
+    worker.renewal:start(job, jobs.ms(job.visibility), job.number, job.fence)
+    job, err = run(self, worker, job)
+    release(worker)
+  end
+  if err and not self.is_over() then
     complain(self, err)
     core.sleep(PAUSE)
   end
@@ -262,7 +273,7 @@ local function take_all(self, worker)
     core.sleep(PAUSE)
   end
   while not self.is_over() do
-    take_one(self, worker)
+    take_some(self, worker)
   end
 end
 
@@ -270,7 +281,7 @@ local function leave(self)
   self.running = self.running - 1
   if self.running == 0 then
     scope.remove(self)
-    self.changed:open()
+    self.lost:open()
     self.limit_changed:open()
   end
 end
@@ -281,7 +292,7 @@ local function work(self, worker)
   worker.current, worker.cancel = core.current(), core.canceler()
   repeat
     local ok, err = pcall(scope.as_work, take_all, self, worker)
-    worker.job = nil
+    release(worker)
     if not ok and not (errors.is(err) and err.code == "canceled") then
       complain(self, errors.is(err) and err or errors.new("internal", tostring(err)))
       pcall(core.sleep, PAUSE)
@@ -291,7 +302,7 @@ local function work(self, worker)
 end
 
 local function hire(self)
-  local worker = {}
+  local worker = { renewal = core.renewal(self.queue[1], self.lost) }
   function worker.note_raised(value)
     worker.job.raised = debug.traceback(nil, 2)
     return value
@@ -362,7 +373,7 @@ local WORKER = scope.kind({
     for _ = 1, formers[1] and 0 or self.count do
       hire(self)
     end
-    core.go_quiet(keep, self)
+    core.go_quiet(watch_leases, self)
     core.go_quiet(limit_runs, self)
   end,
   drain = stop_taking,
@@ -396,13 +407,14 @@ local WORKER = scope.kind({
 })
 
 ---@param queue holt.Queue
----@param settings { count: integer, visibility?: number, timeout?: number }
+---@param settings { count: integer, timeout?: number }
 ---@param f fun(body: any, job: holt.Job): ...
 ---@param lease fun(is_over: fun(): boolean): holt.Job|nil, holt.Error|nil Waits for a job, until is_over.
+---@param lease_after fun(finished: holt.Job, result: any): holt.Job|nil, holt.Error|nil It may acknowledge `finished`.
 ---@return holt.Workers
-function M.new(queue, settings, f, lease)
-  local self = setmetatable({ queue = queue, count = settings.count, visibility = settings.visibility or queue.policy.visibility, f = f,
-    own_timeout = settings.timeout, lease = lease, list = {}, running = 0, changed = core.gate(), limit_changed = core.gate() }, Workers)
+function M.new(queue, settings, f, lease, lease_after)
+  local self = setmetatable({ queue = queue, count = settings.count, own_timeout = settings.timeout, f = f, lease = lease,
+    lease_after = lease_after, list = {}, running = 0, lost = core.gate(), limit_changed = core.gate() }, Workers)
   function self.is_over()
     return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
   end

@@ -145,7 +145,9 @@ function core.object_close(box) end
 ---@param box holt.Box
 ---@param self any
 ---@param f function|nil
-function core.object_watch(box, self, f) end
+---@param most? integer Changes that may wait.
+---@param is_for_results? boolean Of a queue: in place of its items, "finish" tells the number of each job that leaves, as `old`.
+function core.object_watch(box, self, f, most, is_for_results) end
 
 ---@param box holt.Box
 ---@param value any
@@ -235,14 +237,43 @@ function core.command(node, timeout, is_silent, boxes, conditions, operations) e
 ---@return string|false|holt.Error bytes
 function core.object_apply(box, op, timeout, value, ...) end
 
----A reserve as by `object_apply`, or a pop as by `object_write`, for a caller that waits for items. The leader may decline it.
+---A pop as by `object_write`, for a caller that waits for items. The leader may decline it.
 ---@param box holt.Box
 ---@param op integer
 ---@param timeout number
----@param ... nil|integer|string nil, the numbers of the operation, then its texts.
 ---@return boolean|nil done
 ---@return any found
-function core.object_claim(box, op, timeout, ...) end
+function core.object_claim(box, op, timeout) end
+
+---A reserve for a caller that waits for jobs, alone or behind an acknowledgement. Alone the leader may decline it.
+---@param box holt.Box
+---@param timeout number
+---@param patience number The loop gives back a job that has waited so many seconds while other Lua computes.
+---@param dead? holt.Box The command creates this queue.
+---@param ... nil|integer|string For each operation its number, the bytes of its value or nil, its numbers, then its texts.
+---@return boolean|nil done Of the reserve.
+---@return string|boolean|holt.Error bytes True: the job was given back.
+---@return boolean? is_first_done
+function core.object_take(box, timeout, patience, dead, ...) end
+
+---The loop renews one lease at a time, also while Lua computes.
+---@class holt.Renewal
+local Renewal = {}
+
+---Renew a job, or a lock by its ticket, and keep `holder.ends` up to date, until `holder.is_over`.
+---@param holder { ends: number, is_over?: boolean }
+---@param milliseconds integer
+---@param number integer
+---@param fence? integer Of a job.
+function Renewal:start(holder, milliseconds, number, fence) end
+
+---@return boolean is_refused The cluster has said that the lease is lost.
+function Renewal:stop() end
+
+---@param box holt.Box Of a queue or a semaphore.
+---@param gate holt.Gate It opens when a lease is lost.
+---@return holt.Renewal
+function core.renewal(box, gate) end
 
 ---The numbers of C by group and name, such as `condition.absent`: see runtime/binding/constants.c.
 ---@type table<string, table<string, integer>>
@@ -344,6 +375,15 @@ function core.object_past(box, since, prefix) end
 ---@field age_ms? integer
 ---@field lease_ms? integer
 ---@field holder? integer
+---@field history? { ago_ms: integer, duration_ms: integer, is_running: boolean, node?: string, worker?: string, error?: string }[]
+
+---@class holt.StoredResult
+---@field state "pending"|"done"|"failed"|"unknown"
+---@field number integer
+---@field keep_ms integer
+---@field id? string
+---@field bytes? string Its value, in MessagePack.
+---@field error? string
 
 ---@class holt.QueueFigures
 ---@field name string Only from `queue_figures`.
@@ -354,6 +394,12 @@ function core.object_past(box, since, prefix) end
 ---@field leased integer
 ---@field failing integer
 ---@field failures integer
+---@field finished? integer This and the next five: see job_flow.c. A member of an earlier release gives none.
+---@field waits integer
+---@field waited_ms integer
+---@field runs integer
+---@field ran_ms integer
+---@field unattended_ms integer
 ---@field age_ms integer
 ---@field is_paused boolean
 ---@field pause_ms? integer Until the pause ends by itself.
@@ -367,6 +413,7 @@ function core.object_past(box, since, prefix) end
 ---@class holt.QueueView
 ---@field jobs fun(self: holt.QueueView, bytes: integer): holt.StoredJob[]|nil
 ---@field ids fun(self: holt.QueueView, bytes: integer): { id: string, number: integer, remember_ms: integer }[]|nil
+---@field results fun(self: holt.QueueView, bytes: integer): holt.StoredResult[]|nil
 ---@field close fun(self: holt.QueueView)
 
 ---@param node holt.Node
@@ -385,6 +432,10 @@ function core.queue_view(node, name, state) end
 ---@return holt.Error? err
 function core.queue_job(node, name, number, id) end
 
+---The outcome of that job, at a member; nil: there is neither the job nor its result.
+---@type fun(node: holt.Node, name: string, number: integer, id: string): holt.StoredResult|nil, holt.Error?
+function core.queue_result(node, name, number, id) end
+
 ---@param node holt.Node
 ---@param name string
 ---@param key string
@@ -398,6 +449,13 @@ function core.queue_first_of_key(node, name, key) end
 ---@return integer|nil ms For how long the queue still remembers the id; 0: it does not.
 ---@return holt.Error? err
 function core.queue_remembers(node, name, id) end
+
+---The histograms of a queue at a member.
+---@param node holt.Node
+---@param name string
+---@return { wait: table, run: table }|nil histograms
+---@return number[] bounds In seconds.
+function core.queue_times(node, name) end
 
 ---@param node holt.Node
 ---@param name string

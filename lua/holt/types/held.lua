@@ -21,10 +21,26 @@ local Job = {}
 function Job:is_held() end
 
 ---Report that the job is done: it is removed from the queue. `timeout`: the lease had already expired.
----@param options? { timeout?: number }
+---A queue with `keep` keeps the `result`. One that cannot be encoded or has more than 256 KiB is left out, with a warning.
+---@param options? { result?: any, timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
 function Job:ack(options) end
+
+---Give the job back for so many seconds; this attempt does not count. What a function of `work` returns afterwards means nothing.
+---@param seconds number
+---@param options? { timeout?: number }
+---@return true|nil ok
+---@return holt.Error? err timeout, no_quorum, unknown, closed
+function Job:snooze(seconds, options) end
+
+---Make a dead letter of the job now, whatever attempts it has left; in NAME.dead if the queue names no other. What a function of
+---`work` returns afterwards means nothing.
+---@param why? any
+---@param options? { timeout?: number }
+---@return true|nil ok
+---@return holt.Error? err timeout, no_quorum, unknown, closed, wrong_kind, option_conflict, wrong_version
+function Job:fail(why, options) end
 
 ---Report a failure: the job is tried again after `delay` seconds, by default those of the queue's `backoff`. After its last attempt it
 ---becomes a dead letter.
@@ -82,6 +98,23 @@ function Job:detach() end
 ---@field delay number|nil Seconds that are left of its delay or back-off.
 ---@field at number|nil The time of day that it waits for.
 ---@field lease number|nil Seconds that are left of its lease.
+---@field holder string|nil The node that has its lease; after a slash the worker, if that gave a name.
+---@field history holt.Attempt[]|nil Its last five attempts, the oldest first, with the one under way.
+
+---One attempt of a job.
+---@class holt.Attempt
+---@field node string|nil The member or client that reserved the job.
+---@field worker string|nil The option `worker` of that reserve.
+---@field started number Seconds since 1970. Too late by the time for which the cluster was down since.
+---@field duration number Seconds; so far, if it is under way.
+---@field error string|nil The first 200 bytes of why it failed.
+
+---How a job has ended, as `queue:results` tells it.
+---@class holt.JobResult
+---@field id string|integer As it was asked for.
+---@field state "done"|"failed"|"pending"|"unknown" "failed": dead or canceled. "unknown": there is neither the job nor its result.
+---@field result any
+---@field error string|nil Why it has failed; or why a job that is done has lost its result.
 
 ---What `queue:counts` gives. For one tenant it has the states, `failing` and `is_paused`.
 ---@class holt.JobCounts
@@ -94,6 +127,11 @@ function Job:detach() end
 ---@field dead integer Its dead letters, in any queue.
 ---@field failing integer Jobs whose last attempt failed, and that get another one. Each also counts in its state.
 ---@field failures integer Failed attempts. This member counts them from when it loaded or cleared the queue.
+---@field finished? integer Jobs that were acknowledged or popped, since this member started or got a snapshot.
+---@field waits? { count: integer, seconds: number } Since then: how often a job was taken, and the sum of the times for which it was ready.
+---@field runs? { count: integer, seconds: number } Since then: how many leases have ended, and the sum of their durations.
+---@field unattended? number Seconds for which jobs have been free to take, while no worker in the cluster took or held one.
+---@field idle_workers? integer Workers that wait for a job at this member or its clients. Only in a member's `status()` and `queues()`.
 ---@field oldest number The highest `age` of a job in the queue, to within a second; 0 if none has one.
 ---@field last_error string|nil Why the last failed attempt failed.
 ---@field is_paused boolean

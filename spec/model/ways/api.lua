@@ -133,9 +133,10 @@ form("reserve", "job_reserve", function(s) return post("queues", "reserve", s, {
       attempts = job.attempts, error = job.error, tenant = job.tenant }, "body", "key error tenant")
   end) })
 end)
-for _, op in ipairs({ "ack", "nack", "extend" }) do
+for _, op in ipairs({ "ack", "nack", "snooze", "fail", "extend" }) do
   form(op, "job_" .. op, function(s)
-    return post("queues", op, s, { leases = { s.lease.text.value }, error = s.error, delay = s.delay,
+    return post("queues", op, s, { leases = { s.lease.text.value }, error = s.error, delay = s.delay, seconds = s.seconds,
+      results = s.result ~= nil and { s.result } or nil,
       visibility = op == "extend" and HOUR or nil })
   end, held({ lost = values.EMPTY }))
 end
@@ -151,6 +152,9 @@ end
 
 form("job", "job_get", function(s) return { "GET", ("/queues/%s/job"):format(s.name), { job = s.id, stale = s.is_local } } end, steered,
   { needs_object = true, fits = function(s) return type(s.id) == "string" end })
+form("result", "job_results", function(s) return post("queues", "results", s, { ids = { s.id } }) end, function(o, s)
+  return ok({ results = { with({ id = s.id, state = o.state, result = o.result, error = o.error }, "result error") } })
+end)
 form("jobs", "job_list", function(s)
   return { "GET", ("/queues/%s/jobs"):format(s.name), { state = s.state, count = s.limit, stale = s.is_local } }
 end, function(o) return ok({ jobs = list(o.jobs, info), has_more = o.has_more }) end, { needs_object = true })

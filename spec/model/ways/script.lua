@@ -119,7 +119,13 @@ end, function(o)
   return { job and { id = job.id, key = job.key, body = job.body, attempts = job.attempts, error = job.error, fence = job.lease.fence,
     tenant = job.tenant } }
 end)
-form("ack", function(s) return ("held[%d]:ack()"):format(s.lease.slot) end, finished)
+form("ack", function(s) return ("held[%d]:ack(%s)"):format(s.lease.slot, text({ result = s.result })) end, finished)
+form("snooze", function(s) return ("held[%d]:snooze(%d)"):format(s.lease.slot, s.seconds) end, finished)
+form("fail", function(s) return ("held[%d]:fail(%q)"):format(s.lease.slot, s.error) end, finished)
+form("result", function(s) return call(s, "result", s.id, read(s)) end, function(o)
+  return o.state == "done" and { true, o.result } or o.state == "failed" and { false, o.error }
+    or M.failure(o.state == "pending" and "timeout" or "not_found")
+end)
 form("extend", function(s) return ("held[%d]:extend(%d)"):format(s.lease.slot, HOUR) end, finished)
 form("nack", function(s) return ("held[%d]:nack(%s)"):format(s.lease.slot, text({ delay = s.delay, error = s.error })) end, finished)
 form("cancel", function(s) return call(s, "cancel", s.id) end, done)

@@ -1,5 +1,6 @@
 --- Jobs and the counts of queues, in words for a terminal.
 -- @module holt.cli.lib.jobs
+local backlog = require("holt.collections.backlog")
 local json = require("holt.json")
 local show = require("holt.util.show")
 
@@ -23,6 +24,14 @@ function M.span(seconds)
     end
   end
   return ("%.0f s"):format(seconds)
+end
+
+---The mean of some times, if there are any.
+---@param times? { count: integer, seconds: number }
+---@return string|nil
+function M.mean(times)
+  local mean = times and times.count > 0 and times.seconds / times.count
+  return mean and (mean < 2 and ("%.0f ms"):format(1000 * mean) or M.span(mean)) .. " on average" or nil
 end
 
 ---The state of a job in words, with the time that belongs to it.
@@ -54,6 +63,15 @@ function M.line(job, state, is_labeled)
   return table.concat(words, "  ")
 end
 
+---An attempt on one line: start, duration, node and worker, error.
+---@param attempt holt.Attempt
+---@return string
+function M.attempt(attempt)
+  return ("%s  %.3f s  %s%s%s"):format(os.date("!%Y-%m-%dT%H:%M:%SZ", math.floor(attempt.started)), attempt.duration,
+    M.text(attempt.node or "?"), attempt.worker and "/" .. M.text(attempt.worker) or "",
+    attempt.error and "  " .. M.text(attempt.error) or "")
+end
+
 ---The figures of a queue that its counts by state do not show, as a list of phrases.
 ---@param counts holt.JobCounts
 ---@return string[]
@@ -61,6 +79,9 @@ function M.notes(counts)
   local notes = { counts.resumes_in and "paused for " .. M.span(counts.resumes_in) or counts.is_paused and "paused" or nil }
   if (counts.failing or 0) > 0 then
     notes[#notes + 1] = ("%d failing"):format(counts.failing)
+  end
+  if backlog.lacks_worker(counts) then
+    notes[#notes + 1] = "no worker for " .. M.span(counts.unattended)
   end
   return notes
 end

@@ -1,8 +1,10 @@
 --- The tasks of a client's handle that wait for items of its queue: holt.collections.line without the queue's changes.
 --
 -- - One question to the member stands for all waiting tasks. Its reply is a grant of turns, for those that have waited longest.
+-- - The number of waiting tasks has changed: the question is asked anew within RECOUNT, because the member counts idle workers by it.
 -- - The last turn of a grant has ended: the member is told, and gives what is left to other clients.
 -- - The last claim got an item: the next task claims without a turn.
+-- - A job came while Lua computed: the line asks for one turn at a time, and for one more with each job.
 -- - The member refuses the question: each task gets a turn after a pause, and its claim says what is wrong.
 -- @module holt.collections.client.line
 local ask = require("holt.collections.client.ask")
@@ -13,6 +15,7 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local PATIENCE = 3600 -- seconds until the question is asked anew
+local RECOUNT = 1 -- seconds
 local PAUSE = 0.2 -- seconds after a refusal
 local AHEAD = 0.1 -- seconds of a rate that one grant may have
 
@@ -25,10 +28,13 @@ local serial = 0
 ---@field package next_slot number When the rate allows the next claim.
 ---@field package waiters holt.WaitQueue
 ---@field package is_busy boolean
----@field package asking? { task: holt.Task, id?: integer } The open question.
+---@field package width number The most turns of one grant.
+---@field package asking? holt.Asking The open question.
 ---@field package offer? holt.Grant Of the task that has just left `wait`.
 local Line = {}
 Line.__index = Line
+
+---@alias holt.Asking { task: holt.Task, id?: integer, count?: integer, recount?: holt.Task }
 
 ---Closing it ends one of its turns.
 ---@class holt.Grant
@@ -58,7 +64,7 @@ end
 Grant.__close = end_turn
 
 ---@param self holt.ClientLine
----@param asking { id?: integer }
+---@param asking holt.Asking
 local function ask_for_turns(self, asking)
   local node = self.queue.node
   if not self.is_rarely_used then -- or each job that meets a fresh client would wait for a session
@@ -66,8 +72,9 @@ local function ask_for_turns(self, asking)
   end
   while self.asking == asking and self.waiters.first do
     serial = serial + 1
-    asking.id = serial
-    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, self.waiters.count)
+    asking.id, asking.count = serial, self.waiters.count
+    local wanted = math.min(self.waiters.count, self.width)
+    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, wanted, asking.count)
     if (count or 0) == 0 and not (err and err.code == "timeout") then
       core.sleep(PAUSE)
       count = self.waiters.count
@@ -82,21 +89,66 @@ local function ask_for_turns(self, asking)
   end
 end
 
+---@param line holt.ClientLine
+local function begin_asking(line)
+  line.asking = {}
+  line.asking.task = core.go_quiet(ask_for_turns, line, line.asking)
+end
+
+---@param line holt.ClientLine
+---@param asking holt.Asking
+local function withdraw(line, asking)
+  line.asking = nil
+  asking.task:cancel()
+  if asking.recount then
+    asking.recount:cancel()
+  end
+  if asking.id then -- a grant may be on its way
+    tell_finished(line, asking.id, 0)
+  end
+end
+
+---@param line holt.ClientLine
+---@param asking holt.Asking
+local function recount(line, asking)
+  core.sleep(RECOUNT)
+  asking.recount = nil
+  if line.asking == asking and asking.count ~= line.waiters.count then
+    withdraw(line, asking)
+    begin_asking(line)
+  end
+end
+
+-- A task begins or ends to wait beside others.
+---@param line holt.ClientLine
+---@param asking holt.Asking
+local function recount_soon(line, asking)
+  if asking.count and not asking.recount and line.rate >= 0 then
+    asking.recount = core.go_quiet(recount, line, asking)
+  end
+end
+
 -- Withdraw the question once no task waits.
 ---@param line holt.ClientLine
 local function leave(line)
-  local asking = line.asking
-  if asking and not line.waiters.first then
-    line.asking = nil
-    asking.task:cancel()
-    if asking.id then -- a grant may be on its way
-      tell_finished(line, asking.id, 0)
-    end
+  if line.asking then
+    (line.waiters.first and recount_soon or withdraw)(line, line.asking)
   end
 end
 
 ---The member watches the queue, so changes that listeners hear wake no task.
 function Line.wake() end
+
+---Whether a task would claim without a wait.
+---@return boolean
+function Line:is_open()
+  return self.is_busy
+end
+
+---The process could not begin a job that it had taken.
+function Line:narrow()
+  self.width = 1
+end
 
 ---Wake the tasks whose wait is over.
 function Line:wake_all()
@@ -116,9 +168,10 @@ function Line:wait(deadline, is_over)
     return true
   end
   local _ <close> = defer(leave, self)
-  if not self.asking then
-    self.asking = {}
-    self.asking.task = core.go_quiet(ask_for_turns, self, self.asking)
+  if self.asking then
+    recount_soon(self, self.asking)
+  else
+    begin_asking(self)
   end
   local grant = self.waiters:wait(deadline, { is_over = is_over })
   if grant and not self.queue.closed and not (is_over and is_over()) and core.now() < deadline then
@@ -151,6 +204,7 @@ function Line:attempt(take, visibility, timeout, may_wait, has_waited)
   end
   local item, found = take(queue, visibility, timeout, may_wait)
   self.is_busy = item and (self.rate < 0 or queue.policy.interval == 0) or false
+  self.width = item and self.width + 1 or self.width
   if turn and item then
     turn.held_back = nil
   elseif turn and type(found) == "number" and found > 0 then
@@ -163,8 +217,8 @@ end
 ---@param rate integer Jobs in a thousand seconds, unless the queue has stored options; 0: no limit; -1: the line is for `pop`.
 ---@return holt.ClientLine
 function M.new(queue, rate)
-  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, is_rarely_used = false,
-    next_slot = 0 }, Line)
+  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, width = math.huge,
+    is_rarely_used = false, next_slot = 0 }, Line)
 end
 
 return M

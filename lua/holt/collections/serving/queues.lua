@@ -2,12 +2,15 @@
 -- or their tenant is at its limit, and none faster than its rate. The other side is holt.collections.client.line.
 -- @module holt.collections.serving.queues
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local desks = require("holt.collections.serving.desk")
+local tables = require("holt.util.tables")
 local values = require("holt.collections.queue_values")
 
 local M = { now = {}, later = {} }
 
 local POP = -1 -- in place of a rate: a pause does not hold these waiters back
+local IDLE_MAX = 1000000 -- workers that one question counts as
 local PAUSED = core.constants.place.paused
 local BURST = 0.1 -- seconds: the share of a rate that may be granted at once
 
@@ -51,17 +54,42 @@ local RULES = {
   end,
 }
 
+---@type table<holt.Node, table<string, integer>>
+local idle = setmetatable({}, { __mode = "k" })
+
+---@param node holt.Node
+---@param name string
+---@param step integer
+local function count_idle(node, name, step)
+  idle[node] = idle[node] or {}
+  local count = (idle[node][name] or 0) + step
+  idle[node][name] = count ~= 0 and count or nil
+end
+
+---How many workers of clients wait at this member for a job, by the name of the queue. The table is new.
+---@param node holt.Node
+---@return table<string, integer>
+function M.idle_workers(node)
+  return tables.merged(idle[node] or {})
+end
+
 ---Wait for up to `wanted` turns; returns how many.
 ---@param asker holt.Asker
 ---@param name string
 ---@param rate integer
 ---@param id integer
 ---@param wanted integer
+---@param waiting? integer How many tasks of the client wait. Default `wanted`.
 ---@return integer
-function M.later.wait(asker, name, rate, id, wanted)
+function M.later.wait(asker, name, rate, id, wanted, waiting)
   desks.check_count(rate, POP)
   desks.check_count(wanted, 1)
-  return desks.open(asker, RULES, name, rate, { rate = rate, interval = 0 }):wait(asker, id, wanted)
+  desks.check_count(waiting or wanted, 1)
+  local desk = desks.open(asker, RULES, name, rate, { rate = rate, interval = 0 })
+  local workers = rate ~= POP and math.min(waiting or wanted, IDLE_MAX) or 0
+  count_idle(asker.node, name, workers)
+  local _ <close> = defer(function() count_idle(asker.node, name, -workers) end)
+  return (desk:wait(asker, id, wanted))
 end
 
 ---@param asker holt.Asker

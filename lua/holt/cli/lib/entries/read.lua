@@ -38,7 +38,8 @@ for sort, names in pairs({
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
-  job = "item* priority key* group* id* tenant* remember delay at number state attempts age from* error* traceback*",
+  job = "item* priority key* group* id* tenant* remember delay at number state attempts age from* error* traceback* history",
+  result = "ended keep id* result* failed error*",
   id = "remembered* number remember",
   pause = "paused_tenant* seconds",
 }) do
@@ -226,6 +227,17 @@ end
 ---@private
 ---@param line table
 ---@return string[]
+function Reader:result(line)
+  self:name_unknown(line, "result")
+  local number = option(line, "ended", "number") or wrong('"ended" is the number of a job')
+  local kept = { number = number, keep = option(line, "keep"), failed = switch(line, "failed"), id = option(line, "id"),
+    error = option(line, "error") }
+  return { pack("result", core.msgpack_encode(kept), has(line, "result") and bytes(line, "result", core.constants.codec.msgpack) or "") }
+end
+
+---@private
+---@param line table
+---@return string[]
 function Reader:paused_tenant(line)
   self:name_unknown(line, "pause")
   local tenant = option(line, "paused_tenant", "tenant") or wrong('"paused_tenant" is the name of a tenant')
@@ -243,7 +255,7 @@ function Reader:job(line, of)
   for _, name in ipairs(contents.JOB_FIELDS) do
     job[name] = option(line, name)
   end
-  job.key, job.state = option(line, "group", "key") or job.key, nil
+  job.key, job.state, job.history = option(line, "group", "key") or job.key, nil, option(line, "history")
   local remember = option(line, "remember")
   if job.at and job.delay then
     self.warn('"at" is ignored beside "delay"')
@@ -257,7 +269,8 @@ function Reader:job(line, of)
     end
     self.ids[job.id], remember = true, remember or contents.REMEMBER
   end
-  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.tenant)
+  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.tenant
+    or job.history)
   if is_put and not next(job) then
     return { pack("push", nil, body) }
   elseif is_put and (not job.id or remember == contents.REMEMBER) then
@@ -304,6 +317,8 @@ function Reader:parse(text)
     return self:entry(line, of)
   elseif has(line, "remembered") and not has(line, "item") then
     return self:remembered(line)
+  elseif has(line, "ended") and not has(line, "item") then
+    return self:result(line)
   elseif has(line, "paused_tenant") and not has(line, "item") then
     return self:paused_tenant(line)
   end
