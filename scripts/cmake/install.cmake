@@ -22,7 +22,7 @@ install(FILES ${TEXTS}/_holt DESTINATION ${HOLT_ZSHDIR})
 install(FILES ${TEXTS}/holt.fish DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d)
 install(FILES scripts/packaging/holt@.service DESTINATION lib/systemd/system)
 install(FILES README.md CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR})
-install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*_spec.lua" EXCLUDE
+install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*_spec.lua" EXCLUDE PATTERN __pycache__ EXCLUDE
         PATTERN "*.sh" PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr") # it may write to /etc, but not over settings that are there

@@ -3,6 +3,7 @@
 -- A block says by its language what it is:
 --   lua, proto   with a first line "-- NAME.lua", a file to save; "-- NAME.lua: more" belongs to its end. Other Lua is pasted at the
 --                prompt of the node n1
+--   python, js   a file to save, with a first line "# NAME.py" or "// NAME.mjs"
 --   sh           commands. `holt run` and `holt up` go on in a terminal of their own. Of lines like `scripts/test` only the file is
 --                looked for: they build what the specs run on
 --   text         what the commands before it print, or a program that goes on
@@ -47,6 +48,7 @@ function M.blocks(path)
       open.text = table.concat(open, "\n") .. "\n"
       open.reason = open.text:match("^[-#/]+ not run: ([^\n]+)") or open.language == "sh" and reason or nil
       open.file, open.is_more = open.text:match("^[-/]+ ([%w_/]+%.%w+)(:?)")
+      open.file = open.file or open.text:match("^# ([%w_]+%.py)\n")
       open.is_more = open.is_more == ":"
       list[#list + 1], open = open, nil
     elseif language then

@@ -215,6 +215,20 @@ describe("the HTTP API", function()
       assert.equal(1, job.attempts)
     end)
 
+    it("forgets an Idempotency-Key after the seconds of Idempotency-TTL", function()
+      for path, body in pairs { ["/queues/brief/jobs"] = '{"jobs":[{"body":1}]}', ["/counters/brief/add"] = '{"amount":1}' } do
+        local function send_it()
+          return ok("a", "POST", path, body, { ["Idempotency-Key"] = path, ["Idempotency-TTL"] = "1" })
+        end
+        local first = send_it()
+        test.wait_until("the request runs again", function()
+          local again = send_it()
+          return again.value ~= first.value or again.ids and again.ids[1] ~= first.ids[1]
+        end)
+        refused(400, "at most 3600", "a", "POST", path, body, { ["Idempotency-Key"] = "long", ["Idempotency-TTL"] = "3601" })
+      end
+    end)
+
     it("does a repeated request once, at any member", function()
       local function twice(path, body, method)
         local key = holt.uuid.v4()

@@ -12,6 +12,7 @@ local M = {}
 ---@field is_shell? boolean The node's own user, by a verb or a method: holt's own names are open, and fields have no limits.
 ---@field timeout? number It replaces that of the handles.
 ---@field key? string Names the request in the whole cluster, if it may be repeated.
+---@field key_ttl? integer Seconds for which `key` is remembered.
 ---@field fingerprint? string A digest of the request; it goes with `key`.
 ---@field wait_max? number
 ---@field watch? fun(leave: function): table Calls `leave` when the caller has gone, until the result is closed.

@@ -13,6 +13,7 @@ local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local must = require("holt.util.must")
+local schema = require("holt.api.schema")
 local uuid = require("holt.uuid")
 
 local M = {}
@@ -21,6 +22,8 @@ local REMEMBER = 3600 -- seconds
 local RECORDS = { key_codec = "raw", codec = "raw", ttl = REMEMBER }
 local REPEATED = {} -- raised by `commit`
 local fail = calls.fail
+
+M.TTL = schema.integer("For so many seconds the key is remembered. Default: an hour.", 1, REMEMBER)
 
 ---@param call holt.api.Call
 ---@return any map
@@ -70,7 +73,7 @@ function M.commit(call, handle, answer, body)
   local ok, result = call.node:txn(function(t)
     if key then
       t:expect(records, key, false)
-      t:set(records, key, record(call, { answer = answer }))
+      t:set(records, key, record(call, { answer = answer }), { ttl = call.caller.key_ttl })
     end
     body(t)
     return t
@@ -114,7 +117,7 @@ end
 ---@param answer table
 function M.amend(call, answer)
   settle(call.node, function()
-    return records_of(call):set(call.caller.key, record(call, { answer = answer }))
+    return records_of(call):set(call.caller.key, record(call, { answer = answer }), { ttl = call.caller.key_ttl })
   end)
 end
 
@@ -167,7 +170,7 @@ function M.run(call, request, answer)
   elseif withdraw and (ok or errors.is(result) and result.code ~= "canceled") then
     local bytes = record(call, ok and { answer = result } or { error = jsonable.error(result) })
     settle(call.node, function()
-      return records_of(call):set(call.caller.key, bytes)
+      return records_of(call):set(call.caller.key, bytes, { ttl = call.caller.key_ttl })
     end)
   end
   return ok and result or error(result, 0)

@@ -4,6 +4,7 @@ local api = require("holt.api")
 local core = require("holt.core")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local once = require("holt.api.once")
 local places = require("holt.api.places")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
@@ -14,6 +15,7 @@ local FAILURE = { ["application/json"] = { schema = { ["$ref"] = "#/components/s
 local KEY_ERRORS = { invalid = 422, unknown = 409, again = 503, full = 503 } -- of a request with an Idempotency-Key
 local IDEMPOTENCY_KEY = { name = "Idempotency-Key", ["in"] = "header", schema = { type = "string", minLength = 1, maxLength = 255 },
   description = "A new text for each request, such as a UUID. For an hour, a repeat with it at any member does not run again." }
+local IDEMPOTENCY_TTL = { name = "Idempotency-TTL", ["in"] = "header", schema = once.TTL, description = once.TTL.description }
 
 ---A response for each status with which the operation can fail; `x-codes` lists its codes.
 ---@param operation holt.api.Operation
@@ -61,6 +63,7 @@ local function describe(operation, method, fields)
     end
   end
   parameters[#parameters + 1] = method ~= "GET" and IDEMPOTENCY_KEY or nil
+  parameters[#parameters + 1] = method ~= "GET" and IDEMPOTENCY_TTL or nil
   local body = schema.object(properties, table.unpack(required))
   body.additionalProperties = false
   return {

@@ -14,6 +14,7 @@ local errors = require("holt.errors")
 local events = require("holt.http.events")
 local jsonable = require("holt.util.jsonable")
 local must = require("holt.util.must")
+local once = require("holt.api.once")
 local origins = require("holt.http.origins")
 local places = require("holt.api.places")
 local responses = require("holt.http.response")
@@ -106,6 +107,17 @@ local function read_fields(operation, fields, request)
   return tables.assign(found, request.params)
 end
 
+---@param text string The header Idempotency-TTL.
+---@return integer
+local function read_key_ttl(text)
+  local seconds = schema.from_text(text, once.TTL)
+  local problem = schema.problem(seconds, once.TTL, "Idempotency-TTL")
+  if problem then
+    refuse(400, "invalid", problem)
+  end
+  return seconds
+end
+
 ---@param door holt.api.Door
 ---@param request any
 ---@param connection holt.HttpConnection
@@ -145,6 +157,7 @@ local function caller_of(door, request, connection)
   elseif key then
     local headers = request.headers
     caller.key = crypto.sha256((token and token.name or "") .. "\0" .. key):sub(1, 16)
+    caller.key_ttl = headers["idempotency-ttl"] and read_key_ttl(headers["idempotency-ttl"])
     caller.fingerprint = crypto.sha256(table.concat({ request.method, request.target, headers["if-match"] or "",
       headers["if-none-match"] or "", request.body }, "\n")):sub(1, 8)
   end

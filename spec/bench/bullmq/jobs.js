@@ -1,9 +1,13 @@
 // Jobs of one Node.js process that both puts and does them, for scripts/bench.
 //
-//   node jobs.js SECONDS http|bullmq PORT PUT[xTAKE]...
+//   node jobs.js SECONDS library|http|bullmq PORT PUT[xTAKE]...
 //
 // Both systems have 64 jobs being put and 64 being done at a time. A put carries PUT jobs. Over HTTP a reserve and an ack carry up to
 // TAKE (64); BullMQ takes its next job in the command that finishes the last. A job counts when the server has confirmed its end.
+// holt's library takes one job in each call, and does not tell of that confirmation: a job counts when its handler has ended, at most 128
+// jobs earlier, and the queue must be empty in the end. `cpu` and `server_cpu` are the processor time for a job, in this process and in
+// the processes that the variable SERVERS names.
+const { readFileSync } = require("node:fs");
 const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
 
@@ -17,6 +21,25 @@ const several = (count, f) => Promise.all(Array.from({ length: count }, f));
 
 async function handle(body) {
   if (body !== BODY) throw new Error(`a job has the body ${body}`);
+}
+
+function processorMicroseconds() {
+  const { user, system } = process.cpuUsage();
+  const ticks = (pid) => readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ").slice(11, 13).reduce((a, b) => +a + +b);
+  return { cpu: user + system, server_cpu: (process.env.SERVERS?.split(" ") ?? []).reduce((sum, pid) => sum + ticks(pid) * 1e4, 0) };
+}
+
+async function withLibrary(_, run) {
+  const { connect } = await import("../../../examples/languages/node/holt.mjs");
+  const queue = connect(`http://127.0.0.1:${port}`).queue("jobs");
+  const worker = queue.work((job) => handle(job.body).then(() => void run.done++), { workers: AT_ONCE });
+  return {
+    put: () => queue.put(BODY),
+    async close() {
+      await worker.close();
+      if ((await queue.client.request("GET", "/queues/jobs/jobs")).jobs.length > 0) throw new Error("jobs were not acknowledged");
+    },
+  };
 }
 
 function overHttp(batch, run, take) {
@@ -60,7 +83,7 @@ function withBullmq(batch, run) {
 async function measure(size) {
   const [batch, take = AT_ONCE] = size.split("x").map(Number);
   const run = { put: 0, done: 0, isOver: false, isDrained: false };
-  const client = (system === "http" ? overHttp : withBullmq)(batch, run, take);
+  const client = await { library: withLibrary, http: overHttp, bullmq: withBullmq }[system](batch, run, take);
   const producers = several(Math.ceil(AT_ONCE / batch), async () => {
     while (!run.isOver) {
       run.put += batch;
@@ -69,9 +92,10 @@ async function measure(size) {
     }
   });
   await sleep(WARM_UP * 1000);
-  const [before, began] = [run.done, performance.now()];
+  const [before, began, used] = [run.done, performance.now(), processorMicroseconds()];
   await sleep(seconds * 1000);
   const value = Math.round((run.done - before) / (performance.now() - began) * 1000);
+  const costs = Object.entries(processorMicroseconds()).map(([metric, total]) => [metric, (total - used[metric]) / (run.done - before)]);
   run.isOver = true;
   const watchdog = setTimeout(() => { throw new Error(`${run.put} jobs were put, and ${run.done} done`); }, 20000);
   await producers;
@@ -79,12 +103,14 @@ async function measure(size) {
   run.isDrained = true;
   await client.close();
   clearTimeout(watchdog);
-  console.log(JSON.stringify({ workload: `node_${system}_by_${size}`, metric: "jobs", value, unit: "jobs/s" }));
+  const workload = `node_${system}_by_${size}`;
+  console.log(JSON.stringify({ workload, metric: "jobs", value, unit: "jobs/s" }));
+  for (const [metric, cost] of costs) console.log(JSON.stringify({ workload, metric, value: Math.round(cost), unit: "us" }));
 }
 
 (async () => {
   for (const size of sizes) {
     if (!/^[1-9]\d*(x[1-9]\d*)?$/.test(size)) throw new Error(`a size is PUT or PUTxTAKE, such as 64 or 1x1, not '${size}'`);
-    if (system === "http" || !size.includes("x")) await measure(size);
+    if ({ library: size === "1", http: true, bullmq: !size.includes("x") }[system]) await measure(size);
   }
 })();

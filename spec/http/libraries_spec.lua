@@ -1,0 +1,244 @@
+-- The libraries for Python and Node, at real members. The body of a job tells the handlers of spec/http/libraries what to do.
+local holt = require("holt")
+local keys = require("spec.helper.keys")
+local pages = require("spec.helper.pages")
+local test = require("holt.test")
+
+local PATIENCE = require("holt.test.waiting").timeout
+local DRIVERS = { Python = { "python3", "spec/http/libraries/driver.py" }, Node = { "node", "spec/http/libraries/driver.mjs" } }
+local MEMBER = [[
+  node = require("holt").node { cluster = { members = %d } }
+  node:http { listen = "127.0.0.1:" .. %d + tonumber(node.name:sub(2)) - 1, api = true, %s }
+  function left(name)
+    local counts = assert(node:queue(name):counts { linearizable = true })
+    return counts.ready + counts.leased + counts.delayed + counts.waiting
+  end
+]]
+
+-- Members n1, n2 …, and their URLs.
+local function start_members(count, http_options)
+  local port, names, urls = test.free_ports(count), {}, {}
+  for i = 1, count do
+    names[i], urls[i] = "n" .. i, "http://127.0.0.1:" .. port + i - 1
+  end
+  local script = test.write("member" .. port .. ".lua", MEMBER:format(count, port, http_options or ""))
+  local nodes = test.up({ script = script, nodes = require("holt.topology").mesh(names) }, { options = { data = test.folder() .. "/" .. port } })
+  return nodes, table.concat(urls, ",")
+end
+
+for language, driver in pairs(DRIVERS) do
+  local nodes, env
+
+  local function start(command, queue, options)
+    return test.program { driver[1], driver[2], command, queue, options and holt.json.encode(options) or "{}", input = true,
+      env = { PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = "1", HOLT_URL = env.url, HOLT_TOKEN = env.token or false,
+        HOLT_CA = env.ca or false } }
+  end
+
+  -- One call for each item, all at once. Each gives `value`, or `code` and `message`.
+  local function call(command, queue, items, options)
+    local program = start(command, queue, options)
+    program:write(holt.json.encode(items))
+    program:close_input()
+    assert.equal(0, (program:wait(2 * PATIENCE)), program:output())
+    return holt.json.decode(program:output("stdout"))
+  end
+
+  local function open(queue, options)
+    nodes.n1:eval(("assert(node:queue(%q):configure { keep = 600, %s })"):format(queue, options or ""))
+  end
+
+  local function put(queue, id, body)
+    nodes.n1:eval(("assert(node:queue(%q):put(holt.json.decode(%q), { id = %q }))"):format(queue, holt.json.encode(body), id))
+  end
+
+  local function result(queue, id)
+    return call("result", queue, { id }, { wait = PATIENCE })[1]
+  end
+
+  describe("the library for " .. language, function()
+    setup(function()
+      env = {}
+      nodes, env.url = start_members(1)
+    end)
+
+    it("gives each job the outcome that its handler chooses", function()
+      open("outcomes", "attempts = 2, backoff = 0.01")
+      local worker, awake = start("work", "outcomes", { workers = 4 }), test.folder() .. "/awake"
+      local ids = call("put", "outcomes", { { body = { size = 1 }, tenant = "acme" }, { body = { snooze = awake }, id = "snoozer" },
+        { body = { fail = "no such user" } }, { body = { raise = "no answer" } }, { body = { odd = true } }, { body = { size = 2 << 20 } } })
+      worker:wait_output(("began snoozer attempt 1.*"):rep(3))
+      test.write("awake", "")
+      for i, answer in ipairs(ids) do
+        ids[i] = answer.value
+      end
+      local found = call("result", "outcomes", ids, { wait = PATIENCE })
+      assert.same({ attempts = 1, tenant = "acme", text = "x" }, found[1].value)
+      assert.equal(1, found[2].value.attempts)
+      for i, words in pairs { [3] = "no such user", [4] = "no answer", [5] = "no JSON value", [6] = "result was refused" } do
+        assert.equal("failed", found[i].code)
+        assert.matches(words, found[i].message, 1, true)
+        assert.equal(i == 4 and 2 or 1, nodes.n1:eval(("node:queue('outcomes'):get(%q).attempts"):format(ids[i])))
+      end
+      assert.equal(0, (worker:stop()))
+    end)
+
+    it("puts jobs that come together in few requests, and refuses only the faulty ones", function()
+      local jobs, before = {}, nodes.n1:eval("node:map('holt.requests', { key_codec = 'raw', codec = 'raw' }):size()")
+      for n = 1, 1200 do
+        jobs[n] = { body = n == 700 and ("x"):rep(2 << 20) or n, id = "j" .. n, priority = n == 7 and 101 or nil }
+      end
+      for n, answer in ipairs(call("put", "many", jobs)) do
+        assert.equal(({ [7] = "invalid", [700] = "too_large" })[n] or "j" .. n, answer.code or answer.value, answer.message)
+      end
+      assert.equal(1198, nodes.n1:eval("left('many')"))
+      assert.is_true(nodes.n1:eval("node:map('holt.requests', { key_codec = 'raw', codec = 'raw' }):size()") - before < 600)
+    end)
+
+    it("tells a job that has not ended from an unknown one", function()
+      put("idle", "waits", { size = 0 })
+      local found = call("result", "idle", { "waits", "absent" }, { wait = 0.1 })
+      assert.same({ "timeout", "not_found" }, { found[1].code, found[2].code })
+    end)
+
+    it("renews the leases of a handler that computes, and of the job that arrives meanwhile", function()
+      open("busy", "visibility = 3")
+      put("busy", "first", { compute = test.folder() .. "/enough" })
+      start("work", "busy", { workers = 2 }):wait_output("began first")
+      put("busy", "second", { compute = test.folder() .. "/enough" })
+      nodes.n1:wait_for("node:queue('busy'):get('second').age > 4")
+      test.write("enough", "")
+      assert.same({ 1, 1 }, { result("busy", "first").value.attempts, result("busy", "second").value.attempts })
+    end)
+
+    it("finishes what it can at SIGTERM, and gives the rest back without spending an attempt", function()
+      open("stop", "attempts = 1, visibility = 600")
+      put("stop", "short", { ["until"] = test.folder() .. "/soon" })
+      put("stop", "long", { sleep = 600 })
+      local worker = start("work", "stop", { workers = 3, drain = 3 })
+      worker:wait_output("began short")
+      worker:wait_output("began long")
+      worker.process:kill("TERM")
+      test.write("soon", "")
+      assert.equal(0, (worker:wait()))
+      assert.equal(1, result("stop", "short").value.attempts)
+      local job = nodes.n1:eval("node:queue('stop'):get('long')")
+      assert.same({ "ready", 0 }, { job.state, job.attempts })
+    end)
+
+    it("leaves the exit to a program that handles SIGTERM itself", function()
+      put("own", "one", { size = 0 })
+      local worker = start("work", "own", { listens = true })
+      worker:wait_output("began one")
+      assert.equal(0, (worker:stop()))
+      assert.matches("^own handler\n{", worker:output("stdout"):match("\n(.*)"))
+    end)
+
+    it("signals a handler whose job is canceled, or outlasts the queue's timeout", function()
+      local never = { ["until"] = test.folder() .. "/never" }
+      open("canceled", "visibility = 3")
+      put("canceled", "gone", never)
+      open("slow", "attempts = 1, timeout = 0.2")
+      put("slow", "late", never)
+      local first, second = start("work", "canceled"), start("work", "slow")
+      first:wait_output("began gone")
+      nodes.n1:eval("assert(node:queue('canceled'):cancel('gone'))")
+      first:wait_output("lost gone")
+      second:wait_output("began late")
+      assert.matches("within 0.2 s", result("slow", "late").message, 1, true)
+      second:wait_output("lost late")
+    end)
+  end)
+
+  describe("a connection of the library for " .. language, function()
+    it("takes a token and TLS, and says what is missing", function()
+      local authority, token = keys.authority(), "0123456789abcdef0123"
+      authority:issue("localhost")
+      local function refusal(code, words)
+        local answer = call("put", "mail", { { body = 1 } }, { patience = code == "unreachable" and 0.2 or nil })[1]
+        assert.equal(code, answer.code, answer.message)
+        assert.matches(words, answer.message, 1, true)
+      end
+      env = { url = "http://127.0.0.1:" .. test.free_port() }
+      refusal("unreachable", "--api")
+      nodes, env.url = start_members(1, ("api_tokens = %q, tls = { certificate = %q, key = %q }"):format(
+        test.write("tokens", "mailer " .. token .. " allow write mail\n"), authority.folder .. "/localhost.crt", authority.folder .. "/localhost.key"))
+      env.url = env.url:gsub("http://127.0.0.1", "https://localhost")
+      refusal("tls", "HOLT_CA")
+      env.ca = authority.folder .. "/ca.pem"
+      refusal("permission", "HOLT_TOKEN")
+      env.token = token
+      assert.same({ { value = "m" } }, call("put", "mail", { { body = 1, id = "m" } }))
+      local worker = start("work", "mail")
+      worker:wait()
+      assert.matches('"denied".*write mail%.dead', worker:output("stdout"))
+    end)
+
+    it("goes through a frozen, a killed and a restarted member: no job is lost or put twice", function()
+      env = {}
+      nodes, env.url = start_members(3)
+      open("faults", "visibility = 6, attempts = 100")
+      local worker, producer, rounds = start("work", "faults", { workers = 4 }), start("stream", "faults"), 0
+      local function put_through(fault)
+        producer:write("\n\n")
+        fault()
+        producer:write("\n")
+        rounds = rounds + 3
+        producer:wait_output("round " .. rounds .. " is put", 2 * PATIENCE)
+      end
+      put_through(function() worker:wait_output("began") end)
+      put_through(function() nodes.n1:pause() end)
+      nodes.n2:wait_for("select(2, pcall(left, 'faults')) == 0", 2 * PATIENCE)
+      put_through(function() nodes.n1:resume() end)
+      put_through(function() nodes.n2:kill() end)
+      put_through(function() nodes.n2:restart() end)
+      put_through(function() nodes.n3:restart() end)
+      nodes.n1:wait_for("select(2, pcall(left, 'faults')) == 0", 2 * PATIENCE)
+      assert.equal(0, (worker:stop()))
+      local ids, is_seen = {}, {}
+      for id in worker:output("stdout"):gmatch("began (%S+)") do
+        ids[#ids + 1], is_seen[id] = not is_seen[id] and id or nil, true
+      end
+      assert.equal(10 * rounds, #ids)
+      for _, answer in ipairs(call("result", "faults", ids)) do
+        assert.is_table(answer.value, answer.message)
+      end
+    end)
+
+    it("gives its jobs back at SIGTERM while its member is frozen", function()
+      env = {}
+      nodes, env.url = start_members(3)
+      open("frozen", "attempts = 1, visibility = 600")
+      put("frozen", "long", { sleep = 600 })
+      local worker = start("work", "frozen", { drain = 0 })
+      worker:wait_output("began long")
+      nodes.n1:pause()
+      worker.process:kill("TERM")
+      assert.equal(0, (worker:wait(2 * PATIENCE)))
+      nodes.n2:wait_for("node:queue('frozen'):get('long').state == 'ready'")
+      assert.equal(0, nodes.n2:eval("node:queue('frozen'):get('long').attempts"))
+    end)
+  end)
+end
+
+describe("docs/use/languages.md", function()
+  it("installs both libraries from their folders without a network, and has programs that work", function()
+    local reader = pages.reader(test.folder())
+    reader.env.PATH, reader.env.npm_config_offline = reader.env.PATH:gsub(":", ":" .. reader.folder .. "/bin:", 1), "true"
+    reader.env.npm_config_audit, reader.env.npm_config_update_notifier = "false", "false"
+    if reader:try("command -v npm && /usr/bin/python3 -c 'import ensurepip, setuptools, wheel'") ~= 0 then
+      return pending("npm, python3-venv, python3-setuptools or python3-wheel is missing")
+    end
+    assert(os.execute(("cp -r --parents examples/languages '%s'"):format(reader.folder)))
+    reader:type("mkdir bin && ln -s /usr/bin/python3 bin && echo {} >package.json")
+    local blocks = pages.blocks("docs/use/languages.md")
+    local asking = table.move(blocks, #blocks - 1, #blocks, 1, {})
+    reader:follow(table.move(blocks, 1, #blocks - 2, 1, {}))
+    reader:type("rm -r examples")
+    for _, command in ipairs { { "venv/bin/python", "worker.py" }, { "node", "worker.mjs" } } do
+      local worker = test.program { "env", command[1], command[2], directory = reader.folder }
+      reader:follow(asking)
+      assert.equal(0, (worker:stop()), worker:output())
+    end
+  end)
+end)
