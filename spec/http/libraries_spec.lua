@@ -22,7 +22,8 @@ local function start_members(count, http_options)
     names[i], urls[i] = "n" .. i, "http://127.0.0.1:" .. port + i - 1
   end
   local script = test.write("member" .. port .. ".lua", MEMBER:format(count, port, http_options or ""))
-  local nodes = test.up({ script = script, nodes = require("holt.topology").mesh(names) }, { options = { data = test.folder() .. "/" .. port } })
+  local nodes = test.up({ script = script, nodes = require("holt.topology").mesh(names) },
+    { options = { data = test.folder() .. "/" .. port } })
   return nodes, table.concat(urls, ",")
 end
 
@@ -66,7 +67,8 @@ for language, driver in pairs(DRIVERS) do
       open("outcomes", "attempts = 2, backoff = 0.01")
       local worker, awake = start("work", "outcomes", { workers = 4 }), test.folder() .. "/awake"
       local ids = call("put", "outcomes", { { body = { size = 1 }, tenant = "acme" }, { body = { snooze = awake }, id = "snoozer" },
-        { body = { fail = "no such user" } }, { body = { raise = "no answer" } }, { body = { odd = true } }, { body = { size = 2 << 20 } } })
+        { body = { fail = "no such user" } }, { body = { raise = "no answer" } }, { body = { odd = true } },
+        { body = { size = 2 << 20 } } })
       worker:wait_output(("began snoozer attempt 1.*"):rep(3))
       test.write("awake", "")
       for i, answer in ipairs(ids) do
@@ -162,7 +164,8 @@ for language, driver in pairs(DRIVERS) do
       env = { url = "http://127.0.0.1:" .. test.free_port() }
       refusal("unreachable", "--api")
       nodes, env.url = start_members(1, ("api_tokens = %q, tls = { certificate = %q, key = %q }"):format(
-        test.write("tokens", "mailer " .. token .. " allow write mail\n"), authority.folder .. "/localhost.crt", authority.folder .. "/localhost.key"))
+        test.write("tokens", "mailer " .. token .. " allow write mail\n"),
+        authority.folder .. "/localhost.crt", authority.folder .. "/localhost.key"))
       env.url = env.url:gsub("http://127.0.0.1", "https://localhost")
       refusal("tls", "HOLT_CA")
       env.ca = authority.folder .. "/ca.pem"
