@@ -346,8 +346,9 @@ const GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
 export class Job {
   /** @type {Step | undefined} */
   _outcome;
-  _controller = new AbortController();
   _isCanceled = false;
+  /** @type {AbortController | undefined} Few handlers ask for it, and it is costly. */
+  #controller;
 
   /** @param {Reserved} fields */
   constructor(fields) {
@@ -362,7 +363,13 @@ export class Job {
 
   /** It aborts when the job has been taken from the handler, whose outcome then means nothing. */
   get signal() {
-    return this._controller.signal;
+    return (this.#controller ??= new AbortController()).signal;
+  }
+
+  /** @param {string} why */
+  _cancel(why) {
+    this._isCanceled = true;
+    (this.#controller ??= new AbortController()).abort(new HoltError("canceled", why));
   }
 
   /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */
@@ -432,14 +439,10 @@ export class Worker {
   }
 
   /** @param {FromKeeper} message */
-  #receive({ jobs, hasResult = false, isTimed = false, canceled = "", warning }) {
-    const job = this.#jobs.get(canceled);
+  #receive({ jobs, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
     if (warning) this.#warn(warning);
     if (jobs) this.#begin(jobs, hasResult, isTimed);
-    if (job) {
-      job._isCanceled = true;
-      job._controller.abort(new HoltError("canceled", warning ?? ""));
-    }
+    this.#jobs.get(canceled)?._cancel(warning);
   }
 
   /**

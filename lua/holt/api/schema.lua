@@ -221,10 +221,13 @@ function M.render(value, schema)
   if schema.properties then
     local shown = {}
     for name, field in pairs(schema.properties) do
-      if value[name] ~= nil and schema.properties[name .. "_exact"] then
-        shown[name], shown[name .. "_exact"] = jsonable.value(value[name]), jsonable.exact(value[name])
-      elseif value[name] ~= nil then
-        shown[name] = M.render(value[name], field)
+      local item = value[name]
+      if item == nil or jsonable.is_plain_scalar(item) then
+        shown[name] = item
+      elseif schema.properties[name .. "_exact"] then
+        shown[name], shown[name .. "_exact"] = jsonable.value(item), jsonable.exact(item)
+      else
+        shown[name] = M.render(item, field)
       end
     end
     return shown

@@ -190,6 +190,16 @@ function exact(value, depth, seen)
   return convert(value, depth, seen), false
 end
 
+---Whether a value is a text or an integer that is its own plain and exact form. Most fields of an answer are.
+---@param value any
+---@return boolean
+function M.is_plain_scalar(value)
+  if type(value) == "string" then
+    return utf8.len(value) ~= nil
+  end
+  return math.type(value) == "integer" and value <= SAFE_INTEGER_MAX and value >= -SAFE_INTEGER_MAX
+end
+
 ---The exact form of a value. What no node can store or send, such as a function, keeps its plain form.
 ---@param value any
 ---@return any form nil: the plain form is exact.
