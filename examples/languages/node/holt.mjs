@@ -290,7 +290,7 @@ export class Queue {
       if (found.state === "unknown") {
         throw new HoltError("not_found", `${job} is unknown; a result stays only for the seconds of the queue's option \`keep\``);
       }
-      if (!(now() < deadline)) {
+      if (found.state === "pending" && !(now() < deadline)) {
         throw new HoltError("timeout", `${job} has not ended within ${wait} s; give a longer \`wait\`, and check that a worker runs`);
       }
     }
@@ -317,7 +317,11 @@ export class Queue {
     this.#turn++; // later calls do not wait behind this long poll
     const wait = Math.max(0, Math.min(POLL, ...items.map((item) => item.deadline - now())));
     const fields = { ids: items.map((item) => item.id), wait };
-    return (await this.client.request("POST", `${pathOf(this.name)}/results`, fields, { once: false })).results;
+    /** @type {{ results: { state: string }[] }} */
+    const { results } = await this.client.request("POST", `${pathOf(this.name)}/results`, fields, { once: false });
+    if (results.length === 0) await sleep(TICK * 1000); // the member stops or reloads
+    const isFull = results.some((found) => found.state !== "pending"); // then "pending" may mean that the answer had no more room
+    return items.map((_, i) => (!results[i] || (isFull && results[i].state === "pending") ? { state: "again" } : results[i]));
   };
 }
 
@@ -559,7 +563,9 @@ class Keeper {
       }
       try {
         const fields = { count, wait: POLL, visibility, worker: name };
-        this.#admit(await this.#client.request("POST", `${pathOf(queue)}/reserve`, fields, { once: false }));
+        const answer = await this.#client.request("POST", `${pathOf(queue)}/reserve`, fields, { once: false });
+        if (answer.jobs.length > 0) this.#admit(answer);
+        else await sleep(10); // a member that stops or reloads ends each poll at once
       } catch (error) {
         if (!(error instanceof HoltError)) throw error;
         this.#tell({ warning: `no job is taken: ${error.message}` });
@@ -580,7 +586,7 @@ class Keeper {
       this.#held.set(text, lease);
       if (isStopping) this.#end(lease, GIVE_BACK);
     }
-    if (isStopping || jobs.length === 0) return;
+    if (isStopping) return;
     this.#running += jobs.length;
     this.#tell({ jobs, hasResult: keep !== undefined, isTimed: timeout !== undefined });
   }

@@ -289,8 +289,11 @@ class Queue:
         deadline = _now() + wait
         while True:
             fields = {"ids": [id], "wait": max(0, min(_POLL, deadline - _now()))}
-            found = self.client.request("POST", self._path + "/results", fields, once=False)["results"][0]
-            job = f"job '{id}' of queue '{self.name}'"
+            results = self.client.request("POST", self._path + "/results", fields, once=False)["results"]
+            if not results:  # the member stops or reloads
+                time.sleep(_TICK)
+                continue
+            found, job = results[0], f"job '{id}' of queue '{self.name}'"
             if found["state"] == "done":
                 return found.get("result")
             if found["state"] == "failed":
@@ -434,7 +437,11 @@ class Worker:
                     return
                 fields = self._reserve | {"count": self._room()}
             try:
-                self._admit(self._queue.client.request("POST", self._queue._path + "/reserve", fields, once=False))
+                answer = self._queue.client.request("POST", self._queue._path + "/reserve", fields, once=False)
+                if answer["jobs"]:
+                    self._admit(answer)
+                else:
+                    time.sleep(0.01)  # a member that stops or reloads ends each poll at once
             except Exception as error:
                 self._warn(f"no job is taken: {error}")
                 if not (isinstance(error, HoltError) and _is_transient(error)):
