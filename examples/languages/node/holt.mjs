@@ -577,8 +577,8 @@ class Keeper {
     this.#isTaking = false;
   }
 
-  /** @param {{ jobs: Reserved[], visibility: number, timeout?: number, keep?: number }} answer */
-  #admit({ jobs, visibility, timeout, keep }) {
+  /** @param {{ jobs: Reserved[], visibility: number, timeout?: number, keeps_results?: boolean }} answer */
+  #admit({ jobs, visibility, timeout, keeps_results: hasResult }) {
     const [renewed, isStopping] = [now(), this.#cutAt < Infinity];
     timeout = this.#settings.timeout ?? timeout;
     for (const { lease: text, id } of jobs) {
@@ -588,7 +588,7 @@ class Keeper {
     }
     if (isStopping) return;
     this.#running += jobs.length;
-    this.#tell({ jobs, hasResult: keep !== undefined, isTimed: timeout !== undefined });
+    this.#tell({ jobs, hasResult, isTimed: timeout !== undefined });
   }
 
   /** @param {Lease} lease */

@@ -451,7 +451,7 @@ class Worker:
     def _admit(self, answer: dict[str, Any]) -> None:
         with self._changed:
             for fields in answer["jobs"]:
-                lease = _Lease(fields, answer["visibility"], self._timeout or answer.get("timeout"), "keep" in answer)
+                lease = _Lease(fields, answer["visibility"], self._timeout or answer.get("timeout"), "keeps_results" in answer)
                 self._held.add(lease)
                 if self._is_stopping():
                     self._end(lease, _GIVE_BACK)

@@ -63,7 +63,9 @@ local function reserve(call, request)
         error = job.error }
     end
   end
-  return { jobs = list, visibility = taken and taken[1] and taken[1].visibility or request.visibility or queue.policy.visibility }
+  local first = taken and taken[1] or {}
+  return { jobs = list, visibility = first.visibility or request.visibility or queue.policy.visibility, timeout = queue.policy.timeout,
+    keeps_results = first.is_kept or nil }
 end
 
 ---A transaction names only its first lease that has ended. Ask about all, at once, and take out those that have ended.
@@ -139,7 +141,9 @@ return {
       attempts = schema.integer("This one included."), fence = schema.integer("Rises with each lease."),
       error = schema.bytes("Why the last attempt failed."),
     }, "lease", "id", "body", "attempts", "fence")),
-    visibility = { type = "number", description = "The seconds of the leases." } }, "jobs"),
+    visibility = { type = "number", description = "The seconds of the leases." },
+    timeout = { type = "number", description = "The queue's option: after so many seconds a worker is to nack its job." },
+    keeps_results = schema.boolean("True if the results of these jobs are kept.") }, "jobs"),
     run = reserve,
   },
   job_ack = {
