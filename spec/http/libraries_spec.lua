@@ -22,8 +22,7 @@ local function start_members(count, http_options)
     names[i], urls[i] = "n" .. i, "http://127.0.0.1:" .. port + i - 1
   end
   local script = test.write("member" .. port .. ".lua", MEMBER:format(count, port, http_options or ""))
-  local nodes = test.up({ script = script, nodes = require("holt.topology").mesh(names) },
-    { options = { data = test.folder() .. "/" .. port } })
+  local nodes = test.up { script = script, nodes = require("holt.topology").mesh(names), options = { data = port .. "/{name}" } }
   return nodes, table.concat(urls, ",")
 end
 
@@ -172,9 +171,9 @@ for language, driver in pairs(DRIVERS) do
       refusal("permission", "HOLT_TOKEN")
       env.token = token
       assert.same({ { value = "m" } }, call("put", "mail", { { body = 1, id = "m" } }))
-      local worker = start("work", "mail")
+      local worker = start("work", "payments")
       worker:wait()
-      assert.matches('"denied".*write mail%.dead', worker:output("stdout"))
+      assert.matches('"denied".*write payments', worker:output("stdout"))
     end)
 
     it("goes through a frozen, a killed and a restarted member: no job is lost or put twice", function()
@@ -236,7 +235,9 @@ describe("docs/use/languages.md", function()
     reader:type("mkdir bin && ln -s /usr/bin/python3 bin && echo {} >package.json")
     local blocks = pages.blocks("docs/use/languages.md")
     local asking = table.move(blocks, #blocks - 1, #blocks, 1, {})
-    reader:follow(table.move(blocks, 1, #blocks - 2, 1, {}))
+    local installing = test.program { "bash", "-euc", blocks[1].text, directory = reader.folder, env = reader.env }
+    assert.equal(0, (installing:wait(10 * PATIENCE)), installing:output())
+    reader:follow(table.move(blocks, 2, #blocks - 2, 1, {}))
     reader:type("rm -r examples")
     for _, command in ipairs { { "venv/bin/python", "worker.py" }, { "node", "worker.mjs" } } do
       local worker = test.program { "env", command[1], command[2], directory = reader.folder }
