@@ -67,9 +67,15 @@ void holt_collections_name_by(struct holt_collections *c, holt_name_cb cb, void 
   c->name_arg = arg;
 }
 
-void holt__history_begin(struct holt__run *run, struct holt__job *job, struct holt_buf worker) {
+void holt__history_begin(struct holt__run *run, struct holt__job *job) {
   const struct holt_collections *c = run->c;
   if (c->version < 4) return;
+  const uint8_t *zero = job->dead.len > 0 ? memchr(job->dead.data, 0, job->dead.len) : NULL;
+  struct holt_buf worker = holt_buf(NULL, 0);
+  if (zero) {
+    worker = holt_buf(zero + 1, job->dead.len - (size_t)(zero + 1 - job->dead.data));
+    job->dead.len -= worker.len + 1;
+  }
   struct holt_buf node = holt_buf_text(c->name_of ? c->name_of(c->name_arg, job->holder) : "");
   append(job, (struct attempt){c->now_ms + HOLT__FAR_MS, OPEN, {[NODE] = node, [WORKER] = worker}});
 }

@@ -75,6 +75,7 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_FAIL] = &holt__op_fail,
             [HOLT_OP_KEEP] = &holt__op_keep,
             [HOLT_OP_RECALL] = &holt__op_recall,
+            [HOLT_OP_UNRESERVE] = &holt__op_unreserve,
             [HOLT_OP_EXTEND] = &holt__op_extend,
             [HOLT_OP_PAUSE] = &holt__op_pause,
             [HOLT_OP_RETRY] = &holt__op_retry,

@@ -16,7 +16,7 @@ static void tell(void *arg, struct holt_buf name) {
   struct walk *walk = arg;
   const uint8_t *zero = memchr(name.data, 0, name.len);
   if (zero) name.len = (size_t)(zero - name.data);
-  if (!walk->is_over) walk->is_over = !walk->each(walk->arg, name);
+  if (name.len > 0 && !walk->is_over) walk->is_over = !walk->each(walk->arg, name);
 }
 
 static void tell_origins(struct holt_collections *c, struct holt_buf name, struct walk *walk) {

@@ -18,9 +18,12 @@ local M = {}
 
 local OP = object.ops("queue")
 local TEXT_MAX = core.constants.limit.job_text -- bytes of a key or an id
+local WORKER_MAX = 64 -- bytes of a worker's name
 local RETRIES_MAX = core.constants.limit.retries -- of one operation
 local BATCH_BYTES = 512 * 1024 -- of the jobs that `reserve_many` adds to its first; the log keeps an answer of up to 1 MiB
 local LEAVING = 1 -- the most seconds for giving a job back when its scope closes
+local PATIENCE = 0.2 -- seconds for which a job may wait behind Lua that computes
+local UNUSUAL = { again = true, wrong_version = true, wrong_kind = true, option_conflict = true } -- `ask_first` deals with these
 local ms = jobs.ms
 
 local PUT_RULES = {
@@ -33,7 +36,7 @@ local PUT_RULES = {
   timeout = { "seconds" },
   fence = { "integer" },
 }
-local RESERVE_RULES = { wait = { "seconds" }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds" } }
+local RESERVE_RULES = { wait = { "seconds" }, visibility = { "seconds", min = 0.05 }, worker = { "string" }, timeout = { "seconds" } }
 local PAUSE_RULES = { seconds = { "seconds" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
 local RETRY_RULES = { from = { "string|table" }, id = { "string|integer" }, timeout = { "seconds" } }
 local WORK_RULES = { workers = { "integer", min = 1 }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds", min = 0.001 } }
@@ -58,8 +61,13 @@ local function undo(visibility, job, err)
   end
 end
 
--- The first reserve of a handle, which waits until all members support jobs, and creates the dead letter queue.
-local function ask_first(self, visibility, timeout)
+-- The text of a reserve: the dead letter queue; from version 4 on a zero byte and the name of the worker may follow.
+local function signed(self, worker)
+  return worker and self.settings.stamp and self.policy.dead .. "\0" .. worker or self.policy.dead
+end
+
+-- A first reserve of a handle, which waits until all members support jobs, and creates the dead letter queue.
+local function ask_first(self, visibility, timeout, worker)
   local rules, asked = self.policy, core.now()
   local function shape(done, found)
     self.has_dead = true -- an answer means that the dead letter queue exists
@@ -67,7 +75,7 @@ local function ask_first(self, visibility, timeout)
   end
   local job, found = object.change(self, "reserve", OP.reserve, timeout and { timeout = timeout }, {
     numbers = { ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(self.node) or 0 },
-    texts = { rules.dead },
+    texts = { signed(self, worker) },
     beside = rules.dead ~= "" and not self.has_dead and rules.dead or nil, -- it is created with this queue's codec
   }, shape)
   if type(found) == "table" and rules.dead ~= "" and (found.code == "wrong_kind" or found.code == "option_conflict") then
@@ -76,46 +84,92 @@ local function ask_first(self, visibility, timeout)
   return job, found
 end
 
--- Each later reserve. It needs no task of its own: the error of a canceled caller leads to the outcome.
--- If the caller may wait, the leader may decline it without an entry of the log.
-local function ask(self, visibility, timeout, may_wait)
-  local rules, asked, send = self.policy, core.now(), may_wait and core.object_claim or core.object_apply
-  local ok, done, found = pcall(send, self[1], OP.reserve, timeout or core.patience(self.timeout), nil,
-    visibility == rules.visibility and rules.visibility_ms or ms(visibility), rules.attempts, rules.min, rules.max, rules.rate,
-    core.cluster_self(self.node) or 0, rules.dead)
-  if ok and done ~= nil then
-    return leased(self, done, found, asked, visibility)
+-- The numbers and texts of a reserve.
+local function reserve_args(self, visibility, worker)
+  local rules = self.policy
+  return visibility == rules.visibility and rules.visibility_ms or ms(visibility), rules.attempts, rules.min, rules.max, rules.rate,
+    core.cluster_self(self.node) or 0, signed(self, worker)
+end
+
+-- What a request { queue, asked, visibility, patience, taken, finished } comes to. If the loop has given its job back, and no other request
+-- has got one meanwhile, the next one has twice the patience: the process may always compute.
+local function answered(request, done, bytes, is_first_done)
+  local self = request.queue
+  if done == nil then
+    return object.later(bytes, function(...)
+      return answered(request, ...)
+    end)
+  elseif request.finished then
+    jobs.finished(request.finished, is_first_done)
   end
-  local function shape(_, is_done, bytes)
-    return leased(self, is_done, bytes, asked, visibility)
+  self.has_dead = self.has_dead or request.dead == self.policy.dead
+  if bytes == true then
+    self.patience = request.taken == self.taken and 2 * request.patience or self.patience
+    self.job_line:narrow()
+    return nil, 0
+  elseif done then
+    self.patience, self.taken = PATIENCE, self.taken + 1
   end
+  return leased(self, done, bytes, request.asked, request.visibility)
+end
+
+local function answered_or_canceled(request, ok, raised, ...)
   if ok then
-    return object.applied(shape, self, nil, found)
-  elseif type(done) == "table" and done.cause then
-    core.go_quiet(undo, visibility, object.applied(shape, self, nil, done.cause))
-    done.cause = nil
+    return answered(request, raised, ...)
+  elseif type(raised) == "table" and raised.cause then
+    core.go_quiet(undo, request.visibility, answered(request, nil, raised.cause))
+    raised.cause = nil
   end
-  error(done, 0)
+  error(raised, 0)
+end
+
+local function send_after(box, timeout, patience, op, value, number, fence, text, ...)
+  if text then
+    return core.object_take(box, timeout, patience, nil, op, value, number, fence, text, OP.reserve, nil, ...)
+  end
+  return core.object_take(box, timeout, patience, nil, op, value, number, fence, OP.reserve, nil, ...)
+end
+
+-- Each other reserve. It needs no task of its own: the error of a canceled caller leads to the outcome. If the caller may wait, the leader
+-- may decline it without an entry of the log. With `finished` the same entry acknowledges that job.
+local function ask(self, visibility, timeout, may_wait, finished, result, worker)
+  local box, dead, patience = self[1], self.policy.dead, math.min(self.patience, visibility / 2)
+  local request = { queue = self, asked = core.now(), visibility = visibility, dead = dead, patience = patience, taken = self.taken,
+    finished = finished }
+  timeout = timeout or core.patience(self.timeout)
+  if finished then
+    local op, value, number, fence, text = jobs.ack_args(finished, result)
+    return answered_or_canceled(request,
+      pcall(send_after, box, timeout, patience, op, value, number, fence, text, reserve_args(self, visibility)))
+  elseif may_wait then
+    local beside = not self.has_dead and dead ~= "" and object.beside(self, dead)
+    return answered_or_canceled(request,
+      pcall(core.object_take, box, timeout, patience, beside, OP.reserve, nil, reserve_args(self, visibility, worker)))
+  end
+  return answered_or_canceled(request, pcall(core.object_apply, box, OP.reserve, timeout, nil, reserve_args(self, visibility, worker)))
 end
 
 -- Ask the cluster for the next job: returns the job; nil and the shortest time to wait; or nil and the error. If the caller is
 -- canceled, the job is given back.
-local function take_once(self, visibility, timeout, may_wait)
-  if self.has_dead and not self.closed then
-    return ask(self, visibility, timeout, may_wait)
+local function take_once(self, visibility, timeout, may_wait, worker)
+  if (self.has_dead or may_wait) and not self.closed then
+    local job, found = ask(self, visibility, timeout, may_wait, nil, nil, worker)
+    if self.has_dead or type(found) ~= "table" or not UNUSUAL[found.code] then
+      return job, found
+    end
   end
   return whole(function()
-    return ask_first(self, visibility, timeout)
+    return ask_first(self, visibility, timeout, worker)
   end, function(job, err)
     undo(visibility, job, err)
   end)
 end
 
 -- The same by the options that are stored now. Without `visibility` that of the policy holds.
-local function take(self, visibility, timeout, may_wait)
+local function take(self, visibility, timeout, may_wait, worker)
   timeout = self.is_beginning and queue_options.await(self, timeout) or timeout
   while true do
-    local job, found = take_once(self, visibility or self.policy.visibility, timeout, may_wait)
+    local job, found = take_once(self, visibility or self.policy.visibility, timeout, may_wait, worker)
     if type(found) ~= "number" or found >= 0 then
       return job, found
     end
@@ -183,13 +237,19 @@ local function numbered(self, done, bytes)
 end
 
 -- The next job; waits for one until the deadline, or is_over. Only the log says that there is none: the last try is no claim.
-local function lease(self, visibility, timeout, deadline, is_over)
+local function lease(self, visibility, timeout, deadline, is_over, worker)
   local has_waited = false
+  local taker = worker and function(_, _, _, may_wait)
+    if not self.settings.stamp then
+      queue_options.learn(self)
+    end
+    return take(self, visibility, timeout, may_wait, worker)
+  end or take
   while true do
     local job, found = scope.admit(self.node)
     local may_wait = deadline == math.huge or core.now() < deadline
     if job then
-      job, found = self.job_line:attempt(take, visibility, timeout, may_wait, has_waited, deadline, is_over)
+      job, found = self.job_line:attempt(taker, visibility, timeout, may_wait, has_waited, deadline, is_over)
     end
     if job or type(found) ~= "number" then
       return job, found and without_pause(found)
@@ -202,6 +262,18 @@ local function lease(self, visibility, timeout, deadline, is_over)
       return nil
     end
   end
+end
+
+-- Acknowledge `finished` and lease the next job in one entry of the log, unless a worker would have to wait for that job.
+local function lease_after(self, visibility, finished, result)
+  local line = self.job_line
+  if not self.has_dead or self.is_beginning or not line:is_open() then
+    return nil
+  end
+  local job, found = line:attempt(function()
+    return ask(self, visibility or self.policy.visibility, nil, true, finished, result)
+  end, visibility, nil, false, false)
+  return job, type(found) == "table" and without_pause(found) or nil
 end
 
 -- How many of the first `most` ready jobs fit into one answer.
@@ -218,9 +290,9 @@ local function count_ready(self, most)
 end
 
 -- Add up to `most` ready jobs to the list of a first one, in one entry of the log. After an error the list stays as it is.
-local function take_more(self, list, most, timeout)
-  local rules, visibility, count, ops = self.policy, list[1].visibility, count_ready(self, most), {}
-  local args = { ms(visibility), rules.attempts, rules.min, rules.max, rules.rate, core.cluster_self(self.node) or 0, rules.dead }
+local function take_more(self, list, most, timeout, worker)
+  local visibility, count, ops = list[1].visibility, count_ready(self, most), {}
+  local args = { reserve_args(self, visibility, worker) }
   for i = 1, 5 * count, 5 do
     ops[i], ops[i + 1], ops[i + 2], ops[i + 3], ops[i + 4] = 1, OP.reserve, false, false, args
   end
@@ -299,13 +371,16 @@ function M.extend(Queue)
   ---Lease the next job; returns the job, or nil if there is none. `{ wait = seconds }` waits for one.
   function Queue:reserve(opts)
     opts = options.check("queue:reserve", opts, RESERVE_RULES)
+    if opts.worker and (opts.worker == "" or #opts.worker > WORKER_MAX) then
+      error(("queue:reserve: option 'worker' has 1 to %d bytes"):format(WORKER_MAX), options.script_level())
+    end
     local wait = opts.wait or 0
     if wait > 0 then
       self.node.backend.follow(self)
     end
     return hold(lease(self, opts.visibility, opts.timeout, core.now() + wait, function()
       return self.closed
-    end))
+    end, opts.worker))
   end
 
   ---Lease up to `count` jobs: the first as `reserve` does, and with it those that are ready. Returns a list, which may be empty.
@@ -321,7 +396,7 @@ function M.extend(Queue)
     local list, timeout = { first }, opts and opts.timeout or core.patience(self.timeout)
     if first and count > 1 then
       whole(function()
-        take_more(self, list, count - 1, timeout)
+        take_more(self, list, count - 1, timeout, opts and opts.worker)
       end, function()
         for _, job in ipairs(list) do
           core.go_quiet(jobs.give_back, job)
@@ -353,7 +428,7 @@ function M.extend(Queue)
   for method, is_paused in pairs({ pause = 1, resume = 0 }) do
     Queue[method] = function(self, opts)
       local op, number = OP.pause, is_paused
-      if method == "pause" and options.check("queue:pause", opts, PAUSE_RULES).seconds then
+      if opts and method == "pause" and options.check("queue:pause", opts, PAUSE_RULES).seconds then
         op, number, opts = OP.pause_for, ms(opts.seconds), object.write_options(opts)
       end
       return object.change(self, method, op, opts, { numbers = { number } }, function()
@@ -398,12 +473,14 @@ function M.extend(Queue)
     opts = options.check("queue:work", opts, WORK_RULES)
     arguments.expect("queue:work", f, "function", "a function that does a job")
     self.node.backend.follow(self)
-    local settings = { count = opts.workers or 1, visibility = opts.visibility, timeout = opts.timeout }
+    local settings = { count = opts.workers or 1, timeout = opts.timeout }
     return workers.new(self, settings, f, function(is_over)
       if self.job_line:wait(math.huge, is_over) and is_over() then
         return nil
       end
       return lease(self, opts.visibility, nil, math.huge, is_over)
+    end, function(finished, result)
+      return lease_after(self, opts.visibility, finished, result)
     end)
   end
 end
@@ -448,7 +525,7 @@ end
 ---Initialise the fields of a new handle that concern jobs.
 function M.begin(queue)
   queue.leases = setmetatable({}, { __mode = "k" }) -- the lease of a job that the script has dropped expires
-  queue.has_put, queue.doubts = false, {}
+  queue.has_put, queue.doubts, queue.patience, queue.taken = false, {}, PATIENCE, 0
   queue.has_dead = queue.node.backend.least_version >= 2 and queue.policy.dead == "" or nil -- all members support jobs
 end
 

@@ -3,6 +3,7 @@
 -- - One question to the member stands for all waiting tasks. Its reply is a grant of turns, for those that have waited longest.
 -- - The last turn of a grant has ended: the member is told, and gives what is left to other clients.
 -- - The last claim got an item: the next task claims without a turn.
+-- - A job came while Lua computed: the line asks for one turn at a time, and for one more with each job.
 -- - The member refuses the question: each task gets a turn after a pause, and its claim says what is wrong.
 -- @module holt.collections.client.line
 local ask = require("holt.collections.client.ask")
@@ -14,6 +15,7 @@ local M = {}
 
 local PATIENCE = 3600 -- seconds until the question is asked anew
 local PAUSE = 0.2 -- seconds after a refusal
+local AHEAD = 0.1 -- seconds of a rate that one grant may have
 
 local serial = 0
 
@@ -21,8 +23,10 @@ local serial = 0
 ---@field is_rarely_used boolean The client opens its session with its first claim, and not when it begins to wait.
 ---@field package queue holt.Queue
 ---@field package rate integer
+---@field package next_slot number When the rate allows the next claim.
 ---@field package waiters holt.WaitQueue
 ---@field package is_busy boolean
+---@field package width number The most turns of one grant.
 ---@field package asking? { task: holt.Task, id?: integer } The open question.
 ---@field package offer? holt.Grant Of the task that has just left `wait`.
 local Line = {}
@@ -65,7 +69,8 @@ local function ask_for_turns(self, asking)
   while self.asking == asking and self.waiters.first do
     serial = serial + 1
     asking.id = serial
-    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, self.waiters.count)
+    local wanted = math.min(self.waiters.count, self.width)
+    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, wanted)
     if (count or 0) == 0 and not (err and err.code == "timeout") then
       core.sleep(PAUSE)
       count = self.waiters.count
@@ -95,6 +100,17 @@ end
 
 ---The member watches the queue, so changes that listeners hear wake no task.
 function Line.wake() end
+
+---Whether a task would claim without a wait.
+---@return boolean
+function Line:is_open()
+  return self.is_busy
+end
+
+---The process could not begin a job that it had taken.
+function Line:narrow()
+  self.width = 1
+end
 
 ---Wake the tasks whose wait is over.
 function Line:wake_all()
@@ -139,8 +155,15 @@ function Line:attempt(take, visibility, timeout, may_wait, has_waited)
       return false, 0
     end
   end
+  local interval = self.rate >= 0 and queue.policy.interval or 0
+  if turn and interval > 0 and interval < AHEAD then -- the cluster would refuse most of a grant's claims if they came at once
+    local wait = math.min(math.max(0, self.next_slot - core.now()), AHEAD)
+    self.next_slot = core.now() + wait + interval
+    core.sleep(wait)
+  end
   local item, found = take(queue, visibility, timeout, may_wait)
-  self.is_busy = item and self.rate <= 0 or false
+  self.is_busy = item and (self.rate < 0 or queue.policy.interval == 0) or false
+  self.width = item and self.width + 1 or self.width
   if turn and item then
     turn.held_back = nil
   elseif turn and type(found) == "number" and found > 0 then
@@ -150,10 +173,11 @@ function Line:attempt(take, visibility, timeout, may_wait, has_waited)
 end
 
 ---@param queue holt.Queue
----@param rate integer Jobs in a thousand seconds; 0: no limit; -1: the line is for `pop`.
+---@param rate integer Jobs in a thousand seconds, unless the queue has stored options; 0: no limit; -1: the line is for `pop`.
 ---@return holt.ClientLine
 function M.new(queue, rate)
-  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, is_rarely_used = false }, Line)
+  return setmetatable({ queue = queue, rate = rate, waiters = wait_queue.new(), is_busy = false, width = math.huge,
+    is_rarely_used = false, next_slot = 0 }, Line)
 end
 
 return M
