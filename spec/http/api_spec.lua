@@ -216,7 +216,7 @@ describe("the HTTP API", function()
     end)
 
     it("forgets an Idempotency-Key after the seconds of Idempotency-TTL", function()
-      for path, body in pairs { ["/queues/brief/jobs"] = '{"jobs":[{"body":1}]}', ["/counters/brief/add"] = '{"amount":1}' } do
+      for path, body in pairs { ["/queues/brief/jobs"] = '{"jobs":[{"body":1}]}', ["/counters/forgotten/add"] = '{"amount":1}' } do
         local function send_it()
           return ok("a", "POST", path, body, { ["Idempotency-Key"] = path, ["Idempotency-TTL"] = "1" })
         end

@@ -57,8 +57,10 @@ function refusal(status, answer) {
   let { code, error: message = `the answer, with status ${status}, is not one of holt's API` } = answer ?? {};
   if (status === 401) message += "; give connect() a token, or set HOLT_TOKEN";
   else if (status === 413 && !code) [code, message] = ["too_large", `${message}; send less, or raise the member's max_body_bytes`];
-  else if (status < 500 && !code) message += "; check the URL, and that the member runs with --api";
-  return new HoltError(code ?? (status < 500 ? "invalid" : "unreachable"), message, status);
+  else if (status < 500 && ![408, 429].includes(status) && !code) {
+    [code, message] = ["invalid", `${message}; check the URL, and that the member runs with --api`];
+  }
+  return new HoltError(code ?? "unreachable", message, status);
 }
 
 /** @param {NodeJS.ErrnoException} error @param {boolean} isSent */
@@ -70,7 +72,7 @@ function breakdown({ code = "", message }, isSent) {
 
 /** @param {unknown} error */
 const isTransient = (error) => error instanceof HoltError
-  && (error.code === "unreachable" || ([0, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code)));
+  && (error.code === "unreachable" || ([0, 500, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code)));
 
 /**
  * @param {Member} member
@@ -175,7 +177,7 @@ export class Client {
       } catch (error) {
         if (!(error instanceof HoltError) || (error.code !== "tls" && !isTransient(error))) throw error;
         errors.set(index, error);
-        mayHaveRun ||= ["timeout", "unknown"].includes(error.code) || [502, 504].includes(error.status);
+        mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
         if (this.#current === index) this.#current = (index + 1) % count;
         const isUntrusted = [...errors.values()].filter((each) => each.code === "tls").length === count;
         if (isUntrusted || now() >= deadline) {

@@ -83,13 +83,13 @@ def _refusal(status: int, text: bytes) -> HoltError:
         message += "; give connect() a token, or set HOLT_TOKEN"
     elif status == 413 and not code:
         code, message = "too_large", message + "; send less, or raise the member's max_body_bytes"
-    elif status < 500 and not code:
-        message += "; check the URL, and that the member runs with --api"
-    return HoltError(code or ("invalid" if status < 500 else "unreachable"), message, status)
+    elif status < 500 and status not in (408, 429) and not code:
+        code, message = "invalid", message + "; check the URL, and that the member runs with --api"
+    return HoltError(code or "unreachable", message, status)
 
 
 def _is_transient(error: HoltError) -> bool:
-    return error.code == "unreachable" or (error.status in (0, 503, 504) and error.code not in ("tls", "wrong_version"))
+    return error.code == "unreachable" or (error.status in (0, 500, 503, 504) and error.code not in ("tls", "wrong_version"))
 
 
 class Client:
@@ -147,7 +147,7 @@ class Client:
             except HoltError as error:
                 if error.code != "tls" and not _is_transient(error):
                     raise
-                errors[index], may_have_run = error, may_have_run or error.code in ("timeout", "unknown") or error.status in (502, 504)
+                errors[index], may_have_run = error, may_have_run or error.code == "unknown" or error.status in (500, 502, 504)
             if self._current == index:
                 self._current = (index + 1) % count
             is_untrusted = sum(each.code == "tls" for each in errors.values()) == count
