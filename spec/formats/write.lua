@@ -42,6 +42,14 @@ if arg[1] == "5" then
   assert(hooks:put("down"))
   assert(hooks:put("up"))
   assert(hooks:reserve()):nack({ delay = 0 })
+  local reports = node:queue("reports", { keep = 1e9 })
+  assert(reports:put("sum", { id = "1" }) and reports:put("broken"))
+  assert(reports:reserve():ack({ result = 42 }) and reports:reserve({ worker = "w" }):fail("no data"))
+  local renders = node:queue("renders", { per_tenant = { workers = 2 } })
+  for i, tenant in ipairs({ "acme", "acme", "globex", "initech" }) do
+    assert(renders:put("page " .. i, { tenant = tenant }))
+  end
+  assert(renders:pause({ tenant = "initech" }))
 end
 local log = assert(node:journal("orders", { codec = "json" }))
 for i = 1, 20 do
