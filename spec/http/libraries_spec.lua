@@ -102,6 +102,16 @@ for language, driver in pairs(DRIVERS) do
       assert.same({ "timeout", "not_found" }, { found[1].code, found[2].code })
     end)
 
+    it("goes on after a job that its member cannot decode", function()
+      nodes.n1:eval([[
+        local codec = { name = "picky", encode = function(value) return holt.json.encode(value) end,
+          decode = function(text) return assert(not text:find("poison")) and holt.json.decode(text) end }
+        picky = node:queue("picky", { codec = codec, attempts = 1 })
+        assert(picky:put({ poison = true }))
+        assert(picky:put({ size = 0 }, { id = "sound" }))]])
+      start("work", "picky"):wait_output("began sound")
+    end)
+
     it("renews the leases of a handler that computes, and of the job that arrives meanwhile", function()
       open("busy", "visibility = 3")
       put("busy", "first", { compute = test.folder() .. "/enough" })

@@ -571,7 +571,7 @@ class Keeper {
       } catch (error) {
         if (!(error instanceof HoltError)) throw error;
         this.#tell({ warning: `no job is taken: ${error.message}` });
-        if (isTransient(error)) continue;
+        if (isTransient(error) || error.code === "codec") continue; // one job's body
         this.#error = error;
         this.#stop();
       }

@@ -444,7 +444,7 @@ class Worker:
                     time.sleep(0.01)  # a member that stops or reloads ends each poll at once
             except Exception as error:
                 self._warn(f"no job is taken: {error}")
-                if not (isinstance(error, HoltError) and _is_transient(error)):
+                if not (isinstance(error, HoltError) and (_is_transient(error) or error.code == "codec")):  # one job's body
                     self._error = error
                     self._stop()
 
