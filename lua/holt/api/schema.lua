@@ -223,11 +223,11 @@ function M.render(value, schema)
     local shown = {}
     for name, field in pairs(schema.properties) do
       local item = value[name]
-      if item == nil or jsonable.is_plain_scalar(item) then
+      if item ~= nil and jsonable.is_plain_scalar(item) then
         shown[name] = item
-      elseif schema.properties[name .. "_exact"] then
+      elseif item ~= nil and schema.properties[name .. "_exact"] then
         shown[name], shown[name .. "_exact"] = jsonable.value(item), jsonable.exact(item)
-      else
+      elseif item ~= nil then
         shown[name] = M.render(item, field)
       end
     end
