@@ -178,8 +178,20 @@ describe("holt queue", function()
     assert.same({ 1, "", "holt: queue 'q\\xe4' has no job 'i\\xe4' [not_found]" }, { queue("get", name, "i\xe4", at) })
   end)
 
+  it("prints the result of a job, its holder and its attempts", function()
+    local at = "--control=" .. node.control
+    node:eval([[
+      local sums = node:queue("sums", { keep = 600 })
+      assert(sums:put(1, { id = "a" }) and sums:reserve():ack({ result = { 3 } }) and sums:put(2, { id = "b" }) and sums:cancel("b"))]])
+    assert.same({ 0, "[3]", "" }, { queue("result", "sums", "a", "--wait", "30", at) })
+    assert.same({ 1, "", "holt: job 'b' of queue 'sums' has failed: it was canceled" }, { queue("result", "sums", "b", at) })
+    assert.same({ 1, 4 }, { queue("result", "sums", "c", at), (queue("result", "mail", "m3", at)) })
+    assert.matches("\nholder    n1\n", (select(2, queue("get", "mail", "m2", at))))
+    assert.matches("\nattempt   20%S+Z  [%d.]+ s  n1  no such street", (select(2, queue("get", "mail", "m1", at))))
+  end)
+
   it("says which verbs there are", function()
-    local verbs = "list, peek, retry, purge, pause, resume, counts, jobs, get, cancel, promote, options"
+    local verbs = "list, peek, retry, purge, pause, resume, counts, jobs, get, result, cancel, promote, options"
     local code, _, told = queue("lst")
     assert.same({ 2, "holt: queue: there is no verb 'lst', did you mean: holt queue list" }, { code, told })
     assert.same({ 2, "", "holt: queue: which verb? there are: " .. verbs }, { queue() })

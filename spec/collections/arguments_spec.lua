@@ -78,7 +78,7 @@ describe("a call of the shared objects", function()
     local by_name = { f = nothing, body = nothing, name = event or fresh(), text = "0 3 * * *", event = "e", node = "n1", key = "k",
       field = "k", keys = {}, changes = {}, entries = {}, fields = {}, new = { k = 1 }, timeout = PATIENCE, err = "no",
       options = { id = item.name == "every" and fresh() or nil },
-      id = "1", lease = held and held:detach(),
+      id = "1", ids = { "1" }, lease = held and held:detach(),
       object = node:map("m"), queue = node:queue("q"), counter = node:counter("c"),
       expected = item.name == "update_all_if" and { k = 1 } or 1,
       job = item.class == "holt.Txn" and new_job(), given = item.name == "import" and object:export() }

@@ -111,7 +111,7 @@ function M.await(node, name, ids, wait, timeout, queue)
     must(core.cluster_wait(node, "barrier", timeout))
     list, counts = look(node, name, ids)
   end
-  if counts.pending < #ids or core.now() >= deadline then
+  if #ids == 0 or counts.pending < #ids or core.now() >= deadline then
     return list
   end
   local numbers, gate, own = {}, core.gate(), queue and gates_of[queue] or {}
