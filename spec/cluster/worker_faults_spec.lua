@@ -2,13 +2,13 @@
 local test = require("holt.test")
 
 local PATIENCE = 120
-local MEMBER = 'node = require("holt").node { cluster = { name = "shop", members = 3 } }'
+local MEMBER = 'node = require("holt").node { cluster = { name = "shop", members = 3 }, request_timeout = 60 }'
 
 -- A job has one attempt and a lease that outlasts the spec: a job that a stop does not give back untried is missed.
 -- The first job of each start goes on until the stop cuts it.
 local WORKER = [[
   holt = require "holt"
-  node = holt.node { cluster = { name = "shop", client = true, request_timeout = 60 }, drain_timeout = 1 }
+  node = holt.node { cluster = { name = "shop", client = true }, request_timeout = 60, drain_timeout = 1 }
   local queue, count = node:queue("jobs", { attempts = 1, visibility = 600 }), 0
   queue:work({ workers = 4 }, function(n, job)
     count = count + 1
@@ -32,8 +32,8 @@ it("workers lose no job and spend no attempt on a killed, a frozen and a restart
       connect = { members.a, members.b, members.c } }
   end
   local function put_more(member)
-    member:eval("local from = ... assert(node:ready(120)) assert(node:txn({ timeout = 120 }, function(t) "
-      .. "for n = from + 1, from + 300 do t:put(node:queue('jobs'), n) end end))", total)
+    member:wait_for("node:ready(1)", PATIENCE)
+    member:eval(("assert(node:txn(function(t) for n = %d, %d do t:put(node:queue('jobs'), n) end end))"):format(total + 1, total + 300))
     total = total + 300
   end
   local function await_rest(member, leased)

@@ -132,7 +132,7 @@ describe("what the editor shows is what there is:", function()
   local function functions(object)
     local set = {}
     if type(object) ~= "table" or getmetatable(object) then
-      object = getmetatable(object).__index
+      object = getmetatable(object).__methods or getmetatable(object).__index
     end
     for name, value in pairs(object) do
       if type(value) == "function" and type(name) == "string" and not name:find("^__") then

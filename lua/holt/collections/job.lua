@@ -375,7 +375,6 @@ function M.new(queue, bytes, asked, visibility)
     return nil, body
   end
   job.body = body
-  queue.leases[job] = true
   return job
 end
 

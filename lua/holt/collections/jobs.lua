@@ -198,7 +198,8 @@ local function without_pause(err)
   end))
 end
 
--- The jobs that the script has reserved by hand. A group has their queues, and `queue.leases` has { group, task, is_live } for each.
+-- The jobs that the script has reserved by hand. A group has their queues, and `queue.leases` has { group, task, is_live } for each,
+-- beside true for each worker that has a job.
 local function each_held(group, visit)
   for queue in pairs(group.members) do
     for job, taker in pairs(queue.leases) do

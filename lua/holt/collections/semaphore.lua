@@ -81,6 +81,7 @@ end
 ---@class holt.Lock
 ---@field private hold holt.LockHold
 local Lock = {}
+Lock.__methods = Lock -- for completion at the prompt
 
 ---@param lock holt.Lock
 ---@param key any

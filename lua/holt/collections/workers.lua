@@ -69,8 +69,8 @@ local function watch_leases(self)
   end
 end
 
-local function release(worker)
-  worker.job = nil
+local function release(self, worker)
+  worker.job, self.queue.leases[worker] = nil, nil
   worker.renewal:stop()
 end
 
@@ -258,9 +258,10 @@ local function take_some(self, worker)
       return
     end
     self.told, worker.job = nil, job
+    self.queue.leases[worker] = true -- a new key for each job would rehash the table each time
     worker.renewal:start(job, jobs.ms(job.visibility), job.number, job.fence)
     job, err = run(self, worker, job)
-    release(worker)
+    release(self, worker)
   end
   if err and not self.is_over() then
     complain(self, err)
@@ -292,7 +293,7 @@ local function work(self, worker)
   worker.current, worker.cancel = core.current(), core.canceler()
   repeat
     local ok, err = pcall(scope.as_work, take_all, self, worker)
-    release(worker)
+    release(self, worker)
     if not ok and not (errors.is(err) and err.code == "canceled") then
       complain(self, errors.is(err) and err or errors.new("internal", tostring(err)))
       pcall(core.sleep, PAUSE)

@@ -27,7 +27,7 @@ local function tables_of(value)
       list[#list + 1] = value
     end
     local meta = debug.getmetatable(value)
-    value = type(meta) == "table" and rawget(meta, "__index") or nil
+    value = type(meta) == "table" and (rawget(meta, "__methods") or rawget(meta, "__index")) or nil
     if type(value) ~= "table" then
       break
     end
