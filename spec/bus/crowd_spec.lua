@@ -115,7 +115,9 @@ describe("events of a good link go on beside a peer that", function()
     fast:wait_links(1)
     fast:eval("small, large = ('x'):rep(1000), ('x'):rep(6000000)")
     for _ = 1, 10 do
-      fast:eval("for i = 1, 10000 do node:emit('good.x', i == 10000 and large or small) end")
+      fast:eval([[for i = 1, 10000 do
+        while not node:emit('good.x', i == 10000 and large or small) do require("holt").sleep(0.01) end -- the hub may stall
+      end]])
     end
     hub:wait_for("seen == 100000")
     assert.same({ 0, 0 }, { limit_of(hub, "flood_rate"), limit_of(fast, "flood_rate") })

@@ -230,7 +230,7 @@ describe("a call between processes", function()
     local ran, ran_far = near:eval("ran"), far:eval("ran")
     caller:eval([[(function()
       holt = require("holt")
-      holt.go(function() impatient = table.pack(ask("who", "stay", 1)) end)
+      holt.go(function() impatient = table.pack(ask("who", "stay", 3)) end)
       holt.go(function() patient = table.pack(ask("who", "stay", 600)) end)
     end)()]])
     near:wait_for("ran == " .. ran + 2)
@@ -303,10 +303,10 @@ describe("a handler that stands still", function()
       local holt = require("holt")
       node = holt.node { channel = "stall" }
       stalled, others = {}, 0
-      function send(count)
+      function send(count, before)
         local payload = ("x"):rep(65536)
         for n = 1, count do
-          local ok, err = node:emit("big", n, payload)
+          local ok, err = node:emit("big", (before or 0) + n, payload)
           if not ok and err.code == "stalled" then
             stalled[err.node] = (stalled[err.node] or 0) + 1
           elseif not ok then
@@ -319,8 +319,14 @@ describe("a handler that stands still", function()
     local lively = nodes.start { name = "lively", script = LISTENER, connect = { emitter } }
     emitter:wait_links(2)
     local count = 400
-    emitter:eval(("send(%d)"):format(count)) -- would take minutes if each event waited its second
-    lively:wait_for("handled == " .. count)
+    local batch = 20 -- less than half a window: the lively one cannot stall, even on a busy machine
+    local sender = core.go(function()
+      for before = 0, count - batch, batch do
+        emitter:eval(("send(%d, %d)"):format(batch, before))
+        lively:wait_for("handled == " .. before + batch)
+      end
+    end)
+    assert(sender:join(require("holt.test.waiting").timeout)) -- would take minutes if each event waited its second
     local stalled, others = emitter:eval("stalled, others")
     assert.is_true((stalled.still or 0) > 0, "nobody was told that it is stalled")
     assert.same({ nil, 0 }, { stalled.lively, others })

@@ -252,7 +252,7 @@ describe("the API of a member that loses the others #slow", function()
   local nodes, leader, url
   setup(function()
     nodes = test.up { nodes = require("holt.topology").mesh { "a", "b", "c" }, script = test.write("outage.lua", [[
-      node = require("holt").node { request_timeout = 1, cluster = { members = 3 } }
+      node = require("holt").node { request_timeout = 3, cluster = { members = 3 } }
       web = node:http { listen = "127.0.0.1:0", api = true }
     ]]) }
   end)

@@ -278,7 +278,7 @@ describe("the HTTP API", function()
       refused(404, "has no key", "a", "GET", "/maps/conf/entries/x", nil, { Authorization = bearer })
       refused(401, "not in the node's file", "a", "GET", "/maps/conf/entries/x", nil, { Authorization = "Bearer guess" })
       refused(403, "holt's own", "a", "PUT", "/maps/holt.requests/entries/x", { value = 1 })
-      test.write("tokens", "admin " .. ALL)
+      assert(holt.file.write(test.folder() .. "/tokens", "admin " .. ALL)) -- in one step, or a node may read it empty
       test.wait_until("it is revoked", function() return ask("b", "GET", "/maps/conf/entries", nil, { Authorization = bearer }) == 401 end)
     end)
 

@@ -173,17 +173,18 @@ describe("an HTTP server", function()
   end)
 
   it("streams a body, breaks off where that fails, and gives up a client that does not read", function()
-    local web, _, raised = webs.serve({ write_timeout = 0.1 })
+    local web, node, raised = webs.serve()
+    local hasty = node:http({ listen = ":0", write_timeout = 0.1 })
     local is_closed
     web:get("/words", function() return 200, ("a b c"):gmatch("%a") end)
     web:get("/broken", function() return 200, coroutine.wrap(function() coroutine.yield("a") error("no more") end) end)
-    web:get("/endless", function()
+    hasty:get("/endless", function()
       return 200, { read = function() return ("x"):rep(65536) end, close = function() is_closed = true end }
     end)
     assert.same({ "abc", "abc" }, { curl(web.url .. "/words"), curl("-0", web.url .. "/words") })
     assert.equal("connection_reset", select(2, request(web.url .. "/broken")).code)
     assert.matches("no more", raised[1].message)
-    webs.connect(web, "GET /endless HTTP/1.0\r\n\r\n"):pace()
+    webs.connect(hasty, "GET /endless HTTP/1.0\r\n\r\n"):pace()
     nodes.wait_until(function() return is_closed end)
   end)
 

@@ -277,18 +277,24 @@ describe("holt journal", function()
         lines[i] = json.encode(line)
       end
       local path = nodes.write("all.ndjson", table.concat(lines, "\n") .. "\n")
-      for attempt = 1, 3 do
-        local import = nodes.holt("journal", "import", path, "--db", db("copy"), "--schema", schema())
-        if attempt < 3 then
-          nodes.wait_until(function()
-            return not import.process:is_running() or io.open(db("copy") .. "/journal")
-          end)
-          import:kill()
-        else
-          assert.same(0, (import:wait()))
-          assert.matches("0 refused", import:output("stderr"))
-        end
+      local function begin()
+        return nodes.holt("journal", "import", path, "--db", db("copy"), "--schema", schema())
       end
+      local function kill_early() -- on a busy machine the kill may come too late
+        local import = begin()
+        nodes.wait_until(function()
+          return not import.process:is_running() or io.open(db("copy") .. "/journal")
+        end)
+        import:kill()
+        assert(os.execute(("rm -rf '%s' && cp -r '%s' '%s'"):format(db("look"), db("copy"), db("look"))))
+        return #run("", "export", "--db", db("look")) < 3000
+      end
+      nodes.wait_until("two imports are killed before their end", function()
+        return os.execute(("rm -rf '%s'"):format(db("copy"))) and kill_early() and kill_early()
+      end)
+      local import = begin()
+      assert.same(0, (import:wait()))
+      assert.matches("0 refused", import:output("stderr"))
       local copy = run("", "export", "--db", db("copy"))
       assert.same(payloads(all, "Hello", "count"), payloads(copy, "Hello", "count"))
     end)

@@ -314,6 +314,7 @@ describe("a journal whose clock jumps", function()
       assert.is_true(all[9][2] - all[4][2] < -6.9 * 86400)
       assert.is_true(node:eval("return (log:verify())"))
     end
+    b:wait_for("#handled >= " .. n)
     assert.same(n, b:eval("return #handled"))
     assert.same({}, a:eval("return times { time = os.time() + 30 * 86400 }"))
   end)

@@ -88,7 +88,7 @@ describe("a journal", function()
     it("at other holders too, when asked to; too few in time is told, with the hash", function()
       local a = start("a", { listen = "127.0.0.1:0" })
       local code, hash, holders = a:eval([[
-        local _, e = log:emit('A', { 1 }, { holders = 1, timeout = 0.1 })
+        local _, e = log:emit('A', { 1 }, { holders = 1, timeout = 2 }) -- time enough for its own disk
         return e.code, e.hash, e.holders]])
       assert.same({ "timeout", 64, 0 }, { code, #hash, holders })
       local b = start("b", { connect = { a } })

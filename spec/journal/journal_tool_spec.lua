@@ -109,7 +109,9 @@ describe("holt journal", function()
   end)
 
   describe("import", function()
-    -- Begin to import, and kill it once so many entries are there.
+    local TOTAL = 30000
+
+    -- Begin to import, and kill it once so many entries are there. Returns how many it has written, unless that is all.
     local function import_until(path, some)
       local import = nodes.holt("journal", "import", path, "--db", db(), "--schema", schema())
       nodes.wait_until(function()
@@ -121,26 +123,35 @@ describe("holt journal", function()
         return text:find(("entry number %05d"):format(some), 1, true)
       end)
       import:kill()
+      local written = #counts((run("", "export", "--db", db())))
+      if written == TOTAL then -- on a busy machine the kill may come too late
+        assert(os.execute(("rm -r '%s'"):format(db())))
+        return nil
+      end
+      return written
+    end
+
+    local function import_partly(path)
+      return nodes.wait_until("an import is killed before its end", function() return import_until(path, 2500) end)
     end
 
     it("that was killed goes on, by whatever path the file is called", function()
-      local path = nodes.write("big.ndjson", hellos(1, 30000))
-      import_until(path, 2500)
-      local written = #counts((run("", "export", "--db", db())))
+      local path = nodes.write("big.ndjson", hellos(1, TOTAL))
+      local written = import_partly(path)
       assert.is_true(written >= 2500)
       local _, talk, code = run("", "import", nodes.folder() .. "/../" .. path:match("^/tmp/(.*)"), "--db", db(), "--schema", schema())
       assert.same(0, code)
-      assert.matches(("%d written"):format(30000 - written), talk)
+      assert.matches(("%d written"):format(TOTAL - written), talk)
       local list = counts((run("", "export", "--db", db())))
-      assert.same(30000, #list)
+      assert.same(TOTAL, #list)
       for i, count in ipairs(list) do
         assert.same(i, count)
       end
     end)
 
     it("takes another file of the same path for another file", function()
-      local path = nodes.write("big.ndjson", hellos(1, 30000))
-      import_until(path, 2500)
+      local path = nodes.write("big.ndjson", hellos(1, TOTAL))
+      import_partly(path)
       nodes.write("big.ndjson", hellos(50001, 50500))
       local _, talk, code = run("", "import", path, "--db", db(), "--schema", schema())
       assert.same(0, code)

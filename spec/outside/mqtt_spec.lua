@@ -169,7 +169,7 @@ describe("an MQTT client", function()
     assert(client:publish("away", "1"))
     assert.equal("too_large", code_of(client:publish("away", ("x"):rep(100))))
     broker:pause()
-    assert.equal("unknown", code_of(client:publish("away", "2", { timeout = 0.1 })))
+    assert.equal("unknown", code_of(client:publish("away", "2", { timeout = 2 })))
     broker:resume()
     assert(client:flush())
     broker:kill("TERM")
@@ -188,7 +188,7 @@ describe("an MQTT client", function()
     local collected = broker:collect("load")
     local nodes = test.up { nodes = require("holt.topology").mesh { "a", "b", "c" }, script = test.write("load.lua", ([[
       holt = require "holt"
-      node, client = holt.node { cluster = { members = 3 } }, holt.mqtt(%q, { timeout = 0.3 })
+      node, client = holt.node { cluster = { members = 3, election_timeout = 2 } }, holt.mqtt(%q)
       outcomes, acknowledged, heard = {}, 0, 0
       function begin()
         assert(client:subscribe("load", function() heard = heard + 1 end))
@@ -197,7 +197,7 @@ describe("an MQTT client", function()
             while not is_over do
               local n = #outcomes + 1
               outcomes[n] = "unknown"
-              local ok, err = client:publish("load", tostring(n))
+              local ok, err = client:publish("load", tostring(n), { timeout = 0.3 })
               outcomes[n], acknowledged = ok and "ok" or err.code, acknowledged + (ok and 1 or 0)
               holt.sleep(0.005)
             end
@@ -211,7 +211,7 @@ describe("an MQTT client", function()
     end
     goes_on()
     broker:pause()
-    leader:wait_for(("#outcomes > %d"):format(leader:eval("#outcomes") + 16))
+    leader:wait_for(("#outcomes > %d"):format(leader:eval("#outcomes") + 56)) -- longer than an election takes to begin
     broker:resume()
     goes_on()
     broker:kill("TERM")

@@ -114,7 +114,7 @@ describe("a NATS client", function()
     local err = select(3, asking:join())
     assert.same({ "remote_error", 409, "no stock" }, { err.code, err.status, err.message:match("no stock") })
     assert.equal("no_responder", (code_of(client:request("nobody", ""))))
-    assert.equal("unknown", (code_of(client:request("ask", "", { timeout = 0.05 }))))
+    assert.equal("unknown", (code_of(client:request("ask", "", { timeout = 2 }))))
     client:subscribe("twice", function(text, message) message:respond(assert(tonumber(text), "planted") * 2 .. "") end)
     assert(client:publish("twice", "x"))
     assert.equal("42", (client:request("twice", "21")))
@@ -300,7 +300,7 @@ describe("a NATS client whose server fails", function()
 
   it("leaves a silent server for the next, with its subscriptions; what is in doubt is told and not sent again", function()
     local first, second, got = nats.start(), nats.start(), nil
-    local client, told = connect(first.url .. ", " .. second.url, { keepalive = waiting.scaled(0.3), timeout = PATIENCE })
+    local client, told = connect(first.url .. ", " .. second.url, { keepalive = 2, timeout = PATIENCE })
     local witness = second:witness():subscribe("out")
     client:subscribe("in", function(payload) got = payload end)
     assert(client:flush())
@@ -322,7 +322,7 @@ describe("a NATS client whose server fails", function()
     local plans = require("holt.topology").mesh { "a", "b", "c" }
     local nodes = test.up { nodes = plans, args = { server.url }, script = test.write("load.lua", [[
       local holt = require "holt"
-      node, nats, acknowledged = holt.node { cluster = { members = 3 } }, holt.nats(..., { timeout = 0.3 }), {}
+      node, nats, acknowledged = holt.node { cluster = { members = 3, election_timeout = 2 } }, holt.nats(..., { timeout = 0.3 }), {}
       function begin()
         for task = 1, 4 do
           holt.go(function()

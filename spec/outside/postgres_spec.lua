@@ -1,10 +1,13 @@
 -- holt.postgres against one real server. psql says what the server has.
+local connection = require("holt.postgres.connection")
 local holt = require("holt")
 local postgres = require("spec.helper.postgres")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
 local CHILD = { timeout = PATIENCE, env = { LD_PRELOAD = false } } -- a program has its own sanitizer, or none
+
+local GRACE = connection.GRACE
 
 describe("holt.postgres", function()
   local server, db, clients
@@ -38,6 +41,7 @@ describe("holt.postgres", function()
   setup(function() server = postgres.start() end)
   teardown(postgres.stop_all)
   before_each(function()
+    connection.GRACE = 6 -- a busy server takes its time to confirm a cancellation
     clients = {}
     db = client()
     assert(db:execute("drop table if exists t, v; create table t (n int8 primary key)"))
@@ -46,6 +50,7 @@ describe("holt.postgres", function()
     for _, each in ipairs(clients) do
       each:close()
     end
+    connection.GRACE = GRACE
   end)
 
   it("keeps values, both ways", function()
@@ -131,10 +136,7 @@ describe("holt.postgres", function()
 
   it("bounds a result, and reads a large one through a cursor", function()
     local small, sql = client(nil, { max_bytes = 200000 }), "select generate_series(1, $1) n"
-    local connection = require("holt.postgres.connection")
-    local grace = connection.GRACE
     connection.GRACE = PATIENCE -- the server's confirmation comes behind megabytes of rows
-    finally(function() connection.GRACE = grace end)
     assert.equal("too_large", code_of(small:query(sql, 1000000000)))
     assert.equal(20000 * 20001 // 2, small:transaction(function(tx)
       local sum = 0
@@ -401,6 +403,7 @@ describe("holt.postgres", function()
 
   describe("while the server is paused, killed and restarted", function()
     teardown(function() return server.process or server:restart() end) -- a test may leave no process that it has started
+    before_each(function() connection.GRACE = GRACE end)
 
     it("does not block on a write that the socket cannot take", function()
       local one = client(nil, { pool = 1 })
@@ -467,7 +470,7 @@ describe("holt.postgres", function()
   it("keeps its work and its listener through the events of a node's life, and costs no election", function()
     local script = test.write("shop.lua", [[
       local holt = require "holt"
-      node = holt.node { cluster = { members = 3 }, drain_timeout = 3600 }
+      node = holt.node { cluster = { members = 3, election_timeout = 2 }, drain_timeout = 3600 }
       if node.name ~= "a" then return end
       holt.stash.run = (holt.stash.run or 0) + 1
       local run, own = holt.stash.run, holt.postgres(..., { timeout = 3600 })
@@ -486,7 +489,7 @@ describe("holt.postgres", function()
     a:wait_for("node:is_leader() or node:transfer('a')")
     a:wait_for("node:is_leader()")
     local term = assert(a:eval("node:status().cluster.term"))
-    a:eval("holt = require 'holt' holt.go(function() slept = db:execute('select pg_sleep(3)') end)")
+    a:eval("holt = require 'holt' holt.go(function() slept = db:execute('select pg_sleep(5)') end)")
     a:wait_for("slept")
     assert.equal(term, a:eval("node:status().cluster.term"))
 

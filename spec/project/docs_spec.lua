@@ -291,7 +291,7 @@ describe("docs/run/shell.md", function()
       local shown = not verb and not typed and line:match("^    (.+)")
       if verb then
         commands = commands + 1
-        local code, output = reader:try("timeout 1 " .. verb .. " </dev/null")
+        local code, output = reader:try(("timeout %d %s </dev/null"):format(verb:find("watch") and 1 or 20, verb))
         assert.is_true(code == 0 or code == 124 and verb:find("watch") ~= nil or output:find("no peer") ~= nil, verb .. ": " .. output)
       elseif typed then
         lines = lines + 1

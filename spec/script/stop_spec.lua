@@ -106,7 +106,9 @@ describe("a stop", function()
       node = holt.node {}
       count = 0
       node:on("n", function(n)
-        holt.sleep(0.002)
+        repeat -- however late a stop comes, events are left for the next start
+          holt.sleep(0.002)
+        until count < 50 or is_last or require("holt.script.drain").is_draining(node)
         local file <close> = io.open(%q, "a")
         file:write(n, "\n")
         count = count + 1
@@ -120,6 +122,7 @@ describe("a stop", function()
       assert.equal(0, (a:stop()))
       a:restart()
     end
+    a:eval("is_last = true")
     local expected, found = {}, {}
     for n = 1, 400 do
       expected[n] = n

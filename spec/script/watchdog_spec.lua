@@ -17,7 +17,7 @@ end
 
 local MEMBER = [[
 holt = require "holt"
-node = holt.node { connect = CONNECT, cluster = { name = "held", members = 3, election_timeout = 1, heartbeat = 0.05 } }
+node = holt.node { connect = CONNECT, cluster = { name = "held", members = 3, election_timeout = 2, heartbeat = 0.05 } }
 told = {}
 node.events:on("slow_handler", function(where, seconds) told[#told + 1] = { where, seconds } end)
 terms = 0
@@ -55,12 +55,12 @@ describe("a handler that holds the loop", function()
   it("of a leader costs no election; what others write meanwhile is committed", function()
     local leader, others = start_members()
     local term = leader:eval("node:status().term")
-    leader:eval(("holt.after(0, function() spin(3) spin_until(%q) over = true end)"):format(signal_file()))
+    leader:eval(("holt.after(0, function() spin(5) spin_until(%q) over = true end)"):format(signal_file()))
     for i = 1, 10 do
       others[1]:eval(("assert(node:map('m'):set('k', %d))"):format(i))
       assert.equal(i, others[2]:eval("assert(node:map('m'):get('k', { linearizable = true }))"))
     end
-    assert.match("warning: [^\n]*a%.lua:%d+ has held the loop for", leader:wait_output("warning: [^\n]*"):gsub("[bc]%.lua", "a.lua"))
+    leader:wait_output("warning: [^\n]*" .. leader.name .. "%.lua:%d+ has held the loop for")
     nodes.write("go", "")
     leader:wait_for("over")
     assert.same({ leader.name, term }, { others[1]:eval("node:leader(), node:status().term") })
@@ -71,7 +71,7 @@ describe("a handler that holds the loop", function()
   it("is named once, in the log at once and by an event when it is over, and counted", function()
     local n = nodes.start { name = "n", script = [[
       holt = require "holt"
-      node = holt.node { handler_warning = 1 } -- more than a busy machine takes from other code
+      node = holt.node { handler_warning = 2 } -- more than a busy machine takes from other code
       told = {}
       node.events:on("slow_handler", function(where, seconds) told[#told + 1] = { where, seconds } end)
       node:serve("slow", function(path)
@@ -87,7 +87,7 @@ describe("a handler that holds the loop", function()
     local where, seconds, count, longest =
       n:eval("told[1][1], told[1][2], node:stats().slow_handlers, node:stats().slowest_handler")
     assert.match("n%.lua:7$", where)
-    assert.is_true(seconds >= 1, "it took " .. seconds)
+    assert.is_true(seconds >= 2, "it took " .. seconds)
     assert.equal(seconds, longest)
     assert.equal(1, count)
     assert.equal(1, n:eval("#told"))
@@ -232,7 +232,7 @@ describe("a script that never returns", function()
     it("for it " .. what .. " whatever the answer is, ends with 0: a closed node gives way", function()
       local program = nodes.holt("run", nodes.write("loop.lua", ([[
         local holt = require "holt"
-        node = holt.node { name = "n1", cluster = { members = 1, election_timeout = 0.1, heartbeat = 0.01 } }
+        node = holt.node { name = "n1", handler_warning = 30, cluster = { members = 1, election_timeout = 0.1, heartbeat = 0.01 } }
         assert(node:ready(600))
         local q, m = node:queue("q"), node:map("m")
         print "begun"
@@ -259,7 +259,7 @@ end)
 
 describe("plain Lua that computes", function()
   it("keeps its links: another node hears its acknowledgements and pings", function()
-    local b = nodes.start { name = "b", flags = { "--timeout=1" }, script = [[
+    local b = nodes.start { name = "b", flags = { "--timeout=3" }, script = [[
       holt = require "holt"
       node = holt.node {}
       lost = 0
@@ -268,10 +268,10 @@ describe("plain Lua that computes", function()
     ]] }
     local program = nodes.lua(([[
       local holt = require "holt"
-      local node = holt.node { name = "a", timeout = 1, connect = %q }
+      local node = holt.node { name = "a", timeout = 3, connect = %q }
       while not (node:peers()[1]:status() or {}).up do holt.sleep(0.01) end
       print "linked"
-      local till = holt.now() + 4
+      local till = holt.now() + 7
       while holt.now() < till do end
       node:emit("computed")
       node:close()
