@@ -34,7 +34,7 @@ local function environment(log, state)
   function env.emit(name, message, opts)
     local ok, hash, err = pcall(log.emit, log, name, message, opts)
     if not ok then
-      error(type(hash) == "string" and hash:gsub("^log:emit", "emit") or hash, 2) -- at the line that was typed
+      error(type(hash) == "string" and hash:gsub("^[^:%s]+:%d+: ", ""):gsub("^log:emit", "emit") or hash, 2) -- at the line that was typed
     elseif not hash and state.task then
       state.failures[#state.failures + 1] = err -- results are not shown, and this one should be, unless it is raised
     elseif not hash then
