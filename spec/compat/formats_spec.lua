@@ -67,6 +67,20 @@ describe("a data folder of format", function()
         assert.same({ "up", "down" }, hooks:export().items)
       end)
 
+      if format >= 5 then
+        it("keeps stored options, pauses, results and tenants", function()
+          assert.same({ rate = 2.5, attempts = 3 }, node:queue("texts"):options())
+          assert.is_true(node:queue("texts"):counts().resumes_in > 9e8)
+          assert.same({ true, 42 }, { node:queue("reports"):result("1") })
+          assert.same({ false, "no data" }, { node:queue("reports"):result(1) })
+          local renders, pages = node:queue("renders"), {}
+          for job in function() return renders:reserve() end do
+            pages[#pages + 1] = job.tenant .. " " .. job.body
+          end
+          assert.same({ "acme page 1", "globex page 3", "acme page 2" }, pages) -- initech is paused
+        end)
+      end
+
       it("keeps no idle lock, no destroyed object, and no removed initial key", function()
         for _, object in ipairs(node:objects()) do
           assert.is_nil(({ ["lock:door"] = true, scratch = true })[object.name], object.name)
