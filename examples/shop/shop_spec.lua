@@ -7,7 +7,7 @@ describe("the shop example", function()
     shops.s1:wait_for("select(2, order('ada', 'pear'))") -- the last one
     shops:wait_output("s[123] shipped pear to ada")
     shops.s2:wait_for("select(2, order('bob', 'pear'))") -- refilled by the leader
-    local leader = shops[shops.s1:eval("node:leader()")]
+    local leader = shops[shops.s1:wait_for("node:leader()")]
     leader:wait_output("refilled pear")
     leader:kill()
     local rest = test.group { leader == shops.s1 and shops.s2 or shops.s1, leader == shops.s3 and shops.s2 or shops.s3 }

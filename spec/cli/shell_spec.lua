@@ -34,6 +34,13 @@ local function shell(node, ...)
   return code, program:output("stdout"), program:output("stderr")
 end
 
+local function status_with_leader(node)
+  return nodes.wait_until("a status with a leader", function()
+    local status = json.decode(select(2, shell(node, "status", "--json")))
+    return type(status.leader) == "string" and status
+  end)
+end
+
 describe("the shell", function()
   it("reads and writes the shared objects of a running node", function()
     local node = start(1)[1]
@@ -143,10 +150,13 @@ end)
 describe("three processes", function()
   it("form one cluster, show it to the shell, lose their leader and go on, and say so without a majority", function()
     local list = start(3)
-    local _, out = shell(list[1], "status")
-    assert.matches("cluster +shell +member, role %l+, term %d+, leader n%d", out)
+    local _, out
+    nodes.wait_until("a status with a leader", function()
+      _, out = shell(list[1], "status")
+      return out:find("cluster +shell +member, role %l+, term %d+, leader n%d")
+    end)
     assert.matches("quorum +yes", out)
-    local status = json.decode(select(2, shell(list[2], "status", "--json")))
+    local status = status_with_leader(list[2])
     assert.equal(3, #status.members)
     assert.equal(0, (shell(list[3], "set", "stock", "apple", "1")))
     for _, node in ipairs(list) do
@@ -203,7 +213,7 @@ describe("three processes", function()
 
   it("show the shell who lags and since when, at the leader", function()
     local list = start(3)
-    local leader = json.decode(select(2, shell(list[1], "status", "--json"))).leader
+    local leader = status_with_leader(list[1]).leader
     local slow, others
     for i, node in ipairs(list) do
       if node.name ~= leader then
@@ -271,7 +281,7 @@ describe("three processes", function()
 
   it("hand leadership over and take out one that is gone, by the shell", function()
     local list = start(3)
-    local leader = json.decode(select(2, shell(list[1], "status", "--json"))).leader
+    local leader = status_with_leader(list[1]).leader
     local next_name = leader == "n1" and "n2" or "n1"
     assert.same({ 0, "", "" }, { shell(list[3], "member", "transfer", next_name, "--timeout", "600") })
     nodes.wait_until(function()

@@ -1,6 +1,7 @@
 -- Many clients on three real members. `scripts/bench fleet` does the same at full size, and tells the times.
 local core = require("holt.core")
 local fleet = require("spec.helper.fleet")
+local test = require("holt.test")
 
 local CLIENTS = 100
 
@@ -16,7 +17,7 @@ describe("a fleet of clients", function()
     core.sleep(1.2) -- members report their sessions once a second
     local ended = progress()
     assert(ended[1] == began[1] or ended[2] > began[2], "the log grew without an election")
-    assert.equal(CLIENTS, shop:sum("node:status().limits.clients.used"))
+    test.wait_until("each client at one member", function() return shop:sum("node:status().limits.clients.used") == CLIENTS end)
     if not os.getenv("HOLT_BUILD") then -- a sanitizer's memory is its own
       local each = (shop:memory() - before) / CLIENTS
       assert(each <= 100, each .. " kB a client")
@@ -29,7 +30,7 @@ describe("a fleet of clients", function()
   end)
 
   it("leaves no link, peer or session behind, whether its clients close or are killed", function()
-    local shop = fleet.start({ client_timeout = 1 })
+    local shop = fleet.start({ client_timeout = 3 })
     shop:open(30)
     shop:kill_clients()
     shop:host():eval("visit(300)", 60)

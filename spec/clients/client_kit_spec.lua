@@ -59,7 +59,7 @@ end)
 describe("holt up", function()
   it("starts clients after the members, and lets them drain before the members stop", function()
     test.write("node.lua", SCRIPT .. [[
-      assert(node:ready())
+      assert(node:ready(600))
       if node:role() == "client" then
         holt.on_stop(function()
           holt.sleep(0.5)

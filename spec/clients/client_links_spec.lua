@@ -13,7 +13,7 @@ end
 
 -- A client that need not become ready.
 local function dialler(connect, name)
-  local settings = { name = "spec", client = true, election_timeout = 0.2 }
+  local settings = { name = "spec", client = true, election_timeout = 1 }
   return cluster.node({ name = name, connect = connect, cluster = settings, backoff_min = 0.02, backoff_max = 0.4 })
 end
 

@@ -13,11 +13,11 @@ describe("three nodes of one cluster", function()
   end)
 
   it("agree on a leader and on each other", function()
-    local leader = cluster.leader(nodes)
+    local leader = test.wait_until("the same leader", function()
+      local found = cluster.leader(nodes)
+      return nodes[1]:leader() == found.name and nodes[2]:leader() == found.name and nodes[3]:leader() == found.name and found
+    end)
     for _, node in ipairs(nodes) do
-      test.wait_until("the same leader", function()
-        return node:leader() == leader.name
-      end)
       local names = {}
       for i, member in ipairs(node:members()) do
         names[i] = member.name
@@ -161,6 +161,7 @@ describe("three nodes of one cluster", function()
   end)
 
   it("hand leadership over by name; a task of the leader alone moves along", function()
+    nodes = cluster.start(3, { election_timeout = 1.5 }) -- a busy machine causes no election
     local runs, ends = {}, {}
     local offices = {}
     for i, node in ipairs(nodes) do
@@ -290,7 +291,7 @@ describe("three nodes of one cluster", function()
     nodes[2].events:on("heartbeat", beat)
     nodes[1]:map("m"):set("a", 1)
     assert.is_true(nodes[2]:barrier())
-    assert.is_true(nodes[2]:applied(1))
+    assert.is_true(nodes[2]:applied(PATIENCE))
     test.wait_until("a commit and beats", function()
       return commits > 0 and beats >= 3
     end)

@@ -13,15 +13,22 @@ local LISTEN = [[
     "no_heartbeat_from", "unsynced_member", "closed" })
 ]]
 
+-- Three whose leader, n2, stays in office on a busy machine: n1 is quick and wins the first election, but has no majority for another.
+local function start_steady(settings, more)
+  local steady = "election_timeout = 2, " .. (settings or "")
+  local n1, n2, n3, list = start({ settings or "", steady, steady }, more)
+  n1:wait_for("node:transfer('n2')")
+  n2:wait_for("node:is_leader()")
+  return n1, n2, n3, list
+end
+
 describe("three processes", function()
   it("agree on themselves: ids, members, leader, role, objects, figures, positions", function()
-    local n1, n2, n3, list = start()
-    local leader = leader_of(list)
+    local n1, n2, n3, list = start_steady()
     for _, node in ipairs(list) do
       assert.equal(node.name, node:eval("return node.name"))
       assert.equal("eu", node:eval("return node.app_data.zone"))
-      assert.equal(leader.name, node:eval("return node:leader()"))
-      assert.equal(node == leader and "leader" or "follower", node:eval("return node:role()"))
+      assert.equal(node == n2 and "leader" or "follower", node:wait_for("node:leader() == 'n2' and node:role()"))
       assert.is_true(node:eval("return node:is_open()"))
       local names = node:eval([[
         local names = {}
@@ -65,10 +72,7 @@ describe("three processes", function()
   end)
 
   it("tell of their life: states, leaders, members, commits, heartbeats, the quorum", function()
-    local n1, n2, n3, list = start()
-    local leader = leader_of(list)
-    local other = leader == n1 and n2 or n1
-    local third = leader == n3 and n2 or n3
+    local third, leader, other = start_steady()
     third:eval("listen(node.events, { 'leader_changed', 'member_joined', 'member_left', 'quorum_lost', 'quorum_regained' })")
     third:eval("node.events:on('commit', function() commits = (commits or 0) + 1 end)")
     third:eval("node.events:on('heartbeat', function() beats = (beats or 0) + 1 end)")
@@ -85,11 +89,11 @@ describe("three processes", function()
 
     third:eval("clear_told()")
     leader:eval("assert(node:leave(60))")
-    third:wait_for(("told[1] and told[1]:find('^member_left %s ')"):format(leader.name))
+    heard(third, "member_left n2 %w+")
     leader:stop()
     third:eval("clear_told()")
     local fresh = join("n4", third)
-    third:wait_for("told[1] and told[1]:find('^member_joined n4 ')")
+    heard(third, "member_joined n4 %w+")
     fresh:pause()
     other:pause()
     third:wait_for("told[#told] and told[#told]:find('^quorum_lost')")
@@ -100,15 +104,13 @@ describe("three processes", function()
   end)
 
   it("tell of elections, of who is silent, who lags, and of their own coming and going", function()
-    local n1, _, _, list = start({ "snapshot_threshold = 300", "snapshot_threshold = 300", "snapshot_threshold = 300" }, LISTEN)
-    local leader = leader_of(list)
+    local other, leader, _, list = start_steady("snapshot_threshold = 300", LISTEN)
     for _, node in ipairs(list) do
       heard(node, "joined")
       heard(node, "term %d+")
     end
     heard(leader, "candidate")
     heard(leader, "leader")
-    local other = leader == n1 and list[2] or n1
     other:pause()
     heard(leader, "no_heartbeat_from " .. other.name)
     leader:eval([[ -- more than the log keeps behind a snapshot

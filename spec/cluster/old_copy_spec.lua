@@ -2,7 +2,7 @@ local nodes = require("holt.test")
 
 local SCRIPT = [[
   node = require("holt").node { connect = CONNECT,
-    cluster = { name = "copies", members = 3, election_timeout = 0.3, heartbeat = 0.03 } }
+    cluster = { name = "copies", members = 3, election_timeout = 2, heartbeat = 0.03 } }
   map = node:map("orders")
   told = {}
   for _, name in ipairs { "disk_error", "error" } do

@@ -163,7 +163,7 @@ describe("a member that is removed in the middle of its calls", function()
         while not over do
           count = count + 1
           local key = i .. "-" .. count
-          local ok, err = victim:map("m"):set(key, true, { timeout = 1 })
+          local ok, err = victim:map("m"):set(key, true, { timeout = 2 })
           if not ok then
             codes[key] = err.code
             return

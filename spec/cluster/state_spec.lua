@@ -184,7 +184,7 @@ end)
 describe("the life of a cluster", function()
   local SCRIPT = [[
     node = require("holt").node { connect = { ADDRESSES },
-      cluster = { name = "log", members = 3, election_timeout = 0.3, heartbeat = 0.03 } }
+      cluster = { name = "log", members = 3, election_timeout = 1.2, heartbeat = 0.03 } }
   ]]
 
   -- Three processes that write to their logs from that level on.

@@ -10,7 +10,7 @@ local SCRIPT = [[
 ]]
 
 -- Three processes, each dialling the others; with folders if they shall keep what they hold.
-local function start(has_data, n2_election_timeout)
+local function start(has_data, election_timeouts)
   local port, list = nodes.free_ports(3), {}
   for i = 1, 3 do
     local others = {}
@@ -23,7 +23,7 @@ local function start(has_data, n2_election_timeout)
       name = "n" .. i,
       listen = "127.0.0.1:" .. port + i - 1,
       script = SCRIPT:gsub("%u%u+", { CONNECT = "{ " .. table.concat(others, ", ") .. " }",
-        ELECTION = i == 2 and n2_election_timeout or 0.3 }),
+        ELECTION = election_timeouts and election_timeouts[i] or 0.3 }),
       flags = has_data and { "--data=" .. nodes.folder() .. "/n" .. i } or nil,
     })
   end
@@ -35,7 +35,7 @@ end
 
 -- Three whose leader stays in office while the others stand still: the leader, and the others.
 local function start_steady()
-  local n1, n2, n3 = table.unpack(start(false, 600))
+  local n1, n2, n3 = table.unpack(start(false, { 0.3, 600, 5 })) -- n1 alone cannot depose n2
   n1:wait_for("node:transfer('n2')")
   n2:eval("assert(node:barrier(60))")
   return n2, { n1, n3 }

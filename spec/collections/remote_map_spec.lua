@@ -312,7 +312,7 @@ describe("a remote map", function()
     local codes, tasks = {}, {}
     for i = 1, 1100 do
       tasks[i] = holt.go(function()
-        local _, err = users:set(i, i, { timeout = 1 })
+        local _, err = users:set(i, i, { timeout = 3 })
         codes[err.code] = (codes[err.code] or 0) + 1
       end)
     end

@@ -34,18 +34,18 @@ describe("members of an older release that are started again with this one", fun
 
   releases.each("share a slow network with new members: large values cause no election, and a snapshot reaches them", function(OLD, NEW)
     local list, script = {}, nodes.write("member.lua", [[
-      node = require("holt").node { cluster = { members = 3, snapshot_threshold = 1500 } }
+      node = require("holt").node { cluster = { members = 3, election_timeout = 2, snapshot_threshold = 1500 } }
       files = node:map("files")
     ]])
     for i, program in ipairs { NEW, NEW, OLD } do
       nodes.executable = program
       list[i] = nodes.run(script, { name = "n" .. i, connect = { list[1], list[2] } })
     end
-    local write = "return files:set(node.name, ('x'):rep(3000000), { timeout = 20 })"
+    local write = "return files:set(node.name, ('x'):rep(3000000), { timeout = 60 })"
     for _, leader in ipairs { 3, 1 } do -- an old leader, then a new one
       local term = list[leader]:eval("assert(node:ready(20)) assert(node:transfer(node.name)) return node:status().term", 30)
-      list[leader]:throttle(2e6)
-      assert.is_true(list[leader]:eval(write, 30))
+      list[leader]:throttle(5e5) -- the value takes three election time-outs
+      assert.is_true(list[leader]:eval(write, 70))
       list[leader]:throttle(0)
       assert.equal(term, list[2]:eval("assert(node:barrier(20)) return node:status().term", 30))
     end

@@ -163,6 +163,7 @@ describe("making a node:", function()
     local a, b, peer = tcp_pair({ ack_interval = 0.01 }, { buffer_timeout = 0.1 })
     local got, dropped, gap, of_peer = gather(a, "n"), nil, nil, 0
     b:emit("n", 1)
+    wait_count("event", got, 1)
     acknowledged(peer)
     peer:on("dropped", function(count, err)
       dropped = { count = (dropped and dropped.count or 0) + count, err = err }

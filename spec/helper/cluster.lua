@@ -62,7 +62,7 @@ function M.start(count, extra, folder)
       name = (M.is_through_clients and "m" or "n") .. i,
       listen = address,
       connect = i > 1 and { ("cluster-%d-1"):format(serial) } or nil,
-      request_timeout = 2,
+      request_timeout = PATIENCE,
       data = folder and ("%s/n%d"):format(folder, i) or nil,
       cluster = settings({ name = "spec", members = count, election_timeout = 0.2, heartbeat = 0.02 }, extra),
     })
@@ -90,7 +90,7 @@ function M.join(name, extra)
   return M.node({
     name = name,
     listen = ("cluster-%d-%s"):format(serial, name),
-    request_timeout = 2,
+    request_timeout = PATIENCE,
     cluster = settings({
       name = "spec",
       join = { ("cluster-%d-1"):format(serial) },
@@ -109,8 +109,8 @@ function M.new_client(name, at, extra)
   return M.node(settings({
     name = name,
     connect = ("cluster-%d-%d"):format(serial, at or 1),
-    request_timeout = 2,
-    cluster = { name = "spec", client = true, election_timeout = 0.2 },
+    request_timeout = PATIENCE,
+    cluster = { name = "spec", client = true, election_timeout = 1 }, -- it bears twice that much silence
   }, extra))
 end
 

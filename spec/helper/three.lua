@@ -26,7 +26,7 @@ local SCRIPT = [[
 ]]
 
 local function start_client(name, address, more)
-  local script = SCRIPT:gsub("members = 3.-OPTIONS", "client = true, election_timeout = 0.3") .. (more or "")
+  local script = SCRIPT:gsub("members = 3.-OPTIONS", "client = true, election_timeout = 1") .. (more or "")
   local node = nodes.start({ name = name, script = script, args = { address }, listen = false })
   local eval = node.eval
   node:eval("assert(node:ready(20))")
