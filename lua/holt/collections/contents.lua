@@ -188,7 +188,7 @@ end
 ---@param view holt.QueueView
 ---@return holt.ExportedResult[]|nil
 function M.next_results(view)
-  local list = view:results(PIECE)
+  local list = view:results(PIECE) --[=[@as table[]?]=]
   for i, kept in ipairs(list or NONE) do
     list[i] = { number = kept.number, keep = seconds_of(kept.keep_ms), failed = kept.state == "failed" or nil, id = kept.id,
       value = kept.bytes, error = kept.error }

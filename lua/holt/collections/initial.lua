@@ -26,7 +26,7 @@ local PAUSE, LOOK = 0.1, 0.5 -- seconds after a failure; between two checks of t
 ---@class holt.Object
 ---@field initial? holt.Initial
 ---@field is_beginning? boolean While the initial values are being set.
----@field begun? holt.Gate Opens when that has ended.
+---@field begun? holt.Gate|false Opens when that has ended.
 ---@field not_begun? holt.Error Why it failed.
 
 ---@param self holt.Object

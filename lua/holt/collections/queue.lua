@@ -31,6 +31,10 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 
 ---@class holt.Queue: holt.Object
 ---@field package twin holt.Queue|false
+---@field settings holt.QueueSettings
+---@field policy table The options that hold for its jobs.
+---@field has_dead? boolean Its dead letter queue exists, or it has none.
+---@field failure_period? holt.FailurePeriod
 local Queue = object.class()
 
 ---Append items, all in one step.

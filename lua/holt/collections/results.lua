@@ -157,17 +157,18 @@ local function read(queue, method, ids, opts)
   elseif not list then
     return nil, problem
   end
+  local results = {}
   for i, found in ipairs(list) do
-    list[i] = { id = ids[i], state = found.state, error = found.error }
+    results[i] = { id = ids[i], state = found.state, error = found.error }
     if found.bytes then
       local is_decoded, value = core.msgpack_decode(found.bytes)
       if not is_decoded then
         return nil, value
       end
-      list[i].result = value
+      results[i].result = value
     end
   end
-  return list
+  return results
 end
 
 ---Add these methods to a class of queues.
