@@ -24,7 +24,7 @@ enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__SLOT_US };      /* places in numb
 enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 }; /* a lower rank goes first */
 enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
 #define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
-enum { HOLT__ALIAS_BYTES = 32, HOLT__REF_RESULT = 'k' };
+enum { HOLT__ALIAS_BYTES = 48, HOLT__REF_RESULT = 'k' };
 
 struct holt__job {
   struct holt_item *record; /* held: as it is stored; texts and body may point into it. NULL: it has none */
@@ -195,6 +195,11 @@ extern const struct holt__op_type holt__op_clear_queue, holt__op_configure, holt
 
 /* --- job_name.c, job_history.c, job_result.c ----------------------------------------------------------- */
 
+/* Whether a put with this id is a duplicate, of the job `*number`. */
+bool holt__id_is_duplicate(const struct holt_object *queue, uint8_t version, struct holt_buf id,
+                           uint64_t *number);
+/* The next job is put with this id, which is no duplicate: no job keeps it as its alias. */
+void holt__id_claim(struct holt__run *run, struct holt_object *queue, struct holt_buf id);
 /* A job enters the queue: give an alias to it, or to the job whose number is its id. */
 void holt__job_name(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
 
@@ -233,6 +238,8 @@ enum { HOLT__DUE_JOB = 'j' }; /* the reference of a job's deadline begins with i
 uint64_t holt__job_after(const struct holt__run *run, uint64_t delay_ms);
 /* Take the number for a new job. */
 uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue);
+/* The next job gets at least this number. */
+void holt__job_skip_to(struct holt__run *run, struct holt_object *queue, uint64_t next);
 /* Add a new job, after the others of its key. */
 void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
 /* Store a job that is neither ready nor leased in the state that its key and its times allow. */

@@ -1,7 +1,8 @@
 /* job_name.c - no two jobs of a queue answer to the same id. From version 4 on.
  *
  * A job without an id answers to the digits of its number. When those digits are also an id, the id wins,
- * and the other job gets an id of holt's own: "holt.job." and its number. */
+ * and the other job gets an id of holt's own: "holt.job." and its number. That alias gives way to an id too:
+ * then "+1", "+2" … follows. No put gets the number of which its id would be an alias. */
 #include <string.h>
 
 #include "collections/job_impl.h"
@@ -9,7 +10,7 @@
 static const char PREFIX[] = "holt.job.";
 
 enum { DIGITS_MAX = 17 }; /* numbers have 56 bits */
-_Static_assert(sizeof PREFIX + DIGITS_MAX < HOLT__ALIAS_BYTES, "an alias fits");
+_Static_assert(sizeof PREFIX + 2 * (size_t)DIGITS_MAX < HOLT__ALIAS_BYTES, "an alias fits");
 
 static size_t write_digits(uint8_t *out, uint64_t number) {
   size_t len = 1;
@@ -29,6 +30,14 @@ static uint64_t number_in(struct holt_buf id) {
   return number;
 }
 
+/* The number of which this is an alias; HOLT_JOB_NONE: none. */
+static uint64_t number_in_alias(struct holt_buf id) {
+  size_t at = sizeof PREFIX - 1;
+  if (id.len <= at || memcmp(id.data, PREFIX, at) != 0) return HOLT_JOB_NONE;
+  const uint8_t *plus = memchr(id.data + at + 1, '+', id.len - at - 1);
+  return number_in(holt_buf(id.data + at, (plus ? (size_t)(plus - id.data) : id.len) - at));
+}
+
 static bool is_taken(const struct holt_object *queue, struct holt_buf id) {
   struct holt__id known;
   return holt__id_load(queue, id, &known) || holt__result_number(queue, id) != HOLT_JOB_NONE ||
@@ -40,8 +49,10 @@ static void give_alias(struct holt__run *run, struct holt_object *queue, struct 
   size_t len = sizeof PREFIX - 1;
   memcpy(job->alias, PREFIX, len);
   len += write_digits(job->alias + len, job->number);
-  while (len < sizeof job->alias && is_taken(queue, holt_buf(job->alias, len))) job->alias[len++] = '+';
+  job->alias[len] = '+';
   job->id = holt_buf(job->alias, len);
+  for (uint64_t turn = 1; is_taken(queue, job->id); turn++)
+    job->id.len = len + 1 + write_digits(job->alias + len + 1, turn);
   if (job->from.len == 0) holt__id_remember(run, queue, job->id, job->number, 0);
 }
 
@@ -51,6 +62,28 @@ static void displace(struct holt__run *run, struct holt_object *queue, struct ho
   if (number >= queue->tail) return;
   struct holt__job other;
   if (holt__job_find(queue, holt_buf(NULL, 0), number, &other) && other.id.len == 0) {
+    give_alias(run, queue, &other);
+    holt__job_store(run, queue, &other);
+  }
+  holt__job_close(&other);
+}
+
+bool holt__id_is_duplicate(const struct holt_object *queue, uint8_t version, struct holt_buf id,
+                           uint64_t *number) {
+  struct holt__id known;
+  if (!holt__id_load(queue, id, &known)) return false;
+  *number = known.number;
+  return version < 4 || known.until_ms != 0 || number_in_alias(id) != known.number;
+}
+
+void holt__id_claim(struct holt__run *run, struct holt_object *queue, struct holt_buf id) {
+  uint64_t number = number_in_alias(id);
+  if (run->c->version < 4 || number == HOLT_JOB_NONE) return;
+  if (number == queue->tail) holt__job_skip_to(run, queue, number + 1);
+  struct holt__id known;
+  if (!holt__id_load(queue, id, &known)) return;
+  struct holt__job other;
+  if (holt__job_find(queue, id, HOLT_JOB_NONE, &other) && other.number == known.number) {
     give_alias(run, queue, &other);
     holt__job_store(run, queue, &other);
   }

@@ -94,14 +94,6 @@ static void promote(struct holt__run *run, struct holt_object *queue, const stru
 
 /* --- Import -------------------------------------------------------------------------------------------- */
 
-static void skip_numbers(struct holt__run *run, struct holt_object *queue, uint64_t next) {
-  if (next <= queue->tail) return;
-  holt__run_open(run, queue);
-  queue->head += next - queue->tail;
-  queue->tail = next;
-  holt__run_shut(run, queue);
-}
-
 static void put_back(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   uint64_t delay_ms = op->numbers[3], age_ms = op->numbers[5];
   struct holt__job job = {.rank = holt__rank_of((int64_t)op->numbers[1]),
@@ -116,7 +108,7 @@ static void put_back(struct holt__run *run, struct holt_object *queue, const str
                           .tenant = op->texts[5],
                           .body = op->value};
   if (age_ms > 0 && age_ms < HOLT__FAR_MS) job.since_ms = run->c->now_ms + HOLT__FAR_MS - age_ms;
-  skip_numbers(run, queue, op->numbers[0]);
+  holt__job_skip_to(run, queue, op->numbers[0]);
   readmit(run, queue, &job);
   if (job.error.len > 0) holt__index_error(queue, &job, run->revision);
   holt__job_answer(run, true, job.number);
@@ -137,7 +129,7 @@ static void remember(struct holt__run *run, struct holt_object *queue, const str
 }
 
 static void skip_to(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  skip_numbers(run, queue, op->numbers[0]);
+  holt__job_skip_to(run, queue, op->numbers[0]);
   holt__run_answer(run, true, NULL);
 }
 

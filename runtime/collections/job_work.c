@@ -22,11 +22,11 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
                           .tenant = op->texts[2],
                           .at_ms = op->numbers[3],
                           .body = op->value};
-  struct holt__id known;
-  if (holt__id_load(queue, job.id, &known)) {
-    holt__job_answer(run, false, known.number);
+  if (holt__id_is_duplicate(queue, run->c->version, job.id, &job.number)) {
+    holt__job_answer(run, false, job.number);
     return;
   }
+  holt__id_claim(run, queue, job.id);
   job.number = holt__job_number(run, queue);
   if (op->op == HOLT_OP_PUT_AT)
     job.at_ms = op->numbers[0];

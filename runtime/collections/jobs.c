@@ -161,6 +161,14 @@ uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue) {
   return number;
 }
 
+void holt__job_skip_to(struct holt__run *run, struct holt_object *queue, uint64_t next) {
+  if (next <= queue->tail) return;
+  holt__run_open(run, queue);
+  queue->head += next - queue->tail;
+  queue->tail = next;
+  holt__run_shut(run, queue);
+}
+
 void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
   holt__job_name(run, queue, job);
   if (is_ordered(job)) {

@@ -73,6 +73,7 @@ struct estimate {
   struct target targets[HOLT_COMMAND_OBJECTS_MAX];
   struct holt_map seen; /* hashes of the keys and jobs that earlier operations named */
   uint64_t added;
+  uint8_t version;
   bool adds_data; /* to a map, record, queue or counter */
   bool has_ack;
   bool follows_write; /* the previous operation may have put an entry */
@@ -135,11 +136,11 @@ static uint64_t mark(const struct target *target, const struct holt__op *op) {
   return is_marked ? 0 : ITEM_BYTES + op->key.len;
 }
 
-static uint64_t put_job(struct target *target, const struct holt__op *op) {
+static uint64_t put_job(const struct estimate *e, struct target *target, const struct holt__op *op) {
   struct holt_buf key = op->texts[0], id = op->texts[1];
-  struct holt__id known;
+  uint64_t known;
   bool is_back = op->op == HOLT_OP_PUT_BACK || op->op == HOLT_OP_PUT_BACK_FOR;
-  if (!is_back && target->object && holt__id_load(target->object, id, &known)) return 0;
+  if (!is_back && target->object && holt__id_is_duplicate(target->object, e->version, id, &known)) return 0;
   target->has_puts = true;
   uint64_t bytes = ITEM_BYTES + JOB_KEY_BYTES + op->value.len, text_bytes = 0;
   for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) text_bytes += op->texts[i].len;
@@ -202,7 +203,7 @@ static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
   case HOLT_OP_PUT_BACK:
   case HOLT_OP_PUT_FOR:
   case HOLT_OP_PUT_BACK_FOR:
-    return put_job(target, op);
+    return put_job(e, target, op);
   case HOLT_OP_REMEMBER:
   case HOLT_OP_ACQUIRE:
     return 2 * (ITEM_BYTES + op->texts[0].len + 32);
@@ -259,7 +260,7 @@ static uint64_t reserve_begin(struct holt_quota quota) {
 /* `view` stands before its operations, and is read to its end. `objects`: NULL where one does not exist. */
 static bool admits(const struct holt_collections *c, struct holt_quota quota, struct holt__command_view *view,
                    struct holt_object *const *objects) {
-  struct estimate e = {0};
+  struct estimate e = {.version = c->version};
   for (uint32_t i = 0; i < view->object_count; i++) {
     e.targets[i] = (struct target){.object = objects[i], .is_new = !objects[i]};
     if (view->op_count == 0 && view->condition_count == 0 && !objects[i]) add(&e, view, i, 0);

@@ -1,4 +1,6 @@
 /* Results, histories and aliases go through a snapshot, and logs before version 4 have none of them. */
+#include <stdio.h>
+
 #include "collections/quota.h"
 #include "replica.h"
 
@@ -64,10 +66,65 @@ static void histories_and_aliases_begin_with_version_4(void **state) {
   }
 }
 
+static bool put_for(struct replica *r, const char *id, uint64_t remember_ms) {
+  struct holt_op_args args = {.numbers[2] = remember_ms, .texts[1] = holt_buf_text(id)};
+  return op(r, HOLT_OP_PUT, args).is_done;
+}
+
+static uint64_t number_of(struct replica *r, const char *id) {
+  struct holt_job_info job;
+  assert_true(holt_queue_find(holt_collections_find(r->c, "q"), holt_buf_text(id), HOLT_JOB_NONE, 0, &job));
+  return job.number;
+}
+
+static void an_alias_takes_no_id_that_is_remembered(void **state) {
+  (void)state;
+  struct replica r = replica_new(4);
+  char id[40];
+  put(&r, "");
+  for (int i = 0; i < 25; i++) {
+    snprintf(id, sizeof id, "holt.job.0%.*s", i, "+++++++++++++++++++++++++");
+    assert_true(put_for(&r, id, 1000));
+    snprintf(id, sizeof id, "holt.job.0+%d", i + 1);
+    assert_true(put_for(&r, id, 1000));
+  }
+  put(&r, "0");
+  attempt(&r, HOLT_OP_ACK, "");
+  replica_pass(&r, 1000);
+  assert_int_equal(holt_collections_find(r.c, "q")->sides[2].count, 51);
+  replica_free(&r);
+}
+
+static void an_id_wins_over_an_alias(void **state) {
+  (void)state;
+  struct replica r = replica_new(4);
+  put(&r, "");
+  put(&r, "0");
+  holt_collections_set_quota(r.c, (struct holt_quota){.max_bytes = holt_collections_bytes(r.c)});
+  assert_false(put_for(&r, "holt.job.0", 0));
+  assert_int_equal(r.read.code, HOLT_EQUOTA);
+  holt_collections_set_quota(r.c, (struct holt_quota){0});
+  assert_true(put_for(&r, "holt.job.0", 0));
+  assert_false(put_for(&r, "holt.job.0", 0));
+  assert_int_equal(number_of(&r, "holt.job.0"), 2);
+  assert_int_equal(number_of(&r, "holt.job.0+1"), 0);
+  assert_true(put_for(&r, "holt.job.3", 0)); /* 3 is the next number */
+  assert_false(put_for(&r, "holt.job.3", 0));
+  assert_int_equal(holt_object_size(holt_collections_find(r.c, "q")), 4);
+  replica_free(&r);
+  r = replica_new(3);
+  assert_true(put_for(&r, "holt.job.0", 0));
+  assert_false(put_for(&r, "holt.job.0", 0));
+  assert_int_equal(number_of(&r, "holt.job.0"), 0);
+  replica_free(&r);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_result_outlasts_a_snapshot_and_expires_there_too),
       cmocka_unit_test(histories_and_aliases_begin_with_version_4),
+      cmocka_unit_test(an_id_wins_over_an_alias),
+      cmocka_unit_test(an_alias_takes_no_id_that_is_remembered),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
