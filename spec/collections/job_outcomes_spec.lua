@@ -181,6 +181,28 @@ describe("waiting for results", function()
       assert.equal(1, s:eval(second, "return ends['2 not_found']"))
     end)
   end)
+
+  it("ends when the handle or its node is closed", function()
+    virtual(1, function(s, name)
+      s:eval(name, [[
+        queue, other, ends = node:queue("q", { keep = 60 }), node:queue("q", { attempts = 2 }), {}
+        assert(queue:put("x"))
+        for _, handle in ipairs { queue, other } do
+          holt.go(function()
+            local _, err = handle:result(0, { wait = 500 })
+            print("ended with " .. err.code)
+            ends[#ends + 1] = err.code
+          end)
+        end]])
+      s:run(1)
+      s:eval(name, "queue:close()")
+      s:run(1)
+      assert.same({ "closed" }, s:eval(name, "ends"))
+      s:eval(name, "holt.go(node.close, node)")
+      s:run(5)
+      assert.matches("ended with closed.*ended with closed", s:output(name))
+    end)
+  end)
 end)
 
 describe("the id of a job", function()

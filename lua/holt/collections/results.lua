@@ -97,6 +97,16 @@ local function look(node, name, ids)
   return list, counts
 end
 
+---Have `gate` opened when the handle is closed, until the result is closed.
+---@param queue holt.Queue
+---@param gate holt.Gate
+---@return holt.Guard
+function M.tie(queue, gate)
+  local own = gates_of[queue] or {}
+  own[gate], gates_of[queue] = true, own
+  return defer(function() own[gate] = nil end)
+end
+
 ---The results of jobs, once one of them is not pending or the time is over. Raises error tables. Only at a member.
 ---@param node holt.Node
 ---@param name string
@@ -114,13 +124,12 @@ function M.await(node, name, ids, wait, timeout, queue)
   if #ids == 0 or counts.pending < #ids or core.now() >= deadline then
     return list
   end
-  local numbers, gate, own = {}, core.gate(), queue and gates_of[queue] or {}
+  local numbers, gate = {}, core.gate()
   for i, found in ipairs(list) do
     numbers[i] = found.number
   end
   local _ <close> = enlist(node, name, numbers, gate)
-  local _ <close> = defer(function() own[gate] = nil end)
-  own[gate], gates_of[queue or own] = true, own
+  local _ <close> = queue and M.tie(queue, gate)
   while counts.pending == #ids and core.now() < deadline and not (queue and queue.closed) do
     gate:wait(math.max(0, deadline - core.now()))
     gate:shut()
