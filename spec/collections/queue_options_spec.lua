@@ -51,6 +51,23 @@ describe("the options of a queue", function()
     assert.same({ 1, { "add", "not_empty" } }, { runs, heard })
   end)
 
+  it("wait for room in a full state with one warning, however often the script asks for the handle", function()
+    virtual(1, function(s, a)
+      s:eval("n1", "assert(node:set_quota(256 << 10))")
+      s:eval(a, [[
+        local _ <close>, map = require("holt.cluster.quota").use_reserve(), node:map("ballast")
+        assert(node:queue("q"):put(1))
+        for _, size in ipairs { 10000, 100, 1 } do
+          repeat until not map:set(map:size(), ("x"):rep(size))
+        end]])
+      s:eval(a, "for _ = 1, 5 do node:queue('q', { attempts = 3 }) holt.sleep(1) end")
+      assert.equal(1, select(2, s:output(a):gsub("its options are not stored", "")))
+      s:eval(a, "assert(node:map('ballast'):clear())")
+      s:run(3)
+      assert.same({ attempts = 3 }, s:eval(a, "node:queue('q'):options()"))
+    end)
+  end)
+
   it("hold for a worker that names none, also after a change", function()
     virtual(2, function(s, a, b)
       s:eval(b, [[

@@ -29,6 +29,7 @@ local CONFIGURE_RULES = { timeout = { "seconds" } }
 ---@field fallback holt.QueueValues What holds beside `own` while the queue has no stored options.
 ---@field stamp? integer Of the stored options that the policy was made of; 0: there were none; nil: none were read at version 4.
 ---@field run? holt.Scope The last run of the script for which `own` was stored.
+---@field is_storing? boolean A task still tries that.
 
 --- The policy ---------------------------------------------------------------------------------------------------------
 
@@ -151,14 +152,16 @@ local function persist(queue, run, begun)
     end
     core.sleep(queue.is_beginning and PAUSE or LONG_PAUSE)
   end
-  queue.is_beginning = queue.is_beginning and queue.begun ~= begun
+  if queue.begun == begun then
+    queue.is_beginning, queue.settings.is_storing = false, false
+  end
   begun:open()
 end
 
 ---@param queue holt.Queue
 ---@param run holt.Scope
 local function start(queue, run)
-  queue.settings.run, queue.begun, queue.is_beginning = run, core.gate(), true
+  queue.settings.run, queue.settings.is_storing, queue.begun, queue.is_beginning = run, true, core.gate(), true
   core.go_quiet(persist, queue, run, queue.begun)
 end
 
@@ -166,7 +169,7 @@ end
 ---@param queue holt.Queue
 function M.store(queue)
   local settings, run = queue.settings, scope.current() or scope.latest
-  if not next(settings.own) or queue.name:find("^holt%.") or settings.run == run and queue.is_beginning then
+  if not next(settings.own) or queue.name:find("^holt%.") or settings.run == run and settings.is_storing then
     return
   elseif run.state == "preparing" then
     core.go_quiet(function()
