@@ -227,6 +227,38 @@ M.ROWS = {
   },
 }
 
+---What outlasts a call, and is no resource of its own.
+---@type table<string, spec.LifecycleRow>
+M.USES = {
+  ["waiting for a result"] = { -- `b` does the job, and the piece is the wait
+    open = [[
+      local queue = node:queue("pieces", { keep = 600 })
+      node:serve("piece", function(n)
+        note("begins", n)
+        assert(queue:put(n, { id = "piece " .. n }))
+        assert(select(2, queue:result("piece " .. n, { wait = 100 })) == -n)
+        note("ends", n)
+        return true
+      end)]],
+    others = [[
+      if node.name == "b" then
+        node:queue("pieces"):work({ workers = 3 }, function(n) holt.sleep(n == 1 and 5 or 0.1) return -n end)
+      end]],
+    give = 'node:call("piece", n)', is_answered = true,
+    cells = cells {},
+  },
+  ["stored options"] = { -- a run works only while its own options are the stored ones
+    open = [[
+      local keep = RUN == "old" and 100 or 200
+      local queue = node:queue("pieces", { visibility = LEASE, keep = keep })
+      queue:work(function(n)
+        if queue:options().keep == keep then work(n) end
+      end)]],
+    give = 'node:queue("pieces"):put(n)', is_serial = true,
+    cells = M.ROWS.worker.cells,
+  },
+}
+
 ---PostgreSQL is real, too: spec/outside/postgres_spec.lua plays these. Each event meets a listener's handler within its transaction,
 ---while another notification waits. The numbers are the runs of the script that commit the two; the second run is refused.
 M.POSTGRES = {

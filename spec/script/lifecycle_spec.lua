@@ -201,11 +201,15 @@ local function check_cell(row, name, is_busy)
   end)
 end
 
-for _, kind in ipairs(require("holt.script.scope").KINDS) do
-  for _, name in ipairs(matrix.ROWS[kind] and EVENTS or {}) do
+local ROWS = require("holt.util.tables").merged(matrix.ROWS, matrix.USES)
+local KINDS = require("holt.util.lists").keys(ROWS)
+table.sort(KINDS)
+
+for _, kind in ipairs(KINDS) do
+  for _, name in ipairs(EVENTS) do
     for _, state in ipairs { "idle", "busy" } do
       it(("%s, %s: %s"):format(kind, state, name), function()
-        check_cell(matrix.ROWS[kind], name, state == "busy")
+        check_cell(ROWS[kind], name, state == "busy")
       end)
     end
   end
