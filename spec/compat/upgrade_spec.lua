@@ -194,6 +194,38 @@ describe("members of an older release that are started again with this one", fun
       return job.body, job.key, job:ack()]], 60) })
   end)
 
+  releases.one("HOLT_OLD", "import a queue without its options, results and histories, and with its attempts", function(OLD, NEW)
+    local function start(name, connect)
+      return nodes.start({ name = name, script = "node = require('holt').node { cluster = { members = 2 } }", connect = { connect } })
+    end
+    local new = start("new")
+    nodes.executable = OLD
+    local old = start("old", new)
+    nodes.executable = NEW
+    new:eval([[
+      assert(node:ready(20) and node:queue("script"):import({ kind = "queue", items = {}, settings = { keep = 5 },
+        results = { { number = 1 } }, jobs = { { body = "x", number = 7, attempts = 2, delay = 500, history = { { started = 1 } } } } }))
+    ]], 60)
+    new:wait_output("so stored options, results, histories and the end of a pause are left out")
+    local function import(node, name, head, job)
+      local text = ('{"object":"%s","kind":"queue"%s}\n{"item":"%s","number":3}\n{"item":"x","number":7,"attempts":2,%s}\n')
+        :format(name, head, ("the largest job"):rep(20), job)
+      local shell = node:holt("import", nodes.write("in.ndjson", text))
+      return (shell:wait()), shell:output()
+    end
+    for _, node in ipairs({ new, old }) do
+      for name, head in pairs({ options = ',"settings":{"keep":5}', history = "" }) do
+        local code, said = import(node, node.name .. name, head, '"history":[{"started":1}]')
+        assert.equal(0, code, said)
+        assert.matches("so stored options, results, histories", said)
+        assert.equal(2, new:eval(("node:queue('%s%s'):get(7, { linearizable = true }).attempts"):format(node.name, name)))
+      end
+      local _, said = import(node, "script", "", '"tenant":"a"')
+      assert.matches("wrong_version.*nothing was changed", said)
+    end
+    assert.equal(2, new:eval("node:queue('script'):get(7).attempts"))
+  end)
+
   releases.each("refuse a folder that this one has written", function(OLD)
     local script = nodes.write("one.lua", "node = require('holt').node { cluster = { members = 1 } } assert(node:ready(20)) node:close()")
     local function run(program)

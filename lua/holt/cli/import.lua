@@ -23,6 +23,9 @@ local LONGEST = 64 * 1024 * 1024 -- bytes of a line: the largest entry, with eve
 local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
 local OLD_SORTS = { set = true, push = true, put = true, count = true, clear = true } -- an older node writes these, and tries none
+local NEW_SORTS = { settings = true, result = true, ["job with a history"] = true } -- version 3 does without what they add
+local TENANT_SORTS = { pause_tenant = true, ["job of a tenant"] = true }
+local NOTHING = string.pack(reading.ITEM, "create", "", "", 0, 0, "", "")
 
 ---@class holt.Import
 ---@field spool? holt.Spool The steps; nil if the input is only checked.
@@ -46,6 +49,18 @@ function Import:end_step()
   self.items, self.lines, self.bytes = {}, {}, 0
 end
 
+-- A job with a tenant or a history has operations that other jobs lack.
+---@param item string
+---@return string
+local function sort_of(item)
+  local sort, fields = string.unpack("<s1s4", item)
+  if sort == "job" then
+    local _, job = core.msgpack_decode(fields)
+    return job.tenant and "job of a tenant" or job.history and "job with a history" or sort
+  end
+  return sort
+end
+
 ---@param number integer
 ---@param item string
 function Import:add(number, item)
@@ -54,7 +69,7 @@ function Import:add(number, item)
   end
   self.items[#self.items + 1], self.lines[#self.lines + 1] = item, string.pack("<i8", number)
   self.bytes = self.bytes + #item
-  local largest, sort = self.largest[self.objects[#self.objects]], string.unpack("s1", item)
+  local largest, sort = self.largest[self.objects[#self.objects]], sort_of(item)
   if not largest[sort] or #item > #largest[sort].item then
     largest[sort] = { line = number, item = item }
   end
@@ -128,6 +143,18 @@ end
 
 --- Writing -----------------------------------------------------------------------------------------------------------
 
+-- A node of version 3 does not know these sorts. Each item keeps its place, which names its line.
+---@param items string
+---@return string
+local function without_new(items)
+  local list, at = {}, 1
+  while at <= #items do
+    local sort, _, _, _, _, _, _, after = string.unpack(reading.ITEM, items, at)
+    list[#list + 1], at = NEW_SORTS[sort] and NOTHING or items:sub(at, after - 1), after
+  end
+  return table.concat(list)
+end
+
 ---@param carrier holt.Carrier
 ---@param action "try"|"write"
 ---@param of holt.ImportedObject
@@ -135,8 +162,9 @@ end
 ---@return boolean has_answered
 ---@return table answer Or why there is none: { message, exit, code, is_unsure }.
 local function send(carrier, action, of, items)
+  items = of.version and without_new(items) or items
   local request = { name = of.name, kind = of.kind, options = core.to_base64(of.options), items = core.to_base64(items) }
-  request.has_old_members = of.has_old_members
+  request.version, request.has_old_members = of.version, of.version == 2 or nil -- an older node reads the latter
   local ok, answer = pcall(carrier.ask, carrier, action, request)
   if not ok and (type(answer) ~= "table" or not answer.exit) then
     error(answer, 0)
@@ -158,8 +186,8 @@ end
 ---@return integer? replaces The jobs of a queue that has been in use.
 local function try(carrier, of, sample)
   local ok, answer = send(carrier, "try", of, sample.item)
-  if ok and answer.code == "wrong_version" and not of.has_old_members then
-    of.has_old_members = true
+  while ok and answer.code == "wrong_version" and of.version ~= 2 do
+    of.version = (of.version or 4) - 1
     ok, answer = send(carrier, "try", of, sample.item)
   end
   if not ok and answer.code == "unsupported" and OLD_SORTS[string.unpack("s1", sample.item)] then
@@ -172,12 +200,30 @@ local function try(carrier, of, sample)
   return answer.replaces
 end
 
+-- A node of version 3 would leave out a tenant or a history without a word, so the shell asks which version the node has.
+---@param carrier holt.Carrier
+---@param of holt.ImportedObject
+---@param sort string
+---@param line integer
+local function check_node(carrier, of, sort, line)
+  local ok, answer = send(carrier, "try", of, NOTHING)
+  if ok and not answer.version and TENANT_SORTS[sort] then
+    stop(1, "nothing was changed", "line %d: this node runs an older holt, which has no tenants; "
+      .. "update all members [wrong_version]", line)
+  elseif ok and not answer.version then
+    of.version = 3
+  end
+end
+
 ---@param carrier holt.Carrier
 ---@param is_strict? boolean
 function Import:try(carrier, is_strict)
   for _, of in ipairs(self.objects) do
     local samples = {}
-    for _, sample in pairs(self.largest[of]) do
+    for sort, sample in pairs(self.largest[of]) do
+      if NEW_SORTS[sort] or TENANT_SORTS[sort] then
+        check_node(carrier, of, sort, sample.line)
+      end
       samples[#samples + 1] = sample
     end
     tables.sort_by(samples, "line")
@@ -188,10 +234,10 @@ function Import:try(carrier, is_strict)
     if replaces then
       term.say("import: warning: " .. IN_USE, of.name, replaces)
     end
-    if of.has_old_members and is_strict then
-      transfer.fail("%s '%s': %s; nothing was changed", of.kind, of.name, object.LOST_ON_OLD_MEMBERS)
-    elseif of.has_old_members then
-      term.say("import: warning: %s '%s': %s", of.kind, of.name, object.LOST_ON_OLD_MEMBERS)
+    if of.version and is_strict then
+      transfer.fail("%s '%s': %s; nothing was changed", of.kind, of.name, object.LOST_IN_VERSION[of.version])
+    elseif of.version then
+      term.say("import: warning: %s '%s': %s", of.kind, of.name, object.LOST_IN_VERSION[of.version])
     end
   end
 end

@@ -362,7 +362,7 @@ local function send_back(node, name, revision, letter, deadline)
   local boxes = { raw_box(node, name, deadline), raw_box(node, letter.from, deadline) }
   local job = { priority = letter.priority, key = letter.key, id = letter.id, error = letter.error, traceback = letter.traceback,
     tenant = letter.tenant }
-  local put_back, args = contents.put_back(job)
+  local put_back, args = contents.put_back(job, 4)
   local ops = { 1, OP.cancel, false, false, { letter.number, "" }, 2, put_back, false, letter.bytes, args }
   for _, attempt in ipairs(contents.history_of(letter) or {}) do
     table.move({ 2, OP.recall, false, false, contents.recall(attempt) }, 1, 5, #ops + 1, ops)

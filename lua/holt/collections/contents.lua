@@ -265,16 +265,16 @@ end
 
 --- Writing -----------------------------------------------------------------------------------------------------------
 
----The operation that puts a job back, and its arguments. Older members know only the options of `put`, and refuse a tenant.
+---The operation that puts a job back, and its arguments. Version 2 has only the options of `put`; before 4 a tenant is refused.
 ---@param job holt.ExportedJob
----@param has_old_members? boolean
+---@param version integer Of the shared objects, which the operations keep to.
 ---@return integer op
 ---@return table|false arguments
-function M.put_back(job, has_old_members)
+function M.put_back(job, version)
   local op, ms = object.ops("queue"), M.ms
   local priority, key, id = job.priority or 0, job.key or "", job.id or ""
   local tenant = job.tenant ~= "" and job.tenant or nil
-  if tenant or not has_old_members then
+  if tenant or version >= 3 then
     local code = tenant and op.put_back_for or op.put_back
     return code, { job.number or 0, priority, job.attempts or 0, ms(job.delay), job.delay and 0 or ms(job.at), ms(job.age),
       key, id, job.error or "", job.traceback or "", job.from or "", tenant }
@@ -475,9 +475,9 @@ end
 ---@param handle holt.Map|holt.Record
 ---@param given table
 ---@param list table[]
----@param has_old_members? boolean
+---@param version integer Of the shared objects, which the operations keep to.
 ---@return table[] list
-function M.import_marks(handle, given, list, has_old_members)
+function M.import_marks(handle, given, list, version)
   local op, ttls = object.ops(handle.kind), {}
   for _, pair in ipairs(op.touch and given.ttls or {}) do
     ttls[core.object_encode(handle[1], pair[1], true) or pair] = pair[2]
@@ -488,7 +488,7 @@ function M.import_marks(handle, given, list, has_old_members)
       step.also = ttl > 0 and { op.touch, { M.ms(ttl), WRITTEN } } or nil
     end
   end
-  for _, key in ipairs(not has_old_members and given.initial or {}) do
+  for _, key in ipairs(version >= 3 and given.initial or {}) do
     list[#list + 1] = { op = op.mark_initial, key = key }
   end
   return list
@@ -537,15 +537,15 @@ end
 ---The operations that replace a queue's content by an export.
 ---@param queue holt.Queue
 ---@param given table
----@param has_old_members? boolean
+---@param version integer Of the shared objects, which the operations keep to.
 ---@return table[]
-function M.import_jobs(queue, given, has_old_members)
+function M.import_jobs(queue, given, version)
   local op = object.ops("queue")
   local list = { { op = op.clear } }
   if given.paused ~= nil then
     list[2] = { op = op.pause, args = { given.paused and 1 or 0 } }
   end
-  for _, step in ipairs(has_old_members and {} or M.settings_back(given)) do
+  for _, step in ipairs(version >= 4 and M.settings_back(given) or NONE) do
     list[#list + 1] = step
   end
   for _, pause in ipairs(given.paused_tenants or {}) do
@@ -555,23 +555,23 @@ function M.import_jobs(queue, given, has_old_members)
   for _, job in ipairs(jobs) do
     local code, args = op.push, false ---@type integer, table|false
     if not is_plain(job) or (job.age and #jobs <= AGES_MAX) then
-      code, args = M.put_back(job, has_old_members)
-    elseif job.number and job.number > expected and not has_old_members then
+      code, args = M.put_back(job, version)
+    elseif job.number and job.number > expected and version >= 3 then
       list[#list + 1] = { op = op.skip_to, args = { job.number } }
     end
     list[#list + 1], expected = { op = code, value = job.body, args = args }, (job.number or expected) + 1
-    for _, attempt in ipairs(not has_old_members and job.history or NONE) do
+    for _, attempt in ipairs(version >= 4 and job.history or NONE) do
       list[#list + 1] = { op = op.recall, args = M.recall(attempt) }
     end
   end
-  if has_old_members then
+  if version < 3 then
     return list
   end
   for _, known in ipairs(given.ids or {}) do
     list[#list + 1] = { op = op.remember, args = { known.number or 0, M.ms(known.remember or M.REMEMBER), known.id } }
   end
   local raw = object.view(queue, codecs.raw, codecs.raw)
-  for _, kept in ipairs(given.results or NONE) do
+  for _, kept in ipairs(version >= 4 and given.results or NONE) do
     local bytes = kept.value ~= nil and core.msgpack_encode(kept.value) or ""
     list[#list + 1] = { op = op.keep, value = bytes, box = raw, args = M.keep(kept) }
   end

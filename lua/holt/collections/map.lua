@@ -314,12 +314,12 @@ end
 Map.internal.export_into = contents.export_entries
 Map.internal.check_import = contents.check
 
-function Map.internal.import_list(self, given, has_old_members)
+function Map.internal.import_list(self, given, version)
   local list = {}
   for i, entry in ipairs(given.entries) do
     list[i] = { op = OP.set, key = entry[1], value = entry[2], also = touch_of(self, {}) }
   end
-  return contents.import_marks(self, given, list, has_old_members)
+  return contents.import_marks(self, given, list, version)
 end
 
 local close = Map.close

@@ -221,12 +221,12 @@ end
 
 Record.internal.check_import = contents.check
 
-function Record.internal.import_list(self, given, has_old_members)
+function Record.internal.import_list(self, given, version)
   local list = {}
   for i, entry in ipairs(given.entries) do
     list[i] = { op = OP.set, key = entry[1], value = entry[2], box = box_of(self, entry[1]) }
   end
-  return contents.import_marks(self, given, list, has_old_members)
+  return contents.import_marks(self, given, list, version)
 end
 
 -- Of the raw box: values are bytes here.

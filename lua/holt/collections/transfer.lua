@@ -170,7 +170,7 @@ function builders.pause(op, list, _, _, is_paused)
 end
 
 function builders.settings(_, list, fields)
-  for _, step in ipairs(list.has_old_members and {} or contents.settings_back((select(2, core.msgpack_decode(fields))))) do
+  for _, step in ipairs(list.version >= 4 and contents.settings_back((select(2, core.msgpack_decode(fields)))) or {}) do
     table.move({ 1, step.op, false, false, step.args }, 1, 5, #list + 1, list)
   end
 end
@@ -181,36 +181,36 @@ end
 
 function builders.create() end -- a command creates the objects that it names
 
--- An operation that older members do not have, and that an import into their cluster does without.
-local function newer(list, ...)
-  if not list.has_old_members then
+-- An operation that came with this version, and that an import into an older cluster does without.
+local function since(version, list, ...)
+  if list.version >= version then
     table.move({ 1, ... }, 1, 5, #list + 1, list)
   end
 end
 
 function builders.job(op, list, fields, body)
   local _, job = core.msgpack_decode(fields)
-  local code, args = contents.put_back(job, list.has_old_members)
+  local code, args = contents.put_back(job, list.version)
   table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
   for _, attempt in ipairs(job.history or {}) do
-    newer(list, op.recall, false, false, contents.recall(attempt))
+    since(4, list, op.recall, false, false, contents.recall(attempt))
   end
 end
 
 function builders.result(op, list, fields, value)
-  newer(list, op.keep, false, value, contents.keep((select(2, core.msgpack_decode(fields)))))
+  since(4, list, op.keep, false, value, contents.keep((select(2, core.msgpack_decode(fields)))))
 end
 
 function builders.remember(op, list, _, _, number, remember, _, id)
-  newer(list, op.remember, false, false, { number, remember, id })
+  since(3, list, op.remember, false, false, { number, remember, id })
 end
 
 function builders.skip(op, list, _, _, number)
-  newer(list, op.skip_to, false, false, { number })
+  since(3, list, op.skip_to, false, false, { number })
 end
 
 function builders.initial(op, list, key)
-  newer(list, op.mark_initial, key, false, false)
+  since(3, list, op.mark_initial, key, false, false)
 end
 
 local function unpack_items(bytes)
@@ -225,7 +225,7 @@ end
 
 -- One command with the items from `first` to `last`.
 local function command(step, first, last)
-  local list, ops = { has_old_members = step.has_old_members }, object.ops(step.kind)
+  local list, ops = { version = step.version }, object.ops(step.kind)
   for i = first, last do
     builders[step.items[i][1]](ops, list, table.unpack(step.items[i], 2))
   end
@@ -289,7 +289,7 @@ local function write_all(node, request, conditions)
     kind = request.kind,
     items = unpack_items(bytes),
     conditions = conditions,
-    has_old_members = request.has_old_members,
+    version = request.has_old_members and 2 or request.version or 4,
     timeout = request.timeout or node.cluster_settings.request_timeout,
   }
   if request.name == schedule.MAP and request.kind == "map" and conditions ~= NEVER then
@@ -307,9 +307,10 @@ function actions.write(node, request)
 end
 
 ---The same without effect: the command passes every check on its way, and then fails by its condition.
----For a queue that has ever had a job, `replaces` is the number of jobs that it has now.
+---For a queue that has ever had a job, `replaces` is the number of jobs that it has now. `version`: the newest that this node writes.
 function actions.try(node, request)
   local answer = write_all(node, request, NEVER)
+  answer.version = 4
   if request.kind == "queue" and not answer.code then
     local view <close>, about = core.queue_view(node, request.name)
     answer.replaces = view and about.next > 0 and about.size or nil

@@ -10,6 +10,8 @@ local wide = require("holt.util.wide")
 
 local M = {}
 
+M.ITEM = "<s1s4s4i8i8s2s2" -- an operation, for string.pack
+
 local KEY_MAX = 65535 -- HOLT_KEY_MAX
 
 ---@class holt.ImportedObject
@@ -18,7 +20,7 @@ local KEY_MAX = 65535 -- HOLT_KEY_MAX
 ---@field options string
 ---@field codecs holt.EntryCodecs
 ---@field last? string The operation that follows its lines.
----@field has_old_members? boolean
+---@field version? integer Of the shared objects, if the cluster has refused a newer one.
 
 ---@class holt.EntryReader
 ---@field private warn fun(doubt: string)
@@ -67,7 +69,7 @@ end
 ---@param id? string
 ---@return string
 local function pack(sort, key, value, first, second, group, id)
-  return string.pack("<s1s4s4i8i8s2s2", sort, key or "", value or "", first or 0, second or 0, group or "", id or "")
+  return string.pack(M.ITEM, sort, key or "", value or "", first or 0, second or 0, group or "", id or "")
 end
 
 ---@param line table
