@@ -175,6 +175,9 @@ describe("members of an older release that are started again with this one", fun
         return select(2, queue:put(0, { tenant = "a" })).code, select(2, queue:pause({ tenant = "a" })).code,
           select(2, node:txn(function(t) t:put(queue, 0, { tenant = "a" }) end)).code, queue:put(0) and queue:reserve():ack()]], 60) })
     end
+    for _, node in ipairs({ new, client }) do
+      assert.equal("wrong_version", node:eval("(select(2, node:queue('renders'):counts({ tenant = 'a' })) or {}).code"))
+    end
     for _, node in ipairs({ new, client }) do -- the outcomes of jobs
       assert.same({ true, "wrong_version", "wrong_version", true, true }, { node:eval([[
         local queue, api = node:queue("sums"), require("holt.api")

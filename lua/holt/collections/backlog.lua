@@ -507,6 +507,8 @@ function M.extend(Queue)
     local figures, err = prepare(self, "counts", { linearizable = opts.linearizable, timeout = opts.timeout })
     if not figures then
       return nil, err
+    elseif opts.tenant and not figures.stamp then
+      return object.fail(self, "wrong_version", "a member runs an older holt, which has no tenants; update that one")
     elseif opts.tenant then
       return core.queue_tenant(self.node, self.name, opts.tenant)
     end
