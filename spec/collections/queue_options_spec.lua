@@ -6,6 +6,17 @@ local virtual = require("spec.helper.virtual")
 local ALL = { visibility = 7, timeout = 0.25, attempts = 3, backoff = { min = 0, max = 9 }, dead = "failed", rate = 2.5, remember = 0,
   keep = 60, per_tenant = { workers = 4, rate = 0.5 } }
 
+-- Fill the state, with its reserve.
+local function fill(s, name)
+  s:eval("n1", "assert(node:set_quota(256 << 10))")
+  s:eval(name, [[
+    local _ <close>, map = require("holt.cluster.quota").use_reserve(), node:map("ballast")
+    assert(node:queue("q"):put(1))
+    for _, size in ipairs { 10000, 100, 1 } do
+      repeat until not map:set(map:size(), ("x"):rep(size))
+    end]])
+end
+
 describe("the options of a queue", function()
   cluster.guard(before_each, after_each)
 
@@ -53,18 +64,23 @@ describe("the options of a queue", function()
 
   it("wait for room in a full state with one warning, however often the script asks for the handle", function()
     virtual(1, function(s, a)
-      s:eval("n1", "assert(node:set_quota(256 << 10))")
-      s:eval(a, [[
-        local _ <close>, map = require("holt.cluster.quota").use_reserve(), node:map("ballast")
-        assert(node:queue("q"):put(1))
-        for _, size in ipairs { 10000, 100, 1 } do
-          repeat until not map:set(map:size(), ("x"):rep(size))
-        end]])
+      fill(s, a)
       s:eval(a, "for _ = 1, 5 do node:queue('q', { attempts = 3 }) holt.sleep(1) end")
       assert.equal(1, select(2, s:output(a):gsub("its options are not stored", "")))
       s:eval(a, "assert(node:map('ballast'):clear())")
       s:run(3)
       assert.same({ attempts = 3 }, s:eval(a, "node:queue('q'):options()"))
+    end)
+  end)
+
+  it("that wait for room leave no task behind a closed handle", function()
+    virtual(1, function(s, a)
+      fill(s, a)
+      local TASKS = "node:status().tasks"
+      local before = s:eval(a, TASKS)
+      s:eval(a, "local queue <close> = node:queue('q', { attempts = 3 }) assert(queue:ready())")
+      s:run(0.1)
+      assert.same(before, s:eval(a, TASKS))
     end)
   end)
 

@@ -61,6 +61,7 @@ function Queue:close()
   local is_closed = close(self)
   self.pop_line:wake_all()
   self.job_line:wake_all()
+  self.settings.closing:open()
   results.dismiss(self)
   if self.twin then
     self.twin:close()

@@ -29,6 +29,7 @@ local CONFIGURE_RULES = { timeout = { "seconds" } }
 ---@field fallback holt.QueueValues What holds beside `own` while the queue has no stored options.
 ---@field stamp? integer Of the stored options that the policy was made of; 0: there were none; nil: none were read at version 4.
 ---@field run? holt.Scope The last run of the script for which `own` was stored.
+---@field closing holt.Gate It opens when the handle is closed.
 ---@field is_storing? boolean A task still tries that.
 
 --- The policy ---------------------------------------------------------------------------------------------------------
@@ -150,7 +151,7 @@ local function persist(queue, run, begun)
       queue.is_beginning = false
       begun:open()
     end
-    core.sleep(queue.is_beginning and PAUSE or LONG_PAUSE)
+    queue.settings.closing:wait(queue.is_beginning and PAUSE or LONG_PAUSE)
   end
   if queue.begun == begun then
     queue.is_beginning, queue.settings.is_storing = false, false
@@ -202,7 +203,7 @@ end
 ---@param given table Its options.
 ---@param fallback? holt.QueueValues
 function M.begin(queue, given, fallback)
-  queue.settings = { own = values.of(given), fallback = fallback or {} }
+  queue.settings = { own = values.of(given), fallback = fallback or {}, closing = core.gate() }
   queue.begun, queue.is_beginning = false, false
   make_policy(queue)
   if not object.must_wait(queue) then
