@@ -186,6 +186,15 @@ for language, driver in pairs(DRIVERS) do
       assert.matches('"denied".*write payments', worker:output("stdout"))
     end)
 
+    it("warns at once when every member refuses, and then stops without waiting for one", function()
+      local port = test.free_ports(2)
+      env = { url = ("http://127.0.0.1:%d,http://127.0.0.1:%d"):format(port, port + 1) }
+      local worker = start("work", "mail", { patience = 3600, drain = 3600 })
+      worker:wait_output(("the worker keeps trying.*:%d.*:%d"):format(port, port + 1))
+      assert.equal(0, (worker:stop()))
+      assert.equal(1, select(2, worker:output():gsub("holt: queue", "")))
+    end)
+
     it("goes through a frozen, a killed and a restarted member: no job is lost or put twice", function()
       env = {}
       nodes, env.url = start_members(3)
@@ -232,6 +241,19 @@ for language, driver in pairs(DRIVERS) do
     end)
   end)
 end
+
+describe("the library for Node", function()
+  it("refuses wrong options before it asks a member", function()
+    local program = test.program { "node", "--input-type=module", "--eval", ([[
+      import { connect } from "./examples/languages/node/holt.mjs";
+      const queue = connect("http://127.0.0.1:%d", { timeout: 0 }).queue("mail");
+      for (const call of [() => queue.put({}, { tennant: "a" }), () => queue.put({}, "a"), () => queue.result("a", 30)]) {
+        await call().catch((error) => console.log(error.code, error.message));
+      }]]):format(test.free_port()) }
+    assert.equal(0, (program:wait()))
+    assert.matches("^invalid [^\n]*'tennant'.*\ninvalid [^\n]*not 'a'.*\ninvalid [^\n]*not 30; there are: wait", program:output())
+  end)
+end)
 
 describe("docs/use/languages.md", function()
   it("installs both libraries from their folders without a network, and has programs that work", function()

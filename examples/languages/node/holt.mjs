@@ -36,6 +36,9 @@ export class HoltError extends Error {
 
 /** @param {object} options @param {string[]} names */
 function checkOptions(options, names) {
+  if (typeof options !== "object" || options === null) {
+    throw new HoltError("invalid", `the options are an object, not ${inspect(options)}; there are: ${names.join(", ")}`);
+  }
   const unknown = Object.keys(options).find((name) => !names.includes(name));
   if (unknown) throw new HoltError("invalid", `there is no option '${unknown}'; there are: ${names.join(", ")}`);
 }
@@ -43,6 +46,7 @@ function checkOptions(options, names) {
 // --- Requests --------------------------------------------------------------------------------------------------------
 
 /** @typedef {{ url: string, transport: typeof http | typeof https, agent: http.Agent }} Member */
+/** @typedef {(error: HoltError, haveAllFailed: boolean) => boolean} GoesOn */
 
 /** @param {string} url @param {string} [ca] @returns {Member} */
 function memberAt(url, ca) {
@@ -141,11 +145,11 @@ export class Client {
    * @param {string} method
    * @param {string} path
    * @param {Record<string, any> | string} fields They may be JSON text.
-   * @param {{ once?: boolean, patience?: number }} options `once` gives a write an Idempotency-Key. Each member has `patience` seconds,
-   *   besides the `wait` or `timeout` among the fields.
+   * @param {{ once?: boolean, patience?: number, goesOn?: GoesOn }} options `once` gives a write an Idempotency-Key. Each member has
+   *   `patience` seconds, besides the `wait` or `timeout` among the fields. `goesOn` is asked before each repeat.
    * @returns {Promise<any>}
    */
-  async request(method, path, fields = {}, { once = true, patience = PATIENCE } = {}) {
+  async request(method, path, fields = {}, { once = true, patience = PATIENCE, goesOn = () => true } = {}) {
     const given = typeof fields === "string" ? {} : fields;
     const wait = (given.wait ?? 0) + (given.timeout ?? 0);
     const headers = { ...this.#headers };
@@ -157,7 +161,7 @@ export class Client {
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.timeout + wait)))));
     }
     const request = { method, path, headers, body };
-    return this.#insist((member, seconds) => exchange(member, request, seconds), wait, patience);
+    return this.#insist((member, seconds) => exchange(member, request, seconds), wait, patience, goesOn);
   }
 
   /** Close the connections. Idle ones do not keep the process alive. */
@@ -165,8 +169,8 @@ export class Client {
     for (const member of this.#members) member.agent.destroy();
   }
 
-  /** @param {(member: Member, seconds: number) => Promise<any>} ask @param {number} wait @param {number} patience */
-  async #insist(ask, wait, patience) {
+  /** @param {(member: Member, seconds: number) => Promise<any>} ask @param {number} wait @param {number} patience @param {GoesOn} goesOn */
+  async #insist(ask, wait, patience, goesOn) {
     const [deadline, count] = [now() + wait + this.timeout, this.#members.length];
     /** @type {Map<number, HoltError>} */
     const errors = new Map();
@@ -180,11 +184,11 @@ export class Client {
         mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
         if (this.#current === index) this.#current = (index + 1) % count;
         const isUntrusted = [...errors.values()].filter((each) => each.code === "tls").length === count;
-        if (isUntrusted || now() >= deadline) {
-          const reasons = [...errors].map(([i, each]) => `${this.#members[i].url}: ${each.message}`).join("; ");
-          if (mayHaveRun) throw new HoltError("unknown", `no member has confirmed the request, which may have been done (${reasons})`);
-          throw new HoltError(error.code, `no member has taken the request (${reasons})`);
-        }
+        const reasons = [...errors].map(([i, each]) => `${this.#members[i].url}: ${each.message}`).join("; ");
+        const failed = mayHaveRun
+          ? new HoltError("unknown", `no member has confirmed the request, which may have been done (${reasons})`)
+          : new HoltError(error.code, `no member has taken the request (${reasons})`);
+        if (isUntrusted || now() >= deadline || !goesOn(failed, errors.size === count)) throw failed;
       }
       if (tries % count === 0) {
         patience *= 2;
@@ -273,7 +277,8 @@ export class Queue {
    * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
    * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
    */
-  async put(body, options) {
+  async put(body, options = {}) {
+    checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at"]);
     const text = JSON.stringify({ ...options, body });
     return this.#batches.add("put", text, Buffer.byteLength(text), this.#put);
   }
@@ -510,6 +515,7 @@ class Keeper {
   #reporting = 0; // outcomes that the cluster has not confirmed
   #cutAt = Infinity; // the end of `drain`, once the worker stops
   #isTaking = true;
+  #isCutOff = false; // a warning has said that no member answers
   #wake = () => {};
   /** @type {HoltError | undefined} */
   #error;
@@ -565,11 +571,13 @@ class Keeper {
       }
       try {
         const fields = { count, wait: POLL, visibility, worker: name };
-        const answer = await this.#client.request("POST", `${pathOf(queue)}/reserve`, fields, { once: false });
+        const answer = await this.#client.request("POST", `${pathOf(queue)}/reserve`, fields, { once: false, goesOn: this.#goesOn });
+        this.#isCutOff = false;
         if (answer.jobs.length > 0) this.#admit(answer);
         else await sleep(10); // a member that stops or reloads ends each poll at once
       } catch (error) {
         if (!(error instanceof HoltError)) throw error;
+        if (this.#cutAt < Infinity) break;
         this.#tell({ warning: `no job is taken: ${error.message}` });
         if (isTransient(error) || error.code === "codec") continue; // one job's body
         this.#error = error;
@@ -578,6 +586,13 @@ class Keeper {
     }
     this.#isTaking = false;
   }
+
+  /** @type {GoesOn} */
+  #goesOn = (error, haveAllFailed) => {
+    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: `the worker keeps trying: ${error.message}` });
+    this.#isCutOff ||= haveAllFailed;
+    return this.#cutAt === Infinity;
+  };
 
   /** @param {{ jobs: Reserved[], visibility: number, timeout?: number, keeps_results?: boolean }} answer */
   #admit({ jobs, visibility, timeout, keeps_results: hasResult }) {

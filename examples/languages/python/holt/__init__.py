@@ -66,6 +66,9 @@ def _start(target: Callable[[], object]) -> None:
 # --- Requests ---------------------------------------------------------------------------------------------------------
 
 
+_GoesOn = Callable[[HoltError, bool], bool]
+
+
 def _member(url: str) -> SplitResult:
     member = urlsplit(url.strip().rstrip("/"))
     if member.scheme not in ("http", "https") or not member.hostname:
@@ -113,12 +116,14 @@ class Client:
         return Queue(self, name)
 
     def request(
-        self, method: str, path: str, fields: Mapping[str, Any] | str | None = None, *, once: bool = True, patience: float = _PATIENCE
+        self, method: str, path: str, fields: Mapping[str, Any] | str | None = None, *, once: bool = True, patience: float = _PATIENCE,
+        goes_on: _GoesOn | None = None,
     ) -> Any:
         """Any operation of the API, by its path below /v1; `fields` may be JSON text.
 
         The request goes from member to member until one answers. `once` gives a write an Idempotency-Key. Each member has
-        `patience` seconds, besides the `wait` or `timeout` among the fields.
+        `patience` seconds, besides the `wait` or `timeout` among the fields. `goes_on` is asked before each repeat, with the error
+        so far and whether all members have failed.
         """
         given = fields if isinstance(fields, Mapping) else {}
         wait = (given.get("wait") or 0) + (given.get("timeout") or 0)
@@ -130,14 +135,14 @@ class Client:
         if once and method != "GET":
             headers["Idempotency-Key"] = str(uuid.uuid4())
             headers["Idempotency-TTL"] = str(math.ceil(min(3600, max(300, 2 * (self.timeout + wait)))))
-        return self._insist(partial(self._exchange, method, path, body, headers), wait, patience)
+        return self._insist(partial(self._exchange, method, path, body, headers), wait, patience, goes_on)
 
     def close(self) -> None:
         """Close the idle connections."""
         for idle in list(self._idle.values()):
             self._discard(idle)
 
-    def _insist(self, exchange: Callable[[SplitResult, float], Any], wait: float, patience: float) -> Any:
+    def _insist(self, exchange: Callable[[SplitResult, float], Any], wait: float, patience: float, goes_on: _GoesOn | None) -> Any:
         deadline, count = _now() + wait + self.timeout, len(self._members)
         errors: dict[int, HoltError] = {}
         index, tries, may_have_run = self._current, 0, False
@@ -151,11 +156,13 @@ class Client:
             if self._current == index:
                 self._current = (index + 1) % count
             is_untrusted = sum(each.code == "tls" for each in errors.values()) == count
-            if is_untrusted or _now() >= deadline:
-                reasons = "; ".join(f"{self._members[i].geturl()}: {each}" for i, each in errors.items())
-                if may_have_run:
-                    raise HoltError("unknown", f"no member has confirmed the request, which may have been done ({reasons})")
-                raise HoltError(errors[index].code, f"no member has taken the request ({reasons})")
+            reasons = "; ".join(f"{self._members[i].geturl()}: {each}" for i, each in errors.items())
+            if may_have_run:
+                failure = HoltError("unknown", f"no member has confirmed the request, which may have been done ({reasons})")
+            else:
+                failure = HoltError(errors[index].code, f"no member has taken the request ({reasons})")
+            if is_untrusted or _now() >= deadline or (goes_on and not goes_on(failure, len(errors) == count)):
+                raise failure
             index, tries = self._current, tries + 1
             if tries % count == 0:
                 patience *= 2
@@ -397,6 +404,7 @@ class Worker:
         self._reporting = 0  # outcomes that the cluster has not confirmed
         self._cut_at = math.inf  # the end of `drain`, once the worker stops
         self._is_taking = True
+        self._is_cut_off = False  # a warning has said that no member answers
         self._ended = threading.Event()
         self._error: Exception | None = None
         _enlist(self)
@@ -437,16 +445,25 @@ class Worker:
                     return
                 fields = self._reserve | {"count": self._room()}
             try:
-                answer = self._queue.client.request("POST", self._queue._path + "/reserve", fields, once=False)
+                answer = self._queue.client.request("POST", self._queue._path + "/reserve", fields, once=False, goes_on=self._goes_on)
+                self._is_cut_off = False
                 if answer["jobs"]:
                     self._admit(answer)
                 else:
                     time.sleep(0.01)  # a member that stops or reloads ends each poll at once
             except Exception as error:
+                if self._is_stopping():
+                    continue
                 self._warn(f"no job is taken: {error}")
                 if not (isinstance(error, HoltError) and (_is_transient(error) or error.code == "codec")):  # one job's body
                     self._error = error
                     self._stop()
+
+    def _goes_on(self, error: HoltError, have_all_failed: bool) -> bool:
+        if have_all_failed and not self._is_cut_off:
+            self._is_cut_off = True
+            self._warn(f"the worker keeps trying: {error}")
+        return not self._is_stopping()
 
     def _admit(self, answer: dict[str, Any]) -> None:
         with self._changed:
