@@ -124,6 +124,23 @@ static void set_settings(lua_State *L, const struct holt_object *queue) {
   lua_setfield(L, -2, "settings");
 }
 
+/* Append { tenant, left_ms } to the list on top. */
+static void add_pause(void *arg, struct holt_buf tenant, uint64_t left_ms) {
+  lua_State *L = arg;
+  lua_createtable(L, 0, 2);
+  set_text(L, "tenant", tenant);
+  set_integer(L, "left_ms", left_ms);
+  lua_rawseti(L, -2, (lua_Integer)lua_rawlen(L, -2) + 1);
+}
+
+static void set_pauses(lua_State *L, const struct holt_object *queue, uint64_t now_ms, size_t most) {
+  lua_newtable(L);
+  holt_queue_paused_tenants(queue, now_ms, most, add_pause, L);
+  lua_setfield(L, -2, "paused_tenants");
+}
+
+enum { NAMED_PAUSES_MAX = 20 }; /* paused tenants in the figures of a queue */
+
 /* { ready, available, waiting, delayed, leased, failing, failures, age_ms, is_paused,
  * letters = { origin = n }, failed = { number, id, error } }, and the fields of set_flow */
 static void push_figures(lua_State *L, const struct holt_object *queue, struct holt_cluster *cluster) {
@@ -144,6 +161,10 @@ static void push_figures(lua_State *L, const struct holt_object *queue, struct h
   if (summary.lasting != 0) set_integer(L, "lasting", summary.lasting);
   lua_pushboolean(L, summary.is_paused);
   lua_setfield(L, -2, "is_paused");
+  if (summary.paused_tenants != 0) {
+    set_integer(L, "paused_tenant_count", summary.paused_tenants);
+    set_pauses(L, queue, now_ms, NAMED_PAUSES_MAX);
+  }
   if (!summary.has_failed) return;
   lua_createtable(L, 0, 3);
   set_integer(L, "number", summary.failed_number);
@@ -322,8 +343,8 @@ static int l_queue_times(lua_State *L) {
   return 2;
 }
 
-/* queue_tenant(node, name, tenant) -> { ready, waiting, delayed, leased, dead, failing, is_paused } | nil,
- * err */
+/* queue_tenant(node, name, tenant) -> { ready, waiting, delayed, leased, dead, failing, is_paused,
+ * pause_ms } | nil, err */
 static int l_queue_tenant(lua_State *L) {
   static const struct holt_object nothing = {.kind = HOLT_KIND_QUEUE};
   const struct lua_node *node = holt__node_of(L, 1);
@@ -332,30 +353,22 @@ static int l_queue_tenant(lua_State *L) {
   tenant.data = (const uint8_t *)luaL_checklstring(L, 3, &tenant.len);
   luaL_argcheck(L, tenant.len > 0 && tenant.len <= HOLT_JOB_TENANT_MAX, 3, "not the name of a tenant");
   const struct holt_object *queue;
-  uint64_t now_ms, dead = 0;
+  uint64_t now_ms = 0, dead = 0;
   struct holt_err err;
   if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
   struct holt_tenant_summary summary;
-  holt_queue_tenant(queue != NULL ? queue : &nothing, tenant, &summary);
+  holt_queue_tenant(queue != NULL ? queue : &nothing, tenant, now_ms, &summary);
   struct holt_collections *all = holt_cluster_collections(holt__open_cluster(holt__node_of(L, 1), NULL));
   for (size_t i = 0; (queue = holt_collections_at(all, i)) != NULL; i++)
     if (queue->kind == HOLT_KIND_QUEUE) dead += holt_queue_tenant_letters(queue, name, tenant);
   lua_createtable(L, 0, 7);
   for (int state = 1; state < HOLT_JOB_STATES; state++) set_integer(L, STATES[state], summary.counts[state]);
   set_integer(L, "dead", dead);
+  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
   set_integer(L, "failing", summary.failing);
   lua_pushboolean(L, summary.is_paused);
   lua_setfield(L, -2, "is_paused");
   return 1;
-}
-
-/* Append { tenant, left_ms } to the list on top. */
-static void add_pause(void *arg, struct holt_buf tenant, uint64_t left_ms) {
-  lua_State *L = arg;
-  lua_createtable(L, 0, 2);
-  set_text(L, "tenant", tenant);
-  set_integer(L, "left_ms", left_ms);
-  lua_rawseti(L, -2, (lua_Integer)lua_rawlen(L, -2) + 1);
 }
 
 /* queue_view(node, name, state) -> view, { kind, options, is_paused, paused_tenants, next, size } | nil |
@@ -391,9 +404,7 @@ static int l_queue_view(lua_State *L) {
   lua_setfield(L, -2, "has_results");
   if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
   set_settings(L, queue);
-  lua_newtable(L);
-  holt_queue_paused_tenants(queue, now_ms, add_pause, L);
-  lua_setfield(L, -2, "paused_tenants");
+  set_pauses(L, queue, now_ms, SIZE_MAX);
   set_integer(L, "next", queue->tail);
   set_integer(L, "size", size);
   return 2;

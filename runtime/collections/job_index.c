@@ -168,6 +168,7 @@ void holt__index_restored(struct holt_collections *c, struct holt_object *queue,
 void holt_queue_summarize(const struct holt_object *queue, uint64_t now_ms, struct holt_queue_summary *out) {
   *out = (struct holt_queue_summary){.failing = queue->tallies[FAILING],
                                      .failures = queue->tallies[FAILURES],
+                                     .paused_tenants = queue->tallies[HOLT__PAUSED_TENANTS],
                                      .is_paused = queue->numbers[HOLT__PAUSED] != 0};
   uint64_t resumes_ms = holt__queue_resumes_ms(queue);
   out->pause_ms = resumes_ms > now_ms ? resumes_ms - now_ms : resumes_ms != 0;

@@ -309,21 +309,25 @@ uint64_t holt_queue_items_for(const struct holt_object *queue, struct holt_buf c
   return op.op == HOLT_OP_POP ? queue->tree.count : holt_queue_available(queue);
 }
 
-void holt_queue_tenant(const struct holt_object *queue, struct holt_buf name,
+static uint64_t left_of(const struct holt_item *pause, uint64_t now_ms) {
+  uint64_t until_ms = deadline_of(pause);
+  return until_ms == 0 ? 0 : until_ms > now_ms ? until_ms - now_ms : 1;
+}
+
+void holt_queue_tenant(const struct holt_object *queue, struct holt_buf name, uint64_t now_ms,
                        struct holt_tenant_summary *out) {
   struct tenant tenant;
   load(queue, name, &tenant);
   *out = (struct holt_tenant_summary){.failing = tenant.stored[COUNTS + FAILING],
+                                      .pause_ms = left_of(item_of(queue, HOLT__TENANT_PAUSE, name), now_ms),
                                       .is_paused = is_paused(queue, name)};
   for (int state = 1; state < HOLT_JOB_STATES; state++) out->counts[state] = tenant.stored[COUNTS + state];
 }
 
-void holt_queue_paused_tenants(const struct holt_object *queue, uint64_t now_ms,
+void holt_queue_paused_tenants(const struct holt_object *queue, uint64_t now_ms, size_t most,
                                void (*each)(void *arg, struct holt_buf tenant, uint64_t left_ms), void *arg) {
   struct holt_cursor cursor;
   seek_pauses(&cursor, &queue->sides[HOLT__MORE]);
-  for (const struct holt_item *item; (item = next_pause(&cursor)) != NULL;) {
-    uint64_t until_ms = deadline_of(item);
-    each(arg, name_in(holt_item_key(item)), until_ms == 0 ? 0 : until_ms > now_ms ? until_ms - now_ms : 1);
-  }
+  for (const struct holt_item *item; most > 0 && (item = next_pause(&cursor)) != NULL; most--)
+    each(arg, name_in(holt_item_key(item)), left_of(item, now_ms));
 }

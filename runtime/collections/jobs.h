@@ -124,6 +124,7 @@ struct holt_queue_summary {
   uint64_t age_ms;   /* of the oldest job, at most a second too high; 0: no job has an age */
   uint64_t pause_ms; /* what is left of a pause that ends by itself; 0: there is no such pause */
   uint64_t lasting;  /* items of its sides that outlast a clear */
+  uint64_t paused_tenants;
   bool is_paused;
   bool has_failed; /* and these describe the last failed attempt: */
   uint64_t failed_number;
@@ -145,16 +146,18 @@ uint64_t holt_queue_items_for(const struct holt_object *queue, struct holt_buf c
 
 struct holt_tenant_summary {
   uint64_t counts[HOLT_JOB_STATES], failing;
+  uint64_t pause_ms; /* as that of a queue */
   bool is_paused;
 };
 
-void holt_queue_tenant(const struct holt_object *queue, struct holt_buf tenant,
+void holt_queue_tenant(const struct holt_object *queue, struct holt_buf tenant, uint64_t now_ms,
                        struct holt_tenant_summary *out);
 /* As holt_queue_letters, of one tenant. */
 uint64_t holt_queue_tenant_letters(const struct holt_object *queue, struct holt_buf from,
                                    struct holt_buf tenant);
-/* Call `each` for the paused tenants; `left_ms` 0: the pause has no end. Nothing is held meanwhile. */
-void holt_queue_paused_tenants(const struct holt_object *queue, uint64_t now_ms,
+/* Call `each` for the first `most` paused tenants; `left_ms` 0: the pause has no end. Nothing is held
+ * meanwhile. */
+void holt_queue_paused_tenants(const struct holt_object *queue, uint64_t now_ms, size_t most,
                                void (*each)(void *arg, struct holt_buf tenant, uint64_t left_ms), void *arg);
 
 /* --- Flow: what has passed through a queue at this member (job_flow.c) --------------------------------- */

@@ -41,12 +41,28 @@ describe("holt queue", function()
     local at = "--control=" .. node.control
     node:eval("return assert(mail:put('x', { tenant = 'acme', id = 'x', priority = 1 }))")
     assert.same({ 0, "", "" }, { queue("pause", "mail", "--tenant", "acme", "--seconds", "3600", at) })
-    assert.same({ 0, "ready    1\nleased   0\ndelayed  0\nwaiting  0\ndead     0\nfailing  0\npaused   yes", "" },
-      { queue("counts", "mail", "--tenant", "acme", at) })
+    assert.matches("^ready    1\nleased   0\ndelayed  0\nwaiting  0\ndead     0\nfailing  0\npaused   for %d[^\n]*$",
+      (select(2, queue("counts", "mail", "--tenant", "acme", at))))
     assert.equal("plain", node:eval("return mail:reserve().body"))
     assert.same({ 0, 'x  0  tenant acme  "x"', "" }, { queue("peek", "mail", at) })
     assert.same({ 0, "", "" }, { queue("resume", "mail", "--tenant", "acme", at) })
     assert.equal("acme", node:eval("return mail:reserve().tenant"))
+  end)
+
+  it("shows a tenant that was paused by mistake, and the pause of the queue beside that of a tenant", function()
+    local at = "--control=" .. node.control
+    local code, _, said = queue("pause", "mail", "--tenant", "acmee", at)
+    assert.equal(0, code)
+    assert.matches("tenant 'acmee' is paused, but has no jobs", said, 1, true)
+    assert.matches("\ntenants  paused: acmee\n", (select(2, queue("counts", "mail", at))), 1, true)
+    assert.matches("mail (1 paused tenant", (select(2, queue("list", at))), 1, true)
+    node:eval([[for i = 1, 22 do assert(mail:pause { tenant = "other\xff" .. i }) end assert(mail:pause())]])
+    assert.matches("paused: acmee, other[^\n]* and 3 more\n", (select(2, queue("counts", "mail", at))))
+    assert.matches("paused   with the whole queue$", (select(2, queue("counts", "mail", "--tenant", "acme", at))))
+    assert.matches("paused   yes, and so is the whole queue$", (select(2, queue("counts", "mail", "--tenant", "acmee", at))))
+    for _, verb in ipairs({ "pause", "resume", "counts" }) do
+      assert.same({ 2, "", "holt: --tenant takes a name of 1 to 255 bytes" }, { queue(verb, "mail", "--tenant", "", at) })
+    end
   end)
 
   it("lists how many jobs of each state there are, and shows the next ones", function()

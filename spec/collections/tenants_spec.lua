@@ -79,6 +79,18 @@ describe("the tenants of a queue", function()
     assert.equal("a4", (reserve_all(queue)))
   end)
 
+  it("are named in the counts of the queue while they are paused, 20 at most", function()
+    assert.is_nil(queue:counts().paused_tenants)
+    assert(queue:pause({ tenant = "a", seconds = 5000 }) and queue:pause())
+    assert.same({ "a" }, queue:counts().paused_tenants)
+    assert.near(4500, queue:counts({ tenant = "a" }).resumes_in, 501)
+    assert.is_true(queue:counts({ tenant = "b" }).is_queue_paused)
+    for i = 1, 24 do
+      assert(queue:pause({ tenant = "t" .. i }))
+    end
+    assert.same({ 20, 25 }, { #queue:counts().paused_tenants, queue:counts().paused_tenant_count })
+  end)
+
   it("keep their jobs through a transaction, a dead letter and both kinds of retry", function()
     queue = node:queue("hooks", { attempts = 1 })
     assert(node:txn(function(t)

@@ -508,6 +508,7 @@ define("queue", "read", {
     local function is_its(job) return job.tenant == step.tenant end
     local counts = { ready = 0, leased = 0, delayed = 0, waiting = 0, failing = 0 }
     counts.dead, counts.is_paused = #filter(letters_of(world, queue), is_its), queue.paused_tenants[step.tenant] or false
+    counts.is_queue_paused = queue.is_paused or nil
     for _, job in ipairs(filter(queue.jobs, is_its)) do
       local state = state_of(queue, job)
       counts[state], counts.failing = counts[state] + 1, counts.failing + (job.is_failing and 1 or 0)

@@ -51,7 +51,10 @@ end
 ---@param figures holt.QueueFigures
 ---@return holt.JobCounts
 local function counts_of(figures)
-  local failed = figures.failed
+  local failed, paused = figures.failed, {}
+  for i, pause in ipairs(figures.paused_tenants or {}) do
+    paused[i] = pause.tenant
+  end
   return {
     ready = figures.ready,
     leased = figures.leased,
@@ -67,6 +70,8 @@ local function counts_of(figures)
     oldest = figures.age_ms / 1000,
     is_paused = figures.is_paused,
     resumes_in = figures.pause_ms and figures.pause_ms / 1000,
+    paused_tenants = paused[1] and paused,
+    paused_tenant_count = figures.paused_tenant_count,
     last_error = failed and (failed.error or ""),
   }
 end
@@ -126,7 +131,8 @@ function M.brief(node)
   for _, counts in ipairs(list) do
     local text = counts.last_error and show.utf8(counts.last_error)
     local past = text and utf8.offset(text, BRIEF_CHARACTERS + 1)
-    counts.letters, counts.last_error = nil, text and past and past <= #text and text:sub(1, past - 1) .. "…" or text
+    counts.letters, counts.paused_tenants = nil, nil
+    counts.last_error = text and past and past <= #text and text:sub(1, past - 1) .. "…" or text
   end
   return list
 end
@@ -508,7 +514,12 @@ function M.extend(Queue)
     if not figures then
       return nil, err
     elseif opts.tenant then
-      return core.queue_tenant(self.node, self.name, opts.tenant)
+      local own, failure = core.queue_tenant(self.node, self.name, opts.tenant)
+      if not own then
+        return nil, failure
+      end
+      own.resumes_in, own.pause_ms, own.is_queue_paused = seconds(own.pause_ms), nil, figures.is_paused or nil
+      return own
     end
     local counts, holders, problem = counts_of(figures), try(core.queue_figures, self.node, ALL, self.name)
     if not holders then

@@ -403,6 +403,8 @@ function core.object_past(box, since, prefix) end
 ---@field age_ms integer
 ---@field is_paused boolean
 ---@field pause_ms? integer Until the pause ends by itself.
+---@field paused_tenants? { tenant: string, left_ms: integer }[] The first 20.
+---@field paused_tenant_count? integer
 ---@field lasting? integer Items of its sides that outlast a clear.
 ---@field stamp? integer Of its stored options; 0: it has none. Only from `object_jobs`, and from version 4 on.
 ---@field settings? holt.QueueValues Those options.
@@ -460,7 +462,7 @@ function core.queue_times(node, name) end
 ---@param node holt.Node
 ---@param name string
 ---@param tenant string
----@return holt.JobCounts|nil counts
+---@return table|nil counts The states, `failing`, `is_paused` and `pause_ms`.
 ---@return holt.Error? err
 function core.queue_tenant(node, name, tenant) end
 

@@ -116,7 +116,7 @@ function Job:detach() end
 ---@field result any
 ---@field error string|nil Why it has failed; or why a job that is done has lost its result.
 
----What `queue:counts` gives. For one tenant it has the states, `failing` and `is_paused`.
+---What `queue:counts` gives. For one tenant it has the states, `failing`, `is_paused`, `resumes_in` and `is_queue_paused`.
 ---@class holt.JobCounts
 ---@field name? string Of the queue; only in `node:status()` and `node:queues()`.
 ---@field letters? table<string, integer> Only in `node:queues()`: how many dead letters it holds, by the queue that they came from.
@@ -136,6 +136,9 @@ function Job:detach() end
 ---@field last_error string|nil Why the last failed attempt failed.
 ---@field is_paused boolean
 ---@field resumes_in number|nil Seconds until the pause ends by itself.
+---@field paused_tenants? string[] The names of up to 20 paused tenants; nil if there is none. Not in `node:status()`.
+---@field paused_tenant_count? integer How many tenants are paused; nil if there is none.
+---@field is_queue_paused? true Only for one tenant: the whole queue is paused.
 
 ---What `queue:work` returns.
 ---@class holt.Workers

@@ -116,7 +116,7 @@ static uint64_t survey(struct model *m, struct holt_job_info *next) {
     assert_int_equal(holt_queue_available(queue_of(&m->r[member])), available);
     for (int i = 1; i < TENANTS; i++) {
       struct holt_tenant_summary summary;
-      holt_queue_tenant(queue_of(&m->r[member]), holt_buf_text(NAMES[i]), &summary);
+      holt_queue_tenant(queue_of(&m->r[member]), holt_buf_text(NAMES[i]), 0, &summary);
       assert_memory_equal(summary.counts, counts[i], sizeof counts[i]);
       assert_int_equal(summary.failing, failing[i]);
       assert_int_equal(summary.is_paused, is_paused(m, i));

@@ -28,6 +28,7 @@ local OPTIONS = schema.object({
   per_tenant = schema.object({ workers = schema.integer("The most leased jobs of one tenant."), rate = number("As of the queue.") }),
 })
 local STORED = schema.object({ options = OPTIONS, is_paused = schema.boolean(""),
+  paused_tenants = schema.list("Up to 20 of them.", schema.bytes("")), paused_tenant_count = schema.integer(""),
   resumes_in = number("Seconds until a pause ends by itself.") }, "options", "is_paused")
 
 ---The same fields, each of which may also be false.
@@ -47,7 +48,8 @@ end
 local function read(call, request)
   local queue = call:find(request, QUEUE)
   local stored, counts = must(queue:options(call:reading(request))), must(queue:counts({ timeout = call.timeout }))
-  return { options = stored, is_paused = counts.is_paused, resumes_in = counts.resumes_in }
+  return { options = stored, is_paused = counts.is_paused, resumes_in = counts.resumes_in, paused_tenants = counts.paused_tenants,
+    paused_tenant_count = counts.paused_tenant_count }
 end
 
 ---@param call holt.api.Call

@@ -18,20 +18,25 @@ return {
       ready = schema.integer(""), leased = schema.integer(""), delayed = schema.integer(""), waiting = schema.integer(""),
       dead = schema.integer("Its dead letters, in any queue."), failing = schema.integer("Each also counts in its state."),
       is_paused = schema.boolean("Whether this tenant is paused."),
+      resumes_in = { type = "number", description = "Seconds until its pause ends by itself." },
+      is_queue_paused = schema.boolean("Present while the whole queue is paused."),
     }, "ready", "leased", "delayed", "waiting", "dead", "failing", "is_paused"),
     run = function(call, request)
       return (must(call:find(request, QUEUE):counts(tables.merged(call:reading(request), { tenant = request.tenant }))))
     end,
   },
   tenant_pause = {
-    route = "POST /v1/queues/{name}/tenant/pause", method = "tenant_pause", rights = { name = "write" }, errors = { "not_found" },
+    route = "POST /v1/queues/{name}/tenant/pause", method = "tenant_pause", rights = { name = "write", counted = "read" },
+    errors = { "not_found" },
     summary = "Let no worker take a job of one tenant.",
     request = schema.object({ name = NAME, tenant = TENANT, seconds = schema.seconds("Default: until it is resumed.", 0) },
       "name", "tenant"),
-    answer = schema.object({}),
+    answer = schema.object({ has_jobs = schema.boolean("Whether the tenant has jobs in the queue; only with the right to read it.") }),
     run = function(call, request)
-      must(call:find(request, QUEUE):pause({ tenant = request.tenant, seconds = request.seconds, timeout = call.timeout }))
-      return {}
+      local queue = call:find(request, QUEUE)
+      must(queue:pause({ tenant = request.tenant, seconds = request.seconds, timeout = call.timeout }))
+      local counts = call:may("counted", queue.name) and queue:counts({ tenant = request.tenant, timeout = call.timeout }) or nil
+      return { has_jobs = counts and counts.ready + counts.leased + counts.delayed + counts.waiting > 0 }
     end,
   },
   tenant_resume = {

@@ -77,6 +77,9 @@ end
 ---@return string[]
 function M.notes(counts)
   local notes = { counts.resumes_in and "paused for " .. M.span(counts.resumes_in) or counts.is_paused and "paused" or nil }
+  if counts.paused_tenant_count then
+    notes[#notes + 1] = ("%d paused tenant%s"):format(counts.paused_tenant_count, counts.paused_tenant_count > 1 and "s" or "")
+  end
   if (counts.failing or 0) > 0 then
     notes[#notes + 1] = ("%d failing"):format(counts.failing)
   end

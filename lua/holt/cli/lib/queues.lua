@@ -4,12 +4,13 @@ local backlog = require("holt.collections.backlog")
 local core = require("holt.core")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
+local tenants = require("holt.collections.tenants")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.verbs")
 
 local harmless, print_json = jobs.text, verbs.print_json
-local COUNT_FIELDS = { "ready", "leased", "delayed", "waiting", "dead", "failing", "oldest", "paused", "finished", "waited", "ran",
-  "workers", "error" }
+local COUNT_FIELDS = { "ready", "leased", "delayed", "waiting", "dead", "failing", "oldest", "paused", "tenants", "finished", "waited",
+  "ran", "workers", "error" }
 local JOB_FIELDS = { "id", "number", "state", "holder", "priority", "tenant", "key", "attempts", "age", "from", "body", "error" }
 local AS_OBJECT, AS_BEFORE = { "json", help = "print it as a JSON object" }, { "json", help = "print the job as it was before" }
 
@@ -17,11 +18,24 @@ local TENANT = { "tenant", value = "NAME", help = "only the jobs of this tenant"
 
 -- A tenant has methods of its own: an older node would ignore the field, and act on the whole queue.
 ---@param method string
----@return fun(request: table, values: table)
+---@return fun(request: table, values: table): string|nil
 local function for_tenant(method)
   return function(request, values)
     request.method, request.tenant = values.tenant and method or request.method, values.tenant
+    local is_wrong = values.tenant and (values.tenant == "" or #values.tenant > tenants.NAME_MAX)
+    return is_wrong and ("--tenant takes a name of 1 to %d bytes"):format(tenants.NAME_MAX) or nil
   end
+end
+
+---@param counts holt.JobCounts
+---@return string|nil
+local function paused_tenants(counts)
+  local names = {}
+  for i, name in ipairs(counts.paused_tenants or {}) do
+    names[i] = harmless(name)
+  end
+  local more = (counts.paused_tenant_count or 0) - #names
+  return names[1] and "paused: " .. table.concat(names, ", ") .. (more > 0 and (" and %d more"):format(more) or "")
 end
 
 ---@type table<string, holt.VerbText>
@@ -65,6 +79,10 @@ M.counts = {
     end
     counts.oldest, counts.paused = counts.oldest and jobs.span(counts.oldest), counts.is_paused and "yes" or "no"
     counts.paused = counts.resumes_in and "for " .. jobs.span(counts.resumes_in) or counts.paused
+    if counts.is_queue_paused then
+      counts.paused = counts.is_paused and counts.paused .. ", and so is the whole queue" or "with the whole queue"
+    end
+    counts.tenants = paused_tenants(counts)
     counts.error = counts.last_error and harmless(counts.last_error)
     counts.waited, counts.ran = jobs.mean(counts.waits), jobs.mean(counts.runs)
     counts.workers = backlog.lacks_worker(counts) and "none for " .. jobs.span(counts.unattended)
@@ -239,9 +257,14 @@ M.pause = {
   flags = { { "seconds", value = "SECONDS", help = "end the pause after so long; a longer one stays", kind = "seconds" }, TENANT },
   prepare = function(request, values)
     request.method, request.seconds = values.seconds and "queue_pause_for" or request.method, values.seconds
-    for_tenant("tenant_pause")(request, values)
+    return for_tenant("tenant_pause")(request, values)
   end,
-  show = verbs.silent,
+  show = function(answer, _, request)
+    if request.tenant and answer.has_jobs == false then
+      term.say("tenant '%s' is paused, but has no jobs in queue '%s'; if the name is wrong, holt queue resume takes it too",
+        harmless(request.tenant), request.name)
+    end
+  end,
 }
 
 M.resume = {
@@ -252,7 +275,7 @@ M.resume = {
   flags = { TENANT },
   prepare = function(request, values)
     request.is_over = not values.tenant or nil
-    for_tenant("tenant_resume")(request, values)
+    return for_tenant("tenant_resume")(request, values)
   end,
   show = verbs.silent,
 }
