@@ -118,7 +118,8 @@ static void put_back(struct holt__run *run, struct holt_object *queue, const str
   if (age_ms > 0 && age_ms < HOLT__FAR_MS) job.since_ms = run->c->now_ms + HOLT__FAR_MS - age_ms;
   skip_numbers(run, queue, op->numbers[0]);
   readmit(run, queue, &job);
-  if (job.error.len > 0) holt__index_error(queue, &job, run->revision);
+  /* A retried letter has no attempts, and its error may be older than the queue's last. */
+  if (job.error.len > 0) holt__index_error(queue, &job, job.attempts > 0 ? run->revision : 0);
   holt__job_answer(run, true, job.number);
 }
 

@@ -42,6 +42,15 @@ describe("snooze and fail", function()
     end
   end)
 
+  it("leave the last error as it is when an earlier letter is retried", function()
+    local queue = node:queue("q", { attempts = 1 })
+    for _, id in ipairs({ "first", "second" }) do
+      assert(queue:put(1, { id = id }) and queue:reserve():fail(id))
+    end
+    assert.equal(1, queue:retry({ id = "first" }))
+    assert.equal("second", queue:counts().last_error)
+  end)
+
   it("lose no job when the cluster refuses the fail", function()
     local queue = node:queue("q", { backoff = 500 })
     assert(node:map("q.dead"):set("a", 1) and queue:put("x", { id = "x" }))
