@@ -165,6 +165,24 @@ describe("holt queue", function()
       return { q:retry({ id = "d", from = { "mail" } }), q:retry({ id = "d" }), q:retry({ id = "d" }), q:get("d").state }]]))
   end)
 
+  it("says why a job has no result, where the result of a finished one is, and what is wrong with a back-off", function()
+    local at = "--control=" .. node.control
+    node:eval([[kept = node:queue("kept", { keep = 600 })
+      assert(kept:put(1, { id = "a" }) and kept:reserve():ack() and kept:put(2, { id = "b" }))]])
+    local function says(words, ...)
+      assert.matches(words, (select(3, queue(...))), 1, true)
+    end
+    for name, words in pairs({ mail = "it has no option 'keep'", kept = "none with this id has ended in the last 600 s" }) do
+      says(words, "result", name, "typo", at)
+      assert.matches(words, node:eval(("return select(2, %s:result('typo')).message"):format(name)), 1, true)
+    end
+    says("has not ended within 0.01 s", "result", "kept", "b", "--wait", "0.01", at)
+    assert.matches("has not ended within 0.01 s", node:eval("return select(2, kept:result('b', { wait = 0.01 })).message"), 1, true)
+    says("holt queue result", "get", "kept", "a", at)
+    says("max (0.5 s) is below min (1 s)", "options", "kept", "--backoff-max", "0.5", at)
+    says('tenant = "NAME"', "put", "kept", "1")
+  end)
+
   it("says where dead letters are, how to put a job, and how to set a counter", function()
     local at = "--control=" .. node.control
     node:eval([[local q = node:queue("q", { attempts = 1 })

@@ -100,6 +100,9 @@ for language, driver in pairs(DRIVERS) do
       put("idle", "waits", { size = 0 })
       local found = call("result", "idle", { "waits", "absent" }, { wait = 0.1 })
       assert.same({ "timeout", "not_found" }, { found[1].code, found[2].code })
+      assert.matches("has no option `keep`", found[2].message, 1, true)
+      open("idle")
+      assert.matches("in the last 600 s", result("idle", "absent").message, 1, true)
     end)
 
     it("goes on after a job that its member cannot decode", function()

@@ -295,7 +295,10 @@ export class Queue {
       if (found.state === "done") return found.result ?? null;
       if (found.state === "failed") throw new HoltError("failed", `${job} has failed: ${found.error}`);
       if (found.state === "unknown") {
-        throw new HoltError("not_found", `${job} is unknown; a result stays only for the seconds of the queue's option \`keep\``);
+        const why = found.keep
+          ? `none with this id has ended in the last ${found.keep} s`
+          : "the queue keeps no results: it has no option `keep`";
+        throw new HoltError("not_found", `there is no ${job}, and ${why}`);
       }
       if (found.state === "pending" && !(now() < deadline)) {
         throw new HoltError("timeout", `${job} has not ended within ${wait} s; give a longer \`wait\`, and check that a worker runs`);

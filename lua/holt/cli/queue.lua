@@ -42,6 +42,7 @@ function verb.run(_, arguments)
     term.say("queue: which verb? there are: %s", table.concat(verb.verbs, ", "))
   elseif word == "put" or word == "push" or word == "add" then
     term.say("queue: there is no verb '%s'; a job is put with: holt push QUEUE ITEM", word)
+    term.say("%s", [[one with options with: holt eval 'node:queue("QUEUE"):put(ITEM, { id = "ID", tenant = "NAME" })']])
   else
     term.say("queue: there is no verb '%s'%s", word, near and (", did you mean: holt queue " .. near)
       or ("; there are: " .. table.concat(verb.verbs, ", ")))

@@ -63,8 +63,10 @@ function M.problem(name, given, is_change)
   local backoff = given.backoff
   if type(backoff) == "table" then
     local min, max = backoff.min or M.BACKOFF_MIN, backoff.max or M.BACKOFF_MAX
-    if type(min) ~= "number" or type(max) ~= "number" or not (min >= 0 and max >= min) then -- luacheck: ignore 581 (NaN)
+    if type(min) ~= "number" or type(max) ~= "number" or not (min >= 0 and max >= 0) then -- luacheck: ignore 581 (NaN)
       return "option 'backoff' is a number of seconds, or { min = 1, max = 300 }"
+    elseif max < min then
+      return ("option 'backoff' is a number of seconds, or has a min and a max; here max (%g s) is below min (%g s)"):format(max, min)
     end
     problem = is_change and options.problems(backoff, { min = { "any" }, max = { "any" } })
   end

@@ -170,6 +170,14 @@ local function read(queue, method, ids, opts)
   return list
 end
 
+---The end of a sentence that begins with "there is no job".
+---@param keep? number The queue's option; 0: it has none; nil: that is not known.
+---@return string
+function M.why_unknown(keep)
+  return keep == 0 and ", and the queue keeps no results: it has no option 'keep'"
+    or keep and (", and none with this id has ended in the last %.10g s"):format(keep) or " and no result of it"
+end
+
 ---Add these methods to a class of queues.
 ---@param Queue table
 function M.extend(Queue)
@@ -194,14 +202,17 @@ function M.extend(Queue)
   ---@return string? lost
   function Queue:result(id, opts)
     backlog.check_id("queue:result", id)
-    local list, err = read(self, "result", { id }, options.check("queue:result", opts, RULES))
+    opts = options.check("queue:result", opts, RULES)
+    local list, err = read(self, "result", { id }, opts)
     local found = list and list[1]
     if not found then
       return nil, err
     elseif found.state == "pending" then
-      return object.fail(self, "timeout", "job '%s' has not ended yet; the option 'wait' gives it more time", id)
+      return object.fail(self, "timeout", "job '%s' has not ended %s", id,
+        (opts.wait or 0) > 0 and ("within %g s; check that a worker runs"):format(opts.wait) or "yet; the option 'wait' waits for it")
     elseif found.state == "unknown" then
-      return object.fail(self, "not_found", "there is no job '%s' and no result of it; a queue keeps results for 'keep' seconds", id)
+      local stored = self:options({ timeout = opts.timeout })
+      return object.fail(self, "not_found", "there is no job '%s'%s", id, M.why_unknown(stored and (stored.keep or 0)))
     elseif found.state == "failed" then
       return false, found.error or "no reason was given"
     elseif found.error then

@@ -306,7 +306,10 @@ class Queue:
             if found["state"] == "failed":
                 raise HoltError("failed", f"{job} has failed: {found.get('error')}")
             if found["state"] == "unknown":
-                raise HoltError("not_found", f"{job} is unknown; a result stays only for the seconds of the queue's option `keep`")
+                why = "the queue keeps no results: it has no option `keep`"
+                if keep := found.get("keep"):
+                    why = f"none with this id has ended in the last {keep:.10g} s"
+                raise HoltError("not_found", f"there is no {job}, and {why}")
             if _now() >= deadline:
                 raise HoltError("timeout", f"{job} has not ended within {wait:g} s; give a longer `wait`, and check that a worker runs")
 

@@ -74,10 +74,13 @@ local function find_job(call, request)
     return job, queue
   end
   local seconds = type(id) == "string" and math.ceil(must(queue:remembers(id))) or 0
+  local ended = queue:results({ id }, call:reading(request))
+  local advice = ended and (ended[1].state == "done" or ended[1].state == "failed") and "; holt queue result tells how it ended" or ""
   if seconds == 0 then
-    fail("not_found", "queue '%s' has no job '%s'", queue.name, id)
+    fail("not_found", "queue '%s' has no job '%s'%s", queue.name, id, advice)
   end
-  return fail("not_found", "job '%s' has finished and left queue '%s'; its id is remembered for %d s more", id, queue.name, seconds)
+  return fail("not_found", "job '%s' has finished and left queue '%s'; its id is remembered for %d s more%s", id, queue.name, seconds,
+    advice)
 end
 
 ---@param call holt.api.Call

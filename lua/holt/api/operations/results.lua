@@ -12,21 +12,31 @@ local RESULT = schema.object({
     description = "failed: dead or canceled. unknown: the queue has neither the job nor, by its option `keep`, a result." },
   result = { description = "What its worker gave." },
   error = schema.bytes("Why it has failed; or why a job that is done has lost its result."),
+  keep = { type = "number", description = "With `unknown`: the queue's option `keep`; 0: it keeps no results." },
 }, "id", "state")
 
 ---@param call holt.api.Call
 ---@param request table
 ---@param ids (string|number)[]
 ---@param default? "queue" A queue that does not exist counts as empty.
----@return holt.JobResult[]
+---@return table[]
 local function results(call, request, ids, default)
   local queue = call:find(request, { kinds = { "queue" }, default = default, any_codec = true })
   for i, id in ipairs(ids) do
     ids[i] = type(id) == "number" and math.tointeger(id) or id
   end
-  return call:wait(request.wait, function(seconds)
+  ---@type table[]
+  local list = call:wait(request.wait, function(seconds)
     return (must(queue:results(ids, tables.merged(call:reading(request), { wait = seconds }))))
   end) or {}
+  local stored
+  for _, found in ipairs(list) do
+    if found.state == "unknown" then
+      stored = stored or must(queue:options(call:reading(request)))
+      found.keep = stored.keep or 0
+    end
+  end
+  return list
 end
 
 ---@type table<string, table>

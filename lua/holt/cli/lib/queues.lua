@@ -4,6 +4,7 @@ local backlog = require("holt.collections.backlog")
 local core = require("holt.core")
 local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
+local results = require("holt.collections.results")
 local tenants = require("holt.collections.tenants")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.verbs")
@@ -187,9 +188,10 @@ M.result = {
     if values.json then
       print_json(found)
     elseif found.state == "pending" then
-      term.say("%s has not ended; --wait SECONDS waits for it", job)
+      term.say("%s has not ended%s", job,
+        (values.wait or 0) > 0 and (" within %g s; check that a worker runs"):format(values.wait) or "; --wait SECONDS waits for it")
     elseif found.state == "unknown" then
-      term.say("there is no %s and no result of it; a queue keeps results for `keep` seconds", job)
+      term.say("there is no %s%s", job, results.why_unknown(found.keep))
     elseif found.state == "failed" or found.error then
       term.say("%s %s: %s", job, found.state == "done" and "is done" or "has failed", harmless(found.error or "no reason was given"))
     elseif found.result ~= nil then
