@@ -41,12 +41,28 @@ describe("holt queue", function()
     local at = "--control=" .. node.control
     node:eval("return assert(mail:put('x', { tenant = 'acme', id = 'x', priority = 1 }))")
     assert.same({ 0, "", "" }, { queue("pause", "mail", "--tenant", "acme", "--seconds", "3600", at) })
-    assert.same({ 0, "ready    1\nleased   0\ndelayed  0\nwaiting  0\ndead     0\nfailing  0\npaused   yes", "" },
-      { queue("counts", "mail", "--tenant", "acme", at) })
+    assert.matches("^ready    1\nleased   0\ndelayed  0\nwaiting  0\ndead     0\nfailing  0\npaused   for %d[^\n]*$",
+      (select(2, queue("counts", "mail", "--tenant", "acme", at))))
     assert.equal("plain", node:eval("return mail:reserve().body"))
     assert.same({ 0, 'x  0  tenant acme  "x"', "" }, { queue("peek", "mail", at) })
     assert.same({ 0, "", "" }, { queue("resume", "mail", "--tenant", "acme", at) })
     assert.equal("acme", node:eval("return mail:reserve().tenant"))
+  end)
+
+  it("shows a tenant that was paused by mistake, and the pause of the queue beside that of a tenant", function()
+    local at = "--control=" .. node.control
+    local code, _, said = queue("pause", "mail", "--tenant", "acmee", at)
+    assert.equal(0, code)
+    assert.matches("tenant 'acmee' is paused, but has no jobs", said, 1, true)
+    assert.matches("\ntenants  paused: acmee\n", (select(2, queue("counts", "mail", at))), 1, true)
+    assert.matches("mail (1 paused tenant", (select(2, queue("list", at))), 1, true)
+    node:eval([[for i = 1, 22 do assert(mail:pause { tenant = "other\xff" .. i }) end assert(mail:pause())]])
+    assert.matches("paused: acmee, other[^\n]* and 3 more\n", (select(2, queue("counts", "mail", at))))
+    assert.matches("paused   with the whole queue$", (select(2, queue("counts", "mail", "--tenant", "acme", at))))
+    assert.matches("paused   yes, and so is the whole queue$", (select(2, queue("counts", "mail", "--tenant", "acmee", at))))
+    for _, verb in ipairs({ "pause", "resume", "counts" }) do
+      assert.same({ 2, "", "holt: --tenant takes a name of 1 to 255 bytes" }, { queue(verb, "mail", "--tenant", "", at) })
+    end
   end)
 
   it("lists how many jobs of each state there are, and shows the next ones", function()
@@ -147,6 +163,24 @@ describe("holt queue", function()
       return { job.body, job.key, job.priority, job.attempts, q:get("a").state, q:get("d").state }]]))
     assert.same({ 0, 1, 0, "waiting" }, node:eval([[local q = node:queue("q", { attempts = 1 })
       return { q:retry({ id = "d", from = { "mail" } }), q:retry({ id = "d" }), q:retry({ id = "d" }), q:get("d").state }]]))
+  end)
+
+  it("says why a job has no result, where the result of a finished one is, and what is wrong with a back-off", function()
+    local at = "--control=" .. node.control
+    node:eval([[kept = node:queue("kept", { keep = 600 })
+      assert(kept:put(1, { id = "a" }) and kept:reserve():ack() and kept:put(2, { id = "b" }))]])
+    local function says(words, ...)
+      assert.matches(words, (select(3, queue(...))), 1, true)
+    end
+    for name, words in pairs({ mail = "it has no option 'keep'", kept = "none with this id has ended in the last 600 s" }) do
+      says(words, "result", name, "typo", at)
+      assert.matches(words, node:eval(("return select(2, %s:result('typo')).message"):format(name)), 1, true)
+    end
+    says("has not ended within 0.01 s", "result", "kept", "b", "--wait", "0.01", at)
+    assert.matches("has not ended within 0.01 s", node:eval("return select(2, kept:result('b', { wait = 0.01 })).message"), 1, true)
+    says("holt queue result", "get", "kept", "a", at)
+    says("max (0.5 s) is below min (1 s)", "options", "kept", "--backoff-max", "0.5", at)
+    says('tenant = "NAME"', "put", "kept", "1")
   end)
 
   it("says where dead letters are, how to put a job, and how to set a counter", function()
