@@ -67,7 +67,7 @@ for language, driver in pairs(DRIVERS) do
       local worker, awake = start("work", "outcomes", { workers = 4 }), test.folder() .. "/awake"
       local ids = call("put", "outcomes", { { body = { size = 1 }, tenant = "acme" }, { body = { snooze = awake }, id = "snoozer" },
         { body = { fail = "no such user" } }, { body = { raise = "no answer" } }, { body = { odd = true } },
-        { body = { size = 2 << 20 } } })
+        { body = { size = 2 << 20 } }, { body = { size = 300000 } }, { body = { nan = true } } })
       worker:wait_output(("began snoozer attempt 1.*"):rep(3))
       test.write("awake", "")
       for i, answer in ipairs(ids) do
@@ -76,7 +76,9 @@ for language, driver in pairs(DRIVERS) do
       local found = call("result", "outcomes", ids, { wait = PATIENCE })
       assert.same({ attempts = 1, tenant = "acme", text = "x" }, found[1].value)
       assert.equal(1, found[2].value.attempts)
-      for i, words in pairs { [3] = "no such user", [4] = "no answer", [5] = "no JSON value", [6] = "result was refused" } do
+      assert.equal("not_kept", found[7].code)
+      for i, words in pairs { [3] = "no such user", [4] = "no answer", [5] = "no JSON value", [6] = "result was refused",
+        [8] = "no JSON value" } do
         assert.equal("failed", found[i].code)
         assert.matches(words, found[i].message, 1, true)
         assert.equal(i == 4 and 2 or 1, nodes.n1:eval(("node:queue('outcomes'):get(%q).attempts"):format(ids[i])))

@@ -15,6 +15,7 @@ const PATIENCE = 2; // a member that is silent for so long is left; it doubles w
 const POLL = 1; // a long poll for jobs; a stop waits for its answer, which may hold leases
 const TICK = 0.05; // between two looks at the leases
 const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
+const ECHO = 0.5; // a signal that comes again so soon is the same one, sent to the process and to its group
 const BATCH_MAX = 1000;
 const BATCH_BYTES = 512 * 1024;
 
@@ -43,6 +44,14 @@ function checkOptions(options, names) {
   if (unknown) throw new HoltError("invalid", `there is no option '${unknown}'; there are: ${names.join(", ")}`);
 }
 
+/** JSON text. It throws for the values that JSON.stringify would change in silence. @param {unknown} whole */
+const encode = (whole) => JSON.stringify(whole, (_, value) => {
+  if (typeof value === "number" ? !Number.isFinite(value) : value instanceof Map || value instanceof Set) {
+    throw new HoltError("invalid", `JSON cannot say ${inspect(value)}; use finite numbers, plain objects and arrays`);
+  }
+  return value;
+});
+
 // --- Requests --------------------------------------------------------------------------------------------------------
 
 /** @typedef {{ url: string, transport: typeof http | typeof https, agent: http.Agent }} Member */
@@ -59,7 +68,7 @@ function memberAt(url, ca) {
 /** @param {number} status @param {any} answer */
 function refusal(status, answer) {
   let { code, error: message = `the answer, with status ${status}, is not one of holt's API` } = answer ?? {};
-  if (status === 401) message += "; give connect() a token, or set HOLT_TOKEN";
+  if (status === 401) message += "; check the `token` of connect(), or HOLT_TOKEN";
   else if (status === 413 && !code) [code, message] = ["too_large", `${message}; send less, or raise the member's max_body_bytes`];
   else if (status < 500 && ![408, 429].includes(status) && !code) {
     [code, message] = ["invalid", `${message}; check the URL, and that the member runs with --api`];
@@ -135,8 +144,9 @@ export class Client {
     this._arguments = () => [this.#members.map((member) => member.url), { token, ca, timeout }];
   }
 
-  /** @param {string} name */
-  queue(name) {
+  /** @param {string} name @param {never} [options] */
+  queue(name, options) {
+    if (options !== undefined) throw new HoltError("invalid", "queue() takes only a name; set its options with `holt queue options`");
     return new Queue(this, name);
   }
 
@@ -279,7 +289,7 @@ export class Queue {
    */
   async put(body, options = {}) {
     checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at"]);
-    const text = JSON.stringify({ ...options, body });
+    const text = encode({ ...options, body });
     return this.#batches.add("put", text, Buffer.byteLength(text), this.#put);
   }
 
@@ -292,6 +302,7 @@ export class Queue {
     const [wait, job] = [options.wait ?? 0, `job '${id}' of queue '${this.name}'`];
     for (const deadline = now() + wait; ;) {
       const found = await this.#batches.add(`results ${this.#turn}`, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
+      if (found.state === "done" && found.error) throw new HoltError("not_kept", `${job} is done, but ${found.error}`);
       if (found.state === "done") return found.result ?? null;
       if (found.state === "failed") throw new HoltError("failed", `${job} has failed: ${found.error}`);
       if (found.state === "unknown") {
@@ -495,7 +506,7 @@ export class Worker {
       return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
     }
     try {
-      return job._outcome ?? { verb: "ack", result: hasResult && result != null ? JSON.stringify(result) : undefined };
+      return job._outcome ?? { verb: "ack", result: hasResult && result != null ? encode(result) : undefined };
     } catch (error) {
       return failure("fail", `its result is no JSON value: ${error}`);
     }
@@ -705,6 +716,9 @@ function enlist(worker) {
 async function onSignal(signal) {
   for (const each of SIGNALS) process.off(each, onSignal);
   const isAlone = process.listenerCount(signal) === 0;
+  const ignore = () => {};
+  process.on(signal, ignore);
+  setTimeout(() => process.off(signal, ignore), ECHO * 1000).unref();
   await Promise.all([...workers].map((worker) => worker.close()));
   if (isAlone) setImmediate(() => process.exit());
 }

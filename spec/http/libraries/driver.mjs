@@ -21,6 +21,7 @@ async function handle(job) {
   if (body.snooze && !existsSync(body.snooze)) job.snooze(0.01);
   if (body.fail) job.fail(body.fail);
   if (body.raise) throw new Error(`${body.raise}\0\ud800`);
+  if (body.nan) return [NaN];
   return body.odd ? 1n : { attempts: job.attempts, tenant: job.tenant, text: "x".repeat(body.size ?? 0) };
 }
 

@@ -37,6 +37,7 @@ _PATIENCE = 2.0  # a member that is silent for so long is left; it doubles with 
 _POLL = 1.0  # a long poll for jobs; a stop waits for its answer, which may hold leases
 _TICK = 0.05  # between two looks at the leases
 _LEAVING = 10.0  # the most that a stop waits for the cluster, after `drain`
+_ECHO = 0.5  # a signal that comes again so soon is the same one, sent to the process and to its group
 _BATCH_MAX = 1000
 _BATCH_BYTES = 512 * 1024
 
@@ -83,7 +84,7 @@ def _refusal(status: int, text: bytes) -> HoltError:
     except (ValueError, KeyError, AttributeError):
         code, message = None, f"the answer, with status {status}, is not one of holt's API"
     if status == 401:
-        message += "; give connect() a token, or set HOLT_TOKEN"
+        message += "; check the `token` of connect(), or HOLT_TOKEN"
     elif status == 413 and not code:
         code, message = "too_large", message + "; send less, or raise the member's max_body_bytes"
     elif status < 500 and status not in (408, 429) and not code:
@@ -301,6 +302,8 @@ class Queue:
                 time.sleep(_TICK)
                 continue
             found, job = results[0], f"job '{id}' of queue '{self.name}'"
+            if found["state"] == "done" and "error" in found:
+                raise HoltError("not_kept", f"{job} is done, but {found['error']}")
             if found["state"] == "done":
                 return found.get("result")
             if found["state"] == "failed":
@@ -371,7 +374,7 @@ class Job:
 
     def snooze(self, seconds: float) -> None:
         """When the handler has ended, the job waits so long and comes again. No attempt is spent."""
-        if not 0 <= seconds <= 365 * 86400:
+        if not isinstance(seconds, (int, float)) or not 0 <= seconds <= 365 * 86400:
             raise HoltError("invalid", f"snooze takes seconds from 0 to a year, not {seconds!r}")
         self._outcome = _Step("snooze", f'"seconds":{seconds}')
 
@@ -603,6 +606,10 @@ def _enlist(worker: Worker) -> None:
 def _on_signal(number: int, frame: FrameType | None) -> None:
     """Stop all workers, and then exit, or call the program's own handler. A second signal does not wait."""
     earlier = _earlier_handlers[number]
+    signal.signal(number, lambda *_: None)
+    for worker in list(_workers):
+        worker._stop()
+    time.sleep(_ECHO)
     while _earlier_handlers:
         signal.signal(*_earlier_handlers.popitem())
     _close_all()
