@@ -182,7 +182,7 @@ form("retry", "job_retry_all", function(s) return post("queues", "retry_all", s,
 
 for _, verb in ipairs({ "pause", "resume" }) do
   form("pause_tenant", "tenant_" .. verb, function(s) return post("queues", "tenant/" .. verb, s, { tenant = s.tenant }) end,
-    function() return ok(with({})) end, { needs_object = true, fits = function(s) return s.is_paused == (verb == "pause") end })
+    function() return ok({}) end, { needs_object = true, fits = function(s) return s.is_paused == (verb == "pause") end })
 end
 form("tenant_counts", "tenant_counts", function(s)
   return { "GET", ("/queues/%s/tenant"):format(s.name), { tenant = s.tenant, stale = s.is_local } }
