@@ -170,7 +170,8 @@ form("options", "queue_options", function(s) return { "GET", ("/queues/%s/option
   { needs_object = true })
 form("configure", "queue_configure", function(s) return { "PATCH", ("/queues/%s/options"):format(s.name), { options = s.changes } } end,
   stored, { needs_object = true })
-for action, is_paused in pairs({ pause = true, resume = false }) do
+for _, action in ipairs({ "resume", "pause" }) do
+  local is_paused = action == "pause"
   form("pause", "queue_" .. action, function(s) return post("queues", action, s, {}) end,
     function() return ok({ is_paused = is_paused }) end, { needs_object = true, fits = function(s) return s.is_paused == is_paused end })
 end
