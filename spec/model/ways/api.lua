@@ -170,7 +170,8 @@ form("options", "queue_options", function(s) return { "GET", ("/queues/%s/option
   { needs_object = true })
 form("configure", "queue_configure", function(s) return { "PATCH", ("/queues/%s/options"):format(s.name), { options = s.changes } } end,
   stored, { needs_object = true })
-for action, is_paused in pairs({ pause = true, resume = false }) do
+for _, action in ipairs({ "resume", "pause" }) do
+  local is_paused = action == "pause"
   form("pause", "queue_" .. action, function(s) return post("queues", action, s, {}) end,
     function() return ok({ is_paused = is_paused }) end, { needs_object = true, fits = function(s) return s.is_paused == is_paused end })
 end
@@ -182,7 +183,7 @@ form("retry", "job_retry_all", function(s) return post("queues", "retry_all", s,
 
 for _, verb in ipairs({ "pause", "resume" }) do
   form("pause_tenant", "tenant_" .. verb, function(s) return post("queues", "tenant/" .. verb, s, { tenant = s.tenant }) end,
-    function() return ok(with({})) end, { needs_object = true, fits = function(s) return s.is_paused == (verb == "pause") end })
+    function() return ok({}) end, { needs_object = true, fits = function(s) return s.is_paused == (verb == "pause") end })
 end
 form("tenant_counts", "tenant_counts", function(s)
   return { "GET", ("/queues/%s/tenant"):format(s.name), { tenant = s.tenant, stale = s.is_local } }
