@@ -29,7 +29,7 @@ static bool can_be_id(struct holt_buf id) {
 static struct holt_buf id_key(uint8_t out[ID_KEY_BYTES_MAX], struct holt_buf id) {
   out[0] = RESULTS;
   out[1] = BY_ID;
-  memcpy(out + 2, id.data, id.len);
+  if (id.len > 0) memcpy(out + 2, id.data, id.len);
   return holt_buf(out, 2 + id.len);
 }
 
