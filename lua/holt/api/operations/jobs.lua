@@ -67,9 +67,11 @@ local function reserve(call, request)
     end
   end
   call:reach("dead_letters", dead)
-  local first = taken and taken[1] or {}
-  return { jobs = list, visibility = first.visibility or request.visibility or queue.policy.visibility, timeout = queue.policy.timeout,
-    keeps_results = first.is_kept or nil }
+  local first = list[1] and taken and taken[1]
+  if not first then
+    return { jobs = list }
+  end
+  return { jobs = list, visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = first.is_kept or nil }
 end
 
 ---A transaction names only its first lease that has ended. Ask about all, at once, and take out those that have ended.
@@ -148,7 +150,7 @@ return {
       attempts = schema.integer("This one included."), fence = schema.integer("Rises with each lease."),
       error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
     }, "lease", "id", "body", "attempts", "fence")),
-    visibility = { type = "number", description = "The seconds of the leases." },
+    visibility = { type = "number", description = "The seconds of the leases, if there are jobs." },
     timeout = { type = "number", description = "The queue's option: after so many seconds a worker is to nack its job." },
     keeps_results = schema.boolean("True if the results of these jobs are kept.") }, "jobs"),
     run = reserve,
