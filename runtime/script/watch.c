@@ -114,7 +114,7 @@ static void ask_grace(lua_State *L, void *arg) {
 static uint64_t delay_ns(struct holt_script *script, uint64_t now_ns, uint64_t held_ns) {
   const struct holt__watch *watch = &script->watch;
   uint64_t waited_ns = now_ns - (watch->why != NULL ? watch->asked_ns : watch->end_ns);
-  if (held_ns < waited_ns) waited_ns = held_ns; /* it began later, or gave way once */
+  if (watch->ending != NULL && held_ns < waited_ns) waited_ns = held_ns; /* it began later, or gave way */
   if (waited_ns < GRACE_NS || watch->ending == NULL || watch->is_hurried || watch->grace_ref == LUA_NOREF)
     return waited_ns;
   struct grace grace = {.ref = watch->grace_ref, .ending_ns = now_ns - watch->end_ns};

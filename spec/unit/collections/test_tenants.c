@@ -71,7 +71,7 @@ static void on_change(void *arg, struct holt_object *queue, enum holt_change_typ
     memset(m->lines, 0, sizeof m->lines);
     memset(m->began_ms, 0, sizeof m->began_ms);
   }
-  if (!old && !now) return;
+  if (type == HOLT_CHANGE_FINISH || (!old && !now)) return;
   assert_true(holt_queue_job(queue, now ? now : old, &job));
   struct line *line = &m->lines[tenant_of(&job)][job.priority];
   if (now && line->jobs == 0) line->turn = ++m->last_turn;
