@@ -131,7 +131,7 @@ describe("holt, installed into a folder that was moved since,", function()
     assert.equal("wait", offered("holt", "run", "--overflow", "=", "w"))
     assert.equal("", offered("holt", "run", "--buffer-max", ""))
     assert.equal("tail", offered("holt", "journal", "ta"))
-    assert.equal("--node --control --timeout --connect --keys --secret-file --channel --cluster-name --transport --help",
+    assert.equal("--node --control --timeout --seconds --tenant --connect --keys --secret-file --channel --cluster-name --transport --help",
       offered("holt", "queue", "pause", "--"))
     assert.equal("share", offered("holt", "run", "sh"))
     assert.equal("name_in_use", offered("holt", "explain", "name"))
