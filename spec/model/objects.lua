@@ -291,7 +291,7 @@ local function finish(job, result)
 end
 
 local function bury(world, queue, job)
-  finish(job, { state = "failed", error = job.error })
+  finish(job, { state = "failed", why = job.error })
   job.from, job.is_failing = queue.name, false
   enter(world, world.by_name[queue.dead], job)
 end
@@ -412,7 +412,7 @@ define("queue", "write", {
     local job = find(world, queue, step.id)
     local before = view(queue, job)
     if job then
-      finish(job, { state = "failed", error = "it was canceled" })
+      finish(job, { state = "failed", why = "it was canceled" })
       local home = job.id and (job.queue ~= queue or not step.is_part) and world.by_name[job.from]
       if home and not has_job(home, job.id) then
         home.ids[job.id] = nil

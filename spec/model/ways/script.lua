@@ -123,7 +123,7 @@ form("ack", function(s) return ("held[%d]:ack(%s)"):format(s.lease.slot, text({ 
 form("snooze", function(s) return ("held[%d]:snooze(%d)"):format(s.lease.slot, s.seconds) end, finished)
 form("fail", function(s) return ("held[%d]:fail(%q)"):format(s.lease.slot, s.error) end, finished)
 form("result", function(s) return call(s, "result", s.id, read(s)) end, function(o)
-  return o.state == "done" and { true, o.result } or o.state == "failed" and { false, o.error }
+  return o.state == "done" and { true, o.result } or o.state == "failed" and { false, o.why }
     or M.failure(o.state == "pending" and "timeout" or "not_found")
 end)
 form("extend", function(s) return ("held[%d]:extend(%d)"):format(s.lease.slot, HOUR) end, finished)

@@ -72,7 +72,7 @@ form("jobs", "queue_peek", function(s) return { count = s.limit } end, function(
   function(s) return s.state == "ready" end)
 form("job", "queue_get", named, steered)
 form("result", "queue_result", named,
-  function(o) return { with({ state = o.state, result = o.result, error = o.error }, "result error") } end)
+  function(o) return { with({ state = o.state, result = o.result, error = o.why }, "result error") } end)
 form("cancel", "queue_cancel", named, steered)
 form("promote", "queue_promote", named, steered)
 form("retry", "queue_retry", plain, count, function(s) return s.id == nil end)
