@@ -132,7 +132,7 @@ struct holt_cluster_request {
 };
 
 /* Propose `command` (collections.h; copied). `request->cb` and arg are set by the caller. `request` NULL:
- * nobody hears how it ends. */
+ * the caller is not told how it ends. */
 void holt_cluster_submit(struct holt_cluster *cluster, struct holt_cluster_request *request,
                          struct holt_buf command, uint64_t timeout_ms);
 /* The same for a command whose one operation takes an item of a queue. The leader may decline it without an

@@ -130,7 +130,7 @@ struct holt__op {
   bool was_alone;          /* … as it was the last time */
   bool is_claimed;         /* one of the open tries is a CLAIM; at a client: its first try may be */
   bool is_relayed;         /* for a client: see holt__requests_relay */
-  bool is_forgotten;       /* nobody will ask for its outcome */
+  bool is_forgotten;       /* no caller waits for its outcome */
   bool is_answered;        /* kept for holt_cluster_outcome only */
   int code;
   struct holt_buf answer; /* then: ours */

@@ -345,7 +345,7 @@ typedef void (*holt_change_cb)(void *arg, struct holt_object *object, enum holt_
  * exist yet. Watching is this member's own affair: it is in no snapshot and no hash. */
 void holt_collections_watch(struct holt_collections *c, const char *name, bool is_wanted);
 void holt_collections_on_change(struct holt_collections *c, holt_change_cb cb, void *arg);
-/* Told during apply of each job that becomes a dead letter; all is borrowed. `cb` NULL: nobody is told. */
+/* Told during apply of each job that becomes a dead letter; all is borrowed. `cb` may be NULL. */
 typedef void (*holt_dead_cb)(void *arg, const char *queue, const char *dead, const struct holt_job_info *job);
 void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg);
 

@@ -124,7 +124,7 @@ static uint64_t delay_ns(struct holt_script *script, uint64_t now_ns, uint64_t h
   return over_ns < waited_ns ? over_ns : waited_ns;
 }
 
-/* Somebody wants the process to end, or its running code. May raise. */
+/* The process, or its running code, was asked to end. May raise. */
 static void interrupt(struct holt_script *script, lua_State *L, uint64_t now_ns, uint64_t held_ns) {
   struct holt__watch *watch = &script->watch;
   const char *why = watch->why != NULL ? watch->why : watch->ending;

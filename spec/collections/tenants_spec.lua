@@ -48,7 +48,7 @@ describe("the tenants of a queue", function()
     assert.same({ 2, "a1", "a1", "a2" }, { queue:size(), queue:peek(), queue:pop({ wait = PATIENCE }), (queue:pop()) })
   end)
 
-  it("have at most `workers` jobs each under way, and a higher priority of a tenant at its limit holds nobody back", function()
+  it("have at most `workers` jobs each under way, and a higher priority of a tenant at its limit holds no other back", function()
     assert(queue:configure({ per_tenant = { workers = 1 } }))
     put_all(queue, "a1 a2 a3", 5)
     put_all(queue, "b1 b2 -1 -2")

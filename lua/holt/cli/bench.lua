@@ -213,7 +213,7 @@ end
 
 -- --- The parent -------------------------------------------------------------------------------------------------
 
--- Keys for both parts, from an authority that nobody else knows.
+-- Keys for both parts, from an authority made for this run.
 local function make_keys(folder)
   local files <close> = assert(core.keys_folder(folder))
   local certificate, key = core.keys_authority()

@@ -29,7 +29,7 @@ M.STATES = { "ready", "leased", "delayed", "waiting", "dead" }
 ---What a list of jobs can be limited to: a state, or the failing jobs, which can be in several states.
 M.FILTERS = { "ready", "leased", "delayed", "waiting", "dead", "failing" }
 
----Seconds after which ready jobs that nobody takes count as without a worker.
+---Seconds after which ready jobs that are not reserved count as without a worker.
 M.UNATTENDED = 15
 
 local GET_RULES = { or_bytes = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }

@@ -59,7 +59,7 @@ end
 
 --- Output --------------------------------------------------------------------------------------------------------------
 
--- A function that writes a line to standard output and returns when it is out; false when nobody reads any more. It raises what
+-- A function that writes a line to standard output and returns when it is out; false when the reader has left. It raises what
 -- else keeps it from being written.
 local function line_writer()
   if core.stdio_kind(1) == "pipe" then
@@ -79,7 +79,7 @@ end
 
 local write ---@type fun(line: string): boolean
 
----Print what a reader gives; returns how many could not be read, or nil when nobody reads our output any more.
+---Print what a reader gives; returns how many could not be read, or nil when standard output is closed.
 ---@param reader holt.Reader|fun(): holt.Entry|nil
 ---@param values table
 ---@param progress? fun(entry: holt.Entry)
