@@ -1,0 +1,244 @@
+---@meta holt.workflow
+-- luacheck: ignore 241
+-- Workflows. See docs/use/workflows.md.
+
+---@class holt.Node
+local Node = {}
+
+---@class holt.Txn
+local Txn = {}
+
+---@class holt.WorkflowOptions
+---@field version? integer Of this code. A run has the version with which it began, and older code does not work on it. Default 1.
+---@field keep? number Seconds for which a run that has ended keeps its result and its id. Default 86400.
+---@field workers? integer Runs that this node works on at once. Waiting runs do not count. Default 16.
+---@field attempts? integer Of each step; after the last one the run is stuck. Default: no limit.
+---@field backoff? number|{ min?: number, max?: number } As for a queue.
+---@field visibility? number As for a queue.
+---@field timeout? number Seconds that a run may work without a wait.
+---@field rate? number Runs that begin or go on in a second.
+---@field per_tenant? { workers?: integer, rate?: number } As for a queue.
+
+---Get a workflow. With `f`, this node works on its runs, which call `f(w, input)`.
+---@param name string Letters, digits, `_` and `-`.
+---@param options? holt.WorkflowOptions
+---@param f? fun(w: holt.Run, input: any): any, any
+---@return holt.Workflow
+---@overload fun(self: holt.Node, name: string, f: fun(w: holt.Run, input: any): any, any): holt.Workflow
+function Node:workflow(name, options, f) end
+
+---The counts of all workflows, in the order of their names.
+---@param options? { timeout?: number }
+---@return holt.RunCounts[]|nil
+---@return holt.Error? err
+function Node:workflows(options) end
+
+---@class holt.RunCounts
+---@field name string The workflow.
+---@field running integer Runs that are with a worker, or ready for one.
+---@field waiting integer Runs that wait for a time, a signal, a child, a job, their key or their next attempt.
+---@field stuck integer Runs that wait for `retry` or `cancel`.
+---@field failing integer Running and waiting runs whose last attempt has failed.
+
+---@class holt.StartOptions
+---@field delay? number As for `queue:put`.
+---@field at? number As for `queue:put`.
+---@field priority? integer As for `queue:put`.
+---@field key? string Runs of one key run one after the other, each to its end.
+---@field tenant? string As for `queue:put`. Children and jobs inherit it.
+---@field timeout? number Seconds to wait for the cluster.
+
+---@class holt.SignalOptions
+---@field id? string A signal is dropped if one of the run's last 100 signals had this id, so sending it again is safe.
+---@field timeout? number Seconds to wait for the cluster.
+
+---@alias holt.RunState "running"|"waiting"|"stuck"|"done"|"failed"|"canceled"
+
+---@class holt.RunSummary
+---@field id string
+---@field state holt.RunState
+---@field started number Seconds since 1970, as all times of a run.
+---@field ended? number
+---@field error? string Why it has failed, was canceled or is stuck; or the error of its last attempt.
+
+---@class holt.RunInfo: holt.RunSummary
+---@field workflow string
+---@field version? integer
+---@field input any
+---@field result? any
+---@field attempts? integer Of the present step.
+---@field is_canceled? boolean It is open, and `cancel` was called.
+---@field parent? { workflow: string, id: string }
+---@field inbox { name: string, value: any, at: number }[] Signals that no wait has taken.
+---@field steps holt.StepInfo[] In the order in which they began.
+
+---@class holt.StepInfo
+---@field name string
+---@field kind "step"|"txn"|"sleep"|"wait"|"child"|"job"|"undo"
+---@field began number
+---@field ended? number
+---@field value? any Its first result, while the run is open.
+---@field error? string The child or job has failed, or the transaction was aborted.
+---@field due? number When the sleep ends, or the wait times out.
+---@field signals? string[] What the wait is for.
+---@field signal? string What it has got.
+---@field target? string The workflow of the child, or the queue of the job.
+---@field id? string Of the child or job.
+
+---What `node:workflow` returns.
+---@class holt.Workflow
+---@field name string
+local Workflow = {}
+
+---Start a run. False: a run with this id is open or kept.
+---@param id string 1 to 255 bytes.
+---@param input? any
+---@param options? holt.StartOptions
+---@return boolean|nil
+---@return holt.Error? err too_large, full
+function Workflow:start(id, input, options) end
+
+---Put a signal into the inbox of a run. False: the run has ended.
+---@param id string
+---@param name string
+---@param value? any
+---@param options? holt.SignalOptions
+---@return boolean|nil
+---@return holt.Error? err not_found, too_large, limit
+function Workflow:signal(id, name, value, options) end
+
+---Have a run undo its steps and end. With `force` it ends at once: nothing is undone, and its children and jobs go on. False: it has ended.
+---@param id string
+---@param options? { reason?: string, force?: boolean, timeout?: number }
+---@return boolean|nil
+---@return holt.Error? err not_found
+function Workflow:cancel(id, options) end
+
+---Let a stuck run go on; without an id, all of them. Returns how many.
+---@param id? string
+---@param options? { timeout?: number }
+---@return integer|nil
+---@return holt.Error? err
+function Workflow:retry(id, options) end
+
+---How a run has ended: true and its result, or false and why it has failed or was canceled.
+---@param id string
+---@param options? { wait?: number, linearizable?: boolean, timeout?: number }
+---@return boolean|nil
+---@return any value Or the error: timeout, not_found, stuck.
+function Workflow:result(id, options) end
+
+---A run with its steps, or nil.
+---@param id string
+---@param options? holt.ReadOptions
+---@return holt.RunInfo|nil
+---@return holt.Error? err
+function Workflow:get(id, options) end
+
+---For each run in a state; by default for each open run. `failing` gives the runs whose last attempt has failed.
+---@param options? { state?: holt.RunState|"failing", linearizable?: boolean, timeout?: number }
+---@return fun(): holt.RunSummary|nil
+function Workflow:runs(options) end
+
+---How many runs are open.
+---@param options? holt.ReadOptions
+---@return holt.RunCounts|nil
+---@return holt.Error? err
+function Workflow:counts(options) end
+
+---Work on no further runs at this node, and wait for those under way to end or wait. False if it was already closed.
+---@return boolean
+function Workflow:close() end
+
+---The same as `workflow:start`, together with the writes of this transaction.
+---@param workflow holt.Workflow
+---@param id string
+---@param input? any
+---@param options? holt.StartOptions
+---@return boolean
+function Txn:start(workflow, id, input, options) end
+
+---The same for `workflow:signal`. An error aborts the transaction.
+---@param workflow holt.Workflow
+---@param id string
+---@param name string
+---@param value? any
+---@param options? holt.SignalOptions
+---@return boolean
+function Txn:signal(workflow, id, name, value, options) end
+
+---The `w` of a workflow's function. Each call has a name of 1 to 200 bytes, which the run uses once.
+---@class holt.Run
+---@field id string
+---@field version integer The workflow's `version` when the run began.
+local Run = {}
+
+---A child or a job, for `w:join`.
+---@class holt.Branch
+---@field id string
+
+---Run `f()` at least once, record what it returns, and return that. After an error or `nil, err` it is tried again.
+---@param name string
+---@param f fun(): ...
+---@return any ...
+function Run:step(name, f) end
+
+---Run a transaction exactly once, and return what its body returns. After `t:abort(err)` it returns `nil` and the text of `err`.
+---@param name string
+---@param body fun(t: holt.Txn): ...
+---@return any ...
+function Run:txn(name, body) end
+
+---Have `f()` run as a step if the run fails or is canceled. The newest undo runs first.
+---@param name string
+---@param f fun(): ...
+function Run:undo(name, f) end
+
+---Wait so many seconds.
+---@param name string
+---@param seconds number
+function Run:sleep(name, seconds) end
+
+---Take the oldest of these signals from the inbox, or wait for one. Returns nil after `timeout` seconds.
+---@param name string
+---@param signals? string|string[] Default: `name`.
+---@param options? { timeout?: number }
+---@return string|nil signal
+---@return any value
+function Run:wait(name, signals, options) end
+
+---Start a run of a workflow as a child.
+---@param name string
+---@param workflow holt.Workflow
+---@param input? any
+---@param options? holt.StartOptions
+---@return holt.Branch
+function Run:start(name, workflow, input, options) end
+
+---Put a job into a queue, for a worker in any language.
+---@param name string
+---@param queue holt.Queue
+---@param body any
+---@param options? holt.StartOptions
+---@return holt.Branch
+function Run:put(name, queue, body, options) end
+
+---Wait for a child or a job: its result, or `nil` and why it has failed. For a list, wait for all: the list of their results, or `nil`
+---and the error of the first in the list that has failed.
+---@param branches holt.Branch|holt.Branch[]
+---@return any result
+---@return string? why
+function Run:join(branches) end
+
+---The same as `w:join(w:put(…))`.
+---@param name string
+---@param queue holt.Queue
+---@param body any
+---@param options? holt.StartOptions
+---@return any result
+---@return string? why
+function Run:job(name, queue, body, options) end
+
+---Begin anew with this input and the present version. Records and undos are dropped, the inbox stays. It does not return.
+---@param input? any
+function Run:again(input) end
