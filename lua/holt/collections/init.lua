@@ -195,6 +195,18 @@ function Node:txn(body, opts)
   return require("holt.collections.txn").run(self, body, opts)
 end
 
+---A function that outlasts crashes, deploys and days of waiting.
+function Node:workflow(name, opts, f)
+  check_member(self, "workflow", 2)
+  return (require("holt.workflow").new(self, name, opts, f))
+end
+
+---The counts of all workflows, in the order of their names.
+function Node:workflows(opts)
+  check_member(self, "workflows", 2)
+  return require("holt.workflow").all(self, opts)
+end
+
 --- Registration ------------------------------------------------------------------------------------------------------
 
 options.count_arguments(Node, "node")

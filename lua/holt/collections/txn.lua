@@ -567,6 +567,25 @@ function Txn:clear(handle)
   end
 end
 
+-- The workflow adds its reads and writes.
+local function workflow_of(self, method, workflow)
+  check_open(self, method, 3)
+  if type(workflow) ~= "table" or workflow.kind ~= "workflow" then
+    error(("t:%s: expected what node:workflow returns, got %s"):format(method, type(workflow)), options.script_level())
+  end
+  return workflow.internal
+end
+
+---The same as `workflow:start`.
+function Txn:start(workflow, id, input, opts)
+  return workflow_of(self, "start", workflow).start(workflow, self, id, input, opts)
+end
+
+---The same as `workflow:signal`.
+function Txn:signal(workflow, id, name, value, opts)
+  return workflow_of(self, "signal", workflow).signal(workflow, self, id, name, value, opts)
+end
+
 ---End the transaction: nothing is written, and `node:txn` returns `nil, err`.
 function Txn:abort(err)
   check_open(self, "abort", 2)

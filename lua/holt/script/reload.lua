@@ -137,7 +137,12 @@ end
 
 -- Run the chunk to the end of its top level: true; or nil and why not.
 local function prepare(run, chunk)
-  local task = core.go_quiet(scope.within, { role = "top", scope = run }, chunk, table.unpack(script.arguments))
+  local task = core.go_quiet(scope.within, { role = "top", scope = run }, function()
+    chunk(table.unpack(script.arguments))
+    for _, check in ipairs(run.checks) do
+      run.notes[#run.notes + 1] = check()
+    end
+  end)
   local watcher = core.go_quiet(function()
     run.decided:wait() -- a stop refuses the run
     task:cancel()

@@ -61,6 +61,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field keyed table<string, holt.ScopeEntry>
 ---@field kept table<any, true>
 ---@field ordinals table<string, integer> How many resources it has added under each key.
+---@field checks (fun(): string|nil)[] See `before_active`.
 ---@field notes string[] What the reload that began it could not change.
 
 ---What a task of the script is. `top`: the top level; `task`: a background task, which a reload cancels; `work`: it handles one event,
@@ -84,7 +85,7 @@ local run_count, serial = 0, 0
 ---@return holt.Scope
 local function new(number, state)
   return { number = number, state = state, decided = core.gate(), pending = {}, groups = {}, keyed = {}, kept = {}, ordinals = {},
-    notes = {} }
+    checks = {}, notes = {} }
 end
 
 ---The scope of the process.
@@ -186,6 +187,16 @@ function M.await_active()
   if context and context.role == "task" and context.scope.state == "preparing" then
     context.scope.decided:wait()
     core.sleep(0)
+  end
+end
+
+---In a run that is preparing: have `check` called when the top level has returned. It may wait. If it raises an error, the run is
+---refused; a text that it returns is a note of the reload.
+---@param check fun(): string|nil
+function M.before_active(check)
+  local run = M.current()
+  if run and run.state == "preparing" then
+    run.checks[#run.checks + 1] = check
   end
 end
 

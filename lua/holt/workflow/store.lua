@@ -1,0 +1,428 @@
+--- How runs lie in shared objects, and the changes of a run that need no lease.
+--
+-- An open run is one job of the queue `jobs`, under the run's id, and these entries of the map `runs`:
+--
+--   "open:" ID "\0"        its head
+--   "open:" ID "\0" NAME   the record of each step
+--
+-- A stuck run's job is a dead letter. A run that has ended is one entry, "done:" ID or "failed:" ID, which expires. Users' values are
+-- kept as MessagePack, so each replay gets copies of its own.
+-- @module holt.workflow.store
+local core = require("holt.core")
+local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local show = require("holt.util.show")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+M.RECORDS_MAX, M.VALUE_MAX, M.RUN_MAX = 1000, 64 << 10, 1 << 20
+
+local INBOX_MAX, INBOX_BYTES, SIGNAL_IDS_MAX = 1000, 256 << 10, 100
+local ERROR_MAX, STEP_ERROR_MAX = 4000, 200 -- bytes; in the steps of a run that has ended
+local RECORD_BYTES = 100 -- beside its texts
+local ROLES = { runs = "runs", jobs = "jobs", ["jobs.dead"] = "dead", replies = "replies" }
+local MAP_OPTIONS = { key_codec = "raw" }
+
+---@class holt.workflow.Store
+---@field node holt.Node
+---@field name string
+---@field runs holt.Map
+---@field jobs holt.Queue
+
+---@class holt.workflow.Head
+---@field input string
+---@field started number
+---@field version? integer Absent if the starter knew none: then the first record has it.
+---@field round? integer How often `w:again` was called.
+---@field parent? { workflow: string, id: string, name: string }
+---@field inbox? { name: string, value: string, at: number }[]
+---@field signal_ids? string[]
+---@field awaited? string[] The signals that wake the run.
+---@field cancel? string Why the run is to be canceled.
+---@field canceled_at? string The label of the call that has raised `canceled`.
+---@field has_abandoned? boolean It has canceled its children and jobs.
+---@field state? "done"|"failed"|"canceled" This field and the following ones: once it has ended.
+---@field ended? number
+---@field value? string
+---@field error? string
+---@field steps? string Its records without their values.
+
+---@class holt.workflow.Record: holt.StepInfo
+---@field place integer Records count from 1.
+---@field version? integer
+---@field is_awaited? boolean The end of this child or job wakes the run.
+---@field lost? string Why the result of this job is missing.
+---@field is_reported? boolean The run was stuck for that.
+
+---@class holt.workflow.Outcome
+---@field value? string
+---@field error? string
+---@field lost? string
+
+---An open run, as it was read at one revision.
+---@class holt.workflow.Run
+---@field store holt.workflow.Store
+---@field id string
+---@field key string Of its head.
+---@field head holt.workflow.Head
+---@field revision integer Of its head.
+---@field records table<string, holt.workflow.Record>
+---@field count integer Of its records.
+---@field bytes integer
+---@field version? integer
+
+--- Names --------------------------------------------------------------------------------------------------------------
+
+---@param name string
+---@return { runs: string, jobs: string, dead: string, replies: string }
+function M.names(name)
+  local base = "workflow." .. name
+  return { runs = base .. ".runs", jobs = base .. ".jobs", dead = base .. ".jobs.dead", replies = base .. ".replies" }
+end
+
+---The workflow that a shared object belongs to.
+---@param object_name string
+---@return string|nil workflow
+---@return "runs"|"jobs"|"dead"|"replies"|nil role
+function M.workflow_of(object_name)
+  local name, rest = object_name:match("^workflow%.([%w_-]+)%.(.+)$")
+  return ROLES[rest] and name, ROLES[rest]
+end
+
+---The id of a child or job. The step's name is escaped, so `parent_of` can split it.
+---@param run holt.workflow.Run
+---@param name string
+---@return string
+function M.branch_id(run, name)
+  local escaped = name:gsub("[%%/#]", function(char) return ("%%%02X"):format(char:byte()) end)
+  return ("%s/%s/%s%s"):format(run.store.name, run.id, escaped, run.head.round and "#" .. run.head.round or "")
+end
+
+---@param branch_id string
+---@return string|nil id Of the run.
+---@return string|nil name Of its step.
+function M.parent_of(branch_id)
+  local id, escaped = branch_id:match("^[^/]+/(.+)/([^/#]+)#?%d*$")
+  return id, id and escaped:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end)
+end
+
+---@param id string
+---@return string
+local function head_key(id)
+  return "open:" .. id .. "\0"
+end
+
+---@param id string
+---@return string[] keys All that a head can have.
+local function keys_of(id)
+  return { head_key(id), "done:" .. id, "failed:" .. id }
+end
+
+---The prefix of the keys of runs that have ended in a state.
+---@param state string
+---@return string
+function M.prefix_of(state)
+  return state == "done" and "done:" or "failed:"
+end
+
+--- Values -------------------------------------------------------------------------------------------------------------
+
+---@param ... any
+---@return string|nil bytes
+---@return holt.Error? err codec, too_large
+function M.pack(...)
+  local bytes, err = core.msgpack_encode(...)
+  if bytes and #bytes > M.VALUE_MAX then
+    return errors.fail("too_large", ("a value has %d bytes, and a workflow takes at most %d; store it elsewhere, and pass its key")
+      :format(#bytes, M.VALUE_MAX))
+  end
+  return bytes, err
+end
+
+---@param bytes? string
+---@return any ...
+function M.unpack(bytes)
+  if bytes then
+    return select(2, assert(core.msgpack_decode(bytes)))
+  end
+end
+
+---@param why any
+---@return string
+function M.text_of(why)
+  return show.cut(type(why) == "string" and why or errors.text(why), ERROR_MAX)
+end
+
+--- Reading ------------------------------------------------------------------------------------------------------------
+
+---@param node holt.Node
+---@param name string
+---@param queue_options? holt.QueueOptions
+---@return holt.workflow.Store
+function M.open(node, name, queue_options)
+  local names = M.names(name)
+  return { node = node, name = name, runs = node:map(names.runs, MAP_OPTIONS), jobs = node:queue(names.jobs, queue_options) }
+end
+
+---@param name string
+---@param counts holt.JobCounts
+---@return holt.RunCounts
+function M.counts(name, counts)
+  return { name = name, running = counts.ready + counts.leased, waiting = counts.delayed + counts.waiting, stuck = counts.dead,
+    failing = counts.failing }
+end
+
+---Note a record that the map has. Its key counts twice, so that the entry of the log that ends the run can remove all keys.
+---@param run holt.workflow.Run
+---@param name string
+---@param record holt.workflow.Record
+function M.note(run, name, record)
+  local former = run.records[name]
+  if not former then
+    run.count, run.bytes = run.count + 1, run.bytes + 2 * (#run.key + #name) + RECORD_BYTES
+  end
+  run.bytes = run.bytes + #(record.value or "") - #(former and former.value or "")
+  run.records[name], run.version = record, run.version or record.version
+end
+
+---An open run, or nil.
+---@param store holt.workflow.Store
+---@param id string
+---@return holt.workflow.Run|nil
+---@return holt.Error? err
+function M.load(store, id)
+  local key = head_key(id)
+  local page, err = store.runs:page({ prefix = key })
+  local first = page and page.entries[1]
+  if not (page and first and first.key == key) then
+    return nil, err
+  end
+  local run = { store = store, id = id, key = key, head = first.value, revision = first.revision, records = {}, count = 0,
+    bytes = #first.value.input, version = first.value.version }
+  for i = 2, #page.entries do
+    M.note(run, page.entries[i].key:sub(#key + 1), page.entries[i].value)
+  end
+  return run
+end
+
+---The head of a run that is open or has ended, or nil.
+---@param store holt.workflow.Store
+---@param id string
+---@param reading? holt.ReadOptions
+---@return holt.workflow.Head|nil
+---@return holt.Error? err
+function M.find(store, id, reading)
+  local found, err = store.runs:get_all(keys_of(id), reading)
+  return found and select(2, next(found)), err
+end
+
+---The records of a run in their order, as users see them.
+---@param run holt.workflow.Run
+---@param ended? number The run ends at this time: values are left out, and errors are cut.
+---@return holt.StepInfo[]
+function M.steps(run, ended)
+  local steps = {}
+  for name, record in pairs(run.records) do
+    local step = { name = name, kind = record.kind, began = record.began, ended = record.ended, error = record.error, due = record.due,
+      signals = record.signals, signal = record.signal, target = record.target, id = record.id }
+    if ended then
+      step.ended, step.error = step.ended or not step.id and ended or nil, step.error and show.cut(step.error, STEP_ERROR_MAX)
+    else
+      step.value = M.unpack(record.value)
+    end
+    steps[record.place] = step
+  end
+  return steps
+end
+
+--- Changes, each a part of a transaction ------------------------------------------------------------------------------
+
+---@param store holt.workflow.Store
+---@param id string
+---@return holt.Error
+function M.not_found(store, id)
+  return errors.new("not_found", ("workflow '%s' has no run '%s': it was not started, or its time to be kept is over")
+    :format(store.name, id))
+end
+
+---@param t holt.Txn
+---@param store holt.workflow.Store
+---@param id string
+---@return boolean
+function M.exists(t, store, id)
+  for _, key in ipairs(keys_of(id)) do
+    if t:get(store.runs, key) then
+      return true
+    end
+  end
+  return false
+end
+
+---The same as a condition, without a read: if the run exists, the transaction gives `contended`.
+---@param t holt.Txn
+---@param store holt.workflow.Store
+---@param id string
+function M.expect_none(t, store, id)
+  for _, key in ipairs(keys_of(id)) do
+    t:expect(store.runs, key, false)
+  end
+end
+
+---The options of a put. The queue knows the id as long as it has the job.
+---@param id string
+---@param opts holt.StartOptions
+---@return holt.PutOptions
+function M.put_options(id, opts)
+  return { id = id, remember = 0, delay = opts.delay, at = opts.at, priority = opts.priority, key = opts.key, tenant = opts.tenant }
+end
+
+---@param t holt.Txn
+---@param store holt.workflow.Store
+---@param id string No run has it.
+---@param head holt.workflow.Head
+---@param opts holt.StartOptions
+function M.start(t, store, id, head, opts)
+  t:set(store.runs, head_key(id), head)
+  t:put(store.jobs, head.started, M.put_options(id, opts))
+end
+
+-- A copy of the head of an open run; nil if it has ended. Aborts if there is no such run.
+---@param t holt.Txn
+---@param store holt.workflow.Store
+---@param id string
+---@return holt.workflow.Head|nil
+local function open_head(t, store, id)
+  local head = t:get(store.runs, head_key(id))
+  if not head and not M.exists(t, store, id) then
+    t:abort(M.not_found(store, id))
+  end
+  return head and tables.merged(head)
+end
+
+---@param t holt.Txn
+---@param store holt.workflow.Store
+---@param id string
+---@param signal { name: string, value: string, at: number }
+---@param signal_id? string
+---@return boolean is_open
+function M.signal(t, store, id, signal, signal_id)
+  local head = open_head(t, store, id)
+  if not head or signal_id and lists.find(head.signal_ids or {}, signal_id) then
+    return head ~= nil
+  end
+  local inbox, bytes = lists.joined(head.inbox or {}, { signal }), 0
+  for _, each in ipairs(inbox) do
+    bytes = bytes + #each.name + #each.value
+  end
+  if #inbox > INBOX_MAX or bytes > INBOX_BYTES then
+    local text = "run '%s' of workflow '%s' has a full inbox (%d signals or %d KiB); send the signal again when the run has taken some"
+    t:abort(errors.new("limit", text:format(id, store.name, INBOX_MAX, INBOX_BYTES >> 10)))
+  end
+  head.inbox = inbox
+  if signal_id then
+    head.signal_ids = table.move(head.signal_ids or {}, 1, SIGNAL_IDS_MAX - 1, 2, { signal_id })
+  end
+  t:set(store.runs, head_key(id), head)
+  if lists.find(head.awaited or {}, signal.name) then
+    t:promote(store.jobs, id)
+  end
+  return true
+end
+
+---Ask a run to undo its steps. If it is stuck, `revive` must follow.
+---@param t holt.Txn
+---@param store holt.workflow.Store
+---@param id string
+---@param reason string
+---@return boolean is_open
+function M.cancel(t, store, id, reason)
+  local head = open_head(t, store, id)
+  if head and not head.cancel then
+    head.cancel = reason
+    t:set(store.runs, head_key(id), head)
+    t:promote(store.jobs, id)
+  end
+  return head ~= nil
+end
+
+---Write the end of a child or job into the record of its parent, unless the parent has ended or begun anew. Each has its own record,
+---so many can end together.
+---@param t holt.Txn
+---@param store holt.workflow.Store The parent's.
+---@param parent { id: string, name: string }
+---@param branch { target: string, id: string }
+---@param outcome holt.workflow.Outcome
+function M.deliver(t, store, parent, branch, outcome)
+  local key = head_key(parent.id) .. parent.name
+  local record = t:get(store.runs, key)
+  if record and not record.ended and record.id == branch.id and record.target == branch.target then
+    t:set(store.runs, key, tables.merged(record, outcome, { ended = not outcome.lost and core.wall() or nil }))
+    if record.is_awaited then
+      t:promote(store.jobs, parent.id)
+    end
+  end
+end
+
+---@param t holt.Txn
+---@param run holt.workflow.Run
+function M.drop_records(t, run)
+  for name in pairs(run.records) do
+    t:discard(run.store.runs, run.key .. name)
+  end
+end
+
+---Replace the entries of an open run with the one that is kept, and tell its parent. The caller ends its job.
+---@param t holt.Txn
+---@param run holt.workflow.Run
+---@param ending { state: "done"|"failed"|"canceled", value?: string, error?: string }
+---@param keep number
+---@param is_brief? boolean Keep no steps.
+function M.finish(t, run, ending, keep, is_brief)
+  local store, head, now = run.store, run.head, core.wall()
+  M.drop_records(t, run)
+  t:discard(store.runs, run.key)
+  t:set(store.runs, M.prefix_of(ending.state) .. run.id, { state = ending.state, value = ending.value, error = ending.error,
+    input = head.input, started = head.started, ended = now, version = run.version, parent = head.parent, inbox = head.inbox,
+    steps = core.msgpack_encode(is_brief and {} or M.steps(run, now)) }, { ttl = keep })
+  if head.parent then
+    M.deliver(t, M.open(store.node, head.parent.workflow), head.parent, { target = store.name, id = run.id },
+      { value = ending.value, error = ending.error })
+  end
+end
+
+---After `finish` without the lease: remove what the run's worker has added since the run was read.
+---@param run holt.workflow.Run
+---@param is_job_gone boolean False: the job has become a dead letter meanwhile.
+function M.sweep(run, is_job_gone)
+  local page = run.store.runs:page({ prefix = run.key })
+  run.store.runs:remove_all(lists.pluck(page and page.entries or {}, "key"))
+  if not is_job_gone then
+    run.store.jobs:cancel(run.id)
+  end
+end
+
+--- Stuck runs ---------------------------------------------------------------------------------------------------------
+
+---Give a stuck run its job back: from the dead letter queue; or anew, if the job was removed from the queue.
+---@param store holt.workflow.Store
+---@param id string
+---@param timeout? number
+---@return integer|nil count
+---@return holt.Error? err
+function M.revive(store, id, timeout)
+  local job, err = store.jobs:get(id, { linearizable = true, timeout = timeout })
+  if job and job.state == "dead" then
+    return store.jobs:retry({ id = id, timeout = timeout })
+  elseif job or err then
+    return job and 0, err
+  end
+  local head, problem = M.find(store, id)
+  if not head or head.state then
+    return head and 0, problem or not head and M.not_found(store, id) or nil
+  end
+  local is_put, failure = store.jobs:put(head.started, tables.merged(M.put_options(id, {}), { timeout = timeout }))
+  return is_put and 1 or is_put == false and 0 or nil, is_put == nil and failure or nil
+end
+
+return M

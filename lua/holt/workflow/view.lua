@@ -1,0 +1,181 @@
+--- Runs as users see them: `get`, `result`, `runs` and `counts` of a workflow. The state of an open run is that of its job.
+-- @module holt.workflow.view
+local checks = require("holt.workflow.checks")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local object = require("holt.collections.object")
+local options = require("holt.util.options")
+local store = require("holt.workflow.store")
+local tables = require("holt.util.tables")
+
+local M = {}
+
+---The states of runs, and `failing`: what a list can be limited to.
+M.FILTERS = { "running", "waiting", "stuck", "failing", "done", "failed", "canceled" }
+
+local ID_MAX = core.constants.limit.job_text
+local STATES = { ready = "running", leased = "running", delayed = "waiting", waiting = "waiting", dead = "stuck" }
+local JOB_STATES = { running = { "leased", "ready" }, waiting = { "delayed", "waiting" }, stuck = { "dead" }, failing = { "failing" },
+  open = { "dead", "leased", "ready", "delayed", "waiting" } }
+local RESULT_RULES = tables.merged(object.READ_RULES, { wait = { "seconds" } })
+local RUNS_RULES = tables.merged(object.READ_RULES, { state = { "string", values = M.FILTERS } })
+local NO_JOB = "its job was removed from the queue; a retry puts it back"
+
+---@param self holt.workflow.Store
+---@param id string
+---@param head holt.workflow.Head
+---@return holt.RunInfo
+local function info_of(self, id, head)
+  local inbox = {}
+  for i, signal in ipairs(head.inbox or {}) do
+    inbox[i] = { name = signal.name, value = store.unpack(signal.value), at = signal.at }
+  end
+  return { workflow = self.name, id = id, state = head.state, version = head.version, input = store.unpack(head.input),
+    started = head.started, ended = head.ended, result = store.unpack(head.value), error = head.error, inbox = inbox,
+    parent = head.parent and { workflow = head.parent.workflow, id = head.parent.id }, steps = store.unpack(head.steps) }
+end
+
+-- The job is read first, and twice if it is missing: a run that ends or starts between the reads is not taken for one without a job.
+---@param self holt.workflow.Store
+---@param id string
+---@param reading? holt.ReadOptions
+---@return holt.RunInfo|nil
+---@return holt.Error? err
+local function get(self, id, reading)
+  local info
+  for _ = 1, 2 do
+    local job, err = self.jobs:get(id, reading)
+    local run, head
+    if not err then
+      run, err = store.load(self, id)
+    end
+    if not (run or err) then
+      head, err = store.find(self, id)
+    end
+    if not run then
+      return head and head.state and info_of(self, id, head) or nil, err
+    end
+    info = tables.assign(info_of(self, id, run.head), { state = job and STATES[job.state] or "stuck", version = run.version,
+      steps = store.steps(run), is_canceled = run.head.cancel and true, attempts = job and job.attempts })
+    info.error = not job and NO_JOB or job and job.error
+    if job then
+      break
+    end
+  end
+  return info
+end
+
+---@param self holt.workflow.Store
+---@param states string[] Of jobs.
+---@param reading holt.ReadOptions
+---@return fun(): holt.RunSummary|nil
+local function open_runs(self, states, reading)
+  local loops, place = {}, 1
+  for i, state in ipairs(states) do
+    loops[i] = self.jobs:jobs(tables.merged(i == 1 and reading or {}, { state = state }))
+  end
+  return function()
+    while loops[place] do
+      local job = loops[place]()
+      if job then
+        return { id = job.id, state = STATES[job.state], started = job.body, error = job.error }
+      end
+      place = place + 1
+    end
+  end
+end
+
+-- Page by page, so that a loop that is left holds nothing.
+---@param self holt.workflow.Store
+---@param state string
+---@param reading holt.ReadOptions
+---@return fun(): holt.RunSummary|nil
+local function ended_runs(self, state, reading)
+  local range = { prefix = store.prefix_of(state), limit = 256 }
+  local page, at = assert(self.runs:page(tables.merged(range, reading))), 0
+  return function()
+    while page.entries[at + 1] or page.has_more do
+      if not page.entries[at + 1] then
+        page, at = assert(self.runs:page(tables.merged(range, { after = page.entries[at].key }))), 0
+      else
+        at = at + 1
+        local key, head = page.entries[at].key, page.entries[at].value
+        if head.state == state then
+          return { id = key:sub(#range.prefix + 1), state = state, started = head.started, ended = head.ended, error = head.error }
+        end
+      end
+    end
+  end
+end
+
+-- Wait until the job of a run has left its queue. False: it is still there.
+---@param self holt.workflow.Store
+---@param id string
+---@param opts table
+---@return boolean|nil
+---@return holt.Error? err
+local function has_left(self, id, opts)
+  local list, err = self.jobs:results({ id }, opts)
+  return list and list[1].state ~= "pending", err
+end
+
+---Add these methods to the class of workflows.
+---@param Workflow table
+function M.extend(Workflow)
+  ---@param id string
+  ---@param opts? holt.ReadOptions
+  ---@return holt.RunInfo|nil
+  ---@return holt.Error? err
+  function Workflow:get(id, opts)
+    checks.name("workflow:get", "an id", id, ID_MAX)
+    return get(self.store, id, options.check("workflow:get", opts, object.READ_RULES))
+  end
+
+  ---@param id string
+  ---@param opts? { wait?: number, linearizable?: boolean, timeout?: number }
+  ---@return boolean|nil
+  ---@return any value
+  function Workflow:result(id, opts)
+    checks.name("workflow:result", "an id", id, ID_MAX)
+    opts = options.check("workflow:result", opts, RESULT_RULES)
+    local is_over, err = has_left(self.store, id, opts)
+    local head, info
+    if is_over then
+      head, err = store.find(self.store, id)
+    end
+    if head and not head.state then
+      info, err = get(self.store, id)
+    end
+    if err or is_over and not head then
+      return nil, err or store.not_found(self.store, id)
+    elseif head and head.state == "done" then
+      return true, (store.unpack(head.value))
+    elseif head and head.state then
+      return false, head.error
+    elseif info and info.state == "stuck" then
+      return errors.fail("stuck", ("run '%s' of workflow '%s' is stuck: %s"):format(id, self.name, info.error))
+    elseif info then -- it was retried or started a moment ago
+      return self:result(id, opts)
+    end
+    return errors.fail("timeout", ("run '%s' of workflow '%s' has not ended %s"):format(id, self.name,
+      (opts.wait or 0) > 0 and ("within %g s"):format(opts.wait) or "yet; the option 'wait' waits for it"))
+  end
+
+  ---@param opts? { state?: string, linearizable?: boolean, timeout?: number }
+  ---@return fun(): holt.RunSummary|nil
+  function Workflow:runs(opts)
+    opts = options.check("workflow:runs", opts, RUNS_RULES)
+    local states, reading = JOB_STATES[opts.state or "open"], { linearizable = opts.linearizable, timeout = opts.timeout }
+    return states and open_runs(self.store, states, reading) or ended_runs(self.store, opts.state, reading)
+  end
+
+  ---@param opts? holt.ReadOptions
+  ---@return holt.RunCounts|nil
+  ---@return holt.Error? err
+  function Workflow:counts(opts)
+    local counts, err = self.store.jobs:counts(options.check("workflow:counts", opts, object.READ_RULES))
+    return counts and store.counts(self.name, counts), err
+  end
+end
+
+return M
