@@ -78,6 +78,7 @@
   X(EDENIED, 66, "denied", "the certificate of the node does not allow it")                                  \
   X(ELIMIT, 67, "limit", "a limit of the node is reached")                                                   \
   X(EQUOTA, 68, "full", "the state of the cluster has reached its quota")                                    \
+  X(ESTUCK, 69, "stuck", "the run of a workflow cannot go on")                                               \
   X(EINTERNAL, 33, "internal", "internal error")
 
 enum {

@@ -1,7 +1,7 @@
 /* jobs.c - local reads of the jobs of queues: figures, one job, and views of all jobs in pages.
  *
  * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id,
- * tenant, from, error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder, history. */
+ * tenant, reply, from, error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder, history. */
 #include "binding/binding.h"
 #include "binding/object_impl.h"
 
@@ -69,6 +69,7 @@ static void push_job(lua_State *L, const struct holt_job_info *job) {
   set_text(L, "key", job->key);
   set_text(L, "id", job->id);
   set_text(L, "tenant", job->tenant);
+  set_text(L, "reply", job->reply);
   set_text(L, "from", job->from);
   set_text(L, "error", job->error);
   set_text(L, "traceback", job->traceback);
@@ -417,7 +418,7 @@ static enum holt_view_step step_job(lua_State *L, struct holt_queue_view *view, 
   if (step != HOLT_VIEW_FOUND) return step;
   push_job(L, &job);
   *bytes += job.body.len + job.key.len + job.id.len + job.error.len + job.traceback.len + job.from.len +
-            job.tenant.len + job.history.len;
+            job.tenant.len + job.history.len + job.reply.len;
   return step;
 }
 

@@ -145,6 +145,11 @@ enum holt_op {
                    * operation has put back has had this attempt */
   HOLT_OP_UNRESERVE, /* the revision of a reserve, the end of its lease -> DONE: the job is given back
                       * untried, or REFUSED: there is none */
+  HOLT_OP_REPLY_TO,  /* a queue -> DONE: the end of the job that the previous operation has put is reported
+                      * to that queue; REFUSED: no job was put */
+  HOLT_OP_PROGRESS,  /* job, fence -> as HOLT_OP_ACK: the attempt under way counts as the job's first */
+  HOLT_OP_SNOOZE_AT, /* job, fence, time of day -> as HOLT_OP_NACK of an untried job, which waits until then
+                      */
   HOLT_OPS
 };
 

@@ -57,8 +57,7 @@ uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, ui
     struct holt__job job;
     bool is_there = holt__job_load(queue, holt__position_of(first->bytes + 9), &job);
     HOLT_ASSERT(is_there);
-    job.at_ms = 0;
-    holt__job_enter(&run, queue, &job);
+    holt__job_ring(&run, queue, &job);
     holt__job_close(&job);
     count++;
   }

@@ -13,6 +13,7 @@
  *   job_name.c    ids and numbers
  *   job_history.c the last attempts of a job
  *   job_result.c  how jobs have ended
+ *   job_reply.c   reporting that to another queue
  *   job_view.c    reading */
 #ifndef HOLT_COLLECTIONS_JOB_IMPL_H
 #define HOLT_COLLECTIONS_JOB_IMPL_H
@@ -40,7 +41,7 @@ struct holt__job {
    * others there by `requeued_at`, a revision. `requeued_at` 0: its place is its number. */
   uint64_t behind, requeued_at;
   struct holt_buf key, id, dead, error, traceback, from;
-  struct holt_buf tenant;
+  struct holt_buf tenant, reply;
   struct holt_buf body;
   struct holt_buf history;
   struct holt_item *written;        /* held: has `history` once that has changed */
@@ -193,8 +194,10 @@ void holt__options_restored(struct holt_collections *c, struct holt_object *queu
 
 extern const struct holt__op_type holt__op_clear_queue, holt__op_configure, holt__op_pause_for;
 
-/* --- job_name.c, job_history.c, job_result.c ----------------------------------------------------------- */
+/* --- job_name.c, job_history.c, job_result.c, job_reply.c ---------------------------------------------- */
 
+/* Write a number in at most 20 decimal digits; returns how many. */
+size_t holt__write_digits(uint8_t *out, uint64_t number);
 /* Whether a put with this id is a duplicate, of the job `*number`. */
 bool holt__id_is_duplicate(const struct holt_object *queue, uint8_t version, struct holt_buf id,
                            uint64_t *number);
@@ -211,9 +214,15 @@ uint64_t holt__history_running_ms(const struct holt__job *job, uint64_t now_ms);
 void holt__history_end(struct holt__run *run, struct holt__job *job, bool was_tried);
 
 bool holt__result_is_kept(const struct holt_object *queue);
-/* The job is about to leave: keep state, value and error of `result`, if the queue keeps results. */
-void holt__result_keep(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
-                       struct holt_job_result result);
+/* The job is about to leave: send state, value and error of `result` as its reply, if it has one, and keep
+ * them, if the queue keeps results. */
+void holt__result_report(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                         struct holt_job_result result);
+/* The result without its value and with a short error, if the state has no room for all of it. */
+struct holt_job_result holt__result_trim(const struct holt_collections *c, struct holt_job_result result);
+/* The reply alone. */
+void holt__reply_send(struct holt__run *run, const struct holt_object *queue, const struct holt__job *job,
+                      struct holt_job_result result);
 /* Tell the watchers that a job has left. */
 void holt__result_tell(struct holt__run *run, struct holt_object *queue, uint64_t number);
 void holt__result_forget(struct holt__run *run, struct holt_object *queue, uint64_t number);
@@ -227,8 +236,9 @@ bool holt__result_read(const struct holt_item *item, uint64_t now_ms, struct hol
 void holt__result_restored(struct holt_collections *c, struct holt_object *queue,
                            const struct holt_item *item);
 
-extern const struct holt__op_type holt__op_finish, holt__op_fail; /* job_work.c */
-extern const struct holt__op_type holt__op_recall, holt__op_keep;
+extern const struct holt__op_type holt__op_finish, holt__op_fail, holt__op_progress,
+    holt__op_snooze_at; /* job_work.c */
+extern const struct holt__op_type holt__op_recall, holt__op_keep, holt__op_reply_to;
 
 /* --- jobs.c -------------------------------------------------------------------------------------------- */
 
@@ -244,6 +254,8 @@ void holt__job_skip_to(struct holt__run *run, struct holt_object *queue, uint64_
 void holt__job_admit(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
 /* Store a job that is neither ready nor leased in the state that its key and its times allow. */
 void holt__job_enter(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
+/* The time of day that a job waits for has come. */
+void holt__job_ring(struct holt__run *run, struct holt_object *queue, struct holt__job *job);
 /* Remove a job that has no deadline; the next one of its key may run. */
 void holt__job_finish(struct holt__run *run, struct holt_object *queue, const struct holt__job *job);
 /* The same for a job that was taken for good: it counts in `head`. */
@@ -254,9 +266,10 @@ void holt__job_come_again(struct holt__run *run, struct holt_object *queue, stru
 /* Add or remove the deadline of a job's lease or delay, if its state has one. */
 void holt__job_arm(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job);
 void holt__job_disarm(struct holt_collections *c, struct holt_object *queue, const struct holt__job *job);
-/* The queue of that name, if it is not `queue` itself; NULL: none. */
+/* The queue of that name, if it is not `queue` itself; NULL: none. If no object has the name and `options` is
+ * not NULL, the queue is created with these. */
 struct holt_object *holt__other_queue(struct holt__run *run, const struct holt_object *queue,
-                                      struct holt_buf name);
+                                      struct holt_buf name, const struct holt_buf *options);
 /* Remember an id for so long, and as long as its job exists. The id must have no deadline. */
 void holt__id_remember(struct holt__run *run, struct holt_object *queue, struct holt_buf id, uint64_t number,
                        uint64_t remember_ms);

@@ -12,7 +12,7 @@ static const char PREFIX[] = "holt.job.";
 enum { DIGITS_MAX = 17 }; /* numbers have 56 bits */
 _Static_assert(sizeof PREFIX + 2 * (size_t)DIGITS_MAX < HOLT__ALIAS_BYTES, "an alias fits");
 
-static size_t write_digits(uint8_t *out, uint64_t number) {
+size_t holt__write_digits(uint8_t *out, uint64_t number) {
   size_t len = 1;
   for (uint64_t rest = number / 10; rest > 0; rest /= 10) len++;
   for (size_t i = len; i > 0; number /= 10) out[--i] = (uint8_t)('0' + number % 10);
@@ -48,11 +48,11 @@ static bool is_taken(const struct holt_object *queue, struct holt_buf id) {
 static void give_alias(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
   size_t len = sizeof PREFIX - 1;
   memcpy(job->alias, PREFIX, len);
-  len += write_digits(job->alias + len, job->number);
+  len += holt__write_digits(job->alias + len, job->number);
   job->alias[len] = '+';
   job->id = holt_buf(job->alias, len);
   for (uint64_t turn = 1; is_taken(queue, job->id); turn++)
-    job->id.len = len + 1 + write_digits(job->alias + len + 1, turn);
+    job->id.len = len + 1 + holt__write_digits(job->alias + len + 1, turn);
   if (job->from.len == 0) holt__id_remember(run, queue, job->id, job->number, 0);
 }
 
@@ -98,7 +98,7 @@ void holt__job_name(struct holt__run *run, struct holt_object *queue, struct hol
     displace(run, queue, job->id);
   } else if (queue->sides[HOLT__IDS].count + queue->sides[HOLT__JOBS].count + queue->sides[HOLT__MORE].count >
                  0 &&
-             is_taken(queue, holt_buf(digits, write_digits(digits, job->number)))) {
+             is_taken(queue, holt_buf(digits, holt__write_digits(digits, job->number)))) {
     give_alias(run, queue, job);
   }
 }

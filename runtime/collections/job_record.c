@@ -10,15 +10,16 @@
  * state u8, rank u8, attempts, attempts_max u32; due_ms, fence, holder, backoff_min_ms, backoff_max_ms u64;
  * with the flag HAS_TIMES in the state (version 3) since_ms, at_ms u64; with IS_REQUEUED (version 4) behind,
  * requeued_at u64; key, id, dead, error, traceback, from, each u16 + bytes; with HAS_TENANT (version 4) the
- * tenant, u8 + bytes; with HAS_HISTORY (version 4) the history, u16 + bytes; then the body, unless the job is
- * ready.
+ * tenant, u8 + bytes; with HAS_HISTORY (version 4) the history, u16 + bytes; with HAS_REPLY (version 4) the
+ * queue for its reply, u16 + bytes; then the body, unless the job is ready.
  *
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
 
 #include "collections/job_tenant.h"
 
-enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, HAS_TENANT = 0x20, HAS_HISTORY = 0x10, STATE_BITS = 0x0f };
+enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, HAS_TENANT = 0x20, HAS_HISTORY = 0x10, HAS_REPLY = 0x08 };
+enum { STATE_BITS = 0x07 };
 enum { TEXTS = 6, ID_BYTES = 16 };
 enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
 
@@ -60,11 +61,20 @@ uint8_t holt__rank_of(int64_t priority) {
 
 /* --- Reading ------------------------------------------------------------------------------------------- */
 
+/* Read a text with its length u16 in front, and move `*at` behind it. False: it does not end before `end`. */
+static inline bool read_text(const uint8_t **at, const uint8_t *end, struct holt_buf *text) {
+  if (end - *at < 2 || end - *at - 2 < holt_get_u16(*at)) return false;
+  *text = holt_buf(*at + 2, holt_get_u16(*at));
+  *at += 2 + text->len;
+  return true;
+}
+
 bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   const uint8_t *at = holt_item_value(record).data, *end = at + record->value_len;
   if (record->key_len != PLACE_BYTES || record->value_len < AT_SINCE) return false;
   bool has_times = at[AT_STATE] & HAS_TIMES, is_requeued = at[AT_STATE] & IS_REQUEUED;
-  bool has_tenant = at[AT_STATE] & HAS_TENANT;
+  bool has_tenant = at[AT_STATE] & HAS_TENANT, has_history = at[AT_STATE] & HAS_HISTORY;
+  bool has_reply = at[AT_STATE] & HAS_REPLY;
   if (record->value_len < head_bytes_of(at[AT_STATE])) return false;
   job->record = job->ready = NULL;
   job->number = holt__position_of(record->bytes);
@@ -83,11 +93,8 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   job->requeued_at = is_requeued ? holt_get_u64(at + AT_REQUEUED_AT) : 0;
   at += head_bytes_of(at[AT_STATE]);
   struct holt_buf *texts[TEXTS] = {&job->key, &job->id, &job->dead, &job->error, &job->traceback, &job->from};
-  for (int i = 0; i < TEXTS; i++) {
-    if (end - at < 2 || end - at - 2 < holt_get_u16(at)) return false;
-    *texts[i] = holt_buf(at + 2, holt_get_u16(at));
-    at += 2 + texts[i]->len;
-  }
+  for (int i = 0; i < TEXTS; i++)
+    if (!read_text(&at, end, texts[i])) return false;
   job->tenant = holt_buf(NULL, 0);
   if (has_tenant) {
     if (end - at < 1 || end - at - 1 < *at) return false;
@@ -95,12 +102,9 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
     at += 1 + job->tenant.len;
   }
   job->written = NULL;
-  job->history = holt_buf(NULL, 0);
-  if (holt_item_value(record).data[AT_STATE] & HAS_HISTORY) {
-    if (end - at < 2 || end - at - 2 < holt_get_u16(at)) return false;
-    job->history = holt_buf(at + 2, holt_get_u16(at));
-    at += 2 + job->history.len;
-  }
+  job->history = job->reply = holt_buf(NULL, 0);
+  if (has_history && !read_text(&at, end, &job->history)) return false;
+  if (has_reply && !read_text(&at, end, &job->reply)) return false;
   job->body = holt_buf(at, (size_t)(end - at));
   return job->state >= HOLT_JOB_READY && job->state < HOLT_JOB_STATES;
 }
@@ -264,6 +268,10 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
     flags |= HAS_HISTORY;
     text_bytes += 2 + job->history.len;
   }
+  if (job->reply.len > 0) {
+    flags |= HAS_REPLY;
+    text_bytes += 2 + job->reply.len;
+  }
   uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
   at[AT_STATE] = job->state | flags;
   at[AT_RANK] = job->rank;
@@ -289,6 +297,7 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
     at = (uint8_t *)memcpy(at, job->tenant.data, job->tenant.len) + job->tenant.len;
   }
   if (job->history.len > 0) at = holt__job_put_text(at, job->history);
+  if (job->reply.len > 0) at = holt__job_put_text(at, job->reply);
   if (body_bytes > 0) memcpy(at, job->body.data, body_bytes);
 }
 

@@ -133,8 +133,8 @@ static void store(struct holt__run *run, struct holt_object *queue, const struct
     holt__run_side_put(run, queue, SIDE, id_key(room, result->id), holt_buf(number, sizeof number));
 }
 
-static bool fits(const struct holt__run *run, const struct holt_job_result *result) {
-  return holt__quota_fits_result(run->c, result->id.len, result->error.len + result->value.len);
+static bool fits(const struct holt_collections *c, const struct holt_job_result *result) {
+  return holt__quota_fits_result(c, result->id.len, result->error.len + result->value.len);
 }
 
 static uint64_t keep_ms(const struct holt_object *queue) {
@@ -147,18 +147,23 @@ bool holt__result_is_kept(const struct holt_object *queue) {
   return keep_ms(queue) > 0;
 }
 
-void holt__result_keep(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
-                       struct holt_job_result result) {
+struct holt_job_result holt__result_trim(const struct holt_collections *c, struct holt_job_result result) {
+  if (fits(c, &result)) return result;
+  if (result.value.len > 0) result.error = holt_buf_text("the result was not kept: the state was full");
+  result.error.len = holt_utf8_cut(result.error.data, result.error.len, SHORT_ERROR_BYTES);
+  result.value.len = 0;
+  return result;
+}
+
+void holt__result_report(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                         struct holt_job_result result) {
+  holt__reply_send(run, queue, job, result);
   result.left_ms = keep_ms(queue);
   if (result.left_ms == 0) return;
   result.number = job->number;
   result.id = job->id;
-  if (!fits(run, &result)) {
-    if (result.value.len > 0) result.error = holt_buf_text("the result was not kept: the state was full");
-    result.error.len = holt_utf8_cut(result.error.data, result.error.len, SHORT_ERROR_BYTES);
-    result.value.len = 0;
-  }
-  if (fits(run, &result)) store(run, queue, &result);
+  result = holt__result_trim(run->c, result);
+  if (fits(run->c, &result)) store(run, queue, &result);
 }
 
 void holt__result_tell(struct holt__run *run, struct holt_object *queue, uint64_t number) {

@@ -25,7 +25,7 @@ static void readmit(struct holt__run *run, struct holt_object *queue, struct hol
 
 /* Put the dead letter back into its original queue. False: that queue does not exist. */
 static bool send_back(struct holt__run *run, struct holt_object *queue, const struct holt__job *letter) {
-  struct holt_object *origin = holt__other_queue(run, queue, letter->from);
+  struct holt_object *origin = holt__other_queue(run, queue, letter->from, NULL);
   if (!origin) return false;
   struct holt__job job = {.rank = letter->rank,
                           .key = letter->key,
@@ -70,7 +70,7 @@ static void cancel(struct holt__run *run, struct holt_object *queue, const struc
       holt__id_forget(run, queue, job.id);
     holt__job_disarm(run->c, queue, &job);
     struct holt_job_result result = {.state = HOLT_JOB_FAILED, .error = holt_buf_text("it was canceled")};
-    holt__result_keep(run, queue, &job, result);
+    holt__result_report(run, queue, &job, result);
     holt__job_consume(run, queue, &job);
   }
   holt__job_close(&job);

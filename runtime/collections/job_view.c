@@ -42,6 +42,7 @@ static void describe(const struct holt__job *job, uint64_t now_ms, struct holt_j
       .error = job->error,
       .traceback = job->traceback,
       .body = job->body,
+      .reply = job->reply,
       .history = job->history,
       .now_ms = now_ms,
       .from = job->from};

@@ -1,4 +1,4 @@
-/* job_work.c - the operations of producers and workers: put, reserve, ack, nack, extend. */
+/* job_work.c - the operations of producers and workers: put, reserve, ack, nack, extend, progress. */
 #include <string.h>
 
 #include "collections/job_tenant.h"
@@ -87,7 +87,8 @@ static void reserve(struct holt__run *run, struct holt_object *queue, const stru
   job.holder = op->numbers[5];
   job.dead = op->texts[0];
   holt__history_begin(run, &job);
-  answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP, holt__result_is_kept(queue));
+  bool is_kept = job.reply.len > 0 || holt__result_is_kept(queue);
+  answer_job(run, &job, op->numbers[4] & HOLT_PACE_HAS_STAMP, is_kept);
   holt__job_withdraw(run, queue, &job);
   holt__job_store(run, queue, &job);
   holt__job_arm(run->c, queue, &job);
@@ -129,7 +130,7 @@ static void ack(struct holt__run *run, struct holt_object *queue, const struct h
   struct holt_job_result result = {.state = HOLT_JOB_DONE, .value = op->value, .error = op->texts[0]};
   holt__flow_ran(run->c, queue, &job);
   holt__flow_finished(run->c, queue);
-  holt__result_keep(run, queue, &job, result);
+  holt__result_report(run, queue, &job, result);
   holt__job_consume(run, queue, &job);
   holt__job_close(&job);
 }
@@ -156,6 +157,15 @@ static void nack(struct holt__run *run, struct holt_object *queue, const struct 
   holt__job_close(&job);
 }
 
+static void snooze_at(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  if (!take_lease(run, queue, op, &job)) return;
+  job.attempts--;
+  job.at_ms = op->numbers[2];
+  holt__job_come_again(run, queue, &job, false, 0);
+  holt__job_close(&job);
+}
+
 /* If an object of another kind has the name of the dead letter queue, the job is tried again. */
 static void fail(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
@@ -175,6 +185,16 @@ static void extend(struct holt__run *run, struct holt_object *queue, const struc
   holt__job_store(run, queue, &job);
   holt__job_arm(run->c, queue, &job);
   holt__job_close(&job);
+}
+
+static void progress(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt__job job;
+  bool is_held = load_leased(queue, op->numbers[0], op->numbers[1], &job);
+  job.attempts = 1;
+  job.error.len = job.traceback.len = 0;
+  if (is_held) holt__job_store(run, queue, &job);
+  holt__job_close(&job);
+  holt__run_answer(run, is_held, NULL);
 }
 
 const struct holt__op_type holt__op_put = {{.name = "put",
@@ -223,3 +243,7 @@ const struct holt__op_type holt__op_nack = {
     {.name = "nack", .op = HOLT_OP_NACK, .numbers = 4, .texts = 2, .version = 2}, nack};
 const struct holt__op_type holt__op_extend = {
     {.name = "extend", .op = HOLT_OP_EXTEND, .numbers = 3, .version = 2}, extend};
+const struct holt__op_type holt__op_progress = {
+    {.name = "progress", .op = HOLT_OP_PROGRESS, .numbers = 2, .version = 4}, progress};
+const struct holt__op_type holt__op_snooze_at = {
+    {.name = "snooze_at", .op = HOLT_OP_SNOOZE_AT, .numbers = 3, .version = 4}, snooze_at};

@@ -132,8 +132,8 @@ void holt__job_enter(struct holt__run *run, struct holt_object *queue, struct ho
     job->since_ms = run->c->now_ms + HOLT__FAR_MS;
     holt__index_age(queue, job->since_ms, 1);
   }
-  size_t text_bytes =
-      job->key.len + job->id.len + job->error.len + job->from.len + job->tenant.len + job->history.len;
+  size_t text_bytes = job->key.len + job->id.len + job->error.len + job->from.len + job->tenant.len +
+                      job->history.len + job->reply.len;
   if (!is_ready) job->requeued_at = 0;
   if (is_ready && job->attempts == 0 && text_bytes == 0 && job->requeued_at == 0)
     holt__job_erase(run, queue, job); /* a plain job */
@@ -152,6 +152,13 @@ static void requeue(struct holt__run *run, struct holt_object *queue, struct hol
     job->requeued_at = run->revision;
   }
   holt__job_enter(run, queue, job);
+}
+
+void holt__job_ring(struct holt__run *run, struct holt_object *queue, struct holt__job *job) {
+  bool was_snoozed = job->fence != 0;
+  job->at_ms = 0;
+  if (was_snoozed) job->due_ms = run->c->now_ms; /* its time in the queue counts from here: job_flow.c */
+  (was_snoozed ? requeue : holt__job_enter)(run, queue, job);
 }
 
 uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue) {
@@ -207,37 +214,31 @@ void holt__job_consume(struct holt__run *run, struct holt_object *queue, const s
 }
 
 struct holt_object *holt__other_queue(struct holt__run *run, const struct holt_object *queue,
-                                      struct holt_buf name) {
+                                      struct holt_buf name, const struct holt_buf *options) {
   char text[256] = "";
   if (name.len == 0 || name.len >= sizeof text) return NULL;
   memcpy(text, name.data, name.len);
   struct holt_object *other = holt_collections_find(run->c, text);
+  if (!other && options && text[0]) return holt__run_create(run, HOLT_KIND_QUEUE, text, *options);
   return other && other != queue && other->kind == HOLT_KIND_QUEUE ? other : NULL;
 }
 
-/* The job's dead letter queue; NULL: none. One that was destroyed begins anew, with the codec of `queue`. */
-static struct holt_object *dead_queue(struct holt__run *run, const struct holt_object *queue,
-                                      const struct holt__job *job) {
-  char name[256] = "";
-  if (job->dead.len < sizeof name && job->dead.len > 0) memcpy(name, job->dead.data, job->dead.len);
-  if (run->c->version >= 3 && name[0] && !holt_collections_find(run->c, name))
-    return holt__run_create(run, HOLT_KIND_QUEUE, name, queue->options);
-  return holt__other_queue(run, queue, job->dead);
-}
-
-/* After its last attempt: move it to the dead letter queue. */
+/* After its last attempt: move it to the dead letter queue. One that was destroyed begins anew, with the
+ * codec of `queue`. */
 static bool bury(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  struct holt_object *letters = dead_queue(run, queue, job);
+  struct holt_object *letters =
+      holt__other_queue(run, queue, job->dead, run->c->version >= 3 ? &queue->options : NULL);
   if (!letters) return false;
   struct holt__job letter = *job;
   if (letter.from.len == 0) letter.from = holt_buf_text(queue->name);
   letter.record = NULL;
-  letter.dead = holt_buf(NULL, 0);
+  letter.dead = letter.reply = holt_buf(NULL, 0);
   letter.due_ms = letter.fence = letter.holder = letter.since_ms = 0;
   letter.number = holt__job_number(run, letters);
   holt__job_admit(run, letters, &letter);
   holt__index_error(letters, &letter, run->revision);
-  holt__result_keep(run, queue, job, (struct holt_job_result){.state = HOLT_JOB_FAILED, .error = job->error});
+  holt__result_report(run, queue, job,
+                      (struct holt_job_result){.state = HOLT_JOB_FAILED, .error = job->error});
   struct holt_job_info told = {
       .number = job->number, .attempts = job->attempts, .id = job->id, .error = job->error};
   if (run->c->on_dead) run->c->on_dead(run->c->dead_arg, queue->name, letters->name, &told);

@@ -22,7 +22,7 @@ enum { HOLT_JOB_TENANT_MAX = 255 };   /* bytes of the name of a tenant */
 enum { HOLT_JOB_RETRIES_MAX = 4096 }; /* dead letters that one HOLT_OP_RETRY moves */
 enum { HOLT_QUEUE_PAUSED };           /* the place in a queue's numbers that is not 0 during a pause */
 enum { HOLT_JOB_RANK = 0x80 };        /* minus its priority: the first byte of a ready job's key */
-/* No rank has these bits: see the answer to a reserve, job_work.c. IS_KEPT: the queue keeps results. */
+/* No rank has these bits: see the answer to a reserve, job_work.c. IS_KEPT: the job's result is wanted. */
 enum { HOLT_JOB_FLAGS = 0xf0, HOLT_JOB_HAS_TENANT = 1, HOLT_JOB_IS_KEPT = 2 };
 #define HOLT_JOB_NONE UINT64_MAX /* as the number of a job, or as an age */
 
@@ -37,6 +37,7 @@ struct holt_job_info {
   uint64_t holder;  /* the member that has its lease */
   struct holt_buf key, id, tenant, error, traceback, body;
   struct holt_buf from;    /* of a dead letter: the queue it was in */
+  struct holt_buf reply;   /* the queue that its end is reported to */
   struct holt_buf history; /* see holt_job_attempts, which also needs: */
   uint64_t now_ms;
 };
@@ -101,6 +102,9 @@ int holt_job_attempts(const struct holt_job_info *job, struct holt_job_attempt o
  * must give the same name at the same entry. */
 typedef const char *(*holt_name_cb)(void *arg, uint64_t id);
 void holt_collections_name_by(struct holt_collections *c, holt_name_cb cb, void *arg);
+
+/* The options of a queue of replies: the ids of the codecs for raw keys and for values in MessagePack. */
+enum { HOLT_REPLY_KEY_CODEC = 0, HOLT_REPLY_VALUE_CODEC = 1 };
 
 enum holt_job_outcome { HOLT_JOB_PENDING, HOLT_JOB_DONE, HOLT_JOB_FAILED };
 

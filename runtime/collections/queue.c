@@ -20,6 +20,7 @@ static void pop(struct holt__run *run, struct holt_object *queue, const struct h
   holt__job_load_ready(queue, first, &job);
   holt__flow_taken(run->c, queue, &job, HOLT_USE_ITEMS);
   holt__flow_finished(run->c, queue);
+  holt__reply_send(run, queue, &job, (struct holt_job_result){.state = HOLT_JOB_DONE});
   holt__job_consume(run, queue, &job);
   holt__job_close(&job);
 }
@@ -51,6 +52,8 @@ static bool is_fitting(const struct holt__op *op) {
     return op->value.len <= HOLT_JOB_RESULT_MAX;
   case HOLT_OP_FAIL:
     return op->texts[2].len <= UINT8_MAX;
+  case HOLT_OP_REPLY_TO:
+    return op->texts[0].len > 0 && op->texts[0].len <= UINT8_MAX;
   case HOLT_OP_KEEP:
   case HOLT_OP_REMEMBER:
   case HOLT_OP_SKIP_TO:
@@ -87,6 +90,9 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_KEEP] = &holt__op_keep,
             [HOLT_OP_RECALL] = &holt__op_recall,
             [HOLT_OP_UNRESERVE] = &holt__op_unreserve,
+            [HOLT_OP_REPLY_TO] = &holt__op_reply_to,
+            [HOLT_OP_PROGRESS] = &holt__op_progress,
+            [HOLT_OP_SNOOZE_AT] = &holt__op_snooze_at,
             [HOLT_OP_EXTEND] = &holt__op_extend,
             [HOLT_OP_PAUSE] = &holt__op_pause,
             [HOLT_OP_RETRY] = &holt__op_retry,

@@ -77,6 +77,7 @@ struct estimate {
   bool adds_data; /* to a map, record, queue or counter */
   bool has_ack;
   bool follows_write; /* the previous operation may have put an entry */
+  bool follows_put;   /* or a job */
 };
 
 static uint64_t item_bytes(const struct holt_item *item) {
@@ -136,12 +137,12 @@ static uint64_t mark(const struct target *target, const struct holt__op *op) {
   return is_marked ? 0 : ITEM_BYTES + op->key.len;
 }
 
-static uint64_t put_job(const struct estimate *e, struct target *target, const struct holt__op *op) {
+static uint64_t put_job(struct estimate *e, struct target *target, const struct holt__op *op) {
   struct holt_buf key = op->texts[0], id = op->texts[1];
   uint64_t known;
   bool is_back = op->op == HOLT_OP_PUT_BACK || op->op == HOLT_OP_PUT_BACK_FOR;
   if (!is_back && target->object && holt__id_is_duplicate(target->object, e->version, id, &known)) return 0;
-  target->has_puts = true;
+  target->has_puts = e->follows_put = true;
   uint64_t bytes = ITEM_BYTES + JOB_KEY_BYTES + op->value.len, text_bytes = 0;
   for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) text_bytes += op->texts[i].len;
   bool is_plain = text_bytes == 0 && op->numbers[0] == 0 && op->numbers[3] == 0 && !is_back;
@@ -181,8 +182,8 @@ static void empty(struct target *target, const struct holt__op *op) {
 /* Note what the operation frees, and return what it adds. */
 static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
   struct target *target = &e->targets[op->object];
-  bool follows_write = e->follows_write;
-  e->follows_write = false;
+  bool follows_write = e->follows_write, follows_put = e->follows_put;
+  e->follows_write = e->follows_put = false;
   switch (op->op) {
   case HOLT_OP_SET:
   case HOLT_OP_INSERT:
@@ -204,6 +205,8 @@ static uint64_t look_at(struct estimate *e, const struct holt__op *op) {
   case HOLT_OP_PUT_FOR:
   case HOLT_OP_PUT_BACK_FOR:
     return put_job(e, target, op);
+  case HOLT_OP_REPLY_TO: /* the job may have had no record */
+    return follows_put ? 2 * ITEM_BYTES + RECORD_BYTES + op->texts[0].len : 0;
   case HOLT_OP_REMEMBER:
   case HOLT_OP_ACQUIRE:
     return 2 * (ITEM_BYTES + op->texts[0].len + 32);

@@ -10,6 +10,7 @@
 #include <msgpack/timestamp.h>
 #include <stdlib.h>
 
+#include "base/utf8.h"
 #include "script/codec.h"
 #include "script/script_impl.h"
 #include "script/shapes.h"
@@ -66,33 +67,9 @@ static inline bool is_short_ascii(const unsigned char *at, size_t len) {
 }
 
 /* Text or bytes: other languages tell them apart, and the same string must always give the same form. */
-static bool is_utf8(const unsigned char *at, size_t len) {
-  if (len <= 16 && is_short_ascii(at, len)) return true;
-  const unsigned char *end = at + len;
-  while (at < end) {
-    uint64_t eight;
-    if (end - at >= 8) {
-      memcpy(&eight, at, 8);
-      if ((eight & HIGH_BITS) == 0) {
-        at += 8;
-        continue;
-      }
-    }
-    unsigned char c = *at++;
-    if (c < 0x80) continue;
-    int more = c >= 0xf0 ? 3 : c >= 0xe0 ? 2 : 1;
-    if (c < 0xc2 || c > 0xf4 || end - at < more) return false;
-    unsigned char low = c == 0xe0 ? 0xa0 : c == 0xf0 ? 0x90 : 0x80;
-    unsigned char high = c == 0xed ? 0x9f : c == 0xf4 ? 0x8f : 0xbf;
-    if (*at < low || *at > high) return false;
-    for (at++; --more > 0; at++)
-      if (*at < 0x80 || *at > 0xbf) return false;
-  }
-  return true;
-}
-
 static void put_text(struct holt_writer *out, const char *text, size_t len) {
-  bool is_text = is_utf8((const unsigned char *)text, len);
+  const uint8_t *at = (const uint8_t *)text;
+  bool is_text = (len <= 16 && is_short_ascii(at, len)) || holt_utf8_is_valid(at, len);
   if (is_text && len < 32) {
     uint8_t *to = room(out, len + 1);
     *to = (uint8_t)(0xa0 | len);

@@ -24,7 +24,7 @@ local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
 local OLD_SORTS = { set = true, push = true, put = true, count = true, clear = true } -- an older node writes these, and tries none
 local NEW_SORTS = { settings = true, result = true, ["job with a history"] = true } -- version 3 does without what they add
-local TENANT_SORTS = { pause_tenant = true, ["job of a tenant"] = true }
+local NEEDS = { pause_tenant = "tenants", ["job of a tenant"] = "tenants", ["job with a reply"] = "replies" } -- version 3 has none
 local NOTHING = string.pack(reading.ITEM, "create", "", "", 0, 0, "", "")
 
 ---@class holt.Import
@@ -49,14 +49,14 @@ function Import:end_step()
   self.items, self.lines, self.bytes = {}, {}, 0
 end
 
--- A job with a tenant or a history has operations that other jobs lack.
+-- A job with a tenant, a reply or a history has operations that other jobs lack.
 ---@param item string
 ---@return string
 local function sort_of(item)
   local sort, fields = string.unpack("<s1s4", item)
   if sort == "job" then
     local _, job = core.msgpack_decode(fields)
-    return job.tenant and "job of a tenant" or job.history and "job with a history" or sort
+    return job.tenant and "job of a tenant" or job.reply and "job with a reply" or job.history and "job with a history" or sort
   end
   return sort
 end
@@ -200,16 +200,16 @@ local function try(carrier, of, sample)
   return answer.replaces
 end
 
--- A node of version 3 would leave out a tenant or a history without a word, so the shell asks which version the node has.
+-- A node of version 3 would leave out a tenant, a reply or a history without a word, so the shell asks which version the node has.
 ---@param carrier holt.Carrier
 ---@param of holt.ImportedObject
 ---@param sort string
 ---@param line integer
 local function check_node(carrier, of, sort, line)
   local ok, answer = send(carrier, "try", of, NOTHING)
-  if ok and not answer.version and TENANT_SORTS[sort] then
-    stop(1, "nothing was changed", "line %d: this node runs an older holt, which has no tenants; "
-      .. "update all members [wrong_version]", line)
+  if ok and not answer.version and NEEDS[sort] then
+    stop(1, "nothing was changed", "line %d: this node runs an older holt, which has no %s; "
+      .. "update all members [wrong_version]", line, NEEDS[sort])
   elseif ok and not answer.version then
     of.version = 3
   end
@@ -221,7 +221,7 @@ function Import:try(carrier, is_strict)
   for _, of in ipairs(self.objects) do
     local samples = {}
     for sort, sample in pairs(self.largest[of]) do
-      if NEW_SORTS[sort] or TENANT_SORTS[sort] then
+      if NEW_SORTS[sort] or NEEDS[sort] then
         check_node(carrier, of, sort, sample.line)
       end
       samples[#samples + 1] = sample

@@ -224,6 +224,7 @@ local function info_of(job, name, holder)
     attempts = job.attempts,
     key = job.key,
     tenant = job.tenant,
+    reply = job.reply,
     error = job.error,
     traceback = job.traceback,
     from = job.from,

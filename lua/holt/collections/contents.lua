@@ -14,6 +14,9 @@ local M = {}
 ---A time of day from here on (the year 5138) is most likely given in milliseconds.
 M.AT_DOUBTFUL = 1e11
 
+---The time of day of a job that waits until it is promoted.
+M.NEVER = 1e12
+
 local PIECE = 192 * 1024
 local NUMBER_MAX = (1 << 55) - 1
 local FAR = 1e12 -- seconds
@@ -36,6 +39,7 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 ---@field key? string
 ---@field id? string
 ---@field tenant? string
+---@field reply? string The queue that its end is reported to.
 ---@field error? string
 ---@field traceback? string
 ---@field from? string Of a dead letter: the queue that it was in.
@@ -114,6 +118,7 @@ M.RULES = {
   error = text(65535),
   traceback = text(65535),
   from = text(255, true),
+  reply = text(255, true),
   keep = seconds("seconds"),
   started = seconds("seconds since 1970"),
   duration = seconds("seconds"),
@@ -148,7 +153,8 @@ function M.RULES.history(list)
 end
 
 ---The fields of a job besides its body, in the order of an export.
-M.JOB_FIELDS = { "priority", "key", "id", "tenant", "delay", "at", "number", "state", "attempts", "age", "from", "error", "traceback" }
+M.JOB_FIELDS = { "priority", "key", "id", "tenant", "reply", "delay", "at", "number", "state", "attempts", "age", "from", "error",
+  "traceback" }
 
 ---Seconds as milliseconds, rounded up unless the rest is an error of the float.
 ---@param value number|nil
@@ -218,6 +224,7 @@ function M.next_jobs(view)
       key = job.key,
       id = job.id,
       tenant = job.tenant,
+      reply = job.reply,
       error = job.error,
       traceback = job.traceback,
       from = job.from,
@@ -284,6 +291,13 @@ function M.put_back(job, version)
     return op.push, false
   end
   return op.put, { delay, priority, ms(M.REMEMBER), key, not job.from and id or "" }
+end
+
+---The operation that follows that one if the job has a reply, as { op, arguments }. Before version 4 it is refused.
+---@param job holt.ExportedJob
+---@return table|nil
+function M.reply_back(job)
+  return job.reply and job.reply ~= "" and { object.ops("queue").reply_to, { job.reply } } or nil
 end
 
 ---The stored options of a queue, and the time that is left of its pause, as an export has them.
@@ -531,7 +545,7 @@ end
 ---@return boolean
 local function is_plain(job)
   return not (job.priority or job.attempts or job.delay or job.at or job.key or job.id or job.error or job.traceback or job.from
-    or job.tenant or job.history)
+    or job.tenant or job.history or job.reply)
 end
 
 ---The operations that replace a queue's content by an export.
@@ -559,7 +573,7 @@ function M.import_jobs(queue, given, version)
     elseif job.number and job.number > expected and version >= 3 then
       list[#list + 1] = { op = op.skip_to, args = { job.number } }
     end
-    list[#list + 1], expected = { op = code, value = job.body, args = args }, (job.number or expected) + 1
+    list[#list + 1], expected = { op = code, value = job.body, args = args, also = M.reply_back(job) }, (job.number or expected) + 1
     for _, attempt in ipairs(version >= 4 and job.history or NONE) do
       list[#list + 1] = { op = op.recall, args = M.recall(attempt) }
     end

@@ -1,5 +1,6 @@
 --- One job: an item of a queue while it is leased to this node.
 -- @module holt.collections.job
+local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local leases = require("holt.collections.lease")
@@ -16,6 +17,7 @@ local RESULT_MAX, NAME_MAX = core.constants.limit.result, 255 -- bytes
 local FAR = 1e12 -- seconds
 local WAIT_RULES = { timeout = { "seconds" } }
 local ACK_RULES = { result = { "any" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
+local SNOOZE_RULES = { at = { "seconds" } }
 local NACK_RULES = { delay = { "seconds" }, error = { "any" }, timeout = { "seconds" } }
 
 ---Milliseconds for the C side; infinity becomes a very large number.
@@ -235,27 +237,42 @@ local function or_undone(job, ok, err)
   return nil, err
 end
 
----The numbers and texts of the nack that snoozes a job.
+---The operation that snoozes a job. A snooze without end waits for a time of day: the log keeps time for as long as there is a delay.
 ---@param job holt.Job
----@param method string For the message.
----@param seconds any
+---@param method string For messages.
+---@param time any Seconds, or { at = time of day }.
+---@param has_old_members? boolean They take only a delay.
+---@return "nack"|"snooze_at" operation
 ---@return integer[] numbers
 ---@return string[] texts
-function M.snooze_args(job, method, seconds)
+function M.snooze_op(job, method, time, has_old_members)
+  local at = type(time) == "table" and options.check(method, time, SNOOZE_RULES).at or time == math.huge and time
+  local seconds = at and math.max(0, at - core.wall()) or time
   if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
-    error(("%s: expected a number of seconds, 0 or more, got %s"):format(method, tostring(seconds)), options.script_level())
+    local text = "%s: expected a number of seconds, 0 or more, or { at = time }, got %s"
+    error(text:format(method, type(time) == "table" and "a table without 'at'" or tostring(time)), options.script_level())
+  elseif at and at >= contents.AT_DOUBTFUL and at < math.huge then
+    options.warn(method .. ": 'at' is thousands of years ahead; give seconds since 1970, not milliseconds")
   end
-  return { job.number, job.fence, M.ms(seconds), UNTRIED }, { "", "" }
+  if at and seconds > 0 and not has_old_members then
+    return "snooze_at", { job.number, job.fence, M.ms(at) }, {}
+  end
+  return "nack", { job.number, job.fence, M.ms(seconds), UNTRIED }, { "", "" }
 end
 
----The job comes again after so many seconds, and this attempt does not count.
----@param seconds number
+---The job comes again after so many seconds, or at a time of day, and this attempt does not count.
+---@param time number|{ at: number }
 ---@param opts? { timeout?: number }
 ---@return true|nil
 ---@return holt.Error? err
-function Job:snooze(seconds, opts)
-  local numbers, texts = M.snooze_args(self, "job:snooze", seconds)
-  return or_undone(self, finish(self, "snooze", OP.nack, options.check("job:snooze", opts, WAIT_RULES), numbers, texts))
+function Job:snooze(time, opts)
+  local name, numbers, texts = M.snooze_op(self, "job:snooze", time)
+  opts = options.check("job:snooze", opts, WAIT_RULES)
+  local ok, err = finish(self, "snooze", OP[name], opts, numbers, texts)
+  if err and err.code == "wrong_version" then
+    ok, err = finish(self, "snooze", OP.nack, opts, select(2, M.snooze_op(self, "job:snooze", time, true)))
+  end
+  return or_undone(self, ok, err)
 end
 
 ---The queue that gets the letter of a `fail`.
@@ -365,7 +382,7 @@ function M.new(queue, bytes, asked, visibility)
     from = from,
     error = err,
     traceback = traceback,
-    is_kept = is_kept, -- the queue keeps results
+    is_kept = is_kept, -- the queue keeps results, or the job has a reply
     visibility = visibility,
     ends = asked + visibility,
   }, Job)

@@ -3,6 +3,7 @@
 -- @module holt.collections.jobs
 local arguments = require("holt.util.arguments")
 local backlog = require("holt.collections.backlog")
+local codecs = require("holt.collections.codecs")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local jobs = require("holt.collections.job")
@@ -19,6 +20,8 @@ local M = {}
 
 local OP = object.ops("queue")
 local TEXT_MAX = core.constants.limit.job_text -- bytes of a key or an id
+local NAME_MAX = 255 -- bytes of the name of a queue
+local REPLY_CODECS = codecs.agreement(codecs.raw, codecs.msgpack)
 local WORKER_MAX = 64 -- bytes of a worker's name
 local RETRIES_MAX = core.constants.limit.retries -- of one operation
 local BATCH_BYTES = 512 * 1024 -- of the jobs that `reserve_many` adds to its first; the log keeps an answer of up to 1 MiB
@@ -34,6 +37,7 @@ local PUT_RULES = {
   key = { "string" },
   id = { "string" },
   tenant = { "string" },
+  reply = { "string|table" },
   remember = { "seconds" },
   timeout = { "seconds" },
   fence = { "integer" },
@@ -510,7 +514,28 @@ local function doubt_time(queue, method, opts)
   end
 end
 
----The operation `put`, `put_at` or `put_for`, with its arguments.
+-- The option `reply` as a handle; for a name, as much of a handle as a command needs.
+---@param queue holt.Queue
+---@param method string For messages.
+---@param given string|table
+---@return table
+local function replies_of(queue, method, given)
+  local node, name = queue.node, type(given) == "table" and given.kind == "queue" and given.name or given
+  local problem = (type(name) ~= "string" or name == "" or #name > NAME_MAX or name:find("\0", 1, true))
+      and ("is a queue, or a name of 1 to %d bytes without a zero byte"):format(NAME_MAX)
+    or name == queue.name and "names the queue itself; replies need another one"
+    or name ~= given and given.node ~= node and "is a handle of another node; give the name of the queue"
+    or name ~= given and given.agreement ~= REPLY_CODECS and "needs a queue with the codec 'msgpack', which is the default"
+  if problem then
+    error(("%s: option 'reply' %s"):format(method, problem), options.script_level())
+  elseif type(given) == "table" then
+    return given
+  end
+  local box = core.object_new(node, object.number("queue"), given, REPLY_CODECS, codecs.raw.core, codecs.msgpack.core, queue.timeout)
+  return { box, kind = "queue", name = name, node = node }
+end
+
+---The operation `put`, `put_at` or `put_for`, with its arguments. With `reply` the command names that queue, and `also` follows the put.
 ---@param queue holt.Queue
 ---@param method string For messages.
 ---@param level integer How many functions lie between this one and the script.
@@ -535,6 +560,10 @@ function M.put_args(queue, method, item, opts, level, has_old_members)
     numbers = { ms(is_timed and opts.at or delay), opts.priority or 0, queue_options.remember_ms(queue, opts.remember) },
     texts = { opts.key or "", opts.id or "" },
   }
+  if opts.reply then
+    args.reply = replies_of(queue, method, opts.reply)
+    args.also = { OP.reply_to, { args.reply.name } }
+  end
   return opts.tenant and tenants.put_args(method, args, opts.tenant) or args
 end
 

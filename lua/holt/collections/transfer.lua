@@ -192,6 +192,10 @@ function builders.job(op, list, fields, body)
   local _, job = core.msgpack_decode(fields)
   local code, args = contents.put_back(job, list.version)
   table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
+  local reply = contents.reply_back(job)
+  if reply then
+    table.move({ 1, reply[1], false, false, reply[2] }, 1, 5, #list + 1, list)
+  end
   for _, attempt in ipairs(job.history or {}) do
     since(4, list, op.recall, false, false, contents.recall(attempt))
   end

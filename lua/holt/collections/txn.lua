@@ -369,11 +369,18 @@ function Txn:put(handle, item, opts)
   end
   local given = table.move(args.texts, 1, #args.texts, #args.numbers + 1, args.numbers)
   self.wanted = math.max(self.wanted, args.op == "put_at" and 3 or 0)
-  return job_operation(self, draft, args.op, must(core.object_encode(handle[1], item)), given, function(receipt, done, bytes)
+  if args.reply then
+    draft_of(self, args.reply, "put", QUEUE)
+  end
+  local result = job_operation(self, draft, args.op, must(core.object_encode(handle[1], item)), given, function(receipt, done, bytes)
     local number, alias = core.result_of(object.ops("queue").put, bytes)
     receipt.number, receipt.is_duplicate = number, not done
     receipt.id = args.texts[2] ~= "" and args.texts[2] or alias or tostring(receipt.number)
   end)
+  if args.reply then
+    job_operation(self, draft, "reply_to", false, args.also[2])
+  end
+  return result
 end
 
 -- The draft of the queue `name`, which has dead letters of the handle's queue.
@@ -435,8 +442,11 @@ function Txn:nack(job, opts)
 end
 
 ---The same for `job:snooze`.
-function Txn:snooze(job, seconds)
-  job_operation(self, lease_of(self, "snooze", job, "nack"), "nack", false, lists.joined(jobs.snooze_args(job, "t:snooze", seconds)))
+function Txn:snooze(job, time)
+  local draft = lease_of(self, "snooze", job, "nack")
+  local name, numbers, texts = jobs.snooze_op(job, "t:snooze", time, self.version < 4)
+  self.wanted = name == "snooze_at" and 4 or self.wanted
+  job_operation(self, draft, name, false, lists.joined(numbers, texts))
 end
 
 ---The same for `job:fail`.
@@ -457,6 +467,19 @@ function Txn:extend(job, seconds)
   job_operation(self, draft, "extend", false, { job.number, job.fence, jobs.ms(seconds or job.visibility) }, function(_, done)
     job.ends = done and ends or job.ends
   end)
+end
+
+---Require that the lease of a job holds, and forget the job's failed attempts.
+---@param job holt.Job
+function Txn:progress(job)
+  local draft = lease_of(self, "progress", job, "extend")
+  if job.attempts ~= 1 or job.error then
+    job_operation(self, draft, "progress", false, { job.number, job.fence }, function(_, done)
+      if done then
+        job.attempts, job.error, job.traceback = 1, nil, nil
+      end
+    end)
+  end
 end
 
 ---Guard one object with a fence, as the option `fence` guards all that are written.
@@ -684,6 +707,11 @@ local function close_all(views)
   end
 end
 
+-- Only the log can say that a lease holds.
+local function needs_entry(t)
+  return #t.ops > 0 or next(t.extended) ~= nil
+end
+
 -- Run the body once. Without writes there is no entry that would check its expectations, so they become reads.
 local function draft_all(t, body)
   local _ <close> = defer(close_all, t.views)
@@ -692,12 +720,12 @@ local function draft_all(t, body)
   end)
   t.is_over = true
   local is_canceled = errors.is(results) and results.code == "canceled"
-  t.needs_barrier = t.is_optimistic and not is_canceled and (not has_returned or t.abortion or #t.ops == 0)
+  t.needs_barrier = t.is_optimistic and not is_canceled and (not has_returned or t.abortion or not needs_entry(t))
   if t.abortion or t.unready or t.needs_barrier then
     return nil
   elseif not has_returned then
     error(results, 0)
-  elseif #t.ops == 0 then
+  elseif not needs_entry(t) then
     for place = 1, #t.conditions // 5 do
       t.abortion = t.abortion or t.expected[place] and unmet(t.expected[place])
     end
@@ -705,14 +733,14 @@ local function draft_all(t, body)
   return results
 end
 
--- Send the draft as one entry, if it has writes. Returns as `conclude`.
+-- Send the draft as one entry, if it needs one. Returns as `conclude`.
 local function commit(t, deadline, body, fence)
   local results = t.results
   if t.abortion then
     return failed(t, t.abortion)
-  elseif #t.ops == 0 then
+  elseif not needs_entry(t) then
     return conclude(t, true)
-  elseif results[1] == nil and results[2] ~= nil then
+  elseif #t.ops > 0 and results[1] == nil and results[2] ~= nil then
     local where = debug.getinfo(body, "S")
     options.warn("node:txn: the body returned nil and an error, and its writes are committed; call t:abort(err) to write nothing",
       ("%s:%d"):format(where.short_src, where.linedefined))

@@ -71,6 +71,8 @@ return {
   self_connect = "The node dialled its own address. Take it out of connect.",
   stalled = "The peer is alive but takes nothing: it is overloaded, paused or its handlers wait. Look at it there.",
   store_lost = "A remote map's store was wiped, or is an older copy. map:resume() goes on with what it has; map:clear() empties it.",
+  stuck = "The run has used up its attempts, its code does not fit its records, or it has passed a limit. "
+    .. "`holt workflow get NAME ID` says why; `holt workflow retry` or `holt workflow cancel` goes on.",
   timeout = "No answer in time. It may still have been done; ask again if doing it twice is harmless.",
   too_many_files = "The process or the system has no file descriptor left. Raise the limit (ulimit -n, LimitNOFILE=), or use fewer links.",
   too_large = "One event may have as many bytes as a frame, an entry of a journal max_entry_bytes (1 MiB). Send it in pieces, "

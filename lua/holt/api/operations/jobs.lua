@@ -58,7 +58,9 @@ local function reserve(call, request)
     return (must(queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility, worker = request.worker })))
   end)
   local dead = queue:dead_letter_queue() -- the options may have changed during the wait
+  local is_kept
   for i, job in ipairs(taken or {}) do
+    is_kept = job.is_kept or is_kept
     if call.has_left or dead and not call:may("dead_letters", dead) then
       job:give_back()
     else
@@ -71,7 +73,7 @@ local function reserve(call, request)
   if not first then
     return { jobs = list }
   end
-  return { jobs = list, visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = first.is_kept or nil }
+  return { jobs = list, visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = is_kept }
 end
 
 ---A transaction names only its first lease that has ended. Ask about all, at once, and take out those that have ended.
@@ -152,7 +154,7 @@ return {
     }, "lease", "id", "body", "attempts", "fence")),
     visibility = { type = "number", description = "The seconds of the leases, if there are jobs." },
     timeout = { type = "number", description = "The queue's option: after so many seconds a worker is to nack its job." },
-    keeps_results = schema.boolean("True if the results of these jobs are kept.") }, "jobs"),
+    keeps_results = schema.boolean("True if the result of any of these jobs is wanted.") }, "jobs"),
     run = reserve,
   },
   job_ack = {

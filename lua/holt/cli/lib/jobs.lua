@@ -1,5 +1,6 @@
 --- Jobs and the counts of queues, in words for a terminal.
 -- @module holt.cli.lib.jobs
+local contents = require("holt.collections.contents")
 local backlog = require("holt.collections.backlog")
 local json = require("holt.json")
 local show = require("holt.util.show")
@@ -40,6 +41,8 @@ end
 function M.state(job)
   if job.state == "dead" then
     return "dead in " .. M.text(job.queue)
+  elseif job.at == contents.NEVER then
+    return job.state .. " until it is promoted"
   elseif job.at then
     return job.state .. os.date("! until %Y-%m-%dT%H:%M:%SZ", math.ceil(job.at))
   end

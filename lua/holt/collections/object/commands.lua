@@ -188,7 +188,7 @@ end
 ---@param method string For messages.
 ---@param op integer
 ---@param opts? { timeout?: number, fence?: integer }
----@param args table key, value, numbers, texts, beside, also, box, is_held; each may be absent
+---@param args table key, value, numbers, texts, beside, reply, also, box, is_held; each may be absent
 ---@param shape? fun(done: boolean, bytes: string|false, revision: integer?): ... By default the result is `done`.
 function M.change(self, method, op, opts, args, shape)
   opts = opts and options.check(self.kind .. ":" .. method, opts, arguments.WRITE_RULES) or NONE
@@ -214,7 +214,8 @@ function M.change(self, method, op, opts, args, shape)
     table.move({ 1, args.also[1], key, false, args.also[2] }, 1, 5, #ops + 1, ops)
   end
   self.alone = self.alone or { self[1] }
-  local boxes = args.beside and { self[1], beside(self, args.beside) } or self.alone
+  local other = args.beside and beside(self, args.beside) or args.reply and args.reply[1]
+  local boxes = other and { self[1], other } or self.alone
   shape = shape or whether_done
   return changed(self, shape, opts.fence and 2 or 1, opts.fence, M.submit(self.node, deadline, false, boxes, conditions, ops))
 end

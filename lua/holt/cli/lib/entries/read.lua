@@ -261,7 +261,7 @@ function Reader:job(line, of)
   local remember = option(line, "remember")
   if job.at and job.delay then
     self.warn('"at" is ignored beside "delay"')
-  elseif job.at and job.at >= contents.AT_DOUBTFUL then
+  elseif job.at and job.at >= contents.AT_DOUBTFUL and job.at ~= contents.NEVER then
     self.warn('"at" is thousands of years ahead: it counts seconds since 1970, not milliseconds')
   end
   if job.id and not job.number and not job.from then
@@ -272,7 +272,7 @@ function Reader:job(line, of)
     self.ids[job.id], remember = true, remember or contents.REMEMBER
   end
   local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.tenant
-    or job.history)
+    or job.history or job.reply)
   if is_put and not next(job) then
     return { pack("push", nil, body) }
   elseif is_put and (not job.id or remember == contents.REMEMBER) then
