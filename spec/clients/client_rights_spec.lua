@@ -133,6 +133,18 @@ describe("a client that may use only some queues", function()
     assert.is_false(hub:eval("return (node:queue('pay'):put('again', { id = 'pay-1' }))"))
   end)
 
+  it("needs the right to the queue of a reply to put a job, and not to do it", function()
+    local hub = start_hub()
+    local mailer = start("mailer", hub, "plain = node:queue('plain')", keys("issue", "mailer", "use shop", "write plain"))
+    for _, call in ipairs({ "plain:put('x', { reply = 'pay' })", "node:txn(function(t) t:put(plain, 'x', { reply = 'pay' }) end)",
+      "plain:import { kind = 'queue', items = {}, jobs = { { body = 'x', reply = 'pay' } } }" }) do
+      assert.equal("denied", code_of(mailer, call), call)
+    end
+    hub:eval("assert(node:queue('plain'):put('x', { reply = 'pay' }))")
+    assert.is_true(mailer:eval("return plain:reserve():ack { result = 7 }"))
+    assert.equal(7, hub:eval("return node:queue('pay'):pop().result"))
+  end)
+
   it("is told how many dead letters a queue has, and that it may not read them", function()
     local hub = start_hub()
     local flag = keys("issue", "support", "use shop", "write mail")

@@ -188,6 +188,15 @@ describe("members of an older release that are started again with this one", fun
         return is_snoozed, refusal.code, unkept.code, #lost == 0,
           queue:put(1) and queue:reserve():ack({ result = 1 })]], 60) })
     end
+    for _, node in ipairs({ new, client }) do -- replies, progress, and a snooze until a time of day, which becomes a delay
+      assert.same({ "wrong_version", "wrong_version", "wrong_version", true, true }, { node:eval([[
+        local queue, later = node:queue("steps." .. node.name), { at = os.time() + 900 }
+        assert(queue:put(0) and queue:put(1) and queue:reserve():nack({ delay = 0 }))
+        local first, second = queue:reserve(), queue:reserve()
+        return select(2, queue:put(0, { reply = "r" })).code, select(2, node:txn(function(t) t:put(queue, 0, { reply = "r" }) end)).code,
+          select(2, node:txn(function(t) t:progress(first) t:progress(second) end)).code,
+          first:snooze(later) and node:txn(function(t) t:snooze(second, later) end), queue:get(0).delay > 600]], 60) })
+    end
     assert.equal(0, old:stop())
     old:restart()
     new:wait_for("node:queue('renders'):put('page', { tenant = 'a', key = 'k' })", 30)
@@ -223,8 +232,9 @@ describe("members of an older release that are started again with this one", fun
         assert.matches("so stored options, results, histories", said)
         assert.equal(2, new:eval(("node:queue('%s%s'):get(7, { linearizable = true }).attempts"):format(node.name, name)))
       end
-      local _, said = import(node, "script", "", '"tenant":"a"')
-      assert.matches("wrong_version.*nothing was changed", said)
+      for _, field in ipairs({ '"tenant":"a"', '"reply":"r"' }) do
+        assert.matches("wrong_version.*nothing was changed", (select(2, import(node, "script", "", field))))
+      end
     end
     assert.equal(2, new:eval("node:queue('script'):get(7).attempts"))
   end)

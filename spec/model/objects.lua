@@ -281,9 +281,18 @@ local function leave(job)
   job.lease, job.queue.jobs = nil, filter(job.queue.jobs, function(other) return other ~= job end)
 end
 
+local function reply(world, job, result)
+  if job.reply then
+    local id = job.id or tostring(job.number)
+    enter(world, world.by_name[job.reply], { priority = 0, attempts = 0, is_delayed = false,
+      body = { queue = job.queue.name, id = id, state = result.state, result = result.result, error = result.why } })
+  end
+end
+
 ---The job leaves for good, and `result` says how.
-local function finish(job, result)
+local function finish(world, job, result)
   local queue = job.queue
+  reply(world, job, result)
   if queue.options.keep then
     result.id, queue.results[job.number], queue.results[job.id or job.number] = job.id, result, result
   end
@@ -291,9 +300,11 @@ local function finish(job, result)
 end
 
 local function bury(world, queue, job)
-  finish(job, { state = "failed", why = job.error })
-  job.from, job.is_failing = queue.name, false
+  local living = setmetatable({ queue = queue, number = job.number, reply = job.reply }, { __index = job })
+  job.from, job.is_failing, job.reply = queue.name, false, nil
+  finish(world, job, { state = "failed", why = job.error })
   enter(world, world.by_name[queue.dead], job)
+  reply(world, living, { state = "failed", why = job.error }) -- behind the letter
 end
 
 ---Whether the id names a job that is in the queue.
@@ -317,16 +328,19 @@ end
 local function view(queue, job)
   return job and { id = job.id or tostring(job.number), number = job.number, queue = job.queue.name, body = job.body, key = job.key,
     state = job.queue == queue and state_of(queue, job) or "dead", priority = job.priority, attempts = job.attempts, error = job.error,
-    from = job.from, lease = job.lease, tenant = job.tenant }
+    from = job.from, lease = job.lease, tenant = job.tenant, reply = job.reply }
 end
 
 local function put(world, queue, given)
   local known = given.id and queue.ids[given.id]
+  if given.reply then
+    world.by_name[given.reply].exists = true
+  end
   if known and (not known.is_brief or filter(queue.jobs, function(job) return job.number == known.number end)[1]) then
     return { is_duplicate = true, id = given.id, number = known.number }
   end
   local job = enter(world, queue, { body = given.body, id = given.id, key = given.key, priority = given.priority or 0, attempts = 0,
-    tenant = given.tenant, is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
+    tenant = given.tenant, reply = given.reply, is_delayed = given.delay ~= nil or (given.at or 0) > os.time() })
   if job.id then
     queue.ids[job.id] = { number = job.number }
   end
@@ -371,9 +385,9 @@ end
 define("queue", "write", {
   put = put_all,
   push = put_all,
-  pop = function(_, queue)
+  pop = function(world, queue)
     local job = ready_jobs(queue)[1]
-    return job and (leave(job) or { body = job.body }) or {}
+    return job and (leave(job) or reply(world, job, { state = "done" }) or { body = job.body }) or {}
   end,
   reserve = function(world, queue, step)
     local jobs = {}
@@ -391,7 +405,7 @@ define("queue", "write", {
     end
     return { jobs = jobs }
   end,
-  ack = with_lease(function(_, _, job, step) finish(job, { state = "done", result = step.result }) end),
+  ack = with_lease(function(world, _, job, step) finish(world, job, { state = "done", result = step.result }) end),
   snooze = with_lease(function(_, _, job, step)
     job.lease, job.attempts, job.is_delayed, job.turn = nil, job.attempts - 1, step.seconds > 0, job.first_turn
   end),
@@ -400,6 +414,7 @@ define("queue", "write", {
     bury(world, queue, job)
   end),
   extend = with_lease(function() end),
+  progress = with_lease(function(_, _, job) job.attempts, job.error, job.is_failing = 1, nil, false end),
   nack = with_lease(function(world, queue, job, step)
     job.lease, job.error, job.is_failing = nil, step.error, true
     if queue.attempts and job.attempts >= queue.attempts then
@@ -412,7 +427,7 @@ define("queue", "write", {
     local job = find(world, queue, step.id)
     local before = view(queue, job)
     if job then
-      finish(job, { state = "failed", why = "it was canceled" })
+      finish(world, job, { state = "failed", why = "it was canceled" })
       local home = job.id and (job.queue ~= queue or not step.is_part) and world.by_name[job.from]
       if home and not has_job(home, job.id) then
         home.ids[job.id] = nil
@@ -565,13 +580,18 @@ define(nil, "write", {
 
 local ALWAYS_WRITES = { set = true, put = true, push = true, add = true }
 
+local function may_reply(step, may)
+  local name = step.jobs and step.jobs[1].reply
+  return not name or may("write", name)
+end
+
 local function allows_txn(world, step, may)
   local reads_all, writes_all, may_write, does_write = true, true, false, false
   for _, part in ipairs({ step.guard or step.parts[1], table.unpack(step.parts) }) do
     reads_all, writes_all = reads_all and may("read", part.name), writes_all and may("write", part.name)
     may_write = may_write or part.op and M.operations[part.op].right == "write"
     does_write = does_write or ALWAYS_WRITES[part.op]
-    if part.id and not may("write", world.by_name[part.name].dead or part.name) then
+    if part.id and not may("write", world.by_name[part.name].dead or part.name) or not may_reply(part, may) then
       return nil
     end
   end
@@ -599,7 +619,7 @@ function M.allows(world, step, may)
     return allows_txn(world, step, may)
   elseif finds_nothing and not may("write", step.name) and may("read", step.name) then
     return nil -- a reader may be told that there is nothing to do
-  elseif not may(right, object.kind == "lock" and "lock:" .. step.name or step.name) then
+  elseif not may(right, object.kind == "lock" and "lock:" .. step.name or step.name) or not may_reply(step, may) then
     return false
   end
   local origin = step.op == "cancel" and (find(world, object, step.id) or {}).from

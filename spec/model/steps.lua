@@ -159,6 +159,7 @@ local function job(d)
   drawn.priority, drawn.delay = dice:rarely(4, { -100, 1, 100 }), dice:rarely(6, { M.HOUR })
   drawn.at = not drawn.delay and dice:rarely(8, { PAST, FUTURE }) or nil
   drawn.tenant = dice:rarely(2, TENANTS)
+  drawn.reply = d.way.name == "script" and d.object.dead and dice:rarely(2, { d.object.dead }) or nil
   return drawn
 end
 
@@ -228,6 +229,7 @@ local DRAWS = {
   end },
   result = { 4, function(d) return d.dice:roll(2) == 1 and job_id(d) or { id = d.dice:pick({ d.dice:pick(IDS), 0, 1, "0" }) } end },
   extend = { 3, leased },
+  progress = { 5, leased },
   nack = { 40, function(d)
     local step = leased(d)
     return step and (step.lease.job.lease or d.dice:roll(8) == 1)
@@ -268,6 +270,9 @@ DRAWS.txn = { 6, function(d)
   local step = { parts = {}, aborts = d.dice:roll(10) == 1 }
   for _, object in ipairs(d.world.objects) do
     local inner, op = setmetatable({ object = object }, { __index = d }), d.dice:rarely(3, PARTS[object.kind] or {})
+    if (op == "pop" or op == "peek") and object == d.world.objects[#d.world.objects] and step.parts[1] then
+      op = nil -- a transaction does not see the replies that its earlier parts send
+    end
     for _, name in ipairs({ op, op and object.kind == "map" and d.dice:rarely(2, { "get", "list", "size" }) or nil }) do
       local part = DRAWS[name][2](inner)
       part.op, part.name, part.kind, part.lease = name, object.name, object.kind, nil

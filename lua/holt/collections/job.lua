@@ -14,6 +14,7 @@ local OP = object.ops("queue")
 local BY_BACKOFF, UNTRIED = core.constants.nack.backoff, core.constants.nack.untried
 local ERROR_MAX, TRACEBACK_MAX = 4000, 16000
 local RESULT_MAX, NAME_MAX = core.constants.limit.result, 255 -- bytes
+local RESULT_AT = #"\x81\xa6result" + 1 -- in the MessagePack of { result = … }
 local FAR = 1e12 -- seconds
 local WAIT_RULES = { timeout = { "seconds" } }
 local ACK_RULES = { result = { "any" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
@@ -115,7 +116,8 @@ function M.ack_op(job, result)
   if result == nil or not job.is_kept then
     return "ack", false, { job.number, job.fence }
   end
-  local bytes, err = core.msgpack_encode(result)
+  local bytes, err = core.msgpack_encode({ result = result }) -- a reply has it one table deeper
+  bytes = bytes and bytes:sub(RESULT_AT)
   local problem = err and err.message
     or #bytes > RESULT_MAX and ("it has %d bytes, and at most %d are allowed"):format(#bytes, RESULT_MAX)
   return "finish", not problem and bytes or "", { job.number, job.fence, problem and without_result(job, problem) or "" }

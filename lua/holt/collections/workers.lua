@@ -36,6 +36,12 @@ local is_news = failures.is_news
 local Workers = {}
 Workers.__index = Workers
 
+---@param err any
+---@return boolean
+local function is_cancellation(err)
+  return errors.is(err) and err.code == "canceled"
+end
+
 --- Leases -------------------------------------------------------------------------------------------------------------
 
 -- Cancel the function, if it runs.
@@ -179,7 +185,7 @@ local function call(self, worker, job)
   if worker.is_canceled then
     pcall(core.sleep, 0) -- takes a cancellation that came too late for the function
   end
-  if has_returned and not result and errors.is(why) and why.code == "canceled" and (worker.is_canceled or core.was_interrupted()) then
+  if has_returned and not result and is_cancellation(why) and (worker.is_canceled or core.was_interrupted()) then
     return false, why -- as from `return pcall(…)`
   end
   return has_returned, result, why
@@ -187,7 +193,7 @@ end
 
 -- Whether the function has computed until a stop ended it with this error.
 local function is_ended_by_signal(worker, err)
-  return core.was_interrupted() and not worker.is_canceled and errors.text(err):find("[canceled]", 1, true)
+  return core.was_interrupted() and not worker.is_canceled and is_cancellation(err)
 end
 
 -- The results of a lease, once it is known whether a job was leased.
@@ -210,7 +216,7 @@ local function run(self, worker, job)
   if not is_done and worker.is_overdue then
     has_returned, result = false, errors.new("timeout", ("it did not end within %g s (option 'timeout')"):format(worker.timeout))
   end
-  if not has_returned and not self.is_left and not (errors.is(result) and result.code == "canceled") then
+  if not has_returned and not self.is_left and not is_cancellation(result) then
     tell_raised(self.queue, job, result)
   end
   if job.is_acknowledged and not is_done then
@@ -294,7 +300,7 @@ local function work(self, worker)
   repeat
     local ok, err = pcall(scope.as_work, take_all, self, worker)
     release(self, worker)
-    if not ok and not (errors.is(err) and err.code == "canceled") then
+    if not ok and not is_cancellation(err) then
       complain(self, errors.is(err) and err or errors.new("internal", tostring(err)))
       pcall(core.sleep, PAUSE)
     end

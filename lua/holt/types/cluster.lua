@@ -849,8 +849,12 @@ function Txn:ack(job, options) end
 
 ---The same for `job:snooze`.
 ---@param job holt.Job
----@param seconds number
-function Txn:snooze(job, seconds) end
+---@param time number|{ at: number }
+function Txn:snooze(job, time) end
+
+---Commit only if the job's lease holds, and forget its failed attempts: `attempts` is 1 again, and `error` nil. The lease stays.
+---@param job holt.Job
+function Txn:progress(job) end
 
 ---The same for `job:fail`.
 ---@param job holt.Job

@@ -367,6 +367,7 @@ function core.object_past(box, since, prefix) end
 ---@field key? string
 ---@field id? string
 ---@field tenant? string
+---@field reply? string
 ---@field from? string
 ---@field error? string
 ---@field traceback? string

@@ -27,12 +27,12 @@ function Job:is_held() end
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
 function Job:ack(options) end
 
----Give the job back for so many seconds; this attempt does not count. What a function of `work` returns afterwards means nothing.
----@param seconds number
+---Give the job back for some time; this attempt does not count. What a function of `work` returns afterwards means nothing.
+---@param time number|{ at: number } Seconds, or a time of day as for `put`. `math.huge`: until the job is promoted.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
-function Job:snooze(seconds, options) end
+function Job:snooze(time, options) end
 
 ---Make a dead letter of the job now, whatever attempts it has left; in NAME.dead if the queue names no other. What a function of
 ---`work` returns afterwards means nothing.
@@ -91,6 +91,7 @@ function Job:detach() end
 ---@field attempts integer How many times it was begun.
 ---@field key string|nil
 ---@field tenant string|nil
+---@field reply string|nil The queue that its end is reported to.
 ---@field error string|nil Why the last attempt failed.
 ---@field traceback string|nil Where it failed.
 ---@field from string|nil Of a dead letter: the queue it was in.

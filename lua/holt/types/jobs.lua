@@ -51,6 +51,7 @@
 ---@field tenant? string Whose job it is, in 1 to 255 bytes. Within a priority, tenants take turns.
 ---@field id? string A second job with this id is refused.
 ---@field remember? number Seconds for which the id is remembered. Default: the option of the queue.
+---@field reply? holt.Queue|string Gets `{ queue, id, state, result, error }` when the job ends. Its codec is MessagePack.
 
 ---Items in order: take them with `pop`, or as jobs with `reserve` and `work`.
 ---@class holt.Queue: holt.Container

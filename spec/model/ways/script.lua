@@ -41,7 +41,7 @@ local function range(s)
 end
 
 local function put_options(job)
-  return { id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at, tenant = job.tenant }
+  return { id = job.id, key = job.key, priority = job.priority, delay = job.delay, at = job.at, tenant = job.tenant, reply = job.reply }
 end
 
 local function form(op, ask, answer)
@@ -100,7 +100,8 @@ form("holders", function(s) return ("assert(node:barrier()) and #assert(node:hol
 
 local function info(job)
   return job and with({ id = job.id, number = job.number, queue = job.queue, state = job.state, body = job.body, priority = job.priority,
-    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant }, "key error from tenant")
+    attempts = job.attempts, key = job.key, error = job.error, from = job.from, tenant = job.tenant, reply = job.reply },
+    "key error from tenant reply")
 end
 
 local function finished(o)
@@ -121,6 +122,10 @@ end, function(o)
 end)
 form("ack", function(s) return ("held[%d]:ack(%s)"):format(s.lease.slot, text({ result = s.result })) end, finished)
 form("snooze", function(s) return ("held[%d]:snooze(%d)"):format(s.lease.slot, s.seconds) end, finished)
+form("snooze", function(s)
+  return ("held[%d]:snooze({ at = %d })"):format(s.lease.slot, s.seconds > 0 and os.time() + HOUR or 0)
+end, finished)
+form("progress", function(s) return ("node:txn(function(t) t:progress(held[%d]) end)"):format(s.lease.slot) end, finished)
 form("fail", function(s) return ("held[%d]:fail(%q)"):format(s.lease.slot, s.error) end, finished)
 form("result", function(s) return call(s, "result", s.id, read(s)) end, function(o)
   return o.state == "done" and { true, o.result } or o.state == "failed" and { false, o.why }

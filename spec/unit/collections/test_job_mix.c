@@ -43,6 +43,8 @@ static struct holt_result run(struct mix *m, const char *queue, uint8_t op, stru
 static void pass(struct mix *m, uint64_t ms) {
   replica_pass(&m->loaded, ms);
   replica_pass(&m->replayed, ms);
+  holt_collections_ring(m->loaded.c, m->loaded.revision, ms * 3);
+  holt_collections_ring(m->replayed.c, m->replayed.revision, ms * 3);
   assert_same(m);
 }
 
@@ -51,6 +53,13 @@ static void load(struct mix *m) {
   m->loaded.c = replica_copy(m->replayed.c);
   holt_collections_stand(m->loaded.c, m->replayed.revision, m->replayed.now_ms);
   holt_collections_set_quota(m->loaded.c, holt_collections_quota(m->replayed.c));
+  assert_same(m);
+}
+
+static void put_with_reply(struct mix *m, const char *queue, struct holt_op_args args) {
+  struct holt_op_args reply = {.texts = {ONE_OF(QUEUES)}};
+  replica_run(&m->loaded, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, HOLT_OP_REPLY_TO, &reply);
+  replica_run(&m->replayed, HOLT_KIND_QUEUE, queue, HOLT_OP_PUT_FOR, &args, HOLT_OP_REPLY_TO, &reply);
   assert_same(m);
 }
 
@@ -66,12 +75,15 @@ static void produce(struct mix *m, const char *queue) {
     run(m, queue, HOLT_OP_PUT_BACK_FOR, args, HOLT_OP_RECALL);
   else if (BELOW(4) == 0)
     run(m, queue, HOLT_OP_PUSH, args, 0);
+  else if (BELOW(3) == 0)
+    put_with_reply(m, queue, args);
   else
     run(m, queue, HOLT_OP_PUT_FOR, args, 0);
 }
 
 static void work(struct mix *m, const char *queue) {
-  static const uint8_t ENDINGS[] = {HOLT_OP_ACK, HOLT_OP_FINISH, HOLT_OP_NACK, HOLT_OP_FAIL, HOLT_OP_EXTEND};
+  static const uint8_t ENDINGS[] = {HOLT_OP_ACK,    HOLT_OP_FINISH,   HOLT_OP_NACK,     HOLT_OP_FAIL,
+                                    HOLT_OP_EXTEND, HOLT_OP_PROGRESS, HOLT_OP_SNOOZE_AT};
   struct lease *lease = &m->leases[BELOW(LEASES)];
   struct holt_op_args args = {.value = holt_buf_text("sum"),
                               .numbers = {lease->number, lease->fence, BELOW(2) * 50, BELOW(4)},

@@ -25,7 +25,7 @@ local JOB = schema.object({
   from = schema.bytes("Of a dead letter: the queue that it was in."), age = { type = "number", description = "Seconds since it was put." },
   delay = { type = "number", description = "Seconds until it is ready." }, at = { type = "number", description = "Seconds since 1970." },
   lease = { type = "number", description = "Seconds until its lease ends." },
-  tenant = schema.bytes(""),
+  tenant = schema.bytes(""), reply = schema.bytes("The queue that its end is reported to."),
   holder = schema.bytes("The node that has its lease; after a slash the worker, if that gave a name."),
   history = schema.list("Its last five attempts, the oldest first, with the one under way.", schema.object({
     node = schema.bytes(""), worker = schema.bytes(""), started = { type = "number", description = "Seconds since 1970." },

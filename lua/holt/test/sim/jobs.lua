@@ -125,6 +125,11 @@ function Jobs:retried()
   self.has_retries = true
 end
 
+-- The queue is the `reply` of a job: as after a retry, jobs come out that no node has put.
+function Jobs:replied()
+  self.has_retries, self.is_used = true, true
+end
+
 ---A process has ended, and holds no job any more.
 ---@param node string
 ---@param time integer

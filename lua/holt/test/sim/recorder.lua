@@ -174,6 +174,18 @@ local function watch_renewals()
   end
 end
 
+local function watch_replies()
+  local jobs = require("holt.collections.jobs")
+  local put_args = jobs.put_args
+  function jobs.put_args(queue, method, item, options, level, ...)
+    local args = put_args(queue, method, item, options, level + 1, ...)
+    if args.reply and histories[args.reply.name] then
+      tell("job", args.reply.name, "replied")
+    end
+    return args
+  end
+end
+
 -- Every lease, of `reserve` and of `work`, passes through holt.collections.job.
 local function watch_leases()
   local jobs = require("holt.collections.job")
@@ -181,6 +193,7 @@ local function watch_leases()
   watch_job_methods(jobs)
   watch_shared_acks(jobs)
   watch_renewals()
+  watch_replies()
   function jobs.new(queue, bytes, asked, visibility)
     local job, err = new(queue, bytes, asked, visibility)
     if job and not class then

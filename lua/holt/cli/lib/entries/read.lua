@@ -40,7 +40,7 @@ for sort, names in pairs({
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
-  job = "item* priority key* group* id* tenant* remember delay at number state attempts age from* error* traceback* history",
+  job = "item* priority key* group* id* tenant* reply* remember delay at number state attempts age from* error* traceback* history",
   result = "ended keep id* result* failed error*",
   id = "remembered* number remember",
   pause = "paused_tenant* seconds",
