@@ -261,7 +261,7 @@ function Reader:job(line, of)
   local remember = option(line, "remember")
   if job.at and job.delay then
     self.warn('"at" is ignored beside "delay"')
-  elseif job.at and job.at >= contents.AT_DOUBTFUL and job.at ~= contents.NEVER then
+  elseif job.at and job.at >= contents.AT_DOUBTFUL and not (job.number and job.at == contents.NEVER) then
     self.warn('"at" is thousands of years ahead: it counts seconds since 1970, not milliseconds')
   end
   if job.id and not job.number and not job.from then
