@@ -833,6 +833,7 @@ static int l_client_ask(lua_State *L) {
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
   struct holt_buf question;
   question.data = (const uint8_t *)luaL_checklstring(L, 3, &question.len);
+  uint64_t slack_ms = lua_isnoneornil(L, 4) ? 0 : holt_lua_check_seconds(L, 4);
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return refuse(L, node, &err);
@@ -840,7 +841,7 @@ static int l_client_ask(lua_State *L) {
   if (question.len > HOLT_QUESTION_MAX) return holt_lua_fail_code(L, HOLT_ETOOLARGE);
   holt_wait_check(L);
   struct cluster_call *call = call_new(node, NULL, "a read", SHAPE_REPLY);
-  holt_cluster_ask(cluster, &call->request, question, timeout_ms);
+  holt_cluster_ask(cluster, &call->request, question, timeout_ms, slack_ms);
   return park(L, call);
 }
 

@@ -143,7 +143,9 @@ void holt_guest_step(struct holt_guest *guest) {
   holt_sim_step(guest->guests->sim);
   if (holt_script_has_ready(guest->script)) {
     holt_replay_step(&guest->replay, holt_script_state(guest->script));
+    holt_sim_script(guest->env, true);
     holt_script_run_ready(guest->script);
+    holt_sim_script(guest->env, false);
   }
   leave(guest);
   if (!holt_script_is_exiting(guest->script, &code)) return;

@@ -123,8 +123,9 @@ static bool is_as_expected(struct room *room) {
   return at + 4 <= room->expected.len && memcmp(room->expected.data + at, room->trace.data + at, 4) == 0;
 }
 
-/* run(until, events_max) -> now, mail?, and where it parted from the expected trace: name, kind of the event.
- * Ends early when there is mail. */
+/* run(until, events_max) -> now, mail, the result of holt_sim_skip, and where it parted from the expected
+ * trace: name, kind of the event. Ends early when there is mail, and after a skip. In place of a single event
+ * there may be a step of a skip. */
 static int l_run(lua_State *L) {
   struct room *room = check_room(L);
   struct holt_guests *guests = &room->guests;
@@ -132,7 +133,11 @@ static int l_run(lua_State *L) {
   const char *kind = NULL;
   char name[HOLT_SIM_NAME_MAX + 1];
   bool has_parted = false;
-  for (lua_Integer left = luaL_checkinteger(L, 3); left > 0 && guests->mail.len == 0 && !has_parted; left--) {
+  uint64_t caught_up_us = 0;
+  lua_Integer events_max = luaL_checkinteger(L, 3);
+  for (lua_Integer left = events_max; left > 0 && guests->mail.len == 0 && !has_parted; left--) {
+    caught_up_us = holt_sim_skip(guests->sim, until_us, events_max == 1);
+    if (caught_up_us != 0) break;
     struct holt_env *env = holt_sim_next(guests->sim, until_us, &kind);
     if (env == NULL) break;
     struct holt_guest *guest = find_guest(room, env, "");
@@ -144,10 +149,11 @@ static int l_run(lua_State *L) {
   lua_pushinteger(L, (lua_Integer)(holt_sim_now_us(guests->sim) - room->began_us));
   push_bytes(L, &guests->mail);
   guests->mail.len = 0;
-  if (!has_parted) return 2;
+  lua_pushinteger(L, caught_up_us == 0 ? 0 : (lua_Integer)(caught_up_us - room->began_us));
+  if (!has_parted) return 3;
   lua_pushstring(L, name);
   lua_pushstring(L, kind);
-  return 4;
+  return 5;
 }
 
 /* result() -> events, hash, trace */

@@ -476,6 +476,20 @@ static int l_gate_wait(lua_State *L) {
   return holt_wait_park(L, &waiter->wait);
 }
 
+/* doze(period, limit, gate?): one round of a wait of `limit` seconds. A simulation may skip the other rounds.
+ */
+static int l_doze(lua_State *L) {
+  uint64_t period_ms = holt_lua_check_seconds(L, 1), limit_ms = holt_lua_check_seconds(L, 2);
+  struct lua_gate *gate = lua_isnoneornil(L, 3) ? NULL : holt__check_gate(L, 3);
+  if (gate != NULL && gate->is_open) return 0;
+  if (period_ms > limit_ms) period_ms = limit_ms;
+  holt_wait_check(L);
+  struct waiter *waiter = waiter_new(L, sleep_finish, period_ms);
+  waiter->timer.slack_ms = limit_ms - period_ms;
+  if (gate != NULL) holt_list_push(&gate->waiters, &waiter->node);
+  return holt_wait_park(L, &waiter->wait);
+}
+
 static int l_gate_open(lua_State *L) {
   holt__lua_gate_open(holt__check_gate(L, 1));
   return 0;
@@ -529,6 +543,7 @@ static void new_type(lua_State *L, const char *name, const luaL_Reg *methods, lu
 
 void holt_binding_tasks(lua_State *L) {
   static const luaL_Reg functions[] = {{"sleep", l_sleep},
+                                       {"doze", l_doze},
                                        {"now", l_now},
                                        {"chore", l_chore},
                                        {"go", l_go},

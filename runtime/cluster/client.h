@@ -38,9 +38,10 @@ void holt_cluster_serve_clients(struct holt_cluster *cluster, const struct holt_
 /* --- At a client ---------------------------------------------------------------------------------------- */
 
 /* Ask the member; `question` is copied, and `answer` of the request is the reply. After a move the next
- * member is asked. Errors: HOLT_ETIMEOUT; HOLT_ENOLEADER: no member served the client at the deadline. */
+ * member is asked. Errors: HOLT_ETIMEOUT; HOLT_ENOLEADER: no member served the client at the deadline.
+ * `slack_ms` is that of a timer (env/env.h). */
 void holt_cluster_ask(struct holt_cluster *cluster, struct holt_cluster_request *request,
-                      struct holt_buf question, uint64_t timeout_ms);
+                      struct holt_buf question, uint64_t timeout_ms, uint64_t slack_ms);
 /* A question without a reply, for the present member alone: without one it is dropped. */
 void holt_cluster_notify(struct holt_cluster *cluster, struct holt_buf question);
 /* Wait until the client has a session, so that the members know its name by holt_cluster_self. */

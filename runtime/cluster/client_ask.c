@@ -12,17 +12,18 @@ struct question {
   struct holt_list node;  /* in `questions` */
   struct holt_list queue; /* in `unasked`, until the present member has it */
   struct holt_cluster_request *request;
-  uint64_t tag;
+  uint64_t tag, slack_ms;
   size_t len;
   uint8_t bytes[];
 };
 
 void holt_cluster_ask(struct holt_cluster *c, struct holt_cluster_request *request, struct holt_buf bytes,
-                      uint64_t timeout_ms) {
+                      uint64_t timeout_ms, uint64_t slack_ms) {
   HOLT_ASSERT(bytes.len <= HOLT_QUESTION_MAX);
   struct question *question = holt_alloc(sizeof *question + bytes.len);
   question->request = request;
   question->tag = ++c->next_tag;
+  question->slack_ms = slack_ms;
   question->len = bytes.len;
   if (bytes.len > 0) memcpy(question->bytes, bytes.data, bytes.len);
   holt_list_init(&request->node);
@@ -102,6 +103,16 @@ void holt__questions_tick(struct holt_cluster *c) {
     if (now >= question->request->deadline_ms) holt_list_push(&due, &withdraw(c, question)->node);
   }
   holt__requests_end_all(&due, c->remote->is_served ? HOLT_ETIMEOUT : HOLT_ENOLEADER);
+}
+
+uint64_t holt__questions_latest_ms(const struct holt_cluster *c) {
+  uint64_t first_ms = UINT64_MAX;
+  HOLT_LIST_EACH(&c->remote->questions, at, next) {
+    const struct question *question = HOLT_CONTAINER(at, struct question, node);
+    uint64_t latest_ms = question->request->deadline_ms + question->slack_ms;
+    if (latest_ms < first_ms) first_ms = latest_ms;
+  }
+  return first_ms;
 }
 
 void holt__questions_fail(struct holt_cluster *c, int code) {

@@ -95,6 +95,7 @@ bool holt__questions_on_reply(struct holt_cluster *c, struct holt_reader *in);
 void holt__questions_welcome(struct holt_cluster *c);
 void holt__questions_turn(struct holt_cluster *c);
 void holt__questions_tick(struct holt_cluster *c);
+uint64_t holt__questions_latest_ms(const struct holt_cluster *c); /* the first deadline, with its slack */
 void holt__questions_fail(struct holt_cluster *c, int code);
 
 bool holt__follows_record(struct holt_cluster *c, uint8_t kind, struct holt_reader *in);
@@ -162,5 +163,6 @@ void holt__feeds_catch_up(struct holt_cluster *c);
 void holt__expiry_close(struct holt_cluster *c, uint64_t session);
 void holt__expiry_turn(struct holt_cluster *c);
 void holt__expiry_tick(struct holt_cluster *c);
+bool holt__expiry_has_absent(const struct holt_cluster *c); /* the leader counts towards a session's end */
 
 #endif /* HOLT_CLUSTER_CLIENT_IMPL_H */

@@ -500,6 +500,7 @@ int holt_cluster_new(struct holt_env *env, struct holt_links *links, const struc
   holt__failover_init(c);
   holt_timer_init(&c->timer, env, on_deadline, c);
   holt_timer_init(&c->tick, env, config->is_client ? on_client_tick : on_tick, c);
+  holt__idle_init(c);
   holt_post_init(&c->turn, config->is_client ? on_client_turn : on_turn, c);
   if (config->is_client) {
     c->config.entry_bytes_max = HOLT_CLUSTER_ENTRY_MAX; /* its member judges */
@@ -531,6 +532,7 @@ void holt_cluster_close(struct holt_cluster *c) {
   holt__leaves_close(c);
   holt_timer_stop(&c->timer);
   holt_timer_stop(&c->tick);
+  holt_upkeep_stop(&c->upkeep);
   holt_timer_stop(&c->failover.timer);
   holt_post_cancel(&c->turn);
   holt__bury_stop(c);

@@ -309,7 +309,8 @@ struct holt_cluster {
   struct holt__applied applied;
   struct holt_timer timer; /* the driver's deadline */
   struct holt_timer tick;  /* everything of our own: retries, deadlines, formation */
-  struct holt_post turn;   /* what is put off to the end of a turn */
+  struct holt_upkeep upkeep;
+  struct holt_post turn; /* what is put off to the end of a turn */
 
   /* what was told last */
   enum holt_raft_role role;
@@ -443,6 +444,8 @@ bool holt__version_is_settled(struct holt_cluster *c);
 uint64_t holt__cluster_propose_own(struct holt_cluster *c, const uint8_t *data, uint32_t len);
 /* alarm.c. The leader proposes the time of day when a job waits for it. */
 void holt__alarm_tick(struct holt_cluster *c);
+/* idle.c. After the timers are initialised. */
+void holt__idle_init(struct holt_cluster *c);
 /* 0; HOLT_EVERSION: the node does not support the log's version; HOLT_EBUSY: its version is not known yet.
  * NULL: no link to it. */
 int holt__version_check_joiner(struct holt_cluster *c, const struct holt__neighbour *joiner,

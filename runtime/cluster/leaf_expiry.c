@@ -46,6 +46,16 @@ static void count_silences(struct holt_cluster *c, uint64_t periods_max) {
   holt_map_free(&before);
 }
 
+/* The word of a member may come a period late. */
+bool holt__expiry_has_absent(const struct holt_cluster *c) {
+  size_t cursor = 0;
+  uint64_t session;
+  void *periods;
+  while (c->leaves && holt_map_next(&c->leaves->silences, &cursor, &session, &periods))
+    if ((uintptr_t)periods > 2) return true;
+  return false;
+}
+
 /* --- Every member -------------------------------------------------------------------------------------- */
 
 static void tell_present(struct holt_cluster *c) {

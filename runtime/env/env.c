@@ -10,6 +10,7 @@
 
 void holt__env_init(struct holt_env *env, const struct holt_env_ops *ops) {
   env->ops = ops;
+  holt_list_init(&env->upkeeps);
   holt_list_init(&env->posts);
   holt_list_init(&env->ends);
   holt_list_init(&env->dirs);
@@ -111,6 +112,10 @@ uint64_t holt__env_next_due(const struct holt_env *env) {
   return first == NULL ? UINT64_MAX : first->key;
 }
 
+uint64_t holt__timer_slack_ms(const struct holt_timer *timer) {
+  return timer->node.order < timer->env->slack_from ? 0 : timer->slack_ms;
+}
+
 unsigned holt__env_run_timers(struct holt_env *env) {
   unsigned count = 0;
   uint64_t order_limit =
@@ -119,12 +124,21 @@ unsigned holt__env_run_timers(struct holt_env *env) {
     struct holt_heap_node *first = holt_heap_first(&env->timers);
     if (first == NULL || first->key > env->now_ms || first->order >= order_limit) break;
     struct holt_timer *timer = HOLT_CONTAINER(first, struct holt_timer, node);
+    env->strict_runs += holt__timer_slack_ms(timer) == 0;
     holt_heap_remove(&env->timers, first);
     count++;
     timer->cb(timer->arg);
   }
   env->ops->timers_changed(env);
   return count;
+}
+
+void holt_upkeep_start(struct holt_upkeep *upkeep, struct holt_env *env) {
+  holt_list_push(&env->upkeeps, &upkeep->node);
+}
+
+void holt_upkeep_stop(struct holt_upkeep *upkeep) {
+  holt_list_remove(&upkeep->node);
 }
 
 /* --- Posts ---------------------------------------------------------------------------------------- */

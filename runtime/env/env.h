@@ -68,6 +68,7 @@ struct holt_timer {
   struct holt_env *env;
   holt_timer_cb cb;
   void *arg;
+  uint64_t slack_ms; /* a simulation may run it so much later (see Upkeep); 0 until the owner sets it */
 };
 
 void holt_timer_init(struct holt_timer *timer, struct holt_env *env, holt_timer_cb cb, void *arg);
@@ -90,6 +91,26 @@ struct holt_post {
 void holt_post_init(struct holt_post *post, void (*cb)(void *arg), void *arg);
 void holt_env_post(struct holt_env *env, struct holt_post *post);
 void holt_post_cancel(struct holt_post *post);
+
+/* --- Upkeep --------------------------------------------------------------------------------------- */
+
+/* Upkeep is periodic work that finds nothing to do while nothing changes: heartbeats, pings, dials of a node
+ * that is down. Its timers have slack, and a simulation skips the time in which only upkeep would run
+ * (holt_sim_skip). Every clock moves in a skip. The real machine ignores slack, and calls no holt_upkeep. */
+#define HOLT_ANY_SLACK UINT64_MAX
+
+/* For upkeep that polls deadlines or measures silence. The caller owns the memory, and stops it first. */
+struct holt_upkeep {
+  struct holt_list node;
+  /* The time until its next deadline; 0 while it has work. The last fault was `calm_ms` ago. */
+  uint64_t (*idle_ms)(void *arg, uint64_t calm_ms);
+  /* The clock has jumped: no peer was silent in that time. */
+  void (*skipped)(void *arg, uint64_t skipped_ms);
+  void *arg;
+};
+
+void holt_upkeep_start(struct holt_upkeep *upkeep, struct holt_env *env);
+void holt_upkeep_stop(struct holt_upkeep *upkeep);
 
 /* --- Worker jobs ---------------------------------------------------------------------------------- */
 

@@ -42,6 +42,9 @@ struct holt_env {
   const struct holt_env_ops *ops;
   uint64_t now_ms;
   struct holt_heap timers; /* of struct holt_timer, by due time in ms */
+  uint64_t slack_from;     /* timers that were started before this `order` of the heap have no slack */
+  uint64_t strict_runs;    /* timers without slack that have run */
+  struct holt_list upkeeps;
   struct holt_list posts;
   struct holt_list ends; /* struct holt_env_end */
   struct holt_list dirs; /* open ones */
@@ -129,6 +132,7 @@ unsigned holt__env_run_timers(struct holt_env *env);
 unsigned holt__env_run_posts(struct holt_env *env);
 /* When the next timer is due, UINT64_MAX when none runs. */
 uint64_t holt__env_next_due(const struct holt_env *env);
+uint64_t holt__timer_slack_ms(const struct holt_timer *timer);
 /* memory.c: holt_env_memory_bytes of the real machine. */
 uint64_t holt__process_memory_bytes(void);
 /* Tell the owner of a stream that it has ended; callable once per stream. */

@@ -1,5 +1,5 @@
 /* sim.c - the virtual machine room: events in time order, hosts, their timers and posts. The network is in
- * sim_net.c and sim_way.c, the disks are in sim_file.c. */
+ * sim_net.c and sim_way.c, the disks are in sim_file.c; sim_quiet.c skips time. */
 #include "env/sim.h"
 
 #include <stdio.h>
@@ -27,6 +27,8 @@ void holt__sim_event_init(struct sim_event *event, struct sim_host *host, const 
 
 void holt__sim_event_at(struct holt_sim *sim, struct sim_event *event, uint64_t at_us) {
   holt__sim_event_cancel(sim, event);
+  if (!event->is_upkeep) holt__sim_stir(sim, at_us);
+  if (sim->quiet.is_in_script && event != &event->host->wake) holt__sim_stir(sim, sim->now_us);
   holt_heap_push(&sim->events, &event->node, at_us > sim->now_us ? at_us : sim->now_us);
 }
 
@@ -52,7 +54,9 @@ static void schedule_wake(struct sim_host *host) {
 }
 
 void holt_sim_touch(struct holt_env *host) {
-  host->now_ms = ((struct sim_host *)host)->sim->now_us / 1000;
+  struct holt_sim *sim = ((struct sim_host *)host)->sim;
+  host->now_ms = sim->now_us / 1000;
+  if (!holt_list_is_empty(&host->posts)) sim->quiet.skip_to_ms = 0;
   schedule_wake((struct sim_host *)host);
 }
 
@@ -65,6 +69,7 @@ static void run_on_host(struct holt_sim *sim, struct sim_event *event) {
   holt__sim_trace(sim, sim->now_us ^ (uint64_t)host->number << 48);
   holt__sim_trace(sim, holt_hash_bytes(0, event->kind, strlen(event->kind)));
   sim->count++;
+  sim->quiet.skip_to_ms = 0;
   host->env.now_ms = sim->now_us / 1000;
   event->run(event->arg);
   /* `event` may be gone; the host is not: a process does not free its own env from inside. */
@@ -76,8 +81,7 @@ bool holt_sim_step(struct holt_sim *sim) {
   struct holt_heap_node *first = holt_heap_first(&sim->events);
   if (first == NULL) return false;
   holt_heap_remove(&sim->events, first);
-  HOLT_ASSERT(first->key >= sim->now_us);
-  sim->now_us = first->key;
+  if (first->key > sim->now_us) sim->now_us = first->key; /* else a skip has passed it */
   run_on_host(sim, HOLT_CONTAINER(first, struct sim_event, node));
   return true;
 }
@@ -110,7 +114,9 @@ void holt_sim_run(struct holt_sim *sim, uint64_t duration_ms) {
 
 static void wake(void *arg) {
   struct sim_host *host = arg;
+  uint64_t strict_runs = host->env.strict_runs;
   holt__env_run_timers(&host->env);
+  if (host->env.strict_runs != strict_runs) holt__sim_stir(host->sim, host->sim->now_us);
 }
 
 static bool turn(struct holt_env *env, bool wait) {
@@ -122,6 +128,7 @@ static bool turn(struct holt_env *env, bool wait) {
 
 static void host_free(struct holt_env *env) {
   struct sim_host *host = (struct sim_host *)env;
+  holt__sim_disturb(host->sim);
   holt__sim_host_sockets_free(host);
   holt__sim_host_works_free(host);
   holt__sim_host_files_free(host);
@@ -202,7 +209,9 @@ struct holt_env *holt_sim_host(struct holt_sim *sim, const char *name) {
   holt_list_init(&host->works);
   holt_list_init(&host->udps);
   holt__sim_event_init(&host->wake, host, "wake", wake, host);
+  host->wake.is_upkeep = true;
   holt_list_push(&sim->hosts, &host->node);
+  holt__sim_disturb(sim);
   return &host->env;
 }
 
@@ -264,6 +273,7 @@ uint64_t holt__sim_delay_us(struct holt_sim *sim) {
 
 void holt_sim_skew(struct holt_env *host, double seconds) {
   ((struct sim_host *)host)->skew_s = seconds;
+  holt__sim_disturb(((struct sim_host *)host)->sim);
 }
 
 void holt_sim_unplug(struct holt_env *host) {
@@ -274,6 +284,7 @@ void holt_sim_pause(struct holt_sim *sim, const char *name, bool is_paused) {
   struct sim_host *host = holt__sim_find_host(sim, name);
   if (host == NULL || host->is_paused == is_paused) return;
   host->is_paused = is_paused;
+  holt__sim_disturb(sim);
   if (is_paused) return;
   for (struct holt_list *node = holt_list_shift(&host->deferred); node != NULL;
        node = holt_list_shift(&host->deferred))

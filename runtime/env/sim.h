@@ -39,6 +39,12 @@ void holt_sim_run(struct holt_sim *sim, uint64_t duration_ms);
 struct holt_env *holt_sim_next(struct holt_sim *sim, uint64_t until_us, const char **kind);
 /* Before and after code runs on a host between two steps: sets its clock, and lets it wake for new posts. */
 void holt_sim_touch(struct holt_env *host);
+/* A script begins or ends to run on a host: what it sends or writes is no upkeep. */
+void holt_sim_script(struct holt_env *host, bool is_running);
+/* If the room has done nothing but upkeep for a while, move its clock to shortly before the next deadline or
+ * `until_us`; `is_stepwise`: only a part of the way, and the next call goes on. Returns the time by which
+ * upkeep will have caught up, before which no fault should come; 0: no time was skipped. */
+uint64_t holt_sim_skip(struct holt_sim *sim, uint64_t until_us, bool is_stepwise);
 uint64_t holt_sim_now_ms(const struct holt_sim *sim);
 uint64_t holt_sim_now_us(const struct holt_sim *sim);
 /* Make these bytes a part of the hash. */

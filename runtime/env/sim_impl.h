@@ -14,6 +14,7 @@ struct sim_event {
   struct holt_list deferred;  /* in host->deferred while the host is paused */
   struct sim_host *host;
   const char *kind; /* for the trace */
+  bool is_upkeep;   /* upkeep has events of this kind, too */
   void (*run)(void *arg);
   void *arg;
 };
@@ -34,12 +35,21 @@ struct sim_way {
   char to[HOLT_SIM_NAME_MAX + 1];
 };
 
+/* sim_quiet.c */
+struct sim_quiet {
+  uint64_t stirred_ms, disturbed_ms;
+  uint64_t look_ms;    /* no skip begins before */
+  uint64_t skip_to_ms; /* of the skip that is under way; any event ends it */
+  bool is_in_script;
+};
+
 struct holt_sim {
   struct holt_sim_config config;
   struct holt_rand rand;
   struct holt_heap events;
   uint64_t now_us;
   uint64_t count, hash;
+  struct sim_quiet quiet;
   struct holt_list hosts, sites, disks;
   unsigned open_streams;
   unsigned hosts_made;
@@ -69,6 +79,11 @@ void holt__sim_event_cancel(struct holt_sim *sim, struct sim_event *event);
 void holt__sim_trace(struct holt_sim *sim, uint64_t value);
 struct sim_host *holt__sim_find_host(struct holt_sim *sim, const char *name);
 uint64_t holt__sim_delay_us(struct holt_sim *sim);
+
+/* Something other than upkeep happens, now or at a later time. */
+void holt__sim_stir(struct holt_sim *sim, uint64_t at_us);
+/* Who can reach whom, or a clock, has changed. */
+void holt__sim_disturb(struct holt_sim *sim);
 
 /* Made when it is not there; returned, valid until the room is freed. */
 struct sim_way *holt__sim_way(struct holt_sim *sim, const char *from, const char *to);

@@ -18,6 +18,8 @@
 
 #define RETRY_US        20000   /* how often what waits behind a cut looks again */
 #define DIAL_TIMEOUT_US 5000000 /* a dial into a cut gives up */
+#define SLOW_US         250000  /* over a way with more delay, upkeep may not catch up after a skip */
+#define UPKEEP_BYTES    4096    /* a longer write is no heartbeat */
 
 enum item_kind { ITEM_DATA, ITEM_WRITABLE, ITEM_FIN, ITEM_RST };
 
@@ -100,6 +102,7 @@ static void propagate(struct sim_stream *s, struct item *item, uint64_t start_us
   item->due_us = start_us + holt__sim_delay_us(s->sim) + s->way_in->delay_us;
   if (item->due_us < s->last_due_us) item->due_us = s->last_due_us;
   s->last_due_us = item->due_us;
+  if (item->len > UPKEEP_BYTES || s->way_in->delay_us > SLOW_US) holt__sim_stir(s->sim, item->due_us);
   holt_list_push(&s->inbound, &item->node);
   schedule(s);
 }
@@ -307,11 +310,13 @@ static struct sim_stream *new_end(struct sim_host *host, const struct sim_host *
   holt_list_push(&host->streams, &s->node);
   holt__sim_event_init(&s->transmit, host, "transmit", transmit, s);
   holt__sim_event_init(&s->deliver, host, "deliver", deliver, s);
+  s->deliver.is_upkeep = true;
   host->sim->open_streams++;
   return s;
 }
 
 void holt_sim_break(struct holt_sim *sim, const char *a, const char *b) {
+  holt__sim_disturb(sim);
   holt__sim_udp_disturb(sim, a, b);
   struct sim_host *host = holt__sim_find_host(sim, a);
   if (host == NULL) return;
@@ -364,6 +369,7 @@ int holt__sim_listen(struct holt_env *env, const char *address, holt_accept_cb c
   uint16_t port;
   int rc = split(host, address, name, &port, err);
   if (rc != 0) return rc;
+  holt__sim_disturb(host->sim);
   if (port == 0) port = host->next_port++;
   if (find_listener(host, port) != NULL)
     return holt_err_set(err, HOLT_EINUSE, "cannot listen on %s: another program listens there", address);
@@ -379,6 +385,7 @@ int holt__sim_listen(struct holt_env *env, const char *address, holt_accept_cb c
 
 void holt__sim_listener_close(struct holt_listener *listener) {
   struct sim_listener *l = (struct sim_listener *)listener;
+  holt__sim_disturb(l->host->sim);
   holt_list_remove(&l->node);
   free(l);
 }
@@ -422,6 +429,7 @@ static void make_pair(struct sim_dial *d, struct sim_host *target, uint16_t port
   a->port = port;
   holt_list_push(&target->accepts, &a->node);
   holt__sim_event_init(&a->event, target, "accept", accept_now, a);
+  a->event.is_upkeep = true;
   holt__sim_event_at(d->host->sim, &a->event, d->host->sim->now_us);
   /* Nothing of this connection may arrive before the program has accepted it. */
   a->end->last_due_us = d->host->sim->now_us + 1;
@@ -464,6 +472,7 @@ struct holt_dial *holt__sim_dial(struct holt_env *env, const char *address, holt
   d->give_up_us = host->sim->now_us + DIAL_TIMEOUT_US;
   holt_list_push(&host->dials, &d->node);
   holt__sim_event_init(&d->event, host, "dial", dial_step, d);
+  d->event.is_upkeep = true;
   holt__sim_event_at(host->sim, &d->event, host->sim->now_us + 1 + 2 * holt__sim_delay_us(host->sim));
   return &d->dial;
 }

@@ -377,6 +377,7 @@ struct holt_conn *holt__conn_new(struct holt_links *links, struct holt_stream *s
   holt_list_push(&links->conns, &conn->node);
   conn->began_ms = conn->heard_ms = conn->said_ms = conn->pinged_ms = holt_env_now_ms(links->env);
   holt_timer_init(&conn->timer, links->env, on_timer, conn);
+  conn->timer.slack_ms = HOLT_ANY_SLACK;
   holt_post_init(&conn->linger, holt__bulk_linger, conn);
   holt__throttle_init(conn);
   stream->on_data = on_data;

@@ -227,6 +227,7 @@ struct holt_link *holt__link_new(struct holt_links *links, bool is_client) {
   holt_list_init(&link->of_dropping);
   holt_timer_init(&link->ack_timer, links->env, on_ack_timer, link);
   holt_timer_init(&link->age_timer, links->env, on_age, link);
+  link->age_timer.slack_ms = is_client ? 0 : HOLT_ANY_SLACK;
   holt_timer_init(&link->stall_timer, links->env, on_stalled, link);
   link->absent_since_ms = holt_env_now_ms(links->env);
   link->window = links->config.window_bytes;

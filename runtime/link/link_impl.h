@@ -15,6 +15,7 @@
  *   names.c      links by name
  *   clients.c    the links of a member's clients: how many, and how long they are kept
  *   roam.c       a client's one link, from member to member
+ *   idle.c       how much time a simulation may skip
  *   rights.c     what the remote may do here
  */
 #ifndef HOLT_LINK_LINK_IMPL_H
@@ -211,6 +212,7 @@ struct holt_links {
   struct holt_list doomed, dropping; /* links that wait for `doom`, and for `drops` */
   struct holt_list ended;            /* peers that wait for `farewell` */
   struct holt_list listeners;
+  struct holt_upkeep upkeep;
   struct holt_post flush;
   struct holt_post farewell; /* tells HOLT_PEER_CLOSE of ended peers */
   struct holt_post room;
@@ -280,6 +282,9 @@ void holt__conn_say_bye(struct holt_conn *conn, const char *word, const char *wh
 /* Silence after which the connection is given up. */
 uint64_t holt__conn_limit_ms(const struct holt_conn *conn);
 void holt__conn_watch(struct holt_conn *conn); /* set the timer for pings and silence */
+
+/* idle.c */
+void holt__links_idle_init(struct holt_links *links);
 
 /* stranger.c: checks the first bytes of an answer. HOLT_ENOTHOLT, with a message that names the other
  * program, if no holt node begins like that; else 0. */

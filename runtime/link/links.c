@@ -138,6 +138,7 @@ struct holt_links *holt_links_new(struct holt_env *env, const struct holt_links_
   holt_post_init(&links->away, holt__links_bound_away, links);
   holt_post_init(&links->shed, holt__links_shed, links);
   holt__links_open_door(links);
+  holt__links_idle_init(links);
   return links;
 }
 
@@ -163,6 +164,7 @@ static void close_conns(struct holt_links *links, const char *word, const char *
 void holt_links_close(struct holt_links *links, bool for_good) {
   if (links->is_closed) return;
   links->is_closed = true;
+  holt_upkeep_stop(&links->upkeep);
   holt_timer_stop(&links->limit_timer);
   close_listeners(links);
   close_conns(links, for_good ? HOLT_WORD_LEFT : "closed", "the node is leaving");

@@ -96,6 +96,7 @@ struct holt_peer *holt__peer_new(struct holt_links *links, struct holt_link *lin
       (struct holt_peer){.links = links, .link = link, .number = ++peers_made, .state = HOLT_PEER_RESTING};
   peer->address = holt_strdup(address);
   holt_timer_init(&peer->timer, links->env, on_timer, peer);
+  peer->timer.slack_ms = HOLT_ANY_SLACK;
   holt_list_push(link->is_client ? &links->client_peers : &links->peers, &peer->node);
   holt_map_set(&links->peer_by_number, peer->number, peer);
   holt_list_push(&link->peers, &peer->link_node);

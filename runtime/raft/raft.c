@@ -139,6 +139,13 @@ void holt_raft_status(const struct holt_raft *r, struct holt_raft_status *out) {
   }
 }
 
+void holt_raft_postpone(struct holt_raft *r, uint64_t skipped_ms) {
+  r->now_ms += skipped_ms;
+  r->heard_ms += skipped_ms;
+  r->election_at_ms += skipped_ms;
+  for (size_t i = 0; i < r->progress_count; i++) r->progress[i].heard_ms += skipped_ms;
+}
+
 /* --- Hash ---------------------------------------------------------------------------------------------- */
 
 static uint64_t mix(uint64_t hash, uint64_t value) {

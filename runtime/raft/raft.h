@@ -341,6 +341,8 @@ struct holt_raft_status {
 void holt_raft_status(const struct holt_raft *raft, struct holt_raft_status *out);
 /* The time stamp that an entry proposed here would get at `now_ms`, if this member leads. */
 uint64_t holt_raft_stamp_ms(const struct holt_raft *raft, uint64_t now_ms);
+/* A simulation has skipped so much time, in which no member was silent. Time stamps count it. */
+void holt_raft_postpone(struct holt_raft *raft, uint64_t skipped_ms);
 /* The entry at `index`, borrowed until the next step; NULL when it is not in memory. */
 const struct holt_raft_entry *holt_raft_entry_at(const struct holt_raft *raft, uint64_t index);
 /* The tag under which the entry at `index` was proposed here, 0 for another's. */

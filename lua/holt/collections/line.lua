@@ -113,7 +113,7 @@ end
 local function doze(self, deadline, is_over)
   local interval = self.interval
   while now() < deadline and not is_over() and self.interval == interval do
-    core.sleep(math.min(DOZE, math.max(0, deadline - now())))
+    core.doze(DOZE, math.max(0, deadline - now()))
     if now() < deadline then
       queue_options.learn(self.queue)
       follow_rate(self)
@@ -153,7 +153,7 @@ function Line:attempt(take, visibility, timeout, may_wait, _, deadline, is_over)
     self.next_slot, self.width = now() + found, 1
     doze(self, math.min(deadline, self.next_slot), is_over)
     while (core.object_number(queue[1], PAUSED) or 0) ~= 0 and now() < deadline and not is_over() do
-      core.sleep(DOZE)
+      core.doze(DOZE, math.max(DOZE, deadline - now()))
     end
   end
   return item, found

@@ -228,9 +228,9 @@ local function serve(self)
   while not self.is_closed and self.node:is_open() do
     local pause, now = AGAIN, wall()
     if catch_up(self, now) then -- the due time after `now` may have passed meanwhile
-      pause = math.min(LOOK, math.max(0.01, (cron.next(self.due, now, self.offset_of) or math.huge) - core.wall()))
+      pause = math.max(0.01, (cron.next(self.due, now, self.offset_of) or math.huge) - core.wall())
     end
-    self.gate:wait(pause)
+    core.doze(LOOK, pause, self.gate)
   end
 end
 

@@ -180,7 +180,7 @@ local function await(self, seconds)
     setmetatable(self, Waiting)
     self.waiter, self.revision, waiter.loop = waiter, nil, loop.suspend(self)
     self.gate:shut()
-    self.gate:wait(seconds)
+    core.doze(WAIT_MAX, seconds, self.gate)
   end
   local list = waiter.changes
   if list and not self.is_over and not self.map.closed then
@@ -204,7 +204,7 @@ function Index:advance(watch, seconds)
     end
   until watch.is_whole
   if seconds > 0 then
-    await(watch, math.min(seconds, watch.is_ahead and watches.CATCH_UP or WAIT_MAX))
+    await(watch, watch.is_ahead and math.min(seconds, watches.CATCH_UP) or seconds)
   end
 end
 

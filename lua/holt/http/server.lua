@@ -155,7 +155,8 @@ end
 
 local function watch_connections(self)
   while true do
-    core.sleep(math.min(1, self.settings.handler_timeout / 4))
+    local period = math.min(1, self.settings.handler_timeout / 4)
+    core.doze(period, next(self.connections) and period or math.huge)
     local due = core.now() - self.settings.handler_timeout
     for connection in pairs(self.connections) do
       if connection.state == "handling" and connection.since < due then

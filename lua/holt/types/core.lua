@@ -16,6 +16,13 @@ local core = {}
 ---@param seconds number
 function core.sleep(seconds) end
 
+---One round of a loop that looks at something every `period` seconds: wait for the shorter of the two times, or until `gate` opens.
+---A quiet simulation skips the rounds before `limit`, so only time may be what such a round finds changed.
+---@param period number
+---@param limit number
+---@param gate? holt.Gate
+function core.doze(period, limit, gate) end
+
 ---Call `f`, which must not wait, after the first turn of the loop that comes so many seconds from now. It does not keep the process alive.
 ---There is one chore, that of holt.util.loop.
 ---@param seconds number

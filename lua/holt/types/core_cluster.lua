@@ -63,9 +63,10 @@ function core.cluster_wait(node, what, timeout, name) end
 ---@param node holt.Node
 ---@param timeout number
 ---@param bytes string
+---@param slack? number A simulation may end the wait so many seconds after `timeout`.
 ---@return string|nil reply
 ---@return holt.Error? err
-function core.client_ask(node, timeout, bytes) end
+function core.client_ask(node, timeout, bytes, slack) end
 
 ---At a client: a question without a reply, for its present member.
 ---@param node holt.Node

@@ -11,7 +11,6 @@ local targets = require("holt.collections.client.target")
 
 local M = {}
 
-local PATIENCE = 3600 -- seconds until a question is asked anew
 local PROBE = 15 -- seconds in which the member must tell whether a namesake is gone
 local AGAIN = 1 -- seconds after a failure
 
@@ -81,7 +80,7 @@ function M.subscribed(self, id, is_done)
     local _ <close> = defer(function() self.sentry = false end)
     withdraw_namesakes(self)
     while next(self.listeners) and not self.closed do
-      local has_ended, err = ask.call(self.node, PATIENCE, "emitters.await_end", self.name)
+      local has_ended, err = ask.wait(self.node, math.huge, "emitters.await_end", self.name)
       if has_ended then
         self.internal.destroyed(self)
       end

@@ -14,7 +14,6 @@ local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
-local PATIENCE = 3600 -- seconds until the question is asked anew
 local RECOUNT = 1 -- seconds
 local PAUSE = 0.2 -- seconds after a refusal
 local AHEAD = 0.1 -- seconds of a rate that one grant may have
@@ -74,7 +73,7 @@ local function ask_for_turns(self, asking)
     serial = serial + 1
     asking.id, asking.count = serial, self.waiters.count
     local wanted = math.min(self.waiters.count, self.width)
-    local count, err = ask.call(node, PATIENCE, "queues.wait", self.queue.name, self.rate, asking.id, wanted, asking.count)
+    local count, err = ask.wait(node, math.huge, "queues.wait", self.queue.name, self.rate, asking.id, wanted, asking.count)
     if (count or 0) == 0 and not (err and err.code == "timeout") then
       core.sleep(PAUSE)
       count = self.waiters.count

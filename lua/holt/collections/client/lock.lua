@@ -5,8 +5,6 @@ local core = require("holt.core")
 
 local M = {}
 
-local PATIENCE = 3600 -- seconds until a question is asked anew
-
 local serial = 0
 
 ---@class holt.LockPlace
@@ -27,7 +25,7 @@ function Place:ask(gate, question, ticket)
   self.has_reply = false
   self.asking = core.go_quiet(function()
     repeat
-      local _, err = ask.call(self.door.node, PATIENCE, question, self.door.name, self.limit, self.id, ticket)
+      local _, err = ask.wait(self.door.node, math.huge, question, self.door.name, self.limit, self.id, ticket)
     until not (err and err.code == "timeout")
     self.has_reply = true
     gate:open()

@@ -36,13 +36,13 @@ end
 
 ---@param box holt.Box
 ---@param poll holt.Poll
----@param seconds number
-local function run(box, poll, seconds)
-  local target, watch = targets.of(box), poll.watch
+---@param limit number
+local function run(box, poll, limit)
+  local target, watch, seconds = targets.of(box), poll.watch, math.min(limit, POLL_MAX)
   local list, upto
   if watch.has_looked then
     local prefix = target.has_prefixes and watch.prefix or nil
-    list, upto = ask.call(target.node, seconds + target.timeout, "watches.poll", target.text, watch.next, prefix, seconds)
+    list, upto = ask.poll(target.node, seconds + target.timeout, limit, "watches.poll", target.text, watch.next, prefix, seconds)
   else
     list, upto = core.object_past(box, watch.next, watch.prefix)
   end
@@ -62,7 +62,7 @@ end
 function Polls:poll(watch, seconds)
   watch.gate:shut()
   local poll = { watch = watch, all = self.waiting }
-  poll.task, poll.loop = core.go_quiet(run, self.box, poll, math.min(seconds, POLL_MAX)), loop.suspend(watch)
+  poll.task, poll.loop = core.go_quiet(run, self.box, poll, seconds), loop.suspend(watch)
   local _ <close> = setmetatable(poll, Poll)
   self.waiting[poll] = true
   watch.gate:wait(seconds < POLL_MAX and seconds + targets.of(self.box).timeout or nil)

@@ -5,8 +5,6 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local results = require("holt.collections.results")
 
-local PATIENCE = 3600 -- seconds until the question is asked anew
-
 ---After a move the next member begins the wait anew. So the client keeps the time, and its last question waits for no job.
 ---@param queue holt.Queue
 ---@param ids (string|integer)[]
@@ -17,7 +15,7 @@ local PATIENCE = 3600 -- seconds until the question is asked anew
 local function await(queue, ids, wait, timeout)
   local deadline = core.now() + wait
   while core.now() < deadline do
-    local list, err = ask.call(queue.node, math.min(PATIENCE, deadline - core.now()), "results.wait", queue.name, ids, math.huge, timeout)
+    local list, err = ask.wait(queue.node, deadline - core.now(), "results.wait", queue.name, ids, math.huge, timeout)
     if list or err.code ~= "timeout" then
       return list, err
     end

@@ -93,7 +93,7 @@ local function await(target, present, prefix, seconds)
   local waiter = { prefix = prefix or "", gate = core.gate() }
   index:add(waiter, present)
   local _ <close> = defer(function() index:remove(waiter) end)
-  waiter.gate:wait(seconds)
+  core.doze(seconds, math.huge, waiter.gate) -- the client keeps the deadline of its watch
   return index:quiet_upto(waiter)
 end
 

@@ -309,6 +309,9 @@ local function act(self)
   end
   if not is_due then
     return false
+  elseif self.machines.now < (self.machines.caught_up or 0) then -- a leader that crashed now would take the skipped time with it
+    self.due = math.min(self.due, self.machines.caught_up)
+    return false
   end
   local waiting, watchful, due = {}, {}, math.maxinteger
   for _, actor in ipairs(self.actors) do

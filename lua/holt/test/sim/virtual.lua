@@ -13,6 +13,7 @@ local EVENTS = { wake = "a timer or task", deliver = "a message", transmit = "a 
 ---What `holt.test.sim.run` needs of machines; holt.test.sim.real has the same.
 ---@class holt.test.sim.Machines
 ---@field now integer
+---@field caught_up? integer When the nodes have caught up with the latest skip of quiet time.
 ---@field began number `holt.now()` of the nodes at time 0.
 ---@field hear fun(node: string, kind: string, ...: any) Set by the run.
 local Machines = {}
@@ -43,10 +44,10 @@ Machines.send = Machines.ask
 
 ---Go on up to a time, or until something is heard.
 ---@param up_to integer
----@param is_single boolean One event at most.
+---@param is_single boolean One event, or one step through quiet time, at most.
 function Machines:advance(up_to, is_single)
-  local now, mail, parted, event = self.room:run(up_to, is_single and 1 or EVENTS_AT_ONCE)
-  self.now = now
+  local now, mail, caught_up, parted, event = self.room:run(up_to, is_single and 1 or EVENTS_AT_ONCE)
+  self.now, self.caught_up = now, caught_up > 0 and caught_up or self.caught_up
   if parted then
     self.hear(parted, "parted", (self.room:result()), EVENTS[event] or "a new connection")
   end
