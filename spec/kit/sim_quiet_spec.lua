@@ -3,15 +3,16 @@ local test = require("holt.test")
 local HOUR, DAY = 3600, 86400
 local EVENTS_A_SECOND = 400 -- of three members that do nothing
 
--- `note` prints the time of the scenario. Node n1 also notes each sign that the cluster has been unsteady.
+-- `note` prints the time of the scenario. `unsteady` counts the signs that the cluster has been unsteady.
 local MEMBER = [[
   holt, HOUR, DAY = require "holt", 3600, 86400
   node = holt.node { cluster = { members = 3 } }
   mail, stock = node:queue("mail", { keep = 2 * DAY }), node:map("stock")
   function note(what) print(("%s at %.3f"):format(what, holt.now() - 1)) end
+  function sessions() return node:status().cluster.client_sessions end
   mail:work(function(body) note(body) end)
   unsteady = 0
-  for _, event in ipairs { "term", "no_heartbeat_from", "quorum_lost", "disconnect" } do
+  for _, event in ipairs { "term", "no_heartbeat_from", "quorum_lost", "peer_disconnected" } do
     node:on(event, function() unsteady = unsteady + (holt.now() > 30 and 1 or 0) end)
   end
 ]]
@@ -41,7 +42,7 @@ end
 
 local function happens_once(s, what, time, late)
   local times = times_of(s, what)
-  assert.equal(1, #times, what)
+  assert.equal(1, #times, what .. " at " .. table.concat(times, ", "))
   assert(times[1] >= time and times[1] < time + (late or 0.5), ("%s at %.3f, not at %.3f"):format(what, times[1], time))
 end
 
@@ -99,15 +100,15 @@ describe("quiet time in a simulation", function()
   it("passes for a ttl, for remembered ids and for kept results", function()
     costs(250, {}, function(s)
       local began = s:now()
-      s:eval("n2", "stock:on('remove', function() note('expired') end) assert(stock:set('pear', 1, { ttl = 3 * DAY }))")
+      s:eval("n2", "stock:on('expire', function() note('expired') end) assert(stock:set('pear', 1, { ttl = 3 * DAY }))")
       s:eval("n1", "assert(mail:put('once', { id = 'a' }))")
       s:run(DAY - 5)
-      assert.is_true(s:eval("n3", "mail:remembers('a')"))
+      assert.is_near(5, s:eval("n3", "mail:remembers('a')"), 1)
       assert.is_near(2 * DAY + 5, s:eval("n3", "stock:ttl_of('pear')"), 1)
       s:run(DAY)
       assert.is_true(s:eval("n3", "(mail:result('a'))"))
       s:run(10)
-      assert.same({ false, "not_found" }, { s:eval("n3", "mail:remembers('a'), select(2, mail:result('a')).code") })
+      assert.same({ 0, "not_found" }, { s:eval("n3", "mail:remembers('a'), select(2, mail:result('a')).code") })
       s:run(5 * DAY)
       happens_once(s, "expired", began + 3 * DAY)
     end)
@@ -137,7 +138,7 @@ describe("quiet time in a simulation", function()
         local slow = node:queue("slow", { visibility = 6 * 3600 })
         slow:work(function(_, job)
           holt.sleep(86400)
-          _G.note("attempt " .. job.attempt)
+          _G.note("attempt " .. job.attempts)
         end)
         assert(slow:put(1))
       end)
@@ -151,7 +152,7 @@ describe("quiet time in a simulation", function()
 
   it("is skipped beside watches, waits for results, a paused queue and an HTTP server", function()
     costs(300, { clients = 1 }, function(s)
-      s:eval("n1", "assert(mail:pause()) assert(mail:put('held', { id = 'a' })) assert(holt.http.server { listen = ':80' })")
+      s:eval("n1", "assert(mail:pause()) assert(mail:put('held', { id = 'a' })) assert(node:http {})")
       local began = s:now()
       for _, name in ipairs { "n2", "c1" } do
         s:go(name, "for _ in stock:watch { timeout = 10 * DAY } do note(node.name .. ' change') end note(node.name .. ' end')")
@@ -188,12 +189,31 @@ describe("quiet time in a simulation", function()
     end
   end
 
-  it("ends the session of a dead client, and drops what waits for a dead node, on time", function()
-    costs(1200, { clients = 1, options = { cluster = { members = 3, client_timeout = 300 } } }, function(s)
+  it("ends the session of a dead client on time", function()
+    costs(500, { clients = 1, script = MEMBER:gsub("members = 3", "%0, client_timeout = 300") }, function(s)
       s:eval("c1", "assert(stock:set('pear', 1))")
+      s:eval("n1", "holt.after(290, function() before = sessions() end) holt.after(450, function() after = sessions() end)")
       s:crash("c1")
-      s:run(400)
-      assert.equal(0, s:count("node:status().cluster.client_sessions > 0"))
+      s:run(DAY)
+      assert.same({ 1, 0 }, { s:eval("n1", "before, after") })
+    end)
+  end)
+
+  it("ends the link to a node that is cut off, and drops what waits for it, on time", function()
+    local script = [[
+      holt = require "holt"
+      node = holt.node { timeout = 1000, buffer_timeout = 5000 }
+      node:on("say", print)
+      for _, event in ipairs { "peer_disconnected", "dropped" } do
+        node:on(event, function() print(("%s %s at %.3f"):format(node.name, event, holt.now() - 1)) end)
+      end
+    ]]
+    costs(100, { script = script, nodes = 2 }, function(s)
+      s:cut("n1")
+      s:eval("n1", "node:emit('say')")
+      s:run(DAY)
+      happens_once(s, "n1 peer_disconnected", 1000, 1)
+      assert.is_near(5005, times_of(s, "n1 dropped")[1], 6)
     end)
   end)
 

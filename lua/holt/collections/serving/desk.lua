@@ -105,10 +105,10 @@ local function run(self, key)
     local room, is_unsteady = self.rules.room(self)
     dispense(self, room)
     local now = core.now()
-    local due = math.min(self.grants.first and self.grants.first.lapses or math.huge, is_unsteady and now + LAPSE or math.huge,
-      self.needed_until > now and math.min(self.needed_until, now + LAPSE) or math.huge)
-    if due < math.huge or self.waiters.first or self.users > 0 then
-      self.gate:wait(math.max(0, due - now))
+    local is_needed = self.needed_until > now
+    local due = math.min(self.grants.first and self.grants.first.lapses or math.huge, is_needed and self.needed_until or math.huge)
+    if due < math.huge or is_unsteady or self.waiters.first or self.users > 0 then
+      core.doze((is_unsteady or is_needed) and LAPSE or math.huge, math.max(0, due - now), self.gate)
     end
   end
 end
