@@ -45,6 +45,7 @@ void holt_env_free(struct holt_env *env) {
   struct holt_list ends;
   holt_list_init(&ends);
   holt_list_move(&ends, &env->ends);
+  while (holt_list_shift(&env->upkeeps) != NULL) continue; /* their owners may outlive the env */
   env->ops->free(env);
   struct holt_list *at;
   while ((at = holt_list_shift(&ends)) != NULL) {

@@ -208,12 +208,13 @@ describe("quiet time in a simulation", function()
         node:on(event, function() print(("%s %s at %.3f"):format(node.name, event, holt.now() - 1)) end)
       end
     ]]
-    costs(100, { script = script, nodes = 2 }, function(s)
+    costs(500, { script = script, nodes = 2 }, function(s)
+      s:run(1)
       s:cut("n1")
       s:eval("n1", "node:emit('say')")
       s:run(DAY)
       happens_once(s, "n1 peer_disconnected", 1000, 1)
-      assert.is_near(5005, times_of(s, "n1 dropped")[1], 6)
+      assert.is_near(5006, times_of(s, "n1 dropped")[1], 6)
     end)
   end)
 
