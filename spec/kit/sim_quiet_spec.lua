@@ -13,7 +13,7 @@ local MEMBER = [[
   mail:work(function(body) note(body) end)
   unsteady = 0
   for _, event in ipairs { "term", "no_heartbeat_from", "quorum_lost", "peer_disconnected" } do
-    node:on(event, function() unsteady = unsteady + (holt.now() > 30 and 1 or 0) end)
+    node.events:on(event, function() unsteady = unsteady + (holt.now() > 30 and 1 or 0) end)
   end
 ]]
 
@@ -133,15 +133,15 @@ describe("quiet time in a simulation", function()
 
   it("leaves the lease of a long job and a held lock to their renewals", function()
     costs(500, { clients = 1 }, function(s)
-      s:eval("c1", function()
-        _G.lock = assert(node:lock("printer", { ttl = 6 * 3600 }))
-        local slow = node:queue("slow", { visibility = 6 * 3600 })
+      s:eval("c1", [[
+        lock = assert(node:lock("printer", { ttl = 6 * HOUR }))
+        local slow = node:queue("slow", { visibility = 6 * HOUR })
         slow:work(function(_, job)
-          holt.sleep(86400)
-          _G.note("attempt " .. job.attempts)
+          holt.sleep(DAY)
+          note("attempt " .. job.attempts)
         end)
         assert(slow:put(1))
-      end)
+      ]])
       local began = s:now()
       s:run(DAY + HOUR)
       happens_once(s, "attempt 1", began + DAY - 0.5, 1)
@@ -181,6 +181,7 @@ describe("quiet time in a simulation", function()
           s:run(5 * DAY)
           s[ending](s, name)
           s:run(5 * DAY)
+          assert.is_true(s:count("unsteady > 0") > 0)
           happens_once(s, "first", began + 3 * DAY, 12) -- the log has the time of the last ten seconds only
           happens_once(s, "second", began + 9 * DAY, 12)
           assert.equal(4, s:count("mail:size { linearizable = true } == 0"))
@@ -205,7 +206,7 @@ describe("quiet time in a simulation", function()
       node = holt.node { timeout = 1000, buffer_timeout = 5000 }
       node:on("say", print)
       for _, event in ipairs { "peer_disconnected", "dropped" } do
-        node:on(event, function() print(("%s %s at %.3f"):format(node.name, event, holt.now() - 1)) end)
+        node.events:on(event, function() print(("%s %s at %.3f"):format(node.name, event, holt.now() - 1)) end)
       end
     ]]
     costs(500, { script = script, nodes = 2 }, function(s)
@@ -213,7 +214,7 @@ describe("quiet time in a simulation", function()
       s:cut("n1")
       s:eval("n1", "node:emit('say')")
       s:run(DAY)
-      happens_once(s, "n1 peer_disconnected", 1000, 1)
+      happens_once(s, "n1 peer_disconnected", 1001)
       assert.is_near(5006, times_of(s, "n1 dropped")[1], 6)
     end)
   end)
