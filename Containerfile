@@ -1,4 +1,4 @@
-# An image for one node, which runs as an ordinary user (docs/start/install.md):
+# An image for one node, which runs as an ordinary user (docs/run/containers.md):
 #   podman build -t holt .
 FROM debian:12-slim AS build
 COPY . /src

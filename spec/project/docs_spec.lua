@@ -36,7 +36,8 @@ WORDS["docs/run/backup.md"] = {
   end,
 }
 
-WORDS["docs/use/sockets.md"] = { not_run = 2, begin = start_node } -- they need certificates, or a mail server
+WORDS["docs/use/sockets.md"] = { not_run = 1, begin = start_node } -- it needs certificates and a mail server
+WORDS["docs/use/libraries.md"] = { not_run = 2 } -- they need the network, or a mail server
 
 WORDS["docs/run/security.md"] = {
   not_run = 1, -- a copy to another machine
@@ -57,6 +58,7 @@ WORDS["docs/run/security.md"] = {
 
 -- These pages start their own nodes. Where a page is not in WORDS, its blocks run at the node n1.
 WORDS["docs/use/api.md"] = {}
+WORDS["docs/use/computing.md"] = {}
 WORDS["docs/use/journal.md"] = {}
 
 -- Ctrl-C in the terminal of the nth program.
@@ -158,6 +160,7 @@ local ELSEWHERE = {
   ["docs/use/postgres.md"] = "spec/outside/postgres_spec.lua",
   ["docs/use/mqtt.md"] = "spec/outside/mqtt_spec.lua",
   ["docs/use/bridges.md"] = "spec/outside/mqtt_spec.lua",
+  ["docs/run/containers.md"] = "spec/project/containers_spec.lua",
   ["docs/run/shell.md"] = "below",
   ["docs/use/simulation.md"] = "spec/kit/sim_spec.lua",
   ["docs/use/stand-ins.md"] = "spec/kit/sim_outside_spec.lua",
@@ -320,13 +323,12 @@ describe("docs/run/topology.md", function()
 end)
 
 describe("docs/start/install.md", function()
-  local file <close> = assert(io.open("docs/start/install.md"))
-  local text = file:read("a")
-
   local function read(path)
     local source <close> = assert(io.open(path), "docs/start/install.md names " .. path .. ", which does not exist")
     return source:read("a")
   end
+
+  local text = read("docs/start/install.md") .. read("docs/internals/package-details.md") .. read("docs/run/containers.md")
 
   -- The flags of a command end where the next one begins.
   local function flags_of(words)
