@@ -1,5 +1,6 @@
 --- Annotations as Markdown: classes, functions, options and events. Pure.
 local annotations = require("scripts.docs.annotations")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -9,8 +10,31 @@ local VARIABLES = {
   ["holt.Emitter"] = "events",
   ["holt.JournalEvents"] = "log.events",
   ["holt.NodeEvents"] = "node.events",
+  ["holt.Postgres"] = "db",
+  ["holt.PostgresTransaction"] = "tx",
+  ["holt.Scenario"] = "s",
   ["holt.Shared"] = "object",
+  ["holt.StandIn"] = "server",
+  ["holt.Stdin"] = "holt.stdin",
   ["holt.Txn"] = "t",
+}
+
+-- The type that a name has unless a page says otherwise. The index of the reference lists these names.
+M.USUAL = {
+  { type = "number", words = "seconds", "timeout", "seconds", "ttl", "wait", "delay", "visibility", "within", "request_timeout" },
+  { type = "string", words = "a string",
+    "name", "id", "text", "bytes", "path", "subject", "pattern", "event", "field", "address", "lease", "tenant", "prefix", "payload",
+    "topic", "url", "hash", "code", "message", "format" },
+  { type = "integer", words = "an integer", "count", "limit", "fence", "revision", "sequence", "size", "position" },
+  { type = "boolean", words = "a boolean", "closed", "is_…" },
+  { type = "function", words = "a function", "f" },
+  { type = "any", words = "any value", "key", "value", "expected", "item", "body", "result", "..." },
+}
+
+-- Errors that many calls share. The page of shared objects lists them.
+M.SHARED_ERRORS = {
+  { title = "write errors", "no_quorum", "unknown", "timeout", "closed" },
+  { title = "read errors", "no_quorum", "timeout", "closed" },
 }
 
 ---@class holt.DocsIndex
@@ -31,8 +55,24 @@ function M.anchor(heading)
   return (heading:lower():gsub("[^%w%s_-]", ""):gsub("%s", "-"))
 end
 
-local function in_cell(text)
-  return (text:gsub("|", "\\|"))
+local function is_usual(name, type)
+  for _, usual in ipairs(M.USUAL) do
+    if usual.type == type then
+      return lists.find(usual, (name:gsub("^is_.+", "is_…"))) ~= nil
+    end
+  end
+  return false
+end
+
+local function is_plain(type)
+  return type:find("^%l+%??$") ~= nil
+end
+
+---Words as code, joined by commas.
+---@param words string[]
+---@return string
+function M.codes(words)
+  return "`" .. table.concat(words, "`, `") .. "`"
 end
 
 -- The first heading of a page.
@@ -84,6 +124,29 @@ function M.link(index, name, page)
   return ("[%s](%s)"):format(M.title(name), place.page == page and "#" .. place.anchor or place.page .. "#" .. place.anchor)
 end
 
+-- The type behind an alias; of one that lists its values, these values.
+local function resolve(index, type)
+  local alias = index.aliases[type]
+  if not alias or alias.type then
+    return alias and alias.type or type
+  end
+  local values = {}
+  for i, value in ipairs(alias.values) do
+    values[i] = '"' .. value.value .. '"'
+  end
+  return table.concat(values, "|")
+end
+
+---A type as code. Its fields and parameters lose their usual types.
+---@param type string
+---@return string
+function M.code(type)
+  type = type:gsub("|nil$", "?"):gsub("([%w_.]+)(%??): (%l+)%f[, )\0]", function(name, optional, plain)
+    return is_usual(name, plain) and name .. optional or nil
+  end)
+  return "`" .. type:gsub("holt%.(%u)", "%1") .. "`"
+end
+
 ---A type, with links to classes.
 ---@param index holt.DocsIndex
 ---@param type string
@@ -93,13 +156,14 @@ function M.type(index, type, page)
   local parts, plain = {}, {}
   local function flush()
     if #plain > 0 then
-      parts[#parts + 1] = "`" .. table.concat(plain, "` or `") .. "`"
+      parts[#parts + 1] = M.code(table.concat(plain, "|"))
       plain = {}
     end
   end
   for _, part in ipairs(alternatives(type)) do
+    part = resolve(index, part)
     local name, rest = part:match("^(holt%.%u%w*)([%[%]%?]*)$")
-    local inner = part:match("^%((.*)%)%[%]$")
+    local inner = part:match("^%((.*holt%..*)%)%[%]$")
     if inner then
       flush()
       parts[#parts + 1] = ("list of (%s)"):format(M.type(index, inner, page))
@@ -133,76 +197,113 @@ function M.variable(class)
   return VARIABLES[class] or class:match("%u%l+$"):lower()
 end
 
-local function heading(index, item)
-  local names, known = {}, {}
-  for _, param in ipairs(item.params) do
-    known[param.name] = param
-  end
+-- The class of an argument that has no description and no other type: the heading links to it.
+local function place_of(index, param)
+  return param and not param.description and index.places[param.type]
+end
+
+local function heading(index, item, page)
+  local names = {}
   for i, name in ipairs(item.parameters) do
-    names[i] = name .. (known[name] and known[name].is_optional and "?" or "")
+    local param = lists.find_by(item.params, "name", name)
+    names[i] = (place_of(index, param) and M.link(index, param.type, page):gsub("^%b[]", "[" .. name .. "]") or name)
+      .. (param and param.is_optional and "?" or "")
   end
   return ("%s(%s)"):format(M.call(index, item), table.concat(names, ", "))
 end
 
-local function parameter_lines(lines, index, item, page)
-  local plain = {}
-  local function flush()
-    if #plain > 0 then
-      lines[#lines + 1] = "- " .. table.concat(plain, ", ")
-      plain = {}
-    end
-  end
-  for _, param in ipairs(item.params) do
-    local alias = index.aliases[param.type]
-    local type = alias and not alias.type and "one of the events below" or M.type(index, alias and alias.type or param.type, page)
-    local words = ("`%s`: %s"):format(param.name, type)
-    if param.description then
-      flush()
-      lines[#lines + 1] = ("- %s. %s"):format(words, M.text(param.description))
-    else
-      plain[#plain + 1] = words
-    end
-  end
-  flush()
+local function is_event_name(index, param)
+  local alias = index.aliases[param.type]
+  return alias and not alias.type
 end
 
-local function result_lines(lines, index, item, page)
-  local results, first, second = {}, item.returns[1], item.returns[2]
-  local fails = second and (second.type:find("holt.Error", 1, true) or (second.type == "any" and first.type:find("|nil$")))
-  local codes = ""
-  for _, result in ipairs(item.returns) do
-    local type = result.type
-    if fails then
-      type = type:gsub("|nil$", ""):gsub("|holt%.Error$", "")
-    end
-    if type == "holt.Error?" and result.name == "err" then
-      codes = result.description and ": " .. result.description:gsub("[%l_]+", "`%0`") or ""
-    elseif type ~= "self" and result.name ~= "self" then
-      local name = result.name and result.name ~= "..." and type ~= "true" and ("`%s`: "):format(result.name) or ""
-      local words = result.description and (" (%s)"):format(M.text(result.description):gsub("%.$", "")) or ""
-      results[#results + 1] = name .. M.type(index, type, page) .. words
-    end
+-- What there is to say about an argument, if it has a description or another type than the usual one.
+local function argument_sentence(index, param, page)
+  local words = param.description and " " .. M.text(param.description) or ""
+  local options = param.name == "options" and param.type:match("^{ (.*) }$")
+  if options then
+    return ("Options: %s.%s"):format(M.code((options:gsub("%?:", ":"))), words)
+  elseif is_usual(param.name, param.type) or is_event_name(index, param) or place_of(index, param) then
+    return param.description and ("`%s`:%s"):format(param.name, words)
   end
-  if #results > 0 or fails then
-    lines[#lines + 1] = "- returns " .. (#results > 0 and table.concat(results, ", ") or "itself")
-  end
-  if fails then
-    lines[#lines + 1] = "- or nil and an error" .. codes
-  end
+  return (param.description and "`%s` (%s):%s" or "`%s`: %s.%s"):format(param.name, M.type(index, param.type, page), words)
 end
 
--- The events that a function listens to.
-local function event_lines(lines, index, item)
-  for _, param in ipairs(item.params) do
-    local alias = index.aliases[param.type]
-    if alias and item.name == "on" then
-      table.move({ "", "| event | the handler gets | |", "|---|---|---|" }, 1, 3, #lines + 1, lines)
-      for _, value in ipairs(alias.values) do
-        local gets, words = (value.description or ""):match("^(%b())%s*(.*)$")
-        gets = (gets or "()"):sub(2, -2)
-        gets = gets ~= "" and "`" .. gets .. "`" or ""
-        lines[#lines + 1] = ("| `%s` | %s | %s |"):format(value.value, gets, in_cell(M.text(words or value.description)))
+---The sentences that hold for an argument in each function of a class that has it, if three or more have it.
+---@param index holt.DocsIndex
+---@param functions table[]
+---@param page string
+---@return string[] sentences
+function M.common_arguments(index, functions, page)
+  local names, sentences, counts, common = {}, {}, {}, {}
+  for _, item in ipairs(functions) do
+    for _, param in ipairs(item.params) do
+      local name, sentence = param.name, argument_sentence(index, param, page)
+      if not counts[name] then
+        names[#names + 1], sentences[name] = name, sentence
       end
+      counts[name], sentences[name] = (counts[name] or 0) + 1, sentences[name] == sentence and sentence
+    end
+  end
+  for _, name in ipairs(names) do
+    common[#common + 1] = name ~= "options" and counts[name] >= 3 and sentences[name] or nil
+  end
+  return common
+end
+
+-- Whether a description names the results: "Whether it runs.", "Close it. False if it was closed.", "Returns its hash."
+local function names_results(description)
+  local first = description:match("^%a*")
+  return lists.find({ "Whether", "The", "A", "How", "What", "Where", "All", "Seconds" }, first)
+    or description:find("[Rr]eturns? ") or description:find("False[ :]") or description:find("^Iterate")
+end
+
+local function errors_sentence(codes, page)
+  for _, shared in ipairs(page == "collections.md" and M.SHARED_ERRORS or {}) do
+    local others = lists.filter(codes, function(code)
+      return not lists.find(shared, code)
+    end)
+    if #codes - #others == #shared then
+      local link = ("[%s](#errors)."):format(shared.title)
+      return #others > 0 and ("Errors: %s, %s"):format(M.codes(others), link) or link:gsub("%l", string.upper, 1)
+    end
+  end
+  return #codes > 0 and ("Errors: %s."):format(M.codes(codes)) or "Can fail."
+end
+
+local function add_results(sentences, index, item, page)
+  local results, codes, is_simple, first, second = {}, {}, true, item.returns[1], item.returns[2]
+  local fails = second and first.type ~= "nil"
+    and (second.type:find("holt.Error", 1, true) or (second.type == "any" and first.type:find("|nil$")))
+  for _, result in ipairs(item.returns) do
+    local type = fails and result.type:gsub("|nil$", ""):gsub("|holt%.Error$", "") or result.type
+    if type == "holt.Error?" and result.name == "err" then
+      for code in (result.description or ""):gmatch("[%l_]+") do
+        codes[#codes + 1] = code
+      end
+    elseif type == "self" or result.name == "self" then
+      results[#results + 1] = fails and "itself" or nil
+    else
+      local has_name = result.name and result.name ~= "..." and type ~= "true"
+      local is_named = has_name and (is_plain(type) or result.description and not type:find("holt%."))
+      local words = result.description and (" (%s)"):format(M.text(result.description):gsub("%.$", "")) or ""
+      results[#results + 1] = (is_named and "`" .. result.name .. "`" or M.type(index, type, page)) .. words
+      is_simple = is_simple and not result.description and (is_plain(type) or type:find("^fun%(%): [%l, ]+$"))
+    end
+  end
+  local is_only_true = fails and #results == 1 and results[1] == "`true`"
+  if #results > 0 and not is_only_true and not (is_simple and names_results(item.description or "")) then
+    sentences[#sentences + 1] = "Returns " .. table.concat(results, ", ") .. "."
+  end
+  sentences[#sentences + 1] = fails and errors_sentence(codes, page) or nil
+end
+
+-- The events that a function listens to, each with the arguments of its handler.
+local function event_lines(lines, index, item)
+  for _, param in ipairs(item.name == "on" and item.params or {}) do
+    for _, value in ipairs(is_event_name(index, param) and index.aliases[param.type].values or {}) do
+      local gets, words = (value.description or ""):match("^(%b())%s*(.*)$")
+      lines[#lines + 1] = ("- `%s%s`: %s"):format(value.value, gets or "()", M.text(words or value.description))
     end
   end
 end
@@ -210,11 +311,16 @@ end
 ---@param index holt.DocsIndex
 ---@param item table
 ---@param page string
+---@param common string[] Sentences about arguments that stand above all functions of the class.
 ---@return string[] lines
-function M.func(index, item, page)
-  local lines = { "### " .. heading(index, item), "", M.text(item.description), "" }
-  parameter_lines(lines, index, item, page)
-  result_lines(lines, index, item, page)
+function M.func(index, item, page, common)
+  local sentences = {}
+  for _, param in ipairs(item.params) do
+    local sentence = argument_sentence(index, param, page)
+    sentences[#sentences + 1] = not lists.find(common, sentence) and sentence or nil
+  end
+  add_results(sentences, index, item, page)
+  local lines = { "### " .. heading(index, item, page), "", M.text(item.description), "", table.concat(sentences, " "), "" }
   event_lines(lines, index, item)
   lines[#lines + 1] = ""
   return lines
@@ -234,21 +340,45 @@ function M.split_default(description)
   return words:match("^%s*(.-)$"), default
 end
 
----Fields as a table.
+---What stands in brackets behind the name of a field: its type, unless the name or the default shows that, and its default.
+---@param index holt.DocsIndex
+---@param field table
+---@param page string
+---@return string[] notes
+function M.notes(index, field, page)
+  local _, default = M.split_default(field.description)
+  local is_literal = default and (default:find('^[%d"]') or default == "true" or default == "false")
+  local is_shown = is_literal and is_plain(field.type)
+  local notes = {}
+  notes[1] = not is_shown and not is_usual(field.name, field.type) and M.type(index, field.type, page) or nil
+  notes[#notes + 1] = default and (is_literal and "default " or "default: ") .. M.text(default)
+  return notes
+end
+
+---A field as an item of a list.
+---@param field table
+---@param notes string[]
+---@return string
+function M.field(field, notes)
+  local words = M.text((M.split_default(field.description)))
+  local brackets = #notes > 0 and " (" .. table.concat(notes, "; ") .. ")" or ""
+  return ("- `%s`%s%s"):format(field.name, brackets, words ~= "" and ": " .. words or "")
+end
+
+---Fields as a list. Neighbours without a description share an item.
 ---@param index holt.DocsIndex
 ---@param fields table[]
 ---@param page string
 ---@return string[] lines
 function M.fields(index, fields, page)
-  local has_default = false
-  for _, field in ipairs(fields) do
-    has_default = has_default or select(2, M.split_default(field.description)) ~= nil
-  end
-  local lines = has_default and { "| | type | default | |", "|---|---|---|---|" } or { "| | type | |", "|---|---|---|" }
-  for _, field in ipairs(fields) do
-    local words, default = M.split_default(field.description)
-    lines[#lines + 1] = ("| `%s` | %s |%s %s |"):format(field.name, in_cell(M.type(index, field.type, page)),
-      has_default and (" %s |"):format(in_cell(M.text(default))) or "", in_cell(M.text(words)))
+  local lines = {}
+  for i, field in ipairs(fields) do
+    local line = M.field(field, M.notes(index, field, page))
+    if i > 1 and not field.description and not fields[i - 1].description then
+      lines[#lines] = lines[#lines] .. "," .. line:sub(2)
+    else
+      lines[#lines + 1] = line
+    end
   end
   lines[#lines + 1] = ""
   return lines

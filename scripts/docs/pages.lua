@@ -4,6 +4,7 @@ local annotations = require("scripts.docs.annotations")
 local config = require("holt.node.config")
 local core = require("holt.core")
 local explain = require("holt.cli.explain")
+local lists = require("holt.util.lists")
 local markdown = require("scripts.docs.markdown")
 local prose = require("scripts.docs.prose")
 local topology = require("holt.topology")
@@ -11,62 +12,61 @@ local topology = require("holt.topology")
 local M = { FOLDER = "docs/reference", COMMAND = "scripts/reference" }
 
 local TYPES = "lua/holt/types"
-local NOTE = "<!-- Made by scripts/reference. Change the descriptions in lua/holt, then run it again. -->"
+local NOTE = "<!-- Made by scripts/reference from lua/holt. -->"
 
 -- Pages of functions, in the order of the index. A file for editors that is not named here gets a page of its own.
 local PAGES = {
-  { "holt", "Tasks, time, errors, log, values", { "holt" }, "All that is not about a node. Nodes: [Nodes and peers](node.md)." },
-  { "node", "Nodes and peers", { "node", "schedule" },
-    "Events and requests between nodes, links, schedules. Options: [Settings](settings.md)." },
+  { "holt", "Tasks, time, errors, log, values", { "holt" }, "Manual: [Tasks](../use/tasks.md), [Codecs](../use/codecs.md)." },
+  { "node", "Nodes and peers", { "node", "schedule" }, "Manual: [Events](../use/events.md), [Schedules](../use/schedules.md)." },
   { "collections", "Clusters and shared objects", { "cluster", "jobs", "held", "redis" },
-    "Objects that the members of a cluster share. How to use them: [A cluster](../use/cluster.md), [Maps](../use/maps.md), "
-      .. "[Jobs](../use/jobs.md), [Locks](../use/locks.md), [Transactions](../use/transactions.md)." },
-  { "journal", "Journals", { "journal" },
-    "Durable, signed events that every holder ends up with. How to use them: [Journals](../use/journal.md)." },
-  { "http", "HTTP", { "http" }, "Client, server, WebSockets and server-sent events. How to use them: [HTTP](../use/http.md)." },
-  { "net", "Sockets", { "net", "udp" }, "How to use them: [Sockets](../use/sockets.md)." },
+    "Manual: [A cluster](../use/cluster.md), [Maps](../use/maps.md), [Jobs](../use/jobs.md), [Locks](../use/locks.md), "
+      .. "[Transactions](../use/transactions.md).", has_shared_errors = true },
+  { "journal", "Journals", { "journal" }, "Manual: [Journals](../use/journal.md)." },
+  { "http", "HTTP", { "http" }, "Manual: [HTTP](../use/http.md)." },
+  { "net", "Sockets", { "net", "udp" }, "Manual: [Sockets](../use/sockets.md)." },
   { "system", "Programs, files and metrics", { "system" },
-    "How to use them: [Programs and files](../use/processes-and-files.md), [Operations](../run/operations.md)." },
-  { "crypto", "Hashes, ids and times", { "crypto" }, "How to use them: [Hashes, ids and times](../use/hashes-and-times.md)." },
-  { "mqtt", "MQTT and bridges", { "mqtt" }, "How to use them: [MQTT](../use/mqtt.md), [Bridges](../use/bridges.md)." },
-  { "postgres", "PostgreSQL", { "postgres" }, "How to use it: [PostgreSQL](../use/postgres.md)." },
-  { "nats", "NATS", { "nats" }, "How to use it: [NATS](../use/nats.md)." },
-  { "topology", "Topology files", { "topology" }, "How to use them: [Topology files](../run/topology.md).", keeps_order = true },
-  { "test", "Tests of nodes", { "test" }, "What `require \"holt.test\"` returns. How to use it: [Tests](../use/testing.md)." },
-  { "simulation", "Simulation", { "sim" }, "Options and methods of a scenario. How to use them: [Simulation](../use/simulation.md)." },
+    "Manual: [Programs and files](../use/processes-and-files.md), [Operations](../run/operations.md)." },
+  { "crypto", "Hashes, ids and times", { "crypto" }, "Manual: [Hashes, ids and times](../use/hashes-and-times.md)." },
+  { "mqtt", "MQTT and bridges", { "mqtt" }, "Manual: [MQTT](../use/mqtt.md), [Bridges](../use/bridges.md)." },
+  { "postgres", "PostgreSQL", { "postgres" }, "Manual: [PostgreSQL](../use/postgres.md)." },
+  { "nats", "NATS", { "nats" }, "Manual: [NATS](../use/nats.md)." },
+  { "topology", "Topology files", { "topology" }, "Manual: [Topology files](../run/topology.md).", keeps_order = true },
+  { "test", "Tests of nodes", { "test" }, "Manual: [Tests](../use/testing.md)." },
+  { "simulation", "Simulation", { "sim" }, "Manual: [Simulation](../use/simulation.md)." },
 }
 local OPTIONS = "holt.NodeOptions" -- on the page of settings
 
 -- Variables that are no options. What only holt itself sets, or needs for its own tests, is false.
 local VARIABLES = {
-  HOLT_CONTROL = "Place of the control socket: a path, or `none`. Of `holt run`, and of verbs that ask a running node.",
-  HOLT_HTTP_TOKEN = "What /metrics, /status and the dashboard ask for, as a bearer token or a password.",
-  HOLT_LOG_LEVEL = "Write no log lines below this level: `trace`, `debug`, `info`, `warn`, `error`, `silent`.",
-  HOLT_LOG_FORMAT = "Log lines as `text`, or as `json`: an object a line.",
-  HOLT_PROGRAM = "The program `holt` that specs with `holt.test` start.",
-  HOLT_SIM_SEED = "The one seed that `test.sim` runs, as with `holt test --seed`.",
-  HOLT_TEST_DATA = "Set by `test.up`: a data folder that the script names is replaced by one whose path begins with this.",
-  HOLT_SIM_STRICT = "1: `test.sim` runs every seed twice, as with `holt test --strict`.",
-  HOLT_SOCKETS = "The one folder in which nodes put their control sockets, and in which verbs look for nodes.",
+  HOLT_CONTROL = "The path of the control socket, or `none`, for `holt run` and for verbs that ask a node.",
+  HOLT_HTTP_TOKEN = "The bearer token or password for /metrics, /status and the dashboard.",
+  HOLT_LOG_LEVEL = "The lowest level that is logged: `trace`, `debug`, `info`, `warn`, `error` or `silent`.",
+  HOLT_LOG_FORMAT = "`text`, or `json` for one object a line.",
+  HOLT_PROGRAM = "The program `holt` that the test kit starts.",
+  HOLT_SIM_SEED = "The same as `holt test --seed`.",
+  HOLT_TEST_DATA = "Set by `test.up`: a data folder that the script names is replaced by a folder with this prefix.",
+  HOLT_SIM_STRICT = "The value 1 is the same as `holt test --strict`.",
+  HOLT_SOCKETS = "The only folder in which nodes put their control sockets and verbs look for nodes. Only its owner may have the right "
+    .. "to write there. A missing folder is created.",
   HOLT_TOPOLOGY = "Verbs find only the nodes that were started from this topology file.",
-  HOLT_TEST_TIMEOUT = "Seconds that `holt.test` waits for something before the spec fails.",
+  HOLT_TEST_TIMEOUT = "Seconds that the test kit waits before a spec fails.",
   HOLT_LAUNCHED = false,
   HOLT_UP = false,
   HOLT_UP_FILE = false,
   HOLT_UP_RESTARTS = false,
   ASAN_OPTIONS = false,
   LD_PRELOAD = false,
-  HOME = "The prompts keep their history in this folder.",
-  NO_COLOR = "Any value: no colours.",
+  HOME = "Prompts keep their history there, in `.holt_history`.",
+  NO_COLOR = "Any value turns colours off.",
   NOTIFY_SOCKET = "Set by systemd: where `holt run` reports that it is ready and alive.",
-  SSL_CERT_FILE = "A PEM file with the authorities that `holt.http.request` trusts, in place of those of the system.",
+  SSL_CERT_FILE = "A PEM file with the authorities that `holt.http.request` trusts, instead of the system's.",
   SUDO_UID = "Set by sudo: root also finds the nodes of this user.",
-  TERM = "`dumb`: no colours, and a plain prompt.",
-  TMPDIR = "Control sockets lie in its folder `holt-UID`, if they cannot lie in that of `XDG_RUNTIME_DIR`.",
-  WATCHDOG_PID = "Set by systemd: the process that has to report that it is alive.",
-  WATCHDOG_USEC = "Set by systemd: how often it has to do so, in microseconds.",
-  TZDIR = "The folder of the time zone database, for schedules with a named zone. Default `/usr/share/zoneinfo`.",
-  XDG_RUNTIME_DIR = "Control sockets lie in its folder `holt`, if it belongs to the user. Else see `TMPDIR`, or in `/tmp/holt-UID`.",
+  TERM = "`dumb` gives a plain prompt without colours.",
+  TMPDIR = "See `XDG_RUNTIME_DIR`. Default `/tmp`.",
+  WATCHDOG_PID = "Set by systemd: the process that must report that it is alive.",
+  WATCHDOG_USEC = "Set by systemd: the microseconds between those reports.",
+  TZDIR = "The time zone database, for schedules. Default `/usr/share/zoneinfo`.",
+  XDG_RUNTIME_DIR = "Control sockets are in its folder `holt` if it belongs to the user, otherwise in `$TMPDIR/holt-UID`.",
 }
 
 local function read(path)
@@ -84,8 +84,8 @@ local function add(lines, ...)
   end
 end
 
-local function in_cell(text)
-  return (text:gsub("|", "\\|"):gsub("<", "&lt;"))
+local function escape(text)
+  return (text:gsub("<", "&lt;"))
 end
 
 local function begin(title, lead)
@@ -105,7 +105,8 @@ local function plan(files)
     for _, name in ipairs(page[3]) do
       found[#found + 1], by_name[name] = by_name[name], nil
     end
-    list[#list + 1] = { name = page[1], title = page[2], lead = page[4], files = found, keeps_order = page.keeps_order }
+    list[#list + 1] = { name = page[1], title = page[2], lead = page[4], files = found, keeps_order = page.keeps_order,
+      has_shared_errors = page.has_shared_errors }
   end
   for _, file in ipairs(files) do
     if by_name[file.name] then
@@ -117,7 +118,7 @@ end
 
 -- Where each class is: on the page that has its fields or its description.
 local function index_of(pages)
-  local index = { places = {}, aliases = {}, paths = { holt = "holt" } }
+  local index = { places = {}, aliases = {}, paths = { holt = "holt", ["holt.Udp"] = "holt.net.udp" } }
   index.places[OPTIONS] = { page = "settings.md", anchor = "options-of-holtnode" }
   for _, page in ipairs(pages) do
     for _, file in ipairs(page.files) do
@@ -126,7 +127,7 @@ local function index_of(pages)
           index.places[item.name] = { page = page.name .. ".md", anchor = markdown.anchor(markdown.title(item.name)), item = item }
         elseif item.kind == "alias" then
           index.aliases[item.name] = item
-        elseif item.kind == "value" and item.object then
+        elseif item.kind == "value" and item.object and not index.paths[item.object] then
           index.paths[item.object] = item.receiver .. "." .. item.name
         end
       end
@@ -146,7 +147,34 @@ local function functions_of(file, class)
   return list
 end
 
-local function class_lines(index, page, file, class)
+-- Methods that an earlier class of the page has word for word are only named. `seen` has the first class of each text.
+local function function_lines(index, page, class, functions, seen)
+  local lines, own, sources, repeated = {}, {}, {}, {}
+  for _, item in ipairs(functions) do
+    local text = table.concat(markdown.func(index, item, page, {}), "\n"):gsub("^### [%w_.]+:", "")
+    local source = seen[text]
+    if not source then
+      own[#own + 1], seen[text] = item, class.name
+    elseif repeated[source] then
+      table.insert(repeated[source], item.name)
+    else
+      sources[#sources + 1], repeated[source] = source, { item.name }
+    end
+  end
+  for _, source in ipairs(sources) do
+    add(lines, ("Has %s as in %s."):format(markdown.codes(repeated[source]), markdown.link(index, source, page)), "")
+  end
+  local common = markdown.common_arguments(index, own, page)
+  if #common > 0 then
+    add(lines, "Common arguments:", "", "- " .. table.concat(common, "\n- "), "")
+  end
+  for _, item in ipairs(own) do
+    add(lines, markdown.func(index, item, page, common))
+  end
+  return lines
+end
+
+local function class_lines(index, page, file, class, seen)
   local name = page.name .. ".md"
   local place = index.places[class.name]
   local functions = functions_of(file, class.name)
@@ -159,17 +187,12 @@ local function class_lines(index, page, file, class)
       add(lines, markdown.text(class.description), "")
     end
     for _, parent in ipairs(class.parents) do
-      add(lines, ("It has all that %s has, too."):format(markdown.link(index, parent, name)), "")
+      add(lines, ("Extends %s."):format(markdown.link(index, parent, name)), "")
     end
   else
     add(lines, "## More functions of " .. markdown.link(index, class.name, name), "")
   end
-  if #class.fields > 0 then
-    add(lines, markdown.fields(index, class.fields, name))
-  end
-  for _, item in ipairs(functions) do
-    add(lines, markdown.func(index, item, name))
-  end
+  add(lines, markdown.fields(index, class.fields, name), function_lines(index, name, class, functions, seen))
   return lines
 end
 
@@ -209,37 +232,43 @@ end
 
 local function function_page(index, page)
   local lines = begin(page.title, page.lead)
-  local sections, behind = {}, {}
+  local sections, behind, seen = {}, {}, {}
   for _, file in ipairs(page.files) do
     for _, item in ipairs(file.items) do
       if item.kind == "class" then
         local is_table = #functions_of(file, item.name) == 0 and not page.keeps_order
-        add(is_table and behind or sections, class_lines(index, page, file, item))
+        add(is_table and behind or sections, class_lines(index, page, file, item, seen))
       elseif item.kind == "value" and not item.object and item.description then
         add(sections, ("### %s.%s"):format(index.paths[item.class] or item.receiver, item.name), "", markdown.text(item.description), "")
       end
     end
   end
-  add(sections, behind) -- options and other tables follow the functions that take them
   local titles = {}
   for _, line in ipairs(sections) do
     local title = line:match("^## (%u%w*)$")
     titles[#titles + 1] = title and ("[%s](#%s)"):format(title, markdown.anchor(title))
   end
   if #titles > 3 then
-    add(lines, table.concat(titles, " · "), "")
+    add(lines, table.concat(titles, ", "), "")
   end
-  add(lines, sections)
+  if page.has_shared_errors then
+    add(lines, "## Errors", "")
+    for _, shared in ipairs(markdown.SHARED_ERRORS) do
+      add(lines, ("- The *%s* are %s."):format(shared.title, markdown.codes(shared)))
+    end
+    add(lines, prose.shared_errors)
+  end
+  add(lines, sections, behind) -- options and other tables follow the functions that take them
   return lines
 end
 
 --- Settings -----------------------------------------------------------------------------------------------------------------
 
-local function limits(rule)
+local function range_of(rule)
   if rule.min and rule.max then
-    return (" %s to %s"):format(rule.min, rule.max)
+    return ("%s to %s"):format(rule.min, rule.max)
   end
-  return rule.min and rule.min >= 1 and (" from %s"):format(rule.min) or ""
+  return rule.min and rule.min > 1 and ("at least %s"):format(rule.min) or nil
 end
 
 local function flags_of(verb)
@@ -269,32 +298,26 @@ local function variables()
 end
 
 local function settings_page(index)
-  local lines = begin("Settings", "Options of `holt.node`, flags of `holt run`, and environment variables.")
-  add(lines, prose.settings)
-  local flags = flags_of(require("holt.cli.run"))
-  local class, described, named = index.options, {}, {}
-  for _, field in ipairs(class.fields) do
+  local lines, described, named = begin("Settings", prose.settings), {}, {}
+  for _, field in ipairs(index.options.fields) do
     local rule = config.rules[field.name]
     if rule then
       described[field.name] = true
-      local words, default = markdown.split_default(field.description)
-      local flag = flags[field.name]
-      add(lines, ("| `%s` | %s%s | %s | %s | %s |"):format(field.name, in_cell(markdown.type(index, field.type, "settings.md")),
-        limits(rule), in_cell(markdown.text(default)), in_cell(markdown.text(words)), flag and "yes" or ""))
+      local notes = markdown.notes(index, field, "settings.md")
+      notes[#notes + 1] = range_of(rule)
+      add(lines, markdown.field(field, notes))
     end
   end
   for name, rule in pairs(config.rules) do
     if not described[name] then
-      add(lines, ("| `%s` | `%s` | | | |"):format(name, rule[1]))
+      add(lines, ("- `%s` (`%s`)"):format(name, rule[1]))
     end
-    if rule[1] ~= "table" then
-      named[#named + 1] = "HOLT_" .. name:upper()
-    end
+    named[#named + 1] = rule[1] ~= "table" and "HOLT_" .. name:upper() or nil
   end
   table.sort(named)
-  add(lines, prose.variables, "Of options: `" .. table.concat(named, "`, `") .. "`.", "", "| others | |", "|---|---|")
+  add(lines, prose.variables:format(markdown.codes(named)))
   for _, name in ipairs(variables()) do
-    add(lines, ("| `%s` | %s |"):format(name, VARIABLES[name] or ""))
+    add(lines, ("- `%s`: %s"):format(name, VARIABLES[name] or ""))
   end
   return lines
 end
@@ -325,70 +348,81 @@ end
 
 -- Flags that several verbs take, with a verb that takes them all. The page describes each group once.
 local SHARED_FLAGS = {
-  { title = "Flags to ask a node", verb = "get", "node", "control", "timeout" },
-  { title = "Flags to dial a member", verb = "get", "connect", "keys", "secret-file", "channel", "cluster-name", "transport" },
-  { title = "Flags to find fewer nodes", verb = "ps", "topology", "sockets" },
-  { title = "Flags to open a journal", verb = "journal.export", "db", "name", "schema", "codec" },
-  { title = "Flags to link holders", verb = "journal",
+  { title = "Flags to ask a node", short = "node flags", verb = "get", "node", "control", "timeout" },
+  { title = "Flags to dial a member", short = "dial flags", verb = "get",
+    "connect", "keys", "secret-file", "channel", "cluster-name", "transport" },
+  { title = "Flags to find fewer nodes", short = "search flags", verb = "ps", "topology", "sockets" },
+  { title = "Flags to open a journal", short = "journal flags", verb = "journal export", "db", "name", "schema", "codec" },
+  { title = "Flags to link holders", short = "link flags", verb = "journal",
     "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure" },
+  { title = "Flags for values", verb = "get", "json-key", "json", "local" },
+  { title = "Flags for entries", verb = "journal export", "meta", "only", "key" },
+  { title = "Flags for certificates", verb = "keys issue", "dir", "days", "allow", "deny" },
 }
 
 local function flag_row(flag)
-  return ("| %s`--%s%s` | %s |"):format(flag[2] and ("`-%s`, "):format(flag[2]) or "", flag[1],
-    flag.value and " " .. in_cell(flag.value) or "", in_cell(flag.help))
+  return ("- %s`--%s%s`: %s"):format(flag[2] and ("`-%s`, "):format(flag[2]) or "", flag[1], flag.value and " " .. flag.value or "",
+    escape(flag.help))
 end
 
-local function group_rows(group)
-  local flags, rows = flags_of(require("holt.cli." .. group.verb)), {}
+local function group_rows(group, list)
+  local flags, rows = flags_of(lists.find_by(list, "name", group.verb)), {}
   for i, name in ipairs(group) do
     rows[i] = flag_row(flags[name:gsub("-", "_")])
   end
   return rows
 end
 
+-- The flags of `holt run` that are options of the node: the page of settings describes them.
+local function setting_flags(verb, is_own)
+  local names = {}
+  for _, flag in ipairs(verb.name == "run" and verb.flags or {}) do
+    if config.rules[flag[1]:gsub("-", "_")] then
+      names[#names + 1], is_own[flag_row(flag)] = (flag[2] and "-" .. flag[2] .. "`/`" or "") .. "--" .. flag[1], false
+    end
+  end
+  return #names > 0 and { "These flags set [the option](settings.md) of the same name: " .. markdown.codes(names) .. ".", "" } or {}
+end
+
 -- The rows of a verb's own flags, and links to the shared ones. A flag is shared only if its whole row is that of the group.
-local function flag_lines(verb)
-  local is_own, links, rows, lines = {}, {}, {}, {}
+local function flag_lines(verb, list)
+  local is_own, links = {}, {}
   for _, flag in ipairs(verb.flags) do
     is_own[flag_row(flag)] = not flag.is_hidden
   end
+  local lines = setting_flags(verb, is_own)
   for _, group in ipairs(SHARED_FLAGS) do
     local names = {}
-    for i, row in ipairs(group_rows(group)) do
+    for i, row in ipairs(group_rows(group, list)) do
       if is_own[row] then
-        names[#names + 1], is_own[row] = "`--" .. group[i] .. "`", false
+        names[#names + 1], is_own[row] = "--" .. group[i], false
       end
     end
     if #names > 0 then
-      local words = #names == #group and "the " .. group.title:lower() or table.concat(names, ", ")
-      links[#links + 1] = ("[%s](#%s)"):format(words, markdown.anchor(group.title))
+      links[#links + 1] = ("[%s](#%s)"):format(#names == #group and group.short or markdown.codes(names), markdown.anchor(group.title))
     end
   end
   for _, flag in ipairs(verb.flags) do
-    rows[#rows + 1] = is_own[flag_row(flag)] and flag_row(flag) or nil
+    lines[#lines + 1] = is_own[flag_row(flag)] and flag_row(flag) or nil
   end
-  if #rows > 0 then
-    add(lines, "| | |", "|---|---|", rows, "")
-  end
-  if #links > 0 then
-    add(lines, (#rows > 0 and "Also takes " or "Takes ") .. table.concat(links, " and ") .. ".", "")
-  end
+  add(lines, "", #links > 0 and "Takes " .. table.concat(links, ", ") .. "." or "", "")
   return lines
 end
 
 local function commands_page()
-  local lines = begin("The command line", "Each verb says the same with `--help`. Standard output is data, standard error is for people.")
-  add(lines, prose.commands .. " Exit codes: "
-    .. read("lua/holt/cli/init.lua"):match("Exit codes: (.-)%. stdout"):gsub("\n%-%- ", " ") .. ".", "")
-  for _, verb in ipairs(verbs()) do
-    local usage = {}
+  local lines, list = begin("The command line", prose.commands), verbs()
+  add(lines, "Exit codes: " .. read("lua/holt/cli/init.lua"):match("Exit codes: (.-)%. stdout"):gsub("\n%-%- ", " ") .. ".", "")
+  for _, verb in ipairs(list) do
+    add(lines, "## holt " .. verb.name, "")
     for line in verb.usage:gmatch("[^\n]+") do
-      usage[#usage + 1] = "    " .. line:match("^%s*(.-)$")
+      line = line:gsub(" %[options%]", ""):match("^%s*(.-)$")
+      lines[#lines + 1] = line ~= "holt " .. verb.name and "    " .. line or nil
     end
-    add(lines, "## holt " .. verb.name, "", in_cell(verb.summary):gsub("\\|", "|"), "", usage, "", flag_lines(verb))
+    local summary = verb.summary:gsub("%s*Verbs: [^.]*%-%-help says more about one%.", "") -- they follow on the page
+    add(lines, "", escape(summary), "", flag_lines(verb, list))
   end
   for _, group in ipairs(SHARED_FLAGS) do
-    add(lines, "## " .. group.title, "", "| | |", "|---|---|", group_rows(group), "")
+    add(lines, "## " .. group.title, "", group_rows(group, list), "")
   end
   return lines
 end
@@ -397,13 +431,12 @@ end
 
 local function errors_page()
   local lines = begin("Errors", prose.errors)
-  lines[#lines] = nil -- the table goes on
   local list = core.error_list()
   table.sort(list, function(a, b)
     return a[1] < b[1]
   end)
   for _, item in ipairs(list) do
-    add(lines, ("| `%s` | %s | %s |"):format(item[1], in_cell(item[2]), markdown.text(in_cell(explain.ways[item[1]] or ""))))
+    add(lines, ("- `%s` (%s): %s"):format(item[1], item[2], markdown.text(escape(explain.ways[item[1]] or ""))))
   end
   return lines
 end
@@ -449,53 +482,42 @@ function M.methods()
   return list
 end
 
--- "{ key: any, timeout?: number }" as fields.
-local function request_fields(item)
-  for _, param in ipairs(item.params) do
-    if param.name == "request" then
-      return param.type:match("^{%s*(.-)%s*}$") or ""
-    end
-  end
-  return ""
-end
-
-local function request_rows(lines, list, key)
-  add(lines, ("| `%s` | further fields | |"):format(key), "|---|---|---|")
+local function request_rows(lines, list)
   for _, item in ipairs(list) do
-    local fields = request_fields(item)
-    fields = fields ~= "" and "`" .. in_cell(fields) .. "`" or ""
-    add(lines, ("| `%s` | %s | %s |"):format(item.name, fields, markdown.text(in_cell(item.description or ""))))
+    local request = lists.find_by(item.params, "name", "request")
+    local fields = request and request.type:match("^{%s*(%S.-)%s*}$")
+    add(lines, ("- `%s`%s: %s"):format(item.name, fields and " (" .. markdown.code(fields) .. ")" or "",
+      markdown.text(escape(item.description or ""))))
   end
   add(lines, "")
 end
 
 local function control_page()
-  local lines = begin("The control socket", "What a running node answers to other programs of its user. `holt status` and its like use it.")
-  add(lines, prose.control)
-  request_rows(lines, M.requests("lua/holt/control/init.lua", "operations"), "op")
+  local lines = begin("The control socket", prose.control)
+  request_rows(lines, M.requests("lua/holt/control/init.lua", "operations"))
   add(lines, prose.objects)
-  request_rows(lines, M.methods(), "method")
+  request_rows(lines, M.methods())
   add(lines, prose.sessions)
   local methods = load("return " .. read("lua/holt/control/session.lua"):match("local METHODS = (%b{})"))()
   local list = {}
   for _, item in ipairs(M.requests("lua/holt/control/session.lua", "Session")) do
     list[#list + 1] = methods[item.name] and item or nil
   end
-  request_rows(lines, list, "method")
+  request_rows(lines, list)
   return lines
 end
 
 --- All ------------------------------------------------------------------------------------------------------------------------
 
 local function index_page(pages)
-  local lines = begin("Reference",
-    "Every function, option, event, command, request and error. The [manual](../README.md) is a better beginning.")
-  add(lines, "| | |", "|---|---|")
-  for _, page in ipairs(pages) do
-    add(lines, ("| [%s](%s.md) | %s |"):format(page.title, page.name, page.about))
+  local links, usual = {}, {}
+  for i, page in ipairs(pages) do
+    links[i] = ("[%s](%s.md)"):format(page.title, page.name)
   end
-  add(lines, prose.written, prose.editors)
-  return lines
+  for i, names in ipairs(markdown.USUAL) do
+    usual[i] = ("  - %s: %s"):format(names.words, markdown.codes(names))
+  end
+  return begin("Reference", prose.index:format(table.concat(links, "; "), table.concat(usual, "\n")))
 end
 
 ---All pages.
@@ -516,18 +538,18 @@ function M.all()
     end
   end
   local texts, listed = {}, {}
-  local function put(name, title, about, lines)
+  local function put(name, lines)
     texts[name .. ".md"] = table.concat(lines, "\n"):gsub("\n+$", ""):gsub("\n\n\n+", "\n\n") .. "\n"
-    listed[#listed + 1] = { name = name, title = title, about = about }
+    listed[#listed + 1] = { name = name, title = lines[3]:sub(3) }
   end
   for _, page in ipairs(pages) do
-    put(page.name, page.title, page.lead, function_page(index, page))
+    put(page.name, function_page(index, page))
   end
-  put("settings", "Settings", "Options of `holt.node`, flags of `holt run`, environment variables.", settings_page(index))
-  put("command-line", "The command line", "Each verb of `holt` with its flags.", commands_page())
-  put("control", "The control socket", "What a running node answers to other programs.", control_page())
-  put("errors", "Errors", "Each code, what it means and what to do.", errors_page())
-  texts["README.md"] = table.concat(index_page(listed), "\n") .. "\n"
+  put("settings", settings_page(index))
+  put("command-line", commands_page())
+  put("control", control_page())
+  put("errors", errors_page())
+  put("README", index_page(listed))
   return texts, problems
 end
 

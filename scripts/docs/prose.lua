@@ -1,70 +1,80 @@
---- What the pages of docs/reference say besides their tables.
+--- What the pages of docs/reference say besides their lists.
 return {
   settings = [[
-A flag wins over an environment variable, that over a topology file, and that over the script. They apply to the first node that a process
-makes; a further one has only what the script says. `node:settings()` tells each value and its origin. An unknown option is refused, and the
-message names the nearest one.
+A flag of [`holt run`](command-line.md#holt-run) overrides an environment variable, which overrides a topology file, which overrides the
+script. These three apply only to the first node of a process. `node:settings()` shows where each value came from. An unknown option is
+refused.
 
 ## Options of holt.node
 
-Times are seconds. An option `buffer_max` is the flag `--buffer-max`, if it has one, and the variable `HOLT_BUFFER_MAX`.
-
-| option | type | default | | flag |
-|---|---|---|---|---|]],
+Times are seconds.]],
 
   variables = [[
 
 ## Environment variables
 
-Lists are separated by commas or spaces; `1`, `true` and `yes` are true, `0`, `false` and `no` are false. An empty variable counts as
-unset.
+These variables set the option of the same name: %s.
+
+Separate the items of a list by commas or spaces. `1`, `true` and `yes` are true; `0`, `false` and `no` are false. An empty variable counts
+as unset. holt also reads these variables:
 ]],
 
   commands = [[
-A flag can be written `--name n1`, `--name=n1`, and if it has a short form `-n n1`.]],
+Each verb shows examples with `--help`. Data goes to standard output, and messages to standard error. Write a flag as `--name n1`,
+`--name=n1` or `-n n1`. Defaults are in brackets.]],
+
+  shared_errors = [[
+
+A write can also fail with `busy`, `full`, `fenced`, `too_large` and others: see [What all shared objects do](../use/objects.md).
+]],
 
   errors = [[
-A call that can fail returns nil and an error: a table with `code`, `message` and [more](holt.md#error). The message tells the cause and
-what to do. A wrong argument or option raises an error at the line of the call instead. `holt explain CODE` shows what this table says.
-
-| code | meaning | what to do |
-|---|---|---|]],
+A call that fails returns nil and [an error table](holt.md#error), whose `message` names the cause. A wrong argument or option raises an
+error instead. `holt explain CODE` prints the advice below.]],
 
   control = [[
-The socket is a Unix socket; `holt run --control PATH` chooses its place. A request is a JSON object on a line, and so is the answer:
+A running node answers other programs of its user at a Unix socket. The verbs of `holt` use this socket. Each request and each answer is a
+JSON object on one line:
 
     {"id": 1, "op": "call", "subject": "add", "value": [1, 2]}
     {"id": 1, "ok": true, "value": [3]}
 
-If it fails, `ok` is false, and `error` has `code` and `message`: [Errors](errors.md). `id` is yours, and comes back with the answer.
-Answers can come in another order than requests. The operations of [the API](../use/api.md#operations) are ops, too. They and the methods
-below are one table, which HTTP, this socket and the shell's verbs all use.
+After a failure `ok` is false, and `error` has a [`code`](errors.md) and a `message`. Answers can arrive in any order, and repeat the `id`
+of their request.
 
 ## Requests
-]],
+
+These are the values of `op`, with their further fields. The operations of [the API](../use/api.md) are values of `op`, too.]],
 
   objects = [[
 ## Shared objects
 
-With `"op": "object"` the field `method` says what to do. All take `timeout`, in seconds; reads take `is_local`: do not ask the other
-members. `job` is the id or the number of a job; `id64` is its id in base64. Keys, values and bodies have
-[exact twins](../use/api.md#exact-values).
+These are the methods of the op `object`. All take `timeout`. Reads take `is_local`, with which the node does not ask the other members.
+`job` is the id or the number of a job; `id64` is its id in base64. Keys, values and bodies also have an
+[exact form](../use/api.md#exact-values).
 ]],
 
   sessions = [[
 ## Prompts
 
-With `"op": "session"`. A session belongs to one connection, and ends with it.
+These are the methods of the op `session`. A session ends with its connection.
 ]],
 
-  written = [[
-| [Guarantees](guarantees.md) | What holds after which failure. |
-| [Limits](limits.md) | Sizes and counts, and what happens beyond them. |]],
+  index = [[
+%s; [Guarantees](guarantees.md); [Limits](limits.md).
 
-  editors = [[
+## How to read these pages
 
-**In an editor.** The same descriptions come with holt for the Lua language server, which VS Code, Neovim and other editors use. Write a
-file `.luarc.json` beside your scripts:
+- `?` marks an optional argument or field. Types are written as for the Lua language server: `string|integer` is either type.
+- A call with "Errors" or "Can fail" returns nil and an [error](errors.md) when it fails. If it has no other result, it returns `true`.
+- An argument that is a link in a heading has that class.
+- These names have a usual type, which the pages leave out:
+%s
+
+## In an editor
+
+holt comes with the same descriptions for the Lua language server. With this `.luarc.json` beside your scripts, an editor completes
+functions, options and events, and marks wrong types:
 
 ```json
 {
@@ -72,14 +82,6 @@ file `.luarc.json` beside your scripts:
 }
 ```
 
-| holt comes from | the folder is |
-|---|---|
-| the Debian package | `/usr/share/lua/5.4/holt/types` |
-| LuaRocks | `/usr/local/share/lua/5.4/holt/types` |
-| LuaRocks with `--local` | `~/.luarocks/share/lua/5.4/holt/types` |
-| LuaRocks with `--tree FOLDER`, `cmake --install` with `--prefix FOLDER` | `FOLDER/share/lua/5.4/holt/types` |
-| a copy of the sources | `lua/holt/types` |
-
-The editor then completes functions, options and names of events, and marks unknown functions and values of a wrong type.
-`holt types shop.proto` writes such descriptions for the messages of a schema.]],
+That is the folder of the Debian package. Replace `/usr` by `/usr/local` for LuaRocks, by `~/.luarocks` for `luarocks --local`, or by your
+`--tree` or `--prefix`. In the sources the folder is `lua/holt/types`. `holt types shop.proto` describes the messages of a schema.]],
 }

@@ -1,3 +1,4 @@
+local annotations = require("scripts.docs.annotations")
 local config = require("holt.node.config")
 local core = require("holt.core")
 local explain = require("holt.cli.explain")
@@ -27,26 +28,51 @@ describe("docs/reference", function()
     assert.matches("[`--node`, `--control`](#flags-to-ask-a-node)", page:match("## holt repl\n(.-)\n## "), 1, true)
   end)
 
+  it("names each flag of holt run, also those that the page of settings describes", function()
+    local section = texts["command-line.md"]:match("## holt run\n(.-)\n## ")
+    for _, flag in ipairs(require("holt.cli.run").flags) do
+      assert.is_truthy(flag.is_hidden or section:find("`%-%-" .. flag[1]:gsub("%-", "%%-") .. "[` ]"), flag[1])
+    end
+  end)
+
+  it("names each field under its class", function()
+    local all = ""
+    for _, text in pairs(texts) do
+      all = all .. text .. "\n## \n"
+    end
+    local count = 0
+    for _, file in ipairs((annotations.read_folder("lua/holt/types"))) do
+      for _, class in ipairs(file.is_core and {} or file.items) do
+        for _, field in ipairs(class.kind == "class" and class.name ~= "holt.NodeOptions" and class.fields or {}) do
+          local section = all:match("\n## " .. class.name:gsub("^holt%.", "") .. "\n(.-)\n## ")
+          assert.matches("`" .. field.name .. "`", section, 1, true)
+          count = count + 1
+        end
+      end
+    end
+    assert.is_true(count > 500)
+  end)
+
   it("has each error code with what to do", function()
     for _, item in ipairs(core.error_list()) do
       assert.is_truthy(explain.ways[item[1]], item[1] .. " has no entry in WAY_OUT of lua/holt/util/advice.lua")
-      assert.is_truthy(texts["errors.md"]:find("| `" .. item[1] .. "` | ", 1, true), item[1])
+      assert.is_truthy(texts["errors.md"]:find("\n- `" .. item[1] .. "` (", 1, true), item[1])
     end
     for code in pairs(explain.ways) do
-      assert.is_truthy(texts["errors.md"]:find("| `" .. code .. "` | ", 1, true), code .. " is explained, and does not exist")
+      assert.is_truthy(texts["errors.md"]:find("\n- `" .. code .. "` (", 1, true), code .. " is explained, and does not exist")
     end
   end)
 
   it("has each option with what it does", function()
     for name in pairs(config.rules) do
-      local words = texts["settings.md"]:match("| `" .. name .. "` | .- | .- | (%S.-) |")
-      assert.is_truthy(words, name .. " has no description in lua/holt/types/node.lua")
+      local rest = texts["settings.md"]:match("\n%- `" .. name .. "`([^\n]*)"):gsub("^ %b()", "")
+      assert.is_truthy(rest:find("^: %S"), name .. " has no description in lua/holt/types/node.lua")
     end
   end)
 
   it("has each environment variable with what it does", function()
-    local rows = texts["settings.md"]:match("\n| others | |\n|%-%-%-|%-%-%-|\n(.+)$")
-    for name, words in rows:gmatch("| `([%u_]+)` | ([^\n]*) |") do
+    local rows = texts["settings.md"]:match("\n## Environment variables\n(.+)$")
+    for name, words in rows:gmatch("\n%- `([%u_]+)`:([^\n]*)") do
       assert.is_truthy(words:find("%w"), name .. " has no entry in VARIABLES of scripts/docs/pages.lua")
     end
     assert.is_truthy(rows:find("`XDG_RUNTIME_DIR`", 1, true))
