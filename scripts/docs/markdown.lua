@@ -64,6 +64,12 @@ local function is_usual(name, type)
   return false
 end
 
+-- The description of an argument or field, without the "Seconds." that its usual type says.
+local function without_unit(item)
+  local words = item.description and is_usual(item.name, item.type) and item.description:gsub("^Seconds%.%s*", "") or item.description
+  return words ~= "" and words or nil
+end
+
 local function is_plain(type)
   return type:find("^%l+%??$") ~= nil
 end
@@ -219,14 +225,15 @@ end
 
 -- What there is to say about an argument, if it has a description or another type than the usual one.
 local function argument_sentence(index, param, page)
-  local words = param.description and " " .. M.text(param.description) or ""
+  local description = without_unit(param)
+  local words = description and " " .. M.text(description) or ""
   local options = param.name == "options" and param.type:match("^{ (.*) }$")
   if options then
     return ("Options: %s.%s"):format(M.code((options:gsub("%?:", ":"))), words)
   elseif is_usual(param.name, param.type) or is_event_name(index, param) or place_of(index, param) then
-    return param.description and ("`%s`:%s"):format(param.name, words)
+    return description and ("`%s`:%s"):format(param.name, words)
   end
-  return (param.description and "`%s` (%s):%s" or "`%s`: %s.%s"):format(param.name, M.type(index, param.type, page), words)
+  return (description and "`%s` (%s):%s" or "`%s`: %s.%s"):format(param.name, M.type(index, param.type, page), words)
 end
 
 ---The sentences that hold for an argument in each function of a class that has it, if three or more have it.
@@ -360,7 +367,7 @@ end
 ---@param notes string[]
 ---@return string
 function M.field(field, notes)
-  local words = M.text((M.split_default(field.description)))
+  local words = M.text((M.split_default(without_unit(field))))
   local brackets = #notes > 0 and " (" .. table.concat(notes, "; ") .. ")" or ""
   return ("- `%s`%s%s"):format(field.name, brackets, words ~= "" and ": " .. words or "")
 end

@@ -32,8 +32,7 @@ end
 return {
   name = "backup",
   usage = "holt backup FILE [options]",
-  summary = "Write all shared objects, as they are at one moment, into one file while the cluster goes on. "
-    .. "Journals are not in it: holt journal export has those.",
+  summary = "Write a snapshot of all shared objects into one file while the cluster runs. For journals use holt journal export.",
   examples = { { "holt backup shop.backup --node n1", "any member will do" } },
   flags = asking.flags({ "local", help = "what this node has applied, without asking the others: where there is no majority" }),
   arguments = { min = 1, max = 1, names = "FILE" },

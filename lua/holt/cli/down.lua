@@ -11,7 +11,7 @@ local DRAIN_TIMEOUT = 5
 local verb = {
   name = "down",
   usage = "holt down [FILE] [options]",
-  summary = "End the nodes that holt up runs: those of one topology file, or all of yours. Nodes started by holt run go on.",
+  summary = "End the nodes that holt up runs: all of yours, or the nodes of one topology file. Nodes of holt run continue.",
   examples = {
     { "holt down", "end everything that holt up runs here" },
     { "holt down topology.lua", "only the nodes of this file" },

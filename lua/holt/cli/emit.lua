@@ -8,9 +8,8 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "emit",
   usage = "holt emit SUBJECT [VALUE...] [options]",
-  summary = "Send an event from a running node to every other node. Handlers of the node itself do not run for its own events. A value is "
-    .. "JSON where it can be read as such, else a text. Exit code 1 when the node has no peer. With --connect the verb sends it, "
-    .. "and waits for the acknowledgement.",
+  summary = "Send an event from a running node to all other nodes. A value that is not JSON is a text. Exit code 1 when the node has no "
+    .. "peer. With --connect the verb sends the event itself, and waits for the acknowledgement.",
   examples = {
     { "holt emit order.new apple 3 --node n1", "a text and a number" },
     { "holt emit order.new '{\"sku\": \"apple\"}'", "a table; where one node runs here, it need not be named" },

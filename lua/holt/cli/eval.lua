@@ -13,8 +13,8 @@ local node_flag, control_flag = table.unpack(asking.flags())
 local verb = {
   name = "eval",
   usage = "holt eval CODE [options]",
-  summary = "Run Lua inside a running node and print its values, a line each. It runs with all rights of the node: it may read, change and "
-    .. "end whatever the script may. `node` is the node; globals of the script are visible, its locals are not. What it prints comes here.",
+  summary = "Run Lua inside a running node, with all rights of the node, and print its output and values. It sees `node` and the script's "
+    .. "globals.",
   examples = {
     { "holt eval 'node:leader()' --node n1", "the value of an expression" },
     { "holt eval 'node:status().stats' --json", "as JSON" },

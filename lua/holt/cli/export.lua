@@ -124,8 +124,7 @@ end
 return {
   name = "export",
   usage = "holt export [OBJECT...] [options]",
-  summary = "Print shared objects as lines of JSON. Each is as it was at one moment, while the cluster goes on; "
-    .. "holt import reads them back.",
+  summary = "Print a snapshot of each shared object as lines of JSON, for holt import.",
   examples = {
     { "holt export --node n1 > shop.ndjson", "all maps, records, queues and counters" },
     { "holt export stock orders --output shop.ndjson --node n1", "two of them, into a file that is there when it is whole" },

@@ -294,8 +294,8 @@ end
 return {
   name = "import",
   usage = "holt import [FILE] [options]",
-  summary = "Put in what holt export printed: all lines are checked first, then written in steps. Entries of maps and records are set, "
-    .. "counters too; a queue gets these jobs in place of what it held, also those that it has finished.",
+  summary = "Check all lines of an export, then write them in steps. Entries and counters are set. A queue's jobs are replaced, which "
+    .. "brings back finished jobs.",
   examples = {
     { "holt import shop.ndjson --node n1", "from a file" },
     { "holt export stock --node n1 | holt import --node m1", "from one cluster into another" },

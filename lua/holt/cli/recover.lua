@@ -53,8 +53,8 @@ end
 return {
   name = "recover",
   usage = "holt recover FOLDER [--yes]",
-  summary = "The majority of a cluster is gone for good: begin a new cluster with what a survivor has. Without --yes it only tells what "
-    .. "the folder holds. The survivor's node is stopped meanwhile.",
+  summary = "Begin a new cluster from the folder of a stopped survivor, when the majority is gone for good. Without --yes it only shows "
+    .. "what the folder holds.",
   examples = {
     { "holt recover data/n1", "what does it hold, and what may be lost?" },
     { "holt recover data/n1 --yes", "do it; start n1 again, and the others with empty folders" },

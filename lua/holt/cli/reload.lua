@@ -5,8 +5,7 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "reload",
   usage = "holt reload [NODE] [options]",
-  summary = "Run the script of a running node again in the same process: links and holt.stash stay, handlers are exchanged. "
-    .. "A script with an error changes nothing.",
+  summary = "Run a node's script again in the same process, keeping its links. A script with an error changes nothing.",
   examples = {
     { "holt reload n1", "the node n1 takes its changed script" },
     { "kill -HUP PID", "the same, by a signal; the node logs an error" },

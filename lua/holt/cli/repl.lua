@@ -13,9 +13,8 @@ local node_flag, control_flag = table.unpack(asking.flags())
 local verb = {
   name = "repl",
   usage = "holt repl [NODE] [options]",
-  summary = "Type Lua that runs inside a running node, with all rights of that node. `node` is the node; globals of the script are "
-    .. "visible, its locals are not. Values are shown, Tab completes, Ctrl-C ends a call that waits, Ctrl-D leaves. From a pipe it runs "
-    .. "each chunk without a prompt, and ends with 1 at the first error.",
+  summary = "Open a Lua prompt inside a running node, with all rights of that node. It sees `node` and the script's globals. From a pipe "
+    .. "there is no prompt, and the first error ends it with exit code 1.",
   examples = {
     { "holt repl n1", "a prompt in the node n1; where one node runs here, it need not be named" },
     { "echo '=node.name' | holt repl n1", "the same without a terminal" },

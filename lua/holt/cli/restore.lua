@@ -56,8 +56,7 @@ end
 return {
   name = "restore",
   usage = "holt restore FILE [FOLDER] [options]",
-  summary = "Make a data folder of a backup: the node that is started with it begins a new cluster with that state, and others join it. "
-    .. "Without a folder: check the file and tell what is in it.",
+  summary = "Turn a backup into the data folder of a new cluster's first member. Without a folder, check the file and list its content.",
   examples = {
     { "holt restore shop.backup", "is it whole, and what does it hold?" },
     { "holt restore shop.backup data/n1", "then: holt run shop.lua --name n1 --data data/n1 …" },

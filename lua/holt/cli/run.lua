@@ -20,7 +20,7 @@ local topology = require("holt.topology")
 local verb = {
   name = "run",
   usage = "holt run SCRIPT [options] [-- arguments of the script]",
-  summary = "Run one node. What is said here wins over HOLT_* variables, a topology file and the script, in this order.",
+  summary = "Run one node. Flags override HOLT_* variables, a topology file and the script.",
   examples = {
     { "holt run node.lua --name n1 --listen :7001 --connect :7002", "a node that listens, and dials another for ever" },
     { "holt run node.lua --topology shop.lua --name n2", "the node n2 as the topology file describes it" },

@@ -13,8 +13,7 @@ local topology = require("holt.topology")
 local verb = {
   name = "up",
   usage = "holt up FILE [options]",
-  summary = "Run the nodes of a topology file as processes, until Ctrl-C or holt down. A node that ends is restarted where the file's "
-    .. "restart, or --restart, says so.",
+  summary = "Run the nodes of a topology file as processes, until Ctrl-C or holt down.",
   examples = {
     { "holt up topology.lua", "start all nodes, show their output, stop all on Ctrl-C" },
     { "holt up topology.lua --restart on-failure --watch", "restart nodes that crash, and those whose files change" },

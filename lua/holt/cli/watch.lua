@@ -11,8 +11,8 @@ local node_flag, control_flag = table.unpack(asking.flags())
 local verb = {
   name = "watch",
   usage = "holt watch PATTERN|OBJECT [options]",
-  summary = "Print events that a running node gets or sends, or changes of a shared object. The object counts where there is one of that "
-    .. "name. It ends with Ctrl-C. A node is not held up by it: what comes faster than it can be printed is counted instead.",
+  summary = "Print the changes of a shared object, or else the events that a node gets or sends, until Ctrl-C. Events that come too fast "
+    .. "to print are counted, so the node never waits.",
   examples = {
     { "holt watch 'order.*' --node n1", "events whose subject has two words, the first of them order" },
     { "holt watch '>' --json", "all events, an object a line" },

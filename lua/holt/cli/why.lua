@@ -22,9 +22,8 @@ local WORDS = {
 local verb = {
   name = "why",
   usage = "holt why [ID] [options]",
-  summary = "Show the life of one event on all nodes: emitted, forwarded, handled by which line, and how long each step took. "
-    .. "ID is holt.event().id in a handler; without one, list the latest events of a node. Nodes keep their latest 32,768 steps if they "
-    .. "run with --trace or --http.",
+  summary = "Show the steps of one event on all nodes that run with --trace or --http. ID is holt.event().id in a handler. Without ID, "
+    .. "list a node's latest events.",
   examples = {
     { "holt why --node n1", "the latest events there, with their ids" },
     { "holt why 5f1c09a2b7e4d3c1-42 --node n1", "one event; n1 asks all other nodes" },

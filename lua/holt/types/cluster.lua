@@ -9,33 +9,32 @@ local Node = {}
 ---@class holt.ClusterOptions
 ---Nodes with different cluster names stay linked, but do not form a cluster; both sides say so.
 ---@field name? string Default "default".
----@field members? integer Begin the cluster as soon as so many new nodes have met.
+---@field members? integer The number of new nodes that begin the cluster.
 ---@field join? string|string[] Join the cluster whose members listen at these addresses.
----A member stands for election after a silence of this length, or up to twice as long, by chance.
+---A member stands for election after a random silence of one to two times this length.
 ---@field election_timeout? number Default 0.5.
----@field heartbeat? number Seconds between two signs of life of the leader. Default 0.05.
----`false`: the member votes but does not stand for election, unless it alone holds committed entries; then it leads until it has passed
----them on. At most half of the voters; more are refused.
+---@field heartbeat? number Seconds between the leader's heartbeats. Default 0.05.
+---`false`: the member votes but does not stand for election, except to pass on committed entries that only it has. Allowed for at most half
+---of the voters.
 ---@field can_lead? boolean Default true.
----`false`: a learner, which receives everything and has no vote. This is settled as the node joins. A voter that restarts with `false`
----keeps its vote, and says so; remove it, and it rejoins as a learner.
+---`false`: a learner, which receives everything and has no vote. This counts when the node joins: to make a voter a learner, also remove
+---it.
 ---@field voter? boolean Default true.
 ---@field priority? integer 0 to 10: members with the highest number stand for election first. Default 0.
----Replace the log by a snapshot after so many entries. Without this option a member with a data folder also waits until its log is as
+---Entries after which a snapshot replaces the log. Without this option a member with a data folder also waits until its log is as
 ---large as its state.
 ---@field snapshot_threshold? integer Default 100000.
----Each node has to prove that it knows this text of 16 bytes or more. Better in a file: the flag `--secret-file`.
+---The same as the node's option `secret`.
 ---@field secret? string
 ---@field max_entry_bytes? integer Refuse larger writes (`too_large`); at most 7 MiB. Default 4 MiB.
----The quota of all shared objects, in bytes: writes that would grow them beyond it are refused (`full`). The smallest among the voters
----counts. Without it, a member allows about a quarter of its memory. See docs/run/full-state.md.
+---The quota for all shared objects; by default about a quarter of the memory. The smallest among the voters counts. See
+---docs/run/full-state.md.
 ---@field max_state_bytes? integer
----This node is a client: it uses the shared objects through a member, which `connect` names, and holds none. It takes `name`, `join`,
+---Use the shared objects through the members in `connect`, and hold none. A client takes `name`, `join`,
 ---`secret` and `election_timeout`. See docs/use/clients.md.
 ---@field client? boolean
----@field client_timeout? number The session of a client ends when no member has been linked to it for so many seconds. Default 30.
+---@field client_timeout? number Seconds without a link to a member after which a client's session ends. Default 30.
 
----Options of a read.
 ---@class holt.ReadOptions
 ---@field linearizable? boolean See all writes that any member acknowledged before. Without it, a read is local and can be a little old.
 ---@field timeout? number Seconds.
@@ -44,11 +43,11 @@ local Node = {}
 ---other keys by their encoding.
 ---@class holt.RangeOptions: holt.ReadOptions
 ---@field prefix? string Only strings that begin with it. It needs the key codec msgpack or raw.
----@field after? any Only keys after this one, which need not exist: the last key of the page before.
----@field limit? integer At most so many entries.
+---@field after? any Only keys after this key, which need not exist.
+---@field limit? integer The most entries to return.
 
----Wait until the node can do its work: a member of a cluster until a leader is known; any other node until each address that it dials has
----been linked. An address that was given up (`attempts` of `connect`) is `unreachable` until it is dialled again, or its peer is closed.
+---Wait until a member knows a leader, or until any other node has linked to each address that it dials. An address that was given up
+---(`attempts` of `connect`) gives `unreachable` until it is dialled again or its peer is closed.
 ---@param timeout? number Seconds. Default 30.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, unreachable, closed
@@ -60,7 +59,7 @@ function Node:ready(timeout) end
 ---@return holt.Error? err no_quorum, timeout, invalid, closed
 function Node:leave(timeout) end
 
----Dial members, and become one of them again.
+---Dial members, and join the cluster again.
 ---@param addresses string|string[]
 ---@return true|nil ok
 ---@return holt.Error? err bad_address, closed
@@ -72,7 +71,7 @@ function Node:join(addresses) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Node:barrier(timeout) end
 
----Wait until this node has applied all that it knows to be committed. It asks no other node.
+---Wait until this node has applied all entries that it knows to be committed, without asking other nodes.
 ---@param timeout? number
 ---@return true|nil ok
 ---@return holt.Error? err timeout, closed
@@ -91,19 +90,19 @@ function Node:leader() end
 ---@return boolean
 function Node:is_leader() end
 
----The role of this node in its cluster: "client" at a client, and "none" while the node is no member.
+---The role of this node in its cluster; "none" while it is no member.
 ---@return "follower"|"candidate"|"leader"|"learner"|"client"|"none"|nil
 ---@return holt.Error? err closed
 function Node:role() end
 
----Hand leadership to a member, or to the best one.
+---Hand leadership to the named member, or to the best candidate.
 ---@param name? string
 ---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err not_found, invalid, no_quorum, timeout, closed
 function Node:transfer(name, options) end
 
----Take a member out that is gone for good.
+---Remove a member that is gone for good.
 ---@param name string
 ---@param options? { timeout?: number }
 ---@return true|nil ok
@@ -117,8 +116,8 @@ function Node:remove_member(name, options) end
 ---@return holt.Error? err no_quorum, timeout, wrong_version, closed
 function Node:set_quota(bytes, options) end
 
----All shared objects: `name`, `kind`, `size`, `bytes`, `state_bytes`, `revision`. The size of a queue counts its jobs in all states,
----and the remembered ids of finished jobs. `bytes` are those of keys and values; `state_bytes` is what the quota counts for the object.
+---All shared objects: `name`, `kind`, `size`, `bytes`, `state_bytes`, `revision`. A queue's `size` counts all jobs and remembered ids.
+---`bytes` counts keys and values, and `state_bytes` what the quota counts.
 ---@param options? { timeout?: number }
 ---@return table[]|nil objects
 ---@return holt.Error? err no_quorum, timeout, closed
@@ -133,12 +132,11 @@ function Node:queues(options) end
 ---@class holt.ObjectOptions
 ---@field kinds? string[] Any other kind gives `wrong_kind`.
 ---@field default? "map"|"queue"|"record"|"counter"|"emitter" The kind to open if there is no such object, in place of `not_found`.
----@field any_codec? boolean Open it also if it has a codec of a script's own. Such values can be neither read nor written.
+---@field any_codec? boolean Also open an object with a custom codec, whose values then cannot be read or written.
 ---@field linearizable? boolean False: do not ask the other members whether the object is new. Default true.
 ---@field timeout? number
 
----Open an object without knowing its kind or its codecs. If the script has opened the object, this is the script's handle, and false.
----Otherwise it is a new handle with the stored codecs, and true: close that handle after use.
+---Open an object of any kind and codec. Returns the script's handle and false, or else a new handle and true. Close a new handle after use.
 ---@param name string
 ---@param options? holt.ObjectOptions
 ---@return any handle
@@ -147,12 +145,12 @@ function Node:object(name, options) end
 
 ---Remove an object of any kind and codec by its name.
 ---@param name string
----@param options? { force?: boolean, timeout?: number } `force`: also a lock that is held, and a remote map without clearing its store.
+---@param options? { force?: boolean, timeout?: number } `force` removes a held lock, and a remote map without clearing its store.
 ---@return true|nil ok
 ---@return holt.Error? err not_found, locked, no_quorum, unknown, timeout, closed
 function Node:destroy(name, options) end
 
----Run `f()` in a task while this node leads. The task is canceled when leadership ends, and started again with the next.
+---Run `f()` in a task while this node leads. The task is canceled when leadership ends, and restarted when it returns.
 ---A client never leads, and logs a warning.
 ---@param f fun()
 ---@return holt.Office
@@ -170,33 +168,32 @@ function Node:map(name, options) end
 ---@return holt.Queue
 function Node:queue(name, options) end
 
----Open a shared record: a table with named fields.
+---Open a shared record.
 ---@param name string
 ---@param options? holt.RecordOptions
 ---@return holt.Record
 function Node:record(name, options) end
 
----Open a shared emitter: events to members that subscribed to them.
+---Open a shared emitter.
 ---@param name string
 ---@param options? { codecs?: table<string, string|table>, request_timeout?: number, events_max?: integer }
 ---@return holt.SharedEmitter
 function Node:emitter(name, options) end
 
----Open a shared counter. A new one begins at `initial`, by default 0.
+---Open a shared counter. It begins at `initial` (default 0).
 ---@param name string
 ---@param options? { initial?: integer, request_timeout?: number, events_max?: integer }
 ---@return holt.Counter
 function Node:counter(name, options) end
 
----Take a lock, which one task has at a time in the whole cluster. `lock:close()` or `<close>` releases it. `locked`: another task has it,
----and `wait` is 0.
+---Take a lock, which only one task in the cluster holds at a time. Fails with `locked` if it is taken and `wait` is 0.
 ---@param name string
 ---@param options? holt.LockOptions
 ---@return holt.Lock|nil lock
 ---@return holt.Error? err locked, timeout, no_quorum, unknown, closed
 function Node:lock(name, options) end
 
----Take one of `limit` places, as `lock` takes the only one.
+---Take a lock that up to `limit` tasks can hold at a time.
 ---@param name string
 ---@param limit integer
 ---@param options? holt.LockOptions
@@ -204,17 +201,17 @@ function Node:lock(name, options) end
 ---@return holt.Error? err locked, timeout, no_quorum, unknown, closed
 function Node:semaphore(name, limit, options) end
 
----Let a detached lock end `ttl` seconds from the present. False: its lease has ended.
+---Let a detached lock expire in `ttl` seconds. False if its lease has ended.
 ---@param name string
----@param lease string What `lock:detach` gave, at any node.
+---@param lease string From `lock:detach`.
 ---@param ttl number
 ---@return boolean|nil is_held
 ---@return holt.Error? err invalid, no_quorum, unknown, timeout, closed
 function Node:extend_lock(name, lease, ttl) end
 
----Release a detached lock. False: its lease has ended.
+---Release a detached lock. False if its lease has ended.
 ---@param name string
----@param lease string What `lock:detach` gave, at any node.
+---@param lease string From `lock:detach`.
 ---@return boolean|nil was_held
 ---@return holt.Error? err invalid, no_quorum, unknown, timeout, closed
 function Node:release_lock(name, lease) end
@@ -225,7 +222,7 @@ function Node:release_lock(name, lease) end
 ---@return holt.Error? err no_quorum, timeout, denied, closed
 function Node:holders(name) end
 
----Run `body(t)`: its reads and writes happen at one moment, or not at all. It may not wait, and can run several times.
+---Run `body(t)` as an atomic transaction. The body must not wait, and may run several times.
 ---`optimistic` saves the round trip before the body, whose first run may then read an older state.
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer, optimistic?: boolean } The fence applies to each object that the transaction writes.
@@ -237,7 +234,7 @@ function Node:txn(body, options) end
 ---@class holt.Office
 local Office = {}
 
----Run the function no more; a run under way is canceled. False if it was already closed.
+---Stop running the function, and cancel a run under way. False if already closed.
 ---@return boolean
 function Office:close() end
 
@@ -255,33 +252,32 @@ local Shared = {}
 ---@return holt.Error? err no_quorum, timeout, closed
 function Shared:ready(timeout) end
 
----As `on`, for the next event of this name only.
+---Like `on`, for the next event only.
 ---@param name string
 ---@param f function
 ---@return self
 function Shared:once(name, f) end
 
----Take a handler away; without `f` all handlers of this name.
+---Remove a handler; without `f`, all handlers of this name.
 ---@param name string
 ---@param f? function
 ---@return boolean found
 function Shared:off(name, f) end
 
----Remove the object from the cluster, with all that it holds; a remote map clears its store first. False if it did not exist. Handles on
----all members stay open: they read an empty object, and the next write creates a new one.
+---Remove the object and its content from the cluster; a remote map clears its store first. False if it did not exist. Open handles then
+---read an empty object, and the next write creates it again.
 ---@param options? holt.WriteOptions
 ---@return boolean|nil existed
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced, wrong_kind, wrong_version
 function Shared:destroy(options) end
 
----Close this handle; the data stays with the cluster. False if it was already closed.
+---Close this handle; the data stays with the cluster. False if already closed.
 ---@return boolean
 function Shared:close() end
 
----What maps, queues, records and emitters can do besides. A write that fails with `no_quorum` or `busy` was not done; after `unknown`
----or `timeout` it may have been done, or may yet be.
+---What maps, queues, records and emitters have in common.
 ---@class holt.Container: holt.Shared
----@field existed boolean Whether the object existed when this handle was made; false at a client, and without the state.
+---@field existed boolean Whether the object existed when this handle was made; false at a client, or before the node has the state.
 local Container = {}
 
 ---How many entries, items, fields or subscriptions there are.
@@ -290,34 +286,33 @@ local Container = {}
 ---@return holt.Error? err no_quorum, timeout, closed
 function Container:size(options) end
 
----Whether there are none.
+---Whether the object is empty.
 ---@param options? holt.ReadOptions
 ---@return boolean|nil
 ---@return holt.Error? err no_quorum, timeout, closed
 function Container:is_empty(options) end
 
----Remove all.
+---Empty the object.
 ---@param options? holt.WriteOptions
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Container:clear(options) end
 
----The content of one moment as plain values: `kind`, `name`, `revision`, and `entries` (map, record), `items`, `head` and `tail` (queue),
----or `subscriptions` (emitter). A map or record adds `ttls` and `initial` if entries expire or were set by `initial`. A queue adds `jobs`
----in all states, remembered `ids`, `next` and `paused`.
+---A snapshot as a table: `kind`, `name`, `revision`, and `entries` (map, record), `items`, `head` and `tail` (queue), or `subscriptions`
+---(emitter). Its further fields: docs/internals/export-format.md.
 ---@return table|nil content
 ---@return holt.Error? err no_quorum, timeout, closed
 function Container:export() end
 
----Put in what `export` returned, as one write: it adds to a map or record, and replaces the jobs of a queue. A leased job becomes ready.
----Listeners hear of it only with `events = true`.
+---Write the result of `export` in one step. This adds to a map or record, and replaces the jobs of a queue. A leased job becomes ready.
+---Listeners are told only with `events = true`.
 ---@param given table
 ---@param options? { events?: boolean, timeout?: number, fence?: integer }
 ---@return true|nil ok
 ---@return holt.Error? err invalid, too_large, no_quorum, unknown, timeout, closed
 function Container:import(given, options) end
 
----Options of a write. A lock or a job has a `fence`: with it, the late write of an earlier holder is refused (`fenced`).
+---After a write with the `fence` of a lock or job, the writes of earlier holders fail with `fenced`.
 ---@class holt.WriteOptions
 ---@field timeout? number Seconds.
 ---@field fence? integer
@@ -329,18 +324,18 @@ function Container:import(given, options) end
 ---@field codec? string|table Default "msgpack".
 ---@field key_codec? string|table The same for keys. Equal keys need equal bytes.
 ---@field value_codec? string|table The same as `codec`.
----@field equal? fun(found: any, expected: any): boolean For conditions, as of `update_if`. It runs at the caller.
+---@field equal? fun(found: any, expected: any): boolean Compares values at the caller, for calls such as `update_if`.
 ---@field initial? table Entries that are inserted once in the life of the map: a removed key stays removed.
----@field request_timeout? number Seconds that an operation waits. Default: the option of the node.
----@field max_batch_bytes? integer Split `set_all` and its like into writes of about so many bytes.
----@field events_max? integer Changes that wait for slow listeners; beyond that, `resync` tells. Default 100000.
+---@field request_timeout? number Default: the node's.
+---@field max_batch_bytes? integer Split calls such as `set_all` into writes of about this size.
+---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 ---@field ttl? number Seconds until an entry expires, if the write has no `ttl` of its own. Default: never.
 
 ---@class holt.MapWriteOptions: holt.WriteOptions
 ---@field ttl? number Seconds until the entry expires; 0: never.
 
 ---@class holt.MapSetOptions: holt.MapWriteOptions
----@field with_revision? boolean Return the revision of this write as the third result; nil may stand for it until all members are updated.
+---@field with_revision? boolean Return the write's revision as the third result. It may be nil during an upgrade.
 
 ---@class holt.MapRemoveOptions: holt.WriteOptions
 ---@field with_revision? boolean As for `set`.
@@ -348,7 +343,7 @@ function Container:import(given, options) end
 ---@class holt.MapEntry
 ---@field key any
 ---@field value any
----@field revision integer Of the write that set the value.
+---@field revision integer The revision of the last write.
 
 ---@class holt.Page
 ---@field entries holt.MapEntry[]
@@ -362,12 +357,12 @@ local Map = {}
 ---What a map tells, on every member.
 ---@alias holt.MapEvent
 ---| "insert" # (key, value) A new entry.
----| "update" # (key, old, new) Another value.
+---| "update" # (key, old, new) A changed value.
 ---| "remove" # (key, value) An entry is gone.
----| "expire" # (key, value) An entry is gone because its `ttl` is over.
+---| "expire" # (key, value) An entry has expired.
 ---| "clear" # () All entries are gone.
----| "resync" # (missed) Listeners missed changes: read the map again. `missed` is nil if the number is not known.
----| "destroy" # () The object was removed from the cluster.
+---| "resync" # (missed) Listeners missed changes: read the map again. `missed` is nil if unknown.
+---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
 ---The value of a key, or nil.
@@ -385,22 +380,22 @@ function Map:get(key, options) end
 function Map:entry(key, options) end
 
 ---@class holt.PageOptions: holt.RangeOptions
----@field max_bytes? integer The entry with which keys and values pass so many bytes is the last.
+---@field max_bytes? integer End the page with the entry that passes this size.
 
----Entries with their revisions in the order of their keys, all of one moment. For the next page, pass the last key as `after`.
+---A snapshot of entries with their revisions, in the order of their keys. For the next page, pass the last key as `after`.
 ---@param options? holt.PageOptions
 ---@return holt.Page|nil page
 ---@return holt.Error? err no_quorum, timeout, closed
 function Map:page(options) end
 
----The values of those keys that are there, by key.
+---The values of the keys that exist, by key.
 ---@param keys any[]
 ---@param options? holt.ReadOptions
 ---@return table|nil values
 ---@return holt.Error? err no_quorum, timeout, closed
 function Map:get_all(keys, options) end
 
----Set the value of a key. Returns true, and the value before.
+---Set the value of a key. Returns true and the old value.
 ---@param key any
 ---@param value any
 ---@param options? holt.MapSetOptions
@@ -409,7 +404,7 @@ function Map:get_all(keys, options) end
 ---@return integer? revision
 function Map:set(key, value, options) end
 
----Set the value of a key that is absent. Returns true; or false, and the present value.
+---Set a key that is absent. Returns true, or false and the present value.
 ---@param key any
 ---@param value any
 ---@param options? holt.MapSetOptions
@@ -418,7 +413,7 @@ function Map:set(key, value, options) end
 ---@return integer? revision
 function Map:insert(key, value, options) end
 
----Set the value of a key if it is `expected`. Returns true; or false, and the present value.
+---Set a key whose value is `expected`. Returns true, or false and the present value.
 ---@param key any
 ---@param value any
 ---@param expected any
@@ -427,7 +422,7 @@ function Map:insert(key, value, options) end
 ---@return any found
 function Map:update_if(key, value, expected, options) end
 
----Remove a key. Returns true, and the value before; or false if it was absent.
+---Remove a key. Returns true and the old value, or false if it was absent.
 ---@param key any
 ---@param options? holt.MapRemoveOptions
 ---@return boolean|nil done
@@ -435,7 +430,7 @@ function Map:update_if(key, value, expected, options) end
 ---@return integer? revision
 function Map:remove(key, options) end
 
----Remove a key if its value is `expected`. Returns true; or false, and the present value.
+---Remove a key if its value is `expected`. Returns true, or false and the present value.
 ---@param key any
 ---@param expected any
 ---@param options? holt.WriteOptions
@@ -443,31 +438,31 @@ function Map:remove(key, options) end
 ---@return any found
 function Map:remove_if(key, expected, options) end
 
----Set many entries. Returns true, and the values before, by key. Large tables take several writes (`max_batch_bytes`): if a later one
----fails, `err.done` entries are set and stay.
+---Set many entries. Returns true and the old values by key. Large tables take several writes (`max_batch_bytes`): after a failure,
+---`err.done` entries remain set.
 ---@param entries table
 ---@param options? holt.WriteOptions
 ---@return true|nil done
 ---@return any olds
 function Map:set_all(entries, options) end
 
----Insert the entries whose keys are absent. Returns true; or false, and the values that are there, by key.
+---Insert the entries whose keys are absent. Returns true, or false and the existing values by key.
 ---@param entries table
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
 ---@return any found
 function Map:insert_all(entries, options) end
 
----Remove many keys. Returns true, and the values before, by key.
+---Remove many keys. Returns true and the old values by key.
 ---@param keys any[]
 ---@param options? holt.WriteOptions
 ---@return true|nil done
 ---@return any removed
 function Map:remove_all(keys, options) end
 
----Let an entry expire `ttl` seconds from the present. False if it is absent.
+---Let an entry expire in `ttl` seconds. False if it is absent.
 ---@param key any
----@param ttl? number 0: never. Default: the option `ttl` of the map.
+---@param ttl? number 0 means never. Default: the map's `ttl`.
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
@@ -479,13 +474,13 @@ function Map:touch(key, ttl, options) end
 ---@return holt.Error? err closed
 function Map:ttl_of(key) end
 
----Iterate over each change from the present on, or after a revision: `for change in map:watch { since = 42 } do`. If those changes are not
----kept any more, it raises `compacted`; with `resync` it first returns the present entries instead.
----@param options? { prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout`: end after so long without a change.
+---Iterate over new changes, or over the changes after the revision `since`. If those are not kept, the watch raises `compacted`; with
+---`resync` it first returns the present entries instead.
+---@param options? { prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends a quiet watch.
 ---@return holt.Watch
 function Map:watch(options) end
 
----Iterate over keys and values, all of one moment. A failed read raises its error.
+---Iterate over a snapshot of keys and values. A failed read raises its error.
 ---@param options? holt.RangeOptions
 ---@return fun(): any, any
 function Map:pairs(options) end
@@ -500,7 +495,7 @@ function Map:keys(options) end
 ---@return fun(): any, any
 function Map:values(options) end
 
----Run `f` at each event of this name.
+---Run `f` at each such event.
 ---@param name holt.MapEvent
 ---@param f function
 ---@return holt.Map self
@@ -509,13 +504,13 @@ function Map:on(name, f) end
 -- Records ------------------------------------------------------------------------------------------------------------
 
 ---@class holt.RecordOptions
----@field codec? string|table Of fields without their own, as of a map.
+---@field codec? string|table For fields that are not in `codecs`.
 ---@field codecs? table<string, string|table> By field.
----@field equal? fun(found: any, expected: any): boolean For conditions. It runs at the caller.
+---@field equal? fun(found: any, expected: any): boolean As for a map.
 ---@field initial? table<string, any> Fields that are inserted once in the life of the record: a removed field stays removed.
----@field request_timeout? number Seconds that an operation waits. Default: the option of the node.
----@field max_batch_bytes? integer Split large writes into some of about so many bytes.
----@field events_max? integer Changes that wait for slow listeners; beyond that, `resync` tells. Default 100000.
+---@field request_timeout? number Default: the node's.
+---@field max_batch_bytes? integer As for a map.
+---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 
 ---A table with named fields, the same on all members.
 ---@class holt.Record: holt.Container
@@ -524,11 +519,11 @@ local Record = {}
 ---What a record tells, on every member.
 ---@alias holt.RecordEvent
 ---| "insert" # (field, value) A new field.
----| "update" # (field, old, new) Another value.
+---| "update" # (field, old, new) A changed value.
 ---| "remove" # (field, value) A field is gone.
 ---| "clear" # () All fields are gone.
----| "resync" # (missed) Listeners missed changes: read the record again. `missed` is nil if the number is not known.
----| "destroy" # () The object was removed from the cluster.
+---| "resync" # (missed) Listeners missed changes: read the record again. `missed` is nil if unknown.
+---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
 ---The value of a field, or nil.
@@ -538,18 +533,18 @@ local Record = {}
 ---@return holt.Error? err no_quorum, timeout, closed
 function Record:get(field, options) end
 
----All fields, of one moment.
+---A snapshot of all fields.
 ---@param options? holt.ReadOptions
 ---@return table|nil fields
 ---@return holt.Error? err no_quorum, timeout, closed
 function Record:get_all(options) end
 
----Iterate over fields and values, all of one moment.
+---Iterate over a snapshot of fields and values.
 ---@param options? holt.ReadOptions
 ---@return fun(): string, any
 function Record:pairs(options) end
 
----Set a field. Returns true, and the value before.
+---Set a field. Returns true and the old value.
 ---@param field string
 ---@param value any
 ---@param options? holt.WriteOptions
@@ -557,7 +552,7 @@ function Record:pairs(options) end
 ---@return any found
 function Record:set(field, value, options) end
 
----Set a field that is absent. Returns true; or false, and the present value.
+---Set a field that is absent. Returns true, or false and the present value.
 ---@param field string
 ---@param value any
 ---@param options? holt.WriteOptions
@@ -565,7 +560,7 @@ function Record:set(field, value, options) end
 ---@return any found
 function Record:insert(field, value, options) end
 
----Set a field if it is `expected`. Returns true; or false, and the present value.
+---Set a field if it is `expected`. Returns true, or false and the present value.
 ---@param field string
 ---@param value any
 ---@param expected any
@@ -574,28 +569,28 @@ function Record:insert(field, value, options) end
 ---@return any found
 function Record:update_if(field, value, expected, options) end
 
----Remove a field. Returns true, and the value before; or false if it was absent.
+---Remove a field. Returns true and the old value, or false if it was absent.
 ---@param field string
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
 ---@return any removed
 function Record:remove(field, options) end
 
----Insert the fields that are absent. Returns true; or false, and those that are there.
+---Insert the fields that are absent. Returns true, or false and the existing fields.
 ---@param fields table<string, any>
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
 ---@return any found
 function Record:insert_all(fields, options) end
 
----Set many fields. Returns true, and the values before.
+---Set many fields. Returns true and the old values.
 ---@param fields table<string, any>
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
 ---@return any found
 function Record:set_all(fields, options) end
 
----Set all fields of `new` if the record has all values of `expected`. Returns true; or false, and the record.
+---Set all fields of `new` if the record has all values of `expected`. Returns true, or false and the record.
 ---@param new table<string, any>
 ---@param expected table<string, any>
 ---@param options? holt.WriteOptions
@@ -603,7 +598,7 @@ function Record:set_all(fields, options) end
 ---@return any found
 function Record:update_all_if(new, expected, options) end
 
----Run `f` at each event of this name.
+---Run `f` at each such event.
 ---@param name holt.RecordEvent
 ---@param f function
 ---@return holt.Record self
@@ -611,7 +606,7 @@ function Record:on(name, f) end
 
 -- Emitters -----------------------------------------------------------------------------------------------------------
 
----Events to those members that subscribed to them, with answers. Subscriptions are shared state: each member knows who listens.
+---Sends events to subscribed members. Each member knows all subscriptions.
 ---@class holt.SharedEmitter: holt.Container
 ---@field subscriptions holt.Subscriptions
 local SharedEmitter = {}
@@ -619,18 +614,18 @@ local SharedEmitter = {}
 ---What an emitter tells about itself.
 ---@alias holt.SharedEmitterEvent
 ---| "dropped" # (event, name, err) `notify` could not send this event to that member.
----| "destroy" # () The object was removed from the cluster.
+---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
 ---Run `f(...)` at each event of this name.
 ---@param event string
 ---@param f function
----@param options? { meta?: any, timeout?: number } `meta`: a value that other members can read in `subscriptions`.
+---@param options? { meta?: any, timeout?: number } Other members can read `meta` in `subscriptions`.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function SharedEmitter:subscribe(event, f, options) end
 
----Take a listener away; without `f` all listeners of this event.
+---Remove a listener; without `f`, all listeners of this event.
 ---@param event string
 ---@param f? function
 ---@param options? { timeout?: number }
@@ -638,8 +633,8 @@ function SharedEmitter:subscribe(event, f, options) end
 ---@return holt.Error? err not_subscribed, no_quorum, unknown, timeout, closed
 function SharedEmitter:unsubscribe(event, f, options) end
 
----Change the metadata of this node's subscription; with a third argument only if it is `expected`. Returns true; or false, and what is
----there.
+---Change the metadata of this node's subscription; with a third argument only if it is `expected`. Returns true, or false and the present
+---metadata.
 ---@param event string
 ---@param meta any
 ---@param expected? any
@@ -649,7 +644,7 @@ function SharedEmitter:update_meta(event, meta, expected) end
 
 ---Whether a member listens to this event.
 ---@param event string
----@param options? { own?: boolean, linearizable?: boolean, timeout?: number } `own`: whether this node does.
+---@param options? { own?: boolean, linearizable?: boolean, timeout?: number } `own` asks about this node.
 ---@return boolean|nil
 ---@return holt.Error? err no_quorum, timeout, closed
 function SharedEmitter:has_subscribers(event, options) end
@@ -657,13 +652,13 @@ function SharedEmitter:has_subscribers(event, options) end
 ---Send an event to all members that listen, and wait until their handlers have returned.
 ---@param event string
 ---@param ... any
----@return string[]|nil handled Names of the members that handled it.
----@return string[]|holt.Error silent Names of those that did not answer; or the error: too_large, codec, no_quorum, closed.
----@return table<string, holt.Error>? why Their errors, by name. `may_have_run`: its handlers have run, or can still run.
+---@return string[]|nil handled Members that handled it.
+---@return string[]|holt.Error silent Members that did not answer; or the error: too_large, codec, no_quorum, closed.
+---@return table<string, holt.Error>? why Their errors by name, each with `may_have_run`.
 function SharedEmitter:publish(event, ...) end
 
----Send an event to all members that listen, without an answer. Returns whether there are any. Waits while 16 MiB are on their way to a
----member; a member (`err.node`) that takes nothing for a second is left out, and `dropped` tells of its events.
+---Send an event to all members that listen, without an answer. Returns whether there are any. Waits while 16 MiB are under way to a member.
+---A member (`err.node`) that takes nothing for a second is skipped, and `dropped` reports its events.
 ---@param event string
 ---@param ... any
 ---@return boolean|nil heard
@@ -674,13 +669,13 @@ function SharedEmitter:notify(event, ...) end
 ---@return table<string, integer>
 function SharedEmitter:stats() end
 
----Run `f` at each event of this name that the emitter tells about itself.
+---Run `f` at each event about the emitter itself.
 ---@param name holt.SharedEmitterEvent
 ---@param f function
 ---@return holt.SharedEmitter self
 function SharedEmitter:on(name, f) end
 
----Who listens to what. All functions but `size` raise an error if this node does not have the state: it joins, has left or is closed.
+---Who listens to what. All functions but `size` raise an error while this node is joining, has left or is closed.
 ---@class holt.Subscriptions
 local Subscriptions = {}
 
@@ -688,8 +683,8 @@ local Subscriptions = {}
 ---@alias holt.SubscriptionsEvent
 ---| "added" # (event, node, meta) A member listens.
 ---| "updated" # (event, node, new, old) Its metadata changed.
----| "removed" # (event, node, meta) It listens no more.
----| "resync" # (missed) Listeners missed changes. `missed` is nil if the number is not known.
+---| "removed" # (event, node, meta) A member has unsubscribed.
+---| "resync" # (missed) Listeners missed changes. `missed` is nil if unknown.
 
 ---How many subscriptions there are.
 ---@return integer|nil count
@@ -704,7 +699,7 @@ function Subscriptions:events() end
 ---@return fun(): string, string, any
 function Subscriptions:pairs() end
 
----The metadata of those that listen to an event, by name of the member.
+---The metadata of an event's subscribers, by member.
 ---@param event string
 ---@return table<string, any>
 function Subscriptions:get(event) end
@@ -720,19 +715,19 @@ function Subscriptions:has(event, node) end
 ---@return string[]
 function Subscriptions:nodes(event) end
 
----Run `f` at each event of this name.
+---Run `f` at each such event.
 ---@param name holt.SubscriptionsEvent
 ---@param f function
 ---@return holt.Subscriptions self
 function Subscriptions:on(name, f) end
 
----As `on`, for the next event of this name only.
+---Like `on`, for the next event only.
 ---@param name holt.SubscriptionsEvent
 ---@param f function
 ---@return holt.Subscriptions self
 function Subscriptions:once(name, f) end
 
----Take a handler away; without `f` all handlers of this name.
+---Remove a handler; without `f`, all handlers of this name.
 ---@param name holt.SubscriptionsEvent
 ---@param f? function
 ---@return boolean found
@@ -740,9 +735,9 @@ function Subscriptions:off(name, f) end
 
 -- Transactions -------------------------------------------------------------------------------------------------------
 
----What the function of `node:txn` gets. Its functions raise an error where those of the objects return one.
+---What the function of `node:txn` gets. Its functions raise their errors.
 ---@class holt.Txn
----@field revision? integer After the commit: that of its entry. A transaction that only reads has none.
+---@field revision? integer The revision of the commit; nil if the transaction only reads.
 local Txn = {}
 
 ---The value of a key or field; without a key, the number of a counter.
@@ -751,9 +746,9 @@ local Txn = {}
 ---@return any value
 function Txn:get(object, key) end
 
----Add to a counter. That reads nothing, so it conflicts with nothing. If the sum does not fit, the transaction gives `too_large`.
+---Add to a counter. This never conflicts with other writers. An overflow fails with `too_large`.
 ---@param counter holt.Counter
----@param amount? integer 1
+---@param amount? integer Default 1.
 function Txn:add(counter, amount) end
 
 ---The entry of a key, or nil. An entry that this transaction has written has no revision yet.
@@ -762,8 +757,8 @@ function Txn:add(counter, amount) end
 ---@return { key: any, value: any, revision?: integer }|nil
 function Txn:entry(object, key) end
 
----Require that the stored entry has this revision, or with false that there is none. That reads nothing. If it does not hold, the
----transaction ends with `contended` at once.
+---Require that the stored entry has this revision; false requires that it is absent. Otherwise the transaction fails with `contended` at
+---once.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param revision integer|false
@@ -773,32 +768,32 @@ function Txn:expect(object, key, revision) end
 ---@param object holt.Map|holt.Record|holt.Counter
 ---@param key any
 ---@param value? any
----@param options? { ttl?: number } Of an entry of a map, as in `map:set`.
+---@param options? { ttl?: number }
 function Txn:set(object, key, value, options) end
 
----Set a key or field that is absent. Returns true; or false, and the present value.
+---Set a key or field that is absent. Returns true, or false and the present value.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param value any
----@param options? { ttl?: number } Of an entry of a map, as in `map:insert`.
+---@param options? { ttl?: number }
 ---@return boolean done
 ---@return any found
 function Txn:insert(object, key, value, options) end
 
----Remove a key or field. Returns true, and the value before; or false if it was absent.
+---Remove a key or field. Returns true and the old value, or false if it was absent.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@return boolean done
 ---@return any removed
 function Txn:remove(object, key) end
 
----Remove a key or field, if it is there. Unlike `t:remove` it reads nothing, so other writers of the key do not make the body run again.
+---Remove a key or field without reading it, so other writers of the key do not make the body run again.
 ---@param object holt.Map|holt.Record
 ---@param key any
 function Txn:discard(object, key) end
 
----Iterate over keys and values, or places and items. `prefix`, `after` and `limit` select keys as in `map:pairs`; the transaction
----reads the whole object all the same. A queue ignores them, with a warning.
+---Iterate over keys and values, or places and items. `prefix`, `after` and `limit` select keys as in `map:pairs`; the transaction still
+---reads the whole object. A queue ignores these options, with a warning.
 ---@param object holt.Map|holt.Record|holt.Queue
 ---@param options? { prefix?: string, after?: any, limit?: integer }
 ---@return fun(): any, any
@@ -809,7 +804,7 @@ function Txn:pairs(object, options) end
 ---@return integer
 function Txn:size(object) end
 
----Remove all.
+---Empty the object.
 ---@param object holt.Map|holt.Record|holt.Queue
 function Txn:clear(object) end
 
@@ -818,7 +813,7 @@ function Txn:clear(object) end
 ---@param ... any
 function Txn:push(queue, ...) end
 
----Add a job to a queue, as `queue:put` does. This transaction does not see it.
+---Add a job to a queue, as `queue:put` does. This transaction does not see the job.
 ---@param queue holt.Queue
 ---@param item any
 ---@param options? holt.PutOptions
@@ -841,28 +836,28 @@ function Txn:promote(queue, id) end
 ---@param err any
 function Txn:abort(err) end
 
----Acknowledge a job together with the writes of this transaction: they happen exactly once. If the lease is lost, the transaction does
----nothing, and gives `timeout`.
+---Acknowledge a job with the writes of this transaction, which so happen exactly once. If the lease is lost, the transaction fails with
+---`timeout`.
 ---@param job holt.Job
 ---@param options? { result?: any }
 function Txn:ack(job, options) end
 
----The same for `job:snooze`.
+---`job:snooze` within the transaction.
 ---@param job holt.Job
 ---@param seconds number
 function Txn:snooze(job, seconds) end
 
----The same for `job:fail`.
+---`job:fail` within the transaction.
 ---@param job holt.Job
 ---@param why? any
 function Txn:fail(job, why) end
 
----The same for `job:nack`.
+---`job:nack` within the transaction.
 ---@param job holt.Job
 ---@param options? { delay?: number, error?: any }
 function Txn:nack(job, options) end
 
----The same for `job:extend`.
+---`job:extend` within the transaction.
 ---@param job holt.Job
 ---@param seconds? number
 function Txn:extend(job, seconds) end
@@ -872,7 +867,7 @@ function Txn:extend(job, seconds) end
 ---@param fence integer
 function Txn:fence(object, fence) end
 
----The first item of a queue, which stays.
+---The first item of a queue, without taking it.
 ---@param queue holt.Queue
 ---@return any item
 function Txn:peek(queue) end

@@ -38,7 +38,7 @@ function crypto.sha512(text, encoding) end
 ---@return holt.Hash
 function crypto.hash(algorithm) end
 
----The HMAC of a text under a key. Check one with `equal`.
+---The HMAC of a text under a key. Compare signatures with `equal`.
 ---@param algorithm holt.HashAlgorithm
 ---@param key string
 ---@param text string
@@ -82,7 +82,7 @@ local uuid = {}
 ---@return string
 function uuid.v4() end
 
----A UUID that begins with the time. Each is greater than the last one of this process, also if the clock goes back.
+---A UUID that begins with the time. The UUIDs of one process ascend, even if the clock goes back.
 ---@return string
 function uuid.v7() end
 
@@ -132,7 +132,7 @@ holt.hex = hex
 local time = {}
 
 ---@class holt.TimeFormatOptions
----@field digits? integer Of the fraction of a second, 0 to 6; the rest is cut off. Default 3.
+---@field digits? integer Digits after the second, 0 to 6, cut and not rounded. Default 3.
 ---@field offset? integer Seconds ahead of UTC, in whole minutes. Default 0.
 
 ---Seconds since 1970, with fractions. This clock can jump; measure durations with `holt.now`.

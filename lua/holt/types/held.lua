@@ -8,34 +8,33 @@
 ---@field id string The `id` of `queue:put`, else its number.
 ---@field key string|nil Jobs of one key run one at a time, in order.
 ---@field tenant string|nil As given to `queue:put`.
----@field fence integer Higher for each next lease. Give it to writes: then those of earlier workers are refused.
----@field attempts integer How many times it was begun, with this one.
+---@field fence integer Rises with each lease. Pass it to writes, so that earlier workers' writes are refused.
+---@field attempts integer Attempts so far, including this attempt.
 ---@field error string|nil Why the last attempt failed.
 ---@field traceback string|nil Where it failed.
----@field from string|nil Of a dead letter: the queue it was in.
----@field ends number By `holt.now()`: until then the lease is certainly valid.
+---@field from string|nil A dead letter's original queue.
+---@field ends number The `holt.now()` until which the lease is certainly valid.
 local Job = {}
 
 ---Whether the lease is certainly still valid.
 ---@return boolean
 function Job:is_held() end
 
----Report that the job is done: it is removed from the queue. `timeout`: the lease had already expired.
----A queue with `keep` keeps the `result`. One that cannot be encoded or has more than 256 KiB is left out, with a warning.
+---Report that the job is done, which removes it. Fails with `timeout` if the lease has expired. A queue with `keep` stores `result`, unless
+---it cannot be encoded or exceeds 256 KiB; that gets a warning.
 ---@param options? { result?: any, timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
 function Job:ack(options) end
 
----Give the job back for so many seconds; this attempt does not count. What a function of `work` returns afterwards means nothing.
+---Put the job off for `seconds`, without counting this attempt. `work` then ignores what its function returns.
 ---@param seconds number
 ---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
 function Job:snooze(seconds, options) end
 
----Make a dead letter of the job now, whatever attempts it has left; in NAME.dead if the queue names no other. What a function of
----`work` returns afterwards means nothing.
+---Make the job a dead letter now, by default in NAME.dead. `work` then ignores what its function returns.
 ---@param why? any
 ---@param options? { timeout?: number }
 ---@return true|nil ok
@@ -49,7 +48,7 @@ function Job:fail(why, options) end
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
 function Job:nack(options) end
 
----Extend the lease to so many seconds from the present. Workers of `queue:work` need not do so.
+---Let the lease expire in `seconds`. `queue:work` does this by itself.
 ---@param seconds? number Default: the queue's `visibility`.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
@@ -88,12 +87,12 @@ function Job:detach() end
 ---@field state holt.JobState
 ---@field body any The value that was put.
 ---@field priority integer
----@field attempts integer How many times it was begun.
+---@field attempts integer Attempts so far.
 ---@field key string|nil
 ---@field tenant string|nil
 ---@field error string|nil Why the last attempt failed.
 ---@field traceback string|nil Where it failed.
----@field from string|nil Of a dead letter: the queue it was in.
+---@field from string|nil A dead letter's original queue.
 ---@field age number|nil Seconds since it was first ready.
 ---@field delay number|nil Seconds that are left of its delay or back-off.
 ---@field at number|nil The time of day that it waits for.
@@ -105,11 +104,11 @@ function Job:detach() end
 ---@class holt.Attempt
 ---@field node string|nil The member or client that reserved the job.
 ---@field worker string|nil The option `worker` of that reserve.
----@field started number Seconds since 1970. Too late by the time for which the cluster was down since.
+---@field started number Seconds since 1970, plus the time that the cluster has been down since.
 ---@field duration number Seconds; so far, if it is under way.
 ---@field error string|nil The first 200 bytes of why it failed.
 
----How a job has ended, as `queue:results` tells it.
+---How a job has ended, from `queue:results`.
 ---@class holt.JobResult
 ---@field id string|integer As it was asked for.
 ---@field state "done"|"failed"|"pending"|"unknown" "failed": dead or canceled. "unknown": there is neither the job nor its result.
@@ -118,7 +117,7 @@ function Job:detach() end
 
 ---What `queue:counts` gives. For one tenant it has the states, `failing`, `is_paused`, `resumes_in` and `is_queue_paused`.
 ---@class holt.JobCounts
----@field name? string Of the queue; only in `node:status()` and `node:queues()`.
+---@field name? string Only in `node:status()` and `node:queues()`.
 ---@field letters? table<string, integer> Only in `node:queues()`: how many dead letters it holds, by the queue that they came from.
 ---@field ready integer
 ---@field leased integer
@@ -128,8 +127,8 @@ function Job:detach() end
 ---@field failing integer Jobs whose last attempt failed, and that get another one. Each also counts in its state.
 ---@field failures integer Failed attempts. This member counts them from when it loaded or cleared the queue.
 ---@field finished? integer Jobs that were acknowledged or popped, since this member started or got a snapshot.
----@field waits? { count: integer, seconds: number } Since then: how often a job was taken, and the sum of the times for which it was ready.
----@field runs? { count: integer, seconds: number } Since then: how many leases have ended, and the sum of their durations.
+---@field waits? { count: integer, seconds: number } Since the same moment: jobs taken, and their total time in the state ready.
+---@field runs? { count: integer, seconds: number } Since the same moment: ended leases, and their total duration.
 ---@field unattended? number Seconds for which jobs have been free to take, while no worker in the cluster took or held one.
 ---@field idle_workers? integer Workers that wait for a job at this member or its clients. Only in a member's `status()` and `queues()`.
 ---@field oldest number The highest `age` of a job in the queue, to within a second; 0 if none has one.
@@ -144,25 +143,25 @@ function Job:detach() end
 ---@class holt.Workers
 local Workers = {}
 
----Take no further jobs, and wait until those under way are finished.
+---Take no further jobs, and wait for the running jobs.
 ---@return boolean
 function Workers:close() end
 
 ---@class holt.LockOptions
 ---@field wait? number Seconds to wait for the lock. Default 0.
----@field ttl? number If this node dies, another one can take the lock after so many seconds. Default 10.
+---@field ttl? number Seconds until the lock is free if this node dies. Default 10.
 ---@field cancel? boolean If the lock is lost, cancel the task that took it.
 ---@field timeout? number Seconds.
 
 ---What a lock tells.
 ---@alias holt.LockEvent
----| "lost" # (err) Another node can have the lock.
+---| "lost" # (err) The lock is lost, and another node may hold it.
 
 ---A lock or a place of a semaphore that this node holds.
 ---@class holt.Lock
 ---@field name string
----@field fence integer Higher for each next holder. Give it to writes: then those of earlier holders are refused.
----@field ends number By `holt.now()`: until then the lock is certainly held.
+---@field fence integer Rises with each holder. Pass it to writes, so that earlier holders' writes are refused.
+---@field ends number The `holt.now()` until which the lock is certainly held.
 local Lock = {}
 
 ---Whether the lock is certainly still held.
@@ -175,7 +174,7 @@ function Lock:is_held() end
 ---@return holt.Lock self
 function Lock:on(name, f) end
 
----Release the lock: the next task that waits gets it. False if it was already lost or released.
+---Release the lock. `<close>` does this too. False if it was already lost or released.
 ---@return boolean|nil
 ---@return holt.Error? err no_quorum, unknown, timeout
 function Lock:close() end
@@ -190,11 +189,11 @@ function Lock:detach() end
 ---@field key any nil with "clear" and "reset".
 ---@field value any The new value.
 ---@field old any The value before; nil after a "reset", when it is not known.
----@field revision integer Of the write that made the change. All changes of a transaction have the same one.
+---@field revision integer The revision of the write. All changes of a transaction share it.
 
----What `map:watch` returns. A call, as a loop makes it, waits for the next change; nil at the end.
+---What `map:watch` returns. Calling it waits for the next change, and returns nil at the end.
 ---@class holt.Watch
----@field revision integer All changes up to this revision were returned. Give it to `since` to continue later, on any member.
+---@field revision integer All changes up to this revision were returned. Pass it as `since` to continue on any member.
 ---@operator call: holt.Change|nil
 local Watch = {}
 
@@ -204,9 +203,9 @@ function Watch:close() end
 
 ---What a counter tells, on every member.
 ---@alias holt.CounterEvent
----| "update" # (sum) Another number.
----| "resync" # (missed) Listeners missed changes. `missed` is nil if the number is not known.
----| "destroy" # () The object was removed from the cluster.
+---| "update" # (sum) The number has changed.
+---| "resync" # (missed) Listeners missed changes. `missed` is nil if unknown.
+---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
 ---A whole number that all members can add to.
@@ -238,14 +237,14 @@ function Counter:get(options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Counter:export() end
 
----Set the number to what `export` returned. Listeners hear of it only with `events = true`.
+---Set the number to what `export` returned. Listeners are told only with `events = true`.
 ---@param given table
 ---@param options? { events?: boolean, timeout?: number, fence?: integer }
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Counter:import(given, options) end
 
----Run `f` at each event of this name.
+---Run `f` at each such event.
 ---@param name holt.CounterEvent
 ---@param f function
 ---@return holt.Counter self

@@ -5,18 +5,18 @@
 ---What `require "holt"` returns.
 ---@class holt
 ---@field version string
----@field null lightuserdata Stands for null in JSON, and for nil inside a table that is sent.
+---@field null lightuserdata JSON's null, and nil inside a table that is sent.
 local holt = {}
 
----Yours: a plain table that outlives a reload of the script (`holt reload`), and ends with the process.
+---A table for the script that survives a reload of the script (`holt reload`), and ends with the process.
 ---@type table
 holt.stash = {}
 
----Wait. The coroutine parks; everything else goes on.
+---Suspend the calling task.
 ---@param seconds number
 function holt.sleep(seconds) end
 
----Seconds by a clock that never jumps, to measure time. They do not begin at a known date.
+---Seconds on a monotonic clock, to measure durations.
 ---@return number seconds
 function holt.now() end
 
@@ -43,11 +43,11 @@ function stdin:lines() end
 
 holt.stdin = stdin
 
----Say that this path of the script was taken. A simulation counts that; elsewhere it does nothing.
+---Count, in a simulation, that the script has reached this point. Elsewhere it does nothing.
 ---@param name string
 function holt.mark(name) end
 
----Start a task, which runs `f(...)` beside everything else. It begins after the present code waits or ends.
+---Start a task, which runs `f(...)` once the calling code waits or ends.
 ---@param f fun(...: any): ...
 ---@param ... any Arguments of `f`.
 ---@return holt.Task
@@ -66,8 +66,8 @@ function holt.after(seconds, f, ...) end
 ---@return holt.Timer
 function holt.every(seconds, f) end
 
----Run `f(reason)` when this run of the script ends, after its work under way: with "stop" at SIGTERM, Ctrl-C, the close of the last node
----or the end of the program, with "reload" after a reload. It may wait, and the node still works. The newest hook runs first.
+---Run `f(reason)` after the script's work under way has ended. The reason is "reload" after a reload, and "stop" at SIGTERM, Ctrl-C, the
+---close of the last node or the program's end. The hook may wait and use the node. The newest hook runs first.
 ---@param f fun(reason: "stop"|"reload")
 function holt.on_stop(f) end
 
@@ -83,7 +83,7 @@ function holt.all(functions) end
 ---@return any ... Its results, or the error.
 function holt.race(functions) end
 
----Where the event or request came from that is handled here. Outside of handlers of `node:on` and `node:serve` it is nil.
+---The origin of the event or request in a handler of `node:on` or `node:serve`; nil elsewhere.
 ---@return holt.Event event
 function holt.event() end
 
@@ -104,7 +104,7 @@ function holt.array(t) end
 ---@return any? data
 function holt.require(name) end
 
----End the process with this exit code. The caller does not go on.
+---End the process at once.
 ---@param code? integer 0 to 255. Default 0.
 function holt.exit(code) end
 
@@ -113,15 +113,15 @@ function holt.run() end
 
 ---Where an event or a request came from. A request has no `sequence`, `age` and `late`.
 ---@class holt.Event
----@field id? string Of an event: the same on all nodes, for `holt why`.
+---@field id? string An event's id, the same on all nodes, for `holt why`.
 ---@field subject string
 ---@field origin string Name of the node that emitted it.
----@field boot string Of that node; new at each start.
+---@field boot string The origin's id of this start.
 ---@field sequence integer Counts the events of that node since its start, from 1.
 ---@field age number Seconds since it was emitted, as far as the nodes on its way could tell.
 ---@field hops integer Links it came over; 1 from a neighbour.
 ---@field late boolean It arrived after events that were emitted later.
----@field left? number Of a request: seconds until its caller gives up.
+---@field left? number Seconds until a request's caller gives up.
 
 ---What `holt.go` returns.
 ---@class holt.Task
@@ -145,7 +145,7 @@ function Task:status() end
 ---@class holt.Timer
 local Timer = {}
 
----Run the function no more; a run under way continues to its end. False if the timer was already over.
+---Stop the timer. A run under way continues. False if the timer was already over.
 ---@return boolean
 function Timer:cancel() end
 
@@ -157,27 +157,27 @@ function Timer:is_active() end
 ---@class holt.Logger
 local log = {}
 
----Write a line of the level "trace": every step.
+---Log every step.
 ---@param format string As for string.format.
 ---@param ... any
 function log.trace(format, ...) end
 
----Write a line of the level "debug": what helps to find a fault.
+---Log a detail that helps to find a fault.
 ---@param format string
 ---@param ... any
 function log.debug(format, ...) end
 
----Write a line of the level "info": what the program does.
+---Log what the program does.
 ---@param format string
 ---@param ... any
 function log.info(format, ...) end
 
----Write a line of the level "warn": something is wrong, and the program goes on.
+---Log a problem that the program survives.
 ---@param format string
 ---@param ... any
 function log.warn(format, ...) end
 
----Write a line of the level "error": something has failed.
+---Log a failure.
 ---@param format string
 ---@param ... any
 function log.error(format, ...) end
@@ -194,22 +194,22 @@ function log.format(format) end
 
 holt.log = log
 
----An expected failure, which a call returns behind nil. `tostring(err)` is a readable text, so `assert(f())` is fine too.
+---An expected failure, which a call returns after nil. `tostring(err)` is readable, so `assert(f())` works.
 ---@class holt.Error
 ---@field code string One word that stays the same in all versions, such as "timeout": docs/reference/errors.md.
 ---@field message string What happened, and what to do.
 ---@field hint? string What to try next, if the message does not say it.
----@field node? string The node that failed, if it was not this one.
----@field cause? any The error or value behind this one.
+---@field node? string The other node that failed.
+---@field cause? any The underlying error or value.
 ---@field is_lost? boolean With `timeout`: the lease of a job has ended.
 ---@field traceback? string Where a task or handler raised it.
 ---@field handler? string In an `error` event: the handler or task that raised it.
----@field may_have_run? boolean Of `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
----@field remote? { code: string, message: string } Of `remote_error`: the error that the other handler raised, if it has a code.
----@field done? integer Of a bulk write in several steps: so many entries were done before one failed, and stay.
----@field undelivered? integer Of `node:close`: events that were not acknowledged, counted for each peer.
----@field hash? string Of `log:emit`: the entry that was written.
----@field outcome? fun(self: holt.Error, timeout?: number): any, any Of `unknown`: wait for the result of the write.
+---@field may_have_run? boolean From `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
+---@field remote? { code: string, message: string } With `remote_error`: the error that the other handler raised, if it has a code.
+---@field done? integer The entries that a bulk write had written before it failed.
+---@field undelivered? integer From `node:close`: events that were not acknowledged, counted for each peer.
+---@field hash? string From `log:emit`: the entry that was written.
+---@field outcome? fun(self: holt.Error, timeout?: number): any, any With `unknown`: wait for the result of the write.
 
 ---Functions to make and read error tables.
 ---@class holt.Errors
@@ -248,7 +248,7 @@ function errors.text(value) end
 
 holt.errors = errors
 
----JSON. Lua's nil has no place in it: null is `holt.null`.
+---JSON, whose null is `holt.null`.
 ---@class holt.Json
 ---@field null lightuserdata The same as `holt.null`.
 local json = {}
@@ -311,7 +311,7 @@ holt.json = json
 ---@field messages table<string, holt.Message> By name. `pairs` goes over the outermost ones.
 local Schema = {}
 
----A message type, by its full name, or by the end of it if only one ends so.
+---A message type, by its full name or a unique ending.
 ---@param name string
 ---@return holt.Message|nil message
 ---@return holt.Error? err schema
@@ -338,8 +338,8 @@ function Schema:text() end
 ---@overload fun(source: string, options?: holt.SchemaOptions): holt.Schema|nil, holt.Error?
 local schema = {}
 
----Read protobuf messages from a text, or from a .proto file and what it imports. `schema` names line and column; `unsupported`: the library
----for protobuf is missing.
+---Read protobuf messages from a text, or from a .proto file and what it imports. The error `schema` names line and column; `unsupported`
+---means that the protobuf library is missing.
 ---@param source string The text, or the path of a file.
 ---@param options? holt.SchemaOptions
 ---@return holt.Schema|nil schema
@@ -359,19 +359,19 @@ function schema.is_message(value) end
 
 holt.schema = schema
 
----A codec that holt has: values to bytes and back.
+---A built-in codec.
 ---@class holt.Codec
 ---@field encode fun(...: any): string|nil, holt.Error?
 ---@field decode fun(bytes: string): true|nil, ... `true` and the values, or nil and an error.
 ---@field id integer Its number on the wire.
 
----A codec of your own. Both functions raise an error if they cannot do it.
+---A codec of your own. Both functions raise an error if they fail.
 ---@class holt.CustomCodec
 ---@field encode fun(...: any): string The arguments of `emit` as bytes.
 ---@field decode fun(bytes: string): ... The arguments of the handlers.
 ---@field id? integer Its number on the wire, the same on every node: 16 to 255. Default 16.
 
----The codecs that holt has, to use them by hand.
+---The built-in codecs, for direct use.
 ---@class holt.Codecs
 ---@field msgpack holt.Codec
 ---@field json holt.Codec

@@ -17,10 +17,10 @@ local http = {}
 ---@field query? table<string, any> Encoded like `form`, and added to the URL.
 ---@field body? string|table|function A text; a table, sent as JSON; or a stream: a function, or an object with `read`.
 ---@field form? table<string, any> A body of the type application/x-www-form-urlencoded. A list repeats its name; tables take brackets.
----@field timeout? number Seconds for all of it; with `stream`, for the headers and for each read. Default 30.
+---@field timeout? number Seconds for the whole request; with `stream`, for the headers and for each read. Default 30.
 ---@field redirects? integer How many are followed; with 0 the redirect is the response. Default 10.
 ---@field proxy? string Its URL; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
----@field authority? string A PEM file with the authorities to trust; changes are taken within 10 s. Default: those of the system.
+---@field authority? string A PEM file with the authorities to trust; changes take effect within 10 s. Default: those of the system.
 ---@field keys? string A PEM file with a certificate and its key, for servers that ask for one.
 ---@field stream? boolean Return after the headers; `response:read()` gives the body.
 ---@field max_bytes? integer The largest body of a response, unpacked, unless it is streamed. Default 64 MiB.
@@ -65,10 +65,10 @@ function Response:close() end
 
 ---@class holt.WebOptions
 ---@field listen? string host:port, :port or unix:PATH; port 0 takes a free one. Default "127.0.0.1:8080".
----@field tls? boolean|string|{ certificate: string, key?: string } true: the node's keys. Else PEM files; changes are taken within 10 s.
+---@field tls? boolean|string|{ certificate: string, key?: string } true: the node's keys. Else PEM files; changes take effect within 10 s.
 ---@field insecure? boolean May listen outside this machine without TLS, and show the node's state without a token.
 ---@field monitor? boolean Serve /metrics, /health, /ready and /status. Default: true on this machine, false outside.
----@field dashboard? boolean Serve those, and /dashboard, which shows the contents of shared objects.
+---@field dashboard? boolean Serve the paths of `monitor`, and /dashboard, which shows the contents of shared objects.
 ---@field api? boolean Serve the API for other languages under /v1.
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field token? string What /metrics, /status and /dashboard ask for. Default: `HOLT_HTTP_TOKEN`.
@@ -169,11 +169,11 @@ function Web:close() end
 ---@field version string "1.0" or "1.1".
 local Request = {}
 
----The body, decoded from JSON. If it is none, the handler ends here and the client gets 400.
+---The body, decoded from JSON. A malformed body ends the handler, and the client gets 400.
 ---@return any
 function Request:json() end
 
----The fields of a form; for GET, of the query. If it is none, the handler ends here and the client gets 400 or 415.
+---The fields of a form; for GET, of the query. A malformed body ends the handler, and the client gets 400 or 415.
 ---@return table<string, string|holt.Upload> first The first value of each name.
 ---@return table<string, table> all The list of all values of each name.
 function Request:form() end
@@ -186,7 +186,7 @@ function Request:form() end
 
 ---The server's side of a WebSocket.
 ---@class holt.WebSocket
----@field code? integer Of the close, once it is closed.
+---@field code? integer The close code, once the socket is closed.
 ---@field protocol? string The agreed subprotocol; nil if the client asked for none.
 local Socket = {}
 

@@ -2,24 +2,24 @@
 -- luacheck: ignore 241
 -- Queues and their jobs. See docs/use/jobs.md.
 
----A handle stores those from `visibility` on with the queue. The stored ones hold for each option that a handle does not name; for
----`rate` and `per_tenant` they always hold.
+---The options from `visibility` on are stored with the queue. A handle uses the stored value of each option that it does not name, and
+---always the stored `rate` and `per_tenant`.
 ---@class holt.QueueOptions
----@field codec? string|table As of a map.
----@field request_timeout? number Seconds that an operation waits. Default: the option of the node.
----@field max_batch_bytes? integer Split a `push` of many items into writes of about so many bytes.
----@field events_max? integer Changes that wait for slow listeners; beyond that, `resync` tells. Default 100000.
+---@field codec? string|table As for a map.
+---@field request_timeout? number Default: the node's.
+---@field max_batch_bytes? integer Split a large `push` into writes of about this size.
+---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 ---@field visibility? number Seconds for which a job is leased. Default 30.
 ---@field timeout? number Seconds after which the function of a worker is canceled, and its attempt has failed. Default: no limit.
----@field attempts? integer A job that failed so many times becomes a dead letter. Default: no limit.
+---@field attempts? integer Failed attempts after which a job becomes a dead letter. Default: no limit.
 ---@field backoff? number|{ min?: number, max?: number } Seconds before the next attempt; they double each time, from min (1) to max (300).
 ---@field dead? string The queue for dead letters. Default, with `attempts`: NAME.dead.
----@field rate? number No second has more reserved jobs, rounded up, over all workers. About 96 % of it is sustained.
+---@field rate? number The most jobs that all workers together reserve in any second, rounded up. About 96 % of this rate is sustained.
 ---@field remember? number Seconds for which an id is remembered after its `put`; also as long as its job exists. Default 86400.
 ---@field keep? number Seconds for which a finished job keeps its result. Default: it keeps none.
----@field per_tenant? { workers?: integer, rate?: number } The most leased jobs of each tenant, and its most jobs in a second.
+---@field per_tenant? { workers?: integer, rate?: number } Limits for each tenant: leased jobs, and jobs a second.
 
----The options of a queue that are stored with it. One that is absent has its default.
+---The options of a queue that are stored with it. An absent option has its default.
 ---@class holt.StoredQueueOptions
 ---@field visibility? number
 ---@field timeout? number
@@ -31,7 +31,7 @@
 ---@field keep? number
 ---@field per_tenant? { workers?: integer, rate?: number }
 
----New values for stored options; `false` removes one.
+---New values for stored options; `false` removes an option.
 ---@class holt.QueueChanges
 ---@field visibility? number|false
 ---@field timeout? number|false
@@ -44,11 +44,11 @@
 ---@field per_tenant? { workers?: integer|false, rate?: number|false }|false A field that is not named stays.
 
 ---@class holt.PutOptions
----@field delay? number Run the job after so many seconds.
+---@field delay? number Seconds until the job is due.
 ---@field at? number Run the job at this time of day, as `os.time()` gives it, by the leader's wall clock. Ignored beside `delay`.
 ---@field priority? integer From -100 to 100; the highest go first. Default 0.
 ---@field key? string Jobs of one key run one at a time, in order: a delayed job blocks the later ones.
----@field tenant? string Whose job it is, in 1 to 255 bytes. Within a priority, tenants take turns.
+---@field tenant? string The job's owner, 1 to 255 bytes. Within a priority, tenants take turns.
 ---@field id? string A second job with this id is refused.
 ---@field remember? number Seconds for which the id is remembered. Default: the option of the queue.
 
@@ -62,11 +62,11 @@ local Queue = {}
 ---| "remove" # (item) An item is gone.
 ---| "empty" # () The last item is gone.
 ---| "not_empty" # () There are items again.
----| "resync" # (missed) Listeners missed changes. `missed` is nil if the number is not known.
----| "destroy" # () The object was removed from the cluster.
+---| "resync" # (missed) Listeners missed changes. `missed` is nil if unknown.
+---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Append items, all at one moment. It takes no options: a table at the end is an item, too.
+---Append items atomically. It takes no options: a table at the end is an item, too.
 ---@param ... any
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, codec, wrong_kind, option_conflict, too_large
@@ -78,19 +78,18 @@ function Queue:push(...) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:pop(options) end
 
----The first item, which stays.
+---The first item, without taking it.
 ---@param options? holt.ReadOptions
 ---@return any item
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:peek(options) end
 
----Iterate over places and items, all of one moment.
+---Iterate over a snapshot of positions and items.
 ---@param options? holt.ReadOptions
 ---@return fun(): integer, any
 function Queue:pairs(options) end
 
----Add a job, for `reserve` and `work`. Returns true and its number; or false and the number of an earlier job with the same `id`. `delay`
----or `at` set when it is due; jobs of one `key` run one at a time, in order.
+---Add a job, for `reserve` and `work`. Returns true and its number; or false and the number of an earlier job with the same `id`.
 ---@param item any
 ---@param options? holt.PutOptions|holt.WriteOptions
 ---@return boolean|nil accepted
@@ -98,35 +97,35 @@ function Queue:pairs(options) end
 function Queue:put(item, options) end
 
 ---Lease the next job; nil if there is none within `wait` seconds.
----@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `worker`: a name that `get` shows.
+---@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `get` shows the name `worker`.
 ---@return holt.Job|nil job
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:reserve(options) end
 
----Lease up to `count` jobs: the first as `reserve` does, and in one more step those that are ready, up to 512 KiB of them.
+---Lease up to `count` jobs. Waits for the first as `reserve` does, then adds up to 512 KiB of ready jobs.
 ---@param count integer
----@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `worker`: a name that `get` shows.
+---@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `get` shows the name `worker`.
 ---@return holt.Job[]|nil jobs Empty if there is none.
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:reserve_many(count, options) end
 
----The job of a lease that `job:detach` gave at any node, to finish it here. It has no body, and its number as its id.
+---Take over a lease from `job:detach` at any node. The job has no body, and its id is its number.
 ---@param lease string
 ---@return holt.Job|nil job
 ---@return holt.Error? err invalid
 function Queue:attach(lease) end
 
----The name of the queue that takes the dead letters of this handle's jobs; nil if they are tried forever.
+---The name of this handle's dead letter queue; nil if jobs are tried forever.
 ---@return string|nil name
 function Queue:dead_letter_queue() end
 
 ---@class holt.WorkOptions
----@field workers? integer So many jobs at once. Default 1.
----@field visibility? number As of the queue.
----@field timeout? number As of the queue.
+---@field workers? integer Jobs that run at once. Default 1.
+---@field visibility? number As for the queue.
+---@field timeout? number As for the queue.
 
----Run `f(body, job)` for each job. If it returns, the job is done; if it returns `nil, err` or raises an error, the job is tried again.
----What it raises is an `error` event of the node, or a line in the log. The options may also follow the function.
+---Run `f(body, job)` for each job. If `f` returns, the job is done. If `f` returns `nil, err` or raises an error, the job is tried again; a
+---raised error is also an `error` event of the node. The options may follow the function.
 ---@param options? holt.WorkOptions
 ---@param f fun(body: any, job: holt.Job): ...
 ---@return holt.Workers
@@ -139,7 +138,7 @@ function Queue:work(options, f) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:options(options) end
 
----Change stored options, all in one step; the others stay. Leases that have begun keep their options.
+---Change the named stored options in one step. Running leases keep their old options.
 ---@param changes holt.QueueChanges
 ---@param options? { timeout?: number }
 ---@return true|nil ok
@@ -147,24 +146,24 @@ function Queue:options(options) end
 function Queue:configure(changes, options) end
 
 ---@class holt.PauseOptions: holt.WriteOptions
----@field seconds? number The pause ends by itself after so long. A longer pause that is under way stays, also one without an end.
+---@field seconds? number The length of the pause. It never shortens a pause under way.
 ---@field tenant? string Pause only the jobs of this tenant.
 
----Let no member reserve jobs until `resume`, or for some `seconds`.
+---Stop all reserving of jobs until `resume`, or for `seconds`.
 ---@param options? holt.PauseOptions
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:pause(options) end
 
----Let members reserve jobs again.
----@param options? holt.WriteOptions|{ tenant?: string } `tenant`: end the pause of this tenant, and not that of the queue.
+---End a pause.
+---@param options? holt.WriteOptions|{ tenant?: string } `tenant` resumes only this tenant.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:resume(options) end
 
----Of a queue of dead letters: put them back into the queues that they came from. With `id` only that letter, which `get` would find:
----it may also be a dead letter from this queue.
----@param options? { from?: string|string[], id?: string|integer, timeout?: number } `from`: only those of these queues.
+---Put this queue's dead letters back into the queues that they came from. `id` selects the one letter that `get` finds, which may also be a
+---dead letter from this queue.
+---@param options? { from?: string|string[], id?: string|integer, timeout?: number } `from` selects the original queues.
 ---@return integer|nil count
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, contended
 function Queue:retry(options) end
@@ -184,7 +183,7 @@ function Queue:retry(options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:first_of(key) end
 
----For how many more seconds the queue refuses an id; 0 if it does not know the id.
+---Seconds for which the queue still refuses an id; 0 for an unknown id.
 ---@param id string
 ---@return number|nil seconds
 ---@return holt.Error? err no_quorum, timeout, closed
@@ -197,8 +196,8 @@ function Queue:remembers(id) end
 ---@return holt.Error? err codec, no_quorum, timeout, closed
 function Queue:get(id, options) end
 
----For each job, as they were when the loop began, in the order in which they were put; with `state = "ready"` in the order in which
----`pop` takes them. Without `state`: all but the dead ones. "failing" gives those whose last attempt failed, in any state.
+---Iterate over a snapshot of the jobs, in the order of `put`; ready jobs in the order of `pop` with `state = "ready"`. Dead jobs are left
+---out unless `state` asks for them. "failing" selects jobs whose last attempt failed.
 ---@param options? holt.JobListOptions
 ---@return fun(): holt.JobInfo|nil
 function Queue:jobs(options) end
@@ -212,38 +211,38 @@ function Queue:counts(options) end
 ---@class holt.ResultOptions: holt.ReadOptions
 ---@field wait? number Seconds to wait for the end of a job. Default 0.
 
----How a job of a queue with `keep` has ended: true and its result; or false and why it is dead or canceled. `timeout`: it has not
----ended. `not_found`: there is neither the job nor its result.
----@param id string|integer As of `get`.
+---Returns true and the result of a job, or false and why the job is dead or canceled. The queue needs `keep`. Fails with `timeout` if the
+---job has not ended, and with `not_found` if neither job nor result exists.
+---@param id string|integer
 ---@param options? holt.ResultOptions
 ---@return boolean|nil is_done
----@return any result Or why it has failed, or the error: timeout, not_found, no_quorum, closed, wrong_version
+---@return any result Or the error: timeout, not_found, no_quorum, closed, wrong_version
 ---@return string? lost Why a job that is done has lost its result.
 function Queue:result(id, options) end
 
----The same for up to 1,000 jobs. The wait ends as soon as one of them is not pending. Those beyond 1 MiB of results count as pending.
+---The outcomes of up to 1,000 jobs. The wait ends when any job has ended. Results beyond 1 MiB count as pending.
 ---@param ids (string|integer)[]
 ---@param options? holt.ResultOptions
 ---@return holt.JobResult[]|nil results
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:results(ids, options) end
 
----Remove a job, in any state, and forget its id. False if there is none. If a worker has the job, it loses its lease. The id of a dead
----letter is free in its original queue again, unless this node may not write to that.
----@param id string|integer As of `get`.
----@param options? { keep_origin?: boolean, timeout?: number } `keep_origin`: the original queue goes on remembering a letter's id.
+---Remove a job, in any state, and forget its id. False if there is none. A worker that has the job loses its lease. A dead letter's
+---original queue forgets the id too, if this node may write to that queue.
+---@param id string|integer
+---@param options? { keep_origin?: boolean, timeout?: number } With `keep_origin` the original queue keeps the id.
 ---@return boolean|nil canceled
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:cancel(id, options) end
 
 ---End the delay or back-off of a job; it stays behind earlier jobs of its key. False if there is no such job, or it has no delay.
----@param id string|integer As of `get`.
+---@param id string|integer
 ---@param options? { timeout?: number }
 ---@return boolean|nil promoted
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:promote(id, options) end
 
----Run `f` at each event of this name.
+---Run `f` at each such event.
 ---@param name holt.QueueEvent
 ---@param f function
 ---@return holt.Queue self

@@ -9,16 +9,16 @@
 ---@field codec? "json"|"msgpack"|"raw"|holt.CustomCodec Default "raw".
 ---@field authors? string[] Take only entries of these holders (`log.id`) and of this node. Default: of all.
 ---@field fetch? boolean `false`: send entries to other holders, and receive none. Default true.
----Drop the oldest entries beyond so many seconds, entries or bytes. With `confirmed_by`, only those that these nodes have.
+---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[] }
----Bytes of the largest entry, with up to 5 KiB that it says of itself. At most 4 MiB. Give all holders the same value.
+---The largest entry, including up to 5 KiB of metadata. At most 4 MiB. Give all holders the same value.
 ---@field max_entry_bytes? integer Default 1 MiB.
 ---@field announce? boolean Write an entry `EventPeer` that says where this node listens. Default true.
----@field redial? boolean At the start, dial the nodes again that this one was linked to. Default true.
+---@field redial? boolean At the start, dial the nodes that this node was linked to before. Default true.
 
 ---@class holt.EmitOptions
 ---@field key? string What the entry is about, such as `"order-17"`: 1 to 255 bytes. `log:read` finds its entries by an index.
----@field holders? integer Wait until so many other holders have the entry on their disks.
+---@field holders? integer Wait until this many other holders have the entry on their disks.
 ---@field timeout? number Seconds to wait for them. Default: the option `request_timeout` of the node.
 
 ---@class holt.JournalReadOptions
@@ -36,7 +36,7 @@
 ---@field group? string Run on one member of the cluster at a time, and keep the place in the cluster. Not with `cursor`.
 ---@field from? "start"|"now"|string|integer|table Where a new cursor or group begins. Default "start"; without either "now".
 ---@field key? string Only entries with this key.
----@field retries? integer If the handler raises an error, run it again so many times. Default: with a cursor or group no limit, else 0.
+---@field retries? integer If the handler raises an error, how often it runs again. Default: with a cursor or group no limit, else 0.
 
 ---The newest entry of an author.
 ---@class holt.Head
@@ -56,8 +56,8 @@
 ---@field next integer Position of the next entry.
 ---@field entries integer The events, and one opening entry for each author. Keys do not count.
 ---@field bytes integer On the disk, of all journals of the data folder.
----@field bytes_free integer Of these: unused, `log:compact()` returns them to the disk.
----@field emitted integer Since the start, as all that follow.
+---@field bytes_free integer The unused part, which `log:compact()` returns to the disk.
+---@field emitted integer This and the following counters begin at the node's start.
 ---@field received integer
 ---@field duplicates integer
 ---@field refused integer Forged, altered or malformed.
@@ -68,14 +68,14 @@
 ---@field damaged integer Entries found damaged.
 ---@field commits integer
 ---@field holders integer Linked at present.
----@field holders_in_step integer Of these: have all that is here.
+---@field holders_in_step integer Linked holders that have all of this holder's entries.
 ---@field authors integer
 ---@field disk_full boolean
 ---@field writable boolean False after a failed commit, until its cause has gone.
 ---@field problem? string Why it cannot write.
 ---@field problem_code? string The code of that error, such as `disk_full`, `locked`, `io` or `corrupt`.
 
----A journal: durable, signed events that every holder ends up with. `node:journal` returns it.
+---What `node:journal` returns.
 ---@class holt.Log
 ---@field name string
 ---@field node holt.Node
@@ -93,22 +93,23 @@ local Log = {}
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
 ---| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the holders.
 ---| "damaged" # (position) An entry is damaged on the disk. Linked holders give it back.
----| "mended" # (position) It is there again.
+---| "mended" # (position) A damaged entry is repaired.
 ---| "synced" # (node) This neighbour has all entries that are here.
 ---| "disk_error" # (err) The disk is full or damaged, or another program holds the write lock.
 ---| "closed" # () The journal is closed.
 
----What `log.events` is.
+---`log.events`.
 ---@class holt.JournalEvents: holt.Emitter
 local JournalEvents = {}
 
----Run `f` at each event of this name.
+---Run `f` at each such event.
 ---@param name holt.JournalEvent
 ---@param f function
 ---@return self
 function JournalEvents:on(name, f) end
 
----Write an entry. Returns its hash when it is on the disk. After `timeout` it is on the disk here, and too few other holders have it.
+---Write an entry. Returns its hash when it is on the disk. After the error `timeout` the entry is on this disk, but too few other holders
+---have it.
 ---@param name string The name of the message.
 ---@param message any
 ---@param options? holt.EmitOptions
@@ -124,7 +125,7 @@ function Log:emit(name, message, options) end
 ---@return holt.Error? err schema, closed
 function Log:on(name, f, options) end
 
----As `on`, for the next entry only.
+---Like `on`, for the next entry only.
 ---@param name string
 ---@param f fun(message: any, entry: holt.Entry)
 ---@param options? holt.HandlerOptions
@@ -132,7 +133,7 @@ function Log:on(name, f, options) end
 ---@return holt.Error? err schema, closed
 function Log:once(name, f, options) end
 
----Take a handler away; without `f` all handlers of this message.
+---Remove a handler; without `f`, all handlers of this message.
 ---@param name string
 ---@param f? function
 ---@return boolean found
@@ -194,11 +195,11 @@ function Log:ready(timeout) end
 ---@return string[] addresses
 function Log:known_peers() end
 
----Wait until emitted entries are on the disk, and close the journal. False if it was already closed.
+---Wait until emitted entries are on the disk, and close the journal. False if already closed.
 ---@return boolean
 function Log:close() end
 
----What `log:read` returns. A call, as a loop makes it, returns the next entry.
+---What `log:read` returns. Calling it returns the next entry.
 ---@class holt.Reader
 ---@operator call: holt.Entry|nil
 local Reader = {}
@@ -207,14 +208,14 @@ local Reader = {}
 ---@return holt.Entry|nil entry
 function Reader:next() end
 
----End reading. False if it was already closed.
+---End reading. False if already closed.
 ---@return boolean
 function Reader:close() end
 
 ---An entry of a journal.
 ---@class holt.Entry
 ---@field hash string
----@field name string Of the message.
+---@field name string The name of the message.
 ---@field payload any The message.
 ---@field key? string As given to `emit`.
 ---@field author string Names one start of a node.

@@ -9,22 +9,22 @@ local Node = {}
 
 ---@class holt.MqttOptions
 ---@field url? string `mqtt://host:1883` or `mqtts://host:8883`, also with `user:password@`. Default "mqtt://127.0.0.1".
----@field user? string Of the broker. Default: none.
+---@field user? string The user at the broker. Default: none.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password.
 ---@field tls? boolean|{ authority?: string, keys?: string, name?: string, verify?: boolean } Default: on for `mqtts://`.
 ---@field timeout? number Seconds for a login, and for a call. Default 5.
 ---@field name? string In metrics. Default: the URL without its login.
----@field version? "5"|"3.1.1" Of the protocol. Default "5".
----@field client_id? string Of the connection that subscribes. Default: a random one.
----@field publisher_id? string Of the connection that publishes. Default: `client_id` and "-out".
+---@field version? "5"|"3.1.1" The version of MQTT. Default "5".
+---@field client_id? string The id of the subscribing connection. Default: a random one.
+---@field publisher_id? string The id of the publishing connection. Default: `client_id` and "-out".
 ---@field persistent? boolean The broker keeps the subscriptions of `client_id`, and their messages, while it is away. Default false.
----@field session_expiry? integer Seconds for which it keeps them, with version 5. Default 604800, a week.
+---@field session_expiry? integer Seconds for which a broker of version 5 keeps that session. Default 604800, a week.
 ---@field keepalive? integer Seconds of silence until a ping, at least 5. Default 60.
 ---@field will? { topic: string, payload?: string, qos?: integer, retain?: boolean } The broker publishes it if the client dies.
 ---@field buffer_max? integer Messages that wait to be sent or acknowledged. Default 10000.
 ---@field buffer_bytes? integer Their bytes. Default 16 MiB.
 
----Create a client; it connects on first use.
+---Create a client, which connects on first use.
 ---@param url? string|holt.MqttOptions
 ---@param options? holt.MqttOptions
 ---@return holt.Mqtt
@@ -75,7 +75,7 @@ function Mqtt:status() end
 ---@return table
 function Mqtt:broker() end
 
----Send what is in the buffer, within `timeout`, and disconnect. False if it was already closed.
+---Send what is in the buffer, within `timeout`, and disconnect. False if already closed.
 ---@return boolean
 function Mqtt:close() end
 
@@ -83,24 +83,24 @@ function Mqtt:close() end
 ---@class holt.MqttSubscription
 local MqttSubscription = {}
 
----Unsubscribe, also from a persistent session. False if it was already closed.
+---Unsubscribe, also from a persistent session. False if already closed.
 ---@return boolean
 function MqttSubscription:close() end
 
 ---@class holt.BridgeOptions
 ---@field import? string|table Filters of topics, and pairs `[filter] = pattern of subjects`.
 ---@field export? string|table Patterns of subjects, and pairs `[pattern] = filter of topics`.
----@field codec? "json"|"raw"|{ encode: function, decode: function } Of payloads. Default "json".
+---@field codec? "json"|"raw"|{ encode: function, decode: function } The codec of payloads. Default "json".
 ---@field group? string Bridges with the same group share the messages that they import. Default: none.
 ---@field name? string In messages and metrics. Default: the client's.
 ---@field qos? 0|1|2 MQTT only; imports take at most 1. Default 1.
 ---@field retain? boolean MQTT only: the broker retains what is exported. Default false.
 ---@field import_requests? string|table NATS only: its requests that become calls; patterns as for `import`.
 ---@field export_requests? string|table NATS only: subjects, without wildcards, whose calls become its requests.
----@field concurrency? integer NATS only: requests under way for each of these. Default 256.
+---@field concurrency? integer NATS only: requests under way for each pattern or subject. Default 256.
 
 ---Carry messages between a broker's topics and subjects.
----@param client table Of `holt.mqtt` or `holt.nats`.
+---@param client table From `holt.mqtt` or `holt.nats`.
 ---@param options holt.BridgeOptions
 ---@return holt.Bridge|nil bridge
 ---@return holt.Error? err permission, wrong_authority, wrong_name, remote_error, closed
@@ -122,6 +122,6 @@ function Bridge:status() end
 ---@param why any
 function Bridge:drop(code, what, name, why) end
 
----Import and export no more; the client stays open. False if it was already closed.
+---Stop importing and exporting; the client stays open. False if already closed.
 ---@return boolean
 function Bridge:close() end

@@ -14,12 +14,12 @@ local holt = {}
 ---@field tls? boolean|{ authority?: string, keys?: string, name?: string, verify?: boolean } Default: as the URL and the server ask.
 ---@field timeout? number Seconds for a login, a request, a flush, or room in the buffer. Default 5.
 ---@field keepalive? number Seconds of silence until it asks the server; after twice as many it reconnects. Default 10.
----@field buffer_bytes? integer Of messages that wait to be sent. Default 8 MiB.
+---@field buffer_bytes? integer Bytes of messages that wait to be sent. Default 8 MiB.
 ---@field inbox? string The first words of the subjects of replies. Default "_INBOX".
 ---@field echo? boolean `false`: its subscriptions do not get its own messages. Default true.
 ---@field name? string For metrics and the server's list of connections. Default: the first server's address.
 
----Create a client; it connects on first use.
+---Create a client, which connects on first use.
 ---@param url? string|holt.NatsOptions
 ---@param options? holt.NatsOptions
 ---@return holt.Nats
@@ -38,7 +38,7 @@ function holt.nats(url, options) end
 ---@class holt.NatsSubscribeOptions
 ---@field queue? string A queue group: each message goes to one of its subscribers.
 ---@field concurrency? integer Handlers that run at once. Default 1, which keeps the order.
----@field buffer_bytes? integer Of messages that wait for the handler; further ones are dropped. Default 16 MiB.
+---@field buffer_bytes? integer Bytes of messages that wait for the handler; further messages are dropped. Default 16 MiB.
 
 ---@class holt.NatsFeedOptions
 ---@field stream string The name of a stream that exists.
@@ -62,7 +62,8 @@ function holt.nats(url, options) end
 ---@field events holt.Emitter `connected`, `disconnected` (err, messages in doubt) and `error` (err).
 local Nats = {}
 
----Put a message into the client's buffer. It waits only for room there, or with `confirm`; that may also return why it cannot connect.
+---Put a message into the client's buffer. It waits only for room in the buffer, or for the server with `confirm`. With `confirm` it may
+---also return a connection error.
 ---@param subject string
 ---@param payload string
 ---@param options? holt.NatsPublishOptions
@@ -75,7 +76,7 @@ function Nats:publish(subject, payload, options) end
 ---@param payload? string
 ---@param options? holt.NatsRequestOptions
 ---@return string|nil payload
----@return holt.NatsMessage|holt.Error reply Or the error: no_responder, remote_error, unknown, too_large, closed, or why it cannot connect
+---@return holt.NatsMessage|holt.Error reply Or the error: no_responder, remote_error, unknown, too_large, closed, or a connection error
 function Nats:request(subject, payload, options) end
 
 ---Run `f` for each message whose subject the pattern covers. It returns at once; after `flush` the server knows the subscription.
@@ -86,7 +87,7 @@ function Nats:request(subject, payload, options) end
 ---@return holt.Error? err closed, limit
 function Nats:subscribe(pattern, f, options) end
 
----Wait until the server has received all messages and subscriptions of this client. The error may also be why it cannot connect.
+---Wait until the server has received all messages and subscriptions of this client. It may also return a connection error.
 ---`unknown` means that a connection broke with messages since the last flush.
 ---@param timeout? number Seconds. Default: that of the client.
 ---@return true|nil ok
@@ -109,7 +110,7 @@ function Nats:broker() end
 ---@return holt.NatsStatus
 function Nats:status() end
 
----End its subscriptions and feeds, send what waits within `timeout`, and close. False if it was already closed.
+---End its subscriptions and feeds, send what waits within `timeout`, and close. False if already closed.
 ---`unknown` means that the server has not confirmed all messages.
 ---@return boolean|nil ok
 ---@return holt.Error? err unknown
@@ -119,7 +120,7 @@ function Nats:close() end
 ---@class holt.NatsMessage
 ---@field subject string
 ---@field payload string
----@field reply? string Of a request: the subject for its reply.
+---@field reply? string The subject for a request's reply.
 ---@field headers? table<string, string|string[]> A header that is repeated has a list.
 local NatsMessage = {}
 
@@ -136,7 +137,7 @@ function NatsMessage:respond(payload, options) end
 ---@field dropped integer Messages that its handler has missed because it was too slow.
 local NatsSubscription = {}
 
----Run the handler for no further message. False if it was already closed.
+---Run the handler for no further message. False if already closed.
 ---@return boolean
 function NatsSubscription:close() end
 
@@ -148,6 +149,6 @@ local NatsFeed = {}
 ---@return { position: integer, behind?: integer, problem?: holt.Error, closed: boolean }
 function NatsFeed:status() end
 
----Feed no more; the cursor stays. False if it was already closed.
+---Stop feeding; the cursor stays. False if already closed.
 ---@return boolean
 function NatsFeed:close() end

@@ -85,7 +85,7 @@ local Connection = {}
 ---@return holt.Error? err end_of_stream, timeout, connection_reset, closed
 function Connection:read(most, timeout) end
 
----Wait for so many bytes.
+---Wait for `count` bytes.
 ---@param count integer
 ---@param timeout? number
 ---@return string|nil bytes

@@ -5,10 +5,11 @@
 ---What `holt.node` takes. A flag of `holt run` wins over an environment variable, that over a topology file, and that over the script.
 ---Times are seconds.
 ---@class holt.NodeOptions
----@field name? string The name that others know the node by. Default: a random one. With `keys`, "#" draws an instance's name.
+---The name that others know the node by. Default: a random one. With `keys`, "#" makes a random instance of the certificate's name.
+---@field name? string
 ---@field listen? string|string[] Accept links at these addresses: "127.0.0.1:7001", ":7001", "[::1]:7001"; port 0 takes a free one.
 ---@field connect? string|string[] Link to the nodes at these addresses, and again after each loss.
----Where other nodes reach this one, if that is not where it listens: behind a router, in a container. Shown in its status.
+---The address at which other nodes reach this node, for example behind a router.
 ---@field advertise? string|string[] Default: where it listens; for all interfaces (0.0.0.0) the local address of a link.
 ---@field channel? string Only nodes of the same channel link with each other. Default "holt".
 ---@field insecure? boolean Listen outside this machine without encryption.
@@ -16,31 +17,30 @@
 ---@field accept_plain? boolean With `keys`: also link without TLS to nodes that have no keys, while nodes change over.
 ---How bytes travel. With "unix" addresses are paths of sockets; "memory" joins nodes of one process; a table is a transport of your own.
 ---@field transport? "tcp"|"tls"|"unix"|"memory"|holt.Transport Default "tcp", with `keys` "tls".
----@field timeout? number Give a link up after this silence. Default 60.
----@field ack_interval? number Acknowledge what came at least this often. Default 1.
----@field buffer_timeout? number Drop events that a peer has not acknowledged for so long. Default 900.
+---@field timeout? number Close a link after this much silence. Default 60.
+---@field ack_interval? number Acknowledge received events at least this often. Default 1.
+---@field buffer_timeout? number Drop events that a peer has not acknowledged for this long. Default 900.
 ---@field buffer_max? integer Events kept for a peer that is away. Default 1000.
 ---@field buffer_bytes? integer Bytes of these events. Default 16 MiB.
 ---@field overflow? "drop_oldest"|"wait"|"error" What `emit` does if that buffer is full. Default "drop_oldest".
 ---How the events of this node cross a graph with loops: by one way to each listener, or by every way, so that a dead link delays nothing.
 ---@field routing? "tree"|"flood" Default "tree".
----@field max_peers? integer Links that are up; a further node that dials is refused. Default 1000.
----Nodes that dialled this one and are away, for which events are kept. Beyond that, the node that has been away longest is forgotten, and
----`dropped` reports its events.
+---@field max_peers? integer Links that are up, without clients. Default 1000.
+---Absent peers that dialled this node, for which events are kept.
 ---@field max_away? integer Default 1000.
----Clients that are linked to this member; a further one is refused, and dials another member. They do not count as peers.
+---Clients that are linked to this member.
 ---@field max_clients? integer Default 10000.
----@field max_calls? integer Calls of this node that wait for their answer; a further one fails (`limit`). Default 100000.
----Requests of other nodes that handlers work on. A further one goes to another node that serves the subject, or its caller gets `limit`.
+---@field max_calls? integer Calls that wait for an answer. Default 100000.
+---Requests whose handlers are running.
 ---@field max_requests? integer Default 100000.
 ---@field max_subscriptions? integer Handlers of events, and listeners and watches of shared objects. Default 100000.
----@field max_services? integer Subjects that `node:serve` answers; at most 4096. Default 4096.
----Tasks and timers of the process that have not ended; beyond that `holt.go` and its like raise `limit`. Also handlers of events that have
----not ended; beyond that further events wait. Of several nodes in one process the smallest value counts.
+---@field max_services? integer Subjects that the node serves. Default 4096.
+---Running tasks and timers of the process; separately, running handlers of events. Of several nodes in one process the smallest value
+---counts.
 ---@field max_tasks? integer Default 250000.
----Shared objects of the cluster: if it has so many, this node makes no further one (`limit`). Give all members the same value.
+---Shared objects of the cluster, with held locks. Give all members the same value.
 ---@field max_objects? integer Default 1000000.
----Open connections that other nodes began, with or without a finished handshake. Further ones are closed at once.
+---Open incoming connections, with unfinished handshakes.
 ---@field max_connections? integer Default: `max_peers`, `max_handshakes` and, at a member, `max_clients` together.
 ---Open connections from one address (of IPv6: from one /64).
 ---@field max_connections_per_host? integer Default: `max_connections`.
@@ -49,25 +49,24 @@
 ---@field handshake_rate? integer New connections in a second; at a member 4000 unless set. Default 1000.
 ---@field handshake_rate_per_host? integer New connections in a second from one address; at a member 2000 unless set. Default 500.
 ---@field flood_rate? integer Frames a second that are read from a peer if they carry nothing or ignore flow control. Default 2000.
----@field handshake_timeout? number A node that dials this one has so long to finish the handshake. Default 10.
----Bytes that all links hold together. Half is for kept events: the oldest events for peers that are away go first. Half is for frames that
----have come in part, and for control messages. At least four times `frame_max`; more than the default with a larger `buffer_bytes`.
+---@field handshake_timeout? number The time that a dialling node has for the handshake; at most `timeout`. Default 10.
+---Bytes that all links hold together. At least four times `frame_max`; more than the default with a larger `buffer_bytes`.
 ---@field max_link_memory? integer Default 256 MiB.
 ---@field frame_max? integer Bytes of the largest event or message that is accepted. Default 8 MiB.
 ---@field backoff_min? number First wait before an address is dialled again; it doubles each time. Default 0.1.
 ---@field backoff_max? number Longest such wait. Default 30.
 ---How long a stop or `node:close` waits for work under way, for acknowledgements, and for peers that are being dialled or briefly away.
 ---@field drain_timeout? number Each later step of the stop still gets a second: docs/run/reload.md. Default 5.
----Warn, and tell `slow_handler`, if Lua code holds the loop this long; 0: never. Of several nodes in one process the smallest value counts.
+---Warn, and report `slow_handler`, if Lua code holds the loop this long; 0: never. Of several nodes in one process the smallest value
+---counts.
 ---@field handler_warning? number Default 0.1.
----@field request_timeout? number `node:call` and operations on shared objects wait so long by default. Default 5.
+---@field request_timeout? number The default time-out of `node:call` and of shared objects. Default 5.
 ---@field schema? holt.Schema|string For the codec "protobuf": a schema, the text of a .proto file, or its path.
 ---How values become bytes: "msgpack", "json", "raw", "protobuf", a name from `codecs`, or functions of your own.
 ---@field codec? string|holt.CustomCodec Default "msgpack".
 ---@field codecs? table<string, holt.CustomCodec> Codecs of your own, by name. Each node that hears their events needs them.
 ---@field subjects? table<string, string> Codecs of emitted events, by pattern: `{ ["sensor.>"] = "raw" }`.
----Each neighbour has to prove that it knows this text of 16 bytes or more. The same as `secret` in `cluster`. Better in a file: the flag
----`--secret-file`.
+---A text of at least 16 bytes that each neighbour must know. Prefer `--secret-file`.
 ---@field secret? string
 ---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/cluster.md.
 ---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
@@ -76,8 +75,8 @@
 ---@field api? boolean Serve the API for other languages at the address `http`, under /v1.
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field trace? boolean Keep the latest 32,768 steps of events (4 MB), for `holt why`.
----@field data? string Folder for what has to survive the process: the cluster's state, journals. Default: all is in memory.
----@field app_data? table Yours: `node.app_data`.
+---@field data? string Folder for what has to survive the process: the cluster's state, journals. Default: memory only.
+---@field app_data? table Any table of yours, available as `node.app_data`.
 
 ---A node. `holt.node` makes it.
 ---@class holt.Node
@@ -85,64 +84,61 @@
 ---@field id string Random, and new for each node that is made.
 ---@field boot string New at each start.
 ---@field app_data? table The option `app_data`.
----@field events holt.NodeEvents What the runtime tells about this node.
+---@field events holt.NodeEvents Events about this node.
 local Node = {}
 
----Wait for a round trip through the graph. Afterwards this node hears all that its subscriptions cover from every node that it is connected
----with, and its own events reach the subscriptions that those nodes made before. It does not wait for events under way.
+---Wait until this node and all connected nodes know each other's subscriptions. It does not wait for events under way.
 ---@param timeout? number Seconds. Default `request_timeout`.
 ---@return true|nil ok
 ---@return holt.Error? err timeout, closed
 function Node:flush(timeout) end
 
 ---Send an event to all other nodes that listen to its subject. The node's own handlers do not run.
----Waits while a peer that is linked takes no more; if a peer
----(`err.node`) takes nothing for a second, the error is `stalled`, and all others got the event.
+---Waits while a linked peer is busy. If a peer (`err.node`) takes nothing for a second, the error is `stalled`, and the other peers got the
+---event.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
 ---@return true|nil ok
 ---@return holt.Error? err codec, too_large, buffer_full, stalled, closed
 function Node:emit(subject, ...) end
 
----Run `f(...)` for each event of another node whose subject the pattern covers. It handles one event of each origin at a time, in order;
----while it waits, the next event of that origin waits too. `holt.event()` tells where the event came from.
----Of the nodes whose handlers have the same `group`, one handles each event.
+---Run `f(...)` for each event of another node whose subject the pattern covers. Events of one origin are handled one at a time, in order,
+---unless `concurrency` (default 1) allows more. Of the nodes whose handlers have the same `group`, one handles each event.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
 ---@param f function
----@param options? { concurrency?: integer, group?: string } Handle so many events of one origin at once (default 1); the group.
+---@param options? { concurrency?: integer, group?: string }
 ---@return holt.Node|nil self
 ---@return holt.Error? err limit, closed
 function Node:on(pattern, f, options) end
 
----As `on`, for the next event only.
+---Like `on`, for the next event only.
 ---@param pattern string
 ---@param f function
 ---@return holt.Node|nil self
 ---@return holt.Error? err limit, closed
 function Node:once(pattern, f) end
 
----Take a handler away; without `f` all handlers of that pattern.
+---Remove a handler; without `f`, all handlers of that pattern.
 ---@param pattern string
 ---@param f? function
 ---@return boolean found
 function Node:off(pattern, f) end
 
----Answer requests for a subject. What `f(request)` returns is the answer, also nil. If it raises, the caller gets `remote_error`, and this
----node an `error` event. It may wait. `holt.event()` tells who asks. Several nodes can serve one subject.
+---Answer requests for a subject. The result of `f(request)` is the answer, also nil. If `f` raises an error, the caller gets
+---`remote_error`, and this node an `error` event. Several nodes can serve one subject.
 ---@param subject string Without wildcards.
 ---@param f fun(request: any): ...
----@param options? { concurrency?: integer } Handle so many requests at once; the others wait. Default: no limit.
+---@param options? { concurrency?: integer } By default any number of requests run at once.
 ---@return holt.Service|nil service
 ---@return holt.Error? err exists, limit, closed
 function Node:serve(subject, f, options) end
 
----Ask the nearest node that serves the subject, and wait for what its handler returns. This node comes first, equally near ones take turns.
----Another node is asked only if the request certainly did not reach the first. If there is no way to such a node yet, as right after
----`connect`, the call waits for the first connection attempts, and half a second to learn what a new link reaches. After an error
----`err.may_have_run` tells whether the handler has run or can still run, and `err.node` who was asked.
+---Ask the nearest node that serves the subject, and wait for what its handler returns. This node comes first; equally near nodes take
+---turns. A second node is asked only if the request certainly did not reach the first. After an error, `err.node` names the node that was
+---asked, and `err.may_have_run` says whether its handler has run or still can.
 ---@param subject string
 ---@param request? any One value; put several into a table.
----@param options? { timeout?: number } Seconds. Default: the option `request_timeout` of the node.
+---@param options? { timeout?: number } Default: the node's `request_timeout`.
 ---@return any ... What the handler returned.
 ---@return holt.Error? err no_responder, timeout, unreachable, remote_error, too_large, buffer_full, limit, codec, closed
 function Node:call(subject, request, options) end
@@ -155,7 +151,7 @@ function Node:listen(address) end
 
 ---Link to the node at this address, and again after each loss. The same address gives the same peer.
 ---@param address string
----@param options? { attempts?: integer } Close the peer after so many failed attempts in a row. Default: never.
+---@param options? { attempts?: integer } Give up after this many failures in a row. Default: never.
 ---@return holt.Peer|nil peer
 ---@return holt.Error? err bad_address, closed
 function Node:connect(address, options) end
@@ -165,16 +161,13 @@ function Node:connect(address, options) end
 ---@return holt.Error? err closed
 function Node:disconnect() end
 
----Close the node. It takes nothing new, lets its handlers and jobs end, gives back its locks and jobs, and waits
----until peers have acknowledged all events; also peers that are being dialled, or were lost a moment ago. When `drain_timeout` is over,
----each remaining step still gets a second. A second call closes at once.
----With `unreachable` the node is closed, and `err.undelivered` events were not acknowledged, counted for each peer; `dropped` reports
----them too.
+---Close the node in the steps of a stop: docs/run/reload.md. A second call closes at once. After `unreachable` the node is closed, and
+---`err.undelivered` counts the unacknowledged events for each peer.
 ---@return true|nil ok
 ---@return holt.Error? err unreachable
 function Node:close() end
 
----Open a journal: durable, signed events that every holder ends up with. The same name gives the same journal.
+---Open a journal. The same name gives the same journal.
 ---@param name string
 ---@param options? holt.JournalOptions
 ---@return holt.Log|nil log
@@ -210,38 +203,38 @@ function Node:settings() end
 ---| "listening" # (address) The node accepts links at this address.
 ---| "peer_connected" # (peer) A link is up.
 ---| "peer_disconnected" # (peer, err) A link is down. An address that this node dials is dialled again.
----| "gap" # (origin, missed) So many events of the node `origin` never came.
----| "dropped" # (peer, count, err) So many events were given up. `peer` is nil if there was no peer to send them to (`no_peer`).
+---| "gap" # (origin, missed) Events of the node `origin` never arrived.
+---| "dropped" # (peer, count, err) Events were given up. `peer` is nil if there was no peer to send them to (`no_peer`).
 ---| "error" # (err) A handler or task raised an error, or another node was refused. If nothing listens, it is logged.
 ---| "slow_handler" # (where, seconds) Lua code held the loop longer than `handler_warning`.
 ---| "closed" # () The node is closed.
----| "joined" # () Cluster: this node is a member.
----| "left" # () Cluster: this node has left by `node:leave`.
----| "rejoining" # () Cluster: this node was removed, and joins again.
----| "follower" # () Cluster: this node follows a leader.
----| "candidate" # () Cluster: this node stands for election.
----| "leader" # () Cluster: this node leads.
----| "state_changed" # (new, old) Cluster: the role of this node, as `node:role` returns it.
----| "leader_changed" # (new, old) Cluster: names of the leader, nil while none is known.
----| "member_joined" # (name, id) Cluster: a node has become a member.
----| "member_left" # (name, id) Cluster: a node is no member any more.
----| "no_heartbeat_from" # (name) Cluster, at the leader: a member is silent. It stays a member.
----| "unsynced_member" # (name) Cluster, at the leader: a member lags behind. It stays a member.
----| "commit" # (index) Cluster: entries of the log up to this index are committed.
----| "heartbeat" # () Cluster: once every `heartbeat` seconds, for programs that need a beat.
----| "term" # (number) Cluster: a new term has begun.
----| "quorum_lost" # () Cluster: no majority is in touch, and writes fail.
----| "quorum_regained" # () Cluster: a majority is in touch again.
----| "snapshot" # (index) Cluster: the log up to this index was replaced by a snapshot.
----| "conf_changed" # () Cluster: the members or their votes have changed.
----| "disk_error" # (err) Cluster: the data folder cannot be written, or is damaged.
----| "changes_missed" # (object, missed) Cluster: listeners of a shared object were too slow, and missed changes.
+---| "joined" # () This node is a member.
+---| "left" # () This node has left by `node:leave`.
+---| "rejoining" # () This node was removed, and joins again.
+---| "follower" # () This node follows a leader.
+---| "candidate" # () This node stands for election.
+---| "leader" # () This node leads.
+---| "state_changed" # (new, old) The result of `node:role` has changed.
+---| "leader_changed" # (new, old) The leader's name; nil while none is known.
+---| "member_joined" # (name, id) A node has become a member.
+---| "member_left" # (name, id) A member has left.
+---| "no_heartbeat_from" # (name) At the leader: a member is silent. It stays a member.
+---| "unsynced_member" # (name) At the leader: a member lags behind. It stays a member.
+---| "commit" # (index) Entries of the log up to this index are committed.
+---| "heartbeat" # () Once every `cluster.heartbeat` seconds.
+---| "term" # (number) A new term has begun.
+---| "quorum_lost" # () No majority is in touch, and writes fail.
+---| "quorum_regained" # () A majority is in touch again.
+---| "snapshot" # (index) The log up to this index was replaced by a snapshot.
+---| "conf_changed" # () The members or their votes have changed.
+---| "disk_error" # (err) The data folder cannot be written, or is damaged.
+---| "changes_missed" # (object, missed) Listeners of a shared object were too slow, and missed changes.
 
----What `node.events` is.
+---`node.events`. The events from `joined` on occur only in a cluster.
 ---@class holt.NodeEvents: holt.Emitter
 local NodeEvents = {}
 
----Run `f` at each event of this name.
+---Run `f` at each such event.
 ---@param name holt.NodeEvent
 ---@param f function
 ---@return self
@@ -253,7 +246,7 @@ function NodeEvents:on(name, f) end
 ---@field subject string
 local Service = {}
 
----Take no further request; those that have come are still answered. False if it was already closed.
+---Take no further requests, and answer the received requests. False if already closed.
 ---@return boolean
 function Service:close() end
 
@@ -276,29 +269,29 @@ local Peer = {}
 ---| "disconnect" # (err) The connection is closed.
 ---| "backoff" # (attempt, delay, err) Dialling failed; the next attempt begins in `delay` seconds.
 ---| "reconnect" # (attempt, delay) The next attempt begins.
----| "gap" # (missed) So many events of this node never came.
----| "dropped" # (count, err) So many events for this node were given up.
+---| "gap" # (missed) Events of this peer never arrived.
+---| "dropped" # (count, err) Events for this peer were given up.
 ---| "close" # () The peer is closed, and dialled no more.
 
----Run `f` at each event of this name.
+---Run `f` at each such event.
 ---@param name holt.PeerEvent
 ---@param f function
 ---@return holt.Peer self
 function Peer:on(name, f) end
 
----As `on`, for the next event of this name only.
+---Like `on`, for the next event only.
 ---@param name holt.PeerEvent
 ---@param f function
 ---@return holt.Peer self
 function Peer:once(name, f) end
 
----Take a handler away; without `f` all handlers of this name.
+---Remove a handler; without `f`, all handlers of this name.
 ---@param name holt.PeerEvent
 ---@param f? function
 ---@return boolean found
 function Peer:off(name, f) end
 
----Close the link, dial no more, and drop the events that were kept for it. False if it was already closed.
+---Close the link, stop dialling, and drop the peer's kept events. False if already closed.
 ---@return boolean
 function Peer:close() end
 
@@ -312,19 +305,19 @@ function Peer:status() end
 ---@class holt.Emitter
 local Emitter = {}
 
----Run `f` at each event of this name.
+---Run `f` at each such event.
 ---@param name string
 ---@param f function
 ---@return self
 function Emitter:on(name, f) end
 
----As `on`, for the next event of this name only.
+---Like `on`, for the next event only.
 ---@param name string
 ---@param f function
 ---@return self
 function Emitter:once(name, f) end
 
----Take a handler away; without `f` all handlers of this name.
+---Remove a handler; without `f`, all handlers of this name.
 ---@param name string
 ---@param f? function
 ---@return boolean found
@@ -360,9 +353,9 @@ function Emitter:fire_bounded(bytes, name, ...) end
 function Emitter:miss(missed) end
 
 ---A way to reach other nodes, written in Lua, for the option `transport`: docs/use/transports.md. All its functions but `listen` may wait.
----What they raise, or return behind nil, becomes the error of the connection. `insecure` is not needed: whom it lets in is its own affair.
+---An error that they raise or return ends the connection. The transport decides who may connect, so it needs no `insecure`.
 ---@class holt.Transport
----Call `on_stream` with each stream that comes in. Returns a table with `close()`, and with `address` if `listening` is to tell one.
+---Call `on_stream` with each stream that comes in. Returns a table with `close()`, and optionally the `address` for the event `listening`.
 ---@field listen fun(address: string, on_stream: fun(stream: holt.TransportStream)): { close: function, address?: string }|nil, any
 ---@field connect fun(address: string): holt.TransportStream|nil, any Open a stream to another node.
 

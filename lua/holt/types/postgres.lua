@@ -17,7 +17,7 @@ local holt = {}
 ---@field max_bytes? integer The most memory for the rows of one result. Default 64 MiB.
 ---@field prepare? boolean `false`: frequent statements are not prepared. Default true.
 
----Create a client; it connects on first use.
+---Create a client, which connects on first use.
 ---@param url? string|holt.PostgresOptions
 ---@param options? holt.PostgresOptions
 ---@return holt.Postgres
@@ -38,8 +38,8 @@ function holt.postgres(url, options) end
 
 ---@class holt.PostgresStatus
 ---@field connections integer The open connections of the pool.
----@field idle integer Those that no task uses.
----@field waiting integer Calls that wait for one.
+---@field idle integer Connections that no task uses.
+---@field waiting integer Calls that wait for a connection.
 ---@field listeners integer Each has a further connection.
 ---@field closed boolean After `close`.
 ---@field error? holt.Error Why the last attempt to connect failed.
@@ -82,7 +82,7 @@ function Postgres:listen(channels, f, options) end
 ---@return holt.PostgresStatus
 function Postgres:status() end
 
----Close the client and its listeners, and cancel its statements. False if it was already closed.
+---Close the client and its listeners, and cancel its statements. False if already closed.
 ---@return boolean
 function Postgres:close() end
 
@@ -114,6 +114,6 @@ function PostgresTransaction:rows(sql, ...) end
 ---@class holt.PostgresListener
 local PostgresListener = {}
 
----Stop listening. False if it was already closed.
+---Stop listening. False if already closed.
 ---@return boolean
 function PostgresListener:close() end

@@ -17,9 +17,9 @@ local Node = {}
 ---@field tls? boolean|{ authority?: string, keys?: string, name?: string, verify?: boolean } Default: only with `rediss://`.
 ---@field timeout? number Seconds until a command that is not answered fails. Default 5.
 ---@field name? string Its label in metrics. Default: the address.
----@field prefix? string Of the keys of remote maps. Default "holt:".
+---@field prefix? string The prefix of the Redis keys of remote maps. Default "holt:".
 
----Create a client; it connects on first use.
+---Create a client, which connects on first use.
 ---@param url? string|holt.RedisOptions A URL, or only the options.
 ---@param options? holt.RedisOptions
 ---@return holt.Redis
@@ -55,7 +55,7 @@ function Redis:send(commands, database) end
 ---@return holt.RedisStatus
 function Redis:status() end
 
----Close the client. False if it was already closed.
+---Close the client. False if already closed.
 ---@return boolean
 function Redis:close() end
 
@@ -67,18 +67,18 @@ function Redis:close() end
 ---@field clear fun()
 ---@field size fun(): integer
 ---@field keys fun(): any[]
----@field atomic? fun(change: fun(kept: string|nil): string) Keep a text with the entries, and change both at one moment.
+---@field atomic? fun(change: fun(kept: string|nil): string) Store a text beside the entries, and change both atomically.
 
 ---@class holt.RemoteMapOptions
 ---@field store? holt.Redis|holt.Postgres|holt.StoreFunctions Where the entries live. Every member that can lead needs it.
----@field codec? string|table As of a map.
----@field key_codec? string|table As of a map.
----@field value_codec? string|table As of a map.
----@field equal? fun(a: any, b: any): boolean For conditions, as of `update_if`.
----@field no_events? boolean Tell no events, which saves reads of the store.
----@field request_timeout? number Seconds that an operation waits. Default: the option of the node.
----@field max_batch_bytes? integer As of a map.
----@field events_max? integer As of a map.
+---@field codec? string|table As for a map.
+---@field key_codec? string|table As for a map.
+---@field value_codec? string|table As for a map.
+---@field equal? fun(a: any, b: any): boolean As for a map.
+---@field no_events? boolean Report no events, which saves reads of the store.
+---@field request_timeout? number Default: the node's.
+---@field max_batch_bytes? integer As for a map.
+---@field events_max? integer As for a map.
 
 ---Open a map whose entries live in a store outside of the cluster.
 ---@param name string
@@ -87,7 +87,7 @@ function Redis:close() end
 function Node:remote_map(name, options) end
 
 ---A map whose entries live in a store outside of the cluster. It lacks `entry`, `page`, `touch`, `ttl_of`, `watch`, `export` and
----`import`, and tells no `expire`.
+---`import`, and has no event `expire`.
 ---@class holt.RemoteMap: holt.Map
 local RemoteMap = {}
 

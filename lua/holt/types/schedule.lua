@@ -11,11 +11,11 @@ local Node = {}
 ---@field leader? boolean Only the leader runs it. Default: the first member that claims the due time.
 ---@field zone? string The time zone of the text: a name such as "Europe/Berlin", "local", or "utc", the default.
 ---@field missed? "skip"|"once"|"all" What to do about due times at which no member ran. Default "skip".
----@field limit? integer With `missed = "all"`: run it for so many of them at most, the newest. Default 100.
----@field retry? boolean|number Run it again if it raised an error, or if its node has been dead for so many seconds. true: 30.
+---@field limit? integer With `missed = "all"`: how many of the newest missed times are run. Default 100.
+---@field retry? boolean|number Repeat a run that raised an error, or whose node has been dead for this many seconds; true means 30.
 
 ---Run `f(due)` once for each due time in the whole cluster: `node:every("0 3 * * *", { id = "nightly" }, f)`.
----@param text string|nil Five fields as of cron, or "@daily" and its like; nil with the option `interval`.
+---@param text string|nil Five cron fields, or a word such as "@daily"; nil with the option `interval`.
 ---@param options? holt.ScheduleOptions
 ---@param f fun(due: integer) `due` in seconds since 1970.
 ---@return holt.Schedule|nil schedule
@@ -33,6 +33,6 @@ local Schedule = {}
 ---@return integer
 function Schedule:next() end
 
----Run it at this node no more; a run under way continues to its end. False if it was already closed.
+---Stop the schedule at this node. A run under way continues. False if already closed.
 ---@return boolean
 function Schedule:close() end

@@ -6,7 +6,7 @@
 ---@class holt.SimOptions
 ---@field script? string Path of the Lua file that the nodes run.
 ---@field nodes? integer|table A count up to 100 (n1, n2, …) or names, all linked; or nodes as in a topology file. Default 3.
----@field clients? integer So many clients besides (c1, c2, …), up to 100. They run `script` too.
+---@field clients? integer The number of additional clients (c1, c2, …), up to 100. They run `script` too.
 ---@field topology? string Path of a topology file, in place of `script` and `nodes`.
 ---@field args? string[] Arguments of the script.
 ---@field env? table<string, string> All that `os.getenv` finds.
@@ -27,19 +27,19 @@
 
 ---What `test.sim.run(options, f)` returns, and `holt sim --json` prints.
 ---@class holt.SimReport
----@field seeds integer That were run, the failed one included.
----@field simulated number Seconds in all of them.
+---@field seeds integer The seeds that were run, including a failed seed.
+---@field simulated number Simulated seconds of all seeds.
 ---@field took number Real seconds, with repeated and shrunk runs.
 ---@field events integer Timers, messages and writes to disks.
 ---@field errors integer Errors of scripts that failed no run.
 ---@field hash string Over all runs.
 ---@field faults table<string, integer> How many were drawn of each kind.
 ---@field marks table<string, { count: integer, seeds: integer }> How often each was met, and in how many seeds.
----@field failure? { seed?: integer, message: string, faults?: integer, story?: string[], text: string } The first one, shrunk.
+---@field failure? { seed?: integer, message: string, faults?: integer, story?: string[], text: string } The first failure, shrunk.
 
 ---The `s` of a scenario. A node is given by its name, or by its place in `nodes`. Times are seconds.
 ---@class holt.Scenario
----@field seed integer Of this run.
+---@field seed integer The seed of this run.
 ---@field nodes string[] Names.
 local Scenario = {}
 
@@ -124,7 +124,7 @@ function Scenario:always(name, predicate) end
 ---@param within? number Default 120.
 function Scenario:eventually(name, predicate, within) end
 
----The same, but waits, and returns what the predicate gave.
+---Like `eventually`, but waits, and returns the predicate's result.
 ---@param name string
 ---@param predicate fun(): any, string?
 ---@param within? number Default 120.
@@ -168,7 +168,7 @@ function Scenario:cut(a, b) end
 ---@param b? string|string[] Default all others.
 function Scenario:heal(a, b) end
 
----Make bytes take so much longer, each way; 0 ends that.
+---Delay all bytes, each way; 0 ends the delay.
 ---@param seconds number
 ---@param a? string|string[] Default all.
 ---@param b? string|string[] Default all others.
@@ -185,7 +185,7 @@ function Scenario:throttle(rate, a, b) end
 ---@param nodes? string|string[] Each has an uplink of its own. Default all.
 function Scenario:throttle_uplink(rate, nodes) end
 
----The bytes that these nodes have sent to those since the start, in this direction only.
+---The bytes that `from` has sent to `to` since the start.
 ---@param from? string|string[] Default all.
 ---@param to? string|string[] Default all others.
 ---@return integer
@@ -248,14 +248,14 @@ function Scenario:remove(node) end
 ---@field count integer Calls so far.
 local History = {}
 
----Judge them now.
+---Check the calls so far.
 ---@return true|nil ok
 ---@return string? why
 function History:check() end
 
 ---A message that a node has published to the stand-in for a broker.
 ---@class holt.StandInMessage
----@field topic string Or the subject.
+---@field topic string The topic or subject.
 ---@field payload string
 ---@field node? string Its sender; a reply to `request` has none.
 ---@field qos? integer MQTT.
@@ -267,7 +267,7 @@ function History:check() end
 ---@class holt.StandIn
 ---@field name string As it was given.
 ---@field count integer Requests that it has carried out.
----@field messages? holt.StandInMessage[] Of a broker, the oldest first.
+---@field messages? holt.StandInMessage[] The messages that a broker has received, the oldest first.
 local StandIn = {}
 
 ---Reset the connection at the next request: before the server acts, or after it.
@@ -281,14 +281,14 @@ function StandIn:stop() end
 ---Take connections again.
 function StandIn:start() end
 
----Of a broker: publish as another client does.
+---Publish at a broker, as another client would.
 ---@param topic string
 ---@param payload string|number|table A table becomes JSON.
 ---@param options? { qos?: integer, retain?: boolean, headers?: table } Default QoS 1.
 ---@return boolean has_subscribers
 function StandIn:publish(topic, payload, options) end
 
----Of NATS: send a request, and wait for the reply.
+---Send a NATS request, and wait for the reply.
 ---@param subject string
 ---@param payload string|number|table
 ---@param options? { timeout?: number, headers?: table } Default 5 s.
@@ -296,7 +296,7 @@ function StandIn:publish(topic, payload, options) end
 ---@return holt.Error? err no_responder, timeout
 function StandIn:request(subject, payload, options) end
 
----Of PostgreSQL: notify the connections that listen.
+---Notify the PostgreSQL connections that listen.
 ---@param channel string
 ---@param payload? string
 function StandIn:notify(channel, payload) end

@@ -12,7 +12,7 @@ local process = {}
 ---@class holt.RunOptions
 ---@field input? string Its standard input. Default: empty.
 ---@field timeout? number Seconds until it and its descendants are killed. Default: no limit.
----@field max_bytes? integer Of each output; beyond that it is killed. Default 64 MiB.
+---@field max_bytes? integer The most bytes of each output; beyond that the program is killed. Default 64 MiB.
 ---@field env? table<string, string|false> Variables to add; false removes one.
 ---@field directory? string Where it runs.
 
@@ -193,7 +193,7 @@ function File:read_line() end
 ---@return fun(): string|nil
 function File:lines() end
 
----Read on from this many bytes after the start.
+---Continue reading at this offset.
 ---@param offset integer
 function File:seek(offset) end
 

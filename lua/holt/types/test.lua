@@ -95,18 +95,16 @@ function test.stop_all() end
 ---@overload fun(check: function, timeout?: number, describe?: fun(): string): any
 function test.wait_until(what, check, timeout) end
 
----Options of `test.run`.
 ---@class holt.TestRunOptions
 ---@field name? string Default: n1, n2 and so on.
 ---@field connect? holt.TestNode|holt.TestNode[]|string|string[] Nodes or addresses that it dials.
 ---@field listen? boolean `false`: the script says where the node listens. The spec cannot cut its links then. Default true.
----@field client? boolean It is a client of the cluster whose members `connect` names, whatever its script says.
+---@field client? boolean Make the node a client of the members in `connect`.
 ---@field args? string[] Arguments of the script.
 ---@field env? table<string, string> Environment variables.
 ---@field input? boolean Whether the spec writes to its standard input.
 ---@field options? holt.NodeOptions Plain values, which win over those of the script. Write tables such as `cluster` into the script.
 
----Options of `test.start`.
 ---@class holt.TestStartOptions
 ---@field name string
 ---@field script? string The text of its script. Default: a script that only makes the global `node`.
@@ -115,7 +113,7 @@ function test.wait_until(what, check, timeout) end
 ---@field connect? (holt.TestNode|string)[] Nodes or addresses that it dials.
 ---@field flags? string[] More flags of `holt run`.
 ---@field args? string[] Arguments of the script.
----@field env? table<string, string|false> Environment variables; `false` removes one.
+---@field env? table<string, string|false> Environment variables; `false` removes an option.
 ---@field input? boolean Whether the spec writes to its standard input.
 ---@field prefix? string[] Words in front of the command, such as `{ "nice" }`.
 ---@field control? string Another name for its control socket, for two nodes of one name.
@@ -123,7 +121,7 @@ function test.wait_until(what, check, timeout) end
 ---A program with its arguments: `{ "redis-server", "--port", port }`.
 ---@class holt.TestCommand
 ---@field [integer] string|number The program and its arguments.
----@field env? table<string, string|false> Environment variables; `false` removes one.
+---@field env? table<string, string|false> Environment variables; `false` removes an option.
 ---@field directory? string Where it runs.
 ---@field input? boolean Whether the spec writes to its standard input.
 ---@field terminal? boolean Whether it runs on a terminal of its own. `write` types, and all output is in "stdout". Needs script(1).
@@ -253,7 +251,7 @@ function Node:throttle(rate, other) end
 ---@param timeout? number Seconds. Default 10.
 function Node:settle(timeout) end
 
----Several nodes, by name and in order: `nodes.ada`, `nodes[1]`. Its functions do for all of them what those of a node do for one.
+---Several nodes, by name and in order: `nodes.ada`, `nodes[1]`. Each function acts on all its nodes.
 ---@class holt.TestGroup
 ---@field [integer] holt.TestNode In the order of the topology.
 ---@field [string] holt.TestNode By name.

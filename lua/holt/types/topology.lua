@@ -11,19 +11,20 @@
 ---@field args? string[] Arguments of the scripts.
 ---@field env? table<string, string> Environment variables, besides those of `holt up`.
 ---@field options? holt.NodeOptions Options of `holt.node`. In `data` and `keys`, `{name}` stands for the name of the node.
----@field restart? "always"|"on-failure"|"never" Whether `holt up` starts a node again that has ended. Default "never".
+---@field restart? "always"|"on-failure"|"never" Whether `holt up` restarts a node that has ended. Default "never".
 
 ---A node of a topology file.
 ---@class holt.TopologyNode
 ---@field name string Without spaces; each node has its own.
----@field connect? string[] The nodes that it dials: names from this file, or addresses. Default for a client: all that are no clients.
----@field client? boolean It is a client of the cluster, whatever its script says. It takes no port, and no place in a shape.
----@field count? integer So many nodes alike, up to 1000: `name` with 1, 2, 3, … behind it.
+---The nodes that it dials: names from this file, or addresses. By default a client dials all nodes that are not clients.
+---@field connect? string[]
+---@field client? boolean Make the node a client, whatever its script says. A client takes no port, and no place in a shape.
+---@field count? integer Make up to 1000 such nodes, numbered after `name`.
 ---@field listen? string|string[] Default: `host`, and the port that `base_port` gives it.
 ---@field script? string Default: the file's.
 ---@field args? string[] Default: the file's.
----@field env? table<string, string> Besides the file's; the node's value wins.
----@field options? holt.NodeOptions Besides the file's; the node's value wins.
+---@field env? table<string, string> Merged over the file's.
+---@field options? holt.NodeOptions Merged over the file's.
 ---@field restart? "always"|"on-failure"|"never" Default: the file's.
 
 ---What `require "holt.topology"` returns: functions that say who dials whom. They take names, or nodes as above.

@@ -10,9 +10,9 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "journal check",
   usage = "holt journal check NEW.proto --db FOLDER [--name NAME] [--accept]",
-  summary = "Read every entry with another schema. The first one that it would not decode, of which it would lose a field, or that it "
-    .. "would read as something else, is named; exit code 5. Nothing is changed, unless --accept is given: then a schema that reads all "
-    .. "entries becomes the journal's, also one that was refused at the opening (schema_conflict), or that reads some as something else.",
+  summary = "Read every entry with another schema, and name the first that fails to decode, loses a field or changes its meaning (exit "
+    .. "code 5). --accept stores any schema that decodes all entries, even if meanings change or the opening refused it "
+    .. "(schema_conflict).",
   examples = {
     { "holt journal check shop.v2.proto --db data", "before that schema is used" },
     { "holt journal check shop.v2.proto --db data --accept", "and from now on it is the journal's" },

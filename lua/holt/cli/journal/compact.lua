@@ -5,9 +5,8 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "journal compact",
   usage = "holt journal compact --db FOLDER [--name NAME]",
-  summary = "Give the disk back what deleted entries took: the folder's file never shrinks by itself. A new file is written beside the "
-    .. "old file, which takes room, and then replaces it; a kill at any point leaves one complete file. While a node has the "
-    .. "folder open, call log:compact() there: it goes on meanwhile.",
+  summary = "Return the space of deleted entries to the disk. This needs room for a new file beside the old file; a kill at any point "
+    .. "leaves one complete file. While a node has the folder open, call log:compact() there instead.",
   examples = {
     { "holt journal compact --db data", "says how much the disk got back" },
   },

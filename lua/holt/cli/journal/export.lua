@@ -9,8 +9,7 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "journal export",
   usage = "holt journal export --db FOLDER [options]",
-  summary = "Print every entry as a line of JSON, in the order in which they became durable here; equal entries are equal lines. "
-    .. "holt journal import reads it back.",
+  summary = "Print every entry as a line of JSON, in this holder's order, for holt journal import. Equal entries give equal lines.",
   examples = {
     { "holt journal export --db data > shop.ndjson", "everything" },
     { "holt journal export --db data --meta --only OrderPlaced", "one kind of message, with hash, author and time" },

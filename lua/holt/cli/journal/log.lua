@@ -8,8 +8,8 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "journal log",
   usage = "holt journal log --db FOLDER [--graph] [options]",
-  summary = "Print entries, the newest first. With --graph each author is a column; an arrow names the entries of others that the author "
-    .. "had seen when it wrote, where that is news.",
+  summary = "Print entries, the newest first. With --graph each author is a column, and arrows show which entries of others the author "
+    .. "had newly seen.",
   examples = {
     { "holt journal log --db data", "the newest 50" },
     { "holt journal log --graph --db data --lines 500 | less -R", "the graph of who knew what" },

@@ -7,7 +7,7 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "journal stats",
   usage = "holt journal stats --db FOLDER [--name NAME] [--json]",
-  summary = "Figures of a journal: entries, bytes, how many of these are free, and its authors with their newest entry.",
+  summary = "Print a journal's entries, used and free bytes, and each author's newest entry.",
   examples = {
     { "holt journal stats --db data", "for people" },
     { "holt journal stats --db data --json | jq .entries", "for programs" },

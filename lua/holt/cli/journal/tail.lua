@@ -13,8 +13,7 @@ local HINTS = {
 local verb = {
   name = "journal tail",
   usage = "holt journal tail [--db FOLDER] [options]",
-  summary = "Print the newest entries as lines of JSON. With --follow it goes on with those that come from the holders it is "
-    .. "linked to, until it is told to end; without --db it keeps what it gets in memory.",
+  summary = "Print the newest entries as lines of JSON. With --follow, keep printing the entries that linked holders send.",
   examples = {
     { "holt journal tail --db data", "the last ten" },
     { "holt journal tail shop.proto --follow --connect :7001", "watch what a holder has and gets" },

@@ -6,8 +6,8 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "journal verify",
   usage = "holt journal verify --db FOLDER [--name NAME]",
-  summary = "Look at every entry: its bytes, its hash, its links to what came before, the signatures that cover it. Exit code 1 when "
-    .. "one is wrong. What is wrong is told and noted, and the next run on this folder gets it from the holders that it is linked to.",
+  summary = "Check the bytes, hash, links and signatures of every entry. Exit code 1 when an entry is damaged; the next run on this "
+    .. "folder fetches it from linked holders.",
   examples = {
     { "holt journal verify --db data", "says how many entries are in order" },
     { "holt journal verify --db data && echo sound", "the exit code tells" },

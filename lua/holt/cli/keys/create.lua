@@ -5,7 +5,7 @@ local term = require("holt.cli.lib.term")
 return {
   name = "keys init",
   usage = "holt keys init [--dir DIR]",
-  summary = "Make the certificate authority of a cluster, good for ten years. One that exists is never replaced. The folder stays on one "
+  summary = "Make a cluster's certificate authority, valid for ten years; an existing authority is never replaced. Keep the folder on one "
     .. "machine: its authority.key makes certificates for any node.",
   examples = {
     { "holt keys init", "in the folder keys" },

@@ -7,8 +7,8 @@ local transfer = require("holt.cli.lib.transfer")
 return {
   name = "keys renew",
   usage = "holt keys renew NAME [options]",
-  summary = "Make a new certificate and private key, with the rules of the last one if no others are given, and replace NAME.keys. The "
-    .. "last one stays good until its end, so copying the file has time. A running node takes it without a restart.",
+  summary = "Replace NAME.keys with a new certificate and private key. The rules stay unless others are given. The old certificate stays "
+    .. "valid until it expires. A running node needs no restart.",
   examples = {
     { "holt keys renew n2", "good for another year" },
     { "holt keys renew gauge --allow \"emit readings.>\" --days 30", "with other rules, for a month" },

@@ -5,8 +5,8 @@ local term = require("holt.cli.lib.term")
 return {
   name = "keys revoke",
   usage = "holt keys revoke NAME [--dir DIR]",
-  summary = "Put all certificates of a node onto the list revoked.crl, and remove its file. A node refuses them, and ends links that use "
-    .. "them, once the list lies beside its own .keys file.",
+  summary = "Add a node's certificates to revoked.crl, and remove its file. A node refuses them once that list lies beside its own .keys "
+    .. "file.",
   examples = { { "holt keys revoke n2", "n2 was stolen, or is gone for good" } },
   flags = { folder.FLAG },
   arguments = { min = 1, max = 1, names = "NAME" },

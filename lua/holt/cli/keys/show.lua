@@ -135,8 +135,8 @@ end
 return {
   name = "keys show",
   usage = "holt keys show [NAME | FILE] [options]",
-  summary = "Print the certificates that the authority has signed, those of one node, or those in a file of PEM, whoever made it. A "
-    .. "certificate with less than 30 days left is marked \"ends soon\".",
+  summary = "Print all issued certificates, the certificates of one node, or any PEM file. A certificate with less than 30 days left is "
+    .. "marked \"ends soon\".",
   examples = {
     { "holt keys show", "one line a certificate" },
     { "holt keys show n2", "the certificates of a node, the newest first" },

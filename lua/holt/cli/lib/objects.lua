@@ -84,7 +84,7 @@ M.get = verbs.new("get", {
 })
 
 M.set = verbs.new("set", {
-  summary = "Put a value into a map or a record. The value is JSON where it can be read as such, else a text.",
+  summary = "Put a value into a map or a record. A value that is not JSON is a text.",
   examples = {
     { "holt set stock apple 10 --node n1", "a number" },
     { "holt set stock pear '{\"qty\": 3}' --node n1", "a table" },
@@ -105,7 +105,7 @@ M.set = verbs.new("set", {
 M.set.arguments.min = 2 -- `prepare` explains the third
 
 M.push = verbs.new("push", {
-  summary = "Append items to a queue, all in one step. An item is JSON where it can be read as such, else a text.",
+  summary = "Append items to a queue in one step. An item that is not JSON is a text.",
   examples = { { "holt push jobs '{\"id\": 1}' '{\"id\": 2}' --node n1", "two items" } },
   flags = { { "text", help = "items are texts, whatever they look like" } },
   prepare = function(request, values, arguments)

@@ -65,8 +65,8 @@ end
 
 ---@type holt.VerbText
 return {
-  summary = "Print the options that are stored with a queue. A flag changes its option first, for all workers, and the value none removes "
-    .. "it. A script that names the option stores its own value again when it starts or reloads.",
+  summary = "Print a queue's stored options. A flag first changes its option for all workers; the value none removes it. A script that "
+    .. "names the option stores its own value again at its next start or reload.",
   examples = {
     { "holt queue options mail --node n1", "one option a line" },
     { "holt queue options mail --rate 10 --node n1", "at most ten jobs a second from now on" },

@@ -43,8 +43,7 @@ end
 local M = {}
 
 M.list = {
-  summary = "Print the queues. ready: a worker may take it; leased: a worker has it; delayed: its time has not come; waiting: behind an "
-    .. "earlier job of its key; dead: its dead letters, which lie in another queue.",
+  summary = "Print each queue's jobs by state: ready, leased by a worker, delayed, waiting behind a job of the same key, or dead.",
   examples = {
     { "holt queue list --node n1", "one line a queue" },
     { "holt queue list mail --json --node n1 | jq .dead", "for programs: one object a queue" },
@@ -63,8 +62,8 @@ M.list = {
 }
 
 M.counts = {
-  summary = "Print how many jobs a queue has in each state, how many are failing, the age of the oldest, its workers, and the last "
-    .. "error. Finished jobs and their times count from the start of the member.",
+  summary = "Print a queue's jobs by state, its failing jobs, oldest age, workers and last error. Finished jobs and their times count "
+    .. "from the member's start.",
   examples = {
     { "holt queue counts mail --node n1", "one figure a line" },
     { "holt queue counts mail --json --node n1 | jq .oldest", "for programs; the age is in seconds" },
@@ -97,7 +96,7 @@ M.counts = {
 }
 
 M.peek = {
-  summary = "Print the ready jobs of a queue in the order in which they are taken; they stay. Exit code 1 when there is none.",
+  summary = "Print the next ready jobs of a queue without taking them. Exit code 1 when there is none.",
   examples = {
     { "holt queue peek mail --node n1", "id, attempts so far and body" },
     { "holt queue peek mail.dead --count 100 --node n1", "dead letters, each with where it came from and its last error" },
@@ -119,8 +118,7 @@ M.peek = {
 }
 
 M.jobs = {
-  summary = "Print the jobs of a queue, in the order in which they were put: id, state, attempts, body and last error. "
-    .. "Exit code 1 when there is none.",
+  summary = "Print the jobs of a queue in the order in which they were put. Exit code 1 when there is none.",
   examples = {
     { "holt queue jobs mail --state delayed --node n1", "jobs that wait for their time or their next attempt" },
     { "holt queue jobs mail --state failing --node n1", "jobs whose last attempt failed, and that get another one" },
@@ -147,8 +145,7 @@ M.jobs = {
 }
 
 M.get = {
-  summary = "Print one job, in any state. ID is the id that it was put with; a job without one has its number as its id. "
-    .. "Exit code 1 when there is none.",
+  summary = "Print one job, in any state. ID is its id, or its number if it has no id. Exit code 1 when there is none.",
   examples = {
     { "holt queue get mail m-17 --node n1", "its state, holder, body and last attempts" },
     { "holt queue get mail m-17 --json --node n1 | jq -r .state", "for programs" },
@@ -229,9 +226,8 @@ M.promote = {
 }
 
 M.retry = {
-  summary = "Put dead letters back into the queue they came from, with all their attempts before them. QUEUE is that queue, or the "
-    .. "one of the dead letters. Each of them is in exactly one queue at any time. Prints how many. With ID only that letter; "
-    .. "exit code 1 when there is none.",
+  summary = "Put dead letters back into their original queue with fresh attempts, and print how many. QUEUE is that queue or the dead "
+    .. "letter queue. ID selects one letter; exit code 1 when there is none.",
   examples = {
     { "holt queue retry mail --node n1", "all dead letters of 'mail'" },
     { "holt queue retry mail m-17 --node n1", "one of them" },
@@ -243,15 +239,14 @@ M.retry = {
 }
 
 M.purge = {
-  summary = "Throw away all jobs of a queue, also those that are leased, delayed or waiting. Prints how many there were. A worker that "
-    .. "has one is told when it is done that its lease is over.",
+  summary = "Remove all jobs of a queue in any state, and print how many. Their workers lose their leases.",
   examples = { { "holt queue purge mail.dead --node n1", "the dead letters of 'mail'" } },
 }
 
 M.options = require("holt.cli.lib.queue_options")
 
 M.pause = {
-  summary = "Let no worker of any node take a job of the queue. Jobs at work go on, new ones are accepted, `pop` still takes.",
+  summary = "Stop all workers from taking jobs of the queue. Running jobs continue, and `put` and `pop` still work.",
   examples = {
     { "holt queue pause mail --node n1", "until holt queue resume mail" },
     { "holt queue pause mail --seconds 600 --node n1", "for ten minutes; holt queue counts shows the time left" },
