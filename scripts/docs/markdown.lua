@@ -1,5 +1,4 @@
 --- Annotations as Markdown: classes, functions, options and events. Pure.
-local annotations = require("scripts.docs.annotations")
 local lists = require("holt.util.lists")
 
 local M = {}
@@ -96,19 +95,16 @@ function M.text(text)
   end))
 end
 
--- The parts of a type, between the "|" that are in no brackets.
-local function alternatives(type)
+-- The parts of a type, between the separators that are in no brackets.
+local function split(type, separator)
   local list, depth, from = {}, 0, 1
-  if type:find("^fun%(") then -- what follows it are its results
-    return { type }
-  end
   for at = 1, #type do
     local sign = type:sub(at, at)
     if sign:find("[%(%{<]") then
       depth = depth + 1
     elseif sign:find("[%)%}>]") then
       depth = depth - 1
-    elseif sign == "|" and depth == 0 then
+    elseif sign == separator and depth == 0 then
       list[#list + 1] = type:sub(from, at - 1)
       from = at + 1
     end
@@ -143,14 +139,23 @@ local function resolve(index, type)
   return table.concat(values, "|")
 end
 
----A type as code. Its fields and parameters lose their usual types.
----@param type string
----@return string
-function M.code(type)
+-- A type as code. Its fields and parameters lose their usual types.
+local function as_code(type)
   type = type:gsub("|nil$", "?"):gsub("([%w_.]+)(%??): (%l+)%f[, )\0]", function(name, optional, plain)
     return is_usual(name, plain) and name .. optional or nil
   end)
   return "`" .. type:gsub("holt%.(%u)", "%1") .. "`"
+end
+
+---The fields of a table's type, each as code.
+---@param fields string "wait?: number, worker?: string"
+---@return string
+function M.inline_fields(fields)
+  local parts = split(fields, ",")
+  for i, part in ipairs(parts) do
+    parts[i] = as_code(part:match("%S.*"))
+  end
+  return table.concat(parts, ", ")
 end
 
 ---A type, with links to classes.
@@ -162,11 +167,11 @@ function M.type(index, type, page)
   local parts, plain = {}, {}
   local function flush()
     if #plain > 0 then
-      parts[#parts + 1] = M.code(table.concat(plain, "|"))
+      parts[#parts + 1] = as_code(table.concat(plain, "|"))
       plain = {}
     end
   end
-  for _, part in ipairs(alternatives(type)) do
+  for _, part in ipairs(type:find("^fun%(") and { type } or split(type, "|")) do -- the results of a function end the type
     part = resolve(index, part)
     local name, rest = part:match("^(holt%.%u%w*)([%[%]%?]*)$")
     local inner = part:match("^%((.*holt%..*)%)%[%]$")
@@ -229,33 +234,37 @@ local function argument_sentence(index, param, page)
   local words = description and " " .. M.text(description) or ""
   local options = param.name == "options" and param.type:match("^{ (.*) }$")
   if options then
-    return ("Options: %s.%s"):format(M.code((options:gsub("%?:", ":"))), words)
+    return ("Options: %s.%s"):format(M.inline_fields((options:gsub("%?:", ":"))), words)
   elseif is_usual(param.name, param.type) or is_event_name(index, param) or place_of(index, param) then
     return description and ("`%s`:%s"):format(param.name, words)
   end
   return (description and "`%s` (%s):%s" or "`%s`: %s.%s"):format(param.name, M.type(index, param.type, page), words)
 end
 
----The sentences that hold for an argument in each function of a class that has it, if three or more have it.
+---What three or more functions of a class say about an argument, unless another function has that argument and says nothing.
 ---@param index holt.DocsIndex
 ---@param functions table[]
 ---@param page string
 ---@return string[] sentences
 function M.common_arguments(index, functions, page)
-  local names, sentences, counts, common = {}, {}, {}, {}
+  local counts, is_excluded, common = {}, { options = true }, {}
   for _, item in ipairs(functions) do
     for _, param in ipairs(item.params) do
-      local name, sentence = param.name, argument_sentence(index, param, page)
-      if not counts[name] then
-        names[#names + 1], sentences[name] = name, sentence
+      local sentence = argument_sentence(index, param, page)
+      if sentence then
+        counts[sentence] = (counts[sentence] or 0) + 1
+        common[#common + 1] = counts[sentence] == 3 and { name = param.name, sentence = sentence } or nil
+      else
+        is_excluded[param.name] = true
       end
-      counts[name], sentences[name] = (counts[name] or 0) + 1, sentences[name] == sentence and sentence
     end
   end
-  for _, name in ipairs(names) do
-    common[#common + 1] = name ~= "options" and counts[name] >= 3 and sentences[name] or nil
+  local kept = {}
+  for _, argument in ipairs(common) do
+    kept[#kept + 1] = not is_excluded[argument.name] and argument.sentence or nil
+    is_excluded[argument.name] = true
   end
-  return common
+  return kept
 end
 
 -- Whether a description names the results: "Whether it runs.", "Close it. False if it was closed.", "Returns its hash."
@@ -389,20 +398,6 @@ function M.fields(index, fields, page)
   end
   lines[#lines + 1] = ""
   return lines
-end
-
----Classes in a type that an index does not have.
----@param index holt.DocsIndex
----@param type string
----@return string[]
-function M.unknown(index, type)
-  local list = {}
-  for name in annotations.names(type) do
-    if not index.places[name] and not index.aliases[name] then
-      list[#list + 1] = name
-    end
-  end
-  return list
 end
 
 return M

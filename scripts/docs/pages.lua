@@ -166,7 +166,7 @@ local function function_lines(index, page, class, functions, seen)
   end
   local common = markdown.common_arguments(index, own, page)
   if #common > 0 then
-    add(lines, "Common arguments:", "", "- " .. table.concat(common, "\n- "), "")
+    add(lines, "Unless a function says otherwise:", "", "- " .. table.concat(common, "\n- "), "")
   end
   for _, item in ipairs(own) do
     add(lines, markdown.func(index, item, page, common))
@@ -486,7 +486,7 @@ local function request_rows(lines, list)
   for _, item in ipairs(list) do
     local request = lists.find_by(item.params, "name", "request")
     local fields = request and request.type:match("^{%s*(%S.-)%s*}$")
-    add(lines, ("- `%s`%s: %s"):format(item.name, fields and " (" .. markdown.code(fields) .. ")" or "",
+    add(lines, ("- `%s`%s: %s"):format(item.name, fields and " (" .. markdown.inline_fields(fields) .. ")" or "",
       markdown.text(escape(item.description or ""))))
   end
   add(lines, "")

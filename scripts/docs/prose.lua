@@ -33,8 +33,11 @@ A call that fails returns nil and [an error table](holt.md#error), whose `messag
 error instead. `holt explain CODE` prints the advice below.]],
 
   control = [[
-A running node answers other programs of its user at a Unix socket. The verbs of `holt` use this socket. Each request and each answer is a
-JSON object on one line:
+A running node answers the verbs of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or
+`/tmp/holt-UID`, which only the node's user and root can enter. Verbs search both folders. `--control PATH` names another place, where no
+other user may be able to replace the socket. A removed socket is created again within two seconds.
+
+Each request and each answer is a JSON object on one line:
 
     {"id": 1, "op": "call", "subject": "add", "value": [1, 2]}
     {"id": 1, "ok": true, "value": [3]}
