@@ -26,7 +26,7 @@ if(CMOCKA)
   target_sources(test_bus_sim PRIVATE ${BUS_SOURCES})
   target_compile_definitions(test_bus_sim PRIVATE HOLT_BUS_BUGS)
 endif()
-file(GLOB BENCHES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/bench/bench_*.c) # figures for docs/run/performance.md
+file(GLOB BENCHES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/bench/bench_*.c) # figures for docs/internals/benchmarks.md
 foreach(source ${BENCHES})
   get_filename_component(name ${source} NAME_WE)
   add_executable(${name} ${source})

@@ -2,7 +2,7 @@
 local nodes = require("holt.test")
 local program = require("holt.test.program")
 
-local PAGE = "docs/run/performance.md"
+local PAGE, DETAILS = "docs/run/performance.md", "docs/internals/benchmarks.md"
 
 local function read(path)
   local file <close> = assert(io.open(path))
@@ -15,8 +15,8 @@ local function write(path, text)
 end
 
 describe("README.md", function()
-  it("quotes the medians of " .. PAGE .. ", and its machine", function()
-    local page, count = read(PAGE), 0
+  it("quotes the medians of the manual, and its machine", function()
+    local page, count = read(PAGE) .. read(DETAILS), 0
     local machine, rows = read("README.md"):match("<!%-%- figures: readme %-%->\n| on (.-) | median |\n[|-]+\n(.-)<!%-%- end %-%->")
     assert.is_truthy(page:find(machine, 1, true), machine)
     for row in rows:gmatch("[^\n]+") do
@@ -60,7 +60,7 @@ describe("scripts/bench", function()
 
   before_each(function()
     copy = nodes.folder()
-    assert(os.execute(("cp -r --parents scripts/bench scripts/measures README.md %s '%s'"):format(PAGE, copy)))
+    assert(os.execute(("cp -r --parents scripts/bench scripts/measures README.md %s %s '%s'"):format(PAGE, DETAILS, copy)))
     run("mkdir build")
     add_program("other", "echo holt 9.9.9")
     add_program("scripts/measures/fresh", [[
@@ -113,6 +113,7 @@ tell "${1:-apples}" "${HOLT##*/}_$BENCH_SECONDS" "${values[$(wc -l <"$work/runs"
     before_each(function()
       write(copy .. "/scripts/measures/manual/tables.md", "## one\n\n{build}: {a m}, {range a m}\n\n## two\n\n{b m}, {a m / b m}\n")
       write(copy .. "/" .. PAGE, OLD:format("one"))
+      write(copy .. "/" .. DETAILS, OLD:format("one"))
       write(copy .. "/README.md", OLD:format("two"))
     end)
 
@@ -120,6 +121,7 @@ tell "${1:-apples}" "${HOLT##*/}_$BENCH_SECONDS" "${values[$(wc -l <"$work/runs"
       write(copy .. "/build/figures.txt", FIGURES .. "build: holt 9\n")
       run("scripts/bench manual --write")
       assert.equal((OLD:format("one"):gsub("stale", "holt 9: 1,230,000 ops/s, 1,000 to 9,000,000")), read(copy .. "/" .. PAGE))
+      assert.equal(read(copy .. "/" .. PAGE), read(copy .. "/" .. DETAILS))
       assert.equal((OLD:format("two"):gsub("stale", "500,000 µs, 2.47")), read(copy .. "/README.md"))
     end)
 

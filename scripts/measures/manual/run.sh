@@ -88,7 +88,7 @@ measure_comparisons() {
 }
 
 write_pages() { # MARK LINES TABLES
-  scripts/measures/manual/write "$1" "$2" "scripts/measures/manual/$3" docs/run/performance.md README.md
+  scripts/measures/manual/write "$1" "$2" "scripts/measures/manual/$3" docs/run/performance.md docs/internals/benchmarks.md README.md
 }
 
 write_manual() { write_pages figures "$raw" tables.md; }
