@@ -7,7 +7,7 @@
  *
  * A key has 1 to HOLT_KV_KEY_MAX bytes and keys are ordered as memcmp does it, a shorter one before its
  * continuations. SQLite has no checksums: whoever needs to notice damage keeps one in the value. See
- * docs/run/store.md for what damage to the folder does.
+ * docs/internals/storage.md for what damage to the folder does.
  *
  * On a simulated host the same files lie on its simulated disk. */
 #ifndef HOLT_STORE_KV_H

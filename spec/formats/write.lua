@@ -1,4 +1,4 @@
--- How spec/formats/N.tar.xz was made, by a program that writes format N (docs/run/store.md): holt run write.lua -- N
+-- How spec/formats/N.tar.xz was made, by a program that writes format N (docs/internals/storage.md): holt run write.lua -- N
 local holt = require "holt"
 local node = holt.node { name = "keeper", data = "d", cluster = { name = "shop", members = 1, snapshot_threshold = 40 } }
 assert(node:ready(20))

@@ -19,7 +19,7 @@ local function start_node(reader)
   assert.equal(0, (reader:try("holt eval 'assert(node:ready(10))'")))
 end
 
--- "Names, ports and folders below are examples; `n1` is a running member."
+-- "Below, `n1` is a running member."
 WORDS["docs/run/backup.md"] = {
   begin = function(reader)
     start_node(reader)
@@ -29,10 +29,16 @@ WORDS["docs/run/backup.md"] = {
   before = function(reader, block)
     if block.text:find("^holt re") then -- "no node may be running with this folder"; "stop the remaining members"
       reader:interrupt()
-    elseif block.language == "json" then -- what an export looks like can be imported
-      reader:save { file = "example.ndjson", text = block.text }
-      assert.equal(0, (reader:try("holt import example.ndjson --node n1")))
     end
+  end,
+}
+
+-- What an export looks like can be imported.
+WORDS["docs/internals/export-format.md"] = {
+  begin = start_node,
+  before = function(reader, block)
+    reader:save { file = "example.ndjson", text = block.text }
+    assert.equal(0, (reader:try("holt import example.ndjson --node n1")))
   end,
 }
 
@@ -136,7 +142,7 @@ WORDS["docs/use/nats.md"] = {
   end,
 }
 
-WORDS["docs/run/performance.md"] = { not_run = 2 }
+WORDS["docs/internals/benchmarks.md"] = { not_run = 2 }
 WORDS["docs/internals/raft.md"] = { not_run = 2 }
 
 WORDS["docs/HACKING.md"] = {
