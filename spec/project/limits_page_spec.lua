@@ -1,4 +1,4 @@
---- The numbers of docs/reference/limits.md are those of the program.
+--- The numbers of docs/reference/limits.md and docs/internals/bounds.md are those of the program.
 local holt = require("holt")
 local shell = require("holt.test.folder").shell
 
@@ -8,12 +8,14 @@ local UNITS = { [""] = 1, bytes = 1, s = 1000, KiB = 1 << 10, MiB = 1 << 20 } --
 
 -- The limit of each row, by what it limits; and the rows that name an option, by the first one.
 local limits, by_option = {}, {}
-for line in io.lines("docs/reference/limits.md") do
-  local what, number, unit, option = line:match("^| (.-) | ([%d,]+) ?(%a*) |([^|]*)|")
-  if what then
-    limits[what] = tonumber((number:gsub(",", ""))) * UNITS[unit]
-    option = option:match("`([%l_]+)`") or what
-    by_option[option] = by_option[option] or limits[what]
+for _, path in ipairs({ "docs/reference/limits.md", "docs/internals/bounds.md" }) do
+  for line in io.lines(path) do
+    local what, number, unit, option = line:match("^| ([^|]-) | ([%d,]+) ?(%a*) ?([^|]*)|")
+    if what and UNITS[unit] and (option == "" or option:find("^%(")) then
+      limits[what] = tonumber((number:gsub(",", ""))) * UNITS[unit]
+      option = option:match("`([%l_]+)`") or what
+      by_option[option] = by_option[option] or limits[what]
+    end
   end
 end
 
@@ -49,7 +51,7 @@ local CONSTANTS = {
   { "events of an emitter on their way to a member", "lua/holt/collections/outbox.lua", "BYTES_MAX" },
   { "operations that wait for the store of a remote map", "runtime/collections", "WAITING_MAX" },
   { "one entry", "runtime/dag/entry.c", "[.]entry_bytes" },
-  { "authors: each start of a holder is one", "runtime/dag/dag.c", "[.]chains_max" },
+  { "authors: each start of a holder is a new author", "runtime/dag/dag.c", "[.]chains_max" },
   { "branches of an author that forks", "runtime/dag/dag.c", "[.]branches_max" },
   { "damaged entries under repair", "runtime/journal", "HOLT__DAMAGES_MAX" },
   { "headers of a request", "runtime/http", "FIELDS_MAX" },

@@ -181,7 +181,7 @@ static bool are_ways_whole(const struct holt_bus_sim_config *config) {
            config->steady || config->restarts || config->selective);
 }
 
-/* Otherwise a gap may also count events of other subjects: docs/reference/guarantees.md lists when. */
+/* Otherwise a gap may also count events of other subjects: docs/internals/routing.md lists when. */
 static bool are_gaps_exact(const struct member *m) {
   const struct holt_bus_sim_config *config = m->run->config;
   if (m->is_probed && config->selective) return false; /* it may have subscribed during an outage */

@@ -61,7 +61,7 @@ local verb = {
     { "max-away", value = "COUNT", help = "nodes that are away and that events are kept for (1000)", kind = "integer" },
     { "backoff-min", value = "SECONDS", help = "first wait before dialling again (0.1)", kind = "seconds" },
     { "backoff-max", value = "SECONDS", help = "longest such wait (30)", kind = "seconds" },
-    { "request-timeout", value = "SECONDS", help = "how long a call waits when it is not told (5)", kind = "seconds" },
+    { "request-timeout", value = "SECONDS", help = "how long a call waits by default (5)", kind = "seconds" },
     { "handler-warning", value = "SECONDS", help = "warn when a handler holds the loop this long; 0: never (0.1)", kind = "seconds" },
     { "drain-timeout", value = "SECONDS", help = "how long a stop waits for jobs, handlers and peers (5)", kind = "seconds" },
     { "data", value = "FOLDER", help = "keep the cluster's log and snapshots here (in memory)" },

@@ -13,7 +13,7 @@ local PASSED = {
   { "exclude-tags", value = "TAGS", help = "leave specs with these #tags out" },
   { "shuffle", help = "run files and specs in random order" },
   { "seed", value = "NUMBER", help = "repeat this seed of simulations; with --shuffle, that order instead", kind = "integer" },
-  { "repeat", value = "COUNT", help = "run everything so many times", kind = "integer", min = 1 },
+  { "repeat", value = "COUNT", help = "run everything COUNT times", kind = "integer", min = 1 },
   { "no-keep-going", help = "stop at the first failure" },
   { "list", "l", help = "print the names of the specs, and run none" },
   { "output", "o", value = "FORMAT", help = "plainTerminal, utfTerminal, TAP, junit, json" },

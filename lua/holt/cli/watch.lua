@@ -21,7 +21,7 @@ local verb = {
   flags = {
     node_flag,
     control_flag,
-    { "count", "c", value = "COUNT", help = "end after so many", kind = "integer", min = 1 },
+    { "count", "c", value = "COUNT", help = "end after COUNT events or changes", kind = "integer", min = 1 },
     { "events", help = "events, even where an object has that name" },
     { "json", help = "an object a line" },
     table.unpack(asking.REMOTE),

@@ -514,7 +514,7 @@ function M.extend(Queue)
     if not figures then
       return nil, err
     elseif opts.tenant and not figures.stamp then
-      return object.fail(self, "wrong_version", "a member runs an older holt, which has no tenants; update that one")
+      return object.fail(self, "wrong_version", "a member runs an older holt, which has no tenants; update that member")
     elseif opts.tenant then
       local own, failure = core.queue_tenant(self.node, self.name, opts.tenant)
       if not own then

@@ -119,7 +119,7 @@ local function store_own(queue)
   if not figures then
     return nil, err
   elseif not figures.stamp then
-    return errors.fail("wrong_version", "a member runs an older holt, which stores no options; update that one")
+    return errors.fail("wrong_version", "a member runs an older holt, which stores no options; update that member")
   end
   local changes = {}
   for name, value in pairs(queue.settings.own) do

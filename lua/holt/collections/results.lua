@@ -158,7 +158,7 @@ local function read(queue, method, ids, opts)
   if not figures then
     return nil, err
   elseif not figures.stamp then
-    return object.fail(queue, "wrong_version", "a member runs an older holt, which keeps no results; update that one")
+    return object.fail(queue, "wrong_version", "a member runs an older holt, which keeps no results; update that member")
   end
   local list, problem = queue.node.backend.results(queue, ids, opts.wait or 0, opts.timeout or core.patience(queue.timeout))
   if queue.closed then

@@ -20,7 +20,7 @@ M.METRICS = {
   { "journal_forks_total", "forks", "Branches of authors that wrote two entries of one number." },
   { "journal_waiting_runs", "penned", "Runs of entries that wait for earlier ones." },
   { "journal_holders", "holders", "Other holders that are linked." },
-  { "journal_holders_in_step", "holders_in_step", "Linked holders that have all entries of this one." },
+  { "journal_holders_in_step", "holders_in_step", "Linked holders that have all entries of this holder." },
 }
 
 ---Of their common database; any journal has the values.

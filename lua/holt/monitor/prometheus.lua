@@ -61,7 +61,7 @@ local OF_MEMBER = {
   { "cluster_disk_full", "is_full", "Whether this member waits for room on its disk." },
 }
 local MEMBERS = {
-  { "member_linked", "linked", "Whether this member has a link with that one." },
+  { "member_linked", "linked", "Whether this member has a link with the named member." },
   { "member_lag_entries", "lag", "Entries that the member lacks; known at the leader." },
 }
 local QUEUES = {

@@ -73,14 +73,16 @@ function Response:close() end
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field token? string What /metrics, /status and /dashboard ask for. Default: `HOLT_HTTP_TOKEN`.
 ---@field origins? string[] Other sites whose pages may use WebSockets and server-sent events, such as "https://example.org"; "*": all.
----@field max_connections? integer Connections with a request under way. Default 1024.
----@field max_waiting? integer Long polls, server-sent events and WebSockets. Default 10000, or `max_connections` if that is more.
----@field max_header_bytes? integer URL and headers of a request. Default 16384.
----@field max_body_bytes? integer The body of a request, or a message of a WebSocket. Default 1 MiB.
----@field read_timeout? number Seconds for the headers of a request, and for each 256 bytes of its body. Default 10.
----@field handler_timeout? number Seconds until a handler is canceled. Default 30.
----@field write_timeout? number Seconds that a client has for each 256 KiB of a response. Default 30.
----@field idle_timeout? number Seconds of silence between requests, or on a WebSocket. Default 60.
+---Connections with a request under way. Beyond that, the oldest incomplete request is closed, or else the answer is 503. Default 1024.
+---@field max_connections? integer
+---Long polls, server-sent events and WebSockets; more get 503. Default 10000, or `max_connections` if that is more.
+---@field max_waiting? integer
+---@field max_header_bytes? integer URL and headers of a request; more get 414 or 431. Default 16384.
+---@field max_body_bytes? integer The body of a request (413), or a message of a WebSocket (close code 1009). Default 1 MiB.
+---@field read_timeout? number Seconds for the headers of a request, and for each 256 bytes of its body; then 408. Default 10.
+---@field handler_timeout? number Seconds until a handler is canceled with 504. Default 30.
+---@field write_timeout? number Seconds that a client has for each 256 KiB of a response; then the connection is reset. Default 30.
+---@field idle_timeout? number Seconds of silence until a connection is closed. A WebSocket is pinged first. Default 60.
 
 ---Start an HTTP server, which closes with the node. Raises if the address or the keys cannot be used.
 ---@param options? holt.WebOptions

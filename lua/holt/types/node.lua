@@ -50,7 +50,7 @@
 ---@field handshake_rate_per_host? integer New connections in a second from one address; at a member 2000 unless set. Default 500.
 ---@field flood_rate? integer Frames a second that are read from a peer if they carry nothing or ignore flow control. Default 2000.
 ---@field handshake_timeout? number The time that a dialling node has for the handshake; at most `timeout`. Default 10.
----Bytes that all links hold together. At least four times `frame_max`; more than the default with a larger `buffer_bytes`.
+---Bytes that all links hold together. At least four times `frame_max`, and by default at least four times `buffer_bytes`.
 ---@field max_link_memory? integer Default 256 MiB.
 ---@field frame_max? integer Bytes of the largest event or message that is accepted. Default 8 MiB.
 ---@field backoff_min? number First wait before an address is dialled again; it doubles each time. Default 0.1.
@@ -250,7 +250,7 @@ local Service = {}
 ---@return boolean
 function Service:close() end
 
----Another node that this one is linked to, or dials.
+---A node that this node is linked to, or dials.
 ---@class holt.Peer
 ---@field name string|nil Known from `peerid` on.
 ---@field id string|nil Known from `peerid` on.

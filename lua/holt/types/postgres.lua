@@ -13,8 +13,8 @@ local holt = {}
 ---@field timeout? number Seconds for one statement, with its wait for a connection. Default 10.
 ---@field name? string Its label on /metrics. Default: host, port and database.
 ---@field pool? integer The most connections for statements. Default 10.
----@field max_waiting? integer The most calls that wait for a connection. Default 10,000.
----@field max_bytes? integer The most memory for the rows of one result. Default 64 MiB.
+---@field max_waiting? integer The most calls that wait for a connection; more fail with `busy`, unsent. Default 10,000.
+---@field max_bytes? integer The most memory for one result; beyond it the statement is canceled with `too_large`. Default 64 MiB.
 ---@field prepare? boolean `false`: frequent statements are not prepared. Default true.
 
 ---Create a client, which connects on first use.

@@ -207,7 +207,7 @@ function Scenario:crash(node) end
 ---@param node string|integer
 function Scenario:stop(node) end
 
----Start a node again with its disk; one that runs is stopped first.
+---Start a node again with its disk; a running node is stopped first.
 ---@param node string|integer
 ---@param options? { args?: string[] }
 function Scenario:restart(node, options) end
@@ -284,14 +284,14 @@ function StandIn:start() end
 ---Publish at a broker, as another client would.
 ---@param topic string
 ---@param payload string|number|table A table becomes JSON.
----@param options? { qos?: integer, retain?: boolean, headers?: table } Default QoS 1.
+---@param options? { qos?: integer, retain?: boolean, headers?: table } `qos` defaults to 1.
 ---@return boolean has_subscribers
 function StandIn:publish(topic, payload, options) end
 
 ---Send a NATS request, and wait for the reply.
 ---@param subject string
 ---@param payload string|number|table
----@param options? { timeout?: number, headers?: table } Default 5 s.
+---@param options? { timeout?: number, headers?: table } `timeout` defaults to 5.
 ---@return holt.StandInMessage|nil reply
 ---@return holt.Error? err no_responder, timeout
 function StandIn:request(subject, payload, options) end

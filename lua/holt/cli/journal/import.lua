@@ -17,7 +17,7 @@ local verb = {
   name = "journal import",
   usage = "holt journal import FILE --db FOLDER [options]",
   summary = "Write every line of FILE, {\"name\": …, \"payload\": …}, or every item of its JSON array, into the journal. Lines that are "
-    .. "refused are told by number, and the rest goes on (exit code 5). Run again after a kill, a full disk, or with mended lines, "
+    .. "refused are listed by number, and the rest goes on (exit code 5). Run again after a kill, a full disk, or with mended lines, "
     .. "it writes only the lines that are missing.",
   examples = {
     { "holt journal import shop.ndjson --db copy --schema shop.proto", "from a file" },

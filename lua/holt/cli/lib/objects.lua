@@ -142,8 +142,8 @@ M.keys = verbs.new("keys", {
   },
   flags = {
     { "prefix", value = "TEXT", help = "of a map: only keys that begin with it, in ascending order" },
-    { "after", value = "KEY", help = "of a map: only keys after this one, in ascending order; a number needs --json-key" },
-    { "limit", value = "COUNT", help = "of a map: at most so many keys, in ascending order" },
+    { "after", value = "KEY", help = "of a map: only keys after KEY, in ascending order; a number needs --json-key" },
+    { "limit", value = "COUNT", help = "of a map: at most COUNT keys, in ascending order" },
     KEY_JSON,
     JSON,
   },

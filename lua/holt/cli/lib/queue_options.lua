@@ -9,7 +9,7 @@ local verbs = require("holt.cli.lib.verbs")
 local FLAGS = {
   { "visibility", value = "SECONDS", help = "for how long a job is leased", option = "visibility" },
   { "job-timeout", value = "SECONDS", help = "the option timeout: when the function of a worker is canceled", option = "timeout" },
-  { "attempts", value = "N", help = "a job that failed so many times becomes a dead letter", option = "attempts" },
+  { "attempts", value = "N", help = "failed attempts until a job becomes a dead letter", option = "attempts" },
   { "backoff-min", value = "SECONDS", help = "the wait before the second attempt (1)", option = "backoff", field = "min" },
   { "backoff-max", value = "SECONDS", help = "the longest wait (300); the two are set together", option = "backoff", field = "max" },
   { "dead", value = "QUEUE", help = "the queue for dead letters", option = "dead" },

@@ -103,7 +103,7 @@ M.peek = {
     { "holt queue peek mail.dead --json --node n1 | jq -r .traceback", "for programs: one object a job" },
   },
   flags = {
-    { "count", value = "N", help = "at most so many (10)", kind = "integer", min = 1 },
+    { "count", value = "N", help = "the most jobs to print (10)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a job, with the traceback of its last error" },
   },
   show = function(list, values, request)
@@ -126,7 +126,7 @@ M.jobs = {
   },
   flags = {
     { "state", value = "STATE", values = backlog.FILTERS, help = "only jobs in this state" },
-    { "count", value = "N", help = "at most so many (100)", kind = "integer", min = 1 },
+    { "count", value = "N", help = "the most jobs to print (100)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a job" },
   },
   show = function(answer, values, request)

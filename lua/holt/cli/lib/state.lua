@@ -8,7 +8,7 @@ local M = {}
 local SHOWN = 20
 local EPOCH_MAX = 9000000000000000 -- HOLT_CLUSTER_EPOCH_MAX
 
-M.ABOVE = { "above", value = "N", kind = "integer", help = "begin revisions and fences above this one: where a clock was wrong" }
+M.ABOVE = { "above", value = "N", kind = "integer", help = "begin revisions and fences above N, if a clock was wrong" }
 
 ---Stop unless `--above` leaves room for revisions.
 ---@param above integer|nil

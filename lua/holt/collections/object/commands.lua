@@ -123,7 +123,7 @@ function M.submit(node, deadline, is_silent, boxes, conditions, ops)
   while true do
     local ok, done, bytes, revision = core.command(node, math.max(0, deadline - core.now()), is_silent, boxes, conditions, ops)
     if ok == nil and done.code == "invalid" and is_too_new(node, ops) then
-      return errors.fail("wrong_version", "a member runs an older holt that does not know this operation; update that one")
+      return errors.fail("wrong_version", "a member runs an older holt that does not know this operation; update that member")
     elseif ok ~= nil or done.code ~= "again" then
       return ok, done, bytes, revision
     elseif core.now() >= deadline then

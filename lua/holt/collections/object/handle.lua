@@ -67,7 +67,7 @@ local function resync(self, events, missed)
   node.missed_changes = (node.missed_changes or 0) + missed
   is_heard = node.events:fire("changes_missed", self, missed) or is_heard
   if not is_heard then
-    local text = "%s: %s '%s': %d changes were not told, its listeners are too slow"
+    local text = "%s: %s '%s': its listeners are too slow, and missed %d changes"
     core.log("warn", text:format(node.name, self.kind, self.name, missed))
   end
 end
