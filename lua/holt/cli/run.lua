@@ -20,7 +20,7 @@ local topology = require("holt.topology")
 local verb = {
   name = "run",
   usage = "holt run SCRIPT [options] [-- arguments of the script]",
-  summary = "Run one node. What is said here wins over HOLT_* variables, a topology file and the script, in this order.",
+  summary = "Run one node. Flags override HOLT_* variables, a topology file and the script.",
   examples = {
     { "holt run node.lua --name n1 --listen :7001 --connect :7002", "a node that listens, and dials another for ever" },
     { "holt run node.lua --topology shop.lua --name n2", "the node n2 as the topology file describes it" },
@@ -61,7 +61,7 @@ local verb = {
     { "max-away", value = "COUNT", help = "nodes that are away and that events are kept for (1000)", kind = "integer" },
     { "backoff-min", value = "SECONDS", help = "first wait before dialling again (0.1)", kind = "seconds" },
     { "backoff-max", value = "SECONDS", help = "longest such wait (30)", kind = "seconds" },
-    { "request-timeout", value = "SECONDS", help = "how long a call waits when it is not told (5)", kind = "seconds" },
+    { "request-timeout", value = "SECONDS", help = "how long a call waits by default (5)", kind = "seconds" },
     { "handler-warning", value = "SECONDS", help = "warn when a handler holds the loop this long; 0: never (0.1)", kind = "seconds" },
     { "drain-timeout", value = "SECONDS", help = "how long a stop waits for jobs, handlers and peers (5)", kind = "seconds" },
     { "data", value = "FOLDER", help = "keep the cluster's log and snapshots here (in memory)" },
