@@ -10,6 +10,7 @@
 --   jobs are given back.
 -- - They replace the workers of a former run: each begins once there is room beside the jobs that those still work on.
 -- @module holt.collections.workers
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -237,7 +238,7 @@ local function run(self, worker, job)
     warn_of_false(self, why)
   end
   local following, err
-  if is_done and core.now() < worker.began + LONG and not self.is_over() then
+  if is_done and core.now() < worker.began + LONG and not self.is_idle() then
     following, err = certain(self, self.lease_after(job, result))
   end
   if not job.is_over then
@@ -256,7 +257,11 @@ local function complain(self, err)
 end
 
 local function take_some(self, worker)
-  local job, err = certain(self, self.lease(self.is_over))
+  if self.resumes > core.now() then
+    self.closing:wait(self.resumes - core.now())
+    return
+  end
+  local job, err = certain(self, self.lease(self.is_idle))
   while job do
     worker.began = core.now()
     if worker.began >= job.ends or self.is_over() then
@@ -349,6 +354,7 @@ end
 
 local function stop_taking(self)
   self.is_stopped = true
+  self.closing:open()
   self.queue.job_line:wake_all()
   if self.running == 0 then
     scope.remove(self)
@@ -368,6 +374,16 @@ function Workers:close()
 end
 
 Workers.__close = Workers.close
+
+---Take no job for so many seconds. Jobs under way go on.
+---@param seconds number
+function Workers:pause(seconds)
+  if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
+    arguments.refuse("workers:pause", "expected a number of seconds, 0 or more, got %s", tostring(seconds))
+  end
+  self.resumes = math.max(self.resumes, core.now() + seconds)
+  self.queue.job_line:wake_all()
+end
 
 local WORKER = scope.kind({
   name = "worker",
@@ -421,9 +437,13 @@ local WORKER = scope.kind({
 ---@return holt.Workers
 function M.new(queue, settings, f, lease, lease_after)
   local self = setmetatable({ queue = queue, count = settings.count, own_timeout = settings.timeout, f = f, lease = lease,
-    lease_after = lease_after, list = {}, running = 0, lost = core.gate(), limit_changed = core.gate() }, Workers)
+    lease_after = lease_after, list = {}, running = 0, resumes = 0, closing = core.gate(), lost = core.gate(),
+    limit_changed = core.gate() }, Workers)
   function self.is_over()
     return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
+  end
+  function self.is_idle()
+    return self.resumes > core.now() or self.is_over()
   end
   scope.add(WORKER, self, queue.node, queue.name)
   return self

@@ -148,6 +148,10 @@ local Workers = {}
 ---@return boolean
 function Workers:close() end
 
+---Take no job at this node for so many seconds.
+---@param seconds number
+function Workers:pause(seconds) end
+
 ---@class holt.LockOptions
 ---@field wait? number Seconds to wait for the lock. Default 0.
 ---@field ttl? number Seconds until the lock is free if this node dies. Default 10.

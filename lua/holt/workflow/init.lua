@@ -38,6 +38,7 @@ local SIGNAL_RULES = { ["t:signal"] = { id = { "string" } }, ["workflow:signal"]
 ---@field keep number
 ---@field f function
 ---@field workers holt.Workers[]
+---@field rests integer Seconds in which its workers still make way for newer code.
 ---@field is_closed? boolean
 local Workflow = { kind = "workflow", internal = {} }
 Workflow.__index = Workflow
@@ -288,7 +289,7 @@ function M.new(node, name, opts, f)
     of_queue[option] = opts[option]
   end
   arguments.refuse_if("node:workflow", queue_values.problem(name, of_queue))
-  local self = setmetatable({ node = node, name = name, f = f, keep = opts.keep or KEEP, workers = {},
+  local self = setmetatable({ node = node, name = name, f = f, keep = opts.keep or KEEP, workers = {}, rests = 0,
     version = math.tointeger(opts.version) or f and 1, store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
   if f then
     hire(self, opts.workers or WORKERS)

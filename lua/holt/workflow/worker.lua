@@ -19,7 +19,7 @@ local tables = require("holt.util.tables")
 local M = {}
 
 local PAUSE = 0.1 -- seconds before the cluster is asked again
-local NEWER_DELAY = 1 -- seconds until a run of newer code is offered again
+local REST, REST_COUNT = 0.3, 3 -- see `give_way`
 local LONG = 3600 -- seconds; a longer wait ends at a time of day, so that it counts the time in which the cluster is down
 local ID_MAX = core.constants.limit.job_text
 local OPTIMISTIC = { optimistic = true }
@@ -456,6 +456,26 @@ local function perform(run, call)
   return ACTIONS[call.kind](run, call)
 end
 
+-- Leave a run to newer code. The nearest worker gets a ready job, so this node, and each other one that has met such a run, takes no job
+-- at the start of the next seconds; and that is when the run is ready again.
+---@param workflow holt.workflow.Handle
+---@param job holt.Job
+---@return any ...
+local function give_way(workflow, job)
+  local is_resting = workflow.rests > 0
+  workflow.rests = REST_COUNT
+  if not is_resting then
+    core.go_quiet(function()
+      while workflow.rests > 0 do
+        core.sleep(1 - core.wall() % 1 + 0.001)
+        workflow.rests = workflow.rests - 1
+        workflow.workers[1]:pause(REST)
+      end
+    end)
+  end
+  return job:snooze(1 - core.wall() % 1 + REST / 3)
+end
+
 ---Take the run of a job as far as it can go.
 ---@param workflow holt.workflow.Handle
 ---@param job holt.Job
@@ -466,7 +486,7 @@ function M.work(workflow, job)
   if not run then -- without an error: the run has been removed, and its job is acknowledged
     return nil, err
   elseif (run.version or 0) > workflow.version then
-    return nil, select(2, job:snooze(NEWER_DELAY))
+    return nil, select(2, give_way(workflow, job))
   end
   run.job, run.workflow, run.version = job, workflow, run.version or workflow.version
   run.replay = replays.new(workflow.f, run)
