@@ -13,6 +13,7 @@ if not FIRST then
 end
 local LANES = 16 -- seeds that run at a time
 
+local OF_WORKFLOWS = "a workflow is a script on maps and queues, and its runs change by themselves"
 local NO_MODEL = {
   event_emit = "events are not shared objects",
   event_subscribe = "events are not shared objects",
@@ -20,6 +21,15 @@ local NO_MODEL = {
   journal_append = "journals are not in the cluster's log",
   journal_read = "journals are not in the cluster's log",
   schedule_list = "it is about times of day",
+  workflows = OF_WORKFLOWS,
+  workflow_runs = OF_WORKFLOWS,
+  workflow_run = OF_WORKFLOWS,
+  workflow_result = OF_WORKFLOWS,
+  workflow_start = OF_WORKFLOWS,
+  workflow_signal = OF_WORKFLOWS,
+  workflow_cancel = OF_WORKFLOWS,
+  workflow_retry = OF_WORKFLOWS,
+  workflow_retry_all = OF_WORKFLOWS,
   object_member = "it is about the membership",
   object_quota = "it is about the whole state",
   object_transfer = "it carries exports and backups, in a form that is not public",

@@ -7,6 +7,8 @@ local must = require("holt.util.must")
 
 local M = {}
 
+local WORKFLOW_NAME_MAX = 200
+
 ---@class holt.api.Caller What asks for an operation.
 ---@field may? fun(right: string, name: string): boolean Default: everything is allowed.
 ---@field is_shell? boolean The node's own user, by a verb or a method: holt's own names are open, and fields have no limits.
@@ -77,12 +79,39 @@ function Call:reach(role, name)
   end
 end
 
+---The first object of a workflow to which the caller lacks the operation's right.
+---@param name string
+---@return string|nil object
+function Call:lacks_of_workflow(name)
+  local objects = require("holt.workflow.store").names(name)
+  for _, role in ipairs({ "runs", "jobs", "dead", "replies" }) do
+    if not self:may("workflow", objects[role]) then
+      return objects[role]
+    end
+  end
+end
+
+---Raises unless a workflow can have the name, and the caller has the right to its objects.
+---@param name string
+function Call:reach_workflow(name)
+  if #name > WORKFLOW_NAME_MAX or not name:find("^[%w_-]+$") then
+    fail("invalid", "the name of a workflow has 1 to %d letters, digits, _ and -", WORKFLOW_NAME_MAX)
+  end
+  local object, right = self:lacks_of_workflow(name), self.operation.rights.workflow
+  if object then
+    fail("denied", "this token lacks the right '%s %s'; it needs the rule: allow %s workflow.%s.>", right, object, right, name)
+  end
+end
+
 ---Check the rights to what the request itself names.
 ---@param request table
 function Call:admit(request)
   local rights = self.operation.rights
   self:reach("name", rights.name and request.name)
   self:reach("subject", rights.subject and request.subject)
+  if rights.workflow and request.name then
+    self:reach_workflow(request.name)
+  end
 end
 
 ---@return holt.Node

@@ -15,7 +15,8 @@ local M = {}
 ---@field request holt.api.Schema All its fields, wherever HTTP has them.
 ---@field answer holt.api.Schema Of a stream: each event.
 ---@field rights table<string, string> The right to each object or subject, by its role. `name` and `subject` are fields of the request;
----the operation finds the object of any other role, and passes its name to `call:reach`.
+---`workflow` stands for all objects of the workflow in the field `name`. The operation finds the object of any other role, and passes
+---its name to `call:reach`.
 ---@field errors string[] Its codes. A row names those beyond the ones that every operation has.
 ---@field statuses? table<string, integer> The HTTP status of a code, where it is not the usual one.
 ---@field route? string Method and path.
@@ -39,7 +40,7 @@ local OBJECT_ERRORS = {
 M.by_name = tables.merged(require("holt.api.operations.bus"), require("holt.api.operations.maps"), require("holt.api.operations.jobs"),
   require("holt.api.operations.backlog"), require("holt.api.operations.tenants"), require("holt.api.operations.queue_options"),
   require("holt.api.operations.counters"), require("holt.api.operations.locks"), require("holt.api.operations.results"),
-  require("holt.api.operations.schedules"),
+  require("holt.api.operations.schedules"), require("holt.api.operations.workflows"),
   require("holt.api.operations.journals"), require("holt.api.operations.objects"), (require("holt.api.operations.cluster")))
 
 ---In the order of their names.
@@ -51,7 +52,7 @@ M.by_method = {}
 
 for name, operation in pairs(M.by_name) do
   operation.name, operation.errors = name, operation.errors or {}
-  for _, codes in ipairs({ COMMON_ERRORS, OBJECT_ERRORS[operation.rights.name] }) do
+  for _, codes in ipairs({ COMMON_ERRORS, OBJECT_ERRORS[operation.rights.name or operation.rights.workflow] }) do
     table.move(codes, 1, #codes, #operation.errors + 1, operation.errors)
   end
   M.list[#M.list + 1] = operation

@@ -1,6 +1,7 @@
 --- Requests that may be repeated, at any member: the map `holt.requests` has a record of each, with its answer.
 --
--- - A write of a map or a queue creates its record in the same transaction, on condition that there is none. So it happens once.
+-- - A write of a map or a queue, and the start or signal of a run, creates its record in the same transaction, on condition that there
+--   is none. So it happens once.
 -- - Any other request claims its key first, and adds the answer afterwards. If its member dies between the two, a repeat is told that
 --   the outcome is unknown, and does not run.
 -- - Such a request never begins, or changes nothing: its member withdraws the claim, after an outage too.
@@ -63,7 +64,7 @@ end
 ---Run a transaction on one object, with the record of the request if it has a key.
 ---@param call holt.api.Call
 ---@param handle any
----@param answer table What a repeat gets. Its `revision`, if it has one, becomes that of this transaction.
+---@param answer table What a repeat gets; `body` may fill it. Its `revision`, if it has one, becomes that of this transaction.
 ---@param body fun(t: holt.Txn)
 ---@return holt.Txn|nil committed
 ---@return holt.Error? err
@@ -73,9 +74,11 @@ function M.commit(call, handle, answer, body)
   local ok, result = call.node:txn(function(t)
     if key then
       t:expect(records, key, false)
-      t:set(records, key, record(call, { answer = answer }), { ttl = call.caller.key_ttl })
     end
     body(t)
+    if key then
+      t:set(records, key, record(call, { answer = answer }), { ttl = call.caller.key_ttl })
+    end
     return t
   end, { timeout = call.timeout or handle.timeout, optimistic = true })
   if ok then

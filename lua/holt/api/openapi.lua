@@ -93,7 +93,7 @@ return function()
   return assert(json.encode({
     openapi = "3.1.0",
     info = { title = "holt", version = core.version,
-      description = "Events, calls, maps, jobs, counters, locks and journals of a holt node." },
+      description = "Events, calls, maps, jobs, workflows, counters, locks and journals of a holt node." },
     servers = { { url = "/" } },
     security = { { token = json.array({}) } },
     paths = paths,

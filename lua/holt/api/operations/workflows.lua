@@ -1,0 +1,274 @@
+--- The operations that start, read and steer the runs of workflows. An id may have slashes, so no path has one; its field is `run`,
+-- because `id` numbers the requests of the control socket.
+-- @module holt.api.operations.workflows
+local calls = require("holt.api.call")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
+local once = require("holt.api.once")
+local options = require("holt.util.options")
+local schema = require("holt.api.schema")
+local show = require("holt.util.show")
+local tables = require("holt.util.tables")
+
+local fail = calls.fail
+local ANSWER_BYTES = 1 << 20 -- of the ids and errors in one list; the run that passes it is the last
+local AT_MAX = 1e11 -- seconds; a later time is one in milliseconds
+local READS, WRITES = { workflow = "read" }, { workflow = "write" }
+local STATES = { "running", "waiting", "stuck", "done", "failed", "canceled" }
+
+---@param description string
+---@return holt.api.Schema
+local function time(description)
+  return { type = "number", description = description .. " Seconds since 1970." }
+end
+
+local NAME = schema.text("The name of the workflow: letters, digits, _ and -.", 255)
+local RUN = tables.merged(schema.bytes("The id of the run.", 1024), { minLength = 1 })
+local RETRIED = schema.object({ count = schema.integer("How many runs go on.") }, "count")
+
+local OUTCOME = {
+  id = schema.bytes(""), state = { type = "string", enum = STATES },
+  error = schema.bytes("Why it has failed, was canceled or is stuck; or the error of its last attempt."),
+}
+local SUMMARY = tables.merged(OUTCOME, { started = time("When it was started."), ended = time("When it ended.") })
+local RESULT = { description = "What the function of a run that is done has returned." }
+
+local STEP = schema.object({
+  name = schema.bytes(""), kind = { type = "string", enum = { "step", "txn", "sleep", "wait", "child", "job", "undo" } },
+  began = time("When it began."), ended = time("When it ended."), due = time("When the sleep ends, or the wait times out."),
+  value = { description = "Its first result, while the run is open." },
+  error = schema.bytes("The child or job has failed, or the transaction was aborted."),
+  signals = schema.list("What the wait is for.", schema.text("")), signal = schema.bytes("What the wait has got."),
+  target = schema.bytes("The workflow of the child, or the queue of the job."), id = schema.bytes("Of the child or job."),
+}, "name", "kind", "began")
+
+local INFO = schema.object(tables.merged(SUMMARY, {
+  workflow = schema.text(""), version = schema.integer("Of the code with which it began."), input = { description = "As it was given." },
+  result = RESULT, attempts = schema.integer("Of the present step."), is_canceled = schema.boolean("It is open, and undoes its steps."),
+  parent = schema.object({ workflow = schema.text(""), id = schema.bytes("") }, "workflow", "id"),
+  inbox = schema.list("Signals that no wait has taken.",
+    schema.object({ name = schema.bytes(""), value = { description = "As it was given." }, at = time("When it arrived.") }, "name", "at")),
+  steps = schema.list("In the order in which they began.", STEP),
+}), "id", "state", "started", "workflow", "inbox", "steps")
+
+local COUNTS = schema.object({
+  name = schema.text(""), running = schema.integer("Runs that are with a worker, or ready for one."),
+  waiting = schema.integer("Runs that wait for a time, a signal, a child, a job, their key or their next attempt."),
+  stuck = schema.integer("Runs that wait for `retry` or `cancel`."),
+  failing = schema.integer("Running and waiting runs whose last attempt has failed."),
+}, "name", "running", "waiting", "stuck", "failing")
+
+---@param call holt.api.Call
+---@param request table
+---@return holt.Workflow
+local function open(call, request)
+  return call:cluster():workflow(request.name)
+end
+
+---The workflows that the caller may see. With a name in the request only that one, or `not_found`.
+---@param call holt.api.Call
+---@param request table
+---@return holt.RunCounts[]
+local function list_workflows(call, request)
+  if not request.stale then
+    must(call:cluster():barrier(call.timeout))
+  end
+  local list = lists.filter(must(call:cluster():workflows({ timeout = call.timeout })), function(counts)
+    return not call:lacks_of_workflow(counts.name)
+  end)
+  local wanted = request.name and lists.find_by(list, "name", request.name)
+  if request.name and not wanted then
+    must(open(call, request):counts(call:reading(request))) -- a client's list lacks what its certificate denies
+    local near = options.nearest(request.name, lists.pluck(list, "name"))
+    fail("not_found", "there is no workflow '%s'; %s", request.name, near and ("did you mean '%s'?"):format(near)
+      or "no node has declared it, and no run of it was started")
+  end
+  return wanted and { wanted } or list
+end
+
+---Raise `not_found`, for the workflow or else for the run.
+---@param call holt.api.Call
+---@param request table
+---@return any nothing
+local function miss(call, request)
+  list_workflows(call, request)
+  return fail("not_found", "workflow '%s' has no run '%s'; a run that has ended stays only for the time of the option `keep`",
+    request.name, show.utf8(request.run))
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return holt.RunInfo
+local function find_run(call, request)
+  return must(open(call, request):get(request.run, call:reading(request))) or miss(call, request)
+end
+
+---As `must`, for the results of a call on one run.
+---@param call holt.api.Call
+---@param request table
+---@param result any
+---@param err? holt.Error
+---@return any result
+local function of_run(call, request, result, err)
+  return err and err.code == "not_found" and miss(call, request) or (must(result, err))
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return { runs: holt.RunSummary[], has_more: boolean }
+local function list_runs(call, request)
+  local list, bytes = {}, 0
+  for run in open(call, request):runs(tables.merged(call:reading(request), { state = request.state })) do
+    if #list >= (request.count or 100) or bytes > ANSWER_BYTES then
+      return { runs = list, has_more = true }
+    end
+    list[#list + 1], bytes = run, bytes + #run.id + #(run.error or "")
+  end
+  if #list == 0 then
+    list_workflows(call, request)
+  end
+  return { runs = list, has_more = false }
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function start(call, request)
+  if request.at and request.delay then
+    fail("invalid", "the run has both 'at' and 'delay'; give one of them")
+  end
+  local workflow, answer = open(call, request), {}
+  must(once.commit(call, workflow, answer, function(t)
+    answer.is_new = t:start(workflow, request.run, request.input, { delay = request.delay, at = request.at, priority = request.priority,
+      key = request.key, tenant = request.tenant })
+  end))
+  return answer
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function signal(call, request)
+  local workflow, answer = open(call, request), {}
+  of_run(call, request, once.commit(call, workflow, answer, function(t)
+    answer.is_open = t:signal(workflow, request.run, request.signal, request.value, { id = request.signal_id })
+  end))
+  return answer
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function cancel(call, request)
+  local how = { reason = request.reason, force = request.force, timeout = call.timeout }
+  return { is_open = of_run(call, request, open(call, request):cancel(request.run, how)) }
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function retry(call, request)
+  local count = must(open(call, request):retry(request.run, { timeout = call.timeout }))
+  if count == 0 and request.run then
+    fail("not_found", "run '%s' of workflow '%s' is not stuck; its state is %s", show.utf8(request.run), request.name,
+      find_run(call, request).state)
+  elseif count == 0 then
+    list_workflows(call, request)
+  end
+  return { count = count }
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function result(call, request)
+  return call:wait(request.wait, function(seconds)
+    local is_done, value = open(call, request):result(request.run, tables.merged(call:reading(request), { wait = seconds }))
+    if is_done == nil and value.code ~= "timeout" and value.code ~= "stuck" then
+      of_run(call, request, nil, value)
+    end
+    return is_done and { id = request.run, state = "done", result = value } or nil
+  end) or find_run(call, request)
+end
+
+---@type table<string, table>
+return {
+  workflows = {
+    route = "GET /v1/workflows", method = "workflows", verb = "workflow list [WORKFLOW]", rights = READS, errors = { "not_found" },
+    summary = "Count the open runs of each workflow that the caller may read, or of one. Gives `workflows`.",
+    request = schema.object({ name = NAME, stale = schema.STALE }),
+    answer = schema.object({ workflows = schema.list("In the order of their names.", COUNTS) }, "workflows"),
+    run = function(call, request)
+      return { workflows = list_workflows(call, request) }
+    end,
+  },
+  workflow_runs = {
+    route = "GET /v1/workflows/{name}/runs", method = "workflow_runs", verb = "workflow runs WORKFLOW", rights = READS,
+    errors = { "not_found" },
+    summary = "List the first 100 or `count` open runs, or those in one state. Gives `runs` and `has_more`.",
+    request = schema.object({ name = NAME, count = schema.integer("At most so many.", 1, 1000), stale = schema.STALE,
+      state = { type = "string", enum = lists.joined(STATES, { "failing" }), description = "Only runs in this state." } }, "name"),
+    answer = schema.object({ runs = schema.list("", schema.object(SUMMARY, "id", "state", "started")), has_more = schema.boolean("") },
+      "runs", "has_more"),
+    run = list_runs,
+  },
+  workflow_run = {
+    route = "GET /v1/workflows/{name}/run", method = "workflow_run", verb = "workflow get WORKFLOW RUN", rights = READS,
+    errors = { "not_found" },
+    summary = "Read one run, with its steps and its inbox.",
+    request = schema.object({ name = NAME, run = RUN, stale = schema.STALE }, "name", "run"), answer = INFO, run = find_run,
+  },
+  workflow_result = {
+    route = "GET /v1/workflows/{name}/result", method = "workflow_result", verb = "workflow result WORKFLOW RUN", rights = READS,
+    errors = { "not_found" },
+    summary = "Tell the `state`, `result` and `error` of a run. With `wait` it is a long poll, until the run has ended or is stuck.",
+    request = schema.object({ name = NAME, run = RUN, wait = schema.seconds("Seconds to wait. Default 0.", 0, 20), stale = schema.STALE },
+      "name", "run"),
+    answer = schema.object(tables.merged(OUTCOME, { result = RESULT }), "id", "state"),
+    run = result,
+  },
+  workflow_start = {
+    route = "POST /v1/workflows/{name}/runs", method = "workflow_start", verb = "workflow start WORKFLOW RUN [INPUT]", rights = WRITES,
+    errors = { "contended" }, is_atomic = true,
+    summary = "Start a run, also before any node works on the workflow. Gives `is_new`.",
+    request = schema.object({ name = NAME, run = tables.merged(RUN, { maxLength = 255 }), input = { description = "Any JSON value." },
+      key = schema.text("Runs of one key run one after the other, each to its end.", 1024),
+      tenant = schema.text("Within a priority, tenants take turns.", 255),
+      delay = schema.seconds("Seconds until it begins.", 0),
+      at = schema.seconds("In place of `delay`: when it begins, in seconds since 1970.", 0, AT_MAX),
+      priority = schema.integer("The highest go first. Default 0.", -100, 100),
+    }, "name", "run"),
+    answer = schema.object({ is_new = schema.boolean("False: a run with this id is open or kept, and nothing has changed.") }, "is_new"),
+    run = start,
+  },
+  workflow_signal = {
+    route = "POST /v1/workflows/{name}/signal", method = "workflow_signal", verb = "workflow signal WORKFLOW RUN SIGNAL [VALUE]",
+    rights = WRITES, errors = { "not_found", "contended" }, is_atomic = true,
+    summary = "Put a signal into the inbox of a run. Gives `is_open`.",
+    request = schema.object({ name = NAME, run = RUN, signal = schema.text("Its name.", 200), value = { description = "Any JSON value." },
+      signal_id = schema.text("The signal is dropped if one of the run's last 100 signals had this id.", 200),
+    }, "name", "run", "signal"),
+    answer = schema.object({ is_open = schema.boolean("False: the run had ended, and has not got the signal.") }, "is_open"),
+    run = signal,
+  },
+  workflow_cancel = {
+    route = "POST /v1/workflows/{name}/cancel", method = "workflow_cancel", verb = "workflow cancel WORKFLOW RUN", rights = WRITES,
+    errors = { "not_found", "contended" },
+    summary = "Have a run undo its steps and end. Gives `is_open`.",
+    request = schema.object({ name = NAME, run = RUN, reason = schema.text("It becomes the run's error.", 1000),
+      force = schema.boolean("End it at once: nothing is undone, and its children and jobs go on.") }, "name", "run"),
+    answer = schema.object({ is_open = schema.boolean("False: the run had ended before.") }, "is_open"),
+    run = cancel,
+  },
+  workflow_retry = {
+    route = "POST /v1/workflows/{name}/retry", method = "workflow_retry", rights = WRITES, errors = { "not_found", "contended" },
+    summary = "Let one stuck run go on. Gives `count`, which is 1.",
+    request = schema.object({ name = NAME, run = RUN }, "name", "run"), answer = RETRIED, run = retry,
+  },
+  workflow_retry_all = {
+    route = "POST /v1/workflows/{name}/retry_all", method = "workflow_retry_all", verb = "workflow retry WORKFLOW [RUN]", rights = WRITES,
+    errors = { "not_found", "contended" },
+    summary = "Let all stuck runs go on. Gives their `count`.",
+    request = schema.object({ name = NAME }, "name"), answer = RETRIED, run = retry,
+  },
+}
