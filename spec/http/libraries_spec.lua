@@ -107,6 +107,37 @@ for language, driver in pairs(DRIVERS) do
       assert.matches("in the last 600 s", result("idle", "absent").message, 1, true)
     end)
 
+    it("starts, reads and steers the runs of a workflow", function()
+      nodes.n1:eval([[
+        node:workflow("order", { attempts = 1 }, function(w, input)
+          assert(input ~= "bug", "a bug")
+          local signal, value = w:wait("review", { "approved", "refused" })
+          return signal == "approved" and { input, value } or nil, "it was refused"
+        end)
+        return true]])
+      local id, patient, calls, wanted = "a/../b c&d+é", { wait = PATIENCE }, {}, {}
+      for i, row in ipairs {
+        { true, "start", { id, { seat = 12 } }, { tenant = "acme" } }, { false, "start", { id, 2 } },
+        { "timeout", "result", { id }, { wait = 0.05 } }, { true, "signal", { id, "approved", "ada" }, { signal_id = "s1" } },
+        { { { seat = 12 }, "ada" }, "result", { id }, patient }, { false, "signal", { id, "approved" } }, { false, "cancel", { id } },
+        { true, "start", { "no" } }, { true, "signal", { "no", "refused" } }, { "failed", "result", { "no" }, patient },
+        { true, "start", { "bug", "bug" } }, { "stuck", "result", { "bug" }, patient }, { 1, "retry", { "bug" } },
+        { "stuck", "result", { "bug" }, patient }, { 1, "retry" }, { "stuck", "result", { "bug" }, patient },
+        { { { name = "order", running = 0, waiting = 0, stuck = 1, failing = 0 } }, "workflows" },
+        { true, "cancel", { "bug" }, { reason = "enough", force = true } }, { "canceled", "result", { "bug" } },
+        { holt.json.null, "get", { "absent" } }, { "not_found", "result", { "absent" } }, { "not_found", "retry", { id } },
+      } do
+        wanted[i], calls[i] = row[1], { row[2], row[3] or holt.json.array(), row[4] or {} }
+      end
+      local answers = call("workflow", "order", calls)
+      for i, answer in ipairs(answers) do
+        answers[i] = answer.code or answer.value
+      end
+      assert.same(wanted, answers)
+      answers = call("workflow", "order", { { "get", { id }, {} }, { "runs", holt.json.array(), { state = "done", count = 5 } } })
+      assert.same({ "review", id }, { answers[1].value.steps[1].name, answers[2].value[1].id })
+    end)
+
     it("goes on after a job that its member cannot decode", function()
       nodes.n1:eval([[
         local codec = { name = "picky", encode = function(value) return holt.json.encode(value) end,

@@ -1,7 +1,9 @@
-// Jobs of a holt cluster, over its HTTP API. The manual is docs/use/languages.md; holt for Python has the same names and behaviour.
+// Jobs and workflows of a holt cluster, over its HTTP API. The manual is docs/use/languages.md; holt for Python has the same names
+// and behaviour.
 //
 // Client sends requests, and repeats them at the next member. Queue puts jobs and waits for results. Worker runs a handler, while its
-// Keeper holds the leases in a thread, so that a handler may compute. That thread runs this file. Times are seconds.
+// Keeper holds the leases in a thread, so that a handler may compute. That thread runs this file. Workflow starts and steers runs.
+// Times are seconds.
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import http from "node:http";
@@ -23,7 +25,7 @@ const now = () => performance.now() / 1000;
 
 export class HoltError extends Error {
   /**
-   * @param {string} code One of holt's error codes, or "failed" for a job.
+   * @param {string} code One of holt's error codes, or "failed" for a job or run.
    * @param {string} message
    * @param {number} status That of HTTP, or 0 if no member has refused the request.
    */
@@ -148,6 +150,17 @@ export class Client {
   queue(name, options) {
     if (options !== undefined) throw new HoltError("invalid", "queue() takes only a name; set its options with `holt queue options`");
     return new Queue(this, name);
+  }
+
+  /** @param {string} name @param {never} [options] */
+  workflow(name, options) {
+    if (options !== undefined) throw new HoltError("invalid", "workflow() takes only a name; its options and function are written in Lua");
+    return new Workflow(this, name);
+  }
+
+  /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
+  async workflows() {
+    return (await this.request("GET", "/workflows")).workflows;
   }
 
   /**
@@ -344,6 +357,105 @@ export class Queue {
     const isFull = results.some((found) => found.state !== "pending"); // then "pending" may mean that the answer had no more room
     return items.map((_, i) => (!results[i] || (isFull && results[i].state === "pending") ? { state: "again" } : results[i]));
   };
+}
+
+// --- Workflows -------------------------------------------------------------------------------------------------------
+
+/**
+ * @typedef {"running" | "waiting" | "stuck" | "done" | "failed" | "canceled"} RunState
+ * @typedef {{ name: string, running: number, waiting: number, stuck: number, failing: number }} RunCounts
+ * @typedef {{ id: string, state: RunState, started: number, ended?: number, error?: string }} RunSummary
+ * @typedef {{ name: string, kind: "step" | "txn" | "sleep" | "wait" | "child" | "job" | "undo", began: number, ended?: number, value?: any,
+ *   error?: string, due?: number, signals?: string[], signal?: string, target?: string, id?: string }} RunStep
+ * @typedef {RunSummary & { workflow: string, version?: number, input?: any, result?: any, attempts?: number, is_canceled?: boolean,
+ *   parent?: { workflow: string, id: string }, inbox: { name: string, value?: any, at: number }[], steps: RunStep[] }} Run
+ */
+
+/** @type {Record<string, string | undefined>} */
+const WITHOUT_RESULT = { failed: "has failed", canceled: "was canceled", stuck: "is stuck" };
+
+/** The runs of a workflow, whose function is written in Lua. A call for an unknown run throws "not_found", except `get`. */
+export class Workflow {
+  /** @param {Client} client @param {string} name */
+  constructor(client, name) {
+    this.client = client;
+    this.name = name;
+  }
+
+  /**
+   * Start a run. False: a run with this id is open or kept.
+   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id">} [options] @returns {Promise<boolean>}
+   */
+  async start(id, input, options = {}) {
+    checkOptions(options, ["key", "tenant", "priority", "delay", "at"]);
+    return (await this.#ask("POST", "runs", { ...options, run: id, input })).is_new;
+  }
+
+  /**
+   * Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended.
+   * @param {string} id @param {string} name @param {unknown} [value] @param {{ signal_id?: string }} [options] @returns {Promise<boolean>}
+   */
+  async signal(id, name, value, options = {}) {
+    checkOptions(options, ["signal_id"]);
+    return (await this.#ask("POST", "signal", { ...options, run: id, signal: name, value })).is_open;
+  }
+
+  /**
+   * Have a run undo its steps and end; with `force` it ends at once. False: it has ended before.
+   * @param {string} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
+   */
+  async cancel(id, options = {}) {
+    checkOptions(options, ["reason", "force"]);
+    return (await this.#ask("POST", "cancel", { ...options, run: id })).is_open;
+  }
+
+  /**
+   * Let a stuck run go on; without an id, all of them. Returns how many. Throws "not_found" for a run that is not stuck.
+   * @param {string} [id] @returns {Promise<number>}
+   */
+  async retry(id) {
+    return (await this.#ask("POST", id === undefined ? "retry_all" : "retry", { run: id })).count;
+  }
+
+  /**
+   * What the run has returned. Throws "failed", "canceled", "stuck", or "timeout" after `wait`.
+   * @param {string} id @param {{ wait?: number }} [options] @returns {Promise<any>}
+   */
+  async result(id, options = {}) {
+    checkOptions(options, ["wait"]);
+    const [wait, run] = [options.wait ?? 0, `run '${id}' of workflow '${this.name}'`];
+    for (const deadline = now() + wait; ;) {
+      const found = await this.#ask("GET", "result", { run: id, wait: Number(Math.max(0, Math.min(POLL, deadline - now())).toFixed(3)) });
+      if (found.state === "done") return found.result ?? null;
+      if (WITHOUT_RESULT[found.state]) throw new HoltError(found.state, `${run} ${WITHOUT_RESULT[found.state]}: ${found.error}`);
+      if (!(now() < deadline)) {
+        throw new HoltError("timeout", `${run} has not ended within ${wait} s; give a longer \`wait\`, and see with \`get\` why it waits`);
+      }
+      await sleep(TICK * 1000); // a member that stops or reloads ends each poll at once
+    }
+  }
+
+  /** A run with its steps, or null. @param {string} id @returns {Promise<Run | null>} */
+  async get(id) {
+    return this.#ask("GET", "run", { run: id }).catch((error) => {
+      if (error.code !== "not_found") throw error;
+      return null;
+    });
+  }
+
+  /**
+   * The first 100 or `count` open runs, or those in one state; at most 1,000.
+   * @param {{ state?: RunState | "failing", count?: number }} [options] @returns {Promise<RunSummary[]>}
+   */
+  async runs(options = {}) {
+    checkOptions(options, ["state", "count"]);
+    return (await this.#ask("GET", "runs", options)).runs;
+  }
+
+  /** @param {"GET" | "POST"} method @param {string} verb @param {Record<string, any>} fields */
+  #ask(method, verb, fields) {
+    return this.client.request(method, `/workflows/${encodeURIComponent(this.name)}/${verb}`, method === "GET" ? fields : encode(fields));
+  }
 }
 
 // --- Workers ---------------------------------------------------------------------------------------------------------

@@ -25,6 +25,7 @@ local VERBS = {
   "push",
   "pop",
   "queue",
+  "workflow",
   "schedules",
   "emit",
   "call",

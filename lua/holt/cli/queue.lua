@@ -1,5 +1,4 @@
 --- holt queue: the jobs of shared queues, from the shell.
-local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
 local texts = require("holt.cli.lib.queues")
 local verbs = require("holt.cli.lib.verbs")
@@ -37,16 +36,11 @@ end
 
 function verb.run(_, arguments)
   local word = arguments[1]
-  local near = word and options.nearest(word, verb.verbs)
-  if not word then
-    term.say("queue: which verb? there are: %s", table.concat(verb.verbs, ", "))
-  elseif word == "put" or word == "push" or word == "add" then
-    term.say("queue: there is no verb '%s'; a job is put with: holt push QUEUE ITEM", word)
-    term.say("%s", [[one with options with: holt eval 'node:queue("QUEUE"):put(ITEM, { id = "ID", tenant = "NAME" })']])
-  else
-    term.say("queue: there is no verb '%s'%s", word, near and (", did you mean: holt queue " .. near)
-      or ("; there are: " .. table.concat(verb.verbs, ", ")))
+  if word ~= "put" and word ~= "push" and word ~= "add" then
+    return verbs.refuse("queue", word, verb.verbs)
   end
+  term.say("queue: there is no verb '%s'; a job is put with: holt push QUEUE ITEM", word)
+  term.say("%s", [[one with options with: holt eval 'node:queue("QUEUE"):put(ITEM, { id = "ID", tenant = "NAME" })']])
   return 2
 end
 

@@ -33,6 +33,13 @@ const attempt = (promise) => promise.then((value) => ({ value }), (error) => {
 if (command === "work") {
   if (listens) process.on("SIGTERM", () => console.log("own handler"));
   console.log(JSON.stringify(await attempt(queue.work(handle, options).wait())));
+} else if (command === "workflow") { // each item is a method, its arguments and its options; one call after the other
+  const [workflow, answers] = [queue.client.workflow(name), []];
+  for (const [method, args, more] of await json(process.stdin)) {
+    const owner = method !== "workflows" ? workflow : queue.client;
+    answers.push(await attempt(owner[method](...args, ...(Object.keys(more).length > 0 ? [more] : []))));
+  }
+  console.log(JSON.stringify(answers));
 } else if (command === "stream") {
   const lines = createInterface(process.stdin)[Symbol.asyncIterator]();
   for (let n = 1; !(await lines.next()).done; n++) {

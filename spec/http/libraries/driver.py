@@ -43,6 +43,10 @@ if command == "work":
     if options.pop("listens", False):
         signal.signal(signal.SIGTERM, lambda *_: say("own handler"))
     say(json.dumps(attempt(queue.work(handle, **options).wait)))
+elif command == "workflow":  # each item is a method, its arguments and its options; one call after the other
+    workflow = queue.client.workflow(name)
+    say(json.dumps([attempt(getattr(workflow if method != "workflows" else queue.client, method), *args, **more)
+                    for method, args, more in json.load(sys.stdin)]))
 elif command == "stream":
     for n, _ in enumerate(sys.stdin, 1):
         with ThreadPoolExecutor(10) as pool:

@@ -1,7 +1,7 @@
-"""Jobs of a holt cluster, over its HTTP API. The manual is docs/use/languages.md; holt.mjs has the same names and behaviour.
+"""Jobs and workflows of a holt cluster, over its HTTP API. The manual is docs/use/languages.md; holt.mjs has the same names and behaviour.
 
 Client sends requests, and repeats them at the next member. Queue puts jobs and waits for results. Worker holds leases, and runs a
-handler in threads. Any thread may use these objects. Times are seconds.
+handler in threads. Workflow starts and steers runs. Any thread may use these objects. Times are seconds.
 """
 
 from __future__ import annotations
@@ -28,10 +28,12 @@ from contextlib import suppress
 from functools import partial
 from queue import SimpleQueue
 from types import FrameType
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple, NotRequired, TypedDict, cast
 from urllib.parse import SplitResult, quote, urlencode, urlsplit
 
-__all__ = ["Client", "HoltError", "Job", "Queue", "Worker", "connect"]
+__all__ = [
+    "Client", "HoltError", "Job", "Queue", "Run", "RunCounts", "RunState", "RunSummary", "RunStep", "Worker", "Workflow", "connect",
+]
 
 _PATIENCE = 2.0  # a member that is silent for so long is left; it doubles with each round through the members
 _POLL = 1.0  # a long poll for jobs; a stop waits for its answer, which may hold leases
@@ -46,7 +48,7 @@ _now = time.monotonic
 
 
 class HoltError(Exception):
-    """`code` is one of holt's error codes, or "failed" for a job; `status` is that of HTTP, or 0 if no member has refused the request."""
+    """`code` is one of holt's error codes, or "failed" for a job or run; `status` is that of HTTP, or 0 if no member has refused it."""
 
     def __init__(self, code: str, message: str, status: int = 0) -> None:
         super().__init__(code, message, status)
@@ -115,6 +117,13 @@ class Client:
 
     def queue(self, name: str) -> Queue:
         return Queue(self, name)
+
+    def workflow(self, name: str) -> Workflow:
+        return Workflow(self, name)
+
+    def workflows(self) -> list[RunCounts]:
+        """The open runs of each workflow that the token may read."""
+        return list(self.request("GET", "/workflows")["workflows"])
 
     def request(
         self, method: str, path: str, fields: Mapping[str, Any] | str | None = None, *, once: bool = True, patience: float = _PATIENCE,
@@ -338,6 +347,116 @@ class Queue:
 
     def _put(self, jobs: list[str]) -> list[Any]:
         return list(self.client.request("POST", self._path + "/jobs", '{"jobs":[' + ",".join(jobs) + "]}")["ids"])
+
+
+# --- Workflows --------------------------------------------------------------------------------------------------------
+
+RunState = Literal["running", "waiting", "stuck", "done", "failed", "canceled"]
+
+
+class RunCounts(TypedDict):
+    name: str
+    running: int
+    waiting: int
+    stuck: int
+    failing: int
+
+
+class RunSummary(TypedDict):
+    id: str
+    state: RunState
+    started: float
+    ended: NotRequired[float]
+    error: NotRequired[str]
+
+
+class RunStep(TypedDict):
+    name: str
+    kind: Literal["step", "txn", "sleep", "wait", "child", "job", "undo"]
+    began: float
+    ended: NotRequired[float]
+    value: NotRequired[Any]
+    error: NotRequired[str]
+    due: NotRequired[float]
+    signals: NotRequired[list[str]]
+    signal: NotRequired[str]
+    target: NotRequired[str]
+    id: NotRequired[str]
+
+
+class Run(RunSummary):
+    workflow: str
+    version: NotRequired[int]
+    input: NotRequired[Any]
+    result: NotRequired[Any]
+    attempts: NotRequired[int]
+    is_canceled: NotRequired[bool]
+    parent: NotRequired[dict[str, str]]
+    inbox: list[dict[str, Any]]
+    steps: list[RunStep]
+
+
+class Workflow:
+    """The runs of a workflow, whose function is written in Lua. A call for an unknown run raises "not_found", except `get`."""
+
+    def __init__(self, client: Client, name: str) -> None:
+        self.client, self.name = client, name
+        self._path = "/workflows/" + quote(name, safe="")
+
+    def start(
+        self,
+        id: str,
+        input: Any = None,
+        *,
+        key: str | None = None,
+        tenant: str | None = None,
+        priority: int | None = None,
+        delay: float | None = None,
+        at: float | None = None,
+    ) -> bool:
+        """Start a run. False: a run with this id is open or kept."""
+        return bool(self._ask("POST", "runs", run=id, input=input, key=key, tenant=tenant, priority=priority, delay=delay, at=at)["is_new"])
+
+    def signal(self, id: str, name: str, value: Any = None, *, signal_id: str | None = None) -> bool:
+        """Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended."""
+        return bool(self._ask("POST", "signal", run=id, signal=name, value=value, signal_id=signal_id)["is_open"])
+
+    def cancel(self, id: str, *, reason: str | None = None, force: bool = False) -> bool:
+        """Have a run undo its steps and end; with `force` it ends at once. False: it has ended before."""
+        return bool(self._ask("POST", "cancel", run=id, reason=reason, force=force)["is_open"])
+
+    def retry(self, id: str | None = None) -> int:
+        """Let a stuck run go on; without an id, all of them. Returns how many. Raises "not_found" for a run that is not stuck."""
+        return int((self._ask("POST", "retry_all") if id is None else self._ask("POST", "retry", run=id))["count"])
+
+    def result(self, id: str, *, wait: float = 0) -> Any:
+        """What the run has returned. Raises "failed", "canceled", "stuck", or "timeout" after `wait`."""
+        deadline, run = _now() + wait, f"run '{id}' of workflow '{self.name}'"
+        while True:
+            found = self._ask("GET", "result", run=id, wait=round(max(0, min(_POLL, deadline - _now())), 3))
+            if found["state"] == "done":
+                return found.get("result")
+            if words := {"failed": "has failed", "canceled": "was canceled", "stuck": "is stuck"}.get(found["state"]):
+                raise HoltError(found["state"], f"{run} {words}: {found.get('error')}")
+            if _now() >= deadline:
+                raise HoltError("timeout", f"{run} has not ended within {wait:g} s; give a longer `wait`, and see with `get` why it waits")
+            time.sleep(_TICK)  # a member that stops or reloads ends each poll at once
+
+    def get(self, id: str) -> Run | None:
+        """A run with its steps, or None."""
+        try:
+            return cast(Run, self._ask("GET", "run", run=id))
+        except HoltError as error:
+            if error.code != "not_found":
+                raise
+            return None
+
+    def runs(self, *, state: RunState | Literal["failing"] | None = None, count: int = 100) -> list[RunSummary]:
+        """The first `count` open runs, or those in one state; at most 1,000."""
+        return list(self._ask("GET", "runs", state=state, count=count)["runs"])
+
+    def _ask(self, method: str, verb: str, **fields: Any) -> Any:
+        return self.client.request(method, f"{self._path}/{verb}", fields)
 
 
 # --- Workers ----------------------------------------------------------------------------------------------------------

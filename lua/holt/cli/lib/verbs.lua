@@ -5,11 +5,12 @@ local api = require("holt.api")
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local json = require("holt.json")
+local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
 
 local M = {}
 
-local FIELDS = { OBJECT = "name", QUEUE = "name", ID = "job" } -- any other argument is the field of its name
+local FIELDS = { OBJECT = "name", QUEUE = "name", WORKFLOW = "name", ID = "job" } -- any other argument is the field of its name
 local LOCAL = { "local", help = "read what this node has applied, without asking the others" }
 
 ---@class holt.VerbText What a verb adds to its row.
@@ -84,13 +85,25 @@ function M.new(words, text)
         term.say("%s", problem)
         return 2
       end
-      local answer, code = asking.ask(values, request, operation.rights.name == "write")
+      local answer, code = asking.ask(values, request, (operation.rights.name or operation.rights.workflow) == "write")
       if answer == nil then
         return code
       end
       return (text.show or M.print_json)(answer, values, request) or 0
     end,
   }
+end
+
+---Say that a verb has no such inner verb.
+---@param name string "queue"
+---@param word? string
+---@param known string[]
+---@return integer exit
+function M.refuse(name, word, known)
+  local near = word and options.nearest(word, known)
+  term.say("%s: %s%s", name, word and ("there is no verb '%s'"):format(word) or "which verb?",
+    near and (", did you mean: holt %s %s"):format(name, near) or (word and ";" or "") .. " there are: " .. table.concat(known, ", "))
+  return 2
 end
 
 ---The output of a verb that prints nothing.

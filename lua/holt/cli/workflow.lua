@@ -1,0 +1,278 @@
+--- holt workflow: the runs of workflows, from the shell. Usage and requests come from the table of operations.
+local api = require("holt.api")
+local jobs = require("holt.cli.lib.jobs")
+local json = require("holt.json")
+local jsonable = require("holt.util.jsonable")
+local objects = require("holt.cli.lib.objects")
+local runs = require("holt.cli.lib.runs")
+local schema = require("holt.api.schema")
+local show = require("holt.util.show")
+local term = require("holt.cli.lib.term")
+local verbs = require("holt.cli.lib.verbs")
+
+local print_json = verbs.print_json
+local AS_OBJECT = { "json", help = "print the answer as a JSON object" }
+local EXITS = { done = 0, failed = 1, canceled = 1, stuck = 1, running = 4, waiting = 4 }
+local LABELS = { run = "the id of the run", signal = "the name of the signal", signal_id = "--signal-id", key = "--key",
+  tenant = "--tenant", priority = "--priority", delay = "--delay", at = "--at", reason = "--reason" }
+
+---@param lines string[]
+local function print_lines(lines)
+  term.print(table.concat(lines, "\n"))
+end
+
+---@param request table
+---@return string
+local function run_of(request)
+  return ("run '%s' of workflow '%s'"):format(jobs.text(request.run), request.name)
+end
+
+---Check the fields by the limits of their operation, and send an id of any bytes in its exact form.
+---@param request table
+---@return string|nil problem
+local function check(request)
+  local fields = api.by_method[request.method].request.properties or {}
+  for name, label in pairs(LABELS) do
+    local problem = request[name] and schema.problem(request[name], fields[name], label)
+    if problem then
+      return (problem:gsub("'", ""))
+    end
+  end
+  request.run, request.run_exact = request.run and show.utf8(request.run), jsonable.exact(request.run)
+end
+
+---Decode an argument. A text that looks like JSON and is none is refused, because a run cannot take a value back.
+---@param request table
+---@param field "input"|"value"
+---@param values table
+---@return string|nil problem
+local function read_value(request, field, values)
+  local text, problem = request[field], nil
+  if not text or values.text or not utf8.len(text) then
+    request[field], request[field .. "_exact"] = text and show.utf8(text), jsonable.exact(text)
+    return nil
+  end
+  local _, err = json.decode(text)
+  if err and text:find("^%s*[{[]") then
+    return ("the %s is not valid JSON (%s); mend it, or give --text"):format(field, err.message)
+  end
+  request[field], problem = objects.value_of(text)
+  if request[field] == json.null then
+    request[field] = nil
+  end
+  return problem and ("the %s: %s"):format(field, problem)
+end
+
+---The output of a verb that acts on an open run.
+---@param answer { is_open: boolean }
+---@param values table
+---@param request table
+---@return integer exit
+local function show_if_ended(answer, values, request)
+  if values.json then
+    print_json(answer)
+  elseif not answer.is_open then
+    term.say("%s has already ended; see how: %s", run_of(request), runs.command("workflow result", request.name, request.run))
+  end
+  return answer.is_open and 0 or 1
+end
+
+---@type table<string, holt.VerbText>
+local texts = {}
+
+texts.list = {
+  summary = "Print the workflows with their open runs. running: with a worker, or ready for one; waiting: for a time, a signal, a child, "
+    .. "a job, their key or their next attempt; stuck: until retry or cancel.",
+  examples = {
+    { "holt workflow list --node n1", "one line a workflow" },
+    { "holt workflow list booking --json --node n1 | jq .stuck", "for programs: one object a workflow" },
+  },
+  flags = { { "json", help = "one JSON object a workflow" } },
+  show = function(answer, values)
+    if not values.json and answer.workflows[1] then
+      term.print(("%8s %8s %8s  %s"):format("running", "waiting", "stuck", "workflow"))
+    elseif not values.json then
+      term.say("there is no workflow; a script declares one with node:workflow")
+    end
+    for _, one in ipairs(answer.workflows) do
+      term.print(values.json and assert(json.encode(one)) or ("%8d %8d %8d  %s%s"):format(one.running, one.waiting, one.stuck, one.name,
+        one.failing > 0 and (" (%d failing)"):format(one.failing) or ""))
+    end
+  end,
+}
+
+texts.runs = {
+  summary = "Print the open runs of a workflow, or those in one state: start, state, id and error. Exit code 1 when there is none.",
+  examples = {
+    { "holt workflow runs booking --state stuck --node n1", "runs that need you, and why" },
+    { "holt workflow runs booking --state failed --json --node n1 | jq -r .id", "for programs: one object a run" },
+  },
+  flags = {
+    { "state", value = "STATE", values = api.by_name.workflow_runs.request.properties.state.enum, help = "only runs in this state" },
+    { "count", value = "N", help = "at most so many (100)", kind = "integer", min = 1 },
+    { "json", help = "one JSON object a run" },
+  },
+  show = function(answer, values, request)
+    if not answer.runs[1] then
+      term.say("workflow '%s' has no %s", request.name, values.state and values.state .. " run"
+        or "open run; --state done, failed or canceled prints those that have ended")
+      return 1
+    elseif values.json then
+      for _, run in ipairs(answer.runs) do
+        print_json(run)
+      end
+    else
+      print_lines(runs.list(answer.runs))
+    end
+    if answer.has_more then
+      term.say("these are the first %d runs; %s", #answer.runs,
+        #answer.runs < (values.count or 0) and "one answer holds no more" or "--count N prints more")
+    end
+  end,
+}
+
+texts.get = {
+  summary = "Print one run with its steps, and what it waits for or why it is stuck. Times are in UTC. Exit code 1 when there is none.",
+  examples = {
+    { "holt workflow get booking b-17 --node n1", "how far it has come" },
+    { "holt workflow get booking b-17 --json --node n1 | jq -r .state", "for programs; values are not cut short" },
+  },
+  flags = { AS_OBJECT },
+  prepare = check,
+  show = function(run, values)
+    print_lines(values.json and { assert(json.encode(run)) } or runs.describe(run))
+  end,
+}
+
+texts.start = {
+  summary = "Start a run. RUN is its id: if a run with this id is open or kept, nothing changes. INPUT is JSON where it can be read as "
+    .. "such, else a text. The run waits until a node works on the workflow.",
+  examples = {
+    { "holt workflow start booking b-17 '{\"seat\": \"12A\"}' --node n1", "it is safe to repeat this" },
+    { "holt workflow start booking b-18 \"$(cat order.json)\" --delay 60 --node n1", "with the input of a file, in a minute" },
+  },
+  flags = {
+    { "delay", value = "SECONDS", help = "begin after so long", kind = "seconds" },
+    { "at", value = "SECONDS", help = "or at this time, in seconds since 1970", kind = "seconds" },
+    { "key", value = "KEY", help = "runs of one key run one after the other" },
+    { "priority", value = "N", help = "from -100 to 100; the highest go first (0)" },
+    { "tenant", value = "NAME", help = "within a priority, tenants take turns" },
+    { "text", help = "the input is a text, whatever it looks like" },
+    AS_OBJECT,
+  },
+  prepare = function(request, values)
+    request.priority = tonumber(values.priority or "") or values.priority
+    return values.at and values.delay and "give only one of --at and --delay" or read_value(request, "input", values) or check(request)
+  end,
+  show = function(answer, values, request)
+    if values.json then
+      print_json(answer)
+    elseif not answer.is_new then
+      term.note("%s exists, so nothing was started; a new run needs another id", run_of(request))
+    end
+  end,
+}
+
+texts.signal = {
+  summary = "Send a signal to a run, which keeps it until it waits for it. VALUE is JSON where it can be read as such, else a text. "
+    .. "Exit code 1 when the run has ended, or there is none.",
+  examples = { { "holt workflow signal booking b-17 approved '{\"by\": \"ada\"}' --node n1", "the run's w:wait gets the name and value" } },
+  flags = {
+    { "signal-id", value = "ID", help = "a second signal with this id is dropped, so a repeat is safe" },
+    { "text", help = "the value is a text, whatever it looks like" },
+    AS_OBJECT,
+  },
+  prepare = function(request, values)
+    return read_value(request, "value", values) or check(request)
+  end,
+  show = show_if_ended,
+}
+
+texts.cancel = {
+  summary = "Have a run undo its steps and end. Exit code 1 when the run has ended before, or there is none.",
+  examples = {
+    { "holt workflow cancel booking b-17 --reason 'the customer asked' --node n1", "a worker runs its undos" },
+    { "holt workflow cancel booking b-17 --force --node n1", "for a run whose undos cannot succeed" },
+  },
+  flags = {
+    { "reason", value = "TEXT", help = "it becomes the run's error" },
+    { "force", help = "end it at once: nothing is undone, and its children and jobs go on" },
+    AS_OBJECT,
+  },
+  prepare = check,
+  show = show_if_ended,
+}
+
+texts.retry = {
+  summary = "Let stuck runs go on, and print how many. With RUN only that run; exit code 1 when it is not stuck.",
+  examples = {
+    { "holt workflow retry booking --node n1", "all stuck runs, after you have mended the cause" },
+    { "holt workflow retry booking b-17 --node n1", "one of them" },
+  },
+  flags = { AS_OBJECT },
+  prepare = function(request)
+    request.method = request.run and "workflow_retry" or request.method
+    return check(request)
+  end,
+  show = function(answer, values)
+    print_json(values.json and answer or answer.count)
+  end,
+}
+
+texts.result = {
+  summary = "Print the result of a run, as JSON. Exit code 1 when the run has failed, is canceled, stuck or unknown, 4 when it goes on.",
+  examples = {
+    { "holt workflow result booking b-17 --wait 60 --node n1", "wait for the run to end" },
+    { "holt workflow result booking b-17 --json --node n1 | jq -r .state", "done, failed, canceled, stuck, running or waiting" },
+  },
+  flags = { { "wait", value = "SECONDS", help = "wait for the run to end (0)", kind = "seconds" }, AS_OBJECT },
+  prepare = check,
+  show = function(found, values, request)
+    local run, why = run_of(request), jobs.text(found.error or "no reason was given")
+    if values.json then
+      print_json(found)
+    elseif EXITS[found.state] == 4 then
+      term.say("%s has not ended%s; see why: %s", run, (values.wait or 0) > 0 and (" within %g s"):format(values.wait)
+        or "; --wait SECONDS waits for it", runs.command("workflow get", request.name, request.run))
+    elseif found.state == "stuck" then
+      term.say("%s is stuck: %s; %s", run, why, runs.remedy(request.name, request.run))
+    elseif found.state ~= "done" then
+      term.say("%s %s: %s", run, found.state == "failed" and "has failed" or "was canceled", why)
+    elseif found.result ~= nil then
+      print_json(found.result)
+    end
+    return EXITS[found.state]
+  end,
+}
+
+local verb = {
+  name = "workflow",
+  usage = "holt workflow VERB [WORKFLOW] [RUN] [options]",
+  summary = "Look at the runs of workflows, and steer them. Verbs: list, runs, get, start, signal, cancel, retry, result; "
+    .. "holt workflow VERB --help says more about one.",
+  examples = {
+    { "holt workflow list --node n1", "how many runs are running, waiting and stuck, by workflow" },
+    { "holt workflow start booking b-17 '{\"seat\": \"12A\"}' --node n1", "a run with the id b-17" },
+    { "holt workflow get booking b-17 --node n1", "its steps, and what it waits for" },
+    { "holt workflow signal booking b-17 approved --node n1", "the run goes on" },
+    { "holt workflow runs booking --state stuck --node n1", "runs that need holt workflow retry or cancel" },
+  },
+  flags = {},
+  arguments = { min = 0, max = 1000, names = "VERB" },
+  verbs = { "list", "runs", "get", "start", "signal", "cancel", "retry", "result" },
+}
+
+---@param word string
+---@return holt.Verb
+function verb.inner(word)
+  return verbs.new("workflow " .. word, texts[word])
+end
+
+---@param _ table
+---@param arguments string[]
+---@return integer exit
+function verb.run(_, arguments)
+  return verbs.refuse("workflow", arguments[1], verb.verbs)
+end
+
+return verb
