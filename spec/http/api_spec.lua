@@ -336,8 +336,8 @@ describe("the HTTP API", function()
             body[#body + 1] = value and places[name] == "body" and ('"%s":%s'):format(name, value) or nil
             query[#query + 1] = value and places[name] == "query" and name .. "=" .. holt.http.escape(value) or nil
           end
-          local target = path:sub(4):gsub("{%a+}", operation.rights.name == "share" and "audit" or "fuzz." .. operation.name:match("%a+"))
-            .. "?" .. table.concat(query, "&")
+          local name = operation.rights.name == "share" and "audit" or "fuzz-" .. operation.name:match("%a+")
+          local target = path:sub(4):gsub("{%a+}", name) .. "?" .. table.concat(query, "&")
           local text = method:find("^P") and "{" .. table.concat(body, ",") .. "}" or nil
           assert.not_equal(500, (ask("a", method, target, text)), target .. " " .. tostring(text))
         end

@@ -133,6 +133,8 @@ describe("holt, installed into a folder that was moved since,", function()
     assert.equal("tail", offered("holt", "journal", "ta"))
     assert.equal("--node --control --timeout --seconds --tenant --connect --keys --secret-file --channel --cluster-name --transport --help",
       offered("holt", "queue", "pause", "--"))
+    assert.equal("runs retry result", offered("holt", "workflow", "r"))
+    assert.equal("failed failing", offered("holt", "workflow", "runs", "--state", "f"))
     assert.equal("share", offered("holt", "run", "sh"))
     assert.equal("name_in_use", offered("holt", "explain", "name"))
     assert.equal(here, output_of("pwd"))

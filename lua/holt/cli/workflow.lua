@@ -47,7 +47,7 @@ end
 ---@param values table
 ---@return string|nil problem
 local function read_value(request, field, values)
-  local text, problem = request[field], nil
+  local text = request[field]
   if not text or values.text or not utf8.len(text) then
     request[field], request[field .. "_exact"] = text and show.utf8(text), jsonable.exact(text)
     return nil
@@ -56,10 +56,11 @@ local function read_value(request, field, values)
   if err and text:find("^%s*[{[]") then
     return ("the %s is not valid JSON (%s); mend it, or give --text"):format(field, err.message)
   end
-  request[field], problem = objects.value_of(text)
-  if request[field] == json.null then
-    request[field] = nil
+  local value, problem = objects.value_of(text)
+  if value == json.null then
+    value = nil
   end
+  request[field] = value
   return problem and ("the %s: %s"):format(field, problem)
 end
 

@@ -1,0 +1,129 @@
+local json = require("holt.json")
+local test = require("holt.test")
+
+local SCRIPT = [[
+  node = require("holt").node { cluster = { name = "shop", members = 1 } }
+  order = node:workflow("order", { attempts = 1 }, function(w, input)
+    w:step("check", function() return assert(input ~= "bug" or is_mended, "a bug") and "fine" end)
+    if input == "parent" then
+      return w:join(w:start("box", node:workflow("pack")))
+    end
+    local signal, value = w:wait("review", { "approved", "refused" }, { timeout = 86400 })
+    if signal == "refused" then
+      return nil, "no stock"
+    end
+    return { input, value }
+  end)
+  assert(node:ready(600))
+  is_up = true
+]]
+
+local function keys(verb, ...)
+  return test.holt("keys", verb, "--dir", test.folder() .. "/keys", ...)
+end
+
+describe("holt workflow", function()
+  local node, at
+
+  local function workflow(...)
+    local words = { "workflow", ... }
+    local program = test.holt(table.move(at, 1, #at, #words + 1, words))
+    return program:wait(), program:output("stdout"), program:output("stderr")
+  end
+
+  local function prints(pattern, ...)
+    local exit, output, talk = workflow(...)
+    assert.equal(0, exit, talk)
+    assert.matches(pattern, output)
+  end
+
+  local function says(wanted, words, ...)
+    local exit, output, talk = workflow(...)
+    assert.same({ wanted, "" }, { exit, output }, talk)
+    assert.matches(words, talk, 1, true)
+  end
+
+  local function reach(id, state)
+    node:wait_for(("order:get(%q).state == %q"):format(id, state))
+  end
+
+  describe("at a member", function()
+    before_each(function()
+      node = test.start { name = "n1", script = SCRIPT }
+      at = { "--control=" .. node.control }
+      node:wait_for("is_up")
+    end)
+
+    it("starts a run, shows what it waits for, signals it, and prints its result", function()
+      assert.same({ 0, "", "" }, { workflow("start", "order", "it's/1", '{"seats": []}', "--priority", "-5") })
+      says(0, "exists, so nothing was started", "start", "order", "it's/1")
+      reach("it's/1", "waiting")
+      prints("\ncheck +step +%d+%-%d+%-%d+T[%d:]+Z +%d+ m?s +\"fine\"\nreview +wait [^\n]* waits for the signal 'approved' or 'refused' "
+        .. "until .*: holt workflow signal order 'it'\\''s/1' approved$", "get", "order", "it's/1")
+      prints("^ running  waiting    stuck  workflow\n +0 +1 +0  order$", "list")
+      says(4, "has not ended", "result", "order", "it's/1")
+      assert.same({ 0, "", "" }, { workflow("signal", "order", "it's/1", "approved", "7", "--text") })
+      assert.same({ 0, '[{"seats":[]},"7"]', "" }, { workflow("result", "order", "it's/1", "--wait", "600") })
+      says(1, "has already ended", "signal", "order", "it's/1", "approved")
+      says(1, "has no open run", "runs", "order")
+      assert.equal("it's/1", json.decode((select(2, workflow("runs", "order", "--state", "done", "--json")))).id)
+    end)
+
+    it("says why a run is stuck, retries it, and cancels it", function()
+      workflow("start", "order", "a", "bug")
+      says(1, "a bug; mend the cause, then: holt workflow retry order a", "result", "order", "a", "--wait", "600")
+      prints("\nerror [^\n]*a bug.*holt workflow cancel order a$", "get", "order", "a")
+      prints("Z  stuck  a  .*a bug", "runs", "order", "--state", "stuck")
+      node:eval("is_mended = true")
+      prints("^1$", "retry", "order", "a")
+      prints("^0$", "retry", "order")
+      assert.same({ 0, "", "" }, { workflow("cancel", "order", "a", "--reason", "too late") })
+      says(1, "was canceled: too late", "result", "order", "a", "--wait", "600")
+    end)
+
+    it("leads from a parent to its child, and takes any bytes", function()
+      workflow("start", "order", "p", "parent")
+      reach("p", "waiting")
+      prints("see: holt workflow get pack order/p/box$", "get", "order", "p")
+      prints("\nparent +order p\n", "get", "pack", "order/p/box")
+      workflow("start", "pack", "\255\27", "\254")
+      assert.is_true(node:eval([[node:workflow("pack"):get("\255\27").input == "\254"]]))
+      prints("^id +\\xff\\x1b\n", "get", "pack", "\255\27")
+    end)
+
+    it("says what is wrong with its arguments, and starts nothing", function()
+      says(1, "there is no workflow 'ordre'; did you mean 'order'?", "get", "ordre", "a")
+      says(1, "workflow 'order' has no run 'a'", "result", "order", "a")
+      says(2, "the input is not valid JSON", "start", "order", "a", "{seat: 1}")
+      says(2, "the id of the run must have at least 1", "start", "order", "")
+      says(2, "--priority must be at most 100", "start", "order", "a", "--priority", "101")
+      at = {}
+      says(2, "did you mean: holt workflow signal", "singal")
+      assert.equal(0, node:eval("node:map('workflow.order.runs'):size()"))
+    end)
+  end)
+
+  it("works from another machine, within the rights of its certificate", function()
+    local function issue(name, rule)
+      local program = rule and keys("issue", name, "--allow", "use shop", "--allow", rule) or keys("issue", name)
+      assert.equal(0, program:wait(), program:output())
+      return "--keys=" .. program:output("stdout")
+    end
+    assert.equal(0, (keys("init"):wait()))
+    node = test.start { name = "n1", script = SCRIPT, flags = { issue("n1") } }
+    node:wait_for("is_up")
+    node:eval("node:workflow('pack'):start('x')")
+    at = { "--connect", node:address(), "--timeout", "600", issue("shop", "write workflow.order.>") }
+    assert.same({ 0, "", "" }, { workflow("start", "order", "a", "bug") })
+    says(1, "is stuck", "result", "order", "a", "--wait", "600")
+    node:eval("is_mended = true")
+    prints("^1$", "retry", "order")
+    assert.same({ 0, "", "" }, { workflow("signal", "order", "a", "refused") })
+    at[#at] = issue("support", "read workflow.order.>")
+    says(1, "has failed: no stock", "result", "order", "a", "--wait", "600")
+    prints("\nreview +wait .*got 'refused'", "get", "order", "a")
+    prints("workflow\n[^\n]*order$", "list")
+    says(1, "write workflow.order.", "start", "order", "b")
+    says(1, "read workflow.pack.", "list", "pack")
+  end)
+end)
