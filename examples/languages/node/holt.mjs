@@ -452,9 +452,13 @@ export class Workflow {
     return (await this.#ask("GET", "runs", options)).runs;
   }
 
-  /** @param {"GET" | "POST"} method @param {string} verb @param {Record<string, any>} fields */
+  /**
+   * A cancel or retry may be repeated, and works without an Idempotency-Key while the cluster's state is full.
+   * @param {"GET" | "POST"} method @param {string} verb @param {Record<string, any>} fields
+   */
   #ask(method, verb, fields) {
-    return this.client.request(method, `/workflows/${encodeURIComponent(this.name)}/${verb}`, method === "GET" ? fields : encode(fields));
+    const path = `/workflows/${encodeURIComponent(this.name)}/${verb}`;
+    return this.client.request(method, path, method === "GET" ? fields : encode(fields), { once: ["runs", "signal"].includes(verb) });
   }
 }
 

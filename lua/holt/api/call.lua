@@ -7,7 +7,7 @@ local must = require("holt.util.must")
 
 local M = {}
 
-local WORKFLOW_NAME_MAX = 200
+local WORKFLOW_NAME_MAX = 100
 
 ---@class holt.api.Caller What asks for an operation.
 ---@field may? fun(right: string, name: string): boolean Default: everything is allowed.

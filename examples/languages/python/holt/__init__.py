@@ -456,7 +456,8 @@ class Workflow:
         return list(self._ask("GET", "runs", state=state, count=count)["runs"])
 
     def _ask(self, method: str, verb: str, **fields: Any) -> Any:
-        return self.client.request(method, f"{self._path}/{verb}", fields)
+        """A cancel or retry may be repeated, and works without an Idempotency-Key while the cluster's state is full."""
+        return self.client.request(method, f"{self._path}/{verb}", fields, once=verb in ("runs", "signal"))
 
 
 # --- Workers ----------------------------------------------------------------------------------------------------------

@@ -6,14 +6,16 @@ local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local once = require("holt.api.once")
 local options = require("holt.util.options")
+local quota = require("holt.cluster.quota")
 local schema = require("holt.api.schema")
-local show = require("holt.util.show")
+local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 
 local fail = calls.fail
 local ANSWER_BYTES = 1 << 20 -- of the ids and errors in one list; the run that passes it is the last
 local AT_MAX = 1e11 -- seconds; a later time is one in milliseconds
 local READS, WRITES = { workflow = "read" }, { workflow = "write" }
+local QUEUE = { kinds = { "queue" }, any_codec = true }
 local STATES = { "running", "waiting", "stuck", "done", "failed", "canceled" }
 
 ---@param description string
@@ -22,7 +24,7 @@ local function time(description)
   return { type = "number", description = description .. " Seconds since 1970." }
 end
 
-local NAME = schema.text("The name of the workflow: letters, digits, _ and -.", 255)
+local NAME = schema.text("The name of the workflow: letters, digits, _ and -.", 100)
 local RUN = tables.merged(schema.bytes("The id of the run.", 1024), { minLength = 1 })
 local RETRIED = schema.object({ count = schema.integer("How many runs go on.") }, "count")
 
@@ -58,14 +60,7 @@ local COUNTS = schema.object({
   failing = schema.integer("Running and waiting runs whose last attempt has failed."),
 }, "name", "running", "waiting", "stuck", "failing")
 
----@param call holt.api.Call
----@param request table
----@return holt.Workflow
-local function open(call, request)
-  return call:cluster():workflow(request.name)
-end
-
----The workflows that the caller may see. With a name in the request only that one, or `not_found`.
+---The workflows that the caller may see.
 ---@param call holt.api.Call
 ---@param request table
 ---@return holt.RunCounts[]
@@ -73,44 +68,38 @@ local function list_workflows(call, request)
   if not request.stale then
     must(call:cluster():barrier(call.timeout))
   end
-  local list = lists.filter(must(call:cluster():workflows({ timeout = call.timeout })), function(counts)
+  return lists.filter(must(call:cluster():workflows({ timeout = call.timeout })), function(counts)
     return not call:lacks_of_workflow(counts.name)
   end)
-  local wanted = request.name and lists.find_by(list, "name", request.name)
-  if request.name and not wanted then
-    must(open(call, request):counts(call:reading(request))) -- a client's list lacks what its certificate denies
-    local near = options.nearest(request.name, lists.pluck(list, "name"))
-    fail("not_found", "there is no workflow '%s'; %s", request.name, near and ("did you mean '%s'?"):format(near)
-      or "no node has declared it, and no run of it was started")
-  end
-  return wanted and { wanted } or list
 end
 
----Raise `not_found`, for the workflow or else for the run.
+---The node keeps the objects of a handle open, so a name that no workflow has gets no handle.
 ---@param call holt.api.Call
 ---@param request table
----@return any nothing
-local function miss(call, request)
-  list_workflows(call, request)
-  return fail("not_found", "workflow '%s' has no run '%s'; a run that has ended stays only for the time of the option `keep`",
-    request.name, show.utf8(request.run))
+---@param may_be_new? boolean
+---@return holt.Workflow
+local function open(call, request, may_be_new)
+  if request.run and request.run:find("\0", 1, true) then
+    fail("invalid", "the id of a run has no zero byte")
+  elseif not may_be_new then
+    local is_there, err = pcall(call.find, call, { name = store.names(request.name).jobs, stale = request.stale }, QUEUE)
+    if not is_there and err.code == "not_found" then
+      local near = options.nearest(request.name, lists.pluck(list_workflows(call, { stale = true }), "name"))
+      fail("not_found", "there is no workflow '%s'; %s", request.name, near and ("did you mean '%s'?"):format(near)
+        or "check the name, or start its first run")
+    elseif not is_there then
+      error(err, 0)
+    end
+  end
+  return call:cluster():workflow(request.name)
 end
 
 ---@param call holt.api.Call
 ---@param request table
 ---@return holt.RunInfo
 local function find_run(call, request)
-  return must(open(call, request):get(request.run, call:reading(request))) or miss(call, request)
-end
-
----As `must`, for the results of a call on one run.
----@param call holt.api.Call
----@param request table
----@param result any
----@param err? holt.Error
----@return any result
-local function of_run(call, request, result, err)
-  return err and err.code == "not_found" and miss(call, request) or (must(result, err))
+  local workflow = open(call, request) --[[@as any]]
+  return must(workflow:get(request.run, call:reading(request))) or error(store.not_found(workflow, request.run), 0)
 end
 
 ---@param call holt.api.Call
@@ -124,9 +113,6 @@ local function list_runs(call, request)
     end
     list[#list + 1], bytes = run, bytes + #run.id + #(run.error or "")
   end
-  if #list == 0 then
-    list_workflows(call, request)
-  end
   return { runs = list, has_more = false }
 end
 
@@ -137,7 +123,7 @@ local function start(call, request)
   if request.at and request.delay then
     fail("invalid", "the run has both 'at' and 'delay'; give one of them")
   end
-  local workflow, answer = open(call, request), {}
+  local workflow, answer = open(call, request, true), {}
   must(once.commit(call, workflow, answer, function(t)
     answer.is_new = t:start(workflow, request.run, request.input, { delay = request.delay, at = request.at, priority = request.priority,
       key = request.key, tenant = request.tenant })
@@ -150,7 +136,8 @@ end
 ---@return table answer
 local function signal(call, request)
   local workflow, answer = open(call, request), {}
-  of_run(call, request, once.commit(call, workflow, answer, function(t)
+  local _ <close> = quota.use_reserve() -- as in `workflow:signal`: a signal lets a run end
+  must(once.commit(call, workflow, answer, function(t)
     answer.is_open = t:signal(workflow, request.run, request.signal, request.value, { id = request.signal_id })
   end))
   return answer
@@ -160,8 +147,12 @@ end
 ---@param request table
 ---@return table answer
 local function cancel(call, request)
+  local parent = request.force and call.caller.may and find_run(call, request).parent
+  if parent then -- a forced end is written into the parent's record
+    call:reach_workflow(parent.workflow)
+  end
   local how = { reason = request.reason, force = request.force, timeout = call.timeout }
-  return { is_open = of_run(call, request, open(call, request):cancel(request.run, how)) }
+  return { is_open = must(open(call, request):cancel(request.run, how)) }
 end
 
 ---@param call holt.api.Call
@@ -170,10 +161,8 @@ end
 local function retry(call, request)
   local count = must(open(call, request):retry(request.run, { timeout = call.timeout }))
   if count == 0 and request.run then
-    fail("not_found", "run '%s' of workflow '%s' is not stuck; its state is %s", show.utf8(request.run), request.name,
+    fail("not_found", "run '%s' of workflow '%s' is not stuck; its state is %s", request.run, request.name,
       find_run(call, request).state)
-  elseif count == 0 then
-    list_workflows(call, request)
   end
   return { count = count }
 end
@@ -185,7 +174,7 @@ local function result(call, request)
   return call:wait(request.wait, function(seconds)
     local is_done, value = open(call, request):result(request.run, tables.merged(call:reading(request), { wait = seconds }))
     if is_done == nil and value.code ~= "timeout" and value.code ~= "stuck" then
-      of_run(call, request, nil, value)
+      error(value, 0)
     end
     return is_done and { id = request.run, state = "done", result = value } or nil
   end) or find_run(call, request)
@@ -199,7 +188,7 @@ return {
     request = schema.object({ name = NAME, stale = schema.STALE }),
     answer = schema.object({ workflows = schema.list("In the order of their names.", COUNTS) }, "workflows"),
     run = function(call, request)
-      return { workflows = list_workflows(call, request) }
+      return { workflows = request.name and { (must(open(call, request):counts(call:reading(request)))) } or list_workflows(call, request) }
     end,
   },
   workflow_runs = {
