@@ -130,7 +130,7 @@ for _, place in ipairs { "member", "client" } do
       refused(400, "'run' must have at least 1", "POST", "/order/runs", { run = "" })
       refused(400, "no zero byte", "GET", "/order/run?run=a%00")
       refused(400, "give one of them", "POST", "/order/runs", { run = "b", at = 1, delay = 1 })
-      refused(413, "64", "POST", "/order/runs", { run = "b", input = ("x"):rep(100000) })
+      refused(413, "at most 65536", "POST", "/order/runs", { run = "b", input = ("x"):rep(100000) })
       assert.equal(before, #member:objects())
       assert.is_nil(member.objects_open["queue\0workflow.ordre.jobs"])
     end)

@@ -35,13 +35,13 @@ local function check(request)
   for name, label in pairs(LABELS) do
     local problem = request[name] and schema.problem(request[name], fields[name], label)
     if problem then
-      return (problem:gsub("'", ""))
+      return request[name] == "" and label .. " is empty" or (problem:gsub("'", ""))
     end
   end
   request.run, request.run_exact = request.run and show.utf8(request.run), jsonable.exact(request.run)
 end
 
----Decode an argument. A text that looks like JSON and is none is refused, because a run cannot take a value back.
+---Decode an argument. What may be damaged JSON, or an empty file, is refused: a run cannot take a value back.
 ---@param request table
 ---@param field "input"|"value"
 ---@param values table
@@ -53,8 +53,10 @@ local function read_value(request, field, values)
     return nil
   end
   local _, err = json.decode(text)
-  if err and text:find("^%s*[{[]") then
-    return ("the %s is not valid JSON (%s); mend it, or give --text"):format(field, err.message)
+  if text == "" then
+    return ("the %s is empty; leave it out, or give --text"):format(field)
+  elseif err and text:find("[{[]") then
+    return ("the %s is not valid JSON (%s); mend it, or give --text"):format(field, (err.message:gsub("^json: ", "")))
   end
   local value, problem = objects.value_of(text)
   if value == json.null then
@@ -238,7 +240,7 @@ texts.result = {
     elseif found.state == "stuck" then
       term.say("%s is stuck: %s; %s", run, why, runs.remedy(request.name, request.run))
     elseif found.state ~= "done" then
-      term.say("%s %s: %s", run, found.state == "failed" and "has failed" or "was canceled", why)
+      term.say("%s %s%s", run, found.state == "failed" and "has failed" or "was canceled", why ~= "it was canceled" and ": " .. why or "")
     elseif found.result ~= nil then
       print_json(found.result)
     end

@@ -13,7 +13,7 @@ local tables = require("holt.util.tables")
 
 local fail = calls.fail
 local ANSWER_BYTES = 1 << 20 -- of the ids and errors in one list; the run that passes it is the last
-local AT_MAX = 1e11 -- seconds; a later time is one in milliseconds
+local AT_MAX = 100000000000 -- seconds; a later time is one in milliseconds
 local READS, WRITES = { workflow = "read" }, { workflow = "write" }
 local QUEUE = { kinds = { "queue" }, any_codec = true }
 local STATES = { "running", "waiting", "stuck", "done", "failed", "canceled" }

@@ -23,6 +23,13 @@ local function value_text(value)
   return value ~= nil and text(assert(json.encode(value))) or nil
 end
 
+---@param line string
+---@param most integer Bytes.
+---@return string
+local function brief(line, most)
+  return #line > most and show.cut(line, most) .. "…" or line
+end
+
 ---A command line with these arguments, quoted for a shell.
 ---@param verb string "workflow get"
 ---@param ... string
@@ -61,7 +68,7 @@ end
 function M.list(runs)
   local rows = { { "started", "state", "run", "" } }
   for i, run in ipairs(runs) do
-    rows[i + 1] = { time_text(run.started), run.state, text(run.id), run.error and show.cut(text(run.error), 2 * BRIEF_MAX) or "" }
+    rows[i + 1] = { time_text(run.started), run.state, text(run.id), run.error and brief(text(run.error), 2 * BRIEF_MAX) or "" }
   end
   return M.aligned(rows)
 end
@@ -97,7 +104,7 @@ local function step_row(run, step)
     or table.concat({ step.signal and "got '" .. text(step.signal) .. "' " or "", value_text(step.value) or "" })
   return { text(step.name), step.kind, time_text(step.began),
     not seconds and "-" or seconds < 2 and ("%.0f ms"):format(1000 * seconds) or jobs.span(seconds),
-    not step.ended and (run.ended and "not ended" or awaited(run, step)) or show.cut(outcome, BRIEF_MAX) }
+    not step.ended and (run.ended and "not ended" or awaited(run, step)) or brief(outcome, BRIEF_MAX) }
 end
 
 ---How to end the state `stuck`.
@@ -143,7 +150,7 @@ function M.describe(run)
   end
   for _, signal in ipairs(run.inbox) do
     fields[#fields + 1] = { "inbox", ("%s  %s  %s"):format(time_text(signal.at), text(signal.name),
-      show.cut(value_text(signal.value) or "", BRIEF_MAX)) }
+      brief(value_text(signal.value) or "", BRIEF_MAX)) }
   end
   for i, step in ipairs(run.steps) do
     steps[i + 1] = step_row(run, step)
