@@ -29,6 +29,7 @@ local PAGES = {
   { "crypto", "Hashes, ids and times", { "crypto" }, "Manual: [Hashes, ids and times](../use/hashes-and-times.md)." },
   { "mqtt", "MQTT and bridges", { "mqtt" }, "Manual: [MQTT](../use/mqtt.md), [Bridges](../use/bridges.md)." },
   { "postgres", "PostgreSQL", { "postgres" }, "Manual: [PostgreSQL](../use/postgres.md)." },
+  { "workflows", "Workflows", { "workflow" }, "Manual: [Workflows](../use/workflows.md)." },
   { "nats", "NATS", { "nats" }, "Manual: [NATS](../use/nats.md)." },
   { "topology", "Topology files", { "topology" }, "Manual: [Topology files](../run/topology.md).", keeps_order = true },
   { "test", "Tests of nodes", { "test" }, "Manual: [Tests](../use/testing.md)." },

@@ -140,6 +140,17 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
       end)
     end)
 
+    it("are kept as long as the worker says, also after a forced cancel through another handle", function()
+      scenario([[flow = node:workflow("flow", { keep = 5 }, function(w) w:wait("go") end)]], function(s, at)
+        s:run(1)
+        assert.equal("flow", s:eval(at, "node:workflows()[1].name"))
+        s:eval(at, "node:workflow('flow'):start('a') holt.sleep(1) node:workflow('flow'):cancel('a', { force = true })")
+        flows.await(s, at, "a", "canceled")
+        s:run(6)
+        assert.is_nil(s:eval(at, "flow:get('a')"))
+      end)
+    end)
+
     it("are listed by state; a run whose job was removed is stuck until a retry", function()
       scenario([[flow = node:workflow("flow", function(w)
         if w.id:find("^failed") then return nil, "no" elseif not w.id:find("^done") then w:wait("go") end

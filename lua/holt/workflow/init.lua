@@ -179,7 +179,7 @@ local function terminate(self, id, reason, timeout)
   end
   local ok, canceled = self.node:txn(function(t)
     t:expect(self.store.runs, run.key, run.revision)
-    store.finish(t, run, { state = "canceled", error = reason }, self.keep, run.bytes > store.RUN_MAX // 2)
+    store.finish(t, run, { state = "canceled", error = reason }, run.keep or self.keep)
     return t:cancel(self.store.jobs, id)
   end, { timeout = timeout })
   if not ok and canceled.code == "contended" then
@@ -284,7 +284,7 @@ function M.new(node, name, opts, f)
     arguments.expect("node:workflow", f, "function", "the function of the workflow")
   end
   opts = options.check("node:workflow", opts, RULES)
-  local of_queue = {}
+  local of_queue = { remember = f and 0 } -- storing an option creates the queue, so operators see the workflow before its first run
   for _, option in ipairs(QUEUE_OPTIONS) do
     of_queue[option] = opts[option]
   end

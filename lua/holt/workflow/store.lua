@@ -50,7 +50,8 @@ local MAP_OPTIONS = { key_codec = "raw" }
 
 ---@class holt.workflow.Record: holt.StepInfo
 ---@field place integer Records count from 1.
----@field version? integer
+---@field version? integer The first record has the options `version` and `keep` of the first worker.
+---@field keep? number
 ---@field is_awaited? boolean The end of this child or job wakes the run.
 ---@field lost? string Why the result of this job is missing.
 ---@field is_reported? boolean The run was stuck for that.
@@ -71,6 +72,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field count integer Of its records.
 ---@field bytes integer
 ---@field version? integer
+---@field keep? number
 
 --- Names --------------------------------------------------------------------------------------------------------------
 
@@ -173,17 +175,17 @@ function M.counts(name, counts)
     failing = counts.failing }
 end
 
----Note a record that the map has. Its key counts twice, so that the entry of the log that ends the run can remove all keys.
+---Note a record that the map has.
 ---@param run holt.workflow.Run
 ---@param name string
 ---@param record holt.workflow.Record
 function M.note(run, name, record)
   local former = run.records[name]
   if not former then
-    run.count, run.bytes = run.count + 1, run.bytes + 2 * (#run.key + #name) + RECORD_BYTES
+    run.count, run.bytes = run.count + 1, run.bytes + #run.key + #name + RECORD_BYTES
   end
   run.bytes = run.bytes + #(record.value or "") - #(former and former.value or "")
-  run.records[name], run.version = record, run.version or record.version
+  run.records[name], run.version, run.keep = record, run.version or record.version, run.keep or record.keep
 end
 
 ---An open run, or nil.
@@ -377,14 +379,13 @@ end
 ---@param run holt.workflow.Run
 ---@param ending { state: "done"|"failed"|"canceled", value?: string, error?: string }
 ---@param keep number
----@param is_brief? boolean Keep no steps.
-function M.finish(t, run, ending, keep, is_brief)
+function M.finish(t, run, ending, keep)
   local store, head, now = run.store, run.head, core.wall()
   M.drop_records(t, run)
   t:discard(store.runs, run.key)
   t:set(store.runs, M.prefix_of(ending.state) .. run.id, { state = ending.state, value = ending.value, error = ending.error,
     input = head.input, started = head.started, ended = now, version = run.version, parent = head.parent, inbox = head.inbox,
-    steps = core.msgpack_encode(is_brief and {} or M.steps(run, now)) }, { ttl = keep })
+    steps = core.msgpack_encode(M.steps(run, now)) }, { ttl = keep })
   if head.parent then
     M.deliver(t, M.open(store.node, head.parent.workflow), head.parent, { target = store.name, id = run.id },
       { value = ending.value, error = ending.error })

@@ -160,9 +160,9 @@ end
 ---@param call holt.workflow.Call
 ---@return holt.workflow.Record
 local function new_record(run, call)
-  local now, seconds = core.wall(), call.seconds
-  return { kind = call.kind, place = run.count + 1, began = now, version = run.count == 0 and run.version or nil,
-    due = seconds and seconds < math.huge and now + seconds or nil, signals = call.signals }
+  local now, seconds, is_first = core.wall(), call.seconds, run.count == 0
+  return { kind = call.kind, place = run.count + 1, began = now, version = is_first and run.version or nil,
+    keep = is_first and run.workflow.keep or nil, due = seconds and seconds < math.huge and now + seconds or nil, signals = call.signals }
 end
 
 ---@param t holt.Txn
@@ -418,16 +418,10 @@ function ACTIONS.again(run, call)
 end
 
 ACTIONS["end"] = function(run, call)
-  local ok, err
-  for _, is_brief in ipairs({ false, true }) do
-    ok, err = commit(run, true, function(t)
-      store.finish(t, run, call --[[@as any]], run.workflow.keep, is_brief)
-      t:ack(run.job)
-    end)
-    if not (err and err.code == "too_large") then
-      break
-    end
-  end
+  local ok, err = commit(run, true, function(t)
+    store.finish(t, run, call --[[@as any]], run.workflow.keep)
+    t:ack(run.job)
+  end)
   if ok then
     figures.ended(run.store.node, run.store.name, call.state)
   end
