@@ -24,6 +24,8 @@ install(FILES scripts/packaging/holt@.service DESTINATION lib/systemd/system)
 install(FILES README.md CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*_spec.lua" EXCLUDE PATTERN __pycache__ EXCLUDE
         PATTERN "*.sh" PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
+install(FILES examples/booking/booking_spec.lua examples/booking/booking_sim_spec.lua # for `holt new --from booking`
+        DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples/booking)
 
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr") # it may write to /etc, but not over settings that are there
   install(CODE "

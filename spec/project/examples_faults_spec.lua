@@ -50,6 +50,7 @@ local HOOK = "POST /hooks/paid HTTP/1.1\nHost: 127.0.0.1:8080\nAuthorization: Be
 -- How an example is used, if it does nothing on its own. `is_own`: as in its own spec, which has its stand-ins.
 local EXAMPLES = {
   audit = BRIEF,
+  booking = { is_own = true },
   cache = { use = calls("if forget then page('page ' .. ... % 3) forget('page ' .. ... % 4) end") },
   codec = BRIEF,
   gateway = { use = function(s)

@@ -69,6 +69,16 @@ describe("holt, installed into a folder that was moved since,", function()
     assert.equal(output_of(programs), as_documented(programs))
   end)
 
+  it("begins a project with the booking, whose specs pass", function()
+    local said = as_documented("holt new trips --from booking && cd trips && HOLT_TEST_TIMEOUT=60 holt test")
+    assert.matches("\n4 successes / 0 failures / 0 errors", said, 1, true)
+    assert.equal(output_of("ls examples/booking | grep -v __pycache__ | sort"),
+      as_documented("find trips -type f -printf '%f\\n' | sort"))
+    assert.equal("", as_documented("grep -r examples/booking trips || true"))
+    assert.matches("the examples are not installed",
+      as_documented("mkdir bin; cp $prefix/bin/holt bin; bin/holt new other --from booking || test ! -e other"), 1, true)
+  end)
+
   it("tells Lua 5.1 that it needs 5.4, and leaves that Lua's C modules alone", function()
     if not os.execute("command -v lua5.1 >/dev/null") then
       return pending("lua5.1 is missing")

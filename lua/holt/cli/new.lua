@@ -1,19 +1,25 @@
 --- holt new NAME: the files of a small project, whose specs pass.
 local core = require("holt.core")
 local exists = require("holt.util.paths").exists
+local manual = require("holt.cli.lib.manual")
 local shell = require("holt.util.shell")
 local templates = require("holt.cli.lib.templates")
 local term = require("holt.cli.lib.term")
 
+-- The files of the example booking, by their paths in a project.
+local BOOKING = { "README.md", "booking.lua", "services.lua", "mock.lua", "render.py", "holt.py", "topology.lua", "spec/booking_spec.lua",
+  "spec/booking_sim_spec.lua" }
+
 local verb = {
   name = "new",
-  usage = "holt new FOLDER",
+  usage = "holt new FOLDER [options]",
   summary = "Begin a project: a script, a topology, a spec and a README. Files that exist are never overwritten.",
   examples = {
     { "holt new shop && cd shop && holt test", "make the project shop, and run its specs" },
     { "holt new .", "the same in this folder" },
+    { "holt new trips --from booking", "begin with a workflow on three members, and a worker in Python" },
   },
-  flags = {},
+  flags = { { "from", value = "EXAMPLE", values = { "booking" }, help = "begin with a copy of this example: booking" } },
   arguments = { min = 1, max = 1, names = "FOLDER" },
 }
 
@@ -46,12 +52,30 @@ local function write(path, text)
   return ok, problem
 end
 
-function verb.run(_, arguments)
+-- The example as templates, with paths that count from the project's folder.
+---@return { path: string, text: string }[]
+local function booking()
+  local examples, files = manual.folder(), {}
+  if not examples then
+    term.stop(1, "the examples are not installed beside this program; install the whole package of holt, or leave out --from")
+  end
+  for i, path in ipairs(BOOKING) do
+    local file <close>, problem = io.open(examples .. "examples/booking/" .. path:match("[^/]+$"))
+    if not file then
+      return term.stop(1, "cannot read the example: %s; install holt again, or leave out --from", problem)
+    end
+    files[i] = { path = path, text = file:read("a"):gsub("examples/booking/", ""):gsub("\n[^\n]*`holt new [^\n]*", "") }
+  end
+  return files
+end
+
+function verb.run(values, arguments)
   if arguments[1] == "" then
     term.stop(2, "new: the name of the folder is empty; give one, as in: holt new shop")
   end
   local folder = arguments[1]:gsub("(.)/+$", "%1")
-  for _, file in ipairs(templates) do
+  local files = values.from and booking() or templates
+  for _, file in ipairs(files) do
     local path = folder .. "/" .. file.path
     if exists(path) then
       term.stop(1, "%s exists already, and nothing was written; choose another folder", path)
@@ -62,7 +86,7 @@ function verb.run(_, arguments)
     term.stop(1, "cannot make the folder %s: %s", folder, problem)
   end
   local name = (core.real_path(folder) or folder):match("[^/]+$") or "holt"
-  for _, file in ipairs(templates) do
+  for _, file in ipairs(files) do
     local path = folder .. "/" .. file.path
     ok, problem = write(path, (file.text:gsub("PROJECT", function()
       return name

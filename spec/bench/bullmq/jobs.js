@@ -1,12 +1,12 @@
 // Jobs of one Node.js process that both puts and does them, for scripts/bench.
 //
-//   node jobs.js SECONDS library|http|bullmq PORT PUT[xTAKE]...
+//   node jobs.js SECONDS library|http|bullmq|flow PORT PUT[xTAKE]...
 //
 // Both systems have 64 jobs being put and 64 being done at a time. A put carries PUT jobs. Over HTTP a reserve and an ack carry up to
 // TAKE (64); BullMQ takes its next job in the command that finishes the last. A job counts when the server has confirmed its end.
 // holt's library takes one job in each call, and does not tell of that confirmation: a job counts when its handler has ended, at most 128
 // jobs earlier, and the queue must be empty in the end. `cpu` and `server_cpu` are the processor time for a job, in this process and in
-// the processes that the variable SERVERS names.
+// the processes that the variable SERVERS names. `flow` takes the size 1; scripts/measures/workflows says what it does.
 const { readFileSync } = require("node:fs");
 const http = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
@@ -80,10 +80,31 @@ function withBullmq(batch, run) {
   };
 }
 
+// One listener serves all callers: `waitUntilFinished` would cost each flow a further command.
+async function withFlow(_, run) {
+  const { FlowProducer, QueueEvents, Worker } = require("bullmq");
+  const connection = { host: "127.0.0.1", port: Number(port) };
+  const [flows, events, callers] = [new FlowProducer({ connection }), new QueueEvents("last", { connection, lastEventId: "0" }), new Map()];
+  const workers = ["steps", "last"].map((name) => new Worker(name, (job) => job.data, { connection, concurrency: AT_ONCE }));
+  const step = (children) => ({ name: "step", queueName: "steps", data: BODY, opts: { removeOnComplete: true }, children });
+  events.on("completed", ({ jobId, returnvalue }) => callers.get(jobId)(returnvalue));
+  return {
+    async put() {
+      const jobId = `run-${run.put}`;
+      const result = new Promise((resolve) => callers.set(jobId, resolve));
+      await flows.add({ name: "step", queueName: "last", data: BODY, opts: { jobId }, children: [step([step()])] });
+      await handle(await result);
+      callers.delete(jobId);
+      run.done++;
+    },
+    close: () => Promise.all([flows, events, ...workers].map((each) => each.close())),
+  };
+}
+
 async function measure(size) {
   const [batch, take = AT_ONCE] = size.split("x").map(Number);
   const run = { put: 0, done: 0, isOver: false, isDrained: false };
-  const client = await { library: withLibrary, http: overHttp, bullmq: withBullmq }[system](batch, run, take);
+  const client = await { library: withLibrary, http: overHttp, bullmq: withBullmq, flow: withFlow }[system](batch, run, take);
   const producers = several(Math.ceil(AT_ONCE / batch), async () => {
     while (!run.isOver) {
       run.put += batch;
@@ -111,6 +132,6 @@ async function measure(size) {
 (async () => {
   for (const size of sizes) {
     if (!/^[1-9]\d*(x[1-9]\d*)?$/.test(size)) throw new Error(`a size is PUT or PUTxTAKE, such as 64 or 1x1, not '${size}'`);
-    if ({ library: size === "1", http: true, bullmq: !size.includes("x") }[system]) await measure(size);
+    if ({ library: size === "1", http: true, bullmq: !size.includes("x"), flow: size === "1" }[system]) await measure(size);
   }
 })();

@@ -9,7 +9,7 @@ local PLACES = { "../share/doc/holt/", "../lib/luarocks/rocks-5.4/holt/scm-1/sha
 
 ---The folder that holds `docs` and `examples`, with a closing slash; nil for a copied program and in the container.
 ---@return string?
-local function find()
+function M.folder()
   local program = (core.executable() or ""):match("^(.*/)") or "./"
   for _, place in ipairs(PLACES) do
     if core.real_path(program .. place .. "docs/reference/errors.md") then
@@ -23,7 +23,7 @@ end
 ---@param text string
 ---@return string
 function M.locate(text)
-  local folder = find()
+  local folder = M.folder()
   return (text:gsub("docs/[%w/_-]+%.md", function(page)
     return folder and folder .. page or page .. " in holt's sources"
   end))

@@ -1,0 +1,107 @@
+local test = require "holt.test"
+
+local DAY = 86400
+
+local function options(more, review_seconds)
+  more.topology, more.env = "examples/booking/topology.lua", { SERVICES = "services.example", REVIEW_SECONDS = review_seconds }
+  return more
+end
+
+-- What the services have done: the balance of each booking, and the letter and its time for each address.
+local function stand_in(s)
+  local balances, letters = {}, {}
+  s:stand_in("http://services.example", function(request)
+    local key, body = request.headers["idempotency-key"], request:json()
+    if request.path == "/charges" then
+      balances[key] = balances[key] or body.amount
+    elseif request.path == "/refunds" then
+      balances[key] = 0
+    else
+      letters[body.to] = letters[body.to] or { key = key, text = body.text, at = s:now() }
+      assert(letters[body.to].key == key, body.to .. " gets two letters")
+    end
+    return 201
+  end)
+  return balances, letters
+end
+
+-- Call a method of the workflow at one member after the other, until one answers.
+local function call(s, ...)
+  while true do
+    local answer, value = s:eval("b" .. s:random(3), function(method, ...)
+      local booking = node and node:workflow("booking") -- luacheck: ignore 113
+      return booking and booking[method](booking, ...)
+    end, ...)
+    if answer ~= nil then
+      return answer, value
+    end
+    s:run(0.5)
+  end
+end
+
+local function book(s, id, count)
+  local passengers = {}
+  for i = 1, count do
+    passengers[i] = { email = id .. i, seat = id .. i }
+  end
+  call(s, "start", id, { card = "4242", passengers = passengers })
+end
+
+-- Python does not run in a simulation: the members render tickets, until the booking has ended.
+local function render(s, id)
+  repeat
+    s:run(0.5)
+  until s:eval("b" .. s:random(3), [[
+    local job = node and node:queue("tickets"):reserve()
+    if job then job:ack { result = "Ticket " .. job.body.booking } end
+    return node and node:workflow("booking"):result(...) ~= nil]], id)
+end
+
+local function seats(s)
+  return s:eval("b1", "node:map('seats'):size { linearizable = true, timeout = 60 }")
+end
+
+test.sim("a booking waits two days for its approval, and no longer", options { seeds = 1 }, function(s)
+  local balances, letters = stand_in(s)
+  s:ready()
+  book(s, "group", 50)
+  book(s, "forgotten", 2)
+  s:run(2 * DAY - 60)
+  assert.same({ { group = 6000, forgotten = 240 }, 52 }, { balances, seats(s) })
+
+  call(s, "signal", "group", "approved")
+  render(s, "group")
+  assert.same({ true, "Ticket group" }, { call(s, "result", "group") })
+  for i = 1, 50 do
+    assert.equal("Ticket group", letters["group" .. i].text)
+  end
+  assert.is_true(letters.group50.at - letters.group1.at > 2, "50 letters at 20 a second")
+
+  assert.same({ false, "not reviewed in time" }, { call(s, "result", "forgotten") })
+  assert.same({ { group = 6000, forgotten = 0 }, 50 }, { balances, seats(s) })
+end)
+
+test.sim("only the approved booking keeps its money and its seats", options({ faults = "all", seeds = 5 }, "20"), function(s)
+  local balances, letters = stand_in(s)
+  s:at(40, s.calm)
+  book(s, "group", 5)
+  call(s, "signal", "group", "approved", nil, { id = "review" })
+  for _, id in ipairs { "refused", "canceled", "forgotten" } do
+    book(s, id, 2)
+  end
+  call(s, "signal", "refused", "refused", nil, { id = "review" })
+  call(s, "cancel", "canceled")
+  render(s, "group")
+  assert.same({ true, "Ticket group" }, { call(s, "result", "group") })
+  for _, id in ipairs { "refused", "canceled", "forgotten" } do
+    assert.is_false((call(s, "result", id)))
+    assert.equal(0, balances[id] or 0)
+    assert.is_nil(letters[id .. 1])
+  end
+  for i = 1, 5 do
+    assert.equal("Ticket group", letters["group" .. i].text)
+  end
+  s:calm()
+  s:ready()
+  assert.same({ 600, 5 }, { balances.group, seats(s) })
+end)

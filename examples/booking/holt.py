@@ -1,0 +1,1 @@
+../languages/python/holt/__init__.py

@@ -1,0 +1,34 @@
+-- A bank and a mail service to try the booking with. They print what they do, once for each key. The card 0000 is declined.
+local holt = require "holt"
+
+local web = holt.node {}:http { listen = os.getenv("SERVICES") or "127.0.0.1:8090" }
+local balances, is_sent = {}, {} -- by key
+
+web:post("/charges", function(request)
+  local key, charge = request.headers["idempotency-key"], request:json()
+  if charge.card == "0000" then
+    return 402
+  elseif not balances[key] then
+    balances[key] = charge.amount
+    print(("charged %d for %s"):format(charge.amount, key))
+  end
+  return 201
+end)
+
+web:post("/refunds", function(request)
+  local key = request.headers["idempotency-key"]
+  if (balances[key] or 0) > 0 then
+    print(("refunded %d for %s"):format(balances[key], key))
+  end
+  balances[key] = 0 -- a charge that comes late does nothing
+  return 201
+end)
+
+web:post("/letters", function(request)
+  local key, letter = request.headers["idempotency-key"], request:json()
+  if not is_sent[key] then
+    is_sent[key] = true
+    print(("mailed to %s: %s"):format(letter.to, letter.text))
+  end
+  return 201
+end)

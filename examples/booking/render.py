@@ -1,0 +1,10 @@
+"""Renders the ticket of each booking. Its arguments are the URLs of members; by default those of topology.lua."""
+import sys
+import holt
+
+def render(job):
+    seats = ", ".join(passenger["seat"] for passenger in job.body["passengers"])
+    return f"Ticket {job.body['booking']} for {seats}"
+
+client = holt.connect(sys.argv[1:] or [f"http://127.0.0.1:{port}" for port in (8081, 8082, 8083)])
+client.queue("tickets").work(render).wait()
