@@ -3,14 +3,14 @@ local test = require "holt.test"
 local DAY = 86400
 
 local function options(more, review_seconds)
-  more.topology, more.env = "examples/booking/topology.lua", { SERVICES = "services.example", REVIEW_SECONDS = review_seconds }
+  more.topology, more.env = "examples/booking/topology.lua", { REVIEW_SECONDS = review_seconds }
   return more
 end
 
 -- What the services have done: the balance of each booking, and the letter and its time for each address.
 local function stand_in(s)
   local balances, letters = {}, {}
-  s:stand_in("http://services.example", function(request)
+  s:stand_in("http://127.0.0.1:8090", function(request)
     local key, body = request.headers["idempotency-key"], request:json()
     if request.path == "/charges" then
       balances[key] = balances[key] or body.amount
