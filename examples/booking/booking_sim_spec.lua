@@ -30,7 +30,9 @@ local function call(s, ...)
   while true do
     local answer, value = s:eval("b" .. s:random(3), function(method, ...)
       local booking = node and node:workflow("booking") -- luacheck: ignore 113
-      return booking and booking[method](booking, ...)
+      if booking then
+        return booking[method](booking, ...)
+      end
     end, ...)
     if answer ~= nil then
       return answer, value
