@@ -141,6 +141,9 @@ function M.extend(Workflow)
     local is_over, err = has_left(self.store, id, opts)
     local head, info
     if is_over then
+      head = self.store.runs:get(store.prefix_of("done") .. id) -- most runs end well, and one key costs a client less than three
+    end
+    if is_over and not head then
       head, err = store.find(self.store, id)
     end
     if head and not head.state then
