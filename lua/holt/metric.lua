@@ -51,10 +51,24 @@ function M.put(out, name, labels, value)
   out[#out + 1] = (labels == "" and name .. " " or name .. "{" .. labels .. "} ") .. number(value)
 end
 
+---@alias holt.Buckets { sum: number, [integer]: integer } The count of each bucket alone.
+
+---Count a value in its bucket.
+---@param counts holt.Buckets
+---@param bounds number[]
+---@param value number
+function M.count_in(counts, bounds, value)
+  local at = 1
+  while value > (bounds[at] or math.huge) do
+    at = at + 1
+  end
+  counts[at], counts.sum = (counts[at] or 0) + 1, counts.sum + value
+end
+
 ---@param out string[]
 ---@param name string
 ---@param labels string
----@param counts { sum: number, [integer]: integer } Of each bucket alone.
+---@param counts holt.Buckets
 ---@param bounds number[]
 function M.put_histogram(out, name, labels, counts, bounds)
   local total, before = 0, name .. "_bucket{" .. (labels == "" and "" or labels .. ",") .. 'le="'
@@ -150,11 +164,7 @@ end
 function Metric:observe(value, labels)
   local series, err = series_of(self, "observe", value, labels)
   if series then
-    local at = 1
-    while value > (self.buckets[at] or math.huge) do
-      at = at + 1
-    end
-    series[at], series.sum = (series[at] or 0) + 1, series.sum + value
+    M.count_in(series, self.buckets, value)
   end
   return series and true, err
 end

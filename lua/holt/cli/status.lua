@@ -7,14 +7,15 @@ local limits = require("holt.monitor.limits")
 local lists = require("holt.util.lists")
 local quota = require("holt.cluster.quota")
 local term = require("holt.cli.lib.term")
+local workflows = require("holt.monitor.workflows")
 
 local QUEUES_MAX = 10 -- lines, beside those of queues with failing jobs
 
 local verb = {
   name = "status",
   usage = "holt status [options]",
-  summary = "Print the state of a running node: its links, and its cluster's role, term, quorum, members and jobs. Without a name: of "
-    .. "the one that runs here, or a line for each of several.",
+  summary = "Print the state of a running node: its links, and its cluster's role, term, quorum, members, workflows and jobs. Without a "
+    .. "name: of the one that runs here, or a line for each of several.",
   examples = {
     { "holt status", "which nodes run here" },
     { "holt status --node n1", "one of them, for people" },
@@ -145,6 +146,23 @@ local function print_queues(queues)
   end
 end
 
+-- A line for each of the first workflows, and for each that has stuck or failing runs.
+---@param list holt.ShownWorkflow[]
+local function print_workflows(list)
+  for i, workflow in ipairs(list) do
+    local trouble = workflow.stuck > 0 and "stuck" or workflow.failing > 0 and "failing" or nil
+    if i <= QUEUES_MAX or trouble then
+      local counts = ("%d running, %d waiting, %d stuck"):format(workflow.running, workflow.waiting, workflow.stuck)
+      local words = lists.joined({ counts }, jobs.notes(assert(workflow.jobs)))
+      term.print(("workflow %s: %s%s"):format(workflow.name, table.concat(words, ", "),
+        trouble and "; see: " .. workflows.command(workflow.name, trouble) or ""))
+    end
+  end
+  if #list > QUEUES_MAX then
+    term.print(("         of %d workflows; holt workflow list shows all"):format(#list))
+  end
+end
+
 -- One peer a link: two nodes that dial each other have a peer for each end of it.
 local function links_of(status)
   local dialled, list = {}, {}
@@ -190,7 +208,9 @@ local function print_status(status)
   elseif status.cluster then
     print_cluster(status)
   end
-  print_queues(status.queues or {})
+  local flows, queues = workflows.split(status.queues or {})
+  print_workflows(flows)
+  print_queues(queues)
   for _, journal in ipairs(status.journals or {}) do
     term.print("journal  " .. journals.line(journal))
   end

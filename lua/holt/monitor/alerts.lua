@@ -9,6 +9,7 @@ local privacy = require("holt.monitor.privacy")
 local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
 local sizes = require("holt.util.sizes")
+local workflows = require("holt.monitor.workflows")
 
 local RECENT = 300 -- seconds for which something that has happened stays an alert
 local SOON = 30 * 24 * 3600
@@ -24,6 +25,9 @@ local ADVICE = { -- of alerts that are no error codes
   failing_jobs = "They are tried again after their back-off. `holt queue jobs QUEUE` shows each with its error.",
   dead_letters = "They have used up their attempts. `holt queue jobs QUEUE --state dead` shows them, "
     .. "`holt queue retry QUEUE` puts them back.",
+  failing_runs = "They are tried again after their back-off.",
+  stuck_runs = "They keep their steps, and wait for you. Mend the cause, and `holt workflow retry WORKFLOW` lets them go on; "
+    .. "`holt workflow cancel WORKFLOW ID` ends one.",
 }
 
 local function of_cluster(add, cluster)
@@ -64,8 +68,25 @@ local function of_queue(add, queue, has_quorum)
   end
 end
 
+---@param add function
+---@param workflow holt.ShownWorkflow
+---@param has_quorum boolean
+local function of_workflow(add, workflow, has_quorum)
+  local name, jobs = workflow.name, workflow.jobs
+  if has_quorum and jobs and backlog.lacks_worker(jobs) then
+    add("warning", "no_worker", "Workflow '%s' has %d ready run%s and no worker", name, jobs.ready, jobs.ready > 1 and "s" or "")
+  end
+  for _, state in ipairs({ "stuck", "failing" }) do
+    local count = workflow[state]
+    if count > 0 then
+      add("warning", state .. "_runs", "Workflow '%s' has %d %s run%s; `%s` tells why", name, count, state, count > 1 and "s" or "",
+        workflows.command(name, state))
+    end
+  end
+end
+
 ---@param node holt.Node
----@param status table As the visitor may see it.
+---@param status table As the visitor may see it, with `workflows` apart from `queues`.
 ---@param seen table The caller keeps it between calls: when each counter last rose.
 ---@param rules holt.Rules Of the visitor.
 ---@return { level: "error"|"warning", code: string, message: string, explain?: string }[]
@@ -125,6 +146,9 @@ return function(node, status, seen, rules)
     if warning then
       add("warning", "site_expiry", "The %s", warning)
     end
+  end
+  for _, workflow in ipairs(status.workflows or {}) do
+    of_workflow(add, workflow, status.cluster.quorum)
   end
   for _, queue in ipairs(status.queues or {}) do
     of_queue(add, queue, status.cluster.quorum)

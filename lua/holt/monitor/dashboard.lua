@@ -1,4 +1,4 @@
---- The routes of the dashboard: the page, the state that it polls, and a look into objects and jobs.
+--- The routes of the dashboard: the page, the state that it polls, and a look into objects, jobs and runs.
 -- @module holt.monitor.dashboard
 local alerts = require("holt.monitor.alerts")
 local api = require("holt.api")
@@ -11,13 +11,18 @@ local lists = require("holt.util.lists")
 local privacy = require("holt.monitor.privacy")
 local schema = require("holt.api.schema")
 local show = require("holt.util.show")
+local store = require("holt.workflow.store")
+local syntax = require("holt.http.syntax")
+local tables = require("holt.util.tables")
+local workflows = require("holt.monitor.workflows")
 
 local LISTED_MAX, ROWS_MAX, SEARCHED_MAX, TEXT_MAX = 100, 50, 10000, 500
 local BODY_MAX, BRIEF_MAX = 8000, 80 -- bytes of a text of one job, and of a body in a list
-local QUEUES_MAX, OLD = 20, 60 -- rows of the table of jobs; seconds from which a job counts as old
+local QUEUES_MAX, OLD = 20, 60 -- rows of the tables of jobs and of workflows; seconds from which a job counts as old
 local JOB_NUMBERS = { "priority", "attempts", "age", "delay", "at", "lease" }
 local JOB_TEXTS = { "state", "holder", "tenant", "key", "from", "error", "traceback" }
 local LAG_EVERY = 0.5 -- seconds between two questions to the leader
+local COUNTS_EVERY = 1 -- seconds between two questions of a client about workflows
 local NO_STORE = { ["Cache-Control"] = "no-store" }
 
 --- The state ----------------------------------------------------------------------------------------------------------
@@ -106,16 +111,48 @@ local function queues_of(status)
   return { list = list, count = #all }
 end
 
+-- A client holds no queues. Its member is asked in the background, so that a dead one delays no answer.
+---@param node holt.Node
+---@param kept table
+---@return holt.RunCounts[]
+local function workflows_at_client(node, kept)
+  if core.now() >= kept.next_counts then
+    kept.next_counts = math.huge
+    core.go_quiet(function()
+      local ok, found = pcall(api.run, node, api.by_name.workflows, { stale = true }, { is_shell = true, timeout = COUNTS_EVERY })
+      kept.workflows, kept.next_counts = ok and found.workflows or {}, core.now() + COUNTS_EVERY
+    end)
+  end
+  return kept.workflows
+end
+
+-- The workflows that need attention come first.
+---@param all holt.ShownWorkflow[]
+---@return { list: table[], count: integer }
+local function workflows_of(all)
+  local troubled, others = {}, {}
+  for _, workflow in ipairs(all) do
+    local jobs, is_troubled = workflow.jobs, workflow.stuck + workflow.failing > 0
+    local row = tables.merged(workflow, jobs and { is_paused = jobs.is_paused, last_error = is_troubled and jobs.last_error or nil } or {})
+    row.jobs = nil
+    table.insert(is_troubled and troubled or others, row)
+  end
+  return { list = table.move(lists.joined(troubled, others), 1, QUEUES_MAX, 1, json.array()), count = #all }
+end
+
 local function state(node, kept, rules)
   local status, graph = privacy.status(node, rules), inspect.graph(node)
-  local readable = lists.filter(status.queues or {}, function(queue) return rules:allow("read", queue.name) end)
-  status.peers, status.queues = distinct_peers(status), readable
+  local flows, queues = workflows.split(status.queues or {})
+  status.workflows = lists.filter(status.role == "client" and workflows_at_client(node, kept) or flows, function(workflow)
+    return rules:allow("read", store.names(workflow.name).jobs)
+  end)
+  status.peers, status.queues = distinct_peers(status), lists.filter(queues, function(queue) return rules:allow("read", queue.name) end)
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)
   return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,
     memory = status.memory, cluster = status.cluster, members = status.members, nodes = nodes, links = links,
     alerts = json.array(alerts(node, status, kept.seen, rules)), queues = queues_of(status), journals = status.journals,
-    groups = status.groups })
+    groups = status.groups, workflows = workflows_of(status.workflows) })
 end
 
 --- Objects ------------------------------------------------------------------------------------------------------------
@@ -235,6 +272,65 @@ local function job_page(ask, query)
   return { job = shown }
 end
 
+--- Runs ---------------------------------------------------------------------------------------------------------------
+
+-- The query that opens a run. It carries an id of any bytes.
+---@param workflow string
+---@param run { id: any, id_exact?: table } From an answer of the API.
+---@return string
+local function link_to(workflow, run)
+  return ("name=%s&id=%s"):format(syntax.escape(workflow), syntax.escape(run.id_exact and jsonable.from_exact(run.id_exact) or run.id))
+end
+
+---@param ask holt.AskOperation
+---@param query table<string, string>
+---@return table
+local function runs_page(ask, query)
+  local request = { name = query.name, state = query.state ~= "" and query.state or nil, count = ROWS_MAX, stale = true }
+  local found, rows = ask(api.by_name.workflow_runs, request), json.array()
+  for i, run in ipairs(found.runs) do
+    rows[i] = { id = field_text(run.id, TEXT_MAX), link = link_to(query.name, run), state = run.state, started = run.started,
+      ended = run.ended, error = field_text(run.error, TEXT_MAX) }
+  end
+  return { rows = rows, note = found.has_more and ("The first %d runs."):format(#rows) or nil }
+end
+
+---@param names any[]
+---@param separator string
+---@return string|nil
+local function names_text(names, separator)
+  local texts = {}
+  for i, name in ipairs(names) do
+    texts[i] = field_text(name, BRIEF_MAX)
+  end
+  return texts[1] and cut(table.concat(texts, separator), TEXT_MAX)
+end
+
+---@param step table From an answer of the API.
+---@return table
+local function shown_step(step)
+  return { name = field_text(step.name, TEXT_MAX), kind = step.kind, began = step.began, ended = step.ended, due = step.due,
+    value = field_text(step.value, BRIEF_MAX, true), error = field_text(step.error, TEXT_MAX), signal = field_text(step.signal, BRIEF_MAX),
+    signals = names_text(step.signals or {}, " or "), target = field_text(step.target, TEXT_MAX),
+    link = step.kind == "child" and link_to(step.target, step) or nil }
+end
+
+---@param ask holt.AskOperation
+---@param query table<string, string>
+---@return table
+local function run_page(ask, query)
+  local run = ask(api.by_name.workflow_run, { name = query.name, run = query.id, stale = true })
+  local parent, steps = run.parent, json.array()
+  for i, step in ipairs(run.steps) do
+    steps[i] = shown_step(step)
+  end
+  return { now = core.wall(), run = { state = run.state, started = run.started, ended = run.ended, version = run.version,
+    attempts = run.attempts, is_canceled = run.is_canceled, error = field_text(run.error, BODY_MAX), steps = steps,
+    input = field_text(run.input, BODY_MAX, true), result = field_text(run.result, BODY_MAX, true),
+    inbox = names_text(lists.pluck(run.inbox, "name"), ", "),
+    parent = parent and { workflow = parent.workflow, id = field_text(parent.id, TEXT_MAX), link = link_to(parent.workflow, parent) } } }
+end
+
 --- Routes -------------------------------------------------------------------------------------------------------------
 
 -- The handler of a page that runs operations with the rights of its visitor. An error becomes a note.
@@ -261,7 +357,7 @@ end
 ---@param node holt.Node
 ---@return table<string, function>
 return function(node)
-  local kept = { next = 0, seen = {} }
+  local kept = { next = 0, seen = {}, next_counts = 0, workflows = {} }
   inspect.start(node)
   return {
     ["/"] = function()
@@ -279,5 +375,7 @@ return function(node)
     ["/dashboard/object"] = looking(node, object_page),
     ["/dashboard/jobs"] = looking(node, jobs_page),
     ["/dashboard/job"] = looking(node, job_page),
+    ["/dashboard/runs"] = looking(node, runs_page),
+    ["/dashboard/run"] = looking(node, run_page),
   }
 end

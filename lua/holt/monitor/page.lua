@@ -1,7 +1,7 @@
 --- The dashboard's page. It loads nothing from outside, and its policy lets only this style and this script run.
 -- @module holt.monitor.page
 local crypto = require("holt.crypto")
-local SCRIPT = require("holt.monitor.script")
+local SCRIPT = require("holt.monitor.script") .. require("holt.monitor.script_runs")
 
 local STYLE = [[
 :root { color-scheme: light dark; --page: #f4f3ef; --card: #fff; --ink: #1d2421; --dim: #5d6863; --line: #dddcd5;
@@ -16,7 +16,7 @@ h1 { margin: 0; font-size: 22px } h2 { margin: 0 0 8px; font-size: 15px } h1, h2
 p { margin: 4px 0 } a { color: var(--accent) } nav { margin-left: auto }
 main, #charts, #alerts { display: grid; gap: 12px }
 main { grid-template-columns: repeat(auto-fit, minmax(min(100%, 420px), 1fr)) }
-#charts { grid-template-columns: repeat(4, 1fr) } #charts, #alerts, #jobs, #of-journals { grid-column: 1 / -1 }
+#charts { grid-template-columns: repeat(4, 1fr) } #charts, #alerts, #jobs, #of-journals, .of-runs { grid-column: 1 / -1 }
 #alerts:empty { display: none }
 @media (max-width: 700px) { #charts { grid-template-columns: 1fr 1fr } nav { margin: 0 } }
 section { min-width: 0; padding: 12px 14px; border: 1px solid var(--line); border-radius: 8px; background: var(--card) }
@@ -25,9 +25,11 @@ polyline { fill: none; stroke: var(--accent); stroke-width: 2; vector-effect: no
 table { width: 100%; margin-bottom: 10px; border-collapse: collapse; font-variant-numeric: tabular-nums }
 th { color: var(--dim); font-weight: normal; text-align: left } td { border-top: 1px solid var(--line); vertical-align: top }
 th, td { min-width: 4em; padding: 5px 8px 5px 0 } #rows td { font: 13px/1.5 ui-monospace, monospace }
-:is(#jobs, #of-journals, #of-queue, #of-job) div { overflow-x: auto } #queues :is(th, td) { white-space: nowrap }
-#queues td:first-child { min-width: 9em; white-space: normal } #queues td:last-child { min-width: 16em; white-space: normal }
-#job td:first-child { width: 7em; color: var(--dim) } #job td:last-child { white-space: pre-wrap } code { font-size: 13px }
+:is(#jobs, #of-journals, #of-queue, #of-job, .of-runs) div { overflow-x: auto }
+:is(#queues, #workflows) :is(th, td) { white-space: nowrap }
+:is(#queues, #workflows) td:first-child { min-width: 9em; white-space: normal }
+:is(#queues, #workflows, #run-list) td:last-child { min-width: 16em; white-space: normal }
+:is(#job, #run) td:first-child { width: 7em; color: var(--dim) } :is(#job, #run) td:last-child { white-space: pre-wrap } code { font-size: 13px }
 #job-list td:nth-child(2), #history td:not(:first-child, :last-child), :is(#job-list, #history) th { white-space: nowrap }
 :is(#job-list, #history) td:is(:first-child, :last-child) { min-width: 8em } form { display: flex; gap: 8px; align-items: baseline }
 select { padding: 7px; border: 1px solid var(--line); border-radius: 5px; background: var(--card); font: inherit }
@@ -38,6 +40,16 @@ button { padding: 0; border: 0; background: none; color: var(--accent); font: in
 #graph line, #graph circle { stroke: currentColor; stroke-width: 2; fill: var(--card) } #graph .leader { fill: currentColor }
 #graph .clients { stroke-dasharray: 2 3 } #clients:not(:empty) { margin: -4px 0 12px }
 #graph .error { stroke-dasharray: 5 4 }
+#run-list td:first-child { min-width: 9em } #run-list td:not(:first-child, :last-child) { white-space: nowrap }
+#timeline tr { display: grid; grid-template-columns: 20% 6em 1fr 27%; border-top: 1px solid var(--line) }
+#timeline :is(th, td) { min-width: 0; padding: 3px 12px 3px 0; border: 0 } #timeline .inner td:first-child { padding-left: 16px }
+#timeline :is(th, td):nth-child(3) { padding-block: 0 } #timeline svg { display: block; width: 100%; height: 28px; overflow: visible }
+#timeline text { fill: var(--dim); font-size: 12px; text-anchor: middle } #timeline path { fill: var(--line); opacity: .55 }
+#timeline rect { fill: currentColor; stroke: currentColor; stroke-width: 2; vector-effect: non-scaling-stroke }
+#timeline .pending { fill: var(--card) } .step, .txn { color: var(--good) } .child, .job { color: var(--accent) }
+.sleep, .wait { color: var(--dim) } .undo { color: var(--warning) }
+@media (max-width: 700px) { #timeline tr { grid-template-columns: 1fr auto } #timeline :is(th, td):nth-child(n + 3) { grid-column: 1 / -1 }
+  #timeline :is(th, td):last-child { padding-block: 0 } #timeline svg { height: 20px } }
 .dim { color: var(--dim) } .good { color: var(--good) } .warning { color: var(--warning) } .error { color: var(--error) }
 .stale main { opacity: .45 }
 ]]
@@ -57,6 +69,23 @@ local PAGE = [[
 <main>
   <div id="alerts"></div>
   <div id="charts"></div>
+  <section id="flows" class="of-runs" hidden>
+    <h2>Workflows</h2><div><table id="workflows"></table></div><p id="workflows-note" class="dim"></p>
+  </section>
+  <section id="of-workflow" class="of-runs" hidden>
+    <h2 id="workflow"></h2>
+    <form id="find-run">
+      <select id="run-state" aria-label="State of the runs">
+        <option value="">open<option>running<option>waiting<option>failing<option>stuck<option>done<option>failed<option>canceled
+      </select>
+      <input id="run-id" type="search" placeholder="Id of a run" aria-label="Id of a run"><button>Show</button>
+    </form>
+    <div><table id="run-list"></table></div><p id="run-list-note" class="dim"></p>
+  </section>
+  <section id="of-run" class="of-runs" hidden>
+    <h2 id="run-title"></h2><p id="run-note" class="dim"></p><table id="run"></table>
+    <div id="steps"><table id="timeline"></table><p id="timeline-note" class="dim"></p></div>
+  </section>
   <section id="jobs" hidden><h2>Jobs</h2><div><table id="queues"></table></div><p id="queues-note" class="dim"></p></section>
   <section id="of-queue" hidden>
     <h2 id="queue"></h2><p id="queue-options" class="dim"></p>

@@ -3,11 +3,14 @@
 local backlog = require("holt.collections.backlog")
 local connectors = require("holt.connector.stats")
 local core = require("holt.core")
+local figures = require("holt.workflow.figures")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
 local metric = require("holt.metric")
 local peers_of = require("holt.monitor.peers")
 local privacy = require("holt.monitor.privacy")
+local store = require("holt.workflow.store")
+local workflows = require("holt.monitor.workflows")
 
 local OBJECTS_MAX = 10000 -- with a series each; holt_objects counts all
 local TIMED_MAX = 200 -- queues whose histograms have buckets
@@ -156,13 +159,70 @@ local function put_queue_times(out, node, list)
   end
 end
 
+---@param out string[]
+---@param list holt.JobCounts[]
+local function put_open_runs(out, list)
+  local states = {}
+  for _, workflow in ipairs((workflows.split(list))) do
+    for _, state in ipairs(workflows.STATES) do
+      states[('%s,state="%s"'):format(metric.label("workflow", workflow.name), state)] = { workflow[state] }
+    end
+  end
+  put(out, { { "workflow_runs", 1, "Open runs of a workflow by state, in the whole cluster." } }, states)
+end
+
+---@param steps table<string, holt.Buckets>
+---@return holt.Buckets
+local function sum_of(steps)
+  local sum = { sum = 0 }
+  for _, counts in pairs(steps) do
+    for key, count in pairs(counts) do
+      sum[key] = (sum[key] or 0) + count
+    end
+  end
+  return sum
+end
+
+-- The name of a step may quote a run's input. A visitor who may not read the runs gets one histogram for all steps.
+---@param out string[]
+---@param node holt.Node
+---@param rules holt.Rules
+local function put_workflow_figures(out, node, rules)
+  local name, ended, times = "holt_workflow_step_duration_seconds", {}, {}
+  for workflow, done in pairs(figures.of(node)) do
+    local label = metric.label("workflow", workflow)
+    for state, count in pairs(done.ended) do
+      ended[('%s,state="%s"'):format(label, state)] = { count }
+    end
+    if rules:allow("read", store.names(workflow).runs) then
+      for step, counts in pairs(done.steps) do
+        times[label .. "," .. metric.label("step", step)] = counts
+      end
+    else
+      times[label] = sum_of(done.steps)
+    end
+  end
+  put(out, { { "workflow_ended_runs_total", 1, "Runs that this node has ended, by state. Sum over nodes." } }, ended)
+  if next(times) then
+    metric.put_head(out, name, "histogram", "Steps, transactions and undos that this node has recorded. Sum over nodes.")
+  end
+  for labels, counts in pairs(times) do
+    metric.put_histogram(out, name, labels, counts, figures.BOUNDS)
+  end
+end
+
+-- The queues of a workflow have no age and no dead jobs here: a run may wait for days, and a stuck run has its own series.
 local function put_queues(out, node, rules)
   local list, queues, states, last_errors = backlog.brief(node), {}, {}, {}
+  put_open_runs(out, list)
   for _, counts in ipairs(list) do
-    local label = metric.label("queue", counts.name)
+    local label, role = metric.label("queue", counts.name), select(2, store.workflow_of(counts.name))
     queues[label] = counts
     for _, state in ipairs(backlog.STATES) do
-      states[('%s,state="%s"'):format(label, state)] = { counts[state] }
+      states[('%s,state="%s"'):format(label, state)] = (role ~= "jobs" or state ~= "dead") and { counts[state] } or nil
+    end
+    if role == "jobs" or role == "dead" then
+      counts.oldest = nil
     end
     if counts.last_error and counts.failing + counts.dead > 0 then
       last_errors[label .. "," .. metric.label("error", privacy.error_text(rules, counts.last_error, counts.name))] = { 1 }
@@ -228,6 +288,7 @@ return function(node, rules)
     put_objects(out, node)
     put_queues(out, node, rules)
   end
+  put_workflow_figures(out, node, rules)
   local open = journals.of(node)
   put(out, journals.METRICS, labelled("journal", open))
   put(out, journals.STORE_METRICS, { [""] = open[1] })

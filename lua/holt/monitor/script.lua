@@ -3,7 +3,7 @@
 return [==[
 "use strict";
 const STATE_MS = 250, OBJECTS_MS = 1000, ANSWER_MS = 2000, POINTS = 60, FLOW_S = 10, DRAWN_MAX = 60;
-const SVG = new Set(["svg", "polyline", "line", "circle", "text", "title"]);
+const SVG = new Set(["svg", "polyline", "path", "rect", "line", "circle", "text", "title"]);
 const $ = id => document.getElementById(id);
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 }).format;
 const counted = (count, word) => `${count} ${word}${count === 1 ? "" : "s"}`;
@@ -32,10 +32,11 @@ const marked = (level, text) => make("span", { class: level }, text);
 const row = (tag, cells) => make("tr", {}, ...cells.map(cell => make(tag, {}, cell ?? "–")));
 const table = (id, head, rows) => show(id, row("th", rows.length ? head : ["None."]), ...rows.map(cells => row("td", cells)));
 
+// A query that is a string goes as it is, since it may carry bytes that are no text.
 async function get(path, query = {}) {
-  const url = `${location.origin}${location.pathname}/${path}?${new URLSearchParams(query)}`;
-  const response = await fetch(url, { signal: AbortSignal.timeout(ANSWER_MS) });
-  if (!response.ok && !(query.name && response.status === 403)) throw new Error(`status ${response.status}`);
+  const fields = new URLSearchParams(query), url = `${location.origin}${location.pathname}/${path}?`;
+  const response = await fetch(url + (typeof query === "string" ? query : fields), { signal: AbortSignal.timeout(ANSWER_MS) });
+  if (!response.ok && !(fields.has("name") && response.status === 403)) throw new Error(`status ${response.status}`);
   return response.json(); // an object that is denied has a note
 }
 
@@ -166,6 +167,7 @@ function showState(state) {
   table("groups", ["group", "patterns"], state.groups.map(group => [group.name, group.patterns.join(", ")]));
   table("links", ["peer", "state", "buffered", "dropped"], state.links.filter(link => link.from === state.name).sort(by("to")).map(link => [
     link.to, link.up ? marked("good", "up") : marked("error", "down"), link.buffered, link.dropped]));
+  showWorkflows(state.workflows);
   showQueues(state);
   showJournals(state.journals);
   showGraph(state, leader);

@@ -1,0 +1,97 @@
+local browser = require("spec.helper.browser")
+local test = require("holt.test")
+local webs = require("spec.helper.web")
+
+local MARKUP = '<img src=x onerror="document.title=1">'
+
+local SCRIPT = [[
+  holt = require("holt")
+  node = holt.node { cluster = { name = "shop", members = 1 } }
+  mailing = node:workflow("mailing", function(w, number)
+    w:step("send", function() end)
+    if number == 7 then return nil, "no such mailbox" end
+    if number == 9 then w:sleep("quiet hours", 8 * 3600) end
+  end)
+  booking = node:workflow("booking", { attempts = 1 }, function(w, order)
+    w:undo("release", function() holt.sleep(0.02) end)
+    w:txn("hold", function() return "14C" end)
+    w:step(order.step or "charge", function() holt.sleep(0.04) return order.text or "ch_81" end)
+    if order.bug then error(order.bug) end
+    if w:wait("review", { "approved", "refused" }, { timeout = 2 * 86400 }) ~= "approved" then return nil, "not approved" end
+    local mails = {}
+    for i = 1, 50 do mails[i] = w:start("mail-" .. i, mailing, i) end
+    return w:join(mails)
+  end)]]
+
+local function start(name, options)
+  local address = "127.0.0.1:" .. test.free_port()
+  options.name, options.flags = name, { "--http", address }
+  local node = test.run(test.write(name .. ".lua", SCRIPT), options)
+  node.url = "http://" .. address
+  node:wait_for("booking and node:ready(600)")
+  return node
+end
+
+local function click(page, selector)
+  page:eval(("document.querySelector(%q).click()"):format(selector))
+end
+
+describe("the runs on the dashboard", function()
+  after_each(webs.close_all)
+
+  it("open as timelines at a client, with waits, children, undos and errors; users' text stays text", function()
+    local m = start("m", {})
+    local c = start("c", { client = true, connect = m })
+    m:eval(([[
+      local text = %q
+      assert(booking:start(text .. "&\xff", { step = text, text = text, bug = text }))
+      for _, id in ipairs { "b-16", "b-17", "b-18" } do assert(booking:start(id, {})) end
+      assert(booking:signal("b-16", "refused") and booking:signal("b-17", "approved") and booking:signal("b-18", text))]]):format(MARKUP))
+    local page = browser(c.url)
+    page:screen(1200, 1300, "light")
+    page:wait_text("#workflows", "booking\t0\t2\t0\t1\t.*mailing\t0\t1\t0\t0")
+    page:wait_text("#alerts", "Workflow 'booking' has 1 stuck run")
+    click(page, "[data-workflow=booking][data-state=stuck]")
+    page:wait_text("#run-list", "<img src=x.*\tstuck\t.*<img src=x")
+    click(page, "#run-list a")
+    page:wait_text("#run", 'state\tstuck\nerror\t[^\n]*<img src=x.*input\t{"')
+    page:wait_text("#timeline", 'hold txn.*"14C".*<img src=x[^\n]* step.*"<img src=x')
+    page:shot("run-stuck")
+
+    local function open(id)
+      page:eval(("[document.querySelector('#run-id').value = %q, document.querySelector('#find-run button').click()]"):format(id))
+      page:wait_text("#run-title", id:gsub("%-", "%%-") .. " of booking")
+    end
+    open("b-18")
+    page:wait_text("#timeline", "review wait.*for approved or refused, until %d")
+    page:wait_text("#run", "inbox\t<img src=x")
+    open("b-16")
+    page:wait_text("#run", "state\tfailed\nerror\tnot approved")
+    page:wait_text("#timeline", "refused.*release undo")
+    page:shot("run-failed")
+    open("nobody")
+    page:wait_text("#of-run", "has no run 'nobody'")
+    open("b-17")
+    page:wait_text("#timeline", "mail%-1 … mail%-50.*50 of mailing: 48 done, 1 failed, 1 open.*mail%-7.*no such mailbox.*mail%-9")
+    page:screen(360, 2000, "dark")
+    assert.equal(360, page:eval("document.documentElement.scrollWidth"))
+    page:shot("run-phone")
+    page:screen(1200, 1300, "dark")
+    page:shot("run-children")
+    click(page, "[data-fold]")
+    page:wait_text("#timeline", "mail%-49")
+    page:eval("document.querySelectorAll('#timeline a')[8].click()")
+    page:wait_text("#of-run", "Run booking/b%-17/mail%-9 of mailing.*parent\tb%-17 of booking.*quiet hours sleep.*until %d")
+    click(page, "#run a")
+    page:wait_text("#run-title", "Run b%-17 of booking")
+    assert.same({ 0, {} }, { page:eval("document.images.length"), page:send("/se/log", { type = "browser" }) })
+    for _, node in ipairs({ m, c }) do
+      webs.output({ "build/tools/promtool", "check", "metrics" }, webs.curl(node.url .. "/metrics"))
+    end
+
+    -- Steps of 10 and 30 ms before a wait of two days, and one of 20 ms after it.
+    local widths = page:eval([=[(({ places }) => [[0, 0.01], [0.01, 0.04], [0.04, 172800], [172800, 172800.02]]
+      .map(([from, to]) => Math.round(places.get(to) - places.get(from))))(axisOf([0, 0.01, 0.04, 172800, 172800.02]))]=])
+    assert.same({ 14, 43, 14, 29 }, widths)
+  end)
+end)
