@@ -13,10 +13,10 @@ local SCRIPT = [[
     if plan.fails then return nil, plan.fails end
   end or nil)]]
 
-local function start(name, works, options)
+local function start(name, works, options, tokens)
   local address = "127.0.0.1:" .. test.free_port()
   options = options or {}
-  options.name, options.flags = name, { "--http", address, table.unpack(options.flags or {}) }
+  options.name, options.options = name, { http = address, api_tokens = tokens }
   local node = test.run(test.write(name .. ".lua", (SCRIPT:gsub("WORKS", tostring(works)))), options)
   node.url = "http://" .. address
   node:wait_for("booking and node:ready(600)")
@@ -96,7 +96,7 @@ describe("the runs of a workflow", function()
     end
     local status = m:holt("status")
     assert.equal(0, status:wait())
-    assert.matches("\nworkflow booking: 0 running, 2 waiting, 1 stuck; see: " .. command .. "\n", status:output("stdout"), 1, true)
+    assert.matches("\nworkflow booking: 0 running, 2 waiting, 1 stuck; see: " .. command, status:output("stdout"), 1, true)
     assert.not_matches("\nqueue ", status:output("stdout"))
     local why = m:holt(command:match("holt" .. (" (%S+)"):rep(5)))
     assert.equal(0, why:wait())
@@ -111,7 +111,7 @@ describe("the runs of a workflow", function()
   it("show no id, value, step or error to a visitor who may not read them", function()
     local booker, mailer = ("b"):rep(64), ("m"):rep(64)
     local tokens = ("booker %s allow read workflow.booking.>\nmailer %s allow write mail\n"):format(booker, mailer)
-    local m = start("m", true, { flags = { "--api-tokens", test.write("tokens", tokens) } })
+    local m = start("m", true, {}, test.write("tokens", tokens))
     start_runs(m)
     local function shown_to(token)
       local text = ""

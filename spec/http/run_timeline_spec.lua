@@ -25,7 +25,7 @@ local SCRIPT = [[
 
 local function start(name, options)
   local address = "127.0.0.1:" .. test.free_port()
-  options.name, options.flags = name, { "--http", address }
+  options.name, options.options = name, { http = address }
   local node = test.run(test.write(name .. ".lua", SCRIPT), options)
   node.url = "http://" .. address
   node:wait_for("booking and node:ready(600)")
@@ -49,7 +49,7 @@ describe("the runs on the dashboard", function()
       assert(booking:signal("b-16", "refused") and booking:signal("b-17", "approved") and booking:signal("b-18", text))]]):format(MARKUP))
     local page = browser(c.url)
     page:screen(1200, 1300, "light")
-    page:wait_text("#workflows", "booking\t0\t2\t0\t1\t.*mailing\t0\t1\t0\t0")
+    page:wait_text("#workflows", "booking\t0\t2\t0\t1\nmailing\t0\t1\t0\t0")
     page:wait_text("#alerts", "Workflow 'booking' has 1 stuck run")
     click(page, "[data-workflow=booking][data-state=stuck]")
     page:wait_text("#run-list", "<img src=x.*\tstuck\t.*<img src=x")
@@ -72,7 +72,7 @@ describe("the runs on the dashboard", function()
     open("nobody")
     page:wait_text("#of-run", "has no run 'nobody'")
     open("b-17")
-    page:wait_text("#timeline", "mail%-1 … mail%-50.*50 of mailing: 48 done, 1 failed, 1 open.*mail%-7.*no such mailbox.*mail%-9")
+    page:wait_text("#timeline", "mail%-1 … mail%-50.*mailing: 48 done, 1 failed, 1 open.*mail%-7.*no such mailbox.*mail%-9")
     page:screen(360, 2000, "dark")
     assert.equal(360, page:eval("document.documentElement.scrollWidth"))
     page:shot("run-phone")

@@ -26,8 +26,7 @@ local ADVICE = { -- of alerts that are no error codes
   dead_letters = "They have used up their attempts. `holt queue jobs QUEUE --state dead` shows them, "
     .. "`holt queue retry QUEUE` puts them back.",
   failing_runs = "They are tried again after their back-off.",
-  stuck_runs = "They keep their steps, and wait for you. Mend the cause, and `holt workflow retry WORKFLOW` lets them go on; "
-    .. "`holt workflow cancel WORKFLOW ID` ends one.",
+  stuck_runs = "Once the cause is mended, `holt workflow retry WORKFLOW` lets them go on. `holt workflow cancel WORKFLOW RUN` undoes one.",
 }
 
 local function of_cluster(add, cluster)

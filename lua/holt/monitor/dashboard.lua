@@ -13,7 +13,6 @@ local schema = require("holt.api.schema")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
 local syntax = require("holt.http.syntax")
-local tables = require("holt.util.tables")
 local workflows = require("holt.monitor.workflows")
 
 local LISTED_MAX, ROWS_MAX, SEARCHED_MAX, TEXT_MAX = 100, 50, 10000, 500
@@ -117,10 +116,10 @@ end
 ---@return holt.RunCounts[]
 local function workflows_at_client(node, kept)
   if core.now() >= kept.next_counts then
-    kept.next_counts = math.huge
+    kept.next_counts = core.now() + COUNTS_EVERY
     core.go_quiet(function()
       local ok, found = pcall(api.run, node, api.by_name.workflows, { stale = true }, { is_shell = true, timeout = COUNTS_EVERY })
-      kept.workflows, kept.next_counts = ok and found.workflows or {}, core.now() + COUNTS_EVERY
+      kept.workflows = ok and found.workflows or {}
     end)
   end
   return kept.workflows
@@ -132,10 +131,9 @@ end
 local function workflows_of(all)
   local troubled, others = {}, {}
   for _, workflow in ipairs(all) do
-    local jobs, is_troubled = workflow.jobs, workflow.stuck + workflow.failing > 0
-    local row = tables.merged(workflow, jobs and { is_paused = jobs.is_paused, last_error = is_troubled and jobs.last_error or nil } or {})
-    row.jobs = nil
-    table.insert(is_troubled and troubled or others, row)
+    table.insert(workflow.stuck + workflow.failing > 0 and troubled or others, { name = workflow.name, running = workflow.running,
+      waiting = workflow.waiting, failing = workflow.failing, stuck = workflow.stuck,
+      is_paused = workflow.jobs and workflow.jobs.is_paused })
   end
   return { list = table.move(lists.joined(troubled, others), 1, QUEUES_MAX, 1, json.array()), count = #all }
 end

@@ -26,9 +26,8 @@ table { width: 100%; margin-bottom: 10px; border-collapse: collapse; font-varian
 th { color: var(--dim); font-weight: normal; text-align: left } td { border-top: 1px solid var(--line); vertical-align: top }
 th, td { min-width: 4em; padding: 5px 8px 5px 0 } #rows td { font: 13px/1.5 ui-monospace, monospace }
 :is(#jobs, #of-journals, #of-queue, #of-job, .of-runs) div { overflow-x: auto }
-:is(#queues, #workflows) :is(th, td) { white-space: nowrap }
-:is(#queues, #workflows) td:first-child { min-width: 9em; white-space: normal }
-:is(#queues, #workflows, #run-list) td:last-child { min-width: 16em; white-space: normal }
+#queues :is(th, td), #workflows :is(th, td):not(:first-child) { white-space: nowrap } #workflows :is(th, td) { min-width: 3em }
+#queues td:first-child { min-width: 9em; white-space: normal } :is(#queues, #run-list) td:last-child { min-width: 16em; white-space: normal }
 :is(#job, #run) td:first-child { width: 7em; color: var(--dim) } :is(#job, #run) td:last-child { white-space: pre-wrap } code { font-size: 13px }
 #job-list td:nth-child(2), #history td:not(:first-child, :last-child), :is(#job-list, #history) th { white-space: nowrap }
 :is(#job-list, #history) td:is(:first-child, :last-child) { min-width: 8em } form { display: flex; gap: 8px; align-items: baseline }

@@ -15,10 +15,10 @@ function showWorkflows({ list, count }) {
     { "data-workflow": workflow.name, "data-state": state, class: state === "failing" ? "warning" : LEVELS[state] ?? "" }, workflow[state]);
   const states = ["running", "waiting", "failing", "stuck"];
   $("flows").hidden = count === 0;
-  table("workflows", ["workflow", ...states, "last error"], list.map(workflow => [
+  table("workflows", ["workflow", ...states], list.map(workflow => [
     make("span", {}, make("button", { "data-workflow": workflow.name, "data-state": "" }, workflow.name),
       workflow.is_paused ? " (paused)" : ""),
-    ...states.map(state => counter(workflow, state)), workflow.last_error ? marked("warning", workflow.last_error) : null]));
+    ...states.map(state => counter(workflow, state))]));
   show("workflows-note", list.length < count ? `${list.length} of ${count} workflows; holt workflow list shows all.` : "");
 }
 
@@ -64,7 +64,7 @@ function folded(steps) {
     if (all.length < FOLD_FROM) return all;
     const { name, kind, target, began } = all[0], failed = all.filter(step => step.error != null), open = all.filter(step => !step.ended);
     const counts = Object.entries({ done: all.length - failed.length - open.length, failed: failed.length, open: open.length });
-    const note = `${all.length} of ${target}: ` + counts.filter(([, count]) => count).map(([word, count]) => `${count} ${word}`).join(", ");
+    const note = `${target}: ` + counts.filter(([, count]) => count).map(([word, count]) => `${count} ${word}`).join(", ");
     const ended = open.length ? undefined : Math.max(...all.map(step => step.ended));
     const shown = unfolded.has(name) ? all : [...failed, ...open].slice(0, UNFOLDED_MAX);
     return [{ name: `${name} … ${all.at(-1).name}`, fold: name, kind, began, ended, note },
@@ -76,9 +76,8 @@ function noteOf(step, run) {
   const isPending = !step.ended && !run.ended, due = words => isPending && step.due ? `${words} ${timeText(step.due)}` : "";
   if (step.error != null) return [marked("error", step.error)];
   if (step.kind === "sleep") return [due("until")];
-  if (step.kind === "wait" && !step.ended) return [`for ${step.signals}${due(", until")}`];
-  const words = step.kind === "wait" ? step.signal ?? "timed out" : step.kind === "job" ? `in ${step.target}` : "";
-  return [step.note ?? words, " ", make("code", {}, step.value ?? "")];
+  if (step.kind === "wait" && !step.signal) return [step.ended >= step.due ? "timed out" : `for ${step.signals}${due(", until")}`];
+  return [step.note ?? step.signal ?? (step.kind === "job" ? `in ${step.target}` : ""), " ", make("code", {}, step.value ?? "")];
 }
 
 function showTimeline(run, now) {
@@ -128,6 +127,12 @@ async function showRun() {
 
 const refreshRun = () => showRun().catch(() => {});
 
+async function openRun() {
+  unfolded = new Set();
+  await refreshRun();
+  $("of-run").scrollIntoView({ block: "nearest" });
+}
+
 $("workflows").addEventListener("click", async ({ target }) => {
   if (!target.dataset.workflow) return;
   workflowName = target.dataset.workflow;
@@ -146,10 +151,7 @@ $("timeline").addEventListener("click", ({ target: { dataset: { fold } } }) => {
   if (!unfolded.delete(fold)) unfolded.add(fold);
   refreshRun();
 });
-addEventListener("hashchange", async () => {
-  unfolded = new Set();
-  await refreshRun();
-  $("of-run").scrollIntoView({ block: "nearest" });
-});
+addEventListener("hashchange", openRun);
+openRun();
 repeat(refreshRun, OBJECTS_MS);
 ]==]
