@@ -98,7 +98,7 @@ describe("the runs of a workflow", function()
     assert.equal(0, status:wait())
     assert.matches("\nworkflow booking: 0 running, 2 waiting, 1 stuck; see: " .. command, status:output("stdout"), 1, true)
     assert.not_matches("\nqueue ", status:output("stdout"))
-    local why = m:holt(command:match("holt" .. (" (%S+)"):rep(5)))
+    local why = test.holt("workflow", "runs", "booking", "--state", "stuck", "--control", m.control)
     assert.equal(0, why:wait())
     assert.matches("secret%-stuck.*secret bug", why:output("stdout"))
     assert.equal(1, select(2, m:output():gsub("run secret%-stuck of workflow 'booking' is stuck[^\n]*secret bug", "")))
@@ -106,6 +106,26 @@ describe("the runs of a workflow", function()
     assert.same({}, series(m, 'holt_queue_oldest_job_age_seconds{queue="workflow.booking.jobs'))
     local jobs = series(m, 'holt_queue_jobs{queue="workflow.booking.jobs"')
     assert.same({ 2 }, { jobs['state="delayed"'], jobs['state="dead"'] })
+  end)
+
+  test.sim("raise an alert when they fail or lack a worker, not when they wait", { nodes = 3, seeds = 1, script = test.write("a.lua", [[
+    node = require("holt").node { cluster = { members = 3 } }
+    local state = require("holt.monitor.dashboard")(node)["/dashboard/state"]
+    function alerts()
+      return require("holt.util.lists").pluck(select(2, state(nil, require("holt.monitor.privacy").ALL)).alerts, "message")
+    end
+    booking = node:workflow("booking", { backoff = 1000 }, function(w, is_failing)
+      w:step("charge", function() return not is_failing or nil, is_failing and "declined" or nil end)
+      w:wait("review")
+    end)]]) }, function(s)
+    s:ready()
+    s:eval("n1", "assert(booking:start('a', false))")
+    s:run(100)
+    assert.same({}, s:eval("n2", "return alerts()"))
+    s:eval("n1", "assert(booking:start('b', true) and node:workflow('orphan'):start('c'))")
+    s:run(20)
+    assert.same({ "Workflow 'booking' has 1 failing run; `holt workflow runs booking --state failing` tells why",
+      "Workflow 'orphan' has 1 ready run and no worker" }, s:eval("n2", "return alerts()"))
   end)
 
   it("show no id, value, step or error to a visitor who may not read them", function()

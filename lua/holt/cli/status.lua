@@ -14,8 +14,8 @@ local QUEUES_MAX = 10 -- lines, beside those of queues with failing jobs
 local verb = {
   name = "status",
   usage = "holt status [options]",
-  summary = "Print the state of a running node: its links, and its cluster's role, term, quorum, members, workflows and jobs. Without a "
-    .. "name: of the one that runs here, or a line for each of several.",
+  summary = "Print the state of a running node: its links, and its cluster's role, term, quorum, members and jobs. Without a name: of "
+    .. "the one that runs here, or a line for each of several.",
   examples = {
     { "holt status", "which nodes run here" },
     { "holt status --node n1", "one of them, for people" },

@@ -27,8 +27,10 @@ th { color: var(--dim); font-weight: normal; text-align: left } td { border-top:
 th, td { min-width: 4em; padding: 5px 8px 5px 0 } #rows td { font: 13px/1.5 ui-monospace, monospace }
 :is(#jobs, #of-journals, #of-queue, #of-job, .of-runs) div { overflow-x: auto }
 #queues :is(th, td), #workflows :is(th, td):not(:first-child) { white-space: nowrap } #workflows :is(th, td) { min-width: 3em }
-#queues td:first-child { min-width: 9em; white-space: normal } :is(#queues, #run-list) td:last-child { min-width: 16em; white-space: normal }
-:is(#job, #run) td:first-child { width: 7em; color: var(--dim) } :is(#job, #run) td:last-child { white-space: pre-wrap } code { font-size: 13px }
+#queues td:first-child { min-width: 9em; white-space: normal }
+:is(#queues, #run-list) td:last-child { min-width: 16em; white-space: normal }
+:is(#job, #run) td:first-child { width: 7em; color: var(--dim) } :is(#job, #run) td:last-child { white-space: pre-wrap }
+code { font-size: 13px }
 #job-list td:nth-child(2), #history td:not(:first-child, :last-child), :is(#job-list, #history) th { white-space: nowrap }
 :is(#job-list, #history) td:is(:first-child, :last-child) { min-width: 8em } form { display: flex; gap: 8px; align-items: baseline }
 select { padding: 7px; border: 1px solid var(--line); border-radius: 5px; background: var(--card); font: inherit }
