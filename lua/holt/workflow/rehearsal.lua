@@ -88,7 +88,7 @@ end
 ---@return holt.workflow.Call
 local function replay_later(live)
   local time = os.time
-  local _ <close> = defer(rawset, os, "time", time)
+  local _ <close> = defer(function() rawset(os, "time", time) end)
   rawset(os, "time", function(date) return date and time(date) or time() + LATER end)
   return replays.new(live.f, live.run):next()
 end
