@@ -43,6 +43,8 @@ describe("/metrics", function()
     assert.matches("holt_sync_duration_seconds_count [1-9]", text)
     local rules = holt.file.read("docs/run/operations.md"):match("```yaml\n(groups:.-)```")
     assert.matches("SUCCESS", webs.output({ PROMTOOL, "check", "rules", nodes.write("rules.yml", rules) }))
+    a:eval("assert(node:workflow('booking'):start('b-17'))")
+    text = webs.curl(a.url .. "/metrics")
     for name in rules:gmatch("holt_[%l_]+") do
       assert.is_truthy(name:find("certificate") or text:find("\n" .. name .. "[ {]"), name)
     end
