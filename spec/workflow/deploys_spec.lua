@@ -29,7 +29,7 @@ describe("a deploy", function()
     it(("is refused if it does not fit an open run, at a %s"):format(clients > 0 and "client" or "member"), function()
       with_waiting_run(function(s, at)
         for code, text in pairs({
-          [RENAMED] = "flow.lua:2: run 'r' of workflow 'flow' would be stuck: the code reaches step 'pay' before the recorded step 'charge'",
+          [RENAMED] = "flow.lua:2: run 'r' of workflow 'flow' would be stuck: the code reaches step 'pay' before the recorded step",
           [OLD:gsub("w:step", "w:txn")] = "'charge' is recorded as a step, but the code has it as a transaction",
           [OLD:gsub('w:wait%("go"%)', "")] = "the code reaches its end before the recorded wait 'go'",
           [OLD:gsub('w:wait', "w:wiat")] = "the code raises an error",

@@ -101,7 +101,8 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
           if what == "yields" then coroutine.yield() end
           if what == "join" then w:join({ 1 }) end
         end)]], function(s, at)
-        for what, text in pairs({ inside = "2: w:sleep: only the workflow's function", twice = "3: w:step: this run has used the name 'one'",
+        for what, text in pairs({ inside = "2: w:sleep: only the workflow's function",
+          twice = "3: w:step: this run has used the name 'one'",
           waits = "4: a call that waits is outside a step", yields = "5: the function of a workflow cannot yield",
           join = "6: w:join: expected what w:start" }) do
           s:eval(at, function() return _G.flow:start(what, what) end)
@@ -117,7 +118,8 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
           if w.id == "result" then return ("x"):rep(size) end
           for i = 1, 20 do w:step("step " .. i, function() return size == 0 and print or ("x"):rep(size) end) end
         end)]], function(s, at)
-        for id, case in pairs({ value = { 65536, "step 'step 1': its result: a value has 655" }, run = { 60000, "step 'step 19': a run has" },
+        for id, case in pairs({ value = { 65536, "step 'step 1': its result: a value has 655" },
+          run = { 60000, "step 'step 19': a run has" },
           result = { 70000, "its result: a value has" }, codec = { 0, "function" } }) do
           s:eval(at, function() return _G.flow:start(id, case[1]) end)
           assert.matches(case[2], flows.await(s, at, id, "stuck").error, 1, true)

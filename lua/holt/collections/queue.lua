@@ -34,6 +34,7 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field settings holt.QueueSettings
 ---@field policy table The options that hold for its jobs.
 ---@field has_dead? boolean Its dead letter queue exists, or it has none.
+---@field has_read_results? boolean So all members support results.
 ---@field failure_period? holt.FailurePeriod
 local Queue = object.class()
 

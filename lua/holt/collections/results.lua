@@ -153,12 +153,15 @@ end
 ---@return holt.JobResult[]|nil
 ---@return holt.Error? err
 local function read(queue, method, ids, opts)
-  local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
-  local figures, err = object.read(queue, method, reading, core.object_jobs, queue[1])
-  if not figures then
-    return nil, err
-  elseif not figures.stamp then
-    return object.fail(queue, "wrong_version", "a member runs an older holt, which keeps no results; update that member")
+  if opts.linearizable or not queue.has_read_results or queue.closed then -- a client saves this question from then on
+    local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
+    local figures, err = object.read(queue, method, reading, core.object_jobs, queue[1])
+    if not figures then
+      return nil, err
+    elseif not figures.stamp then
+      return object.fail(queue, "wrong_version", "a member runs an older holt, which keeps no results; update that member")
+    end
+    queue.has_read_results = true
   end
   local list, problem = queue.node.backend.results(queue, ids, opts.wait or 0, opts.timeout or core.patience(queue.timeout))
   if queue.closed then

@@ -185,7 +185,7 @@ local function noted(run, call, record, ok, err)
   if ok then
     store.note(run, call.name, record)
     if call.f then
-      figures.step(run.store.node, run.store.name, call.name, call.kind, math.max(0, record.ended - record.began))
+      figures.step(run.store.node, run.store.name, call.name, call.kind, math.max(0, core.wall() - record.began))
     end
   end
   return ok, err
