@@ -1,5 +1,8 @@
 --- For scripts/check-includes: a folder of runtime/ uses exactly what its row names, and only folders of earlier rows.
 -- A folder uses what it includes, and the folders whose functions it calls: a header may bring those in for it.
+-- Inside the folders of ONE_WAY, the files use each other's functions without a cycle.
+
+local ONE_WAY = { graph = true, events = true, calls = true, clients = true }
 
 local LIBRARIES = { -- header: the word that stands for it in the table
   ["uv.h"] = "libuv", ["lua.h"] = "Lua", ["lauxlib.h"] = "Lua", ["lualib.h"] = "Lua",
@@ -26,17 +29,72 @@ end
 
 ---@param sources { path: string, text: string }[]
 ---@return table<string, string> homes The folder that defines each function.
+---@return table<string, string> paths The file that defines it.
 local function homes_of(sources)
-  local homes = {}
+  local homes, paths = {}, {}
   for _, source in ipairs(sources) do
     local folder, code = parse(source)
     for before, name in code:gmatch("\n([%w_ *]-)%f[%w_](holt_[%w_]+)%b()%s*{") do
       if not before:find("^ ") and (not before:find("^static") or source.path:find("%.h$")) then
-        homes[name] = folder
+        homes[name], paths[name] = folder, source.path
       end
     end
   end
-  return homes
+  return homes, paths
+end
+
+---For each file of the folders of ONE_WAY, the other files of its folder whose functions it calls or passes on. A header counts with
+---the source file of its name.
+---@param sources { path: string, text: string }[]
+---@return string[] files Paths without their ending.
+---@return table<string, { file: string, name: string }[]> uses
+local function uses_of(sources)
+  local homes, paths = homes_of(sources)
+  local files, uses = {}, {}
+  for _, source in ipairs(sources) do
+    local folder, code = parse(source)
+    local file = source.path:match("^(.*)%.")
+    if ONE_WAY[folder] then
+      if not uses[file] then
+        files[#files + 1], uses[file] = file, {}
+      end
+      local seen = { [file] = true }
+      for name in ((source.path:find("%.h$") and code:gsub("\n%a[^;{}]*;", "") or code)):gmatch("holt_[%w_]+") do -- no declarations
+        local other = homes[name] == folder and paths[name]:match("^(.*)%.")
+        if other and not seen[other] then
+          seen[other] = true
+          table.insert(uses[file], { file = other, name = name })
+        end
+      end
+    end
+  end
+  return files, uses
+end
+
+---Complain of one cycle for each use that closes one, by depth-first search.
+---@param sources { path: string, text: string }[]
+---@param complain fun(format: string, ...)
+local function find_cycles(sources, complain)
+  local files, uses = uses_of(sources)
+  local steps, depth_of, is_done = {}, {}, {}
+  local function visit(file)
+    local depth = #steps + 1
+    depth_of[file] = depth
+    for _, use in ipairs(uses[file]) do
+      steps[depth] = ("%s uses %s"):format(file:match("[^/]+$"), use.name)
+      if depth_of[use.file] then
+        complain("%s: a cycle of files: %s", file:match("^.*/"), table.concat(steps, ", ", depth_of[use.file]))
+      elseif not is_done[use.file] then
+        visit(use.file)
+      end
+    end
+    steps[depth], depth_of[file], is_done[file] = nil, nil, true
+  end
+  for _, file in ipairs(files) do
+    if not is_done[file] then
+      visit(file)
+    end
+  end
 end
 
 ---@param rows string[][] Of the table: folder, description, uses.
@@ -94,4 +152,5 @@ return function(rows, sources, complain)
       end
     end
   end
+  find_cycles(sources, complain)
 end
