@@ -3,7 +3,7 @@
 
 #include "binding/object_impl.h"
 #include "binding/quota.h"
-#include "cluster/client.h"
+#include "clients/clients.h"
 
 struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt_err *err) {
   if (node->node == NULL || holt_node_is_closing(node->node)) {
@@ -163,7 +163,7 @@ static int l_status(lua_State *L) {
   struct holt_cluster_status *status = lua_newuserdatauv(L, sizeof *status, 0);
   holt_cluster_status(cluster, status);
   push_status(L, status);
-  if (!holt_cluster_is_client(cluster)) holt__quota_add_status(L, cluster);
+  if (holt_node_server(node->node) != NULL) holt__quota_add_status(L, cluster);
   return 1;
 }
 

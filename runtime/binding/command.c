@@ -18,7 +18,7 @@
 #include "binding/binding.h"
 #include "binding/object_impl.h"
 #include "binding/quota.h"
-#include "cluster/client.h"
+#include "clients/clients.h"
 
 /* What the answer becomes in Lua. */
 enum shape {
@@ -121,7 +121,7 @@ static bool say_more(struct holt_cluster *cluster, int code, char *out, size_t c
            (status->member_count == 0 || strcmp(status->state, "member") != 0))
     snprintf(out + len, cap - len, "; this node is in no cluster yet (%s): %s", status->state,
              status->problem);
-  bool is_first = true, is_client = holt_cluster_is_client(cluster);
+  bool is_first = true, is_client = strcmp(status->role, "client") == 0;
   if (status->via[0] != '\0')
     snprintf(out + len, cap - len, "; this client is served by member '%s'", status->via);
   for (uint32_t i = 0; code == HOLT_ENOLEADER && !is_client && i < status->member_count && len < cap; i++) {
@@ -533,7 +533,7 @@ static int l_object_apply(lua_State *L) {
  * wrong with a handle that cannot read its queue. HOLT_ECLOSED with a sentence, else 0. */
 static int may_claim(struct lua_object *object, bool *out, struct holt_err *err) {
   int rc = holt__object_find(object, &(struct holt_object *){NULL}, err);
-  *out = rc == 0 || (rc == HOLT_EAGAIN && holt_cluster_is_client(holt__open_cluster(object->node, NULL)));
+  *out = rc == 0 || (rc == HOLT_EAGAIN && holt_node_client(object->node->node) != NULL);
   return rc == HOLT_ECLOSED ? rc : 0;
 }
 
@@ -786,7 +786,7 @@ static int l_cluster_wait(lua_State *L) {
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return refuse(L, node, &err);
-  bool is_client = holt_cluster_is_client(cluster);
+  bool is_client = holt_node_client(node->node) != NULL;
   if (is_client && what >= 2 && what <= 4) {
     holt_err_set(&err, HOLT_EUNSUPPORTED, "%s: this node is a client; call that on a member", names[what]);
     return refuse(L, node, &err);
@@ -819,7 +819,7 @@ static int l_cluster_wait(lua_State *L) {
     holt_cluster_await_state(cluster, &call->request, timeout_ms);
     break;
   case 7:
-    holt_cluster_await_session(cluster, &call->request, timeout_ms);
+    holt_client_await_session(holt_node_client(node->node), &call->request, timeout_ms);
     break;
   default:
     holt_cluster_remove(cluster, &call->request, name, timeout_ms);
@@ -837,11 +837,11 @@ static int l_client_ask(lua_State *L) {
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return refuse(L, node, &err);
-  luaL_argcheck(L, holt_cluster_is_client(cluster), 1, "not a client");
+  luaL_argcheck(L, holt_node_client(node->node) != NULL, 1, "not a client");
   if (question.len > HOLT_QUESTION_MAX) return holt_lua_fail_code(L, HOLT_ETOOLARGE);
   holt_wait_check(L);
   struct cluster_call *call = call_new(node, NULL, "a read", SHAPE_REPLY);
-  holt_cluster_ask(cluster, &call->request, question, timeout_ms, slack_ms);
+  holt_client_ask(holt_node_client(node->node), &call->request, question, timeout_ms, slack_ms);
   return park(L, call);
 }
 

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "binding/binding.h"
 #include "binding/object_impl.h"
-#include "cluster/client.h"
+#include "clients/clients.h"
 
 #define CHANGES_MAX 100000 /* that wait to be told to one handle, when it does not say */
 
@@ -203,7 +203,7 @@ int holt__object_find(struct lua_object *object, struct holt_object **out, struc
   *out = object->found;
   if (object->found != NULL && object->epoch == node->objects_epoch && object->ended == ended) return 0;
   object->found = *out = NULL;
-  if (!holt_cluster_has_state(cluster) || holt_cluster_is_client(cluster))
+  if (!holt_cluster_has_state(cluster) || holt_node_client(node->node) != NULL)
     return holt_err_code(err, HOLT_EAGAIN);
   struct holt_object *there = holt_collections_find(holt_cluster_collections(cluster), object->name);
   if (there == NULL) return 0;

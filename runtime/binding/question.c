@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/object_impl.h"
-#include "cluster/client.h"
+#include "clients/clients.h"
 #include "link/rights.h"
 
 #define BATCH 512 /* told between two turns of the loop */
@@ -40,12 +40,12 @@ static void on_gone(void *arg, uint64_t connection) {
 }
 
 void holt__questions_attach(struct lua_node *node) {
-  static const struct holt_client_ops ops = {.on_question = on_question,
-                                             .on_withdrawn = on_withdrawn,
-                                             .on_gone = on_gone,
-                                             .on_missed = holt__on_missed};
-  struct holt_cluster *cluster = holt_node_cluster(node->node);
-  if (cluster != NULL) holt_cluster_serve_clients(cluster, &ops, node, node->objects_max);
+  static const struct holt_server_ops ops = {
+      .on_question = on_question, .on_withdrawn = on_withdrawn, .on_gone = on_gone};
+  struct holt_server *server = holt_node_server(node->node);
+  struct holt_client *client = holt_node_client(node->node);
+  if (server != NULL) holt_server_attach(server, &ops, node, node->objects_max);
+  if (client != NULL) holt_client_attach(client, holt__on_missed, node);
 }
 
 struct telling {
@@ -86,32 +86,42 @@ void holt__questions_drop(struct lua_node *node) {
 
 /* --- For Lua ------------------------------------------------------------------------------------------- */
 
+static struct holt_server *open_server(lua_State *L) {
+  const struct lua_node *node = holt__check_node(L, 1);
+  return holt__open_cluster(node, NULL) != NULL ? holt_node_server(node->node) : NULL;
+}
+
+static struct holt_client *open_client(lua_State *L) {
+  const struct lua_node *node = holt__check_node(L, 1);
+  return holt__open_cluster(node, NULL) != NULL ? holt_node_client(node->node) : NULL;
+}
+
 /* client_reply(node, connection, tag, bytes). A member that is closing is silent: its clients move on. */
 static int l_reply(lua_State *L) {
-  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  struct holt_server *server = open_server(L);
   uint64_t connection = (uint64_t)luaL_checkinteger(L, 2), tag = (uint64_t)luaL_checkinteger(L, 3);
   struct holt_buf reply;
   reply.data = (const uint8_t *)luaL_checklstring(L, 4, &reply.len);
-  if (cluster != NULL) holt_cluster_reply(cluster, connection, tag, reply);
+  if (server != NULL) holt_server_reply(server, connection, tag, reply);
   return 0;
 }
 
 /* client_is_choked(node, connection) */
 static int l_is_choked(lua_State *L) {
-  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  struct holt_server *server = open_server(L);
   uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
-  lua_pushboolean(L, cluster != NULL && holt_cluster_is_choked(cluster, connection));
+  lua_pushboolean(L, server != NULL && holt_server_is_choked(server, connection));
   return 1;
 }
 
 /* client_may_read(node, connection, name, is_quiet) -> true | nil, err; unless quiet, both sides log a
  * refusal */
 static int l_may_read(lua_State *L) {
-  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  struct holt_server *server = open_server(L);
   uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
   size_t len;
   const char *name = luaL_checklstring(L, 3, &len);
-  struct holt_link *link = cluster != NULL ? holt_cluster_client_link(cluster, connection) : NULL;
+  struct holt_link *link = server != NULL ? holt_server_link(server, connection) : NULL;
   struct holt_err err;
   if (link == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (holt_link_may(link, HOLT_MAY_READ, name, len)) {
@@ -125,20 +135,25 @@ static int l_may_read(lua_State *L) {
 
 /* client_notify(node, bytes), at a client */
 static int l_notify(lua_State *L) {
-  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  struct holt_client *client = open_client(L);
   struct holt_buf question;
   question.data = (const uint8_t *)luaL_checklstring(L, 2, &question.len);
   luaL_argcheck(L, question.len <= HOLT_QUESTION_MAX, 2, "too long");
-  if (cluster != NULL && holt_cluster_is_client(cluster)) holt_cluster_notify(cluster, question);
+  if (client != NULL) holt_client_notify(client, question);
+  return 0;
+}
+
+/* client_pin(node, is_pinned), at a client */
+static int l_pin(lua_State *L) {
+  struct holt_client *client = open_client(L);
+  if (client != NULL) holt_client_pin(client, lua_toboolean(L, 2));
   return 0;
 }
 
 void holt__binding_questions(lua_State *L) {
-  static const luaL_Reg functions[] = {{"client_reply", l_reply},
-                                       {"client_is_choked", l_is_choked},
-                                       {"client_may_read", l_may_read},
-                                       {"client_notify", l_notify},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"client_reply", l_reply},       {"client_is_choked", l_is_choked},
+                                       {"client_may_read", l_may_read}, {"client_notify", l_notify},
+                                       {"client_pin", l_pin},           {NULL, NULL}};
   lua_pushvalue(L, -2);
   lua_pushvalue(L, -2);
   luaL_setfuncs(L, functions, 1);

@@ -1,7 +1,7 @@
 /* records.c - the bytes that collections/ defines, as values of Lua: results of operations, keys, and the
  * entries of pages. Lua has no layout of its own for any of them. Bytes that are too short raise. */
 #include "binding/object_impl.h"
-#include "cluster/client.h"
+#include "clients/clients.h"
 
 static struct holt_reader check_reader(lua_State *L, int index) {
   struct holt_buf bytes;

@@ -142,6 +142,10 @@ void holt_bus_served(const struct holt_bus *bus, void (*cb)(void *arg, const cha
 /* Whether a move to another member may cut off calls or requests of a client: some are under way, or its
  * member has not said that it closes. */
 bool holt_bus_needs_member(const struct holt_bus *bus);
+/* Whether a client can leave a member that goes on at no cost: it serves no subject, and has no call under
+ * way.
+ */
+bool holt_bus_is_at_rest(const struct holt_bus *bus);
 
 /* Milliseconds until the caller gives up; 0: it has, so running the handler is in vain. */
 uint64_t holt_request_left_ms(const struct holt_request *request);

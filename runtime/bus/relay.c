@@ -193,6 +193,11 @@ bool holt_bus_needs_member(const struct holt_bus *bus) {
           !holt_list_is_empty(&HOLT_CONTAINER(links->next, struct holt_relay_link, node)->asked));
 }
 
+bool holt_bus_is_at_rest(const struct holt_bus *bus) {
+  return holt_list_is_empty(&bus->calls.serves) && holt_list_is_empty(&bus->calls.requests) &&
+         bus->calls.open.count == 0;
+}
+
 static struct holt_relay_link *link_new(struct holt_bus *bus, struct holt_link *link) {
   struct holt_relay_link *rl = holt_alloc(sizeof *rl);
   rl->bus = bus;

@@ -1,7 +1,10 @@
 /* channel.c - records into batches and frames, and back. */
-#include "cluster/channel.h"
+#include "clients/channel.h"
+
+#include <stdio.h>
 
 enum { BATCH_HEAD = 12, RECORD_HEAD = 5 };
+enum { IS_READY = 1, IS_CLOSING = 2, IS_AILING = 4 }; /* flags of STATE */
 enum {
   FRAME_BYTES = 64 << 10,
   POSTED_BYTES = 256 << 10, /* that the link holds at most, so that its other lanes get their turns */
@@ -23,30 +26,29 @@ static void consume(struct holt_writer *buffer, size_t len) {
 
 /* --- Writing ------------------------------------------------------------------------------------------- */
 
-struct holt_writer *holt__record_begin(struct holt__channel *channel, uint8_t kind) {
-  if (channel->out.len == channel->sealed) holt_writer_grow(&channel->out, BATCH_HEAD);
+static void end_record(struct holt__channel *channel) {
+  size_t len = channel->out.len - channel->record_at - RECORD_HEAD;
+  holt_put_u32(channel->out.data + channel->record_at + 1, (uint32_t)len);
+}
+
+struct holt_writer *holt__channel_record(struct holt__channel *channel, uint8_t kind) {
+  if (channel->out.len == channel->sealed)
+    holt_writer_grow(&channel->out, BATCH_HEAD);
+  else
+    end_record(channel);
   channel->record_at = channel->out.len;
   *holt_writer_grow(&channel->out, RECORD_HEAD) = kind;
   return &channel->out;
 }
 
-void holt__record_end(struct holt__channel *channel) {
-  size_t len = channel->out.len - channel->record_at - RECORD_HEAD;
-  holt_put_u32(channel->out.data + channel->record_at + 1, (uint32_t)len);
-}
-
-void holt__record_empty(struct holt__channel *channel, uint8_t kind) {
-  holt__record_begin(channel, kind);
-  holt__record_end(channel);
-}
-
 void holt__write_sized(struct holt_writer *out, struct holt_buf bytes) {
   holt_write_u32(out, (uint32_t)bytes.len);
-  if (bytes.len > 0) holt_write_bytes(out, bytes.data, bytes.len);
+  holt_write_bytes(out, bytes.data, bytes.len);
 }
 
 void holt__channel_seal(struct holt__channel *channel, uint64_t index) {
   if (channel->out.len == channel->sealed) return;
+  end_record(channel);
   uint8_t *head = channel->out.data + channel->sealed;
   holt_put_u32(head, (uint32_t)(channel->out.len - channel->sealed - BATCH_HEAD));
   holt_put_u64(head + 4, index);
@@ -101,7 +103,7 @@ static bool read_records(struct holt_buf records, const struct holt__channel_ops
 int holt__channel_feed(struct holt__channel *channel, struct holt_buf bytes, size_t batch_max,
                        const struct holt__channel_ops *ops, void *arg) {
   struct holt_writer *in = &channel->in;
-  if (bytes.len > 0) holt_write_bytes(in, bytes.data, bytes.len);
+  holt_write_bytes(in, bytes.data, bytes.len);
   size_t at = 0;
   while (in->len - at >= BATCH_HEAD) {
     size_t len = holt_get_u32(in->data + at);
@@ -113,4 +115,57 @@ int holt__channel_feed(struct holt__channel *channel, struct holt_buf bytes, siz
   }
   consume(in, at);
   return 0;
+}
+
+/* --- STATE --------------------------------------------------------------------------------------------- */
+
+void holt__view_write(struct holt_writer *out, const struct holt_cluster_view *view) {
+  holt_write_u64(out, view->cluster_id);
+  holt_write_u64(out, view->member);
+  holt_write_u64(out, view->term);
+  holt_write_u64(out, view->leader);
+  holt_write_u32(out, view->election_ms);
+  holt_write_u8(out, (uint8_t)(view->is_ready * IS_READY | view->is_closing * IS_CLOSING |
+                               view->is_ailing * IS_AILING));
+  holt_write_text8(out, view->problem);
+  holt_write_u8(out, (uint8_t)view->count);
+  for (const struct holt_cluster_member *member = view->members; member < view->members + view->count;
+       member++) {
+    holt_write_u64(out, member->id);
+    holt_write_text8(out, member->name);
+    holt_write_text8(out, member->address);
+    holt_write_u8(out, member->role);
+    holt_write_u8(out, member->can_lead);
+    holt_write_u8(out, member->is_linked);
+  }
+  holt_write_u32(out, view->loyalty_ms);
+}
+
+bool holt__view_read(struct holt_cluster_view *view, struct holt_reader *in) {
+  *view = (struct holt_cluster_view){.cluster_id = holt_read_u64(in)};
+  view->member = holt_read_u64(in);
+  view->term = holt_read_u64(in);
+  view->leader = holt_read_u64(in);
+  view->election_ms = holt_read_u32(in);
+  uint8_t flags = holt_read_u8(in);
+  view->is_ready = flags & IS_READY;
+  view->is_closing = flags & IS_CLOSING;
+  view->is_ailing = flags & IS_AILING;
+  holt_read_text8(in, view->problem);
+  view->count = holt_read_u8(in);
+  if (view->count > HOLT_RAFT_MEMBERS_MAX) return false;
+  for (struct holt_cluster_member *member = view->members; member < view->members + view->count; member++) {
+    char text[256];
+    member->id = holt_read_u64(in);
+    member->is_leader = member->id == view->leader;
+    holt_read_text8(in, text);
+    snprintf(member->name, sizeof member->name, "%.64s", text);
+    holt_read_text8(in, text);
+    snprintf(member->address, sizeof member->address, "%.127s", text);
+    member->role = holt_read_u8(in);
+    member->can_lead = holt_read_u8(in) != 0;
+    member->is_linked = holt_read_u8(in) != 0;
+  }
+  if (holt_reader_left(in) >= 4) view->loyalty_ms = holt_read_u32(in);
+  return !in->failed;
 }

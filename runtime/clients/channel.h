@@ -3,10 +3,44 @@
  * A stream of batches: length u32, index u64, records; each record: kind u8, length u32, body. The stream is
  * cut into frames of type HOLT_WIRE_CLIENT at any place, and a batch is read only when it is whole. A member
  * ends a batch between two entries of the log, and writes the index that it has applied. */
-#ifndef HOLT_CLUSTER_CHANNEL_H
-#define HOLT_CLUSTER_CHANNEL_H
+#ifndef HOLT_CLIENTS_CHANNEL_H
+#define HOLT_CLIENTS_CHANNEL_H
 
-#include "link/link.h"
+#include "base/assert.h"
+#include "base/mem.h"
+#include "cluster/proxy.h"
+
+/* Kinds of records: docs/internals/clients.md has their bodies. A kind that is not known is passed over. */
+enum {
+  HOLT__C_HELLO = 1,
+  HOLT__C_OPEN,
+  HOLT__C_OPERATION,
+  HOLT__C_BARRIER,
+  HOLT__C_ASK,
+  HOLT__C_WITHDRAW,
+  HOLT__C_FOLLOW,
+  HOLT__C_UNFOLLOW,
+  HOLT__C_BYE
+};
+enum {
+  HOLT__M_STATE = 64,
+  HOLT__M_REFUSED,
+  HOLT__M_WELCOME,
+  HOLT__M_INDEX,
+  HOLT__M_SESSION,
+  HOLT__M_ANSWER,
+  HOLT__M_AGAIN,
+  HOLT__M_ABOUT,
+  HOLT__M_READ,
+  HOLT__M_REPLY,
+  HOLT__M_FOLLOWING,
+  HOLT__M_CHANGE,
+  HOLT__M_MOVE
+};
+enum { HOLT__CAN_MOVE = 1 };                         /* features of HELLO */
+enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */
+enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED }; /* of FOLLOWING */
+enum { HOLT__BACKLOG_MAX = 256 << 20 };              /* bytes for one client, or its connection is cut */
 
 /* Zero-initialised but for `link`. */
 struct holt__channel {
@@ -19,10 +53,11 @@ struct holt__channel {
 enum holt__flow { HOLT__FLOW_DONE, HOLT__FLOW_MOVING, HOLT__FLOW_STUCK };
 
 void holt__channel_free(struct holt__channel *channel);
-/* Write the body of a record to the returned writer, then end it. */
-struct holt_writer *holt__record_begin(struct holt__channel *channel, uint8_t kind);
-void holt__record_end(struct holt__channel *channel);
-void holt__record_empty(struct holt__channel *channel, uint8_t kind);
+/* Write the body of a record to the returned writer. The next record or the seal ends it. */
+struct holt_writer *holt__channel_record(struct holt__channel *channel, uint8_t kind);
+/* The body of STATE. False: malformed. */
+void holt__view_write(struct holt_writer *out, const struct holt_cluster_view *view);
+bool holt__view_read(struct holt_cluster_view *view, struct holt_reader *in);
 /* Bytes with their length u32 in front. */
 void holt__write_sized(struct holt_writer *out, struct holt_buf bytes);
 struct holt_buf holt__read_sized(struct holt_reader *in);
@@ -45,4 +80,4 @@ struct holt__channel_ops {
 int holt__channel_feed(struct holt__channel *channel, struct holt_buf bytes, size_t batch_max,
                        const struct holt__channel_ops *ops, void *arg);
 
-#endif /* HOLT_CLUSTER_CHANNEL_H */
+#endif /* HOLT_CLIENTS_CHANNEL_H */

@@ -1,369 +1,449 @@
-/* client.c - a client and its member: the greeting, what the member tells of the cluster, and moving on.
+/* client.c - a client and its member: the greeting, which cluster the client accepts, and when it moves.
  *
  * - The link is up: HELLO says which index the client has seen. The member answers WELCOME once it has
- * applied that, so no read goes back, and whatever is open is sent to it.
- * - The link falls, or is silent for two election time-outs: link/roam.c dials the next member.
- * - The member is closing, or for two election time-outs it refuses, has no leader or applies nothing: the
- * client moves on. That time doubles after each round through all members, since a move does not mend a lost
- * majority.
- * - The member is of a cluster with another id, as after a restore: the session and all revisions are void.
- */
+ *   applied that, so no read goes back, and whatever is open is sent to it.
+ * - The link falls, or is silent for two election time-outs: the dialer finds the next member.
+ * - The member is closing, or it refuses, has no state, no leader or applies nothing: the client moves on.
+ * - The member has too many clients, or the home cluster is back: the client moves once a probe has reached
+ *   the new address.
+ * - The client accepts a cluster with another id: the session and all revisions are void. */
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/client_impl.h"
+#include "clients/client_impl.h"
+#include "link/roam.h"
 
-enum { BATCH_BYTES = 1 << 20, DOUBLINGS_MAX = 3 };
+enum { DOUBLINGS_MAX = 3 };
 enum { LINGER_MS = 1000 }; /* at a member that closes, for calls and requests under way */
+enum { PROBE_LEAST_MS = 500, PROBE_MOST_MS = 30000 };
 
-bool holt_cluster_is_client(const struct holt_cluster *c) {
-  return c->remote != NULL;
+static uint64_t now_ms(const struct holt_client *c) {
+  return holt_env_now_ms(c->env);
 }
 
-/* --- Sending ------------------------------------------------------------------------------------------- */
+/* --- States -------------------------------------------------------------------------------------------- */
 
-struct holt_writer *holt__client_record(struct holt_cluster *c, uint8_t kind) {
-  struct holt__channel *channel = &c->remote->channel;
-  if (channel->out.len - channel->sealed >= BATCH_BYTES) holt__channel_seal(channel, 0);
-  holt__cluster_stir(c);
-  return holt__record_begin(channel, kind);
+#define TO(state) (1u << HOLT__##state)
+static const unsigned MOVES[] = {
+    [HOLT__DIALLING] = TO(GREETING),
+    [HOLT__GREETING] = TO(DIALLING) | TO(LEAVING) | TO(REJECTED) | TO(WAITING),
+    [HOLT__REJECTED] = TO(DIALLING) | TO(LEAVING),
+    [HOLT__WAITING] = TO(DIALLING) | TO(LEAVING) | TO(SERVED),
+    [HOLT__SERVED] = TO(DIALLING) | TO(LEAVING) | TO(PARTING),
+    [HOLT__PARTING] = TO(DIALLING) | TO(LEAVING),
+    [HOLT__LEAVING] = TO(DIALLING),
+};
+
+static void check(const struct holt_client *c) {
+  HOLT_ASSERT((c->state == HOLT__DIALLING) == (c->channel.link == NULL));
+  HOLT_ASSERT(!holt__is_served(c) || (c->cluster_id != 0 && c->cluster_id == c->view.cluster_id));
+  HOLT_ASSERT(holt__is_served(c) || c->leader == 0);
+  HOLT_ASSERT(c->state != HOLT__PARTING || c->life != HOLT__RUNNING);
+  HOLT_ASSERT(c->home_id == 0 || c->home_id != c->cluster_id);
 }
 
-void holt__client_send_u64(struct holt_cluster *c, uint8_t kind, uint64_t number) {
-  holt_write_u64(holt__client_record(c, kind), number);
-  holt__record_end(&c->remote->channel);
+static void look_at_leader(struct holt_client *c) {
+  bool is_ready = holt__is_served(c) && c->view.is_ready;
+  if (is_ready && !c->view.is_closing && !c->view.is_ailing)
+    c->unwell_ms = c->moves = 0;
+  else if (c->unwell_ms == 0)
+    c->unwell_ms = now_ms(c) | 1;
+  c->leader = is_ready ? c->view.leader : 0;
+  if (c->life != HOLT__CLOSED) holt_cluster_set_leader(c->end.cluster, c->leader);
+  holt_cluster_stir(c->end.cluster);
 }
 
-static void flush(void *arg) {
-  struct holt__remote *remote = ((struct holt_cluster *)arg)->remote;
-  if (remote->channel.link && holt__channel_flush(&remote->channel, 0) == HOLT__FLOW_MOVING)
-    holt_timer_start(&remote->pump, 1);
+static void note_answer(struct holt_client *c) {
+  if ((c->state != HOLT__WAITING && !holt__is_served(c)) || c->view.cluster_id != c->cluster_id) return;
+  c->answered_ms = now_ms(c) | 1;
+  if (c->view.is_ready) c->led_ms = c->answered_ms;
 }
 
-/* --- What the member tells ------------------------------------------------------------------------------ */
+static void enter(struct holt_client *c, enum holt__client_state state) {
+  HOLT_ASSERT(MOVES[c->state] & 1u << state);
+  note_answer(c);
+  if (holt__is_served(c) && state != HOLT__PARTING) holt__follows_lost(c);
+  c->state = state;
+  look_at_leader(c);
+  check(c);
+}
 
-static const struct holt_cluster_member *find(const struct holt__view *view, uint64_t id) {
+/* --- Its cluster --------------------------------------------------------------------------------------- */
+
+/* A restored or recovered cluster waits for a round in which the client's own has had no leader: it may be a
+ * copy. A foreign one needs a given address, and a round without any member of the client's own. */
+static bool accepts(const struct holt_client *c, uint64_t id) {
+  const struct holt__dialer *dialer = &c->dialer;
+  if (id == 0 || id == c->cluster_id || !dialer->has_served) return true;
+  if (holt_cluster_ids_are_related(id, c->cluster_id))
+    return holt__dialer_has_failed_since(dialer, c->led_ms);
+  if (c->home_id != 0 && holt_cluster_ids_are_related(id, c->home_id)) return true;
+  return dialer->present != NULL && dialer->present->is_given &&
+         now_ms(c) >= c->answered_ms + c->loyalty_ms && holt__dialer_has_failed_since(dialer, c->answered_ms);
+}
+
+static void change_cluster(struct holt_client *c, uint64_t id) {
+  struct holt_err err;
+  bool is_back = c->home_id != 0 && holt_cluster_ids_are_related(id, c->home_id);
+  bool is_foreign = c->dialer.has_served && !holt_cluster_ids_are_related(id, c->cluster_id);
+  holt_err_set(
+      &err, HOLT_EFOREIGN,
+      is_back ? "member '%s' is of the cluster '%s' that this client had lost; the client returns to it"
+              : "member '%s' is of a new cluster '%s', which was restored or has lost its state; this client "
+                "goes on with it",
+      holt_link_name(c->channel.link), c->name);
+  holt_cluster_tell_error(c->end.cluster, HOLT_CLUSTER_ERROR, &err);
+  c->seen = 0;
+  if (!is_back && (!is_foreign || c->home_id != 0)) return;
+  c->home_id = is_back ? 0 : c->cluster_id;
+  holt__dialer_mark_home(&c->dialer, !is_back);
+}
+
+/* The longer the client has been away, the more rarely it looks. */
+static void look_for_home(struct holt_client *c) {
+  if (c->home_id == 0 || now_ms(c) < c->probe_ms) return;
+  uint64_t wait_ms = PROBE_LEAST_MS + (now_ms(c) - c->dialer.up_ms) / 16;
+  c->probe_ms = now_ms(c) + (wait_ms < PROBE_MOST_MS ? wait_ms : PROBE_MOST_MS);
+  holt__dialer_probe(&c->dialer, NULL);
+}
+
+/* --- What the member tells ----------------------------------------------------------------------------- */
+
+static const struct holt_cluster_member *find(const struct holt_cluster_view *view, uint64_t id) {
   for (uint32_t i = 0; i < view->count; i++)
     if (view->members[i].id == id) return &view->members[i];
   return NULL;
 }
 
-const char *holt__client_member_name(const struct holt_cluster *c, uint64_t id) {
-  const struct holt_cluster_member *member = find(&c->remote->view, id);
-  return member ? member->name : "";
-}
-
-uint64_t holt__client_member_id(const struct holt_cluster *c, const char *name) {
-  const struct holt__view *view = &c->remote->view;
-  for (uint32_t i = view->count; i-- > 0;)
-    if (strcmp(view->members[i].name, name) == 0) return view->members[i].id;
-  return strcmp(name, c->node_name) == 0 ? c->self : 0;
-}
-
-bool holt__client_is_served(const struct holt_cluster *c) {
-  return c->remote->is_served;
-}
-
-static uint64_t election_ms(const struct holt_cluster *c) {
-  uint64_t told_ms = c->remote->view.election_ms;
-  return told_ms > c->config.election_ms ? told_ms : c->config.election_ms;
-}
-
-/* Silence and a dial get two election time-outs. From the second time-out in a row a dial gets twice as long,
- * then four times: the members are far away, or busy with the handshakes of a crowd. */
-static void pace(struct holt_cluster *c, struct holt_link *link) {
-  uint32_t slow_dials = c->remote->slow_dials;
-  uint64_t silence_ms = 2 * election_ms(c);
-  holt_link_pace(link, silence_ms * (slow_dials < 2 ? 1 : slow_dials == 2 ? 2 : 4), silence_ms);
-}
-
-/* `c->leader` is not 0 while operations can be sent. */
-static void look_at_leader(struct holt_cluster *c) {
-  struct holt__remote *remote = c->remote;
-  bool is_ready = remote->is_served && remote->view.flags & HOLT__IS_READY;
-  bool is_well = is_ready && !(remote->view.flags & (HOLT__IS_CLOSING | HOLT__IS_AILING));
-  if (is_well) remote->unready_ms = remote->moves = 0;
-  if (!is_well && remote->unready_ms == 0) remote->unready_ms = holt__cluster_now(c) | 1;
-  holt__cluster_set_leader(c, is_ready ? remote->view.leader : 0);
-  holt__cluster_stir(c);
-}
-
-static bool read_view(struct holt__view *view, struct holt_reader *in) {
-  view->cluster_id = holt_read_u64(in);
-  view->member = holt_read_u64(in);
-  view->term = holt_read_u64(in);
-  view->leader = holt_read_u64(in);
-  view->election_ms = holt_read_u32(in);
-  view->flags = holt_read_u8(in);
-  holt_read_text8(in, view->problem);
-  view->count = holt_read_u8(in);
-  if (view->count > HOLT_RAFT_MEMBERS_MAX) return false;
-  for (uint32_t i = 0; i < view->count; i++) {
-    struct holt_cluster_member *member = &view->members[i];
-    struct holt__label label;
-    if (!holt__label_read(&label, in)) return false;
-    *member = (struct holt_cluster_member){.id = label.id, .is_leader = label.id == view->leader};
-    memcpy(member->name, label.name, sizeof member->name);
-    memcpy(member->address, label.address, sizeof member->address);
-    member->role = holt_read_u8(in);
-    member->can_lead = holt_read_u8(in) != 0;
-    member->is_linked = holt_read_u8(in) != 0;
-  }
-  return !in->failed;
-}
-
 /* Tell of each member of `view` that `other` does not have. */
-static void tell_members(struct holt_cluster *c, enum holt_cluster_event event, const struct holt__view *view,
-                         const struct holt__view *other) {
-  for (uint32_t i = 0; i < view->count; i++)
+static void tell_members(struct holt_client *c, enum holt_cluster_event event,
+                         const struct holt_cluster_view *view, const struct holt_cluster_view *other) {
+  for (uint32_t i = 0; i < view->count && other->count > 0; i++)
     if (!find(other, view->members[i].id))
-      holt__cluster_tell(c, event, view->members[i].name, "", view->members[i].id);
+      holt_cluster_tell(c->end.cluster, event, view->members[i].name, "", view->members[i].id);
 }
 
-static void learn_members(struct holt_cluster *c, const struct holt__view *before) {
-  const struct holt__view *view = &c->remote->view;
-  const char *addresses[HOLT_RAFT_MEMBERS_MAX];
-  size_t count = 0;
-  for (uint32_t i = 0; i < view->count; i++)
-    if (view->members[i].address[0] != '\0') addresses[count++] = view->members[i].address;
-  const struct holt_cluster_member *present = find(view, view->member);
-  holt_links_learn(c->links, addresses, count, present ? present->address : "");
-  if (before->count == 0) return;
-  tell_members(c, HOLT_CLUSTER_MEMBER_LEFT, before, view);
-  tell_members(c, HOLT_CLUSTER_MEMBER_JOINED, view, before);
-}
-
-static bool on_state(struct holt_cluster *c, struct holt_reader *in) {
-  struct holt__remote *remote = c->remote;
-  struct holt__view told, before = remote->view;
-  if (!read_view(&told, in)) return false;
+static bool on_state(struct holt_client *c, struct holt_reader *in) {
+  struct holt_cluster_view told, before = c->view;
+  if (!holt__view_read(&told, in) || c->state == HOLT__REJECTED) return false;
+  if (holt__is_served(c) && told.cluster_id != c->cluster_id) return false;
+  if (!accepts(c, told.cluster_id)) {
+    holt_err_set(&c->why, HOLT_EFOREIGN,
+                 "node '%s' is of another cluster of the same name; this client keeps to its own",
+                 holt_link_name(c->channel.link));
+    enter(c, HOLT__LEAVING);
+    return true;
+  }
+  note_answer(c);
   if (told.count == 0) { /* it does not know the members: keep ours */
     told.count = before.count;
     memcpy(told.members, before.members, sizeof told.members);
   }
-  remote->view = told;
-  if (told.cluster_id != 0) learn_members(c, &before);
-  pace(c, remote->channel.link);
-  if (told.term != before.term && told.term != 0) holt__cluster_tell(c, HOLT_CLUSTER_TERM, "", "", told.term);
+  c->view = told;
+  c->dialer.silence_ms = 2 * (told.election_ms > c->election_ms ? told.election_ms : c->election_ms);
+  if (c->state == HOLT__GREETING) {
+    c->unwell_ms = 0;
+    enter(c, HOLT__WAITING);
+  }
+  if (told.cluster_id != 0 && (told.cluster_id == c->cluster_id || c->cluster_id == 0)) {
+    holt_link_hold(c->channel.link, false);
+    holt__dialer_learn(&c->dialer, &told, holt__is_served(c));
+  }
+  tell_members(c, HOLT_CLUSTER_MEMBER_LEFT, &before, &told);
+  tell_members(c, HOLT_CLUSTER_MEMBER_JOINED, &told, &before);
+  if (told.term != before.term && told.term != 0)
+    holt_cluster_tell(c->end.cluster, HOLT_CLUSTER_TERM, "", "", told.term);
   look_at_leader(c);
   return true;
 }
 
-static bool on_welcome(struct holt_cluster *c, struct holt_reader *in) {
-  struct holt__remote *remote = c->remote;
-  bool has_session = holt_read_u8(in) != 0;
-  if (in->failed || remote->is_served) return false;
-  bool is_other = c->cluster_id != 0 && c->cluster_id != remote->view.cluster_id;
-  if (is_other) {
-    struct holt_err err;
-    holt_err_set(
-        &err, HOLT_EFOREIGN,
-        "member '%s' is of a new cluster '%s', which was restored or has lost its state; this client "
-        "goes on with it",
-        holt_link_name(remote->channel.link), c->name);
-    holt__cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
-    remote->seen = 0;
-  }
-  c->cluster_id = remote->view.cluster_id;
-  remote->is_served = true;
-  remote->refusal[0] = '\0';
-  remote->slow_dials = 0;
-  pace(c, remote->channel.link);
-  if (!c->is_joined) {
-    c->is_joined = c->has_quorum = true;
-    holt__cluster_tell(c, HOLT_CLUSTER_JOINED, "", "", 0);
-  }
+static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
+  bool has_session = holt_read_u8(in) != 0,
+       is_other = c->cluster_id != 0 && c->cluster_id != c->view.cluster_id;
+  if (in->failed || c->state != HOLT__WAITING || c->view.cluster_id == 0) return false;
+  if (is_other) change_cluster(c, c->view.cluster_id);
+  c->cluster_id = c->view.cluster_id;
+  c->loyalty_ms = c->view.loyalty_ms;
+  holt_link_hold(c->channel.link, false);
+  holt__dialer_learn(&c->dialer, &c->view, true);
   holt__follows_welcome(c, is_other); /* first, so that it hears of its own operations */
   holt__writes_welcome(c, has_session);
   holt__questions_welcome(c);
-  look_at_leader(c);
+  enter(c, HOLT__SERVED);
   return true;
 }
 
-static bool on_refused(struct holt_cluster *c, struct holt_reader *in) {
-  struct holt__remote *remote = c->remote;
+static bool on_refused(struct holt_client *c, struct holt_reader *in) {
   char word[256], text[256];
   struct holt_err err;
   holt_read_text8(in, word);
   holt_read_text8(in, text);
-  if (in->failed) return false;
+  if (in->failed || c->state != HOLT__GREETING) return false;
   int code = holt_err_from_word(word);
   holt_err_set(&err, code ? code : HOLT_EINTERNAL, "node '%s' does not serve this client: %s",
-               holt_link_name(remote->channel.link), text);
-  if (remote->refusal[0] == '\0') holt__cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
-  snprintf(remote->refusal, sizeof remote->refusal, "%.379s", err.message);
-  remote->is_refused = true;
+               holt_link_name(c->channel.link), text);
+  if (c->dialer.problem[0] == '\0') holt_cluster_tell_error(c->end.cluster, HOLT_CLUSTER_ERROR, &err);
+  snprintf(c->dialer.problem, sizeof c->dialer.problem, "%.379s", err.message);
+  enter(c, HOLT__REJECTED);
   return true;
 }
 
 static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
-  struct holt_cluster *c = arg;
-  switch (kind) {
-  case HOLT__M_STATE:
-    return on_state(c, in);
-  case HOLT__M_REFUSED:
-    return on_refused(c, in);
-  case HOLT__M_WELCOME:
-    return on_welcome(c, in);
-  case HOLT__M_REPLY:
-    return holt__questions_on_reply(c, in);
-  case HOLT__M_FOLLOWING:
-  case HOLT__M_CHANGE:
-    return holt__follows_record(c, kind, in);
-  default:
-    return holt__writes_record(c, kind, in);
-  }
+  struct holt_client *c = arg;
+  if (c->state == HOLT__LEAVING) return false;
+  if (kind == HOLT__M_STATE) return on_state(c, in);
+  if (kind == HOLT__M_REFUSED) return on_refused(c, in);
+  if (kind == HOLT__M_WELCOME) return on_welcome(c, in);
+  if (kind == HOLT__M_REPLY) return holt__questions_record(c, in);
+  if (kind == HOLT__M_FOLLOWING || kind == HOLT__M_CHANGE) return holt__follows_record(c, kind, in);
+  if (kind != HOLT__M_MOVE) return holt__writes_record(c, kind, in);
+  const struct holt_cluster_member *target = find(&c->view, holt_read_u64(in));
+  if (target && c->state == HOLT__SERVED) holt__dialer_probe(&c->dialer, target->address);
+  return !in->failed;
 }
 
 static void on_batch(void *arg, uint64_t index) {
-  struct holt__remote *remote = ((struct holt_cluster *)arg)->remote;
-  if (remote->is_served && index > remote->seen) remote->seen = index;
-}
-
-void holt__client_message(struct holt_cluster *c, struct holt_buf body) {
-  static const struct holt__channel_ops ops = {.record = on_record, .batch = on_batch};
-  struct holt__remote *remote = c->remote;
-  if (!remote->channel.link || remote->is_broken) return;
-  remote->is_broken = holt__channel_feed(&remote->channel, body, 2 * (size_t)HOLT__BACKLOG_MAX, &ops, c) != 0;
+  struct holt_client *c = arg;
+  if (holt__is_served(c) && index > c->seen) c->seen = index;
 }
 
 /* --- The link ------------------------------------------------------------------------------------------ */
 
-void holt__client_link_up(struct holt_cluster *c, struct holt_link *link) {
-  struct holt__remote *remote = c->remote;
-  remote->channel.link = link;
-  remote->unready_ms = holt__cluster_now(c) | 1;
-  pace(c, link);
-  struct holt_writer *out = holt__client_record(c, HOLT__C_HELLO);
+static void message(struct holt_clients_end *end, struct holt_link *link,
+                    const struct holt_link_message *frame) {
+  static const struct holt__channel_ops ops = {.record = on_record, .batch = on_batch};
+  struct holt_client *c = (struct holt_client *)end;
+  if (frame->type != HOLT_WIRE_CLIENT || link != c->channel.link || c->state == HOLT__LEAVING) return;
+  int rc = holt__channel_feed(&c->channel, frame->body, 2 * (size_t)HOLT__BACKLOG_MAX, &ops, c);
+  if (rc == 0 || c->state == HOLT__LEAVING) return;
+  holt_err_set(&c->why, HOLT_ERESET, "member '%s' has sent a malformed record", holt_link_name(link));
+  enter(c, HOLT__LEAVING);
+}
+
+/* Events, calls and journals wait until the node has shown that it is of the client's cluster. */
+static void link_up(struct holt_clients_end *end, struct holt_link *link) {
+  struct holt_client *c = (struct holt_client *)end;
+  c->channel.link = link;
+  c->dialer.up_ms = now_ms(c);
+  c->unwell_ms = 0;
+  holt_link_hold(link, c->cluster_id != 0);
+  enter(c, HOLT__GREETING);
+  struct holt_writer *out = holt__to_member(c, HOLT__C_HELLO);
   holt_write_text8(out, c->name);
   holt_write_u64(out, c->cluster_id);
-  holt_write_u64(out, remote->seen);
-  holt_write_u64(out, remote->session);
-  holt__record_end(&remote->channel);
+  holt_write_u64(out, c->seen);
+  holt_write_u64(out, c->session);
+  holt_write_u8(out, HOLT__CAN_MOVE);
 }
 
-void holt__client_link_down(struct holt_cluster *c) {
-  struct holt__remote *remote = c->remote;
-  if (remote->is_served) holt__follows_lost(c);
-  holt__channel_free(&remote->channel);
-  remote->is_served = remote->is_broken = remote->is_refused = false;
-  remote->view.flags = 0;
-  remote->view.problem[0] = '\0';
-  if (!c->is_closed) look_at_leader(c);
+static void link_down(struct holt_clients_end *end, struct holt_link *link) {
+  struct holt_client *c = (struct holt_client *)end;
+  if (link != c->channel.link) return;
+  holt__channel_free(&c->channel);
+  enter(c, HOLT__DIALLING);
 }
 
-static bool should_move(const struct holt_cluster *c) {
-  const struct holt__remote *remote = c->remote;
-  if (remote->is_broken) return true;
-  size_t choices = holt_links_choices(c->links);
-  if (choices < 2 && !remote->is_refused) return false;
-  if (remote->view.flags & HOLT__IS_CLOSING && remote->moves < choices)
-    return holt__cluster_now(c) >= remote->unready_ms + LINGER_MS || !c->ops->needs_member(c->arg);
-  uint32_t rounds = choices > 0 ? remote->moves / (uint32_t)choices : 0;
-  uint64_t patience_ms = 2 * election_ms(c) << (rounds < DOUBLINGS_MAX ? rounds : DOUBLINGS_MAX);
-  return remote->unready_ms != 0 && holt__cluster_now(c) >= remote->unready_ms + patience_ms;
+/* A client soon leaves a node that is catching up with the cluster, if another address is left to try. Otherwise
+ * its patience doubles after each round through all addresses, since a move does not mend a lost majority. */
+static bool is_tired(const struct holt_client *c) {
+  uint32_t choices = c->dialer.count, rounds = choices > 0 ? c->moves / choices : 0;
+  uint64_t patience_ms = c->dialer.silence_ms << (rounds < DOUBLINGS_MAX ? rounds : DOUBLINGS_MAX);
+  if (c->unwell_ms == 0 || (holt__is_served(c) && (choices < 2 || c->life != HOLT__RUNNING))) return false;
+  if (choices < 2 && patience_ms < LINGER_MS) patience_ms = LINGER_MS;
+  if (c->state == HOLT__WAITING && c->cluster_id != 0 && c->moves + 1 < choices) patience_ms /= 8;
+  if (c->state == HOLT__SERVED && c->view.is_closing && rounds == 0)
+    patience_ms = c->ops->needs_member(c->arg) ? LINGER_MS : 0;
+  return now_ms(c) + 1 >= c->unwell_ms + patience_ms;
 }
 
-void holt__client_tick(struct holt_cluster *c) {
-  struct holt__remote *remote = c->remote;
-  struct holt_link *link = holt_links_first(c->links);
-  if (link && !remote->channel.link) pace(c, link);
-  holt__questions_tick(c);
-  while (holt__requests_expire(&remote->opening, holt__cluster_now(c),
-                               c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER))
+static void look_at_moving(struct holt_client *c) {
+  const struct holt__address *reached = c->dialer.reached;
+  bool is_well = c->state == HOLT__SERVED && c->unwell_ms == 0;
+  if (reached && c->state == HOLT__SERVED &&
+      (reached->is_home || (is_well && c->pins == 0 && c->ops->is_at_rest(c->arg)))) {
+    holt_err_set(&c->why, HOLT_ECLOSED,
+                 reached->is_home ? "the cluster that it has lost may be back"
+                                  : "its member had more than its share of clients");
+    enter(c, HOLT__LEAVING);
+  } else if (c->state != HOLT__DIALLING && c->state != HOLT__LEAVING && is_tired(c)) {
+    c->moves++;
+    if (!c->view.is_closing) c->dialer.is_proven = false;
+    holt_links_move(c->dialer.links);
+  }
+}
+
+/* --- The backend of the cluster object ------------------------------------------------------------------ */
+
+static void flush(void *arg) {
+  struct holt_client *c = arg;
+  if (c->channel.link && holt__channel_flush(&c->channel, 0) == HOLT__FLOW_MOVING)
+    holt_timer_start(&c->pump, 1);
+}
+
+static void tick(struct holt_cluster *cluster) {
+  struct holt_client *c = holt_cluster_owner(cluster);
+  holt__dialer_tick(&c->dialer);
+  holt__questions_end(c, now_ms(c), holt__is_served(c) ? HOLT_ETIMEOUT : HOLT_ENOLEADER);
+  while (holt_cluster_requests_expire(&c->opening, now_ms(c), c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER))
     continue;
-  if (!remote->channel.link || c->closing_ms || !should_move(c)) return;
-  remote->moves++;
-  holt_links_move(c->links);
+  if (c->state == HOLT__SERVED) look_for_home(c);
+  look_at_moving(c);
+  if (c->state == HOLT__LEAVING) holt_links_leave(c->dialer.links, &c->why);
 }
 
-void holt__client_turn(struct holt_cluster *c) {
-  if (c->remote->is_served && !c->remote->has_said_bye) {
+static void turn(struct holt_cluster *cluster) {
+  struct holt_client *c = holt_cluster_owner(cluster);
+  holt_cluster_answer_waiting(cluster);
+  if (c->state == HOLT__SERVED) {
     holt__writes_turn(c);
     holt__questions_turn(c);
   }
   flush(c);
 }
 
-/* --- Life ---------------------------------------------------------------------------------------------- */
-
-uint64_t holt__client_draw_id(struct holt_cluster *c) {
-  return (holt_env_random(c->env) | 2) & ~UINT64_C(1);
-}
-
-void holt__client_init(struct holt_cluster *c) {
-  struct holt__remote *remote = c->remote = holt_alloc(sizeof *remote);
-  c->self = holt__client_draw_id(c);
-  holt_timer_init(&remote->pump, c->env, flush, c);
-  holt_list_init(&remote->opening);
-  holt_list_init(&remote->questions);
-  holt_list_init(&remote->unasked);
-  holt_list_init(&remote->follows);
-}
-
-bool holt__client_depart(struct holt_cluster *c) {
-  struct holt__remote *remote = c->remote;
-  if (c->closing_ms == 0) c->closing_ms = holt__cluster_now(c) | 1;
-  if (!remote->is_served) return false;
-  if (!remote->has_said_bye) {
+/* Send what waits, and end the session. True while the link does not have all of that. */
+static bool hand_over(struct holt_cluster *cluster) {
+  struct holt_client *c = holt_cluster_owner(cluster);
+  c->life = HOLT__CLOSING;
+  if (c->state == HOLT__SERVED) {
     holt__writes_turn(c);
-    holt__record_empty(&remote->channel, HOLT__C_BYE);
-    remote->has_said_bye = true;
+    holt__to_member(c, HOLT__C_BYE);
+    enter(c, HOLT__PARTING);
   }
   flush(c);
-  return holt__channel_backlog(&remote->channel) > 0;
+  return c->state == HOLT__PARTING && holt__channel_backlog(&c->channel) > 0;
 }
 
-void holt__client_close(struct holt_cluster *c) {
-  holt__client_depart(c);
-  holt__questions_fail(c, HOLT_ECLOSED);
-  holt__requests_end_all(&c->remote->opening, HOLT_ECLOSED);
-  holt_timer_stop(&c->remote->pump);
+static void close_client(struct holt_cluster *cluster) {
+  struct holt_client *c = holt_cluster_owner(cluster);
+  hand_over(cluster);
+  c->life = HOLT__CLOSED;
+  holt__questions_end(c, UINT64_MAX, HOLT_ECLOSED);
+  holt_cluster_requests_end(&c->opening, HOLT_ECLOSED);
+  holt_timer_stop(&c->pump);
+  holt_upkeep_stop(&c->upkeep);
 }
 
-void holt__client_free(struct holt_cluster *c) {
-  holt__follows_free(c);
-  holt__channel_free(&c->remote->channel);
-  holt_map_free(&c->remote->question_by_tag);
-  free((void *)(uintptr_t)c->remote->about.options.data);
-  free(c->remote);
+static bool has_state(const struct holt_cluster *cluster) {
+  return holt__is_served(holt_cluster_owner(cluster));
 }
 
-/* --- Looking ------------------------------------------------------------------------------------------- */
-
-void holt__client_dial_failed(struct holt_cluster *c, const struct holt_err *err) {
-  if (err->code == HOLT_ETIMEOUT) c->remote->slow_dials++;
-  if (!c->remote->is_served && err->code != 0 && err->code != HOLT_ECLOSED)
-    snprintf(c->remote->refusal, sizeof c->remote->refusal, "%.379s", err->message);
+static const struct holt_object *describe(struct holt_cluster *cluster, const char *name) {
+  const struct holt_client *c = holt_cluster_owner(cluster);
+  return strcmp(c->about.name, name) == 0 ? &c->about : NULL;
 }
 
-void holt__client_problem(const struct holt_cluster *c, char *out, size_t cap) {
-  const struct holt__remote *remote = c->remote;
-  const struct holt_link *link = remote->channel.link;
-  if (remote->is_served)
-    out[0] = '\0';
-  else if (link && !remote->is_refused)
-    snprintf(out, cap, "member '%s' cannot serve it yet: %s", holt_link_name(link),
-             remote->view.problem[0] ? remote->view.problem : "it is catching up");
-  else if (remote->refusal[0] != '\0')
-    snprintf(out, cap, "%s", remote->refusal);
+static const char *member_name(struct holt_cluster *cluster, uint64_t id) {
+  const struct holt_cluster_member *member =
+      find(&((struct holt_client *)holt_cluster_owner(cluster))->view, id);
+  return member ? member->name : "";
+}
+
+static uint64_t member_id(struct holt_cluster *cluster, const char *name) {
+  const struct holt_client *c = holt_cluster_owner(cluster);
+  for (uint32_t i = c->view.count; i-- > 0;)
+    if (strcmp(c->view.members[i].name, name) == 0) return c->view.members[i].id;
+  return strcmp(name, holt_links_config(c->dialer.links)->name) == 0 ? holt_cluster_self(cluster) : 0;
+}
+
+static void problem(struct holt_cluster *cluster, char *out, size_t cap) {
+  const struct holt_client *c = holt_cluster_owner(cluster);
+  const char *text = c->dialer.problem;
+  if (*text == '\0')
+    text =
+        c->dialer.count > 0 ? "no member has answered yet" : "it knows no member: give it one with connect";
+  if (c->state == HOLT__WAITING)
+    snprintf(out, cap, "member '%s' cannot serve it yet: %s", holt_link_name(c->channel.link),
+             c->view.problem[0] ? c->view.problem : "it is catching up");
   else
-    snprintf(out, cap, "%s",
-             holt_links_choices(c->links) > 0 ? "no member has answered yet"
-                                              : "it knows no member: give it one with connect");
+    snprintf(out, cap, "%s", holt__is_served(c) ? "" : text);
 }
 
-void holt__client_status(const struct holt_cluster *c, struct holt_cluster_status *out) {
-  const struct holt__remote *remote = c->remote;
-  out->state = remote->is_served ? "client" : "connecting";
+static void status(struct holt_cluster *cluster, struct holt_cluster_status *out) {
+  const struct holt_client *c = holt_cluster_owner(cluster);
+  out->cluster_id = c->cluster_id;
+  out->state = holt__is_served(c) ? "client" : "connecting";
   out->role = "client";
-  out->term = remote->view.term;
-  out->commit = out->applied = out->last = remote->seen;
-  out->state_hash = 0;
-  out->session = remote->session;
-  if (remote->is_served) snprintf(out->via, sizeof out->via, "%s", holt_link_name(remote->channel.link));
-  out->member_count = remote->view.count;
-  memcpy(out->members, remote->view.members, sizeof out->members);
-  for (uint32_t i = 0; i < out->member_count && !remote->is_served; i++)
+  out->term = c->view.term;
+  out->commit = out->applied = out->last = c->seen;
+  out->session = c->session;
+  if (holt__is_served(c)) snprintf(out->via, sizeof out->via, "%s", holt_link_name(c->channel.link));
+  out->member_count = c->view.count;
+  memcpy(out->members, c->view.members, sizeof out->members);
+  for (uint32_t i = 0; i < out->member_count && !holt__is_served(c); i++)
     out->members[i].is_linked = out->members[i].is_leader = false;
+}
+
+/* --- Life ---------------------------------------------------------------------------------------------- */
+
+/* For a simulation: the tick has any slack, so its deadlines are named here. */
+static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
+  const struct holt_client *c = arg;
+  uint64_t due_ms = holt__questions_latest_ms(c);
+  (void)calm_ms;
+  return holt_list_is_empty(&c->opening) && !c->dialer.reached && due_ms > now_ms(c) ? due_ms - now_ms(c) : 0;
+}
+
+static void free_client(struct holt_clients_end *end) {
+  struct holt_client *c = (struct holt_client *)end;
+  holt_cluster_free(end->cluster);
+  holt__follows_free(c);
+  holt__channel_free(&c->channel);
+  holt_map_free(&c->question_by_tag);
+  free((void *)(uintptr_t)c->about.options.data);
+  free(c);
+}
+
+int holt_client_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
+                    const struct holt_client_ops *ops, void *arg, struct holt_client **out,
+                    struct holt_err *err) {
+  static const struct holt_cluster_backend backend = {.tick = tick,
+                                                      .turn = turn,
+                                                      .close = close_client,
+                                                      .is_ready = holt_cluster_has_leader,
+                                                      .problem = problem,
+                                                      .claim = holt_cluster_mark_claim,
+                                                      .cancel = holt__questions_cancel,
+                                                      .watch = holt__follows_watch,
+                                                      .hand_over = hand_over,
+                                                      .has_state = has_state,
+                                                      .admit = holt_cluster_admit_any,
+                                                      .knows = holt_cluster_knows_any,
+                                                      .describe = describe,
+                                                      .member_id = member_id,
+                                                      .member_name = member_name,
+                                                      .status = status};
+  struct holt_client *c = holt_alloc(sizeof *c);
+  c->end = (struct holt_clients_end){
+      .link_up = link_up, .link_down = link_down, .message = message, .free = free_client};
+  int rc = holt_cluster_new_with(&backend, c, env, config, &ops->cluster, arg, &c->end.cluster, err);
+  if (rc != 0) {
+    free(c);
+    return rc;
+  }
+  c->env = env;
+  c->ops = ops;
+  c->arg = arg;
+  snprintf(c->name, sizeof c->name, "%s", config->name);
+  c->election_ms = config->election_ms;
+  c->dialer.silence_ms = 2 * c->election_ms;
+  holt__dialer_init(&c->dialer, env, links);
+  holt_timer_init(&c->pump, env, flush, c);
+  c->upkeep = (struct holt_upkeep){.idle_ms = idle_ms, .arg = c};
+  holt_upkeep_start(&c->upkeep, env);
+  holt_list_init(&c->opening);
+  holt_list_init(&c->questions);
+  holt_list_init(&c->unasked);
+  holt_list_init(&c->follows);
+  holt__writes_renew(c);
+  *out = c;
+  return 0;
+}
+
+struct holt_clients_end *holt_client_end(struct holt_client *c) {
+  return &c->end;
+}
+
+void holt_client_pin(struct holt_client *c, bool is_pinned) {
+  if (is_pinned || c->pins > 0) c->pins = is_pinned ? c->pins + 1 : c->pins - 1;
 }

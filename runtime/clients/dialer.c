@@ -1,166 +1,245 @@
-/* roam.c - the one link of a client, which leads to one member after another.
+/* dialer.c - which address a client dials next, and when.
  *
- * A client has one peer and one link, whatever addresses it knows. The link takes the name of the member that
- * answers, and keeps its buffers: to the bus another member is a new boot of the same neighbour.
- *
- * - A round tries each address once, without a pause. Until the first link it takes them in their order, then
- *   at random, so that the clients of a dead member spread over the others.
- * - A link that ends counts as a failed attempt. If it has lasted, a new round begins with that.
- * - After a round the client waits: twice as long each time, with full jitter, up to a ceiling that depends
- * on the most hopeful answer of the round.
- * - The peer is closed: the addresses are forgotten. */
+ * - A round tries each address once: first those that have not failed, the given ones before the learnt ones,
+ *   then the oldest failure. Equals go in their order until the first link, and then at random, so that the
+ *   clients of a dead member spread over the others.
+ * - A dial without an answer does not hold up the next, and the first connection is used (RFC 8305).
+ * - A connection that ends is a failure of its address, unless the address may lead to another member: it is
+ * a name with more addresses, or it has served and is not the member's own.
+ * - After a round the client pauses: twice as long each time, with full jitter, up to a ceiling that depends
+ *   on the most hopeful answer. A link that has lasted begins the rounds anew. */
+#include "clients/dialer.h"
+
+#include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/mem.h"
-#include "link/link_impl.h"
+#include "link/roam.h"
 
-enum { LASTED_MS = 1000 };
+enum { LASTED_MS = 1000, REACHED_MS = 1000 };
+enum { ROUND_MS = 400 }; /* within it a round has begun all its dials */
 
-/* What an address has answered in this round, as the ceiling of the wait in units of the link's limit
- * for silence. */
-enum outcome { UNTRIED = 0, DOWN = 1, BUSY = 4, REFUSING = 10 };
+#define EACH_ADDRESS(d, a)                                                                                   \
+  for (struct holt__address *a = (struct holt__address *)(d)->addresses.next; &a->node != &(d)->addresses;   \
+       a = (struct holt__address *)a->node.next)
 
-struct holt_roam_address {
-  char *text;
-  enum outcome outcome;
-  bool is_given; /* by holt_links_connect; else a member has told it */
-};
-
-/* --- Addresses ------------------------------------------------------------------------------------ */
-
-static struct holt_roam_address *find(const struct holt_roam *roam, const char *text) {
-  for (size_t i = 0; i < roam->count; i++)
-    if (strcmp(roam->addresses[i].text, text) == 0) return &roam->addresses[i];
-  return NULL;
+static uint64_t now_ms(const struct holt__dialer *d) {
+  return holt_env_now_ms(d->env) | 1;
 }
 
-static struct holt_roam_address *add(struct holt_roam *roam, const char *text) {
-  struct holt_roam_address *known = find(roam, text);
-  if (known != NULL) return known;
-  roam->addresses = holt_realloc(roam->addresses, (roam->count + 1) * sizeof *roam->addresses);
-  roam->addresses[roam->count] = (struct holt_roam_address){.text = holt_strdup(text)};
-  return &roam->addresses[roam->count++];
+/* --- Addresses ----------------------------------------------------------------------------------------- */
+
+static struct holt__address *add(struct holt__dialer *d, const char *text) {
+  EACH_ADDRESS(d, known) if (strcmp(known->text, text) == 0) return known;
+  struct holt__address *address = holt_alloc(sizeof *address + strlen(text) + 1);
+  memcpy(address->text, text, strlen(text) + 1);
+  address->dialer = d;
+  holt_list_push(&d->addresses, &address->node);
+  d->count++;
+  return address;
 }
 
-void holt__roam_free(struct holt_roam *roam) {
-  for (size_t i = 0; i < roam->count; i++) free(roam->addresses[i].text);
-  free(roam->addresses);
-  *roam = (struct holt_roam){0};
+static void stop_dial(struct holt__address *address) {
+  if (address->dial == NULL) return;
+  address->dial->close(address->dial);
+  address->dial = NULL;
+  address->failed_ms = now_ms(address->dialer);
 }
 
-bool holt__roam_give(struct holt_roam *roam, const char *address) {
-  size_t count = roam->count;
-  add(roam, address)->is_given = true;
-  return roam->count > count;
+static void drop(struct holt__dialer *d, struct holt__address *address) {
+  if (d->reached == address) d->reached = NULL;
+  if (d->present == address) d->present = NULL;
+  stop_dial(address);
+  holt_list_remove(&address->node);
+  d->count--;
+  free(address);
 }
 
-static bool is_among(const char *text, const char *const *texts, size_t count) {
-  for (size_t i = 0; i < count; i++)
-    if (strcmp(texts[i], text) == 0) return true;
-  return false;
+static bool give(void *arg, const char *text) {
+  struct holt__dialer *d = arg;
+  uint32_t count = d->count;
+  add(d, text)->is_given = true;
+  return d->count > count;
 }
 
-void holt_links_learn(struct holt_links *links, const char *const *addresses, size_t count,
-                      const char *present) {
-  struct holt_roam *roam = &links->roam;
-  const struct holt_peer *peer = holt_links_first_peer(links);
-  if (peer == NULL || roam->count == 0) return;
-  const struct holt_roam_address *dialled = find(roam, peer->address);
-  const char *alias = dialled != NULL && dialled->is_given ? present : ""; /* one address a member will do */
-  size_t kept = 0;
-  for (size_t i = 0; i < roam->count; i++) {
-    struct holt_roam_address address = roam->addresses[i];
-    bool is_told = is_among(address.text, addresses, count) && strcmp(address.text, alias) != 0;
-    if (address.is_given || is_told)
-      roam->addresses[kept++] = address;
-    else
-      free(address.text);
+static void forget(void *arg) {
+  struct holt__dialer *d = arg;
+  HOLT_LIST_EACH(&d->addresses, at, next) drop(d, (struct holt__address *)at);
+  d->has_served = false;
+}
+
+void holt__dialer_learn(struct holt__dialer *d, const struct holt_cluster_view *view, bool is_served) {
+  if (d->present == NULL) return;
+  HOLT_LIST_EACH(&d->addresses, at, next) {
+    struct holt__address *address = (struct holt__address *)at;
+    bool is_told = false;
+    for (uint32_t i = 0; i < view->count; i++)
+      is_told = is_told || strcmp(view->members[i].address, address->text) == 0;
+    if (is_served && !d->is_proven) stop_dial(address);
+    if (is_told || address == d->present) address->is_home = false;
+    if (!is_told && !address->is_given && !address->is_home && address != d->present) drop(d, address);
   }
-  roam->count = kept;
-  for (size_t i = 0; i < count; i++)
-    if (strcmp(addresses[i], alias) != 0) add(roam, addresses[i]);
+  for (uint32_t i = 0; i < view->count; i++) {
+    const struct holt_cluster_member *member = &view->members[i];
+    if (member->id == view->member) memcpy(d->advertised, member->address, sizeof d->advertised);
+    if (member->address[0] != '\0') add(d, member->address);
+  }
+  if (!is_served) return;
+  if (strcmp(d->advertised, d->present->text) == 0) d->present->is_misleading = false;
+  d->present->failed_ms = d->slow_dials = 0;
+  d->is_proven = d->has_served = true;
+  d->problem[0] = '\0';
 }
 
-size_t holt_links_choices(const struct holt_links *links) {
-  return links->roam.count;
+void holt__dialer_mark_home(struct holt__dialer *d, bool is_home) {
+  EACH_ADDRESS(d, address) address->is_home = is_home;
 }
 
-/* --- Rounds --------------------------------------------------------------------------------------- */
-
-static size_t count_untried(const struct holt_roam *roam) {
-  size_t count = 0;
-  for (size_t i = 0; i < roam->count; i++) count += roam->addresses[i].outcome == UNTRIED;
-  return count;
+bool holt__dialer_has_failed_since(const struct holt__dialer *d, uint64_t since_ms) {
+  EACH_ADDRESS(d, address) if (address->failed_ms <= (since_ms | 1)) return false;
+  return true;
 }
 
-static void begin_round(struct holt_roam *roam) {
-  for (size_t i = 0; i < roam->count; i++) roam->addresses[i].outcome = UNTRIED;
+/* --- Dials --------------------------------------------------------------------------------------------- */
+
+static void on_dialled(void *arg, struct holt_stream *stream, const struct holt_err *err) {
+  struct holt__address *address = arg;
+  struct holt__dialer *d = address->dialer;
+  address->dial = NULL;
+  if (d->present == NULL) {
+    d->present = address;
+    holt_links_dialled(d->links, address->text, stream, err);
+  } else if (stream == NULL) {
+    address->failed_ms = now_ms(d);
+  } else { /* a probe, or a dial that another one has overtaken */
+    holt_stream_close(stream, false);
+    address->outcome = HOLT__UNTRIED;
+    d->reached = d->is_proven ? address : NULL;
+    d->reached_ms = now_ms(d);
+  }
 }
 
-static enum outcome outcome_of(int code) {
-  if (code == HOLT_ELIMIT || code == HOLT_ENAMEINUSE) return BUSY;
-  return holt__refusal_is_lasting(code) ? REFUSING : DOWN;
+static void start_dial(struct holt__address *address) {
+  struct holt_transport *transport = holt_links_config(address->dialer->links)->transport;
+  address->outcome = HOLT__DOWN;
+  address->dial_ms = holt_env_now_ms(address->dialer->env);
+  address->dial = transport->ops->dial(transport, address->text, on_dialled, address);
 }
 
-static uint64_t draw_pause_ms(const struct holt_peer *peer) {
-  const struct holt_links *links = peer->links;
-  const struct holt_roam *roam = &links->roam;
-  enum outcome best = REFUSING;
-  for (size_t i = 0; i < roam->count; i++)
-    if (roam->addresses[i].outcome < best) best = roam->addresses[i].outcome;
-  uint64_t cap = links->config.backoff_max_ms, paced = peer->link->silence_ms * best;
-  uint64_t draw = holt_env_random(links->env);
-  if (paced != 0 && paced < cap) cap = paced;
-  if (best == REFUSING) return cap / 2 + draw % (cap - cap / 2 + 1);
-  if (roam->rounds < 32 && links->config.backoff_min_ms << roam->rounds < cap)
-    cap = links->config.backoff_min_ms << roam->rounds;
+void holt__dialer_probe(struct holt__dialer *d, const char *text) {
+  struct holt__address *chosen = NULL;
+  EACH_ADDRESS(d, address) {
+    if (address == d->present || address->dial != NULL || address->is_misleading) continue;
+    if (text != NULL ? strcmp(address->text, text) != 0 : !address->is_home) continue;
+    if (chosen == NULL || address->dial_ms < chosen->dial_ms) chosen = address;
+  }
+  if (chosen != NULL) start_dial(chosen);
+}
+
+/* A dial and its handshake each get `silence_ms`. From the second time-out in a row they get twice as long,
+ * then four times: the members are far away, or busy with the handshakes of a crowd. */
+void holt__dialer_tick(struct holt__dialer *d) {
+  uint64_t now = holt_env_now_ms(d->env), limit_ms = d->silence_ms * (d->slow_dials < 2    ? 1
+                                                                      : d->slow_dials == 2 ? 2
+                                                                                           : 4);
+  struct holt_link *link = holt_links_first(d->links);
+  if (link != NULL) holt_link_pace(link, limit_ms, d->silence_ms);
+  if (d->reached != NULL && now > d->reached_ms + REACHED_MS) d->reached = NULL;
+  EACH_ADDRESS(d, address) {
+    const struct holt_transport_handle *dial = address->dial;
+    struct holt_err err;
+    if (dial == NULL || (dial->tried_ms != NULL ? dial->tried_ms(dial) : now - address->dial_ms) < limit_ms)
+      continue;
+    holt_err_set(&err, HOLT_ETIMEOUT, "cannot connect to %s: no answer within %.3g s", address->text,
+                 (double)limit_ms / 1000);
+    stop_dial(address);
+    on_dialled(address, NULL, &err);
+  }
+}
+
+/* --- Rounds -------------------------------------------------------------------------------------------- */
+
+static uint64_t rank(const struct holt__address *address) {
+  return 2 * address->failed_ms + !address->is_given;
+}
+
+/* The best address that this round has not tried, or NULL. */
+static struct holt__address *choose(struct holt__dialer *d, bool is_drawn) {
+  struct holt__address *best = NULL;
+  uint64_t equals = 0;
+  EACH_ADDRESS(d, address) {
+    if (address->outcome != HOLT__UNTRIED || (best != NULL && rank(address) > rank(best))) continue;
+    equals = best != NULL && rank(address) == rank(best) ? equals + 1 : 1;
+    if (equals == 1 || (is_drawn && holt_env_random(d->env) % equals == 0)) best = address;
+  }
+  return best;
+}
+
+static void begin_round(struct holt__dialer *d, uint32_t rounds) {
+  d->rounds = rounds;
+  EACH_ADDRESS(d, address) if (address->dial == NULL) address->outcome = HOLT__UNTRIED;
+}
+
+/* 0 until the round is over. */
+static uint64_t draw_pause_ms(const struct holt__dialer *d) {
+  const struct holt_links_config *config = holt_links_config(d->links);
+  enum holt__outcome best = HOLT__REFUSING;
+  EACH_ADDRESS(d, address) if (address->outcome < best) best = address->outcome;
+  uint64_t cap = d->silence_ms * best, draw = holt_env_random(d->env);
+  if (config->backoff_max_ms < cap) cap = config->backoff_max_ms;
+  if (best == HOLT__REFUSING) return cap / 2 + draw % (cap - cap / 2 + 1);
+  if (d->rounds < 32 && config->backoff_min_ms << d->rounds < cap) cap = config->backoff_min_ms << d->rounds;
   return draw % (cap + 1);
 }
 
-uint64_t holt__roam_failed(struct holt_peer *peer, int code) {
-  struct holt_roam *roam = &peer->links->roam;
-  if (roam->up_ms != 0 && holt_env_now_ms(peer->links->env) >= roam->up_ms + LASTED_MS) {
-    roam->rounds = 0;
-    begin_round(roam);
+static const char *dial(void *arg, uint64_t *delay_ms) {
+  struct holt__dialer *d = arg;
+  struct holt_link_status link;
+  holt_link_status(holt_links_first(d->links), &link);
+  if (choose(d, false) == NULL) begin_round(d, d->rounds + 1);
+  struct holt__address *address =
+      d->reached != NULL && d->reached->dial == NULL ? d->reached : choose(d, link.connects > 0);
+  *delay_ms = d->silence_ms;
+  if (address == NULL) return NULL;
+  if (address == d->reached) address->is_misleading = true; /* until its member serves */
+  d->reached = NULL;
+  start_dial(address);
+  *delay_ms = ROUND_MS / d->count + draw_pause_ms(d);
+  return address->text;
+}
+
+static uint64_t ended(void *arg, const struct holt_err *err, bool has_others) {
+  struct holt__dialer *d = arg;
+  struct holt__address *address = d->present;
+  bool has_lasted = d->up_ms != 0 && now_ms(d) >= d->up_ms + LASTED_MS;
+  bool leads_on =
+      has_others || (has_lasted && d->is_proven && address && strcmp(address->text, d->advertised) != 0);
+  bool is_full = err->code == HOLT_ELIMIT || err->code == HOLT_ENAMEINUSE;
+  if (has_lasted) begin_round(d, 0);
+  EACH_ADDRESS(d, other) { /* the member's own address is no better */
+    if (d->up_ms != 0 && other != address && strcmp(other->text, d->advertised) == 0)
+      other->failed_ms = now_ms(d);
   }
-  roam->up_ms = 0;
-  struct holt_roam_address *failed = find(roam, peer->address);
-  if (failed != NULL) failed->outcome = outcome_of(code);
-  if (count_untried(roam) > 0) return 0;
-  uint64_t pause_ms = draw_pause_ms(peer);
-  roam->rounds++;
-  return pause_ms;
+  d->advertised[0] = '\0';
+  d->present = NULL;
+  d->up_ms = 0;
+  d->is_proven = false;
+  if (address == NULL) return 0;
+  if (err->code == HOLT_ETIMEOUT) d->slow_dials++;
+  if (err->code != 0 && err->code != HOLT_ECLOSED)
+    snprintf(d->problem, sizeof d->problem, "%.379s", err->message);
+  if (!leads_on || err->code == HOLT_ETIMEOUT) address->failed_ms = now_ms(d);
+  address->outcome = leads_on                             ? HOLT__UNTRIED
+                     : is_full                            ? HOLT__BUSY
+                     : holt_refusal_is_lasting(err->code) ? HOLT__REFUSING
+                                                          : HOLT__DOWN;
+  return draw_pause_ms(d);
 }
 
-/* The first address of a round is not the last of the round before: a member that was just left, perhaps. */
-void holt__roam_next(struct holt_peer *peer) {
-  struct holt_roam *roam = &peer->links->roam;
-  if (count_untried(roam) == 0) begin_round(roam);
-  const char *chosen = NULL;
-  uint64_t seen = 0;
-  for (size_t i = 0; i < roam->count; i++) {
-    const struct holt_roam_address *address = &roam->addresses[i];
-    if (address->outcome != UNTRIED || strcmp(address->text, peer->address) == 0) continue;
-    if (++seen == 1 || (peer->link->connects > 0 && holt_env_random(peer->links->env) % seen == 0))
-      chosen = address->text;
-  }
-  if (chosen == NULL) return;
-  free(peer->address);
-  peer->address = holt_strdup(chosen);
-}
-
-bool holt_links_has_moved(const struct holt_links *links) {
-  return links->roam.has_moved;
-}
-
-void holt_links_move(struct holt_links *links) {
-  struct holt_link *link = holt_links_first(links);
-  struct holt_err err;
-  HOLT_ASSERT(links->config.is_client);
-  if (link == NULL || link->conn == NULL) return;
-  holt_err_set(&err, HOLT_ECLOSED, "the member is closing, or cannot serve this client");
-  links->roam.has_moved = true;
-  holt__conn_say_bye(link->conn, "closed", "the client moves on to another member");
-  holt__conn_close(link->conn, &err, true);
+void holt__dialer_init(struct holt__dialer *d, struct holt_env *env, struct holt_links *links) {
+  static const struct holt_dialer_ops ops = {.add = give, .forget = forget, .dial = dial, .ended = ended};
+  d->env = env;
+  d->links = links;
+  holt_list_init(&d->addresses);
+  holt_links_set_dialer(links, &ops, d);
 }

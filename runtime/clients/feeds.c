@@ -1,4 +1,4 @@
-/* leaf_feed.c - a member tells its clients the changes of the objects that they follow.
+/* feeds.c - a member tells its clients the changes of the objects that they follow.
  *
  *      FOLLOW from now ──> LIVE <──caught up, or MISSED── BEHIND <── FOLLOW from a revision
  *                           └──the client is choked; a snapshot──┘
@@ -8,7 +8,8 @@
  * has missed some. */
 #include <stdlib.h>
 
-#include "cluster/client_impl.h"
+#include "base/names.h"
+#include "clients/server_impl.h"
 #include "link/rights.h"
 
 enum { FEEDS_MAX = 1 << 20 };   /* of one client */
@@ -16,7 +17,7 @@ enum { HELD_BYTES = 16 << 20 }; /* for a client, before it misses changes that t
 
 /* The feeds of one name. */
 struct topic {
-  struct topic *same_hash;
+  struct holt_name key;
   struct holt_list feeds;
   char name[];
 };
@@ -25,70 +26,67 @@ struct feed {
   struct holt_list of_topic;
   struct holt_list of_state; /* in `live` or `behind` */
   struct topic *topic;
-  struct holt__leaf *leaf;
+  struct holt__connection *conn;
   bool is_live, had_object;
   uint64_t told; /* live: the revision of its last change; behind: all up to this revision were told */
 };
 
-static uint64_t hash_of(const char *name) {
-  return holt_hash_bytes(1, name, strlen(name));
-}
-
-static struct topic *find_topic(const struct holt_cluster *c, const char *name) {
-  struct topic *topic = holt_map_get(&c->leaves->topics, hash_of(name));
-  while (topic && strcmp(topic->name, name) != 0) topic = topic->same_hash;
-  return topic;
-}
-
-static struct topic *topic_new(struct holt_cluster *c, const char *name) {
+static struct topic *topic_new(struct holt_server *s, const char *name) {
   size_t size = strlen(name) + 1;
   struct topic *topic = holt_alloc(sizeof *topic + size);
   memcpy(topic->name, name, size);
   holt_list_init(&topic->feeds);
-  topic->same_hash = holt_map_set(&c->leaves->topics, hash_of(name), topic);
-  holt_collections_watch(c->machine.collections, name, true);
+  holt_names_add(&s->topics, &topic->key, topic->name);
+  holt_collections_watch(holt_cluster_collections(s->end.cluster), name, true);
   return topic;
 }
 
-static void topic_free(struct holt_cluster *c, struct topic *topic) {
-  uint64_t hash = hash_of(topic->name);
-  struct topic *first = holt_map_remove(&c->leaves->topics, hash), **link = &first;
-  while (*link != topic) link = &(*link)->same_hash;
-  *link = topic->same_hash;
-  if (first) holt_map_set(&c->leaves->topics, hash, first);
-  holt_collections_watch(c->machine.collections, topic->name, false);
-  free(topic);
-}
-
 static void feed_free(struct feed *feed) {
+  struct holt_server *s = feed->conn->server;
   holt_list_remove(&feed->of_topic);
   holt_list_remove(&feed->of_state);
-  if (holt_list_is_empty(&feed->topic->feeds)) topic_free(feed->leaf->cluster, feed->topic);
+  if (holt_list_is_empty(&feed->topic->feeds)) {
+    holt_names_remove(&s->topics, &feed->topic->key);
+    holt_collections_watch(holt_cluster_collections(s->end.cluster), feed->topic->name, false);
+    free(feed->topic);
+  }
   free(feed);
 }
 
-void holt__feeds_cancel(struct holt__leaf *leaf) {
+bool holt__feeds_survive_move(const struct holt__connection *conn) {
+  struct holt_collections *collections = holt_cluster_collections(conn->server->end.cluster);
   size_t cursor = 0;
   uint64_t topic;
   void *feed;
-  while (holt_map_next(&leaf->feeds, &cursor, &topic, &feed)) feed_free(feed);
-  holt_map_free(&leaf->feeds);
+  while (holt_map_next(&conn->feeds, &cursor, &topic, &feed)) {
+    const struct holt_object *object = holt_collections_find(collections, ((struct feed *)feed)->topic->name);
+    if (!object || holt_kind_form(object->kind) != HOLT_FORM_ENTRIES) return false;
+  }
+  return true;
+}
+
+void holt__feeds_cancel(struct holt__connection *conn) {
+  size_t cursor = 0;
+  uint64_t topic;
+  void *feed;
+  while (holt_map_next(&conn->feeds, &cursor, &topic, &feed)) feed_free(feed);
+  holt_map_free(&conn->feeds);
 }
 
 /* --- Telling ------------------------------------------------------------------------------------------- */
 
 static void set_state(struct feed *feed, uint8_t how) {
-  struct holt_cluster *c = feed->leaf->cluster;
+  struct holt_server *s = feed->conn->server;
   feed->is_live = how != HOLT__BEHIND;
-  if (feed->is_live) feed->had_object = holt_collections_find(c->machine.collections, feed->topic->name);
+  if (feed->is_live)
+    feed->had_object = holt_collections_find(holt_cluster_collections(s->end.cluster), feed->topic->name);
   holt_list_remove(&feed->of_state);
-  holt_list_push(feed->is_live ? &c->leaves->live : &c->leaves->behind, &feed->of_state);
-  struct holt_writer *out = holt__leaf_record(feed->leaf, HOLT__M_FOLLOWING);
+  holt_list_push(feed->is_live ? &s->live : &s->behind, &feed->of_state);
+  struct holt_writer *out = holt__to_client(feed->conn, HOLT__M_FOLLOWING);
   holt_write_text8(out, feed->topic->name);
   holt_write_u8(out, how);
   holt_write_u64(out, feed->told);
   holt_write_u8(out, feed->had_object);
-  holt__record_end(&feed->leaf->channel);
 }
 
 static void send_change(void *arg, struct holt_object *object, enum holt_change_type type,
@@ -96,7 +94,7 @@ static void send_change(void *arg, struct holt_object *object, enum holt_change_
   struct feed *feed = arg;
   const struct holt_item *item = now ? now : old;
   const struct holt_buf none = {0};
-  struct holt_writer *out = holt__leaf_record(feed->leaf, HOLT__M_CHANGE);
+  struct holt_writer *out = holt__to_client(feed->conn, HOLT__M_CHANGE);
   holt_write_text8(out, object->name);
   holt_write_u8(out, object->kind);
   holt_write_u8(out, (uint8_t)type);
@@ -108,22 +106,20 @@ static void send_change(void *arg, struct holt_object *object, enum holt_change_
   holt__write_sized(out, item ? holt_item_key(item) : none);
   holt__write_sized(out, old ? holt_item_value(old) : none);
   holt__write_sized(out, now ? holt_item_value(now) : none);
-  holt__record_end(&feed->leaf->channel);
   feed->told = revision;
   feed->had_object = type != HOLT_CHANGE_DESTROY;
 }
 
 static bool has_room(const struct feed *feed, const struct holt_object *object) {
-  if (holt_kind_form(object->kind) == HOLT_FORM_ENTRIES) return !holt__leaf_is_choked(feed->leaf);
-  return !holt__leaf_is_behind(feed->leaf, HELD_BYTES);
+  if (holt_kind_form(object->kind) == HOLT_FORM_ENTRIES) return !holt__connection_is_choked(feed->conn);
+  return !holt__connection_is_behind(feed->conn, HELD_BYTES);
 }
 
 void holt__feeds_on_change(void *arg, struct holt_object *object, enum holt_change_type type,
                            struct holt_item *old, struct holt_item *now, uint64_t revision) {
-  struct holt_cluster *c = arg;
-  if (c->ops->on_change) c->ops->on_change(c->arg, object, type, old, now, revision);
+  struct holt_server *s = arg;
   if (type == HOLT_CHANGE_FINISH) return; /* clients wait for results at their member */
-  struct topic *topic = c->leaves && c->leaves->topics.count > 0 ? find_topic(c, object->name) : NULL;
+  struct topic *topic = s->topics.count > 0 ? holt_names_get(&s->topics, object->name) : NULL;
   if (!topic) return;
   HOLT_LIST_EACH(&topic->feeds, at, next) {
     struct feed *feed = HOLT_CONTAINER(at, struct feed, of_topic);
@@ -139,7 +135,7 @@ void holt__feeds_on_change(void *arg, struct holt_object *object, enum holt_chan
 
 /* One step: a bounded number of changes. */
 static void catch_up(struct feed *feed) {
-  struct holt_collections *collections = feed->leaf->cluster->machine.collections;
+  struct holt_collections *collections = holt_cluster_collections(feed->conn->server->end.cluster);
   const struct holt_object *object = holt_collections_find(collections, feed->topic->name);
   uint64_t upto;
   if (object ? object->revision <= feed->told : !feed->had_object) {
@@ -153,28 +149,28 @@ static void catch_up(struct feed *feed) {
   }
 }
 
-void holt__feeds_catch_up(struct holt_cluster *c) {
+void holt__feeds_catch_up(struct holt_server *s) {
   struct holt_list turn;
   holt_list_init(&turn);
-  holt_list_move(&turn, &c->leaves->behind);
+  holt_list_move(&turn, &s->behind);
   for (struct holt_list *at; (at = holt_list_shift(&turn)) != NULL;) {
     struct feed *feed = HOLT_CONTAINER(at, struct feed, of_state);
-    if (holt__leaf_is_choked(feed->leaf))
-      holt_list_push(&c->leaves->behind, at);
+    if (holt__connection_is_choked(feed->conn))
+      holt_list_push(&s->behind, at);
     else
       catch_up(feed);
   }
 }
 
-void holt__feeds_replaced(struct holt_cluster *c, uint64_t applied_before) {
-  if (!c->leaves) return;
+void holt__feeds_on_snapshot(void *arg, uint64_t applied_before) {
+  struct holt_server *s = arg;
   size_t cursor = 0;
   uint64_t hash;
   void *first;
-  while (holt_map_next(&c->leaves->topics, &cursor, &hash, &first))
-    for (const struct topic *topic = first; topic; topic = topic->same_hash)
-      holt_collections_watch(c->machine.collections, topic->name, true);
-  HOLT_LIST_EACH(&c->leaves->live, at, next) {
+  while (holt_map_next(&s->topics, &cursor, &hash, &first))
+    for (const struct holt_name *key = first; key; key = key->same_hash)
+      holt_collections_watch(holt_cluster_collections(s->end.cluster), key->text, true);
+  HOLT_LIST_EACH(&s->live, at, next) {
     struct feed *feed = HOLT_CONTAINER(at, struct feed, of_state);
     feed->told = applied_before;
     set_state(feed, HOLT__BEHIND);
@@ -183,36 +179,36 @@ void holt__feeds_replaced(struct holt_cluster *c, uint64_t applied_before) {
 
 /* --- Receiving ----------------------------------------------------------------------------------------- */
 
-static bool on_follow(struct holt__leaf *leaf, const char *name, struct topic *topic,
+static bool on_follow(struct holt__connection *conn, const char *name, struct topic *topic,
                       struct holt_reader *in) {
   uint64_t since = holt_read_u64(in);
   bool had_object = holt_read_u8(in) != 0;
-  if (in->failed || leaf->feeds.count >= FEEDS_MAX || holt_map_get(&leaf->feeds, (uintptr_t)topic))
+  if (in->failed || conn->feeds.count >= FEEDS_MAX || holt_map_get(&conn->feeds, (uintptr_t)topic))
     return false;
-  if (!holt_link_may(leaf->channel.link, HOLT_MAY_READ, name, strlen(name))) {
-    holt_link_deny(leaf->channel.link, HOLT_MAY_READ, name, strlen(name));
+  if (!holt_link_may(conn->channel.link, HOLT_MAY_READ, name, strlen(name))) {
+    holt_link_deny(conn->channel.link, HOLT_MAY_READ, name, strlen(name));
     return true;
   }
   struct feed *feed = holt_alloc(sizeof *feed);
-  feed->topic = topic ? topic : topic_new(leaf->cluster, name);
-  feed->leaf = leaf;
+  feed->topic = topic ? topic : topic_new(conn->server, name);
+  feed->conn = conn;
   feed->told = since;
   feed->had_object = had_object;
   holt_list_init(&feed->of_state);
   holt_list_push(&feed->topic->feeds, &feed->of_topic);
-  holt_map_set(&leaf->feeds, (uintptr_t)feed->topic, feed);
+  holt_map_set(&conn->feeds, (uintptr_t)feed->topic, feed);
   set_state(feed, since == 0 ? HOLT__LIVE : HOLT__BEHIND);
-  if (since != 0 && !holt__leaf_is_choked(leaf)) catch_up(feed);
+  if (since != 0 && !holt__connection_is_choked(conn)) catch_up(feed);
   return true;
 }
 
-bool holt__feed_record(struct holt__leaf *leaf, uint8_t kind, struct holt_reader *in) {
+bool holt__feeds_record(struct holt__connection *conn, uint8_t kind, struct holt_reader *in) {
   char name[256];
   holt_read_text8(in, name);
   if (in->failed || name[0] == '\0') return false;
-  struct topic *topic = find_topic(leaf->cluster, name);
-  if (kind == HOLT__C_FOLLOW) return on_follow(leaf, name, topic, in);
-  struct feed *feed = holt_map_remove(&leaf->feeds, (uintptr_t)topic);
+  struct topic *topic = holt_names_get(&conn->server->topics, name);
+  if (kind == HOLT__C_FOLLOW) return on_follow(conn, name, topic, in);
+  struct feed *feed = holt_map_remove(&conn->feeds, (uintptr_t)topic);
   if (feed) feed_free(feed);
   return true;
 }

@@ -30,18 +30,14 @@ void holt__claims_init(struct holt_cluster *c) {
   holt_list_init(&c->claims.accepted);
 }
 
-void holt__claims_add(struct holt_cluster *c, struct holt__op *op) {
-  if (op->code != 0 || op->len > CLAIMS_BYTES) return;
-  op->is_claimed = c->remote != NULL;
-  if (c->remote) return;
-  holt_list_remove(&op->queue);
-  holt_list_push(&c->claims.unsent, &op->queue);
+bool holt__claims_fit(const struct holt__op *op) {
+  return op->code == 0 && op->len <= CLAIMS_BYTES;
 }
 
-void holt_cluster_claim(struct holt_cluster *c, struct holt_cluster_request *request, struct holt_buf command,
-                        uint64_t timeout_ms) {
-  holt_cluster_submit(c, request, command, timeout_ms);
-  holt__claims_add(c, holt_map_get(&c->op_by_seq, request->number));
+void holt__claims_add(struct holt_cluster *c, uint64_t seq) {
+  struct holt__op *op = holt_map_get(&c->op_by_seq, seq);
+  holt_list_remove(&op->queue);
+  holt_list_push(&c->claims.unsent, &op->queue);
 }
 
 /* --- The leader ---------------------------------------------------------------------------------------- */
@@ -199,7 +195,7 @@ void holt__claims_on_declined(struct holt_cluster *c, struct holt_reader *in) {
     op->declined_at = index;
     holt__outbox_remove(c, op);
     holt_list_push(index > 0 ? &c->claims.declined : &c->unsent, &op->queue);
-    holt__cluster_stir(c);
+    holt_cluster_stir(c);
   }
 }
 
@@ -213,7 +209,7 @@ static void end_declined(struct holt_cluster *c) {
 }
 
 static bool may_claim(struct holt_cluster *c) {
-  return holt__cluster_is_ready(c) && c->is_session_open &&
+  return holt_cluster_is_ready(c) && c->is_session_open &&
          holt_collections_version(c->machine.collections) >= FIRST_VERSION &&
          (c->leader == c->self || holt__form_by_id(c, c->leader));
 }

@@ -54,14 +54,14 @@ uint64_t holt__cluster_repeat_ms(const struct holt_cluster *c) {
 
 /* --- Telling ------------------------------------------------------------------------------------------- */
 
-void holt__cluster_tell(struct holt_cluster *c, enum holt_cluster_event event, const char *text,
-                        const char *old, uint64_t number) {
+void holt_cluster_tell(struct holt_cluster *c, enum holt_cluster_event event, const char *text,
+                       const char *old, uint64_t number) {
   struct holt_cluster_notice notice = {.event = event, .text = text, .old = old, .number = number};
   if (c->ops->on_event) c->ops->on_event(c->arg, &notice);
 }
 
-void holt__cluster_tell_error(struct holt_cluster *c, enum holt_cluster_event event,
-                              const struct holt_err *err) {
+void holt_cluster_tell_error(struct holt_cluster *c, enum holt_cluster_event event,
+                             const struct holt_err *err) {
   struct holt_cluster_notice notice = {.event = event, .text = "", .old = "", .err = *err};
   if (c->ops->on_event) c->ops->on_event(c->arg, &notice);
 }
@@ -72,25 +72,23 @@ static const char *role_name(const struct holt_cluster *c, enum holt_raft_role r
   return role == HOLT_RAFT_FOLLOWER ? "follower" : "candidate";
 }
 
-void holt__cluster_set_leader(struct holt_cluster *c, uint64_t leader) {
+void holt_cluster_set_leader(struct holt_cluster *c, uint64_t leader) {
   char old[HOLT_NAME_MAX + 1];
   snprintf(old, sizeof old, "%s", c->leader_name);
   const char *name = leader ? holt_cluster_member_name(c, leader) : "";
   if (leader == c->leader && strcmp(name, old) == 0) return;
-  bool is_other = leader != c->leader;
   c->leader = leader;
   snprintf(c->leader_name, sizeof c->leader_name, "%s", name);
   if (strcmp(c->leader_name, old) != 0)
-    holt__cluster_tell(c, HOLT_CLUSTER_LEADER, c->leader_name, old, leader);
-  if (is_other && leader && !c->remote) holt__requests_retry(c); /* a client's member does that for it */
-  holt__leaves_review_soon(c);
+    holt_cluster_tell(c, HOLT_CLUSTER_LEADER, c->leader_name, old, leader);
+  if (c->proxy) c->proxy->on_news(c->proxy_arg);
 }
 
 static void set_role(struct holt_cluster *c, enum holt_raft_role role) {
   if (role == c->role) return;
   const char *old = role_name(c, c->role), *now = role_name(c, role);
   c->role = role;
-  if (strcmp(old, now) != 0) holt__cluster_tell(c, HOLT_CLUSTER_STATE, now, old, 0);
+  if (strcmp(old, now) != 0) holt_cluster_tell(c, HOLT_CLUSTER_STATE, now, old, 0);
 }
 
 /* --- The driver's world -------------------------------------------------------------------------------- */
@@ -166,11 +164,13 @@ static void io_observe(void *arg, const struct holt_raft_event *event, const str
   if (rc != 0 && rc != HOLT_EINVAL) return;
   if (update->term != c->term) {
     c->term = update->term;
-    holt__cluster_tell(c, HOLT_CLUSTER_TERM, "", "", c->term);
+    holt_cluster_tell(c, HOLT_CLUSTER_TERM, "", "", c->term);
   }
   if (update->role == HOLT_RAFT_LEADER) c->led_term = c->term;
   set_role(c, update->role);
-  holt__cluster_set_leader(c, update->leader);
+  bool is_other = update->leader != c->leader;
+  holt_cluster_set_leader(c, update->leader);
+  if (is_other && c->leader) holt__requests_retry(c);
 }
 
 static const struct holt_raft_driver_io driver_io = {.persist = io_persist,
@@ -188,7 +188,7 @@ static const struct holt_raft_driver_io driver_io = {.persist = io_persist,
 static void tell_damage(struct holt_cluster *c) {
   holt_log(HOLT_LOG_ERROR, "%s: %s [%s]", c->node_name, c->damage.message, holt_err_word(c->damage.code));
   if (!holt_timer_is_active(&c->tick)) return;
-  holt__cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->damage);
+  holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->damage);
   c->damage.code = 0;
 }
 
@@ -201,7 +201,7 @@ static void fail_overruled(struct holt_cluster *c) {
   tell_damage(c);
   c->state = STATE_FAILED;
   holt__requests_fail(c, HOLT_EROLLEDBACK);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 /* Rejoin as after damaged files. The others admit a new member of this name once they miss the old one. */
@@ -230,7 +230,7 @@ static void fail(struct holt_cluster *c) {
   }
   c->state = STATE_FAILED;
   holt_err_set(&err, HOLT_EINTERNAL, "this member stopped taking part: %s", c->driver.fatal);
-  holt__cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
+  holt_cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
   holt__requests_fail(c, HOLT_EINTERNAL);
 }
 
@@ -247,7 +247,7 @@ void holt__cluster_after(struct holt_cluster *c) {
   bool has_work = holt_raft_driver_has_work(&c->driver) || holt__snapshot_has_work(c);
   if (holt_env_is_held(c->env))
     has_work = false; /* what waits goes on with the next message, timer or tick */
-  if (c->machine.applied != c->commit_told || has_work) holt__cluster_stir(c);
+  if (c->machine.applied != c->commit_told || has_work) holt_cluster_stir(c);
 }
 
 int holt__cluster_step(struct holt_cluster *c, struct holt_raft_event *event) {
@@ -259,7 +259,7 @@ int holt__cluster_step(struct holt_cluster *c, struct holt_raft_event *event) {
   return rc;
 }
 
-void holt__cluster_stir(struct holt_cluster *c) {
+void holt_cluster_stir(struct holt_cluster *c) {
   if (!c->is_closed) holt_env_post(c->env, &c->turn);
 }
 
@@ -307,7 +307,7 @@ void holt__cluster_begin(struct holt_cluster *c, uint64_t cluster_id, const stru
   if (rc == HOLT_ELOCKED)
     return; /* we looked into it at the start and have not let go yet: on a later tick */
   if (rc != 0) {
-    if (rc != HOLT_ENOSPC || !c->is_begin_full) holt__cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
+    if (rc != HOLT_ENOSPC || !c->is_begin_full) holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
     c->is_begin_full = rc == HOLT_ENOSPC;
     c->begin_again_ms = holt__cluster_now(c) + BEGIN_AGAIN_MS;
     if (rc != HOLT_ENOSPC) c->state = STATE_FAILED;
@@ -344,14 +344,14 @@ void holt__cluster_discard(struct holt_cluster *c) {
     c->raft = NULL;
   }
   holt__snapshot_free(c);
-  holt__leaves_discard(c);
+  if (c->proxy) c->proxy->on_discard(c->proxy_arg);
   holt__bury_machine(c, &c->machine);
   holt__machine_init(&c->machine);
   c->replay_to = 0;
-  holt_collections_on_change(c->machine.collections, holt__feeds_on_change, c);
+  holt_collections_on_change(c->machine.collections, holt__proxy_on_change, c);
   if (c->ops->on_replaced) c->ops->on_replaced(c->arg);
   set_role(c, HOLT_RAFT_FOLLOWER);
-  holt__cluster_set_leader(c, 0);
+  holt_cluster_set_leader(c, 0);
   c->cluster_id = c->term = c->commit_told = 0;
   c->client = holt_env_random(c->env) | 1; /* the sessions of the member it was go with that one */
   c->is_session_open = c->is_joined = false;
@@ -364,7 +364,7 @@ int holt__cluster_end(struct holt_cluster *c) {
   holt__cluster_discard(c);
   int rc = holt__disk_renew(c, &err);
   if (rc == 0) return 0;
-  holt__cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
+  holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
   c->state = STATE_FAILED;
   return rc;
 }
@@ -388,11 +388,11 @@ static void watch_quorum(struct holt_cluster *c) {
     c->leader_seen_ms = now;
     if (!c->has_quorum && c->is_joined) {
       c->has_quorum = true;
-      holt__cluster_tell(c, HOLT_CLUSTER_QUORUM_REGAINED, "", "", 0);
+      holt_cluster_tell(c, HOLT_CLUSTER_QUORUM_REGAINED, "", "", 0);
     }
   } else if (c->has_quorum && now >= missing_ms + 2 * c->config.election_ms) {
     c->has_quorum = false;
-    holt__cluster_tell(c, HOLT_CLUSTER_QUORUM_LOST, "", "", 0);
+    holt_cluster_tell(c, HOLT_CLUSTER_QUORUM_LOST, "", "", 0);
   }
 }
 
@@ -405,49 +405,40 @@ static void watch_joining(struct holt_cluster *c) {
   if (now < c->waiting_told_ms) return;
   struct holt_err err = {.code = HOLT_ENOLEADER};
   c->waiting_told_ms = now + WAITING_EVERY_MS;
-  holt__words_problem(c, err.message, sizeof err.message);
-  if (err.message[0] != '\0') holt__cluster_tell_error(c, HOLT_CLUSTER_WAITING, &err);
+  c->backend->problem(c, err.message, sizeof err.message);
+  if (err.message[0] != '\0') holt_cluster_tell_error(c, HOLT_CLUSTER_WAITING, &err);
 }
 
-static void on_client_tick(void *arg) {
-  struct holt_cluster *c = arg;
-  holt__requests_tick(c);
-  holt__client_tick(c);
-  watch_quorum(c);
-  watch_joining(c);
-  holt_timer_start(&c->tick, TICK_MS);
-}
-
-static void on_client_turn(void *arg) {
-  holt__requests_turn(arg);
-  holt__client_turn(arg);
-}
-
-static void on_tick(void *arg) {
-  struct holt_cluster *c = arg;
+static void tick(struct holt_cluster *c) {
   if (c->damage.code) {
-    holt__cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->damage);
+    holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->damage);
     c->damage.code = 0;
   }
   holt__form_tick(c);
   holt__lane_tick(c);
   holt__member_tick(c);
-  holt__requests_tick(c);
+  holt__outbox_tick(c);
   holt__version_tick(c);
   holt__alarm_tick(c);
   holt__quota_tick(c);
-  holt__leaves_tick(c);
+  if (!holt_env_is_held(c->env)) c->free_ms = holt__cluster_now(c);
+  if (c->proxy) c->proxy->tick(c->proxy_arg);
+}
+
+static void on_tick(void *arg) {
+  struct holt_cluster *c = arg;
+  holt__requests_tick(c);
+  c->backend->tick(c);
   watch_quorum(c);
   watch_joining(c);
   holt_timer_start(&c->tick, TICK_MS);
 }
 
-static void on_turn(void *arg) {
-  struct holt_cluster *c = arg;
+static void turn(struct holt_cluster *c) {
   c->deadlines = 0;
   if (c->raft && c->driver.end == HOLT_RAFT_END_OVERRULED && holt_raft_driver_has_work(&c->driver)) {
     holt_raft_driver_turn(&c->driver, holt__cluster_now(c));
-    holt__cluster_stir(c);
+    holt_cluster_stir(c);
   }
   if (c->raft && c->state != STATE_FAILED) {
     holt__snapshot_turn(c);
@@ -455,22 +446,29 @@ static void on_turn(void *arg) {
   }
   holt__requests_turn(c);
   holt__version_turn(c);
-  holt__leaves_turn(c);
+  if (c->proxy) c->proxy->turn(c->proxy_arg);
   holt__cluster_after(c);
   if (c->machine.applied != c->commit_told) {
     c->commit_told = c->machine.applied;
-    holt__cluster_set_leader(c, c->leader); /* its label may have come with an entry */
-    holt__cluster_tell(c, HOLT_CLUSTER_COMMIT, "", "", c->commit_told);
+    holt_cluster_set_leader(c, c->leader); /* its label may have come with an entry */
+    holt_cluster_tell(c, HOLT_CLUSTER_COMMIT, "", "", c->commit_told);
   }
+}
+
+static void on_turn(void *arg) {
+  struct holt_cluster *c = arg;
+  c->backend->turn(c);
 }
 
 /* --- Life ---------------------------------------------------------------------------------------------- */
 
+static int refuse_name(struct holt_err *err) {
+  return holt_err_set(err, HOLT_EINVAL, "a cluster needs a name of 1 to %d bytes: cluster = { name = … }",
+                      HOLT_NAME_MAX);
+}
+
 static int check(const struct holt_cluster_config *config, struct holt_err *err) {
-  size_t len = strlen(config->name);
-  if ((len == 0 && !config->is_client) || len > HOLT_NAME_MAX)
-    return holt_err_set(err, HOLT_EINVAL, "a cluster needs a name of 1 to %d bytes: cluster = { name = … }",
-                        HOLT_NAME_MAX);
+  if (strlen(config->name) > HOLT_NAME_MAX) return refuse_name(err);
   if (config->members > HOLT_RAFT_MEMBERS_MAX)
     return holt_err_set(err, HOLT_EINVAL, "a cluster has at most %d members", HOLT_RAFT_MEMBERS_MAX);
   if (config->heartbeat_ms == 0 || config->heartbeat_ms * 3 > config->election_ms)
@@ -487,14 +485,15 @@ static int check(const struct holt_cluster_config *config, struct holt_err *err)
   return 0;
 }
 
-int holt_cluster_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
-                     const struct holt_cluster_ops *ops, void *arg, struct holt_cluster **out,
-                     struct holt_err *err) {
+static int make(const struct holt_cluster_backend *backend, void *owner, struct holt_env *env,
+                const struct holt_cluster_config *config, const struct holt_cluster_ops *ops, void *arg,
+                struct holt_cluster **out, struct holt_err *err) {
   int rc = check(config, err);
   if (rc != 0) return rc;
   struct holt_cluster *c = holt_alloc(sizeof *c);
   c->env = env;
-  c->links = links;
+  c->backend = backend;
+  c->owner_of_backend = owner;
   c->config = *config;
   snprintf(c->name, sizeof c->name, "%s", config->name);
   snprintf(c->node_name, sizeof c->node_name, "%s", config->node_name);
@@ -503,37 +502,39 @@ int holt_cluster_new(struct holt_env *env, struct holt_links *links, const struc
   c->config.node_name = c->node_name;
   c->config.address = c->address;
   c->memory_bytes = holt_env_memory_bytes(env);
-  c->objects_max = UINT64_MAX;
   c->ops = ops;
   c->arg = arg;
   c->self = holt_env_random(env) | 1;
   c->client = holt_env_random(env) | 1;
   c->next_tag = holt_env_random(env) >> 8;
   holt__machine_init(&c->machine);
-  holt_collections_on_change(c->machine.collections, holt__feeds_on_change, c);
+  holt_collections_on_change(c->machine.collections, holt__proxy_on_change, c);
   holt__requests_init(c);
   holt__bury_init(c);
   holt_list_init(&c->refused);
   holt__form_init(c);
   holt__failover_init(c);
   holt_timer_init(&c->timer, env, on_deadline, c);
-  holt_timer_init(&c->tick, env, config->is_client ? on_client_tick : on_tick, c);
+  holt_timer_init(&c->tick, env, on_tick, c);
   holt__idle_init(c);
-  holt_post_init(&c->turn, config->is_client ? on_client_turn : on_turn, c);
-  if (config->is_client) {
-    c->config.entry_bytes_max = HOLT_CLUSTER_ENTRY_MAX; /* its member judges */
-    holt__client_init(c);
-  } else if (config->directory && *config->directory) {
-    rc = holt__disk_open(c, err);
-    if (rc != 0) {
-      holt_cluster_free(c);
-      return rc;
-    }
-  }
-  c->leader_seen_ms = c->began_ms = holt__cluster_now(c);
+  holt_post_init(&c->turn, on_turn, c);
+  *out = c;
+  return 0;
+}
+
+static void start(struct holt_cluster *c) {
+  c->leader_seen_ms = c->began_ms = c->free_ms = holt__cluster_now(c);
   c->waiting_told_ms = c->began_ms + WAITING_FIRST_MS;
   holt_timer_start(&c->tick, 0);
-  *out = c;
+}
+
+int holt_cluster_new_with(const struct holt_cluster_backend *backend, void *owner, struct holt_env *env,
+                          const struct holt_cluster_config *config, const struct holt_cluster_ops *ops,
+                          void *arg, struct holt_cluster **out, struct holt_err *err) {
+  int rc = make(backend, owner, env, config, ops, arg, out, err);
+  if (rc != 0) return rc;
+  (*out)->config.entry_bytes_max = HOLT_CLUSTER_ENTRY_MAX; /* the member that proposes an operation judges */
+  start(*out);
   return 0;
 }
 
@@ -544,10 +545,9 @@ void holt_cluster_set_address(struct holt_cluster *c, const char *address) {
 
 void holt_cluster_close(struct holt_cluster *c) {
   if (c->is_closed) return;
-  if (c->remote) holt__client_close(c);
+  c->backend->close(c);
   holt__requests_fail(c, HOLT_ECLOSED);
   c->is_closed = true;
-  holt__leaves_close(c);
   holt_timer_stop(&c->timer);
   holt_timer_stop(&c->tick);
   holt_upkeep_stop(&c->upkeep);
@@ -567,7 +567,6 @@ void holt_cluster_free(struct holt_cluster *c) {
     holt_raft_free(c->raft);
   }
   holt__snapshot_free(c);
-  if (c->remote) holt__client_free(c);
   holt__form_free(c);
   holt__bury_free(c);
   holt__machine_free(&c->machine);
@@ -586,11 +585,6 @@ static bool is_overdue(const struct holt_cluster *c) {
 void holt_cluster_message(struct holt_cluster *c, struct holt_link *link,
                           const struct holt_link_message *message) {
   if (c->is_closed) return;
-  if (c->remote || holt_link_is_client(link)) {
-    if (message->type == HOLT_WIRE_CLIENT && c->remote) holt__client_message(c, message->body);
-    if (message->type == HOLT_WIRE_CLIENT && !c->remote) holt__leaves_message(c, link, message->body);
-    return;
-  }
   if (message->type == HOLT_WIRE_CLIENT) return;
   if (message->type == HOLT_WIRE_CLUSTER) {
     holt__form_message(c, link, message->body);
@@ -607,11 +601,20 @@ struct holt_collections *holt_cluster_collections(struct holt_cluster *c) {
   return c->machine.collections;
 }
 
-void holt_cluster_watch(struct holt_cluster *c, const char *name, bool is_wanted) {
-  if (c->remote)
-    holt__follows_watch(c, name, is_wanted);
-  else
-    holt_collections_watch(c->machine.collections, name, is_wanted);
+static void watch(struct holt_cluster *c, const char *name, bool is_wanted) {
+  holt_collections_watch(c->machine.collections, name, is_wanted);
+}
+
+static const struct holt_object *describe(struct holt_cluster *c, const char *name) {
+  return holt_collections_find(c->machine.collections, name);
+}
+
+static bool has_state(const struct holt_cluster *c) {
+  return c->raft && c->settled_as == c->self;
+}
+
+static bool is_ready(struct holt_cluster *c) {
+  return holt_cluster_is_ready(c) && holt__version_is_settled(c);
 }
 
 uint64_t holt_cluster_self(const struct holt_cluster *c) {
@@ -622,23 +625,19 @@ bool holt_cluster_is_leader(const struct holt_cluster *c) {
   return c->raft && c->role == HOLT_RAFT_LEADER;
 }
 
-bool holt__cluster_is_ready(const struct holt_cluster *c) {
-  if (c->remote) return c->leader != 0;
+bool holt_cluster_is_ready(const struct holt_cluster *c) {
   if (!c->raft || c->state != STATE_MEMBER || c->leader == 0 || !c->is_joined) return false;
   return c->machine.applied_term == c->term;
 }
 
-uint64_t holt_cluster_member_id(struct holt_cluster *c, const char *name) {
-  if (c->remote) return holt__client_member_id(c, name);
+static uint64_t member_id(struct holt_cluster *c, const char *name) {
   const struct holt_raft_conf *conf = c->raft ? holt_raft_conf(c->raft) : &c->machine.conf;
   for (uint32_t i = conf->count; i-- > 0;) /* by whatever is known of it, its label may still be under way */
     if (strcmp(holt_cluster_member_name(c, conf->members[i].id), name) == 0) return conf->members[i].id;
   return 0;
 }
 
-const char *holt_cluster_member_name(struct holt_cluster *c, uint64_t id) {
-  if (id == c->self) return c->node_name;
-  if (c->remote) return holt__client_member_name(c, id);
+static const char *member_name(struct holt_cluster *c, uint64_t id) {
   const struct holt__enrolled *client = holt_map_get(&c->machine.roster.by_id, id);
   if (client) return client->name;
   const struct holt__label *label = holt__machine_label(&c->machine, id);
@@ -669,27 +668,19 @@ static void fill_member(struct holt_cluster *c, const struct holt_raft_status *r
   }
 }
 
-void holt_cluster_status(struct holt_cluster *c, struct holt_cluster_status *out) {
+static void status(struct holt_cluster *c, struct holt_cluster_status *out) {
   static const char *const STATES[] = {"empty", "forming", "joining", "member", "left", "failed"};
-  memset(out, 0, sizeof *out);
-  snprintf(out->name, sizeof out->name, "%s", c->name);
-  snprintf(out->leader, sizeof out->leader, "%s", c->leader_name);
+  struct holt_limit clients;
+  holt_links_limit(c->links, HOLT_LIMIT_CLIENTS, &clients);
   out->cluster_id = c->cluster_id;
-  out->member_id = c->self;
   out->state = STATES[c->state];
   out->role = role_name(c, c->role);
-  out->disk = holt__disk_state(c);
-  holt__words_problem(c, out->problem, sizeof out->problem);
   if (c->raft && c->driver.end == HOLT_RAFT_END_OVERRULED)
     snprintf(out->problem, sizeof out->problem, "%s", c->damage.message);
   out->applied = c->machine.applied;
   out->state_hash = holt__machine_hash(&c->machine);
-  out->has_quorum = c->has_quorum && c->leader != 0;
-  out->no_quorum_ms = out->has_quorum ? 0 : holt__cluster_now(c) - c->leader_seen_ms;
-  out->pending = c->op_count;
-  out->clients = holt__leaves_count(c);
+  out->clients = clients.used;
   out->client_sessions = c->machine.roster.by_session.count;
-  if (c->remote) holt__client_status(c, out);
   if (!c->raft) return;
   struct holt_raft_status raft;
   holt_raft_status(c->raft, &raft);
@@ -704,4 +695,59 @@ void holt_cluster_status(struct holt_cluster *c, struct holt_cluster_status *out
     if (conf->members[i].id == c->self && conf->members[i].role == HOLT_RAFT_LEARNER) out->role = "learner";
     fill_member(c, &raft, &conf->members[i], &out->members[out->member_count++]);
   }
+}
+
+void holt_cluster_status(struct holt_cluster *c, struct holt_cluster_status *out) {
+  memset(out, 0, sizeof *out);
+  snprintf(out->name, sizeof out->name, "%s", c->name);
+  snprintf(out->leader, sizeof out->leader, "%s", c->leader_name);
+  out->member_id = c->self;
+  out->disk = holt__disk_state(c);
+  out->has_quorum = c->has_quorum && c->leader != 0;
+  out->no_quorum_ms = out->has_quorum ? 0 : holt__cluster_now(c) - c->leader_seen_ms;
+  out->pending = c->op_count;
+  c->backend->problem(c, out->problem, sizeof out->problem);
+  c->backend->status(c, out);
+}
+
+/* --- A member ------------------------------------------------------------------------------------------ */
+
+static void close_proxy(struct holt_cluster *c) {
+  if (c->proxy) c->proxy->close(c->proxy_arg);
+  c->proxy = NULL;
+}
+
+static const struct holt_cluster_backend member_backend = {.tick = tick,
+                                                           .turn = turn,
+                                                           .close = close_proxy,
+                                                           .is_ready = is_ready,
+                                                           .problem = holt__words_problem,
+                                                           .claim = holt__claims_add,
+                                                           .cancel = holt__member_cancel,
+                                                           .watch = watch,
+                                                           .hand_over = holt__depart,
+                                                           .has_state = has_state,
+                                                           .admit = holt__quota_lets_in,
+                                                           .knows = holt__version_knows,
+                                                           .describe = describe,
+                                                           .member_id = member_id,
+                                                           .member_name = member_name,
+                                                           .status = status};
+
+int holt_cluster_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
+                     const struct holt_cluster_ops *ops, void *arg, struct holt_cluster **out,
+                     struct holt_err *err) {
+  struct holt_cluster *c;
+  if (*config->name == '\0') return refuse_name(err);
+  int rc = make(&member_backend, NULL, env, config, ops, arg, &c, err);
+  if (rc != 0) return rc;
+  c->links = links;
+  if (config->directory && *config->directory) rc = holt__disk_open(c, err);
+  if (rc != 0) {
+    holt_cluster_free(c);
+    return rc;
+  }
+  start(c);
+  *out = c;
+  return 0;
 }

@@ -34,7 +34,8 @@ struct holt_cluster_config {
   uint32_t members;      /* begin a cluster once so many empty nodes of it have met; 0: only join one */
   uint64_t election_ms, heartbeat_ms;
   bool can_lead, is_voter;
-  bool is_client; /* no member, see client.h; its name may be "": whichever cluster it meets */
+  bool
+      is_client; /* for node/: make it with holt_client_new; its name may be "": whichever cluster it meets */
   uint64_t
       client_timeout_ms; /* as the leader: the session of a client that no member has seen for so long ends */
   uint8_t priority;
@@ -86,9 +87,6 @@ struct holt_cluster_ops {
   /* The whole state was replaced: every holt_object pointer is invalid; look the objects up again. Sent
    * again when a node that rejoined has the state, see holt_cluster_is_returning. */
   void (*on_replaced)(void *arg);
-  /* Whether a client has other work under way through its member: it leaves one that closes a moment later.
-   */
-  bool (*needs_member)(void *arg);
 };
 
 /* Errors: HOLT_EINVAL (settings), and for a directory HOLT_ELOCKED, HOLT_ECORRUPT, HOLT_EFOREIGN, HOLT_EIO,
@@ -101,10 +99,13 @@ int holt_cluster_new(struct holt_env *env, struct holt_links *links, const struc
 void holt_cluster_close(struct holt_cluster *cluster);
 void holt_cluster_free(struct holt_cluster *cluster);
 
+/* Something is to do at the end of this turn. */
+void holt_cluster_stir(struct holt_cluster *cluster);
+
 /* The node listens now under that address: tell the others. */
 void holt_cluster_set_address(struct holt_cluster *cluster, const char *address);
 
-/* What the links tell: the node passes it on. */
+/* What the links between a member and other nodes than clients tell: the node passes it on. */
 void holt_cluster_link_up(struct holt_cluster *cluster, struct holt_link *link);
 void holt_cluster_link_down(struct holt_cluster *cluster, struct holt_link *link);
 /* A connection of `peer` ended, or an attempt failed. */
@@ -129,6 +130,14 @@ struct holt_cluster_request {
   void *arg;
   uint64_t deadline_ms; /* absolute, of the env's clock */
   uint64_t number;
+};
+
+/* One try of an operation, on its way from a client to its member. */
+struct holt_cluster_op {
+  uint64_t session, seq, low; /* low: the lowest number without an answer */
+  uint32_t timeout_ms;
+  bool is_claim;
+  struct holt_buf command;
 };
 
 /* Propose `command` (collections.h; copied). `request->cb` and arg are set by the caller. `request` NULL:
@@ -207,6 +216,9 @@ struct holt_collections *holt_cluster_collections(struct holt_cluster *cluster);
 /* See holt_collections_watch; a client gets the changes from its member. A member calls it again after
  * on_replaced. */
 void holt_cluster_watch(struct holt_cluster *cluster, const char *name, bool is_wanted);
+/* At a member the object, or NULL. At a client its kind and options, if the member's last refusal was about
+ * that object. Borrowed until the loop turns. */
+const struct holt_object *holt_cluster_describe(struct holt_cluster *cluster, const char *name);
 /* Whether the objects can be read: under its present id this node has applied everything that its leader knew
  * to be committed. It stays true without a leader. It is also true when a start found a state, and no leader
  * for two election time-outs. False while a node joins or rejoins, or has left: then a missing object means
@@ -247,6 +259,14 @@ struct holt_cluster_status {
 void holt_cluster_status(struct holt_cluster *cluster, struct holt_cluster_status *out);
 uint64_t holt_cluster_self(const struct holt_cluster *cluster); /* the id of this member; 0: no id */
 bool holt_cluster_is_leader(const struct holt_cluster *cluster);
+/* The ids of members are odd, and those of clients even. */
+static inline bool holt_cluster_is_client_id(uint64_t id) {
+  return id % 2 == 0;
+}
+/* A restored or recovered cluster keeps the upper half of the id of the cluster whose state it has. */
+static inline bool holt_cluster_ids_are_related(uint64_t a, uint64_t b) {
+  return a >> 32 == b >> 32;
+}
 /* The id of the member of that name, 0 when there is none; and back ("" when unknown), at a member also for
  * a client with a session. */
 uint64_t holt_cluster_member_id(struct holt_cluster *cluster, const char *name);

@@ -6,7 +6,8 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "cluster/cluster.h"
+#include "cluster/backend.h"
+#include "cluster/proxy.h"
 #include "cluster/roster.h"
 #include "collections/quota.h"
 #include "env/file.h"
@@ -207,6 +208,7 @@ struct holt__neighbour {
   uint8_t state, priority;
   uint8_t version;          /* that the neighbour supports, see version.c */
   uint64_t state_bytes_max; /* that it allows, see quota.c; 0: it does not say */
+  uint32_t load;            /* see holt__proxy_load; also 0 if it does not say */
   bool can_lead, is_voter;
   bool is_barred;  /* it would vote, but the rules of its certificate do not allow it */
   bool bars_us;    /* it says the same of this node */
@@ -371,12 +373,11 @@ struct holt_cluster {
   struct holt_list outcomes;
   struct holt__claims claims;
 
-  /* clients: client_impl.h */
-  struct holt__remote *remote; /* NULL: this node is no client */
-  struct holt__leaves *leaves; /* NULL: this member has had no client */
-  const struct holt_client_ops *client_ops;
-  void *client_arg;
-  uint64_t objects_max;
+  const struct holt_cluster_backend *backend;
+  void *owner_of_backend;
+  const struct holt_cluster_proxy *proxy; /* NULL: none */
+  void *proxy_arg;
+  uint64_t free_ms; /* when a tick last found the loop not held by the script */
 
   /* neighbours and formation */
   struct holt_list neighbours;
@@ -468,13 +469,6 @@ bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes);
 uint64_t holt__cluster_now(const struct holt_cluster *c);
 /* The time after which a question without an answer is repeated: the election time-out, at most a second. */
 uint64_t holt__cluster_repeat_ms(const struct holt_cluster *c);
-void holt__cluster_tell(struct holt_cluster *c, enum holt_cluster_event event, const char *text,
-                        const char *old, uint64_t number);
-void holt__cluster_tell_error(struct holt_cluster *c, enum holt_cluster_event event,
-                              const struct holt_err *err);
-void holt__cluster_set_leader(struct holt_cluster *c, uint64_t leader);
-/* Something to do at the end of this turn. */
-void holt__cluster_stir(struct holt_cluster *c);
 /* Hand an event to the raft, if there is one. */
 int holt__cluster_step(struct holt_cluster *c, struct holt_raft_event *event);
 /* Make the raft of cluster `cluster_id`, empty; then `conf` begins it (NULL: others will send the log). */
@@ -509,9 +503,8 @@ void holt__outbox_send(struct holt_cluster *c);
 void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op);
 /* The leader's answer to its proposal. Returns whether the operation is certainly denied. */
 bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const struct holt_raft_done *done);
-/* It is OP_HERE again; holt__outbox_line_up puts those back into `unsent`. */
+/* It is OP_HERE again; holt_cluster_line_up puts those back into `unsent`. */
 void holt__outbox_bring_back(struct holt_cluster *c, struct holt__op *op);
-void holt__outbox_line_up(struct holt_cluster *c);
 /* Any proposal may be lost: all go again, in their order. */
 void holt__outbox_restart(struct holt_cluster *c);
 void holt__outbox_tick(struct holt_cluster *c);
@@ -537,68 +530,37 @@ void holt__requests_fail(struct holt_cluster *c, int code);
 /* This node rejoins: operations that may have been applied end in HOLT_EUNKNOWN, all others wait for the new
  * membership. */
 void holt__requests_carry_over(struct holt_cluster *c);
-/* End a request: its callback runs, its memory is the caller's again. */
-void holt__cluster_request_end(struct holt_cluster_request *request, int code, struct holt_buf answer,
-                               uint64_t number);
-bool holt__cluster_is_ready(const struct holt_cluster *c);
 /* Answer an operation, and take it out of its queue. */
 void holt__requests_end(struct holt_cluster *c, struct holt__op *op, int code, struct holt_buf answer);
 
-void holt__requests_end_all(struct holt_list *list, int code);
-/* End one request of the list whose deadline has come. False: there is none. */
-bool holt__requests_expire(struct holt_list *list, uint64_t now, int code);
 /* Submit the entry `head` and `rest` (copied) for a client; `request` may be NULL. Its deadline ends it only
  * while no proposal is open, and its answer is not kept. */
 struct holt__op *holt__requests_relay(struct holt_cluster *c, struct holt_cluster_request *request,
                                       struct holt_buf head, struct holt_buf rest, uint64_t timeout_ms);
-/* holt_cluster_cancel; unless it `is_wanted`, an operation that was not proposed is dropped. */
-void holt__requests_drop(struct holt_cluster *c, struct holt_cluster_request *request, bool is_wanted);
 
-/* --- Clients: what the rest calls of client_impl.h ------------------------------------------------------ */
+/* --- proxy.c ------------------------------------------------------------------------------------------- */
 
-void holt__client_init(struct holt_cluster *c);
-void holt__client_close(struct holt_cluster *c);
-void holt__client_free(struct holt_cluster *c);
-void holt__client_link_up(struct holt_cluster *c, struct holt_link *link);
-void holt__client_link_down(struct holt_cluster *c);
-void holt__client_dial_failed(struct holt_cluster *c, const struct holt_err *err);
-void holt__client_message(struct holt_cluster *c, struct holt_buf body);
-void holt__client_turn(struct holt_cluster *c);
-void holt__client_tick(struct holt_cluster *c);
-/* Send what waits, and end the session. True while the link does not have all of that. */
-bool holt__client_depart(struct holt_cluster *c);
-bool holt__client_is_served(const struct holt_cluster *c);
-void holt__client_problem(const struct holt_cluster *c, char *out, size_t cap);
-void holt__client_status(const struct holt_cluster *c, struct holt_cluster_status *out);
-const char *holt__client_member_name(const struct holt_cluster *c, uint64_t id);
-uint64_t holt__client_member_id(const struct holt_cluster *c, const char *name);
-void holt__questions_cancel(struct holt_cluster *c, struct holt_cluster_request *request);
-void holt__follows_watch(struct holt_cluster *c, const char *name, bool is_wanted);
-
-void holt__leaves_link_up(struct holt_cluster *c, struct holt_link *link);
-bool holt__leaves_link_down(struct holt_cluster *c, struct holt_link *link); /* false: it is no client's */
-void holt__leaves_message(struct holt_cluster *c, struct holt_link *link, struct holt_buf body);
-void holt__leaves_turn(struct holt_cluster *c);
-void holt__leaves_tick(struct holt_cluster *c);
-/* Tell the clients at the end of this turn what has changed about the cluster. */
-void holt__leaves_review_soon(struct holt_cluster *c);
-/* The state is about to be discarded. */
-void holt__leaves_discard(struct holt_cluster *c);
-void holt__leaves_close(struct holt_cluster *c);
-size_t holt__leaves_count(const struct holt_cluster *c);
-void holt__expiry_on_present(struct holt_cluster *c, struct holt_reader *in);
-/* The holt_change_cb of the machine, with the cluster as `arg`: tells the node, and clients. */
-void holt__feeds_on_change(void *arg, struct holt_object *object, enum holt_change_type type,
+/* The holt_change_cb of the machine, with the cluster as `arg`: tells the node, and the proxy. */
+void holt__proxy_on_change(void *arg, struct holt_object *object, enum holt_change_type type,
                            struct holt_item *old, struct holt_item *now, uint64_t revision);
-/* A snapshot has taken the place of the state. */
-void holt__feeds_replaced(struct holt_cluster *c, uint64_t applied_before);
+/* For the hello: one more than this member has clients; 0 if it takes no more. */
+uint32_t holt__proxy_load(struct holt_cluster *c);
+
+/* --- A member's backend: see backend.h -------------------------------------------------------------------
+ */
+
+bool holt__depart(struct holt_cluster *c);
+bool holt__quota_lets_in(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve);
+int holt__version_knows(struct holt_cluster *c, uint8_t version, struct holt_err *err);
+void holt__member_cancel(struct holt_cluster *c, struct holt_cluster_request *request);
 
 /* --- claim.c ------------------------------------------------------------------------------------------- */
 
 void holt__claims_init(struct holt_cluster *c);
 void holt__claims_free(struct holt_cluster *c);
-/* An operation that was just submitted goes as a claim. */
-void holt__claims_add(struct holt_cluster *c, struct holt__op *op);
+/* Whether an operation that was just submitted can go as a claim; and let it go so. */
+bool holt__claims_fit(const struct holt__op *op);
+void holt__claims_add(struct holt_cluster *c, uint64_t seq);
 void holt__claims_turn(struct holt_cluster *c); /* send the claims that wait, answer the declined ones */
 /* `in` stands behind the kind of the message. `from`: NULL for the claims of this node. */
 void holt__claims_on_claim(struct holt_cluster *c, struct holt__neighbour *from, struct holt_reader *in);

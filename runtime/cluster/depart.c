@@ -142,7 +142,7 @@ static void tell_stays(struct holt_cluster *c, const char *why, const char *name
                "this node closes, but stays a member of the cluster '%s': %s%s; if the others go on, take it "
                "out (holt member remove %s), or start a node of its name",
                c->name, why, names, c->node_name);
-  holt__cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
+  holt_cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
 }
 
 /* For a member without a data folder. True while there is something to wait for. */
@@ -193,12 +193,11 @@ static bool keep_time(struct holt_cluster *c) {
          holt__cluster_now(c) < c->keeping_time_ms + c->config.election_ms;
 }
 
-bool holt_cluster_hand_over(struct holt_cluster *c) {
-  if (c->remote) return holt__client_depart(c);
+bool holt__depart(struct holt_cluster *c) {
   if (c->closing_ms == 0) {
     c->closing_ms = holt__cluster_now(c);
     holt__form_say_hello(c);
-    holt__leaves_review_soon(c);
+    if (c->proxy) c->proxy->on_news(c->proxy_arg);
   }
   if (c->state == STATE_EMPTY && !c->dir) return take_back(c);
   if (!c->raft || (c->state != STATE_MEMBER && c->state != STATE_JOINING)) return false;

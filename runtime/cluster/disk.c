@@ -213,7 +213,7 @@ static void on_full(struct holt_cluster *c, uint64_t seq, int status) {
                holt_dir_path(c->dir), why ? why : holt_err_text(status),
                status == HOLT_ENOSPC && !why ? "there is some" : "that has passed; it goes on by itself");
   if (!is_first) return;
-  holt__cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->trouble);
+  holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->trouble);
   struct holt_raft_event event = {.type = HOLT_RAFT_EV_STEP_DOWN};
   holt__cluster_step(c, &event);
 }
@@ -223,7 +223,7 @@ static void tell_failed(struct holt_cluster *c, int status) {
   holt_err_set(&c->trouble, status,
                "%s: writing the log failed (%s): this member takes no part any more; restart the node",
                holt_dir_path(c->dir), why ? why : holt_err_text(status));
-  holt__cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->trouble);
+  holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->trouble);
   c->is_disk_failed = true;
 }
 
@@ -401,7 +401,7 @@ static int renew(struct holt_cluster *c, struct holt_err *err) {
 int holt__disk_renew(struct holt_cluster *c, struct holt_err *err) {
   int rc = renew(c, err);
   if (!holt_err_is_shortage(rc)) return rc;
-  holt__cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, err);
+  holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, err);
   return 0;
 }
 

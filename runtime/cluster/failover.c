@@ -71,8 +71,7 @@ void holt__failover_link_down(struct holt_cluster *c, const struct holt__neighbo
 void holt_cluster_dial_failed(struct holt_cluster *c, const struct holt_peer *peer,
                               const struct holt_err *err) {
   struct holt__failover *f = &c->failover;
-  if (c->remote) holt__client_dial_failed(c, err);
-  if (c->is_closed || c->remote || !is_leader_missing(c) || !leads_to_leader(f, peer)) return;
+  if (c->is_closed || !is_leader_missing(c) || !leads_to_leader(f, peer)) return;
   if (err->code != HOLT_EREFUSED) {
     if (!holt_timer_is_active(&f->timer))
       holt_timer_start(&f->timer, 1 + c->config.election_ms / PAUSE_SHARE);

@@ -8,11 +8,11 @@
  * lead, votes, closes down, takes pieces), priority u8; the neighbours it knows: u8, each {name, address}, so
  * that all members find each other; the version it knows u8 (version.c; not there: 1); whether the rules of
  * the receiver's certificate keep it from voting u8 (not there: 0); the size of the state that it allows u64
- * (quota.c; not there: 0)
+ * (quota.c; not there: 0); its clients u32 (holt__proxy_load; not there: 0)
  * - VOID: set u64, round u32
  * - VOIDED: set u64, id u64 of the node that promises
  * - CLAIM, DECLINED: see claim.c
- * - PRESENT: sessions u64, see leaf_expiry.c
+ * - PRESENT: sessions u64, see holt_cluster_tell_present
  * - JOIN: id u64, name, address, flags, priority
  * - ADMITTED: id, cluster id u64
  * - REFUSED: word, text (text8)
@@ -105,6 +105,7 @@ static void say_hello(struct holt_cluster *c, struct holt__neighbour *to) {
   holt_write_u8(&body, HOLT_COLLECTIONS_VERSION);
   holt_write_u8(&body, !holt__border_is_free(to));
   holt_write_u64(&body, holt__quota_own_bytes(c));
+  holt_write_u32(&body, holt__proxy_load(c));
   holt__form_post(to, &body);
 }
 
@@ -115,10 +116,6 @@ void holt__form_say_hello(struct holt_cluster *c) {
 
 void holt_cluster_link_up(struct holt_cluster *c, struct holt_link *link) {
   if (c->is_closed || by_link(c, link)) return;
-  if (c->remote || holt_link_is_client(link)) {
-    (c->remote ? holt__client_link_up : holt__leaves_link_up)(c, link);
-    return;
-  }
   struct holt__neighbour *next = holt_alloc(sizeof *next);
   next->link = link;
   holt_list_push(&c->neighbours, &next->node);
@@ -149,8 +146,7 @@ uint64_t holt__form_away_since(const struct holt_cluster *c, uint64_t id) {
 }
 
 void holt_cluster_link_down(struct holt_cluster *c, struct holt_link *link) {
-  if (c->remote) holt__client_link_down(c);
-  struct holt__neighbour *next = holt__leaves_link_down(c, link) ? NULL : by_link(c, link);
+  struct holt__neighbour *next = by_link(c, link);
   if (!next) return;
   if (c->raft && next->id) {
     struct holt_raft_event event = {.type = HOLT_RAFT_EV_UNREACHABLE, .id = next->id};
@@ -188,7 +184,7 @@ static void tell_between(struct holt_cluster *c, struct holt__neighbour *next) {
   struct holt_err err;
   if (next->is_told || holt__words_between(c, next, &err) == 0) return;
   next->is_told = true;
-  holt__cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
+  holt_cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
 }
 
 static void on_hello(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in) {
@@ -231,6 +227,7 @@ static void on_hello(struct holt_cluster *c, struct holt__neighbour *next, struc
   next->version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 1;
   next->bars_us = holt_reader_left(in) > 0 && holt_read_u8(in) != 0;
   next->state_bytes_max = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
+  next->load = holt_reader_left(in) >= 4 ? holt_read_u32(in) : 0;
   holt__version_note(c, next);
   if (is_news) {
     say_hello(c, next);
@@ -262,7 +259,7 @@ static void note_refused(struct holt_cluster *c, const char *by, const struct ho
   snprintf(c->refusal, sizeof c->refusal, "node '%.64s' %s: %.200s", by, what, why->message);
   what = c->is_joined ? "did not take the new settings of this node" : "did not admit this node";
   holt_err_set(&err, why->code, "node '%s' %s: %s", by, what, why->message);
-  holt__cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
+  holt_cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
 }
 
 static void send_join(struct holt_cluster *c, struct holt__neighbour *member) {
@@ -470,7 +467,7 @@ void holt__form_message(struct holt_cluster *c, struct holt_link *link, struct h
     holt__claims_on_claim(c, next, &in);
     break;
   case HOLT__PRESENT:
-    holt__expiry_on_present(c, &in);
+    if (c->proxy) c->proxy->on_present(c->proxy_arg, holt_read_bytes(&in, holt_reader_left(&in)));
     break;
   case HOLT__DECLINED:
     holt__claims_on_declined(c, &in);

@@ -1,7 +1,7 @@
 /* idle.c - how much time a simulation may skip for this node (struct holt_upkeep in env/env.h).
  *
  * The tick and the timer of raft have any slack, so the deadlines that the tick looks for are named here. */
-#include "cluster/client_impl.h"
+#include "cluster/cluster_impl.h"
 
 enum { ELECTIONS = 10 }; /* after a fault, until a leader that can be elected has been */
 
@@ -20,16 +20,14 @@ static bool has_requests(const struct holt_cluster *c) {
   }
   return !holt_list_is_empty(&c->ready) || !holt_list_is_empty(&c->blind) ||
          !holt_list_is_empty(&c->outcomes) || !holt_list_is_empty(&c->reads) || c->leaving ||
-         c->transferring || c->removing || (c->remote && !holt_list_is_empty(&c->remote->opening));
+         c->transferring || c->removing;
 }
 
 static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
   struct holt_cluster *c = arg;
   if (calm_ms < ELECTIONS * c->config.election_ms || c->closing_ms || has_requests(c)) return 0;
   uint64_t now = holt__cluster_now(c);
-  if (c->remote) return left_ms(holt__questions_latest_ms(c), now);
   if (!holt_cluster_is_leader(c)) return UINT64_MAX;
-  if (holt__expiry_has_absent(c)) return 0;
   struct holt_collections *objects = c->machine.collections;
   return least(left_ms(holt_collections_due_ms(objects), holt_raft_stamp_ms(c->raft, now)),
                left_ms(holt_collections_alarm_ms(objects), (uint64_t)(holt_env_wall_s(c->env) * 1000)));
@@ -38,7 +36,7 @@ static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
 static void skipped(void *arg, uint64_t skipped_ms) {
   struct holt_cluster *c = arg;
   if (c->raft) holt_raft_postpone(c->raft, skipped_ms);
-  if (c->leaves) c->leaves->free_ms += skipped_ms;
+  c->free_ms += skipped_ms;
 }
 
 void holt__idle_init(struct holt_cluster *c) {

@@ -206,14 +206,14 @@ static void tell_joined(struct holt_cluster *c, const struct holt_raft_conf *now
   for (uint32_t i = 0; i < now->count; i++) {
     uint64_t id = now->members[i].id;
     if (place_of(&c->conf_told, id) < 0 && is_to_be_told(c, &now->members[i]))
-      holt__cluster_tell(c, HOLT_CLUSTER_MEMBER_JOINED, holt_cluster_member_name(c, id), "", id);
+      holt_cluster_tell(c, HOLT_CLUSTER_MEMBER_JOINED, holt_cluster_member_name(c, id), "", id);
   }
 }
 
 static void tell_left(struct holt_cluster *c, const struct holt_raft_conf *now) {
   for (uint32_t i = 0; i < c->conf_told.count; i++)
     if (place_of(now, c->conf_told.members[i].id) < 0)
-      holt__cluster_tell(c, HOLT_CLUSTER_MEMBER_LEFT, c->names_told[i], "", c->conf_told.members[i].id);
+      holt_cluster_tell(c, HOLT_CLUSTER_MEMBER_LEFT, c->names_told[i], "", c->conf_told.members[i].id);
 }
 
 static void remember(struct holt_cluster *c, const struct holt_raft_conf *now) {
@@ -241,7 +241,7 @@ void holt__member_compare(struct holt_cluster *c) {
 void holt__member_applied_conf(struct holt_cluster *c) {
   const struct holt_raft_conf *now = &c->machine.conf;
   holt__member_compare(c);
-  holt__cluster_tell(c, HOLT_CLUSTER_CONF, "", "", c->machine.applied);
+  holt_cluster_tell(c, HOLT_CLUSTER_CONF, "", "", c->machine.applied);
   int self = place_of(now, c->self);
   if (self < 0) {
     c->is_out = c->is_joined; /* dealt with on the next tick: the core is in the middle of a step */
@@ -255,12 +255,12 @@ void holt__member_applied_conf(struct holt_cluster *c) {
     struct holt_err err;
     c->was_member = true;
     c->is_renewed = false;
-    if (holt__disk_save_identity(c, &err) != 0) holt__cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
+    if (holt__disk_save_identity(c, &err) != 0) holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
   }
   if (is_whole && !c->is_joined) {
     c->is_joined = c->has_quorum = true;
     c->refusal[0] = 0;
-    holt__cluster_tell(c, HOLT_CLUSTER_JOINED, "", "", c->self);
+    holt_cluster_tell(c, HOLT_CLUSTER_JOINED, "", "", c->self);
     holt__form_say_hello(c);
   }
 }
@@ -268,7 +268,7 @@ void holt__member_applied_conf(struct holt_cluster *c) {
 static void end_request(struct holt_cluster_request **request, int code) {
   struct holt_cluster_request *ended = *request;
   *request = NULL;
-  if (ended) holt__cluster_request_end(ended, code, holt_buf(NULL, 0), 0);
+  if (ended) holt_cluster_request_end(ended, code, holt_buf(NULL, 0), 0);
 }
 
 int holt__member_end(struct holt_cluster *c) {
@@ -286,7 +286,7 @@ void holt__member_gone(struct holt_cluster *c) {
   if (c->closing_ms && c->state == STATE_EMPTY) c->has_departed = true;
   if (c->state != STATE_MEMBER && c->state != STATE_JOINING) return;
   if (c->closing_ms && !c->leaving) { /* its next start handles that */
-    if (!c->dir && !c->has_departed) holt__cluster_tell(c, HOLT_CLUSTER_LEFT, "", "", 0);
+    if (!c->dir && !c->has_departed) holt_cluster_tell(c, HOLT_CLUSTER_LEFT, "", "", 0);
     c->is_out = false;
     c->has_departed = true;
     return;
@@ -303,7 +303,7 @@ void holt__member_gone(struct holt_cluster *c) {
   c->was_member = true;
   if (holt__member_end(c) == 0) c->state = is_wanted ? STATE_LEFT : STATE_EMPTY;
   c->is_out = false;
-  holt__cluster_tell(c, is_wanted ? HOLT_CLUSTER_LEFT : HOLT_CLUSTER_REJOINING, "", "", 0);
+  holt_cluster_tell(c, is_wanted ? HOLT_CLUSTER_LEFT : HOLT_CLUSTER_REJOINING, "", "", 0);
   holt__form_say_hello(c);
   end_request(&c->leaving, 0);
 }
@@ -329,6 +329,12 @@ static bool take_place(struct holt_cluster *c, struct holt_cluster_request **pla
   *place = request;
   c->work_asked_ms = 0;
   return true;
+}
+
+void holt__member_cancel(struct holt_cluster *c, struct holt_cluster_request *request) {
+  if (c->leaving == request) c->leaving = NULL;
+  if (c->transferring == request) c->transferring = NULL;
+  if (c->removing == request) c->removing = NULL;
 }
 
 void holt_cluster_leave(struct holt_cluster *c, struct holt_cluster_request *request, uint64_t timeout_ms) {
@@ -420,21 +426,21 @@ static void watch_silence(struct holt_cluster *c) {
     uint64_t bit = (uint64_t)1 << i;
     bool is_silent = holt__cluster_now(c) >= status.peers[i].heard_ms + c->config.election_ms;
     if (is_silent && !(c->silent & bit))
-      holt__cluster_tell(c, HOLT_CLUSTER_NO_HEARTBEAT, holt_cluster_member_name(c, status.peers[i].id), "",
-                         status.peers[i].id);
+      holt_cluster_tell(c, HOLT_CLUSTER_NO_HEARTBEAT, holt_cluster_member_name(c, status.peers[i].id), "",
+                        status.peers[i].id);
     c->silent = is_silent ? c->silent | bit : c->silent & ~bit;
     bool is_unsynced = status.peers[i].state == 2;
     if (is_unsynced && !(c->unsynced & bit))
-      holt__cluster_tell(c, HOLT_CLUSTER_UNSYNCED, holt_cluster_member_name(c, status.peers[i].id), "",
-                         status.peers[i].id);
+      holt_cluster_tell(c, HOLT_CLUSTER_UNSYNCED, holt_cluster_member_name(c, status.peers[i].id), "",
+                        status.peers[i].id);
     c->unsynced = is_unsynced ? c->unsynced | bit : c->unsynced & ~bit;
   }
 }
 
 void holt__member_tick(struct holt_cluster *c) {
   while (!holt_list_is_empty(&c->refused))
-    holt__cluster_request_end(HOLT_CONTAINER(c->refused.next, struct holt_cluster_request, node), HOLT_EBUSY,
-                              holt_buf(NULL, 0), 0);
+    holt_cluster_request_end(HOLT_CONTAINER(c->refused.next, struct holt_cluster_request, node), HOLT_EBUSY,
+                             holt_buf(NULL, 0), 0);
   if (c->is_out) holt__member_gone(c);
   watch_silence(c);
   uint64_t now = holt__cluster_now(c);

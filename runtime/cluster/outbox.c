@@ -37,7 +37,7 @@ void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op) {
 }
 
 /* Those that were brought back take their places in `unsent`. */
-void holt__outbox_line_up(struct holt_cluster *c) {
+void holt_cluster_line_up(struct holt_cluster *c) {
   for (struct holt_list *at = c->ops_open.next; at != &c->ops_open; at = at->next) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
     holt_list_remove(&op->queue);
@@ -50,7 +50,7 @@ void holt__outbox_restart(struct holt_cluster *c) {
     holt__outbox_bring_back(c, HOLT_CONTAINER(at, struct holt__op, node));
   HOLT_ASSERT(c->outbox.bytes == 0);
   c->outbox = (struct holt__outbox){.term = c->term};
-  holt__outbox_line_up(c);
+  holt_cluster_line_up(c);
 }
 
 /* --- Sending ------------------------------------------------------------------------------------------- */
@@ -188,7 +188,7 @@ void holt__outbox_tick(struct holt_cluster *c) {
   if (outbox->term != c->term) holt__outbox_restart(c); /* its leader may have lost them in between */
   if (outbox->paused_ms != 0 && now >= outbox->paused_ms) {
     outbox->paused_ms = 0;
-    holt__outbox_line_up(c);
+    holt_cluster_line_up(c);
   }
   if (now >= outbox->period_ms) {
     outbox->period_ms = now + 2 * c->config.election_ms;
@@ -200,5 +200,5 @@ void holt__outbox_tick(struct holt_cluster *c) {
   if (leader && holt_link_has_backlog(leader->link)) outbox->moved_ms = now;
   if (!bring_back_overdue(c, now)) return;
   if (outbox->silences < DOUBLINGS_MAX) outbox->silences++;
-  holt__outbox_line_up(c);
+  holt_cluster_line_up(c);
 }

@@ -96,7 +96,7 @@ static uint64_t propose(struct holt_cluster *c, uint8_t whose, uint64_t max_byte
 
 static void agree(struct holt_cluster *c) {
   if (!holt_cluster_is_leader(c)) c->quota_index = 0;
-  if (!holt_cluster_is_leader(c) || !holt__cluster_is_ready(c) || c->machine.applied < c->quota_index) return;
+  if (!holt_cluster_is_leader(c) || !holt_cluster_is_ready(c) || c->machine.applied < c->quota_index) return;
   if (holt_collections_version(c->machine.collections) < 3) return;
   uint64_t bytes = holt__quota_of_voters(c);
   if (bytes != c->machine.voters_bytes) c->quota_index = propose(c, HOLT__QUOTA_OF_VOTERS, bytes);
@@ -121,12 +121,10 @@ struct holt_cluster_quota holt_cluster_quota(const struct holt_cluster *c) {
                                      .source = agreed != 0 ? source : "member"};
 }
 
-bool holt_cluster_admit(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
+bool holt__quota_lets_in(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
   struct holt_collections *collections = c->machine.collections;
-  if (c->remote || holt_collections_quota(collections).max_bytes != 0) {
-    if (may_use_reserve) holt_command_use_reserve(command);
-    return true;
-  }
+  if (holt_collections_quota(collections).max_bytes != 0)
+    return holt_cluster_admit_any(c, command, may_use_reserve);
   if (!holt_cluster_has_state(c)) return true;
   struct holt_quota now = holt_quota_begin(collections, holt__quota_own_bytes(c));
   if (c->own_quota.max_bytes == 0 || now.found_bytes == 0) c->own_quota = now;

@@ -321,12 +321,18 @@ static void begin_anew(struct holt_cluster_state *s) {
   holt_writer_free(&applied.room);
 }
 
+/* Clients of the old cluster know the new one by the upper half of its id. */
+static uint64_t draw_related_id(struct holt_cluster_state *s) {
+  uint64_t id = (s->found.cluster_id & ~(uint64_t)UINT32_MAX) | (uint32_t)holt_env_random(s->env) | 1;
+  return id == s->found.cluster_id ? id ^ 2 : id;
+}
+
 static int write_log(struct holt_cluster_state *s, const struct holt_raft_snapshot *meta,
                      struct holt_err *err) {
   struct holt_wal_files files;
   int rc = open_log(s->folder, &files, err);
   if (rc != 0) return rc;
-  struct holt_wal_config config = {.cluster = holt_env_random(s->env) | 1, .self = s->folder->self};
+  struct holt_wal_config config = {.cluster = draw_related_id(s), .self = s->folder->self};
   struct holt_raft_persist persist = {
       .seq = 1, .has_vote = true, .term = meta->term, .snapshot = meta, .is_reset = true};
   struct holt_wal *wal = holt_wal_new(&config);

@@ -11,7 +11,7 @@
  * - Barriers of one turn share one read index, and are answered once that much is applied here.
  * - A node that was removed rejoins: operations that it has not sent yet wait for that. A node that has left
  *   refuses operations and reads at once.
- * - A client keeps its operations and barriers here as well; client_write.c sends them. */
+ * - Another backend than Raft takes the operations and barriers from here: backend.c. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -33,8 +33,8 @@ void holt__requests_init(struct holt_cluster *c) {
   c->next_seq = 1;
 }
 
-void holt__cluster_request_end(struct holt_cluster_request *request, int code, struct holt_buf answer,
-                               uint64_t number) {
+void holt_cluster_request_end(struct holt_cluster_request *request, int code, struct holt_buf answer,
+                              uint64_t number) {
   holt_list_remove(&request->node);
   request->cb(request->arg, code, answer, number);
 }
@@ -75,7 +75,7 @@ static struct holt__op *op_new(struct holt_cluster *c, struct holt_cluster_reque
     begin(c, request, timeout_ms);
     request->number = op->seq;
   }
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
   return op;
 }
 
@@ -96,10 +96,10 @@ struct holt__op *holt__requests_relay(struct holt_cluster *c, struct holt_cluste
   return op;
 }
 
-void holt__requests_drop(struct holt_cluster *c, struct holt_cluster_request *request, bool is_wanted) {
+void holt_cluster_drop(struct holt_cluster *c, struct holt_cluster_request *request) {
   struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
   holt_cluster_cancel(c, request);
-  if (op && !is_wanted && op->tries_open == 0) op_free(c, op);
+  if (op && op->tries_open == 0) op_free(c, op);
 }
 
 /* Tell the caller. Without one, a known outcome stays for holt_cluster_outcome. */
@@ -119,13 +119,13 @@ static void op_end(struct holt_cluster *c, struct holt__op *op, int code, struct
       struct holt_cluster_request *waiting = HOLT_CONTAINER(at, struct holt_cluster_request, node);
       at = at->next;
       if (waiting->number != seq) continue;
-      holt__cluster_request_end(waiting, code, op->answer, seq);
+      holt_cluster_request_end(waiting, code, op->answer, seq);
       at = c->outcomes.next; /* the callback may have changed the list */
     }
     return;
   }
   op_free(c, op);
-  if (request) holt__cluster_request_end(request, code, answer, seq);
+  if (request) holt_cluster_request_end(request, code, answer, seq);
 }
 
 static void propose_own(struct holt_cluster *c, const struct holt_writer *data) {
@@ -195,14 +195,14 @@ void holt_cluster_barrier(struct holt_cluster *c, struct holt_cluster_request *r
     holt_list_push(&c->reads, &last->node);
   }
   holt_list_push(&last->requests, &request->node);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 void holt_cluster_await_state(struct holt_cluster *c, struct holt_cluster_request *request,
                               uint64_t timeout_ms) {
   begin(c, request, timeout_ms);
   holt_list_push(&c->blind, &request->node);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 /* A read whose index is known already; a node without the state cannot know it. */
@@ -218,7 +218,7 @@ void holt_cluster_applied(struct holt_cluster *c, struct holt_cluster_request *r
   read->index = c->driver.apply_to;
   holt_list_push(&c->reads, &read->node);
   holt_list_push(&read->requests, &request->node);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 static void send_read(struct holt_cluster *c, struct holt__read *read) {
@@ -242,7 +242,7 @@ static void read_end(struct holt__read *read, int code) {
   while (!holt_list_is_empty(&read->requests)) {
     struct holt_cluster_request *request =
         HOLT_CONTAINER(read->requests.next, struct holt_cluster_request, node);
-    holt__cluster_request_end(request, code, holt_buf(NULL, 0), 0);
+    holt_cluster_request_end(request, code, holt_buf(NULL, 0), 0);
   }
   free(read);
 }
@@ -254,7 +254,7 @@ static void read_done(struct holt_cluster *c, const struct holt_raft_done *done)
     if (done->code == 0) {
       read->is_indexed = true;
       read->index = done->index;
-      holt__cluster_stir(c);
+      holt_cluster_stir(c);
     } else {
       read->is_sent = false; /* refused: the next tick asks again */
       read->sent_ms = holt__cluster_now(c);
@@ -263,14 +263,10 @@ static void read_done(struct holt_cluster *c, const struct holt_raft_done *done)
   }
 }
 
-void holt__requests_end_all(struct holt_list *list, int code) {
+void holt_cluster_requests_end(struct holt_list *list, int code) {
   while (!holt_list_is_empty(list))
-    holt__cluster_request_end(HOLT_CONTAINER(list->next, struct holt_cluster_request, node), code,
-                              holt_buf(NULL, 0), 0);
-}
-
-bool holt_cluster_has_state(const struct holt_cluster *c) {
-  return c->remote ? holt__client_is_served(c) : c->raft && c->settled_as == c->self;
+    holt_cluster_request_end(HOLT_CONTAINER(list->next, struct holt_cluster_request, node), code,
+                             holt_buf(NULL, 0), 0);
 }
 
 bool holt_cluster_is_returning(const struct holt_cluster *c) {
@@ -280,7 +276,7 @@ bool holt_cluster_is_returning(const struct holt_cluster *c) {
 /* This node has the state. If it was a member earlier, listeners of members and objects get one event, which
  * says that anything may have changed. */
 static void settle(struct holt_cluster *c) {
-  if (c->remote || holt_cluster_has_state(c)) return;
+  if (!c->raft || holt_cluster_has_state(c)) return;
   bool is_back = c->settled_as != 0;
   c->settled_as = c->self;
   if (!is_back) return;
@@ -289,13 +285,13 @@ static void settle(struct holt_cluster *c) {
 }
 
 static void look_settled(struct holt_cluster *c) {
-  if (c->state == STATE_FAILED && c->raft && c->machine.applied >= c->driver.apply_to) {
+  if (c->state == STATE_FAILED && c->machine.applied >= c->driver.apply_to) {
     settle(c); /* no newer state will come: the present one can be read */
     return;
   }
   if (!c->is_joined || holt_cluster_has_state(c)) return;
   bool is_alone = c->leader == 0 && holt__cluster_now(c) >= c->leader_seen_ms + 2 * c->config.election_ms;
-  if (holt__cluster_is_ready(c) && c->settling_as != c->self) {
+  if (holt_cluster_is_ready(c) && c->settling_as != c->self) {
     c->settling_as = c->self;
     c->settle_at = c->driver.apply_to;
   }
@@ -303,7 +299,7 @@ static void look_settled(struct holt_cluster *c) {
 }
 
 void holt__requests_reached(struct holt_cluster *c) {
-  if (!c->remote) look_settled(c);
+  if (c->raft) look_settled(c);
   struct holt_list *at = c->reads.next;
   while (at != &c->reads) {
     struct holt__read *read = HOLT_CONTAINER(at, struct holt__read, node);
@@ -314,9 +310,8 @@ void holt__requests_reached(struct holt_cluster *c) {
     at = c->reads.next;
   }
   if (!holt_cluster_has_state(c)) return;
-  holt__requests_end_all(&c->blind, 0);
-  if (holt__cluster_is_ready(c) && (c->remote || holt__version_is_settled(c)))
-    holt__requests_end_all(&c->ready, 0);
+  holt_cluster_requests_end(&c->blind, 0);
+  if (c->backend->is_ready(c)) holt_cluster_requests_end(&c->ready, 0);
 }
 
 /* --- Ready, outcome ------------------------------------------------------------------------------------ */
@@ -324,7 +319,7 @@ void holt__requests_reached(struct holt_cluster *c) {
 void holt_cluster_ready(struct holt_cluster *c, struct holt_cluster_request *request, uint64_t timeout_ms) {
   begin(c, request, timeout_ms);
   holt_list_push(&c->ready, &request->node);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 void holt_cluster_outcome(struct holt_cluster *c, struct holt_cluster_request *request, uint64_t number,
@@ -332,7 +327,7 @@ void holt_cluster_outcome(struct holt_cluster *c, struct holt_cluster_request *r
   begin(c, request, timeout_ms);
   request->number = number;
   holt_list_push(&c->outcomes, &request->node);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 static void answer_outcomes(struct holt_cluster *c) {
@@ -342,8 +337,8 @@ static void answer_outcomes(struct holt_cluster *c) {
     at = at->next;
     const struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
     if (op && !op->is_answered) continue;
-    holt__cluster_request_end(request, op ? op->code : HOLT_ENOTFOUND, op ? op->answer : holt_buf(NULL, 0),
-                              request->number);
+    holt_cluster_request_end(request, op ? op->code : HOLT_ENOTFOUND, op ? op->answer : holt_buf(NULL, 0),
+                             request->number);
     at = c->outcomes.next;
   }
 }
@@ -352,10 +347,7 @@ void holt_cluster_cancel(struct holt_cluster *c, struct holt_cluster_request *re
   holt_list_remove(&request->node);
   struct holt__op *op = holt_map_get(&c->op_by_seq, request->number);
   if (op && op->request == request) op->request = NULL;
-  if (c->remote) holt__questions_cancel(c, request);
-  if (c->leaving == request) c->leaving = NULL;
-  if (c->transferring == request) c->transferring = NULL;
-  if (c->removing == request) c->removing = NULL;
+  c->backend->cancel(c, request);
 }
 
 void holt_cluster_forget(struct holt_cluster *c, struct holt_cluster_request *request) {
@@ -411,7 +403,7 @@ static void end_sent(struct holt_cluster *c) {
     struct holt_cluster_request *request = op->request;
     uint64_t seq = op->seq;
     op_free(c, op);
-    if (request) holt__cluster_request_end(request, HOLT_EUNKNOWN, holt_buf(NULL, 0), seq);
+    if (request) holt_cluster_request_end(request, HOLT_EUNKNOWN, holt_buf(NULL, 0), seq);
     at = c->ops_open.next;
   }
 }
@@ -422,14 +414,14 @@ static void renew_session(struct holt_cluster *c) {
   c->is_session_open = false;
   c->session_asked_ms = 0;
   end_sent(c);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 void holt__requests_applied(struct holt_cluster *c, const struct holt_raft_entry *entry,
                             const struct holt__applied *applied) {
   if (!c->is_session_open && holt_sessions_has(&c->machine.sessions, c->client)) {
     c->is_session_open = true;
-    holt__cluster_stir(c);
+    holt_cluster_stir(c);
   }
   if (!applied->is_operation || entry->client != c->client) return;
   if (applied->code == HOLT_ECLOSED) {
@@ -450,7 +442,7 @@ void holt__requests_retry(struct holt_cluster *c) {
     if (!read->is_indexed) read->is_sent = false;
   }
   c->session_asked_ms = c->label_asked_ms = 0;
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 /* Some of ours may have been applied within the snapshot: asking again tells, for the session remembers. */
@@ -468,18 +460,22 @@ static void refuse_left(struct holt_cluster *c) {
     op_end(c, HOLT_CONTAINER(c->unsent.next, struct holt__op, queue), HOLT_ENOLEADER, holt_buf(NULL, 0));
   while (!holt_list_is_empty(&c->reads))
     read_end(HOLT_CONTAINER(c->reads.next, struct holt__read, node), HOLT_ENOLEADER);
-  holt__requests_end_all(&c->blind, HOLT_ENOLEADER);
+  holt_cluster_requests_end(&c->blind, HOLT_ENOLEADER);
 }
 
 void holt__requests_end(struct holt_cluster *c, struct holt__op *op, int code, struct holt_buf answer) {
   op_end(c, op, code, answer);
 }
 
-void holt__requests_turn(struct holt_cluster *c) {
-  holt__claims_turn(c);
+void holt_cluster_answer_waiting(struct holt_cluster *c) {
   answer_outcomes(c);
   holt__requests_reached(c);
   if (c->has_too_large) end_too_large(c);
+}
+
+void holt__requests_turn(struct holt_cluster *c) {
+  holt__claims_turn(c);
+  holt_cluster_answer_waiting(c);
   if (c->state == STATE_LEFT) refuse_left(c);
   if (!may_propose(c)) return;
   ask_label(c);
@@ -504,14 +500,14 @@ static void expire_op(struct holt_cluster *c, struct holt__op *op) {
   }
   op->request = NULL;
   op->deadline_ms = UINT64_MAX; /* the node goes on asking */
-  holt__cluster_request_end(request, HOLT_EUNKNOWN, holt_buf(NULL, 0), op->seq);
+  holt_cluster_request_end(request, HOLT_EUNKNOWN, holt_buf(NULL, 0), op->seq);
 }
 
-bool holt__requests_expire(struct holt_list *list, uint64_t now, int code) {
+bool holt_cluster_requests_expire(struct holt_list *list, uint64_t now, int code) {
   for (struct holt_list *at = list->next; at != list; at = at->next) {
     struct holt_cluster_request *request = HOLT_CONTAINER(at, struct holt_cluster_request, node);
     if (now < request->deadline_ms) continue;
-    holt__cluster_request_end(request, code, holt_buf(NULL, 0), request->number);
+    holt_cluster_request_end(request, code, holt_buf(NULL, 0), request->number);
     return true; /* the list may be another one now */
   }
   return false;
@@ -519,12 +515,12 @@ bool holt__requests_expire(struct holt_list *list, uint64_t now, int code) {
 
 static void expire(struct holt_cluster *c, uint64_t now) {
   int code = c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER;
-  while (holt__requests_expire(&c->ready, now, code)) continue;
-  while (holt__requests_expire(&c->blind, now, code)) continue;
-  while (holt__requests_expire(&c->outcomes, now, HOLT_EUNKNOWN)) continue;
+  while (holt_cluster_requests_expire(&c->ready, now, code)) continue;
+  while (holt_cluster_requests_expire(&c->blind, now, code)) continue;
+  while (holt_cluster_requests_expire(&c->outcomes, now, HOLT_EUNKNOWN)) continue;
   for (struct holt_list *at = c->reads.next; at != &c->reads;) {
     struct holt__read *read = HOLT_CONTAINER(at, struct holt__read, node);
-    while (holt__requests_expire(&read->requests, now, code)) continue;
+    while (holt_cluster_requests_expire(&read->requests, now, code)) continue;
     at = at->next;
     if (!holt_list_is_empty(&read->requests)) continue;
     holt_list_remove(&read->node);
@@ -575,10 +571,9 @@ void holt__requests_tick(struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c);
   expire(c, now);
   expire_ops(c, now);
-  if (!c->remote) holt__outbox_tick(c);
   repeat_reads(c, now);
   bury_orphans(c);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 void holt__requests_fail(struct holt_cluster *c, int code) {
@@ -588,16 +583,16 @@ void holt__requests_fail(struct holt_cluster *c, int code) {
     int how = op->tries_open > 0 ? HOLT_EUNKNOWN : code;
     uint64_t seq = op->seq;
     op_free(c, op);
-    if (request) holt__cluster_request_end(request, how, holt_buf(NULL, 0), seq);
+    if (request) holt_cluster_request_end(request, how, holt_buf(NULL, 0), seq);
   }
   while (!holt_list_is_empty(&c->reads))
     read_end(HOLT_CONTAINER(c->reads.next, struct holt__read, node), code);
-  holt__requests_end_all(&c->ready, code);
-  holt__requests_end_all(&c->blind, code);
+  holt_cluster_requests_end(&c->ready, code);
+  holt_cluster_requests_end(&c->blind, code);
   while (!holt_list_is_empty(&c->outcomes)) {
     struct holt_cluster_request *request =
         HOLT_CONTAINER(c->outcomes.next, struct holt_cluster_request, node);
-    holt__cluster_request_end(request, HOLT_EUNKNOWN, holt_buf(NULL, 0), request->number);
+    holt_cluster_request_end(request, HOLT_EUNKNOWN, holt_buf(NULL, 0), request->number);
   }
 }
 
@@ -608,6 +603,6 @@ void holt__requests_carry_over(struct holt_cluster *c) {
     struct holt__read *read = HOLT_CONTAINER(at, struct holt__read, node);
     read->is_sent = read->is_indexed = false;
   }
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 /* NOLINTEND(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference) */

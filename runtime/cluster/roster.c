@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "base/rand.h"
-#include "cluster/client.h"
+#include "cluster/proxy.h"
 
 static uint64_t hash_of(const struct holt__enrolled *client) {
   uint64_t seed = holt_hash_u64(client->session ^ holt_hash_u64(client->id)) + client->has_subscribed;
@@ -42,7 +42,7 @@ int holt__roster_open(struct holt__roster *roster, uint64_t index, uint64_t id, 
   const struct holt__enrolled *known = holt_map_get(&roster->by_id, id);
   *session = known ? known->session : index;
   if (known) return strcmp(known->name, name) == 0 ? 0 : HOLT_EINVAL;
-  if (roster->by_session.count >= HOLT__ROSTER_MAX) return HOLT_ELIMIT;
+  if (roster->by_session.count >= HOLT_CLUSTER_SESSIONS_MAX) return HOLT_ELIMIT;
   if (!enrol(roster, index, id, name, false)) return HOLT_EINVAL;
   holt_sessions_open(&roster->sessions, index);
   return 0;

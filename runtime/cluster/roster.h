@@ -11,8 +11,6 @@
 #include "link/link.h"
 #include "raft/sessions.h"
 
-enum { HOLT__ROSTER_MAX = 100000 };
-
 struct holt__enrolled {
   uint64_t session, id;
   bool has_subscribed; /* a command of it has named an emitter first: its subscriptions go with it */

@@ -108,7 +108,7 @@ static uint64_t set_id(const struct holt_cluster *c, const struct holt_raft_conf
 static bool save(struct holt_cluster *c) {
   struct holt_err err;
   int rc = holt__disk_save_identity(c, &err);
-  if (rc != 0 && !c->is_begin_full) holt__cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
+  if (rc != 0 && !c->is_begin_full) holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
   c->is_begin_full = rc != 0; /* told once; tried again */
   return rc == 0;
 }
@@ -116,7 +116,7 @@ static bool save(struct holt_cluster *c) {
 static bool can_be_led(struct holt_cluster *c, const struct holt_raft_conf *conf) {
   struct holt_err err;
   int rc = holt__words_unled(c, conf, &err);
-  if (rc != 0 && strcmp(c->refusal, err.message) != 0) holt__cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
+  if (rc != 0 && strcmp(c->refusal, err.message) != 0) holt_cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
   if (rc != 0 || c->is_unled) snprintf(c->refusal, sizeof c->refusal, "%.379s", rc != 0 ? err.message : "");
   c->is_unled = rc != 0;
   return rc == 0;

@@ -24,7 +24,7 @@ int holt__snapshot_take(void *arg, const struct holt_raft_snapshot *snapshot) {
   c->freezing = *snapshot;
   c->freezing.size_bytes = holt__freeze_size(&c->freeze);
   if (c->dir) holt__snapshot_file_begin(c, &c->freezing, &c->freeze);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
   return 0;
 }
 
@@ -37,7 +37,7 @@ static void freeze_done(struct holt_cluster *c, int code) {
   else
     holt__bury_freeze(c, &c->freeze);
   holt_raft_driver_snapshot_taken(&c->driver, code, meta.size_bytes, holt__cluster_now(c));
-  if (code == 0) holt__cluster_tell(c, HOLT_CLUSTER_SNAPSHOT, "", "", meta.index);
+  if (code == 0) holt_cluster_tell(c, HOLT_CLUSTER_SNAPSHOT, "", "", meta.index);
 }
 
 /* --- Receiving ----------------------------------------------------------------------------------------- */
@@ -60,7 +60,7 @@ int holt__snapshot_part(void *arg, const struct holt_raft_part *part) {
   if (c->thaw_code == 0) c->thaw_code = holt__thaw_feed(&c->thaw, holt_buf(part->data, part->len));
   if (part->is_last) {
     c->is_thawed = true;
-    holt__cluster_stir(c);
+    holt_cluster_stir(c);
   }
   return 0;
 }
@@ -72,8 +72,8 @@ static void take_place(struct holt_cluster *c, const struct holt_raft_snapshot *
   holt__machine_stand(machine, meta);
   holt__bury_machine(c, &c->machine);
   c->machine = *machine;
-  holt_collections_on_change(c->machine.collections, holt__feeds_on_change, c);
-  holt__feeds_replaced(c, applied);
+  holt_collections_on_change(c->machine.collections, holt__proxy_on_change, c);
+  if (c->proxy) c->proxy->on_snapshot(c->proxy_arg, applied);
 }
 
 static void drop_made(struct holt_cluster *c) {
@@ -99,7 +99,7 @@ static void thaw_done(struct holt_cluster *c, int code) {
   if (c->ops->on_replaced) c->ops->on_replaced(c->arg);
   holt__requests_replaced(c);
   holt__member_applied_conf(c);
-  holt__cluster_tell(c, HOLT_CLUSTER_SNAPSHOT, "", "", meta.index);
+  holt_cluster_tell(c, HOLT_CLUSTER_SNAPSHOT, "", "", meta.index);
 }
 
 /* The pieces are in: a machine of them, proven by the state's hash. Its own snapshot has the same bytes. */
@@ -144,7 +144,7 @@ void holt__snapshot_written(struct holt_cluster *c, int status) {
     freeze_done(c, status);
   }
   holt__cluster_after(c);
-  holt__cluster_stir(c);
+  holt_cluster_stir(c);
 }
 
 void holt__snapshot_adopt(struct holt_cluster *c, const struct holt_raft_snapshot *meta,

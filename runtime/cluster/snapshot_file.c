@@ -124,7 +124,7 @@ static void job_ended(struct holt__snapshot_file *f, int status) {
 
 static void on_edge(struct holt_file_job *job, int status) {
   struct holt__snapshot_file *f = job->arg;
-  if (f->cluster) holt__cluster_stir(f->cluster);
+  if (f->cluster) holt_cluster_stir(f->cluster);
   job_ended(f, status);
 }
 
@@ -132,7 +132,7 @@ static void on_block(struct holt_file_job *job, int status) {
   struct block *block = job->arg;
   struct holt__snapshot_file *f = block->file;
   block->is_busy = false;
-  if (f->cluster) holt__cluster_stir(f->cluster);
+  if (f->cluster) holt_cluster_stir(f->cluster);
   job_ended(f, status);
 }
 

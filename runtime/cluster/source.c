@@ -98,7 +98,7 @@ int holt__snapshot_read(void *arg, const struct holt_raft_snapshot *snapshot, ui
   s->wound_to = offset > s->at ? offset : 0;
   if (s->wound_to) {
     c->is_winding = true;
-    holt__cluster_stir(c);
+    holt_cluster_stir(c);
     return HOLT_EBUSY;
   }
   *len = (uint32_t)read_full(&s->freeze, out, *len);

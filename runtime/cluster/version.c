@@ -124,8 +124,7 @@ int holt__version_check_joiner(struct holt_cluster *c, const struct holt__neighb
       joiner->name, joiner->version);
 }
 
-int holt_cluster_knows(struct holt_cluster *c, uint8_t version, struct holt_err *err) {
-  if (c->remote) return 0; /* its member judges */
+int holt__version_knows(struct holt_cluster *c, uint8_t version, struct holt_err *err) {
   if (holt_collections_version(c->machine.collections) >= version) return 0;
   if (!c->raft) return holt_err_set(err, HOLT_EAGAIN, "this node is in no cluster yet");
   if (!holt_cluster_has_state(c)) /* the log that it has not applied may hold the agreement */

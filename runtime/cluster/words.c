@@ -167,10 +167,6 @@ static bool say_lost(struct holt_cluster *c, char *out, size_t cap) {
 void holt__words_problem(struct holt_cluster *c, char *out, size_t cap) {
   struct holt_err err;
   out[0] = '\0';
-  if (c->remote) {
-    holt__client_problem(c, out, cap);
-    return;
-  }
   if (c->state == STATE_LEFT) {
     snprintf(out, cap, "it has left; node:join takes it back");
     return;

@@ -104,7 +104,7 @@ struct holt_upkeep {
   struct holt_list node;
   /* The time until its next deadline; 0 while it has work. The last fault was `calm_ms` ago. */
   uint64_t (*idle_ms)(void *arg, uint64_t calm_ms);
-  /* The clock has jumped: no peer was silent in that time. */
+  /* The clock has jumped: no peer was silent in that time. May be NULL. */
   void (*skipped)(void *arg, uint64_t skipped_ms);
   void *arg;
 };

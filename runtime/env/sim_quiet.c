@@ -87,7 +87,7 @@ static void move_clock(struct holt_sim *sim, uint64_t by_ms) {
     host->env.now_ms = sim->now_us / 1000;
     HOLT_LIST_EACH(&host->env.upkeeps, at, after) {
       const struct holt_upkeep *upkeep = HOLT_CONTAINER(at, struct holt_upkeep, node);
-      upkeep->skipped(upkeep->arg, by_ms);
+      if (upkeep->skipped != NULL) upkeep->skipped(upkeep->arg, by_ms);
     }
   }
 }

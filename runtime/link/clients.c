@@ -6,7 +6,7 @@
  * - Its connection ends otherwise: the link is kept for HOLT_CLIENT_AWAY_MS, so that requests under way
  *   survive a cut. Such a link makes no sender wait, and its end is not reported as a loss: the bus gives a
  *   client that returns what it has missed, at any member.
- * - The member closes: it waits only for clients that answer. */
+ * - The member closes: it takes no new client, and waits only for clients that answer. */
 #include "link/link_impl.h"
 
 int holt__clients_check(const struct holt_conn *conn, const struct holt_link *known, struct holt_err *err) {
@@ -15,6 +15,8 @@ int holt__clients_check(const struct holt_conn *conn, const struct holt_link *kn
     return holt_err_set(err, HOLT_ENAMEINUSE,
                         "member '%s' dials a node named '%s'; give the client a name of its own",
                         config->name, known->name);
+  if (known == NULL && conn->links->hurried_ms != 0)
+    return holt_err_set(err, HOLT_ECLOSED, "member '%s' is closing", config->name);
   bool has_place = known != NULL && known->is_client && known->conn != NULL;
   if (has_place || conn->links->client_count < config->max_clients) return 0;
   holt__links_limited(conn->links, HOLT_LIMIT_CLIENTS, 1, conn->hello.name);

@@ -402,8 +402,9 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   enum holt_conn_state state = conn->state;
   char where[128];
   memcpy(where, conn->stream->peer, sizeof where);
-  if (peer != NULL && state != HOLT_CONN_UP && err != NULL && err->code != HOLT_EDUPLICATE)
-    holt_stream_shun(conn->stream);
+  bool has_failed = state != HOLT_CONN_UP || links->config.is_client; /* a client goes on to another member */
+  if (peer != NULL && has_failed && err != NULL && err->code != HOLT_EDUPLICATE)
+    links->roam.has_others = holt_stream_shun(conn->stream);
   if (is_polite) send_last_words(conn);
   holt_stream_close(conn->stream, !is_polite);
   holt_timer_stop(&conn->timer);
@@ -426,7 +427,10 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   if (peer != NULL && peer->state == HOLT_PEER_SHAKING) holt__peer_retry(peer, err);
   bool is_told = err != NULL && (err->code == HOLT_ESELF || /* by the end of it that dialled */
                                  err->code == HOLT_ELIMIT); /* once a minute */
-  if (peer == NULL && state != HOLT_CONN_UP && err != NULL && !is_told)
+  /* A balancer's health check, a dial that another one has overtaken, or a client at a member that closes. */
+  bool is_harmless = err != NULL && (conn->has_answered ? conn->is_client && err->code == HOLT_ECLOSED
+                                                        : err->code == HOLT_ERESET);
+  if (peer == NULL && state != HOLT_CONN_UP && err != NULL && !is_told && !is_harmless)
     holt__links_refused(links, where, err);
   if (is_present) holt__link_judge_again(link, false);
   /* Somebody below us on the stack may still look at it. */

@@ -362,7 +362,6 @@ void holt__link_up(struct holt_link *link) {
   link->window =
       links->config.window_bytes < conn->hello.window ? links->config.window_bytes : conn->hello.window;
   link->connects++;
-  links->roam.up_ms = holt_env_now_ms(links->env) | 1;
   links->roam.has_moved = false;
   note_joined(link);
   link->has_parted = link->is_left = false;
@@ -630,6 +629,7 @@ static struct holt_msg *write_next(struct holt_link *link, struct holt_lane_out 
 
 struct holt_msg *holt__link_next_msg(struct holt_link *link, enum holt_lane lane) {
   struct holt_lane_out *out = &link->out[lane];
+  if (link->conn->is_held) return NULL;
   if (out->written == out->unacked.count) return number_next(link, lane) ? write_next(link, out) : NULL;
   struct holt_msg *again = holt__ring_at(&out->unacked, out->written);
   if (again->len > link->conn->hello.frame_max) { /* of another boot, which takes less than the last one */

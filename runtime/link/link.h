@@ -48,7 +48,7 @@ struct holt_links_config {
   uint32_t max_clients; /* most clients that are linked; they count for neither of the two */
   uint64_t backoff_min_ms, backoff_max_ms;
   enum holt_overflow overflow;
-  bool is_client;     /* it has one link, to one member at a time: see roam.c */
+  bool is_client;     /* it has one link, to one member at a time: see roam.h */
   bool takes_clients; /* it is a member */
   /* Limits at the door, see HOLT_LIMITS. */
   uint32_t max_connections;          /* 0: max_peers, max_handshakes and, at a member, max_clients together */
@@ -205,7 +205,8 @@ uint32_t holt_links_frame_max(const struct holt_links *links);
 uint64_t holt_links_unacknowledged(const struct holt_links *links);
 
 int holt_links_listen(struct holt_links *links, const char *address, char actual[128], struct holt_err *err);
-/* Dial for ever. The same address gives the same peer. The peer is valid until its HOLT_PEER_CLOSE. */
+/* Dial for ever. The same address gives the same peer, and at a client each address does. The peer is valid
+ * until its HOLT_PEER_CLOSE. */
 int holt_links_connect(struct holt_links *links, const char *address, struct holt_peer **out,
                        struct holt_err *err);
 /* Somebody says that a node is at `address`: dial until nobody has been there, and nobody has said so again,
@@ -213,12 +214,6 @@ int holt_links_connect(struct holt_links *links, const char *address, struct hol
  * as that of any absent node. Without effect on an address that is dialled for ever. */
 void holt_links_meet(struct holt_links *links, const char *address);
 
-/* For a client, whose holt_links_connect adds an address and returns its only peer. The addresses of all
- * members (copied) take the place of those that were learned before; `present` is that of its member. */
-void holt_links_learn(struct holt_links *links, const char *const *addresses, size_t count,
-                      const char *present);
-/* How many addresses a client knows. */
-size_t holt_links_choices(const struct holt_links *links);
 /* A client ends its connection, and dials another member. Not from a callback of the links. */
 void holt_links_move(struct holt_links *links);
 /* Whether that has ended the last connection. */

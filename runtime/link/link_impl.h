@@ -25,6 +25,7 @@
 #include "link/door.h"
 #include "link/link.h"
 #include "link/msg.h"
+#include "link/roam.h"
 
 #define HOLT_CONTROL_MAX (64 * 1024)  /* control bytes kept for a peer that reads nothing */
 #define HOLT_OUT_BATCH   (128 * 1024) /* bytes gathered for one write */
@@ -88,6 +89,7 @@ struct holt_conn {
   size_t unsent;                                /* bytes that the stream has copied and not sent */
   struct holt_post linger;                      /* holt_link_post_with_next */
   bool has_lingered;
+  bool is_held; /* holt_link_hold */
   struct holt_bulk bulk;
   struct holt_throttle throttle;
   uint64_t began_ms, heard_ms, said_ms;
@@ -186,12 +188,11 @@ struct holt_outage {
   size_t link_count;
 };
 
-/* The addresses of a client: see roam.c. */
+/* See roam.h. */
 struct holt_roam {
-  struct holt_roam_address *addresses;
-  size_t count;
-  uint32_t rounds; /* through all addresses, since the last link that lasted */
-  uint64_t up_ms;  /* when the present link came up; 0: there is none */
+  const struct holt_dialer_ops *dialer; /* NULL: this node is no client */
+  void *arg;
+  bool has_others; /* see holt_dialer_ops */
   bool has_moved;  /* the client has ended its last connection itself */
 };
 
@@ -240,12 +241,11 @@ struct holt_links {
 };
 
 /* roam.c */
-bool holt__roam_give(struct holt_roam *roam, const char *address); /* true: it was not known */
-void holt__roam_free(struct holt_roam *roam);
-/* The attempt or the link has ended with `code`. Returns how long to wait before the next attempt. */
-uint64_t holt__roam_failed(struct holt_peer *peer, int code);
-/* Give the peer the address of its next attempt. */
-void holt__roam_next(struct holt_peer *peer);
+/* Let the dialer begin a dial, and set the peer's timer for the next. Returns whether it has begun one. */
+bool holt__roam_dial(struct holt_peer *peer);
+/* The attempt or the link has ended. Returns how long to wait before the next attempt. */
+uint64_t holt__roam_ended(struct holt_peer *peer, const struct holt_err *err);
+void holt__roam_forget(struct holt_links *links); /* harmless at a node that is no client */
 
 /* names.c */
 struct holt_link *holt__links_find(const struct holt_links *links, const char *name);
@@ -260,6 +260,8 @@ int holt__clients_check(const struct holt_conn *conn, const struct holt_link *kn
 uint64_t holt__clients_owed(const struct holt_link *link);
 
 /* links.c */
+/* The peer that dials this address; at a client, its only peer. NULL: none. */
+struct holt_peer *holt__links_find_address(struct holt_links *links, const char *address);
 void holt__links_tell(struct holt_peer *peer, const struct holt_peer_notice *notice);
 
 /* conn.c */
@@ -398,9 +400,8 @@ void holt__links_shed(void *links);
 struct holt_peer *holt__peer_new(struct holt_links *links, struct holt_link *link, const char *address);
 /* The link has another pace: a wait that is longer now ends sooner. */
 void holt__peer_pace(struct holt_peer *peer);
-/* Whether a refusal with this code does not change by itself. */
-bool holt__refusal_is_lasting(int code);
 void holt__peer_dial(struct holt_peer *peer);
+void holt__peer_on_dialled(void *peer, struct holt_stream *stream, const struct holt_err *err);
 void holt__peer_rest(struct holt_peer *peer);
 /* The attempt or the link ended: wait, then dial again. */
 void holt__peer_retry(struct holt_peer *peer, const struct holt_err *err);

@@ -167,6 +167,7 @@ void holt_links_close(struct holt_links *links, bool for_good) {
   holt_upkeep_stop(&links->upkeep);
   holt_timer_stop(&links->limit_timer);
   close_listeners(links);
+  holt__roam_forget(links);
   close_conns(links, for_good ? HOLT_WORD_LEFT : "closed", "the node is leaving");
   while (!holt_list_is_empty(&links->links))
     holt__link_free(HOLT_CONTAINER(links->links.next, struct holt_link, node));
@@ -182,7 +183,7 @@ void holt_links_disconnect(struct holt_links *links) {
     peer->link = NULL;
     holt__peer_end(peer);
   }
-  holt__roam_free(&links->roam);
+  holt__roam_forget(links);
   close_conns(links, "closed", "the node disconnected");
 }
 
@@ -202,7 +203,6 @@ void holt_links_free(struct holt_links *links) {
   holt_post_cancel(&links->away);
   holt_post_cancel(&links->shed);
   holt_timer_stop(&links->limit_timer);
-  holt__roam_free(&links->roam);
   holt_map_free(&links->by_name);
   holt_map_free(&links->peer_by_number);
   holt__door_free(&links->door);
@@ -238,7 +238,7 @@ int holt_links_listen(struct holt_links *links, const char *address, char actual
   return 0;
 }
 
-static struct holt_peer *find_address(struct holt_links *links, const char *address) {
+struct holt_peer *holt__links_find_address(struct holt_links *links, const char *address) {
   HOLT_LIST_EACH(&links->peers, node, next) {
     struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
     if (peer->link->is_doomed) continue;
@@ -251,24 +251,27 @@ static struct holt_peer *dial_new(struct holt_links *links, const char *address)
   links->has_met = true;
   struct holt_link *kept = links->config.is_client ? holt_links_first(links) : NULL; /* it has one link */
   struct holt_peer *peer = holt__peer_new(links, kept != NULL ? kept : holt__link_new(links, false), address);
-  holt__peer_dial(peer);
+  if (links->config.is_client)
+    holt__roam_dial(peer);
+  else
+    holt__peer_dial(peer);
   return peer;
 }
 
 int holt_links_connect(struct holt_links *links, const char *address, struct holt_peer **out,
                        struct holt_err *err) {
   if (links->is_closed) return holt_err_code(err, HOLT_ECLOSED);
-  bool is_new_choice = links->config.is_client && holt__roam_give(&links->roam, address);
-  *out = find_address(links, address);
+  bool is_new_choice = links->config.is_client && links->roam.dialer->add(links->roam.arg, address);
+  *out = holt__links_find_address(links, address);
+  if (*out != NULL && is_new_choice && (*out)->delay_ms > 0) holt_peer_hurry(*out);
   if (*out == NULL) *out = dial_new(links, address);
-  if (is_new_choice) holt_peer_hurry(*out);
   (*out)->is_met = false;
   return 0;
 }
 
 void holt_links_meet(struct holt_links *links, const char *address) {
   if (links->is_closed) return;
-  struct holt_peer *peer = find_address(links, address);
+  struct holt_peer *peer = holt__links_find_address(links, address);
   if (peer == NULL) {
     peer = dial_new(links, address);
     peer->is_met = true;

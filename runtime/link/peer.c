@@ -82,11 +82,12 @@ static void on_timer(void *arg) {
     give_up(peer);
     return;
   }
-  if (peer->links->config.is_client) holt__roam_next(peer);
+  bool is_client = peer->links->config.is_client;
+  if (is_client && (peer->link->is_doomed || !holt__roam_dial(peer) || peer->attempts == 0)) return;
   holt__links_tell(peer, &(struct holt_peer_notice){.event = HOLT_PEER_RECONNECT,
                                                     .attempt = peer->attempts,
                                                     .delay_ms = peer->delay_ms});
-  if (peer->state == HOLT_PEER_WAITING) holt__peer_dial(peer);
+  if (!is_client && peer->state == HOLT_PEER_WAITING) holt__peer_dial(peer);
 }
 
 struct holt_peer *holt__peer_new(struct holt_links *links, struct holt_link *link, const char *address) {
@@ -107,7 +108,7 @@ static void limit_stage(struct holt_peer *peer) {
   if (peer->link != NULL && peer->link->redial_ms != 0) holt_timer_start(&peer->timer, peer->link->redial_ms);
 }
 
-static void on_dialled(void *arg, struct holt_stream *stream, const struct holt_err *err) {
+void holt__peer_on_dialled(void *arg, struct holt_stream *stream, const struct holt_err *err) {
   struct holt_peer *peer = arg;
   peer->dial = NULL;
   if (stream == NULL) {
@@ -127,7 +128,8 @@ void holt__peer_dial(struct holt_peer *peer) {
   HOLT_ASSERT(peer->conn == NULL);
   peer->state = HOLT_PEER_DIALLING;
   limit_stage(peer);
-  peer->dial = peer->links->transport->ops->dial(peer->links->transport, peer->address, on_dialled, peer);
+  peer->dial =
+      peer->links->transport->ops->dial(peer->links->transport, peer->address, holt__peer_on_dialled, peer);
 }
 
 static void stop_attempt(struct holt_peer *peer) {
@@ -149,7 +151,7 @@ void holt__peer_rest(struct holt_peer *peer) {
   }
 }
 
-bool holt__refusal_is_lasting(int code) {
+bool holt_refusal_is_lasting(int code) {
   switch (code) {
   case HOLT_ECHANNEL:
   case HOLT_EVERSION:
@@ -176,7 +178,7 @@ bool holt__refusal_is_lasting(int code) {
 
 /* A person has to give one of the nodes other keys, another secret or other rules. */
 static bool needs_other_keys(int code) {
-  return holt__refusal_is_lasting(code) && code <= HOLT_ENOCERTIFICATE && code >= HOLT_EDENIED;
+  return holt_refusal_is_lasting(code) && code <= HOLT_ENOCERTIFICATE && code >= HOLT_EDENIED;
 }
 
 static uint64_t draw_delay_ms(struct holt_peer *peer, int code) {
@@ -186,11 +188,11 @@ static uint64_t draw_delay_ms(struct holt_peer *peer, int code) {
   const struct holt_link *link = peer->link;
   uint64_t paced = link == NULL ? 0 : link->redial_ms;
   if (paced != 0 && link->silence_ms == 0 &&
-      holt__refusal_is_lasting(code)) /* a name is free again once its owner is missed */
+      holt_refusal_is_lasting(code)) /* a name is free again once its owner is missed */
     paced = code == HOLT_ENAMEINUSE ? 4 * paced : 0;
   if (needs_other_keys(code)) paced *= KEYS_PACES;
   if (paced != 0 && paced < cap) cap = paced;
-  if (holt__refusal_is_lasting(code)) return cap / 2 + draw % (cap - cap / 2 + 1);
+  if (holt_refusal_is_lasting(code)) return cap / 2 + draw % (cap - cap / 2 + 1);
   uint32_t doublings = peer->attempts - 1;
   if (doublings < 32 && config->backoff_min_ms << doublings < cap) cap = config->backoff_min_ms << doublings;
   return draw % (cap + 1);
@@ -229,7 +231,7 @@ void holt__peer_retry(struct holt_peer *peer, const struct holt_err *err) {
   }
   peer->attempts++;
   peer->state = HOLT_PEER_WAITING;
-  peer->delay_ms = peer->links->config.is_client ? holt__roam_failed(peer, code) : draw_delay_ms(peer, code);
+  peer->delay_ms = peer->links->config.is_client ? holt__roam_ended(peer, err) : draw_delay_ms(peer, code);
   holt_timer_start(&peer->timer, peer->delay_ms);
   struct holt_peer_notice notice = {
       .event = HOLT_PEER_BACKOFF, .attempt = peer->attempts, .delay_ms = peer->delay_ms};
@@ -297,6 +299,6 @@ void holt_peer_close(struct holt_peer *peer) {
     holt_writer_free(&body);
   }
   stop_attempt(peer);
-  holt__roam_free(&peer->links->roam);
+  holt__roam_forget(peer->links);
   holt__link_doom(link);
 }

@@ -25,6 +25,9 @@ struct holt_node {
   struct holt_links *links;
   struct holt_bus *bus;
   struct holt_cluster *cluster; /* NULL: none */
+  struct holt_client *client;   /* at most one of these two … */
+  struct holt_server *server;
+  struct holt_clients_end *end; /* … and what both have */
   struct holt_journals *journals;
   bool has_address;   /* the cluster has an address for this node … */
   uint16_t open_port; /* … without its host: it listens on all interfaces, at this port */
@@ -59,7 +62,7 @@ static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_no
   struct holt_node *node = arg;
   struct holt_link *link = notice->event == HOLT_PEER_BACKOFF ? holt_peer_link(peer) : NULL;
   if (link != NULL && *holt_link_name(link) == '\0') holt_bus_link_unnamed(node->bus, link);
-  if (link != NULL && node->cluster != NULL) holt_cluster_dial_failed(node->cluster, peer, &notice->err);
+  if (link != NULL && node->server != NULL) holt_cluster_dial_failed(node->cluster, peer, &notice->err);
   if (node->ops->on_peer != NULL) node->ops->on_peer(node->arg, peer, notice);
 }
 
@@ -76,6 +79,17 @@ const char *holt_node_near_host(const struct holt_node *node) {
   return node->near_host;
 }
 
+static bool joins_client_and_member(const struct holt_node *node, const struct holt_link *link) {
+  return node->client != NULL || holt_link_is_client(link);
+}
+
+static void cluster_link_down(struct holt_node *node, struct holt_link *link) {
+  if (joins_client_and_member(node, link))
+    node->end->link_down(node->end, link);
+  else if (node->cluster != NULL)
+    holt_cluster_link_down(node->cluster, link);
+}
+
 static void on_link_new(void *arg, struct holt_link *link) {
   holt_bus_link_unnamed(((struct holt_node *)arg)->bus, link);
 }
@@ -84,14 +98,17 @@ static void on_link_up(void *arg, struct holt_link *link) {
   struct holt_node *node = arg;
   if (holt__place_learn(node->near_host, node->links, link)) tell_cluster(node);
   holt_bus_link_up(node->bus, link);
-  if (node->cluster != NULL) holt_cluster_link_up(node->cluster, link);
+  if (joins_client_and_member(node, link))
+    node->end->link_up(node->end, link);
+  else if (node->cluster != NULL)
+    holt_cluster_link_up(node->cluster, link);
   holt_journals_link_up(node->journals, link);
 }
 
 static void on_link_down(void *arg, struct holt_link *link) {
   struct holt_node *node = arg;
   holt_journals_link_down(node->journals, link);
-  if (node->cluster != NULL) holt_cluster_link_down(node->cluster, link);
+  cluster_link_down(node, link);
   holt_bus_link_down(node->bus, link);
 }
 
@@ -99,7 +116,7 @@ static void on_link_down(void *arg, struct holt_link *link) {
 static void on_link_gone(void *arg, struct holt_link *link) {
   struct holt_node *node = arg;
   holt_journals_link_down(node->journals, link);
-  if (node->cluster != NULL) holt_cluster_link_down(node->cluster, link);
+  cluster_link_down(node, link);
   holt_bus_link_gone(node->bus, link);
 }
 
@@ -107,6 +124,8 @@ static void on_message(void *arg, struct holt_link *link, const struct holt_link
   struct holt_node *node = arg;
   if (message->lane == HOLT_LANE_BUS || message->lane == HOLT_LANE_CALL)
     holt_bus_link_message(node->bus, link, message);
+  else if (message->lane == HOLT_LANE_RAFT && joins_client_and_member(node, link))
+    node->end->message(node->end, link, message);
   else if (message->lane == HOLT_LANE_RAFT && node->cluster != NULL)
     holt_cluster_message(node->cluster, link, message);
   else if (message->lane == HOLT_LANE_JOURNAL)
@@ -185,14 +204,20 @@ static bool needs_member(void *arg) {
   return holt_bus_needs_member(((struct holt_node *)arg)->bus);
 }
 
+static bool is_at_rest(void *arg) {
+  return holt_bus_is_at_rest(((struct holt_node *)arg)->bus);
+}
+
 static void on_journal(void *arg, const struct holt_journal_notice *notice) {
   struct holt_node *node = arg;
   if (node->ops->on_journal != NULL) node->ops->on_journal(node->arg, notice);
 }
 
 static const struct holt_journals_ops journals_ops = {.on_event = on_journal};
-static const struct holt_cluster_ops cluster_ops = {
-    .on_event = on_cluster, .on_change = on_change, .on_replaced = on_replaced, .needs_member = needs_member};
+static const struct holt_client_ops client_ops = {
+    .cluster = {.on_event = on_cluster, .on_change = on_change, .on_replaced = on_replaced},
+    .needs_member = needs_member,
+    .is_at_rest = is_at_rest};
 static const struct holt_bus_ops bus_ops = {.on_gap = on_gap, .on_no_peer = on_no_peer};
 
 /* --- Settings ------------------------------------------------------------------------------------- */
@@ -326,7 +351,14 @@ static int join_cluster(struct holt_node *node, const struct holt_node_config *c
   cluster.is_node_named = !node->has_drawn_name;
   cluster.address = config->advertise;
   node->has_address = *config->advertise != '\0';
-  return holt_cluster_new(node->env, node->links, &cluster, &cluster_ops, node, &node->cluster, err);
+  int rc =
+      cluster.is_client
+          ? holt_client_new(node->env, node->links, &cluster, &client_ops, node, &node->client, err)
+          : holt_server_new(node->env, node->links, &cluster, &client_ops.cluster, node, &node->server, err);
+  if (rc != 0) return rc;
+  node->end = node->client != NULL ? holt_client_end(node->client) : holt_server_end(node->server);
+  node->cluster = node->end->cluster;
+  return 0;
 }
 
 int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
@@ -418,7 +450,7 @@ void holt_node_free(struct holt_node *node) {
   close_now(node);
   holt_post_cancel(&node->closed);
   holt_journals_free(node->journals);
-  holt_cluster_free(node->cluster);
+  if (node->end != NULL) node->end->free(node->end);
   holt_bus_free(node->bus);
   holt_links_free(node->links);
   holt_transport_free(node->transport);
@@ -514,6 +546,12 @@ struct holt_links *holt_node_links(struct holt_node *node) {
 }
 struct holt_cluster *holt_node_cluster(struct holt_node *node) {
   return node->cluster;
+}
+struct holt_client *holt_node_client(struct holt_node *node) {
+  return node->client;
+}
+struct holt_server *holt_node_server(struct holt_node *node) {
+  return node->server;
 }
 struct holt_journals *holt_node_journals(struct holt_node *node) {
   return node->journals;

@@ -7,7 +7,7 @@
 #define HOLT_NODE_NODE_H
 
 #include "bus/bus.h"
-#include "cluster/cluster.h"
+#include "clients/clients.h"
 #include "journal/journal.h"
 #include "link/link.h"
 #include "transport/tls.h"
@@ -95,6 +95,9 @@ struct holt_bus *holt_node_bus(struct holt_node *node);
 struct holt_links *holt_node_links(struct holt_node *node);
 /* NULL when it is member of none. */
 struct holt_cluster *holt_node_cluster(struct holt_node *node);
+/* NULL unless it is a client; a member. */
+struct holt_client *holt_node_client(struct holt_node *node);
+struct holt_server *holt_node_server(struct holt_node *node);
 struct holt_journals *holt_node_journals(struct holt_node *node);
 
 #endif /* HOLT_NODE_NODE_H */

@@ -73,6 +73,11 @@ function core.client_ask(node, timeout, bytes, slack) end
 ---@param bytes string
 function core.client_notify(node, bytes) end
 
+---Take or drop a pin. A client with pins stays at its member when that asks it to move.
+---@param node holt.Node
+---@param is_pinned boolean
+function core.client_pin(node, is_pinned) end
+
 ---At a member: reply to the question of a client.
 ---@param node holt.Node
 ---@param connection integer

@@ -80,6 +80,7 @@ end
 function View:close()
   if not self.is_closed then
     self.is_closed = true
+    core.client_pin(self.target.node, false)
     ask.notify(self.target.node, "views.close", self.id)
   end
 end
@@ -108,6 +109,9 @@ end
 ---@return holt.ClientView
 function M.new(target, opening, id, revision, is_closed)
   local view = { target = target, opening = opening, id = id, revision = revision, turns = {}, heard = core.now(), is_closed = is_closed }
+  if not is_closed then
+    core.client_pin(target.node, true) -- the next member has the view only if the object is unchanged
+  end
   return setmetatable(view, View)
 end
 

@@ -1,6 +1,8 @@
 /* Clients of three members: their sessions, what they have seen, and their records. */
-#include "cluster/client_impl.h"
-#include "clusters.h"
+#include "../cluster/clusters.h"
+#include "clients/client_impl.h"
+#include "clients/server_impl.h"
+#include "cluster/cluster_impl.h"
 
 enum { MEMBERS = 3, CLIENTS = 3, FIRST = MEMBERS }; /* the clients are the stations after the members */
 
@@ -19,10 +21,13 @@ static void on_missed(void *arg, const char *name) {
   told.missed++;
 }
 
+static struct holt_client *client_of(struct room *room, int i) {
+  return holt_node_client(room->stations[i].node);
+}
+
 static void start_client(struct room *room, int i, const char *address) {
   static const struct holt_node_ops ops = {
       .on_closed = note_closed, .on_cluster = on_notice, .on_change = on_change};
-  static const struct holt_client_ops client_ops = {.on_missed = on_missed};
   struct station *s = &room->stations[i];
   struct holt_node_config config = holt_node_defaults();
   struct holt_peer *peer;
@@ -34,7 +39,7 @@ static void start_client(struct room *room, int i, const char *address) {
   config.cluster.name = "shop";
   config.cluster.is_client = true;
   assert_int_equal(holt_node_new(s->env, &config, &ops, s, &s->node, NULL), 0);
-  holt_cluster_serve_clients(cluster_of(room, i), &client_ops, NULL, UINT64_MAX);
+  holt_client_attach(holt_node_client(s->node), on_missed, NULL);
   assert_int_equal(holt_node_connect(s->node, address, &peer, NULL), 0);
 }
 
@@ -117,7 +122,7 @@ static void each_item_is_pushed_once_and_taken_once_under_faults(void **state) {
     int pushed = 0, count = 0;
     holt_rand_seed(&rand, seed);
     for (int i = 0; i < 30000 && count < ITEMS; i++) {
-      struct holt_link *link = holt_links_first(cluster_of(room, FIRST + i % CLIENTS)->links);
+      struct holt_link *link = holt_links_first(client_of(room, FIRST + i % CLIENTS)->dialer.links);
       if (i < 6000 && holt_rand_below(&rand, 12) == 0) holt_link_reset(link);
       if (i < 6000 && holt_rand_below(&rand, 100) == 0) draw_fault(room, &rand);
       if (i % 2000 == 0) heal(room);
@@ -184,11 +189,11 @@ static void a_member_that_lags_does_not_serve_a_client_that_has_seen_more(void *
 static void a_client_changes_over_only_to_a_cluster_with_a_leader(void **state) {
   (void)state;
   struct room *room = start_all(12, 1);
-  struct holt_cluster *client = cluster_of(room, FIRST);
+  struct holt_client *client = client_of(room, FIRST);
   for (int i = 1; i < MEMBERS; i++) pause_one(room, i, true);
   holt_sim_run(room->sim, 3000);
+  holt_links_move(client->dialer.links);
   client->cluster_id += 2; /* it was at the cluster that a recovery has made of this one */
-  holt_links_move(client->links);
   for (int i = 0; i < 200; i++) {
     holt_sim_run(room->sim, 50);
     assert_int_equal(member_of(room, FIRST), -1);
@@ -221,10 +226,10 @@ static void a_client_that_was_stalled_gets_all_changes_or_is_told(void **state) 
     holt_sim_run(room->sim, 100);
     pause_one(room, FIRST, true);
     set_many(room, 0, cases[i].count, 50000);
-    const struct holt__leaves *leaves = cluster_of(room, 0)->leaves;
-    const struct holt__leaf *leaf = HOLT_CONTAINER(leaves->served.next, struct holt__leaf, node);
-    assert_false(holt_list_is_empty(&leaves->behind));
-    assert_true(holt__channel_backlog(&leaf->channel) < 2 << 20);
+    const struct holt_server *server = holt_node_server(room->stations[0].node);
+    const struct holt__connection *conn = HOLT_CONTAINER(server->served.next, struct holt__connection, node);
+    assert_false(holt_list_is_empty(&server->behind));
+    assert_true(holt__channel_backlog(&conn->channel) < 2 << 20);
     pause_one(room, FIRST, false);
     holt_sim_run(room->sim, 10000);
     assert_int_equal(told.missed, !cases[i].is_retained);
@@ -252,7 +257,7 @@ static void a_client_keeps_a_member_that_is_far_or_behind_a_narrow_link(void **s
   holt_sim_throttle(room->sim, "n4", NULL, 30000);
   assert_int_equal(set(room, FIRST, "k", value, 30000), 0);
   struct holt_link_status link;
-  holt_link_status(holt_links_first(cluster_of(room, FIRST)->links), &link);
+  holt_link_status(holt_links_first(client_of(room, FIRST)->dialer.links), &link);
   assert_int_equal(link.connects, 1);
   free(value);
   room_free(room);
@@ -277,8 +282,9 @@ static void a_member_that_rejoins_drops_what_it_holds_for_clients(void **state) 
   struct room *room = start_all(9, 1);
   struct holt_cluster *member = cluster_of(room, 0);
   assert_int_equal(set(room, FIRST, "k", "v", 3000), 0);
-  holt__expiry_close(member, cluster_of(room, FIRST)->remote->session);
-  holt__expiry_turn(member);
+  uint8_t session[8];
+  holt_put_u64(session, client_of(room, FIRST)->session);
+  holt_cluster_close_sessions(member, holt_buf(session, sizeof session));
   assert_int_equal(status_of(room, 0).pending, 1);
   holt__requests_carry_over(member);
   assert_int_equal(status_of(room, 0).pending, 0);
@@ -307,37 +313,33 @@ static void a_flood_of_some_clients_is_bounded_and_leaves_room_for_another(void 
 static void what_waits_for_stalled_clients_is_bounded_for_all_together(void **state) {
   (void)state;
   struct room *room = start_all(11, 2);
-  struct holt__leaves *leaves = cluster_of(room, 0)->leaves;
-  struct holt__leaf *stalled = HOLT_CONTAINER(leaves->served.next, struct holt__leaf, node);
-  struct holt__leaf *hoarder = HOLT_CONTAINER(leaves->served.prev, struct holt__leaf, node);
+  struct holt_server *server = holt_node_server(room->stations[0].node);
+  struct holt__connection *stalled = HOLT_CONTAINER(server->served.next, struct holt__connection, node);
+  struct holt__connection *hoarder = HOLT_CONTAINER(server->served.prev, struct holt__connection, node);
   for (int i = 0; i < 2; i++) pause_one(room, FIRST + i, true);
   while (holt__channel_backlog(&stalled->channel) == 0) {
-    memset(holt_writer_grow(holt__leaf_record(stalled, 255), 200000), 0, 200000);
-    holt__record_end(&stalled->channel);
+    memset(holt_writer_grow(holt__to_client(stalled, 255), 200000), 0, 200000);
     holt_sim_run(room->sim, 30);
   }
-  memset(holt_writer_grow(holt__leaf_record(stalled, 255), 200000), 0, 200000);
-  holt__record_end(&stalled->channel);
-  assert_false(holt__leaf_is_choked(stalled));
-  memset(holt_writer_grow(holt__leaf_record(hoarder, 255), 80 << 20), 0,
-         80 << 20); /* as many of them would */
-  holt__record_end(&hoarder->channel);
+  memset(holt_writer_grow(holt__to_client(stalled, 255), 200000), 0, 200000);
+  assert_false(holt__connection_is_choked(stalled));
+  memset(holt_writer_grow(holt__to_client(hoarder, 255), 80 << 20), 0, 80 << 20); /* as many of them would */
   holt_sim_run(room->sim, 30);
-  assert_true(holt__leaf_is_choked(stalled));
+  assert_true(holt__connection_is_choked(stalled));
   room_free(room);
 }
 
 static void a_client_cannot_take_the_session_of_another_name(void **state) {
   (void)state;
   struct room *room = start_all(4, 2);
-  struct holt_cluster *owner = cluster_of(room, FIRST), *other = cluster_of(room, FIRST + 1);
+  struct holt_client *owner = client_of(room, FIRST), *other = client_of(room, FIRST + 1);
   assert_int_equal(set(room, FIRST, "k", "owner", 3000), 0);
-  other->remote->session = owner->remote->session;
+  other->session = owner->session;
   assert_int_equal(set(room, FIRST + 1, "k", "other", 500), HOLT_EBUSY);
-  holt_links_move(other->links);
+  holt_links_move(other->dialer.links);
   ready(room, FIRST + 1, 5000);
-  assert_int_equal(other->remote->session, 0);
-  other->self = owner->self;
+  assert_int_equal(other->session, 0);
+  other->end.cluster->self = owner->end.cluster->self;
   assert_int_equal(set(room, FIRST + 1, "k", "other", 3000), HOLT_EINVAL);
   assert_string_equal(get(room, 0, "k"), "owner");
   room_free(room);
@@ -360,23 +362,24 @@ static void write_noise(struct holt_writer *out, struct holt_rand *rand, uint64_
 static void damaged_records_do_no_harm_at_either_end(void **state) {
   (void)state;
   struct room *room = start_all(5, 2);
-  struct holt_cluster *client = cluster_of(room, FIRST);
+  struct holt_client *client = client_of(room, FIRST);
   struct holt_rand rand;
   holt_rand_seed(&rand, 5);
-  holt_cluster_watch(client, "m", true);
+  holt_cluster_watch(client->end.cluster, "m", true);
   assert_int_equal(set(room, FIRST, "k", "first", 3000), 0);
   for (int round = 0; round < 6000; round++) {
     struct holt__channel forged = {0};
     bool is_to_member = round < 3000;
     int at = member_of(room, FIRST);
-    uint8_t kind = (uint8_t)(holt_rand_below(&rand, 12) + (is_to_member ? HOLT__C_HELLO : HOLT__M_STATE));
-    write_noise(holt__record_begin(&forged, kind), &rand, client->remote->session);
-    holt__record_end(&forged);
+    uint8_t kind = (uint8_t)(holt_rand_below(&rand, 13) + (is_to_member ? HOLT__C_HELLO : HOLT__M_STATE));
+    write_noise(holt__channel_record(&forged, kind), &rand, client->session);
     holt__channel_seal(&forged, 0);
     if (draw_percent(&rand, 5)) forged.out.data[holt_rand_below(&rand, forged.out.len)] ^= 4;
     struct holt_buf bytes = holt_buf(forged.out.data, forged.out.len);
-    if (is_to_member && at >= 0) (void)holt_link_post(client->remote->channel.link, HOLT_WIRE_CLIENT, bytes);
-    if (!is_to_member) holt__client_message(client, bytes);
+    if (is_to_member && at >= 0) (void)holt_link_post(client->channel.link, HOLT_WIRE_CLIENT, bytes);
+    struct holt_link_message frame = {.type = HOLT_WIRE_CLIENT, .body = bytes};
+    if (!is_to_member && client->channel.link)
+      client->end.message(&client->end, client->channel.link, &frame);
     holt__channel_free(&forged);
     holt_sim_run(room->sim, 30);
   }

@@ -1,0 +1,102 @@
+/* server_impl.h - what the files of a member's server share. Each file uses only those below it:
+ *
+ *   server.c      who is served, and questions; the proxy of its cluster
+ *   balance.c     which clients are asked to move
+ *   expiry.c      the end of sessions
+ *   proposals.c   sessions, operations and barriers
+ *   feeds.c       changes of objects
+ *   connection.c  the states of one connection, and what waits to be sent */
+#ifndef HOLT_CLIENTS_SERVER_IMPL_H
+#define HOLT_CLIENTS_SERVER_IMPL_H
+
+#include "clients/channel.h"
+#include "clients/clients.h"
+
+/*        HELLO             STATE is sent             the member has applied `seen`
+ *  NEW ─────────> GREETED ───────────────> INFORMED ───────────────────────────────> WELCOMED
+ *   └──> DENIED                                 any state ──> CUT: the link is reset at the end of the turn
+ */
+enum holt__connection_state {
+  HOLT__NEW,
+  HOLT__DENIED,
+  HOLT__GREETED,
+  HOLT__INFORMED,
+  HOLT__WELCOMED,
+  HOLT__CUT
+};
+
+struct holt__connection {
+  struct holt_list node;  /* in `waiting` or `served` */
+  struct holt_list dirty; /* it has something to send, or is cut */
+  struct holt_server *server;
+  struct holt__channel channel;
+  uint64_t number;
+  enum holt__connection_state state;
+  uint64_t cluster_id, seen; /* as its hello says */
+  uint8_t features;
+  bool has_asked, has_said_bye;
+  bool is_held_up; /* the last flush has left something */
+  uint64_t told_index;
+  uint64_t session; /* 0: none */
+  struct holt_list relays;
+  size_t relay_count, relayed_bytes;
+  struct holt_map questions; /* the tags without a reply */
+  struct holt_map feeds;     /* by their topic */
+};
+
+struct holt_server {
+  struct holt_clients_end end;
+  struct holt_env *env;
+  char name[HOLT_NAME_MAX + 1]; /* of the cluster */
+  const struct holt_server_ops *ops;
+  void *arg;
+  uint64_t objects_max;
+  struct holt_list waiting, served, dirty;
+  struct holt_map by_link, by_number;
+  struct holt_cluster_view view; /* of the last review */
+  struct holt_writer state;      /* that view as the body of STATE */
+  struct holt_timer pump;
+  struct holt_upkeep upkeep;
+  bool is_review_due;
+  uint64_t connections, second_ms;
+  uint64_t relayed_bytes;        /* of the operations under way */
+  uint64_t backlog_bytes;        /* that the last flush has left, for all clients */
+  struct holt_map topics;        /* see feeds.c */
+  struct holt_list live, behind; /* feeds */
+  uint32_t crowded_periods;      /* see balance.c */
+  /* expiry.c */
+  uint64_t timeout_ms, closes_seen, period_ms;
+  struct holt_map silences; /* at the leader: a session -> periods without word of it */
+};
+
+void holt__connection_enter(struct holt__connection *conn, enum holt__connection_state state);
+void holt__connection_cut(struct holt__connection *conn); /* harmless if it is cut */
+/* The writer of a record for the client, which is sent at the end of the turn. */
+struct holt_writer *holt__to_client(struct holt__connection *conn, uint8_t kind);
+/* Whether more than `bytes` wait for the client. While much waits for all clients together, less suffices. */
+bool holt__connection_is_behind(const struct holt__connection *conn, size_t bytes);
+bool holt__connection_is_choked(const struct holt__connection *conn);
+void holt__connections_flush(void *server);
+
+/* Each `record` returns false for a malformed one. */
+bool holt__feeds_record(struct holt__connection *conn, uint8_t kind, struct holt_reader *in);
+void holt__feeds_cancel(struct holt__connection *conn);
+void holt__feeds_catch_up(struct holt_server *s);
+/* Whether another member could tell the client each change that it misses in a move. */
+bool holt__feeds_survive_move(const struct holt__connection *conn);
+void holt__feeds_on_change(void *server, struct holt_object *object, enum holt_change_type type,
+                           struct holt_item *old, struct holt_item *now, uint64_t revision);
+void holt__feeds_on_snapshot(void *server, uint64_t applied_before);
+
+bool holt__proposals_record(struct holt__connection *conn, uint8_t kind, struct holt_reader *in);
+/* SESSION: code 0 with the connection's session; HOLT_EEXPIRED: it has ended; else why there is none. */
+void holt__proposals_tell_session(struct holt__connection *conn, int code, const char *words);
+void holt__proposals_cancel(struct holt__connection *conn);
+
+void holt__expiry_tick(struct holt_server *s);
+void holt__expiry_on_present(void *server, struct holt_buf sessions);
+uint64_t holt__expiry_idle_ms(void *server, uint64_t calm_ms); /* see holt_upkeep */
+
+void holt__balance(struct holt_server *s); /* once a second */
+
+#endif /* HOLT_CLIENTS_SERVER_IMPL_H */

@@ -1,0 +1,75 @@
+/* roam.c - see roam.h. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "link/link_impl.h"
+
+void holt_links_set_dialer(struct holt_links *links, const struct holt_dialer_ops *ops, void *arg) {
+  HOLT_ASSERT(links->config.is_client);
+  links->roam = (struct holt_roam){.dialer = ops, .arg = arg};
+}
+
+const struct holt_links_config *holt_links_config(const struct holt_links *links) {
+  return &links->config;
+}
+
+static void set_address(struct holt_peer *peer, const char *address) {
+  free(peer->address);
+  peer->address = holt_strdup(address);
+}
+
+bool holt__roam_dial(struct holt_peer *peer) {
+  const struct holt_roam *roam = &peer->links->roam;
+  uint64_t delay_ms;
+  const char *address = roam->dialer->dial(roam->arg, &delay_ms);
+  if (address != NULL) set_address(peer, address);
+  peer->state = HOLT_PEER_WAITING;
+  holt_timer_start(&peer->timer, delay_ms);
+  return address != NULL;
+}
+
+void holt_links_dialled(struct holt_links *links, const char *address, struct holt_stream *stream,
+                        const struct holt_err *err) {
+  struct holt_peer *peer = holt__links_find_address(links, address);
+  HOLT_ASSERT(peer != NULL);
+  HOLT_ASSERT(peer->state == HOLT_PEER_WAITING);
+  set_address(peer, address);
+  links->roam.has_others = false;
+  holt__peer_on_dialled(peer, stream, err);
+}
+
+uint64_t holt__roam_ended(struct holt_peer *peer, const struct holt_err *err) {
+  const struct holt_roam *roam = &peer->links->roam;
+  if (peer->link->is_doomed) return 0;
+  return roam->dialer->ended(roam->arg, err != NULL ? err : &(struct holt_err){0}, roam->has_others);
+}
+
+void holt__roam_forget(struct holt_links *links) {
+  if (links->roam.dialer != NULL) links->roam.dialer->forget(links->roam.arg);
+}
+
+void holt_link_hold(struct holt_link *link, bool is_held) {
+  if (link->conn == NULL) return;
+  link->conn->is_held = is_held;
+  holt__conn_dirty(link->conn);
+}
+
+void holt_links_leave(struct holt_links *links, const struct holt_err *why) {
+  struct holt_link *link = holt_links_first(links);
+  HOLT_ASSERT(links->config.is_client);
+  if (link == NULL || link->conn == NULL) return;
+  links->roam.has_moved = true;
+  holt__conn_say_bye(link->conn, "closed", "the client moves on to another member");
+  if (link->conn != NULL) holt__conn_close(link->conn, why, true);
+}
+
+void holt_links_move(struct holt_links *links) {
+  struct holt_err why;
+  holt_err_set(&why, HOLT_ECLOSED, "the member is closing, or cannot serve this client");
+  holt_links_leave(links, &why);
+}
+
+bool holt_links_has_moved(const struct holt_links *links) {
+  return links->roam.has_moved;
+}

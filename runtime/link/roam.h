@@ -1,0 +1,38 @@
+/* roam.h - the one link of a client, which leads to one member after another.
+ *
+ * A client has one peer and one link, whatever addresses it knows. The link takes the name of the member that
+ * answers, and keeps its buffers: to the bus another member is a new boot of the same neighbour. A dialer
+ * (clients/) has the addresses and makes the connections; the peer shakes hands, waits and reports. */
+#ifndef HOLT_LINK_ROAM_H
+#define HOLT_LINK_ROAM_H
+
+#include "link/link.h"
+
+struct holt_dialer_ops {
+  /* From holt_links_connect; `address` is borrowed. Returns whether it is new. */
+  bool (*add)(void *arg, const char *address);
+  /* The peer is closed: forget the addresses, and end the dials. */
+  void (*forget)(void *arg);
+  /* Begin a dial. Returns its address (borrowed), or NULL if all addresses are being dialled. Unless
+   * holt_links_dialled is called before, the next call follows after `delay_ms`. */
+  const char *(*dial)(void *arg, uint64_t *delay_ms);
+  /* What holt_links_dialled began has ended. `has_others`: the address is a name, and has more addresses that
+   * did not fail lately. Returns the wait until the next `dial`. */
+  uint64_t (*ended)(void *arg, const struct holt_err *err, bool has_others);
+};
+/* Before the first holt_links_connect of a client. `ops` are borrowed. */
+void holt_links_set_dialer(struct holt_links *links, const struct holt_dialer_ops *ops, void *arg);
+/* A dial has ended, while the peer has no connection: `stream` is taken, or `err` says why there is none. */
+void holt_links_dialled(struct holt_links *links, const char *address, struct holt_stream *stream,
+                        const struct holt_err *err);
+/* The settings, with the transport. Borrowed. */
+const struct holt_links_config *holt_links_config(const struct holt_links *links);
+/* Whether a refusal with this code does not change by itself. */
+bool holt_refusal_is_lasting(int code);
+
+/* While it is held, a connection carries no numbered message from this node. It begins without a hold. */
+void holt_link_hold(struct holt_link *link, bool is_held);
+/* Say goodbye, and dial another member. `why` is reported. Not from a callback of the links. */
+void holt_links_leave(struct holt_links *links, const struct holt_err *why);
+
+#endif /* HOLT_LINK_ROAM_H */
