@@ -1,5 +1,5 @@
 -- Clients in real networks, simulated: other clusters at the same addresses, balancers, NAT, and crowded members.
--- Several specs come from reports about the clients of etcd, NATS, Kafka and gRPC; a comment names the report.
+-- Several specs come from reports about the clients of etcd, NATS, Kafka and gRPC; a comment names the client.
 local test = require("holt.test")
 
 -- The argument of a member is "SIZE FOLDER": another folder at the same address is a node of another cluster.
@@ -138,7 +138,7 @@ describe("a client and another cluster of the same name:", function()
     assert.equal("connecting", s:eval("c1", "node:status().cluster.state"))
   end)
 
-  -- librdkafka 5605: a client never finds the new cluster behind the address that it was given.
+  -- librdkafka: a client never finds the new cluster behind the address that it was given.
   it_simulates("takes one at a given address after client_timeout, and returns to its own", { size = 3 }, function(s, fleet)
     fleet.add(1, { "n1", "n3" })
     fleet.ready()
@@ -177,8 +177,8 @@ describe("a client and another cluster of the same name:", function()
 end)
 
 describe("a client that looks for a member:", function()
-  -- nats.ws 191, etcd 7009: the client dials the members' own addresses, which it cannot reach, in place of the balancer.
-  -- nats.py 179: the balancer takes the connection and closes it, since its target is down.
+  -- nats.ws, etcd: the client dials the members' own addresses, which it cannot reach, in place of the balancer.
+  -- nats.py: the balancer takes the connection and closes it, since its target is down.
   it_simulates("is served behind a balancer and NAT throughout a rolling restart, and then stays", { size = 5 }, function(s, fleet)
     fleet.balance(fleet.members)
     fleet.add(15, { "lb:9000" })
@@ -197,7 +197,7 @@ describe("a client that looks for a member:", function()
     assert.same(moves, fleet.each("moves"))
   end)
 
-  -- Kafka 7931 and 8206: the client forgets its first address, and all the addresses that it has learnt are gone.
+  -- Kafka: the client forgets its first address, and all the addresses that it has learnt are gone.
   it_simulates("comes back to the given address after the whole cluster was down", { size = 3 }, function(s, fleet)
     fleet.balance(fleet.members)
     fleet.add(1, { "lb:9000" })
@@ -212,7 +212,7 @@ describe("a client that looks for a member:", function()
     assert.is_true(s:eval("c1", "node:ready(5)"))
   end)
 
-  -- kafka-python 1227: one of several hosts behind a name cannot serve.
+  -- kafka-python: one of several hosts behind a name cannot serve.
   it_simulates("leaves a node without a cluster, though it has only one address", { size = 2 }, function(s, fleet)
     s:add({ name = "empty", connect = {}, script = test.write("empty.lua", MEMBER), args = { "3" } })
     fleet.balance({ "n1", "empty" })
@@ -222,7 +222,7 @@ describe("a client that looks for a member:", function()
     assert.is_true(s:eval("c1", "node:ready(3)"))
   end)
 
-  -- grpc-go 5701 and 3482: an address that drops all packets holds up the others. Kafka 2657: one name is not known.
+  -- grpc-go: an address that drops all packets holds up the others. Kafka: one name is not known.
   it_simulates("does not wait for addresses that give no answer", { size = 3 }, function(s, fleet)
     fleet.add(1, {})
     s:cut("c1", { "n1", "n2" })
@@ -231,7 +231,7 @@ describe("a client that looks for a member:", function()
     assert.is_true(s:eval("c1", "node:ready(0.5)"))
   end)
 
-  -- nats.py 189: the balancer takes the connection and says nothing.
+  -- nats.py: the balancer takes the connection and says nothing.
   it_simulates("gives up a connection without a greeting, and then tries that address last", { size = 3 }, function(s, fleet)
     fleet.add(1, { "lb:9000", "n1" })
     assert.is_true(s:eval("c1", "node:ready(2)"))
@@ -246,13 +246,14 @@ describe("a client that looks for a member:", function()
     fleet.add(4, { "n1", "n4" })
     fleet.ready()
     s:stop("n1")
+    s:run(1)
     fleet.ready()
     assert.same({ "n4", "n4", "n4", "n4" }, fleet.each(VIA))
   end)
 end)
 
 describe("a member with far more than its share of clients", function()
-  -- nats-server 1556 and 343: after a rolling restart one server has two thirds of the clients, and one has none.
+  -- nats-server: after a rolling restart one server has two thirds of the clients, and one has none.
   it_simulates("asks a few at a time to move, at no cost to them, until the others have enough", { size = 3 }, function(s, fleet)
     fleet.add(24, { "n1" })
     fleet.ready()
@@ -283,9 +284,9 @@ describe("a member with far more than its share of clients", function()
 
   for what, code in pairs({
     ["serve a subject"] = "node:serve('work', function() end)",
-    ["wait for a reply"] = "holt.go(function() node:request({ subject = 'slow', timeout = 100 }) end)",
+    ["wait for a reply"] = "holt.go(function() node:call('slow', 1, { timeout = 100 }) end)",
     ["are in a loop"] = "holt.go(function() for _ in node:map('large'):pairs() do holt.sleep(100) end end)",
-    ["listen to a queue"] = "node:queue('mail'):on('change', function() end)",
+    ["listen to a queue"] = "node:queue('mail'):on('add', function() end)",
   }) do
     it_simulates("keeps the clients that " .. what, { size = 2 }, function(s, fleet)
       s:eval("n1", [[
