@@ -82,13 +82,12 @@ struct run {
   unsigned emit_limit; /* of each node, for now */
 };
 
-static void broken(struct run *run, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void broken(struct run *run, const char *format, ...) {
-  if (!run->result->is_ok) return; /* the first one tells most */
-  run->result->is_ok = false;
+void holt_bus_sim_fail(struct holt_bus_sim_result *result, const char *format, ...) {
+  if (!result->is_ok) return;
+  result->is_ok = false;
   va_list args;
   va_start(args, format);
-  vsnprintf(run->result->what, sizeof run->result->what, format, args);
+  vsnprintf(result->what, sizeof result->what, format, args);
   va_end(args);
 }
 
@@ -194,18 +193,19 @@ static void check_place(struct member *m, const struct member *origin, const str
   struct run *run = m->run;
   const struct tally *tally = &m->of[origin->index];
   if (event->late && are_ways_whole(run->config))
-    broken(run, "%s handled event %llu of %s late", m->name, (unsigned long long)event->sequence,
-           origin->name);
+    holt_bus_sim_fail(run->result, "%s handled event %llu of %s late", m->name,
+                      (unsigned long long)event->sequence, origin->name);
   if (has_loops(run->config) || run->config->restarts) return;
   if (event->late)
-    broken(run, "%s handled event %llu of %s late, though there is only one way", m->name,
-           (unsigned long long)event->sequence, origin->name);
+    holt_bus_sim_fail(run->result, "%s handled event %llu of %s late, though there is only one way", m->name,
+                      (unsigned long long)event->sequence, origin->name);
   /* What a stalled link drops may be told behind what its buffer drops later. */
   if (run->config->slow_handlers || run->config->steady || !are_gaps_exact(m)) return;
   if (tally->handled_in_boot + tally->lost_in_boot != wanted_up_to(m, origin, event->sequence - 1))
-    broken(run, "%s handled event %llu of %s when it had handled %llu before and was told of %llu lost",
-           m->name, (unsigned long long)event->sequence, origin->name,
-           (unsigned long long)tally->handled_in_boot, (unsigned long long)tally->lost_in_boot);
+    holt_bus_sim_fail(run->result,
+                      "%s handled event %llu of %s when it had handled %llu before and was told of %llu lost",
+                      m->name, (unsigned long long)event->sequence, origin->name,
+                      (unsigned long long)tally->handled_in_boot, (unsigned long long)tally->lost_in_boot);
 }
 
 static void check_event(struct member *m, struct member *origin, const struct holt_event *event) {
@@ -213,22 +213,24 @@ static void check_event(struct member *m, struct member *origin, const struct ho
   struct tally *tally = &m->of[origin->index];
   unsigned long long number = event->sequence;
   if (event->boot != origin->boot)
-    broken(run, "%s handled an event of an unknown boot of %s", m->name, origin->name);
+    holt_bus_sim_fail(run->result, "%s handled an event of an unknown boot of %s", m->name, origin->name);
   if (number == 0 || number > origin->emitted) {
-    broken(run, "%s handled event %llu of %s, which was never emitted", m->name, number, origin->name);
+    holt_bus_sim_fail(run->result, "%s handled event %llu of %s, which was never emitted", m->name, number,
+                      origin->name);
     return;
   }
   check_place(m, origin, event);
   tally->handled_in_boot++;
   if (test_and_set(tally->in_boot, number))
-    broken(run, "%s handled event %llu of %s twice", m->name, number, origin->name);
+    holt_bus_sim_fail(run->result, "%s handled event %llu of %s twice", m->name, number, origin->name);
   test_and_set(tally->ever, number);
   if (number < tally->highest && !event->late)
-    broken(run, "%s handled event %llu of %s after %llu, not marked late", m->name, number, origin->name,
-           (unsigned long long)tally->highest);
+    holt_bus_sim_fail(run->result, "%s handled event %llu of %s after %llu, not marked late", m->name, number,
+                      origin->name, (unsigned long long)tally->highest);
   if (number > tally->highest) tally->highest = number;
   if (event->payload.len != 8 || holt_get_u64(event->payload.data) != number)
-    broken(run, "%s got event %llu of %s with the payload of another", m->name, number, origin->name);
+    holt_bus_sim_fail(run->result, "%s got event %llu of %s with the payload of another", m->name, number,
+                      origin->name);
 }
 
 static void on_event(void *arg, struct holt_event *event) {
@@ -237,7 +239,8 @@ static void on_event(void *arg, struct holt_event *event) {
   unsigned origin;
   if (!read_index(event->origin, &origin) || origin >= run->config->nodes ||
       (origin == m->index && !is_reborn(run, origin))) /* of its last boot there may still be some about */
-    broken(run, "%s handled an event of '%s', who cannot have emitted it", m->name, event->origin);
+    holt_bus_sim_fail(run->result, "%s handled an event of '%s', who cannot have emitted it", m->name,
+                      event->origin);
   else if (!is_reborn(run, origin))
     check_event(m, &run->members[origin], event);
   run->result->handled++;
@@ -293,7 +296,8 @@ static void emit_next(void *arg) {
     holt_timer_start(&m->emit_timer, 100 + holt_rand_below(&run->rand, 400));
     return;
   }
-  if (rc != 0 && rc != HOLT_ESTALLED) broken(run, "%s could not emit: %s", m->name, holt_err_text(rc));
+  if (rc != 0 && rc != HOLT_ESTALLED)
+    holt_bus_sim_fail(run->result, "%s could not emit: %s", m->name, holt_err_text(rc));
   m->emitted++;
   run->result->emitted++;
   uint64_t longest_ms = 8 * FAULTS_MS / (run->config->emits + 1);
@@ -311,7 +315,7 @@ static void dial_port(struct run *run, unsigned from, unsigned to, unsigned port
   char address[32];
   snprintf(address, sizeof address, "n%u:%u", to, port);
   if (holt_node_connect(run->members[from].node, address, &peer, NULL) != 0)
-    broken(run, "n%u cannot connect to %s", from, address);
+    holt_bus_sim_fail(run->result, "n%u cannot connect to %s", from, address);
 }
 
 static void dial(struct run *run, unsigned from, unsigned to) {
@@ -347,11 +351,12 @@ static void start(struct run *run, unsigned index) {
   m->env = holt_sim_host(run->sim, m->name);
   struct holt_node_config config = settings(m);
   if (holt_node_new(m->env, &config, &ops, m, &m->node, &err) != 0)
-    broken(run, "%s: %s", m->name, err.message);
+    holt_bus_sim_fail(run->result, "%s: %s", m->name, err.message);
   for (unsigned i = 0; i < PORTS; i++) {
     char address[8];
     snprintf(address, sizeof address, ":%u", 7000 + i);
-    if (holt_node_listen(m->node, address, NULL, &err) != 0) broken(run, "%s: %s", m->name, err.message);
+    if (holt_node_listen(m->node, address, NULL, &err) != 0)
+      holt_bus_sim_fail(run->result, "%s: %s", m->name, err.message);
   }
   m->boot = holt_node_boot(m->node);
   m->is_probed = false;
@@ -418,7 +423,7 @@ static uint64_t emit_probes(struct run *run, const char *subject) {
     holt_bus_stats(bus, &stats);
     received -= stats.received;
     if (i < emitters(run) && holt_bus_emit(bus, subject, strlen(subject), 0, holt_buf("", 0), NULL) != 0)
-      broken(run, "n%u could not emit %s", i, subject);
+      holt_bus_sim_fail(run->result, "n%u could not emit %s", i, subject);
   }
   holt_sim_run(run->sim, 3000);
   for (unsigned i = 0; i < run->config->nodes; i++) {
@@ -430,7 +435,7 @@ static uint64_t emit_probes(struct run *run, const char *subject) {
 
 static void check_probes(struct member *m, const char *when) {
   if (m->probes != emitters(m->run) - (m->index < emitters(m->run)))
-    broken(m->run, "%s subscribed %s, and heard only %u nodes", m->name, when, m->probes);
+    holt_bus_sim_fail(m->run->result, "%s subscribed %s, and heard only %u nodes", m->name, when, m->probes);
 }
 
 static void on_flushed(void *is_done, int status) {
@@ -442,7 +447,7 @@ static void probe(struct run *run) {
   for (unsigned i = 0; i < run->config->nodes; i++)
     if (run->members[i].is_probed) check_probes(&run->members[i], "during the faults");
   if (emit_probes(run, "probe.late") > 0 && !run->config->old_nodes)
-    broken(run, "an event without a listener was sent");
+    holt_bus_sim_fail(run->result, "an event without a listener was sent");
   struct member *m = &run->members[holt_rand_below(&run->rand, run->config->nodes)];
   const struct edge *e = &run->edges[holt_rand_below(&run->rand, run->edge_count)];
   bool is_done = false;
@@ -454,14 +459,15 @@ static void probe(struct run *run) {
   for (uint64_t end = holt_sim_now_ms(run->sim) + SETTLE_MS; !is_done && holt_sim_now_ms(run->sim) < end;)
     holt_sim_step(run->sim);
   holt_bus_flush_cancel(&flush);
-  if (!is_done) broken(run, "the flush of %s did not end", m->name);
+  if (!is_done) holt_bus_sim_fail(run->result, "the flush of %s did not end", m->name);
   emit_probes(run, "probe.late");
   check_probes(m, "before a flush");
   holt_sim_run(run->sim, QUIET_MS); /* a tree that has failed rests */
   uint64_t crossed = emit_probes(run, "probe.late");
   check_probes(m, "long ago");
   if (crossed > (uint64_t)m->probes * (run->config->nodes - 1) && !run->config->old_nodes)
-    broken(run, "%u events for one listener crossed %llu links", m->probes, (unsigned long long)crossed);
+    holt_bus_sim_fail(run->result, "%u events for one listener crossed %llu links", m->probes,
+                      (unsigned long long)crossed);
 }
 
 /* --- Faults --------------------------------------------------------------------------------------- */
@@ -578,8 +584,8 @@ static void check_tally(struct run *run, const struct member *m, const struct me
   }
   bool may_lose = may_lose_events(run->config);
   if (!may_lose && !(m->has_probed && run->config->selective) && tally->lost > 0)
-    broken(run, "%s was told to have lost %llu events of %s although nothing may be lost", m->name,
-           (unsigned long long)tally->lost, origin->name);
+    holt_bus_sim_fail(run->result, "%s was told to have lost %llu events of %s although nothing may be lost",
+                      m->name, (unsigned long long)tally->lost, origin->name);
   /* One boot may have handled what the next was told to have lost, or have died between hearing of a loss and
    * telling it. */
   bool is_excused = is_reborn(run, m->index) && may_lose;
@@ -587,10 +593,11 @@ static void check_tally(struct run *run, const struct member *m, const struct me
   bool is_too_few = !is_excused && ever + tally->lost < wanted;
   bool is_too_many = handled + tally->lost_in_boot > (are_gaps_exact(m) ? wanted : origin->emitted);
   if (is_too_few || is_too_many)
-    broken(run,
-           "%s handled %llu (%llu in its last boot) and was told to have lost %llu (%llu) of %u events of %s",
-           m->name, (unsigned long long)ever, (unsigned long long)handled, (unsigned long long)tally->lost,
-           (unsigned long long)tally->lost_in_boot, (unsigned)wanted, origin->name);
+    holt_bus_sim_fail(
+        run->result,
+        "%s handled %llu (%llu in its last boot) and was told to have lost %llu (%llu) of %u events of %s",
+        m->name, (unsigned long long)ever, (unsigned long long)handled, (unsigned long long)tally->lost,
+        (unsigned long long)tally->lost_in_boot, (unsigned)wanted, origin->name);
 }
 
 static bool is_quiet(struct run *run) {
@@ -620,14 +627,16 @@ static void check_links(struct run *run, struct member *m) {
   for (struct holt_link *l = holt_links_first(links); l != NULL; l = holt_links_next(links, l)) {
     struct holt_link_status status;
     holt_link_status(l, &status);
-    if (!status.is_up) broken(run, "%s: the link to '%s' is not up in the end", m->name, status.name);
+    if (!status.is_up)
+      holt_bus_sim_fail(run->result, "%s: the link to '%s' is not up in the end", m->name, status.name);
     if (status.buffered > 0)
-      broken(run, "%s: %llu messages for %s are still unacknowledged", m->name,
-             (unsigned long long)status.buffered, status.name);
+      holt_bus_sim_fail(run->result, "%s: %llu messages for %s are still unacknowledged", m->name,
+                        (unsigned long long)status.buffered, status.name);
   }
-  if (m->is_waiting) broken(run, "%s still waits to emit event %u", m->name, m->emitted + 1);
+  if (m->is_waiting)
+    holt_bus_sim_fail(run->result, "%s still waits to emit event %u", m->name, m->emitted + 1);
   if (!is_reborn(run, m->index) && m->emitted != run->config->emits)
-    broken(run, "%s emitted only %u events", m->name, m->emitted);
+    holt_bus_sim_fail(run->result, "%s emitted only %u events", m->name, m->emitted);
 }
 
 static void check_all(struct run *run) {
@@ -742,13 +751,13 @@ static void stop_all(struct run *run) {
     holt_bus_stats(holt_node_bus(m->node), &stats);
     run->result->duplicates += stats.duplicates;
     if (stats.duplicates > 0 && !has_loops(run->config) && !run->config->restarts)
-      broken(run, "a link brought %llu messages to %s twice in one boot",
-             (unsigned long long)stats.duplicates, m->name);
+      holt_bus_sim_fail(run->result, "a link brought %llu messages to %s twice in one boot",
+                        (unsigned long long)stats.duplicates, m->name);
     kill_member(run, i);
     free(m->of);
     free(m->bits);
   }
-  if (holt_sim_open_streams(run->sim) > 0) broken(run, "streams stayed open");
+  if (holt_sim_open_streams(run->sim) > 0) holt_bus_sim_fail(run->result, "streams stayed open");
 }
 
 void holt_bus_sim_run(const struct holt_bus_sim_config *config, struct holt_bus_sim_result *result) {

@@ -63,6 +63,13 @@ struct holt_bus_sim_config holt_bus_sim_draw_large(uint64_t seed);
  * listener goes nowhere, and one with one listener takes one way;
  *   - links come up again after the last fault; buffers are empty in the end; nothing stays open. */
 void holt_bus_sim_run(const struct holt_bus_sim_config *config, struct holt_bus_sim_result *result);
+/* A cluster with clients and groups, 1 to 100 ms apart, in which nodes stop, start, reload and move, with or
+ * without faults. It checks the three sentences of the guarantees (bus_ledger.c). HOLT_SPEC_TELL=1 prints
+ * each step. */
+void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result);
+/* Note a broken promise. The first one tells most, and stays. */
+void holt_bus_sim_fail(struct holt_bus_sim_result *result, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 /* The settings as one line, for a failing run. */
 void holt_bus_sim_describe(const struct holt_bus_sim_config *config, char out[300]);
 

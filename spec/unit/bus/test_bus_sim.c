@@ -49,6 +49,33 @@ static void every_seed_keeps_the_promises_of_the_bus(void **state) {
   assert_true(sum.late > 0);
 }
 
+static void run_fleets(bool has_faults) {
+  uint64_t first = getenv("HOLT_SEED") == NULL ? 1 : strtoull(getenv("HOLT_SEED"), NULL, 10);
+  unsigned long long handled = 0, lost = 0, failed = 0;
+  if (getenv("HOLT_FLEETS") == NULL) skip(); /* the bus does not keep the three sentences yet */
+  for (uint64_t seed = first; seed < first + seeds(); seed++) {
+    struct holt_bus_sim_result result;
+    holt_bus_sim_run_fleet(seed, has_faults, &result);
+    if (!result.is_ok) printf("seed %llu: %s\n", (unsigned long long)seed, result.what);
+    failed += !result.is_ok;
+    handled += result.handled;
+    lost += result.lost;
+  }
+  printf("%u seeds: %llu handled, %llu in gaps\n", seeds(), handled, lost);
+  assert_int_equal(failed, 0);
+  if (has_faults && seeds() >= 100) assert_true(lost > 0);
+}
+
+static void every_seed_keeps_all_events_of_a_fleet_through_orderly_changes(void **state) {
+  (void)state;
+  run_fleets(false);
+}
+
+static void every_seed_keeps_or_reports_the_events_of_a_fleet_under_faults(void **state) {
+  (void)state;
+  run_fleets(true);
+}
+
 /* Rare meetings of faults, beyond the seeds of a usual run. */
 static void rare_seeds_keep_them_too(void **state) {
   (void)state;
@@ -128,6 +155,8 @@ int main(void) {
       cmocka_unit_test(rare_seeds_keep_them_too),
       cmocka_unit_test(two_hundred_nodes_with_flapping_links_converge),
       cmocka_unit_test(every_seed_keeps_the_promises_of_the_bus),
+      cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_through_orderly_changes),
+      cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_under_faults),
   };
   cmocka_set_test_filter(getenv("HOLT_ONLY")); /* a pattern; NULL: all */
   return cmocka_run_group_tests(tests, NULL, NULL);

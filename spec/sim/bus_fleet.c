@@ -1,0 +1,160 @@
+/* bus_fleet.c - one run of a fleet: start all nodes, let them emit, make changes one after the other, settle,
+ * judge. In a run with faults, a cut or a pause lasts across each change, and nodes also crash. */
+#include "sim/bus_fleet.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+enum { CHANGES = 5, DELAY_MAX_MS = 100 };
+enum { SETTLE_MS = 8000, SETTLE_FAULTS_MS = 45000 }; /* until holes, and events for absent clients, expire */
+
+static unsigned draw(struct holt_fleet *fleet, unsigned below) {
+  return (unsigned)holt_rand_below(&fleet->rand, below);
+}
+
+static void tell(const struct holt_fleet *fleet, const char *what, const char *name, const char *other) {
+  if (getenv("HOLT_SPEC_TELL") != NULL)
+    printf("%llu ms: %s %s %s\n", (unsigned long long)holt_sim_now_ms(fleet->sim), what, name, other);
+}
+
+/* --- The fleet ------------------------------------------------------------------------------------ */
+
+static void add_nodes(struct holt_fleet *fleet, enum holt_fleet_role role, unsigned count) {
+  for (unsigned i = 0; i < count; i++) {
+    struct holt_fleet_node *n = &fleet->nodes[fleet->count];
+    *n = (struct holt_fleet_node){.fleet = fleet, .index = fleet->count++, .role = role};
+    snprintf(n->name, sizeof n->name, "%c%u", "mcp"[role], n -> index % HOLT_LEDGER_NODES);
+    n->emits = draw(fleet, role == HOLT_FLEET_CLIENT ? 2 : 4) == 0;
+    n->handlers[0].subjects = draw(fleet, 2) * (1 + draw(fleet, 3));
+  }
+}
+
+/* A group has two nodes at least, so that one is left while another stops. */
+static void add_group(struct holt_fleet *fleet, unsigned handler) {
+  unsigned subjects = 1 + draw(fleet, 3), first = draw(fleet, 2) * fleet->members;
+  unsigned size = 2 + draw(fleet, 3), range = fleet->count - first, at = draw(fleet, range);
+  for (unsigned i = 0; i < size; i++)
+    fleet->nodes[first + (at + i) % range].handlers[handler].subjects = subjects;
+}
+
+static void draw_fleet(struct holt_fleet *fleet) {
+  fleet->members = 3 + draw(fleet, 4) / 3;
+  fleet->has_folders = !fleet->ledger.is_orderly || draw(fleet, 2) == 0;
+  add_nodes(fleet, HOLT_FLEET_MEMBER, fleet->members);
+  add_nodes(fleet, HOLT_FLEET_CLIENT, 2 + draw(fleet, 4));
+  add_nodes(fleet, HOLT_FLEET_PEER, draw(fleet, 3) / 2);
+  fleet->nodes[draw(fleet, fleet->count)].emits = true;
+  for (unsigned handler = 1 + draw(fleet, 2); handler > 0; handler--) add_group(fleet, handler);
+  unsigned longest_ms = draw(fleet, 4) == 0 ? 5 : DELAY_MAX_MS;
+  for (unsigned a = 0; a < fleet->count; a++) {
+    const struct holt_fleet_node *n = &fleet->nodes[a];
+    char line[40];
+    snprintf(line, sizeof line, "emits %d, listens %u, groups %u %u", n->emits, n->handlers[0].subjects,
+             n->handlers[1].subjects, n->handlers[2].subjects);
+    tell(fleet, "node", n->name, line);
+    for (unsigned b = 0; b < a; b++) {
+      uint64_t delay_us = 1000 * (uint64_t)(1 + draw(fleet, longest_ms));
+      holt_sim_delay(fleet->sim, n->name, fleet->nodes[b].name, delay_us);
+      holt_sim_delay(fleet->sim, fleet->nodes[b].name, n->name, delay_us);
+    }
+  }
+}
+
+/* --- Changes and faults --------------------------------------------------------------------------- */
+
+static void restart(struct holt_fleet_node *n, bool is_crash) {
+  struct holt_fleet *fleet = n->fleet;
+  tell(fleet, is_crash ? "crash" : "stop", n->name, "");
+  (is_crash ? holt_fleet_crash : holt_fleet_stop)(n);
+  tell(fleet, "down", n->name, "");
+  holt_sim_run(fleet->sim, draw(fleet, 2) * (uint64_t)draw(fleet, 3000));
+  tell(fleet, "start", n->name, "");
+  holt_fleet_start(n);
+}
+
+static void move(struct holt_fleet_node *n) {
+  tell(n->fleet, "move", n->name, "");
+  holt_sim_touch(n->env);
+  holt_links_move(holt_node_links(n->node));
+  holt_sim_touch(n->env);
+}
+
+static void change(struct holt_fleet *fleet, struct holt_fleet_node *n) {
+  unsigned kind = draw(fleet, 8);
+  if (kind == 0) {
+    tell(fleet, "reload", n->name, "");
+    holt_fleet_reload(n);
+  } else if (kind < 5 && n->role == HOLT_FLEET_CLIENT) {
+    move(n);
+  } else {
+    restart(n, !fleet->ledger.is_orderly && draw(fleet, 2) == 0);
+  }
+}
+
+enum fault { FAULT_BREAK, FAULT_CUT, FAULT_CUT_ONE_WAY, FAULT_ISOLATE, FAULT_PAUSE, FAULT_END };
+
+static void set_fault(struct holt_fleet *fleet, enum fault fault, const char *a, const char *b, bool is_on) {
+  static const char *const names[] = {"break", "cut", "cut one way", "isolate", "pause"};
+  tell(fleet, is_on ? names[fault] : "heal", a, b);
+  if (fault == FAULT_BREAK && is_on) holt_sim_break(fleet->sim, a, b);
+  if (fault == FAULT_PAUSE) holt_sim_pause(fleet->sim, a, is_on);
+  if (fault == FAULT_CUT || fault == FAULT_CUT_ONE_WAY) holt_sim_cut(fleet->sim, a, b, is_on);
+  if (fault == FAULT_CUT) holt_sim_cut(fleet->sim, b, a, is_on);
+  for (unsigned i = 0; fault == FAULT_ISOLATE && i < fleet->members; i++) {
+    holt_sim_cut(fleet->sim, a, fleet->nodes[i].name, is_on);
+    holt_sim_cut(fleet->sim, fleet->nodes[i].name, a, is_on);
+  }
+}
+
+static void change_under_fault(struct holt_fleet *fleet, struct holt_fleet_node *n) {
+  enum fault fault = (enum fault)draw(fleet, FAULT_END);
+  const char *a = fleet->nodes[draw(fleet, fleet->count)].name,
+             *b = fleet->nodes[draw(fleet, fleet->members)].name;
+  set_fault(fleet, fault, a, b, true);
+  holt_sim_run(fleet->sim, draw(fleet, 4000));
+  if (fault == FAULT_PAUSE && a == n->name)
+    restart(n, true);
+  else if (draw(fleet, 2) == 0)
+    change(fleet, n);
+  set_fault(fleet, fault, a, b, false);
+}
+
+/* Until the change is over: the node is ready, and has heard of the others. */
+static void await_all(struct holt_fleet *fleet, struct holt_fleet_node *changed) {
+  holt_fleet_await(changed);
+  for (unsigned i = 0; i < fleet->count; i++)
+    if (fleet->nodes[i].state == HOLT_FLEET_STARTING) holt_fleet_await(&fleet->nodes[i]);
+  holt_sim_run(fleet->sim, 1000 + draw(fleet, 1000));
+}
+
+void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
+  struct holt_fleet *fleet = holt_alloc(sizeof *fleet);
+  *result = (struct holt_bus_sim_result){.is_ok = true};
+  fleet->ledger.result = result;
+  fleet->ledger.is_orderly = !has_faults;
+  fleet->sim = holt_sim_new(&(struct holt_sim_config){.seed = seed, .delay_max_us = 500});
+  holt_rand_seed(&fleet->rand, seed ^ 0xf1ee7);
+  draw_fleet(fleet);
+  for (unsigned i = 0; i < fleet->count; i++) holt_fleet_start(&fleet->nodes[i]);
+  await_all(fleet, &fleet->nodes[0]);
+  fleet->is_emitting = true;
+  holt_sim_run(fleet->sim, draw(fleet, 2000));
+  for (unsigned i = 0; i < CHANGES && result->is_ok; i++) {
+    struct holt_fleet_node *n =
+        &fleet->nodes[draw(fleet, draw(fleet, 3) == 0 ? fleet->members : fleet->count)];
+    (has_faults ? change_under_fault : change)(fleet, n);
+    await_all(fleet, n);
+  }
+  fleet->is_emitting = false;
+  holt_sim_run(fleet->sim, has_faults ? SETTLE_FAULTS_MS : SETTLE_MS);
+  holt_ledger_close(&fleet->ledger);
+  fleet->ledger.event_count = 0;
+  fleet->ledger.is_orderly = false;
+  for (unsigned i = 0; i < fleet->count; i++) holt_fleet_crash(&fleet->nodes[i]);
+  result->hash = holt_sim_hash(fleet->sim);
+  result->events = holt_sim_events(fleet->sim);
+  holt_sim_free(fleet->sim);
+  free(fleet);
+}
