@@ -29,7 +29,7 @@
 #include "bus/relay.h"
 #include "bus/trace.h"
 #include "bus/tree.h"
-#include "bus/trie.h"
+#include "wire/trie.h"
 #include "link/rights.h"
 
 /* The bit of all links that found no bit of their own: what they carry is never known to be dropped

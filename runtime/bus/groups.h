@@ -14,7 +14,7 @@
 #define HOLT_BUS_GROUPS_H
 
 #include "bus/bus.h"
-#include "bus/trie.h"
+#include "wire/trie.h"
 #include "wire/wire.h"
 
 #define HOLT_GROUP_PREFIX      18 /* of an announcement: a space, a sign, the group's id in hex */

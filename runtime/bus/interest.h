@@ -14,11 +14,11 @@
 #ifndef HOLT_BUS_INTEREST_H
 #define HOLT_BUS_INTEREST_H
 
-#include "bus/bug.h"
+#include "graph/bug.h"
 #include "bus/bus.h"
-#include "bus/keys.h"
+#include "graph/keys.h"
 #include "bus/summary.h"
-#include "bus/trie.h"
+#include "wire/trie.h"
 
 #define HOLT_ADVERT_KEYS_MAX 8192
 #define HOLT_ADVERTS_MAX     4096

@@ -7,7 +7,7 @@
 #define HOLT_BUS_RELAY_H
 
 #include "bus/bus.h"
-#include "bus/trie.h"
+#include "wire/trie.h"
 
 #define HOLT_MOVE_MS 2000 /* so long a call waits for a client that moves to another member */
 

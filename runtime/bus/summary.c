@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "bus/bug.h"
+#include "graph/bug.h"
 
 enum { LONG_LIST = 64, LOOK_BACK = 128, ID_BYTES = 4, MARK_BYTES = 8 };
 enum { HAS_DROPS = 1, NEW_AUDIENCE = 2, IN_BACKLOG = 128 };

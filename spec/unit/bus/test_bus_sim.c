@@ -2,7 +2,7 @@
  */
 #include "unit.h"
 
-#include "bus/bug.h"
+#include "graph/bug.h"
 #include "sim/bus_sim.h"
 
 int holt_bus_bug;

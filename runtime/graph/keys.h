@@ -2,8 +2,8 @@
  *
  * A key is 64 bits: the shape of a pattern (how many words, which are '*', whether '>' follows) and a hash of
  * its other words. Two patterns with the same key only attract each other's events. */
-#ifndef HOLT_BUS_KEYS_H
-#define HOLT_BUS_KEYS_H
+#ifndef HOLT_GRAPH_KEYS_H
+#define HOLT_GRAPH_KEYS_H
 
 #include "base/buf.h"
 #include "base/map.h"
@@ -27,4 +27,4 @@ void holt_key_index_toggle(struct holt_key_index *index, uint64_t key, void *own
 void holt_key_index_match(const struct holt_key_index *index, struct holt_buf subject,
                           void (*each)(void *arg, void *owner), void *arg);
 
-#endif /* HOLT_BUS_KEYS_H */
+#endif /* HOLT_GRAPH_KEYS_H */

@@ -1,11 +1,11 @@
 /* keys.c - see keys.h. The bits of a key are part of the protocol. */
-#include "bus/keys.h"
+#include "graph/keys.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "base/rand.h"
-#include "bus/bug.h"
+#include "graph/bug.h"
 
 /* A shape, from its lowest bit: '>' follows; for each word whether it is '*'; a 1. */
 enum { SHAPE_BITS = HOLT_KEY_WORDS + 2, HASH_BITS = 64 - SHAPE_BITS };

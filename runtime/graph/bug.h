@@ -1,6 +1,6 @@
 /* bug.h - seeded bugs, which the simulation has to notice. They exist only in test_bus_sim. */
-#ifndef HOLT_BUS_BUG_H
-#define HOLT_BUS_BUG_H
+#ifndef HOLT_GRAPH_BUG_H
+#define HOLT_GRAPH_BUG_H
 
 enum holt_bus_bug {
   HOLT_BUS_BUG_IGNORE_OLD_NODES = 1,
@@ -28,4 +28,4 @@ extern int holt_bus_bug;
 #define HOLT_BUS_BUG(name) 0
 #endif
 
-#endif /* HOLT_BUS_BUG_H */
+#endif /* HOLT_GRAPH_BUG_H */

@@ -1,5 +1,5 @@
 /* trie.c - one node a word. The edges of all nodes are in one hash map, but for those of wildcards. */
-#include "bus/trie.h"
+#include "wire/trie.h"
 
 #include <stdlib.h>
 

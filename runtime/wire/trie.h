@@ -1,7 +1,7 @@
 /* trie.h - an index of patterns by their words. Finding those that cover a subject takes time by its length
  * and by the patterns that begin like it, not by how many there are. */
-#ifndef HOLT_BUS_TRIE_H
-#define HOLT_BUS_TRIE_H
+#ifndef HOLT_WIRE_TRIE_H
+#define HOLT_WIRE_TRIE_H
 
 #include "base/buf.h"
 #include "base/list.h"
@@ -31,4 +31,4 @@ struct holt_buf holt_trie_pattern(const struct holt_trie_item *item, char room[2
 void holt_trie_match(const struct holt_trie *trie, const char *subject, size_t len,
                      void (*each)(void *arg, struct holt_trie_item *item), void *arg);
 
-#endif /* HOLT_BUS_TRIE_H */
+#endif /* HOLT_WIRE_TRIE_H */
