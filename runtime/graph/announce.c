@@ -1,0 +1,314 @@
+/* announce.c - the LSAs of this node.
+ *
+ * Interest:
+ * - A new key is sent at once, as a delta. So is a neighbour that wants everything, and its end.
+ * - The key of an ended subscription stays for one or two sweeps: scripts often subscribe again.
+ * - Beyond KEYS_MAX keys, all patterns are widened to fewer words until they fit.
+ *
+ * Routes:
+ * - A change is sent soon: BURST ROUTEs at once, then SPACING_MS apart (MinLSInterval of OSPF).
+ * - The services of clients lie in annexes: vertices whose only neighbour is this node, like the pseudonodes
+ *   of IS-IS (RFC 5311). So every release finds the way, and a change sends one small ROUTE. */
+#include "graph/graph_impl.h"
+
+enum {
+  KEYS_MAX = HOLT_KEYS_MAX / 2, /* the other half lets sweeps be rare */
+  SWEEP_MS = 2000,
+  SPACING_MS = 100,
+  BURST = 2,
+  ANNEX_BYTES_MAX = 4096,
+  ANNEX_HEAD = 8 + 8 + 1 + HOLT_NAME_MAX + 2 + 2 + 8, /* at most, before the subjects */
+};
+
+static const char ANNEX_SUFFIX[] = "/clients";
+
+/* --- Interest ------------------------------------------------------------------------------------- */
+
+static void note_news(struct holt_graph *graph) {
+  graph->own.has_news = !graph->is_client;
+  graph->ops->on_news(graph->arg);
+}
+
+void holt__reshape(struct holt_graph *graph) {
+  holt__branches_reset(graph);
+  holt__review_later(graph);
+  if (graph->own.ended > 0) holt__due_by(graph, HOLT_DUE_SWEEP, graph->now_ms + SWEEP_MS);
+  graph->own.has_new_links = true;
+  note_news(graph);
+}
+
+/* Empties the map. */
+static struct holt_set take_keys(struct holt_map *map) {
+  struct holt_set set = {0};
+  uint64_t key;
+  void *value;
+  for (size_t cursor = 0; holt_map_next(map, &cursor, &key, &value);) holt_set_append(&set, key);
+  holt_map_free(map);
+  holt_set_sort(&set);
+  return set;
+}
+
+static struct holt_set link_changes(const struct holt_graph *graph) {
+  struct holt_set links = {0};
+  bool has_any = graph->kind[HOLT_LSA_INTEREST].is_full;
+  HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
+    bool is_known = holt__neighbour_is_known(graph, neighbour);
+    if (HOLT_BUS_BUG(IGNORE_OLD_NODES) && neighbour->state == HOLT_SYNC_OLD) continue;
+    if (is_known && holt_graph_is_idle(graph, neighbour)) continue;
+    if (is_known && links.count + 2 < HOLT_WIRE_NEIGHBOURS_MAX) {
+      holt_set_append(&links, neighbour->last.boot);
+      if (neighbour->former != 0) holt_set_append(&links, neighbour->former);
+    } else if (graph->ops->is_expected(graph->arg, neighbour)) {
+      has_any = true;
+    }
+  }
+  if (has_any) holt_set_append(&links, HOLT_ANY_NODE);
+  holt_set_sort(&links);
+  holt_set_toggle(&links, &graph->self->lsa[HOLT_LSA_INTEREST].links);
+  return links;
+}
+
+/* Links that go can wait, and so can all links while one neighbour wants everything. */
+static bool is_urgent(const struct holt_lsa *own, const struct holt__update *delta) {
+  if (own->version == 0 || delta->keys.count > 0 || holt_set_find(&delta->links, HOLT_ANY_NODE) >= 0) return true;
+  return holt_set_find(&own->links, HOLT_ANY_NODE) < 0 && !holt_set_is_subset(&delta->links, &own->links);
+}
+
+void holt__announce_interest(struct holt_graph *graph, bool may_wait) {
+  struct holt_vertex *self = graph->self;
+  const struct holt_lsa *own = &self->lsa[HOLT_LSA_INTEREST];
+  struct holt__update delta = {.boot = self->boot, .version = own->version + 1, .id = self->id, .is_delta = true};
+  HOLT_ASSERT(!graph->is_client);
+  delta.keys = take_keys(&graph->own.toggled);
+  if (graph->own.has_new_links || !may_wait) delta.links = link_changes(graph);
+  graph->own.has_news = graph->own.has_new_links = false;
+  if (is_urgent(own, &delta) || (delta.links.count > 0 && !may_wait)) {
+    struct holt_writer body = {0};
+    holt__interest_apply(graph, self, &delta, 0);
+    holt__advert_write(&body, &delta);
+    holt__flood(graph, HOLT_LSA_INTEREST, NULL, holt_buf(body.data, body.len));
+    holt_writer_free(&body);
+  } else if (delta.links.count > 0) {
+    holt__due_by(graph, HOLT_DUE_LINKS, graph->now_ms + SWEEP_MS);
+  }
+  holt_set_free(&delta.keys);
+  holt_set_free(&delta.links);
+}
+
+void holt_graph_announce(struct holt_graph *graph) {
+  if (graph->own.has_news) holt__announce_interest(graph, true);
+}
+
+bool holt_graph_lags(const struct holt_graph *graph, const struct holt_graph *other) {
+  const struct holt_vertex *known = holt__vertex_with(graph, other->self->boot, HOLT_LSA_INTEREST);
+  return known != NULL && known->lsa[HOLT_LSA_INTEREST].version <
+                              other->self->lsa[HOLT_LSA_INTEREST].version + other->own.has_news;
+}
+
+static uint64_t key_of(const struct holt_graph *graph, const struct holt_subscription *subscription) {
+  char room[256];
+  return holt_key_of(holt_trie_pattern(subscription->pattern, room), graph->own.depth);
+}
+
+/* The keys of all subscriptions, with as many words as fit. */
+static struct holt_set live_keys(struct holt_graph *graph) {
+  struct holt_map keys = {0};
+  for (graph->own.depth = HOLT_KEY_WORDS;; graph->own.depth--) {
+    HOLT_EACH(struct holt_subscription, subscription, &graph->own.subscriptions) {
+      holt_map_set(&keys, key_of(graph, subscription), graph);
+      if (keys.count > KEYS_MAX) break;
+    }
+    if (keys.count <= KEYS_MAX) return take_keys(&keys);
+    holt_map_free(&keys);
+  }
+}
+
+static void sweep(struct holt_graph *graph, bool may_linger) {
+  struct holt_set keys = live_keys(graph), lingering = take_keys(&graph->own.lingering);
+  graph->own.ended = may_linger && lingering.count <= KEYS_MAX ? lingering.count : 0;
+  for (size_t i = 0; i < graph->own.ended; i++) holt_set_append(&keys, lingering.items[i]);
+  if (graph->own.ended > 0) holt__due_by(graph, HOLT_DUE_SWEEP, graph->now_ms + SWEEP_MS);
+  holt_set_sort(&keys);
+  holt_set_toggle(&keys, &graph->self->keys);
+  holt_map_free(&graph->own.toggled);
+  for (size_t i = 0; i < keys.count; i++) holt_map_set(&graph->own.toggled, keys.items[i], graph);
+  holt_set_free(&lingering);
+  holt_set_free(&keys);
+  holt__announce_interest(graph, true);
+}
+
+/* A sweep looks at every subscription: of very many, a good part has to have ended. */
+void holt__announce_sweep(struct holt_graph *graph, bool may_linger) {
+  size_t ended_min = graph->own.count > KEYS_MAX ? graph->own.count / 16 : 0;
+  if (graph->phase != HOLT_PHASE_CLOSED && graph->own.ended > ended_min) sweep(graph, may_linger);
+}
+
+void holt_graph_narrow(struct holt_graph *graph, uint64_t now_ms) {
+  graph->now_ms = now_ms;
+  holt__announce_sweep(graph, false);
+}
+
+void holt_graph_subscribe(struct holt_graph *graph, struct holt_subscription *subscription,
+                          const struct holt_trie_item *pattern) {
+  subscription->pattern = pattern;
+  holt_list_push(&graph->own.subscriptions, &subscription->node);
+  graph->own.count++;
+  if (!graph->is_client) { /* a client's owner tells the patterns to the member */
+    uint64_t key = key_of(graph, subscription);
+    if (holt_set_find(&graph->self->keys, key) >= 0) return;
+    holt_map_set(&graph->own.toggled, key, graph);
+  }
+  note_news(graph);
+  if (graph->self->keys.count + graph->own.toggled.count > HOLT_KEYS_MAX) sweep(graph, false);
+}
+
+void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *subscription, uint64_t now_ms) {
+  HOLT_ASSERT(!holt_list_is_empty(&subscription->node));
+  graph->now_ms = now_ms;
+  holt_list_remove(&subscription->node);
+  graph->own.count--;
+  if (graph->is_client) return;
+  graph->own.ended++;
+  holt_map_set(&graph->own.lingering, key_of(graph, subscription), graph);
+  holt__due_by(graph, HOLT_DUE_SWEEP, now_ms + SWEEP_MS);
+}
+
+/* --- Routes --------------------------------------------------------------------------------------- */
+
+void holt__announce_route_in(struct holt_graph *graph, uint64_t wait_ms) {
+  uint64_t due_ms = graph->now_ms + wait_ms, credit_ms = (uint64_t)BURST * SPACING_MS;
+  if (due_ms + credit_ms < graph->own.paid_ms) due_ms = graph->own.paid_ms - credit_ms;
+  if (graph->phase != HOLT_PHASE_CLOSED) holt__due_by(graph, HOLT_DUE_ROUTE, due_ms);
+}
+
+/* False: the ROUTE is the one that was sent last. */
+static bool send_if_changed(struct holt_graph *graph, struct holt_vertex *vertex, unsigned flags) {
+  struct holt_writer now = {0}, *last = &vertex->route;
+  holt__route_write(&now, vertex, flags);
+  bool is_same = last->len == now.len && memcmp(last->data, now.data, now.len) == 0;
+  holt_writer_free(&now);
+  if (is_same) return false;
+  vertex->lsa[HOLT_LSA_ROUTE].version++;
+  last->len = 0;
+  holt__route_write(last, vertex, flags);
+  holt__lsa_send(graph, vertex, HOLT_LSA_ROUTE, NULL);
+  return true;
+}
+
+static void list_links(struct holt_graph *graph, struct holt_set *links) {
+  size_t annexes = graph->phase == HOLT_PHASE_CLOSED ? 0 : graph->own.annex_count;
+  links->count = 0;
+  HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours)
+  if (neighbour->is_up) holt_set_append(links, neighbour->last.boot);
+  for (size_t i = 0; i < annexes; i++) holt_set_append(links, graph->own.annexes[i].vertex->boot);
+  if (links->count > HOLT_WIRE_NEIGHBOURS_MAX) links->count = HOLT_WIRE_NEIGHBOURS_MAX;
+  holt_set_sort(links);
+}
+
+void holt__announce_route(struct holt_graph *graph) {
+  unsigned flags = graph->phase == HOLT_PHASE_OPEN ? HOLT_WITH_SERVICES : HOLT_ALL_LEAVING;
+  holt_graph_announce(graph); /* a member of a group is chosen only once events reach it */
+  holt__due_set(graph, HOLT_DUE_ROUTE, HOLT_GRAPH_NEVER);
+  list_links(graph, &graph->self->lsa[HOLT_LSA_ROUTE].links);
+  bool has_sent = send_if_changed(graph, graph->self, graph->is_client ? flags : flags | HOLT_WITH_GROUPS);
+  for (size_t i = 0; i < graph->own.annex_count; i++) {
+    struct holt__annex *annex = &graph->own.annexes[i];
+    if (annex->has_changed && send_if_changed(graph, annex->vertex, HOLT_WITH_SERVICES)) has_sent = true;
+    annex->has_changed = false;
+  }
+  if (!has_sent) return;
+  uint64_t paid_ms = (graph->own.paid_ms > graph->now_ms ? graph->own.paid_ms : graph->now_ms) + SPACING_MS;
+  uint64_t most_ms = graph->now_ms + (uint64_t)(BURST + 1) * SPACING_MS; /* hurried ROUTEs run up no debt */
+  graph->own.paid_ms = paid_ms < most_ms ? paid_ms : most_ms;
+}
+
+void holt_graph_hurry(struct holt_graph *graph, uint64_t now_ms) {
+  graph->now_ms = now_ms;
+  holt_graph_announce(graph);
+  if (graph->due_ms[HOLT_DUE_ROUTE] != HOLT_GRAPH_NEVER) holt__announce_route(graph);
+}
+
+void holt_graph_withdraw(struct holt_graph *graph) {
+  if (graph->phase == HOLT_PHASE_OPEN) graph->phase = HOLT_PHASE_WITHDRAWN;
+  holt__announce_route_in(graph, 0);
+}
+
+void holt_graph_close(struct holt_graph *graph, uint64_t now_ms) {
+  graph->now_ms = now_ms;
+  graph->phase = HOLT_PHASE_CLOSED;
+  holt__announce_route(graph);
+}
+
+/* --- Services ------------------------------------------------------------------------------------- */
+
+struct holt_service *holt_graph_serve(struct holt_graph *graph, struct holt_buf subject) {
+  HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
+  holt__announce_route_in(graph, 0);
+  return holt__service_add(graph, graph->self, subject);
+}
+
+static void add_annex(struct holt_graph *graph) {
+  size_t index = graph->own.annex_count++, len = strlen(graph->self->name);
+  struct holt_vertex *vertex = holt__vertex_new(graph, holt__annex_boot(graph->self->boot, index), true);
+  if (len > sizeof vertex->name - sizeof ANNEX_SUFFIX) len = sizeof vertex->name - sizeof ANNEX_SUFFIX;
+  memcpy(vertex->name, graph->self->name, len);
+  memcpy(vertex->name + len, ANNEX_SUFFIX, sizeof ANNEX_SUFFIX);
+  holt_set_append(&vertex->lsa[HOLT_LSA_ROUTE].links, graph->self->boot);
+  graph->own.annexes = holt_realloc(graph->own.annexes, (index + 1) * sizeof *graph->own.annexes);
+  graph->own.annexes[index] = (struct holt__annex){.vertex = vertex};
+}
+
+struct holt_service *holt_graph_serve_for_clients(struct holt_graph *graph, struct holt_buf subject) {
+  size_t most = graph->frame_max < ANNEX_BYTES_MAX ? graph->frame_max : ANNEX_BYTES_MAX;
+  size_t *at = &graph->own.full_annexes;
+  HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
+  while (*at < graph->own.annex_count && ANNEX_HEAD + graph->own.annexes[*at].bytes + 1 + HOLT_SUBJECT_MAX > most)
+    ++*at;
+  if (*at == HOLT_ANNEXES_MAX) return NULL;
+  if (*at == graph->own.annex_count) add_annex(graph);
+  struct holt__annex *annex = &graph->own.annexes[*at];
+  annex->bytes += 1 + subject.len;
+  annex->has_changed = true;
+  holt__announce_route_in(graph, 0);
+  return holt__service_add(graph, annex->vertex, subject);
+}
+
+void holt_graph_unserve(struct holt_graph *graph, struct holt_service *service) {
+  HOLT_ASSERT(service->vertex->is_local);
+  if (service->vertex != graph->self) {
+    char room[256];
+    size_t index = (size_t)(service->vertex->boot ^ holt__annex_boot(graph->self->boot, 0));
+    graph->own.annexes[index].bytes -= 1 + holt_trie_pattern(&service->item, room).len;
+    graph->own.annexes[index].has_changed = true;
+    if (index < graph->own.full_annexes) graph->own.full_annexes = index;
+  }
+  holt__service_remove(graph, service);
+  holt__announce_route_in(graph, 0);
+}
+
+/* --- Groups --------------------------------------------------------------------------------------- */
+
+struct holt_membership *holt_graph_join(struct holt_graph *graph, uint64_t group, struct holt_buf pattern,
+                                        bool is_pool) {
+  struct holt__entry entry = {
+      .text = pattern, .group = group, .weight = 1, .is_pool = is_pool, .is_leaving = is_pool};
+  HOLT_ASSERT(pattern.len <= HOLT_GROUP_PATTERN_MAX);
+  holt__announce_route_in(graph, 0);
+  return holt__membership_add(graph, graph->self, &entry);
+}
+
+void holt_graph_weigh(struct holt_graph *graph, struct holt_membership *own, size_t staying, uint64_t sole) {
+  uint64_t weight = holt__weight_round(staying);
+  HOLT_ASSERT(own->vertex == graph->self);
+  HOLT_ASSERT(own->is_pool || staying <= 1);
+  if (own->weight != weight || own->is_leaving != (staying == 0)) holt__announce_route_in(graph, 0);
+  own->weight = weight;
+  own->is_leaving = staying == 0;
+  own->sole = sole;
+}
+
+void holt_graph_quit(struct holt_graph *graph, struct holt_membership *own) {
+  HOLT_ASSERT(own->vertex == graph->self);
+  holt__membership_remove(graph, own);
+  holt__announce_route_in(graph, 0);
+}

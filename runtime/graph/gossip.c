@@ -1,0 +1,343 @@
+/* gossip.c - how neighbours keep each other's vertices up to date, in the same way for both kinds of LSA.
+ *
+ * - A link begins with an exchange: each side lists its versions, and the other sends the LSAs that are newer
+ *   (RFC 2328, 10.8). The exchange of interest ends with SYNCED; until then the link gets every event.
+ * - A resumed session needs no exchange of interest: it gets the LSAs that changed meanwhile.
+ * - A higher version replaces a lower one, and is flooded over the other links (RFC 2328, 13).
+ *
+ * Failures:
+ * - A message was dropped, or a delta does not fit the version here: the exchange begins again.
+ * - KNOWN comes without a HELLO before it: the neighbour is an older holt, which knows no interest.
+ * - An LSA exceeds the bound: it is refused, and the exchange begins again when a quarter of the room is free.
+ *   While interest is missing, this node sends and attracts every event.
+ * - A neighbour's certificate limits its rights: the neighbour speaks only for itself, and the services and
+ *   groups that it may not have are cut from its ROUTE. */
+#include "graph/graph_impl.h"
+
+enum {
+  UP_MS = 50,    /* a new link is announced so much later: others may come up as well */
+  DOWN_MS = 500, /* a lost link so much: it may come back */
+  FORMER_MS = 10000,
+  LSA_COST = 1024, /* besides the bytes of a ROUTE, or … */
+  ITEM_COST = 80,  /* … so much for each key and link of an interest */
+};
+
+static void move(struct holt_graph *graph, struct holt_neighbour *neighbour, enum holt_sync to) {
+  static const bool allowed[4][4] = {
+      /*                     NEW   OLD    GREETED SYNCED */
+      [HOLT_SYNC_NEW] = /**/ {true, true, true, false},
+      [HOLT_SYNC_OLD] = /**/ {true, false, true, false},
+      [HOLT_SYNC_GREETED] = {true, false, true, true},
+      [HOLT_SYNC_SYNCED] = {true, false, true, true},
+  };
+  HOLT_ASSERT(allowed[neighbour->state][to] || graph->is_client); /* a client exchanges nothing */
+  holt__reshape(graph);
+  neighbour->state = to;
+  if (to == HOLT_SYNC_OLD || to == HOLT_SYNC_SYNCED) graph->ops->on_synced(graph->arg, neighbour);
+}
+
+/* --- The exchange --------------------------------------------------------------------------------- */
+
+static int by_boot(const void *a, const void *b) {
+  uint64_t left = ((const struct holt__version *)a)->boot, right = ((const struct holt__version *)b)->boot;
+  return (left > right) - (left < right);
+}
+
+static void send_versions(struct holt_graph *graph, struct holt_neighbour *to, enum holt_lsa_kind kind,
+                          enum holt__hello hello) {
+  struct holt__version *all = holt_alloc((graph->by_boot.count + graph->own.annex_count + 1) * sizeof *all);
+  struct holt_writer out = {0};
+  size_t count = 0;
+  holt__strays_mark(graph, kind);
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
+    const struct holt_lsa *lsa = &vertex->lsa[kind];
+    if (vertex == graph->self || (lsa->version != 0 && !lsa->is_stray))
+      all[count++] = (struct holt__version){vertex->boot, lsa->version};
+  }
+  qsort(all, count, sizeof *all, by_boot);
+  for (size_t at = 0; at < count; out.len = 0) {
+    at = holt__versions_write(&out, kind, hello, all, count, at, to->last.frame_max);
+    enum holt_graph_message type = kind == HOLT_LSA_ROUTE ? HOLT_GRAPH_KNOWN : HOLT_GRAPH_GOSSIP;
+    if (out.len > 0) graph->ops->send(graph->arg, type, holt_buf(out.data, out.len), &to, 1);
+  }
+  holt_writer_free(&out);
+  free(all);
+}
+
+static void send_newer(struct holt_graph *graph, struct holt_neighbour *to, enum holt_lsa_kind kind,
+                       struct holt_reader *in) {
+  struct holt__versions versions;
+  if (!holt__versions_read(kind, in, &versions)) return;
+  holt__strays_mark(graph, kind);
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
+    struct holt_lsa *lsa = &vertex->lsa[kind];
+    uint64_t version = holt__versions_get(&versions, vertex->boot);
+    if (vertex->boot < versions.lowest || vertex->boot > versions.highest || version >= lsa->version) continue;
+    if (version == 0 && lsa->is_stray)
+      lsa->is_withheld = graph->has_withheld = true;
+    else
+      holt__lsa_send(graph, vertex, kind, to);
+  }
+  holt_map_free(&versions.by_boot);
+}
+
+static void greet(struct holt_graph *graph, struct holt_neighbour *neighbour) {
+  bool is_again = neighbour->state >= HOLT_SYNC_GREETED;
+  neighbour->needs_hello = !neighbour->is_up;
+  if (is_again) {
+    move(graph, neighbour, HOLT_SYNC_GREETED);
+    graph->ops->on_resync(graph->arg, neighbour);
+  }
+  if (neighbour->is_up)
+    send_versions(graph, neighbour, HOLT_LSA_INTEREST, is_again ? HOLT_HELLO_AGAIN : HOLT_HELLO_FIRST);
+}
+
+static void on_hello(struct holt_graph *graph, struct holt_neighbour *from, struct holt_reader *in) {
+  uint8_t hello = holt_read_u8(in), synced[] = {HOLT_LSA_SYNCED, graph->era == HOLT_ERA_TREES};
+  if (in->failed) return;
+  if (hello == HOLT_HELLO_AGAIN || (hello == HOLT_HELLO_FIRST && from->state >= HOLT_SYNC_GREETED)) {
+    graph->ops->on_resync(graph->arg, from);
+    send_versions(graph, from, HOLT_LSA_INTEREST, HOLT_HELLO_ANSWER);
+  }
+  holt_graph_announce(graph);
+  move(graph, from, HOLT_SYNC_GREETED);
+  send_newer(graph, from, HOLT_LSA_INTEREST, in);
+  graph->ops->send(graph->arg, HOLT_GRAPH_GOSSIP, holt_buf(synced, sizeof synced), &from, 1);
+}
+
+static void catch_up(struct holt_graph *graph, struct holt_neighbour *neighbour) {
+  if (neighbour->state < HOLT_SYNC_GREETED || HOLT_BUS_BUG(NO_CATCH_UP)) return;
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices)
+  if (vertex->lsa[HOLT_LSA_INTEREST].change > neighbour->told)
+    holt__lsa_send(graph, vertex, HOLT_LSA_INTEREST, neighbour);
+}
+
+/* --- Links ---------------------------------------------------------------------------------------- */
+
+void holt_graph_links_changed(struct holt_graph *graph, uint64_t now_ms) {
+  graph->now_ms = now_ms;
+  holt__reshape(graph);
+}
+
+void holt_graph_add(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms) {
+  HOLT_ASSERT(neighbour->node.next == NULL);
+  holt__branches_reset(graph);
+  holt_list_push(&graph->neighbours, &neighbour->node);
+  graph->neighbour_count++;
+  holt_graph_links_changed(graph, now_ms);
+}
+
+void holt_graph_remove(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms) {
+  HOLT_ASSERT(!holt_list_is_empty(&neighbour->node));
+  holt_graph_links_changed(graph, now_ms);
+  holt_list_remove(&neighbour->node);
+  graph->neighbour_count--;
+  neighbour->is_up = false;
+  holt__routes_outdate(graph);
+  holt__announce_route_in(graph, 0);
+  for (int due = HOLT_DUE_LINKS; due < HOLT_DUES && graph->neighbour_count == 0; due++)
+    holt__due_set(graph, (enum holt__due)due, HOLT_GRAPH_NEVER);
+}
+
+static void exchange_interest(struct holt_graph *graph, struct holt_neighbour *neighbour, bool is_new) {
+  bool is_resumed = !is_new && neighbour->last.is_resumed;
+  if (is_resumed && !neighbour->needs_hello)
+    catch_up(graph, neighbour);
+  else
+    greet(graph, neighbour);
+  /* The new boot learns which subscriptions the summaries in its backlog rest on. Its first session may break
+   * before this LSA has arrived. */
+  const struct holt_vertex *former = holt_map_get(&graph->by_boot, neighbour->former);
+  if (!is_resumed && former != NULL) holt__lsa_send(graph, former, HOLT_LSA_INTEREST, neighbour);
+}
+
+void holt_graph_link_up(struct holt_graph *graph, struct holt_neighbour *neighbour,
+                        const struct holt_handshake *handshake, uint64_t now_ms) {
+  bool is_new = neighbour->last.boot != handshake->boot;
+  HOLT_ASSERT(handshake->boot != 0);
+  graph->now_ms = neighbour->up_ms = now_ms;
+  if (is_new && neighbour->former == 0 && neighbour->state == HOLT_SYNC_SYNCED)
+    neighbour->former = neighbour->last.boot;
+  /* A link that only flaps changes no branch. But an idle neighbour is not listed, and a renewed certificate
+   * may have other rules. */
+  if (is_new)
+    move(graph, neighbour, HOLT_SYNC_NEW);
+  else if (!holt__lsa_lists(graph->self, HOLT_LSA_INTEREST, handshake->boot) || handshake->has_certificate)
+    holt__reshape(graph);
+  neighbour->last = *handshake;
+  neighbour->is_up = true;
+  holt__routes_outdate(graph);
+  if (graph->is_client) {
+    move(graph, neighbour, HOLT_SYNC_SYNCED);
+    graph->self->route.len = 0; /* a member forgets the services of an absent client */
+    holt__announce_route(graph);
+    return;
+  }
+  if (graph->era != HOLT_ERA_ROUTES) exchange_interest(graph, neighbour, is_new);
+  send_versions(graph, neighbour, HOLT_LSA_ROUTE, HOLT_HELLO_FIRST);
+  holt__announce_route_in(graph, UP_MS);
+}
+
+void holt_graph_link_down(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms) {
+  graph->now_ms = now_ms;
+  neighbour->is_up = false;
+  neighbour->told = graph->kind[HOLT_LSA_INTEREST].changes;
+  if (graph->is_client) {
+    neighbour->state = HOLT_SYNC_NEW;
+    return;
+  }
+  holt__routes_outdate(graph);
+  holt__announce_route_in(graph, DOWN_MS);
+}
+
+void holt_graph_dropped(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms) {
+  graph->now_ms = now_ms;
+  if (graph->is_client) return;
+  neighbour->needs_hello = true;
+  holt__due_by(graph, HOLT_DUE_REVIEW, now_ms + HOLT_TIDY_MS);
+}
+
+static bool has_room_again(struct holt_graph *graph, enum holt_lsa_kind kind) {
+  if (!graph->kind[kind].is_full || graph->kind[kind].cost > HOLT_LSA_COST_MAX / 4 * 3) return false;
+  holt__reshape(graph);
+  graph->kind[kind].is_full = false;
+  return true;
+}
+
+void holt__neighbours_review(struct holt_graph *graph) {
+  bool lacks_routes = has_room_again(graph, HOLT_LSA_ROUTE);
+  bool lacks_interest = has_room_again(graph, HOLT_LSA_INTEREST);
+  HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
+    if (lacks_interest || (neighbour->is_up && neighbour->needs_hello)) greet(graph, neighbour);
+    if (!neighbour->is_up) continue;
+    if (lacks_routes) send_versions(graph, neighbour, HOLT_LSA_ROUTE, HOLT_HELLO_FIRST);
+    if (neighbour->former == 0) continue;
+    if (graph->now_ms < neighbour->up_ms + FORMER_MS) {
+      holt__due_by(graph, HOLT_DUE_REVIEW, neighbour->up_ms + FORMER_MS);
+    } else {
+      holt__reshape(graph);
+      neighbour->former = 0;
+    }
+  }
+}
+
+/* --- LSAs that arrive ----------------------------------------------------------------------------- */
+
+/* The vertex for an LSA of this cost, made if necessary; NULL: the LSA exceeds the bound. */
+static struct holt_vertex *admit(struct holt_graph *graph, uint64_t boot, enum holt_lsa_kind kind, size_t cost) {
+  struct holt_vertex *vertex = holt_map_get(&graph->by_boot, boot);
+  if (holt__lsa_fits(graph, vertex, kind, cost))
+    return vertex != NULL ? vertex : holt__vertex_new(graph, boot, false);
+  if (!graph->kind[kind].is_full) holt__reshape(graph);
+  graph->kind[kind].is_full = true;
+  return NULL;
+}
+
+/* The two functions that store an LSA return the bytes to flood: none if they have refused it. */
+static struct holt_buf store_route(struct holt_graph *graph, const struct holt_neighbour *from,
+                                   struct holt__update *update, struct holt_buf body) {
+  struct holt_vertex *vertex = admit(graph, update->boot, HOLT_LSA_ROUTE, LSA_COST + body.len);
+  if (vertex == NULL) return holt_buf(NULL, 0);
+  struct holt_lsa *lsa = &vertex->lsa[HOLT_LSA_ROUTE];
+  bool is_cut = false;
+  holt__entries_clear(graph, vertex);
+  holt__lsa_stamp(graph, vertex, HOLT_LSA_ROUTE, update->version, LSA_COST + body.len);
+  holt_set_free(&lsa->links);
+  holt_set_toggle(&lsa->links, &update->links);
+  lsa->is_withheld = false;
+  memcpy(vertex->name, update->name, sizeof vertex->name);
+  for (struct holt__entry entry; holt__entry_read(update, &entry);) {
+    enum holt_graph_right right = entry.is_membership ? HOLT_GRAPH_HEAR : HOLT_GRAPH_SERVE;
+    if (vertex->boot == from->last.boot && !graph->ops->may(graph->arg, from, right, entry.text, true))
+      is_cut = true;
+    else if (entry.is_membership)
+      holt__membership_add(graph, vertex, &entry);
+    else
+      holt__service_add(graph, vertex, entry.text);
+  }
+  if (is_cut)
+    holt__route_write(&vertex->route, vertex, HOLT_WITH_SERVICES | HOLT_WITH_GROUPS);
+  else
+    holt_write_bytes(&vertex->route, body.data, body.len);
+  holt__routes_outdate(graph);
+  return holt_buf(vertex->route.data, vertex->route.len);
+}
+
+static size_t count_after(const struct holt_set *set, const struct holt_set *changes) {
+  size_t count = set->count + changes->count;
+  for (size_t i = 0; i < changes->count; i++)
+    if (holt_set_find(set, changes->items[i]) >= 0) count -= 2;
+  return count;
+}
+
+static struct holt_buf store_interest(struct holt_graph *graph, struct holt__update *update, struct holt_buf body) {
+  static const struct holt_vertex none;
+  const struct holt_vertex *old = holt__vertex_with(graph, update->boot, HOLT_LSA_INTEREST);
+  if (old == NULL) old = &none;
+  if (!update->is_delta) {
+    holt_set_toggle(&update->links, &old->lsa[HOLT_LSA_INTEREST].links);
+    holt_set_toggle(&update->keys, &old->keys);
+  }
+  size_t links = count_after(&old->lsa[HOLT_LSA_INTEREST].links, &update->links);
+  size_t keys = count_after(&old->keys, &update->keys), cost = LSA_COST + ITEM_COST * (links + keys);
+  if (keys > HOLT_KEYS_MAX || links > HOLT_WIRE_NEIGHBOURS_MAX) return holt_buf(NULL, 0);
+  struct holt_vertex *vertex = admit(graph, update->boot, HOLT_LSA_INTEREST, cost);
+  if (vertex == NULL) return holt_buf(NULL, 0);
+  if (old == &none || update->links.count > 0) holt__reshape(graph);
+  holt__interest_apply(graph, vertex, update, cost);
+  return body;
+}
+
+/* A false LSA would keep events or calls from other nodes. */
+static bool may_speak_of(const struct holt_graph *graph, const struct holt_neighbour *from,
+                         enum holt_lsa_kind kind, uint64_t boot) {
+  if (boot == graph->self->boot || holt_graph_is_own_annex(graph, boot)) return false;
+  return boot == from->last.boot || (kind == HOLT_LSA_ROUTE ? from->last.relays_any : from->last.emits_all);
+}
+
+static void on_lsa(struct holt_graph *graph, struct holt_neighbour *from, enum holt_lsa_kind kind,
+                   struct holt_reader *in, struct holt_buf body) {
+  struct holt__update update;
+  if (!holt__update_read_head(kind, in, &update) || !may_speak_of(graph, from, kind, update.boot)) return;
+  const struct holt_vertex *vertex = holt_map_get(&graph->by_boot, update.boot);
+  uint64_t version = vertex != NULL ? vertex->lsa[kind].version : 0;
+  if (update.version <= version) return;
+  if (update.is_delta && update.version != version + 1) {
+    if (from->state == HOLT_SYNC_SYNCED && !graph->kind[kind].is_full) greet(graph, from);
+    return;
+  }
+  if (holt__update_read_rest(kind, in, &update)) {
+    body = kind == HOLT_LSA_ROUTE ? store_route(graph, from, &update, body) : store_interest(graph, &update, body);
+    if (body.len > 0) holt__flood(graph, kind, from, body);
+  }
+  holt_set_free(&update.links);
+  holt_set_free(&update.keys);
+}
+
+static void on_gossip(struct holt_graph *graph, struct holt_neighbour *from, struct holt_reader *in,
+                      struct holt_buf body) {
+  uint8_t kind = holt_read_u8(in);
+  if (kind == HOLT_LSA_HELLO) on_hello(graph, from, in);
+  if (from->state < HOLT_SYNC_GREETED) return; /* the message was meant for an earlier boot */
+  if (kind == HOLT_LSA_ADVERT) on_lsa(graph, from, HOLT_LSA_INTEREST, in, body);
+  if (kind != HOLT_LSA_SYNCED) return;
+  from->knows_trees = holt_read_u8(in) == 1;
+  move(graph, from, HOLT_SYNC_SYNCED);
+}
+
+void holt_graph_hear(struct holt_graph *graph, struct holt_neighbour *from, enum holt_graph_message type,
+                     struct holt_buf body, uint64_t now_ms) {
+  struct holt_reader in = holt_reader(body);
+  graph->now_ms = now_ms;
+  if (graph->is_client) return;
+  switch (type) {
+  case HOLT_GRAPH_ROUTE: on_lsa(graph, from, HOLT_LSA_ROUTE, &in, body); break;
+  case HOLT_GRAPH_KNOWN:
+    if (from->state == HOLT_SYNC_NEW) move(graph, from, HOLT_SYNC_OLD);
+    if (from->is_up) send_newer(graph, from, HOLT_LSA_ROUTE, &in);
+    break;
+  case HOLT_GRAPH_GOSSIP:
+    if (graph->era != HOLT_ERA_ROUTES) on_gossip(graph, from, &in, body);
+    break;
+  }
+}

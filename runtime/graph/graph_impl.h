@@ -1,0 +1,161 @@
+/* graph_impl.h - the state of a graph. Each file uses only the files above it:
+ *
+ *   keys.c      patterns as 64 bits, and their index
+ *   lsa.c       the encodings
+ *   vertices.c  the vertices, their indexes and their bound; deadlines; sending and flooding
+ *   paths.c     the search, and the questions of calls
+ *   branches.c  which nodes are behind which links, and the links of a subject
+ *   groups.c    the choice in a group
+ *   announce.c  the LSAs of this node
+ *   expiry.c    LSAs that no way leads to
+ *   gossip.c    neighbours: the exchange at a link's start, and LSAs that arrive
+ *   graph.c     life, time, and the invariant */
+#ifndef HOLT_GRAPH_GRAPH_IMPL_H
+#define HOLT_GRAPH_GRAPH_IMPL_H
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/rand.h"
+#include "graph/bug.h"
+#include "graph/keys.h"
+#include "graph/lsa.h"
+
+#define HOLT_LSA_COST_MAX ((size_t)64 * 1024 * 1024) /* for the LSAs of one kind */
+#define HOLT_TIDY_MS      5000
+
+/* The present one may be removed. */
+#define HOLT_EACH(type, name, head)                                                                          \
+  for (type *name = holt__item(head, (head)->next, offsetof(type, node)), *name##_next = NULL;               \
+       name != NULL && (name##_next = holt__item(head, name->node.next, offsetof(type, node)), true);        \
+       name = name##_next)
+
+static inline void *holt__item(const struct holt_list *head, struct holt_list *at, size_t offset) {
+  return at == head ? NULL : (char *)at - offset;
+}
+
+enum holt__due { HOLT_DUE_ROUTE, HOLT_DUE_LINKS, HOLT_DUE_SWEEP, HOLT_DUE_REVIEW, HOLT_DUES };
+enum holt__phase { HOLT_PHASE_OPEN, HOLT_PHASE_WITHDRAWN, HOLT_PHASE_CLOSED }; /* in this order only */
+
+struct holt__annex {
+  struct holt_vertex *vertex;
+  size_t bytes; /* of its subjects */
+  bool has_changed;
+};
+
+struct holt_graph {
+  const struct holt_graph_ops *ops;
+  void *arg;
+  uint32_t frame_max;
+  bool is_client;
+  enum holt_era era;
+  enum holt__phase phase;
+  uint64_t now_ms; /* as it was told last */
+  uint64_t due_ms[HOLT_DUES], timer_ms;
+  struct holt_list neighbours;
+  size_t neighbour_count;
+
+  struct holt_vertex *self;
+  struct holt_list vertices; /* the local ones too */
+  struct holt_map by_boot;   /* without the local ones */
+  struct holt_key_index keys;
+  struct holt_trie services, memberships;
+  struct {
+    uint64_t changes;
+    size_t cost;
+    bool is_full; /* an LSA was refused */
+  } kind[HOLT_LSA_KINDS];
+  bool has_withheld;
+  bool has_routes; /* way[HOLT_VIEW_ROUTES] is up to date */
+
+  struct holt_branches branches; /* every.links is NULL: to be computed */
+  struct {
+    struct holt_targets chosen;
+    size_t always; /* so many at the front of `chosen` want everything */
+    uint64_t number;
+    size_t len; /* of the subject that `chosen` is for; 0: none */
+    char subject[HOLT_SUBJECT_MAX];
+  } match;
+
+  struct {
+    struct holt_list subscriptions;
+    size_t count, ended;       /* subscriptions now; ended ones whose keys may be left */
+    struct holt_map toggled;   /* keys that the next version adds or removes */
+    struct holt_map lingering; /* keys of subscriptions that have ended since the last sweep */
+    unsigned depth;            /* words that a key has at most */
+    bool has_news, has_new_links;
+    uint64_t paid_ms; /* ROUTEs are paced up to this time */
+    struct holt__annex *annexes;
+    size_t annex_count, full_annexes; /* so many at the front have no room */
+  } own;
+};
+
+static inline bool holt__lsa_lists(const struct holt_vertex *vertex, enum holt_lsa_kind kind, uint64_t boot) {
+  return holt_set_find(&vertex->lsa[kind].links, boot) >= 0;
+}
+
+/* --- vertices.c ----------------------------------------------------------------------------------- */
+
+struct holt_vertex *holt__vertex_new(struct holt_graph *graph, uint64_t boot, bool is_local);
+/* NULL unless it has an LSA of this kind. */
+struct holt_vertex *holt__vertex_with(const struct holt_graph *graph, uint64_t boot, enum holt_lsa_kind kind);
+/* Whether an LSA of this cost may replace the one of `vertex`, which may be NULL. */
+bool holt__lsa_fits(const struct holt_graph *graph, const struct holt_vertex *vertex, enum holt_lsa_kind kind,
+                    size_t cost);
+/* The LSA has got this version. */
+void holt__lsa_stamp(struct holt_graph *graph, struct holt_vertex *vertex, enum holt_lsa_kind kind,
+                     uint64_t version, size_t cost);
+/* Forget the LSA, and with its last LSA the vertex. */
+void holt__lsa_forget(struct holt_graph *graph, struct holt_vertex *vertex, enum holt_lsa_kind kind);
+void holt__vertex_free(struct holt_graph *graph, struct holt_vertex *vertex);
+void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex, const struct holt__update *delta,
+                          size_t cost);
+void holt__entries_clear(struct holt_graph *graph, struct holt_vertex *vertex);
+struct holt_service *holt__service_add(struct holt_graph *graph, struct holt_vertex *vertex,
+                                       struct holt_buf subject);
+void holt__service_remove(struct holt_graph *graph, struct holt_service *service);
+struct holt_membership *holt__membership_add(struct holt_graph *graph, struct holt_vertex *vertex,
+                                             const struct holt__entry *entry);
+void holt__membership_remove(struct holt_graph *graph, struct holt_membership *membership);
+
+/* Set a deadline unless it is earlier already. Without neighbours only a ROUTE has one: a timer would keep
+ * such a program alive. */
+void holt__due_by(struct holt_graph *graph, enum holt__due which, uint64_t due_ms);
+void holt__due_set(struct holt_graph *graph, enum holt__due which, uint64_t due_ms);
+/* Ways may have changed: look at the LSAs that none leads to, soon if that matters. */
+void holt__review_later(struct holt_graph *graph);
+
+/* Send bytes of an LSA to all neighbours that take this kind now. */
+void holt__flood(struct holt_graph *graph, enum holt_lsa_kind kind, const struct holt_neighbour *except,
+                 struct holt_buf body);
+/* Send a whole LSA to one neighbour, or with NULL to all. */
+void holt__lsa_send(struct holt_graph *graph, const struct holt_vertex *vertex, enum holt_lsa_kind kind,
+                    struct holt_neighbour *to);
+
+/* --- paths.c, branches.c -------------------------------------------------------------------------- */
+
+struct holt_reach holt__search(struct holt_graph *graph, enum holt_view view);
+void holt__routes_refresh(struct holt_graph *graph);
+void holt__routes_outdate(struct holt_graph *graph);
+/* Whether the vertices here tell what is wanted behind this link. */
+bool holt__neighbour_is_known(const struct holt_graph *graph, const struct holt_neighbour *neighbour);
+void holt__branches_reset(struct holt_graph *graph);
+
+/* --- announce.c ----------------------------------------------------------------------------------- */
+
+/* Call before the branches change: a link comes or goes, its state moves, or an LSA has other links. */
+void holt__reshape(struct holt_graph *graph);
+void holt__announce_route_in(struct holt_graph *graph, uint64_t wait_ms);
+void holt__announce_route(struct holt_graph *graph);
+/* With `may_wait`, links that have gone are told later. */
+void holt__announce_interest(struct holt_graph *graph, bool may_wait);
+void holt__announce_sweep(struct holt_graph *graph, bool may_linger);
+
+/* --- expiry.c, gossip.c --------------------------------------------------------------------------- */
+
+void holt__strays_mark(struct holt_graph *graph, enum holt_lsa_kind kind);
+void holt__expire(struct holt_graph *graph, enum holt_lsa_kind kind);
+void holt__neighbours_review(struct holt_graph *graph);
+
+#endif /* HOLT_GRAPH_GRAPH_IMPL_H */

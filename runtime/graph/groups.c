@@ -1,0 +1,122 @@
+/* groups.c - which member of a group handles an event. The hashes and the score are part of the protocol.
+ *
+ * The rule is rendezvous hashing (Thaler and Ravishankar, 1998) among the members of the best rank: those that
+ * stay, else those that leave, else those that were in reach last. The origin applies it, and its choice names
+ * a node, not a boot. Without a choice each member applies it; they agree while they know the same members. */
+#include "graph/graph_impl.h"
+
+/* Below these, the rank of a member is the time at which it got out of reach. */
+#define RANK_CHOSEN UINT64_MAX /* the event has this choice already */
+#define RANK_STAYS  (UINT64_MAX - 1)
+#define RANK_LEAVES (UINT64_MAX - 2)
+
+struct candidate {
+  uint64_t group, member, rank, score, weight;
+};
+
+/* For one event, the best member of each group so far. */
+struct election {
+  struct holt_graph *graph;
+  const struct holt_wire_event *event;
+  const struct holt_membership *voter; /* the member that chooses for its group; NULL: the origin chooses */
+  bool is_heard_here;
+  uint64_t origin; /* as a member */
+  struct candidate *best;
+  size_t count, cap;
+};
+
+/* 0: the member cannot get the event. */
+static uint64_t rank_of(const struct election *election, const struct holt_membership *membership) {
+  const struct holt_graph *graph = election->graph;
+  const struct holt_vertex *vertex = membership->vertex;
+  const struct holt_neighbour *first = vertex->way[HOLT_VIEW_ROUTES].first;
+  if (vertex->is_local && membership->sole == election->event->boot) return 0;
+  if (election->voter != NULL) {
+    if (membership->group != election->voter->group || membership->member == election->origin) return 0;
+    if (vertex->is_local) return RANK_STAYS; /* also while it leaves: the others may not know that yet */
+  } else if (membership->member == election->origin) {
+    if (!vertex->is_local || !election->is_heard_here) return 0;
+  } else if (first != NULL && !first->last.hears_all &&
+             !graph->ops->may(graph->arg, first, HOLT_GRAPH_HEAR, election->event->subject, false)) {
+    return 0;
+  }
+  if (!vertex->is_local && first == NULL) return vertex->lsa[HOLT_LSA_ROUTE].lost_ms;
+  return membership->is_leaving || (vertex->is_local && graph->phase != HOLT_PHASE_OPEN) ? RANK_LEAVES : RANK_STAYS;
+}
+
+/* -log2 of the score as a fraction of 2^64, with 16 binary places: by squaring, so that all nodes agree. */
+static uint64_t distance_of(uint64_t score) {
+  unsigned zeros = (unsigned)__builtin_clzll(score | 1);
+  uint64_t mantissa = (score | 1) << zeros >> 33, log = 0; /* 1 is 2^30 */
+  for (int place = 0; place < 16; place++) {
+    mantissa = mantissa * mantissa >> 30;
+    uint64_t bit = mantissa >> 31;
+    log = log << 1 | bit;
+    mantissa >>= bit;
+  }
+  return ((uint64_t)(zeros + 1) << 16) - log;
+}
+
+/* The smallest distance per weight wins (Schindelhauer and Schomaker, 2005). */
+static bool beats(const struct candidate *a, const struct candidate *b) {
+  if (a->rank != b->rank) return a->rank > b->rank;
+  if (a->weight == b->weight) return a->score > b->score;
+  uint64_t left = distance_of(a->score) * b->weight, right = distance_of(b->score) * a->weight;
+  return left != right ? left < right : a->score > b->score;
+}
+
+static void consider(void *arg, struct holt_trie_item *item) {
+  struct election *election = arg;
+  const struct holt_membership *membership = HOLT_CONTAINER(item, struct holt_membership, item);
+  struct candidate candidate = {membership->group, membership->member, rank_of(election, membership), 0,
+                                membership->weight};
+  if (candidate.rank == 0) return;
+  uint64_t event = holt_hash_u64(election->event->boot + election->event->sequence);
+  candidate.score = holt_hash_u64(holt_hash_u64(event + candidate.group) + candidate.member);
+  for (struct candidate *best = election->best; best < election->best + election->count; best++) {
+    if (best->group != candidate.group) continue;
+    if (beats(&candidate, best)) *best = candidate;
+    return;
+  }
+  if (election->count < election->cap) election->best[election->count++] = candidate;
+}
+
+static void elect(struct election *election) {
+  const struct holt_wire_event *event = election->event;
+  election->origin = holt_hash_bytes(0, event->origin.data, event->origin.len);
+  holt__routes_refresh(election->graph);
+  holt_trie_match(&election->graph->memberships, (const char *)event->subject.data, event->subject.len, consider,
+                  election);
+}
+
+struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wire_event *event,
+                                  bool is_heard_here,
+                                  uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]) {
+  struct candidate best[HOLT_WIRE_CHOICES_MAX];
+  struct election election = {
+      .graph = graph, .event = event, .is_heard_here = is_heard_here, .best = best, .cap = HOLT_WIRE_CHOICES_MAX};
+  HOLT_ASSERT(event->choices.len <= (size_t)HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES);
+  for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
+    best[election.count++] = (struct candidate){.group = holt_get_u64(event->choices.data + at),
+                                                .member = holt_get_u64(event->choices.data + at + 8),
+                                                .rank = RANK_CHOSEN};
+  elect(&election);
+  for (size_t i = 0; i < election.count; i++) {
+    holt_put_u64(room + i * HOLT_WIRE_CHOICE_BYTES, best[i].group);
+    holt_put_u64(room + i * HOLT_WIRE_CHOICE_BYTES + 8, best[i].member);
+  }
+  return holt_buf(room, election.count * HOLT_WIRE_CHOICE_BYTES);
+}
+
+bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event *event,
+                          const struct holt_membership *own) {
+  HOLT_ASSERT(own->vertex == graph->self);
+  for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
+    if (holt_get_u64(event->choices.data + at) == own->group)
+      return holt_get_u64(event->choices.data + at + 8) == own->member;
+  if (graph->is_client) return false; /* its member chooses */
+  struct candidate best;
+  struct election election = {.graph = graph, .event = event, .voter = own, .best = &best, .cap = 1};
+  elect(&election);
+  return election.count == 0 || best.member == own->member;
+}

@@ -1,0 +1,185 @@
+/* paths.c - one breadth-first search from this node, and the questions of calls.
+ *
+ * The view decides which links count, and what a neighbour with limited rights may relay:
+ * - routes: such a neighbour is on the way only to nodes that no other way reaches;
+ * - a tree: it relays nothing. A way that is wrong costs only time: the relay that cannot follow it says so;
+ * - branches: every link counts, and so does the former boot of a neighbour. */
+#include "graph/graph_impl.h"
+
+bool holt_graph_carries_trees(const struct holt_neighbour *neighbour) {
+  return neighbour->is_up && neighbour->state == HOLT_SYNC_SYNCED && neighbour->knows_trees &&
+         neighbour->last.emits_all && neighbour->last.hears_all;
+}
+
+struct search {
+  struct holt_graph *graph;
+  enum holt_view view;
+  enum holt_lsa_kind kind; /* whose links it follows */
+  struct holt_reach reach;
+};
+
+static bool is_linked(enum holt_view view, const struct holt_vertex *from, const struct holt_vertex *to) {
+  if (view == HOLT_VIEW_ROUTES) return holt__lsa_lists(to, HOLT_LSA_ROUTE, from->boot);
+  return view == HOLT_VIEW_BRANCHES || from->lsa[HOLT_LSA_ROUTE].version == 0 ||
+         holt__lsa_lists(from, HOLT_LSA_ROUTE, to->boot);
+}
+
+static void visit(struct search *search, uint64_t boot, struct holt_way way) {
+  struct holt_vertex *vertex = holt__vertex_with(search->graph, boot, search->kind);
+  if (vertex == NULL || vertex->way[search->view].hops > 0) return;
+  if (way.before != NULL && !is_linked(search->view, way.before, vertex)) return;
+  vertex->way[search->view] = way;
+  search->reach.all[search->reach.count++] = vertex;
+  search->reach.link_ends += vertex->lsa[search->kind].links.count;
+}
+
+/* Returns whether it has left out a neighbour that may not relay every call. */
+static bool expand(struct search *search, bool takes_limited) {
+  bool has_limited = false;
+  for (size_t head = 0; head < search->reach.count; head++) {
+    const struct holt_vertex *at = search->reach.all[head];
+    const struct holt_way *way = &at->way[search->view];
+    const struct holt_set *links = &at->lsa[search->kind].links;
+    if (search->view == HOLT_VIEW_TREE && (way->first == NULL || way->hops == HOLT_TREE_HOPS_MAX)) continue;
+    if (!takes_limited && !way->first->last.relays_all) {
+      has_limited = true;
+      continue;
+    }
+    for (size_t i = 0; i < links->count; i++)
+      visit(search, links->items[i], (struct holt_way){way->hops + 1, way->first, at});
+  }
+  return has_limited;
+}
+
+struct holt_reach holt__search(struct holt_graph *graph, enum holt_view view) {
+  struct search search = {graph, view, view == HOLT_VIEW_ROUTES ? HOLT_LSA_ROUTE : HOLT_LSA_INTEREST,
+                          {.all = holt_alloc((graph->by_boot.count + 1) * sizeof(struct holt_vertex *))}};
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) vertex->way[view] = (struct holt_way){0};
+  HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
+    bool is_barred = view == HOLT_VIEW_TREE && !holt_graph_carries_trees(neighbour);
+    struct holt_way way = {.hops = 1, .first = is_barred ? NULL : neighbour};
+    if (neighbour->is_up || view == HOLT_VIEW_BRANCHES) visit(&search, neighbour->last.boot, way);
+    if (view == HOLT_VIEW_BRANCHES) visit(&search, neighbour->former, way);
+  }
+  if (expand(&search, view != HOLT_VIEW_ROUTES)) expand(&search, true);
+  if (view == HOLT_VIEW_TREE) return search.reach;
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
+    struct holt_lsa *lsa = &vertex->lsa[search.kind];
+    if (vertex->is_local || lsa->version == 0 || vertex->way[view].hops > 0)
+      lsa->lost_ms = 0;
+    else if (lsa->lost_ms == 0)
+      lsa->lost_ms = graph->now_ms > 0 ? graph->now_ms : 1;
+  }
+  return search.reach;
+}
+
+struct holt_reach holt_graph_span(struct holt_graph *graph) {
+  HOLT_ASSERT(graph->branches.every.links != NULL); /* else on_reshape would not tell when the ways end */
+  return holt__search(graph, HOLT_VIEW_TREE);
+}
+
+/* --- Routes --------------------------------------------------------------------------------------- */
+
+void holt__routes_refresh(struct holt_graph *graph) {
+  if (graph->has_routes) return;
+  graph->has_routes = true;
+  free(holt__search(graph, HOLT_VIEW_ROUTES).all);
+}
+
+void holt__routes_outdate(struct holt_graph *graph) {
+  graph->has_routes = false;
+  graph->kind[HOLT_LSA_ROUTE].changes++;
+  holt__review_later(graph);
+  graph->ops->on_routes(graph->arg);
+}
+
+const struct holt_vertex *holt_graph_route(struct holt_graph *graph, uint64_t boot) {
+  holt__routes_refresh(graph);
+  const struct holt_vertex *vertex = holt_map_get(&graph->by_boot, boot);
+  return vertex != NULL && vertex->way[HOLT_VIEW_ROUTES].hops > 0 ? vertex : NULL;
+}
+
+const struct holt_vertex *holt_graph_next(struct holt_graph *graph, const struct holt_vertex *vertex) {
+  holt__routes_refresh(graph);
+  for (struct holt_list *at = vertex != NULL ? vertex->node.next : graph->vertices.next; at != &graph->vertices;
+       at = at->next) {
+    vertex = HOLT_CONTAINER(at, struct holt_vertex, node);
+    if (!vertex->is_local && vertex->lsa[HOLT_LSA_ROUTE].version != 0) return vertex;
+  }
+  return NULL;
+}
+
+bool holt_graph_is_annex(const struct holt_vertex *vertex) {
+  const struct holt_set *links = &vertex->lsa[HOLT_LSA_ROUTE].links;
+  return links->count == 1 && holt__annex_is_of(links->items[0], vertex->boot);
+}
+
+bool holt_graph_is_own_annex(const struct holt_graph *graph, uint64_t boot) {
+  return holt__annex_is_of(graph->self->boot, boot);
+}
+
+uint64_t holt_graph_lost_ms(struct holt_graph *graph, uint64_t boot) {
+  holt__routes_refresh(graph);
+  const struct holt_vertex *vertex = holt__vertex_with(graph, boot, HOLT_LSA_ROUTE);
+  if (vertex != NULL && holt_graph_is_annex(vertex)) /* its member may close, and still answer */
+    vertex = holt__vertex_with(graph, vertex->lsa[HOLT_LSA_ROUTE].links.items[0], HOLT_LSA_ROUTE);
+  return vertex != NULL ? vertex->lsa[HOLT_LSA_ROUTE].lost_ms : 1;
+}
+
+/* --- Services ------------------------------------------------------------------------------------- */
+
+static struct holt_trie_item *first_service(struct holt_graph *graph, struct holt_buf subject) {
+  holt__routes_refresh(graph);
+  return holt_trie_exact(&graph->services, (const char *)subject.data, subject.len);
+}
+
+static const struct holt_vertex *server_of(const struct holt_trie_item *item) {
+  return HOLT_CONTAINER(item, struct holt_service, item)->vertex;
+}
+
+/* The hops to a server that a call may try; else 0. */
+static unsigned hops_to(const struct holt_graph *graph, const struct holt_vertex *server, struct holt_buf subject,
+                        const uint64_t *tried, size_t tried_count) {
+  const struct holt_way *way = &server->way[HOLT_VIEW_ROUTES];
+  for (size_t i = 0; i < tried_count; i++)
+    if (tried[i] == server->boot) return 0;
+  if (way->hops == 0 || way->first->last.relays_all) return way->hops;
+  return graph->ops->may(graph->arg, way->first, HOLT_GRAPH_SERVE, subject, false) ? way->hops : 0;
+}
+
+const struct holt_vertex *holt_graph_nearest(struct holt_graph *graph, struct holt_buf subject,
+                                             const uint64_t *tried, size_t tried_count, uint64_t turn) {
+  struct holt_trie_item *first = first_service(graph, subject);
+  unsigned nearest = UINT32_MAX;
+  uint64_t count = 0;
+  for (struct holt_trie_item *item = first; item != NULL; item = holt_trie_next(item)) {
+    unsigned hops = hops_to(graph, server_of(item), subject, tried, tried_count);
+    if (hops == 0 || hops > nearest) continue;
+    count = hops < nearest ? 1 : count + 1;
+    nearest = hops;
+  }
+  if (count == 0) return NULL;
+  turn %= count;
+  for (struct holt_trie_item *item = first; item != NULL; item = holt_trie_next(item))
+    if (hops_to(graph, server_of(item), subject, tried, tried_count) == nearest && turn-- == 0)
+      return server_of(item);
+  return NULL;
+}
+
+uint64_t holt_graph_annex_lost_ms(struct holt_graph *graph, struct holt_buf subject) {
+  uint64_t last_ms = 0;
+  for (struct holt_trie_item *item = first_service(graph, subject); item != NULL; item = holt_trie_next(item)) {
+    uint64_t lost_ms = server_of(item)->lsa[HOLT_LSA_ROUTE].lost_ms;
+    if (lost_ms > last_ms && holt_graph_is_annex(server_of(item))) last_ms = lost_ms;
+  }
+  return last_ms;
+}
+
+void holt_graph_services(const struct holt_graph *graph, void (*each)(void *arg, const char *subject), void *arg) {
+  char room[257] = {0}; /* a pattern ends at room[256] */
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
+    if (vertex == graph->self) continue;
+    HOLT_EACH(struct holt_service, service, &vertex->services)
+    each(arg, (const char *)holt_trie_pattern(&service->item, room).data);
+  }
+}
