@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "binding/binding.h"
 #include "binding/object_impl.h"
+#include "graph/graph.h"
 
 /* probe_start(node, is_tracing) */
 static int l_start(lua_State *L) {
@@ -117,14 +118,14 @@ static int l_steps(lua_State *L) {
   return 1;
 }
 
-static void add_vertex(void *arg, const struct holt_bus_vertex *vertex) {
-  lua_State *L = arg;
-  lua_createtable(L, (int)vertex->neighbour_count, 2);
+static void add_vertex(lua_State *L, const struct holt_vertex *vertex) {
+  const struct holt_set *links = &vertex->lsa[HOLT_LSA_ROUTE].links;
+  lua_createtable(L, (int)links->count, 2);
   set_text(L, "name", vertex->name);
-  lua_pushboolean(L, vertex->is_reachable);
+  lua_pushboolean(L, vertex->way[HOLT_VIEW_ROUTES].hops > 0);
   lua_setfield(L, -2, "is_reachable");
-  for (size_t i = 0; i < vertex->neighbour_count; i++) {
-    lua_pushinteger(L, (lua_Integer)vertex->neighbours[i]);
+  for (size_t i = 0; i < links->count; i++) {
+    lua_pushinteger(L, (lua_Integer)links->items[i]);
     lua_rawseti(L, -2, (lua_Integer)i + 1);
   }
   lua_rawseti(L, -2, (lua_Integer)vertex->boot);
@@ -134,7 +135,10 @@ static void add_vertex(void *arg, const struct holt_bus_vertex *vertex) {
 static int l_graph(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
   lua_newtable(L);
-  if (node->node != NULL) holt_bus_graph(holt_node_bus(node->node), add_vertex, L);
+  if (node->node == NULL) return 1;
+  struct holt_graph *graph = holt_bus_graph(holt_node_bus(node->node));
+  for (const struct holt_vertex *vertex = NULL; (vertex = holt_graph_next(graph, vertex)) != NULL;)
+    if (!holt_graph_is_annex(vertex)) add_vertex(L, vertex);
   return 1;
 }
 

@@ -105,52 +105,22 @@ static void resend(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_m
   free(r.items);
 }
 
-/* --- Who has new subscriptions -------------------------------------------------------------------- */
-
-enum start { START_UNKNOWN, START_SAME, START_WIDER };
-
-/* How the keys of a node compare with those of its other starts, as far as their adverts are here. */
-static enum start compare_starts(const struct holt_bus *bus, const struct holt_advert *advert) {
-  enum start start = START_UNKNOWN;
-  HOLT_LIST_EACH(&bus->adverts.all, node, next) {
-    const struct holt_advert *other = HOLT_CONTAINER(node, struct holt_advert, node);
-    if (other == advert || other->id != advert->id) continue;
-    if (!holt_set_is_subset(&advert->keys, &other->keys)) return START_WIDER;
-    start = START_SAME;
-  }
-  return start;
-}
-
-static void note_if_widened(struct holt_bus *bus, struct holt_backlog *backlog,
-                            const struct holt_advert *advert) {
-  if (advert->widened <= backlog->down_change) return;
-  if (advert->first_change <= backlog->down_change || compare_starts(bus, advert) == START_WIDER)
-    holt_set_append(&backlog->widened, advert->id);
-}
-
-static void find_widened(struct holt_bus *bus, struct holt_backlog *backlog) {
-  holt_set_free(&backlog->widened);
-  if (!backlog->was_down) return;
-  holt__interest_hurry(bus);
-  note_if_widened(bus, backlog, &bus->interest.own);
-  HOLT_LIST_EACH(&bus->adverts.all, node, next)
-  note_if_widened(bus, backlog, HOLT_CONTAINER(node, struct holt_advert, node));
-  holt_set_sort(&backlog->widened);
-}
-
 /* --- Links ---------------------------------------------------------------------------------------- */
 
 void holt__backlog_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
   holt__interest_hurry(bus);
   bl->backlog.was_down = true;
   bl->backlog.down_ms = holt_env_now_ms(bus->env);
-  bl->backlog.down_change = bus->adverts.changes;
+  bl->backlog.down_change = holt_graph_changes(bus->graph, HOLT_LSA_INTEREST);
   holt_link_begin_outage(bl->link);
 }
 
 void holt__backlog_link_up(struct holt_bus *bus, struct holt_bus_link *bl) {
   size_t count;
-  find_widened(bus, &bl->backlog);
+  holt_set_free(&bl->backlog.widened);
+  holt__interest_hurry(bus);
+  if (bl->backlog.was_down)
+    bl->backlog.widened = holt_graph_widened_since(bus->graph, bl->backlog.down_change);
   if (bl->backlog.was_down) holt__unsent_settle(bus);
   holt__unsent_tell(bus, bl);
   struct holt_msg **msgs = holt_link_take_backlog(bl->link, &count);
@@ -173,19 +143,19 @@ void holt__backlog_link_gone(struct holt_bus_link *bl) {
 /* A sender that names this node in a backlog, and has no advert of an earlier start, has forgotten it. */
 static bool misses_all(struct holt_bus *bus, const struct holt_bus_link *from,
                        const struct holt_summary *summary, bool is_flagged) {
-  const struct holt_advert *own = &bus->interest.own;
+  const struct holt_vertex *own = holt_graph_self(bus->graph);
   if (from->backlog.was_down) return holt_set_find(&from->backlog.widened, own->id) >= 0;
   holt__interest_hurry(bus);
   if (own->keys.count == 0) return false;
-  enum start start = compare_starts(bus, own);
-  return start == START_WIDER ||
-         (start == START_UNKNOWN && is_flagged && holt_set_find(&summary->audience->ids, own->id) >= 0);
+  enum holt_restart start = holt_graph_compare_boots(bus->graph, own);
+  return start == HOLT_RESTART_WIDER || (start == HOLT_RESTART_UNKNOWN && is_flagged &&
+                                         holt_set_find(&summary->audience->ids, own->id) >= 0);
 }
 
 void holt__backlog_hear(struct holt_bus *bus, struct holt_bus_link *from, const struct holt_summary *summary,
                         bool is_flagged) {
   bool is_far = summary->range.boot != holt_link_boot(from->link);
-  bool is_old = is_flagged || (is_far && holt_env_now_ms(bus->env) < from->gossip.up_ms + HOLT_HOLE_MS);
+  bool is_old = is_flagged || (is_far && holt_env_now_ms(bus->env) < from->neighbour.up_ms + HOLT_HOLE_MS);
   if (!is_old || summary->audience == NULL) {
     holt__unsent_hear(bus, from, summary);
     return;
@@ -197,8 +167,9 @@ void holt__backlog_hear(struct holt_bus *bus, struct holt_bus_link *from, const 
   revised.may_follow = is_far && !summary->has_drops && bus->link_count > 1;
   for (size_t i = 0; i < ids->count; i++) {
     wanted[i] = summary->has_drops ? summary->wanted[i] : 0;
-    if (ids->items[i] == bus->interest.own.id ? !revised.is_outdated
-                                              : holt_set_find(&from->backlog.widened, ids->items[i]) < 0)
+    if (ids->items[i] == holt_graph_self(bus->graph)->id
+            ? !revised.is_outdated
+            : holt_set_find(&from->backlog.widened, ids->items[i]) < 0)
       continue;
     wanted[i] = summary->range.to - summary->range.from + 1;
     revised.wanted = wanted;

@@ -38,9 +38,12 @@ static void trace_link(struct holt_bus *bus, enum holt_step_kind kind, uint64_t 
 }
 
 static void trace_unwanted(struct holt_bus *bus, const struct holt_run *run) {
-  for (size_t i = 0; bus->trace != NULL && i < bus->branches.every.count; i++)
+  if (bus->trace == NULL) return;
+  const struct holt_targets *every = &holt_graph_branches(bus->graph)->every;
+  for (size_t i = 0; i < every->count; i++)
     if (run->accounted[i] < run->range.to)
-      trace_link(bus, HOLT_STEP_UNWANTED, run->range.boot, run->range.to, bus->branches.every.links[i]->link);
+      trace_link(bus, HOLT_STEP_UNWANTED, run->range.boot, run->range.to,
+                 holt__link_of(every->links[i])->link);
 }
 
 struct holt_wire_range holt__bus_range(uint64_t boot, struct holt_buf origin, uint64_t number) {
@@ -90,11 +93,11 @@ struct holt_bus_link *holt__bus_link(struct holt_bus *bus, struct holt_link *lin
   if (bl != NULL) return bl;
   bl = holt_alloc(sizeof *bl);
   bl->is_leaf = holt_link_is_client(link);
-  if (!bl->is_leaf) {
-    bus->link_count++;
-    holt__interest_links_changed(bus);
-  }
   bl->link = link;
+  if (!bl->is_leaf) {
+    holt_graph_add(bus->graph, &bl->neighbour, holt_env_now_ms(bus->env));
+    bus->link_count++;
+  }
   bl->refs = 1;
   bl->made_ms = holt_env_now_ms(bus->env);
   bl->slot = ~bus->slots & (bus->slots + 1); /* the lowest bit that is free */
@@ -127,8 +130,8 @@ static void forget_link(struct holt_bus *bus, struct holt_bus_link *bl) {
   holt__held_link_down(bus, bl);
   holt__flush_link_lost(bus, bl);
   if (!bl->is_leaf) {
+    holt_graph_remove(bus->graph, &bl->neighbour, holt_env_now_ms(bus->env));
     bus->link_count--;
-    holt__interest_links_changed(bus);
   }
   holt__gate_close(bus, &bl->gate);
   holt__missed_keep(bus, bl);
@@ -147,7 +150,7 @@ void holt__bus_start_ticking(struct holt_bus *bus) {
 }
 
 void holt_bus_link_unnamed(struct holt_bus *bus, struct holt_link *link) {
-  if (!holt__bus_link(bus, link)->is_leaf) holt__interest_links_changed(bus);
+  if (!holt__bus_link(bus, link)->is_leaf) holt_graph_links_changed(bus->graph, holt_env_now_ms(bus->env));
 }
 
 static void greet_peer(struct holt_bus *bus, struct holt_bus_link *bl) {
@@ -167,14 +170,14 @@ void holt_bus_link_up(struct holt_bus *bus, struct holt_link *link) {
   if (holt__bus_link(bus, link)->is_leaf != holt_link_is_client(link))
     holt_bus_link_gone(bus, link); /* a node of the other kind has taken the name */
   struct holt_bus_link *bl = holt__bus_link(bus, link);
+  bl->frame_max = holt_link_frame_max(link);
   if (bl->is_leaf) {
-    bl->gossip.frame_max = holt_link_frame_max(link);
     holt__fanout_link_down(bus, bl); /* it may hold the events of a peer of that name */
   } else {
     greet_peer(bus, bl);
   }
   holt__held_room(bus);
-  holt__routes_link_up(bus, bl);
+  if (bl->is_leaf || bus->is_client) holt__relay_link_up(bus, bl);
 }
 
 void holt_bus_link_merged(struct holt_bus *bus, struct holt_link *link) {
@@ -183,11 +186,8 @@ void holt_bus_link_merged(struct holt_bus *bus, struct holt_link *link) {
 
 void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link) {
   struct holt_bus_link *bl = holt__bus_link(bus, link);
-  bl->gossip.told = bus->adverts.changes;
-  if (bus->is_client) {
-    holt__uplink_down(bus);
-    bl->gossip.state = HOLT_PARTNER_NEW;
-  }
+  if (!bl->is_leaf) holt_graph_link_down(bus->graph, &bl->neighbour, holt_env_now_ms(bus->env));
+  if (bus->is_client) holt__uplink_down(bus);
   if (bl->is_leaf) {
     holt__fanout_link_down(bus, bl);
     unblock(bl);
@@ -199,11 +199,11 @@ void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link) {
   }
   holt__flush_link_lost(bus, bl);
   holt__held_link_down(bus, bl);
-  holt__routes_link_down(bus, bl);
+  holt__relay_link_down(bus, bl);
 }
 
 void holt_bus_link_gone(struct holt_bus *bus, struct holt_link *link) {
-  if (holt_link_data(link) != NULL) holt__routes_link_gone(bus, holt_link_data(link));
+  if (holt_link_data(link) != NULL) holt__relay_link_gone(bus, holt_link_data(link));
   if (holt_link_data(link) != NULL) forget_link(bus, holt_link_data(link));
 }
 
@@ -283,7 +283,7 @@ static void forward(struct holt_bus *bus, struct holt_bus_event *e, const struct
   struct holt_run *run = holt__unsent_begin(bus, wire->boot, wire->origin, wire->sequence, wire->sequence);
   if (!e->from->is_leaf) holt__unsent_except(bus, run, e->from, wire->sequence);
   for (size_t i = 0; i < targets->count; i++) {
-    struct holt_bus_link *bl = targets->links[i];
+    struct holt_bus_link *bl = holt__link_of(targets->links[i]);
     holt__unsent_except(bus, run, bl, wire->sequence);
     if (bl == e->from || holt_link_boot(bl->link) == wire->boot) continue;
     if (holt_link_may(bl->link, HOLT_MAY_HEAR, e->event.subject, e->event.subject_len))
@@ -444,7 +444,8 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
   if (match->count == 0 && !is_passed_on && !has_topics) return false;
   struct holt_link_message taken = *message;
   struct holt_writer chosen = {0};
-  if (bl->is_leaf && bus->groups.count > 0) choose_for_client(bus, &bl->leaf, &wire, &taken.body, &chosen);
+  if (bl->is_leaf && holt_graph_has_groups(bus->graph))
+    choose_for_client(bus, &bl->leaf, &wire, &taken.body, &chosen);
   struct holt_bus_event *e = holt__event_new(bus, bl, &taken, &wire);
   if (e != NULL) { /* else memory is out: as if it had been dropped; the next event shows the hole */
     e->event.late = seen == HOLT_SEEN_LATE;
@@ -549,7 +550,7 @@ static inline void flood(struct holt_bus *bus, const struct holt_targets *target
                          const struct holt_wire_event *wire, struct holt_msg *msg, bool may_drop) {
   struct holt_run *run = holt__unsent_begin(bus, wire->boot, wire->origin, wire->sequence, wire->sequence);
   for (size_t i = 0; i < targets->count; i++) {
-    struct holt_bus_link *bl = targets->links[i];
+    struct holt_bus_link *bl = holt__link_of(targets->links[i]);
     holt__unsent_except(bus, run, bl, wire->sequence);
     if (!holt_link_may(bl->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len))
       withhold(bus, bl, wire);
@@ -580,13 +581,13 @@ static inline int find_room(struct holt_bus *bus, struct holt_bus_link *bl, stru
 static int emit_to_graph(struct holt_bus *bus, const struct holt_wire_event *wire, size_t size, bool has_turn,
                          struct holt_link **stalled, struct holt_err *err) {
   const struct holt_targets *targets = holt__branches_match(bus, wire->subject);
-  if (bus->branches.needs_tree) {
+  if (holt_graph_branches(bus->graph)->suits_tree && !bus->trees.is_off) {
     int rc = holt__tree_emit(bus, wire, has_turn, err);
     if (rc != HOLT_ENOTFOUND) return rc;
     targets = holt__branches_match(bus, wire->subject);
   }
   for (size_t i = 0; i < targets->count; i++) {
-    struct holt_bus_link *bl = targets->links[i];
+    struct holt_bus_link *bl = holt__link_of(targets->links[i]);
     if (!holt_link_may(bl->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len))
       continue;
     int rc = find_room(bus, bl, wire->subject, size, has_turn, stalled, err);
@@ -625,7 +626,7 @@ int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len,
         "it can be fetched",
         (int)subject_len, subject, size, bus->frame_max);
   }
-  if (bus->groups.count > 0) {
+  if (holt_graph_has_groups(bus->graph)) {
     holt__groups_choose(bus, &wire);
     size = holt_wire_event_size(&wire);
   }
@@ -696,11 +697,9 @@ static void add_last(struct telling *t, uint64_t boot, const char *name, uint64_
 /* Of the origins that have not changed since `change`, a newcomer hears only of those that are still there.
  */
 static void add_reachable(struct telling *t, uint64_t change) {
-  holt__routes_compute(t->bus);
-  HOLT_LIST_EACH(&t->bus->routes.all, node, next) {
-    const struct holt_route *route = HOLT_CONTAINER(node, struct holt_route, node);
-    const struct holt_origin *origin = holt_map_get(&t->bus->origins.by_boot, route->boot);
-    if (route->distance > 0 && origin != NULL && origin->change <= change)
+  for (const struct holt_vertex *vertex = NULL; (vertex = holt_graph_next(t->bus->graph, vertex)) != NULL;) {
+    const struct holt_origin *origin = holt_map_get(&t->bus->origins.by_boot, vertex->boot);
+    if (vertex->way[HOLT_VIEW_ROUTES].hops > 0 && origin != NULL && origin->change <= change)
       add_last(t, origin->boot, origin->name, origin->highest);
   }
 }
@@ -789,14 +788,12 @@ struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, ui
   holt__gates_init(bus);
   holt_post_init(&bus->no_peer, tell_no_peer, bus);
   holt_list_init(&bus->runs.all);
-  holt__interest_init(bus);
-  holt__adverts_init(bus);
+  holt__gossip_init(bus);
   holt__flush_init(bus);
   holt__tree_init(bus);
   holt__grafts_init(bus);
   holt__held_init(bus);
-  holt__routes_init(bus);
-  holt__groups_init(bus);
+  bus->groups.oldest_ms = UINT64_MAX;
   holt__calls_init(bus);
   holt_timer_init(&bus->timer, env, on_tick, bus);
   return bus;
@@ -804,10 +801,12 @@ struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, ui
 
 void holt_bus_flood(struct holt_bus *bus) {
   bus->is_flooding = true;
+  holt_graph_act_as(bus->graph, HOLT_ERA_ROUTES);
 }
 
 void holt_bus_forget_trees(struct holt_bus *bus) {
-  bus->trees.is_off = bus->trees.is_unknown = true;
+  bus->trees.is_off = true;
+  holt_graph_act_as(bus->graph, HOLT_ERA_INTEREST);
 }
 
 void holt_bus_without_tree(struct holt_bus *bus) {
@@ -820,7 +819,7 @@ void holt_bus_close(struct holt_bus *bus) {
   holt__flush_close(bus);
   holt__fanout_close(bus);
   holt__groups_withdraw(bus);
-  holt__routes_close(bus);
+  holt_graph_close(bus->graph, holt_env_now_ms(bus->env));
   holt__calls_close(bus);
   holt__gates_wake_all(bus);
 }
@@ -844,11 +843,7 @@ void holt_bus_free(struct holt_bus *bus) {
   holt__held_free(bus);
   holt__missed_free(bus);
   holt__calls_free(bus);
-  holt__routes_free(bus);
-  holt__groups_free(bus);
-  holt__branches_reset(bus);
-  holt__adverts_free(bus);
-  holt__interest_free(bus);
+  holt__gossip_free(bus);
   holt_writer_free(&bus->scratch);
   holt__subs_free(&bus->subs);
   holt__origins_free(&bus->origins);
@@ -863,14 +858,14 @@ struct holt_sub *holt_bus_subscribe(struct holt_bus *bus, const char *pattern, s
   bus->was_heard = true;
   struct holt_sub *sub = holt__subs_add(&bus->subs, pattern, len, cb, arg);
   sub->made_ms = holt_env_now_ms(bus->env);
-  holt__interest_add(bus, &sub->item);
+  holt_graph_subscribe(bus->graph, &sub->subscription, &sub->item);
   return sub;
 }
 
 void holt_bus_unsubscribe(struct holt_bus *bus, struct holt_sub *sub) {
   if (sub->membership != NULL) holt__groups_remove(bus, sub);
   holt__uplink_ended(bus, sub);
-  holt__interest_remove(bus, &sub->item);
+  holt_graph_unsubscribe(bus->graph, &sub->subscription, holt_env_now_ms(bus->env));
   holt__subs_remove(&bus->subs, sub);
 }
 

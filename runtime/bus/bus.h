@@ -210,16 +210,8 @@ void holt_bus_stats(const struct holt_bus *bus, struct holt_bus_stats *out);
 void holt_bus_slow(struct holt_bus *bus, void (*each)(void *arg, const char *name, uint64_t lag_ms),
                    void *arg);
 
-/* Another node of the graph, as it described itself last. Borrowed within the callback. */
-struct holt_bus_vertex {
-  const char *name;
-  uint64_t boot;
-  const uint64_t *neighbours; /* their boots */
-  size_t neighbour_count;
-  bool is_reachable;
-};
-void holt_bus_graph(struct holt_bus *bus, void (*each)(void *arg, const struct holt_bus_vertex *vertex),
-                    void *arg);
+/* What this node knows of all nodes (graph/graph.h). Returned: valid until the bus is freed. */
+struct holt_graph *holt_bus_graph(struct holt_bus *bus);
 
 struct holt_bus_ops {
   /* `count` events of `origin` were lost on their way here and will never be handled. */

@@ -4,10 +4,10 @@
  *   origins.c  what has been seen of each origin: duplicates, holes, gaps
  *   event.c    one event between its link, its handlers and the links onward
  *   bus.c      emitting, receiving, passing on
- *   routes.c   who serves what, and the shortest way there
+ *   gossip.c   joins the graph to the links
  *   call.c     requests and replies
  *   relay.h    lists the files for the requests of clients
- *   groups.c   which member of a group handles an event
+ *   groups.c   the subscriptions that are in groups
  *   line.c     requests of our own that wait in line for a way with room
  *   held.c     replies and forwarded requests that wait for a route, or for room on it
  *   missed.c   events that forgotten neighbours have missed
@@ -29,27 +29,27 @@
 #include "bus/relay.h"
 #include "bus/trace.h"
 #include "bus/tree.h"
-#include "wire/trie.h"
 #include "link/rights.h"
+#include "wire/trie.h"
 
 /* The bit of all links that found no bit of their own: what they carry is never known to be dropped
  * everywhere. */
-#define HOLT_SLOT_SHARED      ((uint64_t)1 << 63)
-#define HOLT_ROUTES_BYTES_MAX (64 * 1024 * 1024) /* words about other nodes; what is beyond is not taken */
-#define HOLT_SPARES_MAX       4096
-#define HOLT_HOLES_MAX        1024  /* ranges kept per origin, then the oldest closes early */
-#define HOLT_ORIGINS_MAX      65536 /* then the one silent for longest is forgotten */
-#define HOLT_ORIGINS_KEPT     256   /* so many stay, however long they are silent */
-#define HOLT_TAKEN_MAX        8     /* trees of one origin that flooding has not caught up with */
-#define HOLT_SLOW_MAX         64
-#define HOLT_HOLE_MS          5000 /* how long a hole may still be filled */
-#define HOLT_LAST_MS          1000 /* neighbours are told the last numbers this often */
+#define HOLT_SLOT_SHARED  ((uint64_t)1 << 63)
+#define HOLT_SPARES_MAX   4096
+#define HOLT_HOLES_MAX    1024  /* ranges kept per origin, then the oldest closes early */
+#define HOLT_ORIGINS_MAX  65536 /* then the one silent for longest is forgotten */
+#define HOLT_ORIGINS_KEPT 256   /* so many stay, however long they are silent */
+#define HOLT_TAKEN_MAX    8     /* trees of one origin that flooding has not caught up with */
+#define HOLT_SLOW_MAX     64
+#define HOLT_HOLE_MS      5000 /* how long a hole may still be filled */
+#define HOLT_LAST_MS      1000 /* neighbours are told the last numbers this often */
 
 /* --- subject.c ------------------------------------------------------------------------------------ */
 
 struct holt_sub {
   struct holt_list node; /* in subs->all, in the order they were made */
   struct holt_trie_item item;
+  struct holt_subscription subscription;
   uint64_t number, made_ms;
   bool is_dead;
   struct holt_membership *membership; /* NULL: it is in no group */
@@ -195,25 +195,26 @@ struct holt_bus_link {
   struct holt_link *link;  /* NULL: gone */
   uint32_t refs;
   uint64_t made_ms;
-  uint64_t slot;                 /* its bit in holt_origin.carriers */
-  uint64_t told_changes;         /* last numbers were told up to this change … */
-  uint64_t told_sequence;        /* … and of our own events up to this one */
-  struct holt_list blocked;      /* events that wait for its credit to be acknowledged */
-  struct holt_gate gate;         /* emitters that wait for it */
-  struct holt_list held;         /* replies and requests that wait for room */
-  struct holt_summaries drops;   /* of what left its buffer: sent in that place */
-  struct holt_summaries passed;  /* of what never entered it: sent behind it */
-  struct holt_relay_link *relay; /* NULL: it is none between a client and a member */
-  struct holt_gossip gossip;
+  uint64_t slot;                   /* its bit in holt_origin.carriers */
+  uint64_t told_changes;           /* last numbers were told up to this change … */
+  uint64_t told_sequence;          /* … and of our own events up to this one */
+  struct holt_list blocked;        /* events that wait for its credit to be acknowledged */
+  struct holt_gate gate;           /* emitters that wait for it */
+  struct holt_list held;           /* replies and requests that wait for room */
+  struct holt_summaries drops;     /* of what left its buffer: sent in that place */
+  struct holt_summaries passed;    /* of what never entered it: sent behind it */
+  struct holt_relay_link *relay;   /* NULL: it is none between a client and a member */
+  struct holt_neighbour neighbour; /* in the graph, unless it leads to a client */
+  uint32_t frame_max;              /* of its last connection */
+  struct holt_writer parts;        /* of a gossip message */
   struct holt_backlog backlog;
   struct holt_leaf leaf;
-  size_t index; /* in branches->every; valid, as the next two, while branches are computed */
-  struct holt_bus_link *next_in_branch;
-  struct holt_audience *audience;
-  struct holt_audience *covering; /* the last for which holt__branches_are_within held … */
-  uint64_t covering_epoch;        /* … and when */
   struct holt_withheld *withheld; /* see border.c; NULL: nothing ever was */
 };
+
+static inline struct holt_bus_link *holt__link_of(const struct holt_neighbour *neighbour) {
+  return HOLT_CONTAINER(neighbour, struct holt_bus_link, neighbour);
+}
 
 struct holt_bus_event {
   struct holt_event event;  /* first */
@@ -229,80 +230,6 @@ struct holt_bus_event {
   size_t msg_bytes;           /* room in it */
 };
 
-/* --- routes.c ------------------------------------------------------------------------------------- */
-
-/* What one node said of itself last, and how it is reached. */
-struct holt_route {
-  struct holt_list node; /* in routes->all */
-  uint64_t boot, version;
-  char name[HOLT_NAME_MAX + 1];
-  uint64_t *neighbours;
-  size_t neighbour_count;
-  char **subjects;
-  size_t subject_count;
-  struct holt_offer *offers;    /* one a subject; NULL: they are not in the index */
-  struct holt_list memberships; /* valid with `offers` */
-  uint32_t distance;            /* links to it, 0: none leads there */
-  struct holt_bus_link *first;  /* the link that the way begins with; NULL: none */
-  uint64_t lost_ms;             /* since when it cannot be reached */
-  size_t bytes;                 /* of its word */
-  bool is_stray;                /* it cannot be reached, and is linked with no other such node */
-  bool is_withheld;             /* some node may lack its word */
-};
-
-struct holt_offer {
-  struct holt_trie_item item;
-  struct holt_route *route;
-};
-
-struct holt_routes {
-  struct holt_trie offers;
-  struct holt_map by_boot;
-  struct holt_list all;
-  uint64_t version;       /* of our own word … */
-  struct holt_writer own; /* … as it was told last */
-  size_t bytes;           /* of all words kept, at most HOLT_ROUTES_BYTES_MAX */
-  uint64_t changes;       /* so far, of words and links */
-  bool is_stale;          /* the ways are to be computed anew */
-  uint64_t ways_ms;       /* when they were computed last */
-  bool has_withheld;
-  struct holt_timer review; /* looks for ways to withheld ones */
-  struct holt_timer tell;
-  uint64_t tell_ms;  /* when it is due */
-  uint64_t spent_ms; /* telling is paid for up to this time */
-};
-
-void holt__routes_init(struct holt_bus *bus);
-void holt__routes_free(struct holt_bus *bus);
-/* What we serve has changed: tell everybody on a later turn. */
-void holt__routes_changed(struct holt_bus *bus);
-/* The same for what an annex offers; the ways stay as they are. */
-void holt__routes_annex_changed(struct holt_bus *bus);
-/* A link came up: the same, together with those that come up next to it. The neighbour is told what we know
- * of whom, so that it tells us the rest. */
-void holt__routes_link_up(struct holt_bus *bus, struct holt_bus_link *bl);
-/* A link fell: tell everybody in a moment, unless it has come back until then. */
-void holt__routes_link_down(struct holt_bus *bus, struct holt_bus_link *bl);
-void holt__routes_link_gone(struct holt_bus *bus, struct holt_bus_link *bl);
-/* The bus has closed: say that nothing is served here any more. */
-void holt__routes_close(struct holt_bus *bus);
-/* Something comes by that might be sent astray for want of that word: tell it now. */
-void holt__routes_hurry(struct holt_bus *bus);
-void holt__routes_hear(struct holt_bus *bus, struct holt_link *link, struct holt_buf body);
-/* A neighbour told what it knows: tell it what it lacks. */
-void holt__routes_answer(struct holt_bus *bus, struct holt_link *link, struct holt_buf known);
-/* Bring `distance` and `first` of all routes up to date. */
-void holt__routes_compute(struct holt_bus *bus);
-/* The way to a boot; NULL when there is none. */
-struct holt_route *holt__routes_to(struct holt_bus *bus, uint64_t boot);
-/* The nearest node that serves `subject` and is not one of `tried`; several take turns. NULL when there is
- * none. */
-struct holt_route *holt__routes_nearest(struct holt_bus *bus, const char *subject, size_t len,
-                                        const uint64_t *tried, size_t tried_count);
-bool holt__is_tried(uint64_t boot, const uint64_t *tried, size_t count);
-/* Whether clients served it at a member that went out of reach within HOLT_MOVE_MS. */
-bool holt__routes_have_lost_annex(struct holt_bus *bus, const char *subject, size_t len);
-
 /* --- call.c --------------------------------------------------------------------------------------- */
 
 #define HOLT_CALL_TRIES_MAX 8 /* responders asked for one call, each of which it surely did not reach */
@@ -312,6 +239,7 @@ struct holt_serve {
   struct holt_trie_item item;
   char subject[HOLT_SUBJECT_MAX + 1];
   size_t len;
+  struct holt_service *service;
   holt_serve_cb cb;
   void *arg;
   bool is_exempt;
@@ -464,9 +392,8 @@ struct holt_bus {
   bool is_client;
   struct holt_leaves leaves;
   struct holt_uplink uplink;
-  struct holt_interest interest;
-  struct holt_adverts adverts;
-  struct holt_branches branches;
+  struct holt_graph *graph;
+  struct holt_gossip gossip;
   struct holt_runs runs;
   struct holt_flushes flushes;
   struct holt_trees trees;
@@ -474,7 +401,6 @@ struct holt_bus {
   struct holt_wire_range gap; /* the origin of lost events that are not reported yet … */
   uint64_t gap_count;         /* … and how many */
   bool is_flooding;           /* see holt_bus_flood */
-  struct holt_routes routes;
   struct holt_groups groups;
   struct holt_calls calls;
   struct holt_relay relay;

@@ -234,13 +234,14 @@ static bool find_way(const struct holt_call *call, const struct holt_wire_call *
   struct holt_bus *bus = call->bus;
   if (call->tried_count == HOLT_CALL_TRIES_MAX) return false;
   if (bus->is_client) return find_member(call, wire->subject, way);
-  const struct holt_route *route =
-      is_for_annex(call) ? NULL
-                         : holt__routes_nearest(bus, (const char *)call->bytes, call->subject_len,
-                                                call->tried, call->tried_count);
+  const struct holt_vertex *server =
+      is_for_annex(call)
+          ? NULL
+          : holt_graph_nearest(bus->graph, wire->subject, call->tried, call->tried_count, bus->calls.turn);
+  const struct holt_way *route = server != NULL ? &server->way[HOLT_VIEW_ROUTES] : NULL;
   struct holt_pool *pool = holt__pools_find(bus, wire->subject);
   struct holt_relay_link *client = NULL;
-  if (pool != NULL && (route == NULL || route->distance > 1 || ++pool->turn % (pool->count + 1) != 0))
+  if (pool != NULL && (route == NULL || route->hops > 1 || ++pool->turn % (pool->count + 1) != 0))
     client = holt__pool_next(pool, holt_wire_call_size(wire), call->tried, call->tried_count);
   if (client != NULL) {
     *way = (struct way){.boot = client->boot,
@@ -250,10 +251,10 @@ static bool find_way(const struct holt_call *call, const struct holt_wire_call *
     return true;
   }
   if (route == NULL) return false;
-  *way = (struct way){.boot = route->boot,
-                      .name = route->name,
-                      .link = route->first->link,
-                      .is_indirect = holt__route_is_annex(route)};
+  *way = (struct way){.boot = server->boot,
+                      .name = server->name,
+                      .link = holt__link_of(route->first)->link,
+                      .is_indirect = holt_graph_is_annex(server)};
   if (way->is_indirect || call->relayed != NULL) way->sent = &bus->relay.watched;
   return true;
 }
@@ -300,12 +301,14 @@ static void wait_in_line(struct holt_call *call) {
 static bool awaits_move(struct holt_call *call, bool is_turned_away) {
   struct holt_bus *bus = call->bus;
   uint64_t now = holt_env_now_ms(bus->env);
-  bool is_moving = bus->is_client
-                       ? bus->relay.member == NULL && now < bus->relay.alone_ms + HOLT_MOVE_MS
-                       : holt__routes_have_lost_annex(bus, (const char *)call->bytes, call->subject_len);
+  uint64_t lost_ms = bus->is_client
+                         ? bus->relay.alone_ms
+                         : holt_graph_annex_lost_ms(bus->graph, holt_buf(call->bytes, call->subject_len));
+  bool is_moving =
+      (bus->is_client ? bus->relay.member == NULL : lost_ms != 0) && now < lost_ms + HOLT_MOVE_MS;
   if (call->tried_count > 0)
-    is_moving =
-        is_moving && call->is_indirect && holt__routes_to(bus, call->tried[call->tried_count - 1]) == NULL;
+    is_moving = is_moving && call->is_indirect &&
+                holt_graph_route(bus->graph, call->tried[call->tried_count - 1]) == NULL;
   if (is_for_annex(call) || !(is_turned_away || is_moving)) return false;
   if (call->move_until_ms == 0) call->move_until_ms = now + HOLT_MOVE_MS;
   return now < call->move_until_ms;
@@ -401,8 +404,8 @@ static struct holt_link *likely_link(struct holt_bus *bus, struct holt_buf subje
   const char *text = (const char *)subject.data;
   if (member != NULL) return holt__calls_find_serve(bus, text, subject.len) == NULL ? member->link : NULL;
   if (holt__pools_find(bus, subject) != NULL) return NULL;
-  const struct holt_route *route = holt__routes_nearest(bus, text, subject.len, NULL, 0);
-  return route != NULL ? route->first->link : NULL;
+  const struct holt_vertex *server = holt_graph_nearest(bus->graph, subject, NULL, 0, bus->calls.turn);
+  return server != NULL ? holt__link_of(server->way[HOLT_VIEW_ROUTES].first)->link : NULL;
 }
 
 static struct holt_call *make_call(struct holt_bus *bus, const char *subject, size_t len, uint8_t codec,
@@ -557,7 +560,7 @@ struct holt_serve *holt_bus_serve(struct holt_bus *bus, const char *subject, siz
   serve->arg = arg;
   holt_list_push(&bus->calls.serves, &serve->node);
   holt_trie_add(&bus->calls.served, subject, len, &serve->item);
-  holt__routes_changed(bus);
+  serve->service = holt_graph_serve(bus->graph, holt_buf(subject, len));
   return serve;
 }
 
@@ -572,14 +575,18 @@ static void free_serve(struct holt_bus *bus, struct holt_serve *serve) {
 }
 
 void holt_bus_unserve(struct holt_bus *bus, struct holt_serve *serve) {
+  holt_graph_unserve(bus->graph, serve->service);
   free_serve(bus, serve);
-  holt__routes_changed(bus);
+}
+
+void holt_bus_served(const struct holt_bus *bus, void (*cb)(void *arg, const char *subject), void *arg) {
+  holt_graph_services(bus->graph, cb, arg);
 }
 
 void holt_bus_withdraw(struct holt_bus *bus) {
   bus->is_withdrawn = true;
   holt__groups_withdraw(bus);
-  holt__routes_changed(bus);
+  holt_graph_withdraw(bus->graph);
 }
 
 uint64_t holt_request_left_ms(const struct holt_request *request) {
@@ -724,8 +731,9 @@ static void serve_here(struct holt_bus *bus, struct holt_link *link, uint64_t nu
  * forwarded has not arrived. */
 static void pass_call_on(struct holt_bus *bus, const struct holt_link_message *message,
                          const struct holt_wire_call *wire) {
-  holt__routes_hurry(bus); /* should it go back, then behind the word that tells why */
-  struct holt_route *route = wire->hops == UINT8_MAX ? NULL : holt__routes_to(bus, wire->target);
+  holt__routes_hurry(bus); /* should it go back, then behind the ROUTE that tells why */
+  const struct holt_vertex *route =
+      wire->hops == UINT8_MAX ? NULL : holt_graph_route(bus->graph, wire->target);
   struct holt_msg *msg = NULL;
   if (route != NULL) msg = holt_msg_new(HOLT_WIRE_CALL, message->body.len);
   if (msg == NULL) {
@@ -773,7 +781,7 @@ static bool on_call(struct holt_bus *bus, struct holt_link *link, const struct h
     return false;
   }
   bool is_of_client = holt_link_is_client(link);
-  if (!is_of_client && wire.target != bus->boot && !holt__annex_is_of(bus->boot, wire.target)) {
+  if (!is_of_client && wire.target != bus->boot && !holt_graph_is_own_annex(bus->graph, wire.target)) {
     pass_call_on(bus, message, &wire);
     return false;
   }
@@ -794,8 +802,6 @@ void holt__calls_on_message(struct holt_bus *bus, struct holt_link *link,
   struct holt_wire_reply reply;
   if (message->type == HOLT_WIRE_CALL && on_call(bus, link, message))
     return; /* consumed when its handler has begun */
-  if (message->type == HOLT_WIRE_ROUTE) holt__routes_hear(bus, link, message->body);
-  if (message->type == HOLT_WIRE_KNOWN) holt__routes_answer(bus, link, message->body);
   if (message->type == HOLT_WIRE_REPLY && holt_wire_reply_read(message->body, &reply, NULL) == 0) {
     if (reply.origin == bus->boot)
       on_reply(bus, &reply);

@@ -15,8 +15,7 @@ void holt__bus_link_release(struct holt_bus_link *bl) {
   HOLT_ASSERT(bl->link == NULL);
   holt_summaries_free(&bl->drops);
   holt_summaries_free(&bl->passed);
-  holt_audience_release(bl->covering);
-  holt_writer_free(&bl->gossip.in);
+  holt_writer_free(&bl->parts);
   free(bl->withheld);
   free(bl);
 }

@@ -80,7 +80,7 @@ static void consider(void *arg, struct holt_trie_item *item) {
   struct holt_leaves *leaves = &m->bus->leaves;
   struct holt_topic *topic = HOLT_CONTAINER(item, struct holt_topic, item);
   if (topic->pool != NULL) {
-    if (holt__groups_is_chosen(m->bus, m->wire, topic->pool)) pick(leaves, topic, m->wire);
+    if (holt_graph_is_chosen(m->bus->graph, m->wire, topic->pool)) pick(leaves, topic, m->wire);
     return;
   }
   holt__pointers_add(&leaves->matched, topic);
@@ -117,7 +117,7 @@ static struct holt_msg *copy_for(struct holt_leaves *leaves, const struct holt_b
     struct holt_want *want = leaves->picks[i];
     if (want->bl != bl) continue;
     holt_put_u64(choices + wire.choices.len, want->topic->pool->group);
-    holt_put_u64(choices + wire.choices.len + 8, holt__groups_id(holt_link_name(bl->link)));
+    holt_put_u64(choices + wire.choices.len + 8, holt_graph_id(holt_link_name(bl->link)));
     wire.choices.len += HOLT_WIRE_CHOICE_BYTES;
     want->turn = ++leaves->turns;
     holt_list_remove(&want->node);
@@ -151,7 +151,7 @@ static void send_orphans(struct holt_bus *bus, struct holt_wire_event wire, uint
 
 /* Whether a choice names a pool that has ended, perhaps with an earlier start of this member. */
 static bool is_stranded(const struct holt_bus *bus, const struct holt_wire_event *wire) {
-  uint64_t pool = holt__groups_id(bus->name) + 1;
+  uint64_t pool = holt_graph_id(bus->name) + 1;
   for (size_t at = 0; at < wire->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
     if (holt_get_u64(wire->choices.data + at + 8) == pool &&
         !is_served(&bus->leaves, bus->leaves.orphans.count, holt_get_u64(wire->choices.data + at)))

@@ -26,7 +26,8 @@ static void send_wave(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_
   uint8_t body[10] = {(uint8_t)kind, [9] = is_whole};
   holt_put_u64(body + 1, id);
   holt__interest_hurry(bus);
-  if (bus->groups.count > 0) holt__routes_hurry(bus); /* words tell of members, and of the ways to them */
+  if (holt_graph_has_groups(bus->graph))
+    holt__routes_hurry(bus); /* ROUTEs tell of members, and of the ways to them */
   holt__gossip_send(bus, bl, holt_buf(body, sizeof body));
 }
 
@@ -56,9 +57,9 @@ static void end_if_answered(struct holt_bus *bus, struct holt_wave *wave) {
 }
 
 static void ask(struct holt_bus *bus, struct holt_wave *wave, struct holt_bus_link *bl) {
-  if (bl->gossip.state == HOLT_PARTNER_SYNCED)
+  if (bl->neighbour.state == HOLT_SYNC_SYNCED)
     send_wave(bus, bl, HOLT_GOSSIP_FLUSH, wave->id, true);
-  else if (bl->gossip.state == HOLT_PARTNER_OLD)
+  else if (bl->neighbour.state == HOLT_SYNC_OLD)
     holt_map_remove(&wave->awaited, (uintptr_t)bl);
   else
     holt_map_set(&wave->unasked, (uintptr_t)bl, bl);
@@ -125,8 +126,9 @@ bool holt__flush_roll_ended(struct holt_bus *bus, uint64_t roll) {
 }
 
 void holt__flush_link_lost(struct holt_bus *bus, struct holt_bus_link *bl) {
-  const struct holt_advert *advert = holt_map_get(&bus->adverts.by_boot, bl->gossip.boot);
-  bool is_leaf = advert != NULL && advert->neighbours.count <= 1;
+  const struct holt_vertex *vertex = holt_graph_find(bus->graph, bl->neighbour.last.boot);
+  const struct holt_lsa *interest = vertex != NULL ? &vertex->lsa[HOLT_LSA_INTEREST] : NULL;
+  bool is_leaf = interest != NULL && interest->version != 0 && interest->links.count <= 1;
   HOLT_LIST_EACH(&bus->flushes.waves, node, next) {
     struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
     if (wave->parent == bl) {
@@ -148,7 +150,7 @@ static void on_begin(void *arg) {
   struct holt_flushes *flushes = &bus->flushes;
   if (flushes->own != NULL || holt_list_is_empty(&flushes->waiting)) return;
   holt_list_move(&flushes->riding, &flushes->waiting);
-  holt__interest_narrow(bus);
+  holt_graph_narrow(bus->graph, holt_env_now_ms(bus->env));
   begin_wave(bus, holt_env_random(bus->env), NULL);
 }
 

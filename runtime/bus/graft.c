@@ -14,7 +14,7 @@
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 
-enum { CONFIRM_MS = 50, NAME_BYTES = 16, GRAFTS_MAX = HOLT_ADVERTS_MAX };
+enum { CONFIRM_MS = 50, NAME_BYTES = 16, GRAFTS_MAX = 4096 };
 
 struct child {
   struct holt_bus_link *bl;
@@ -182,7 +182,7 @@ static struct holt_graft *graft_new(struct holt_bus *bus, struct holt_bus_link *
 static struct holt_bus_link *link_to(const struct holt_bus *bus, uint64_t boot) {
   HOLT_LIST_EACH(&bus->links, node, next) {
     struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
-    if (bl->gossip.boot == boot && holt__paths_may_use(bl)) return bl;
+    if (bl->neighbour.last.boot == boot && holt_graph_carries_trees(&bl->neighbour)) return bl;
   }
   return NULL;
 }
@@ -224,7 +224,7 @@ static void on_graft(struct holt_bus *bus, struct holt_bus_link *from, struct ho
       order.rest.len / 8 > HOLT_TREE_HOPS_MAX || tree.boot == bus->boot || tree.first == 0)
     return;
   struct holt_graft *graft = find(bus, tree);
-  if (graft == NULL && holt__paths_may_use(from)) graft = graft_new(bus, from, tree);
+  if (graft == NULL && holt_graph_carries_trees(&from->neighbour)) graft = graft_new(bus, from, tree);
   if (graft == NULL || graft->parent != from)
     send_cut(bus, from, tree);
   else if (!grow(bus, graft, order))
@@ -237,7 +237,7 @@ static bool can_pass_on(const struct holt_graft *graft, uint64_t mask, size_t le
   for (size_t i = 0; i < graft->child_count; i++) {
     const struct holt_bus_link *bl = graft->children[i].bl;
     if ((graft->children[i].mask & mask) == 0) continue;
-    if (len > bl->gossip.frame_max || holt_link_is_stalled(bl->link, HOLT_LANE_BUS)) return false;
+    if (len > bl->frame_max || holt_link_is_stalled(bl->link, HOLT_LANE_BUS)) return false;
   }
   return true;
 }

@@ -1,25 +1,20 @@
 /* groups.h - each event goes to one member of a group of subscriptions, as in a queue group of NATS.
  *
- * - A member announces its group and pattern among the subjects of its word (routes.c), and subscribes as any
- *   listener does. So it hears every event of the pattern.
+ * - A member announces its group and pattern (graph/graph.h), and subscribes as any listener does.
+ *   So it hears every event of the pattern.
  * - The origin chooses one member of each group that it knows, and writes its choices into the event. A
  *   choice names the node, not its boot: the next start gets what was kept for it.
  * - An event has no choice for a group if its origin knew no member, or if it has passed an older node. Each
  *   member then chooses by the same rule; they agree while they know the same members.
  * - A member of a cluster announces its clients in a group as one pool, whose weight is their number. It
- *   chooses for the events of its clients, and among the clients of its pool (fanout.c).
- * - The rule is rendezvous hashing (Thaler and Ravishankar, 1998) among the members of the best rank: those
- *   that stay, else those that leave, else those that were in reach last. */
+ *   chooses for the events of its clients, and among the clients of its pool (fanout.c). */
 #ifndef HOLT_BUS_GROUPS_H
 #define HOLT_BUS_GROUPS_H
 
 #include "bus/bus.h"
-#include "wire/trie.h"
-#include "wire/wire.h"
+#include "graph/graph.h"
 
-#define HOLT_GROUP_PREFIX      18 /* of an announcement: a space, a sign, the group's id in hex */
-#define HOLT_GROUP_PATTERN_MAX (HOLT_SUBJECT_MAX - HOLT_GROUP_PREFIX)
-#define HOLT_MEMBERSHIPS_MAX   256 /* of one node */
+#define HOLT_MEMBERSHIPS_MAX 256 /* of one node */
 
 /* Make a new subscription a member of `group` (borrowed); it stays one until it ends. Its pattern has at most
  * HOLT_GROUP_PATTERN_MAX bytes, and the bus has fewer than HOLT_MEMBERSHIPS_MAX memberships. */
@@ -34,57 +29,25 @@ uint64_t holt_bus_take_oldest_ms(struct holt_bus *bus);
 
 struct holt_bus_event;
 struct holt_match;
-struct holt_route;
-
-/* One pattern of one node in one group. */
-struct holt_membership {
-  struct holt_trie_item item;     /* in groups->index */
-  struct holt_list node;          /* in groups->own, or route->memberships */
-  const struct holt_route *route; /* NULL: of this node */
-  uint64_t group, member;         /* hashes of their names */
-  bool is_leaving;
-  uint8_t sign;  /* of a pool: it stands for its weight; 0: it is no pool */
-  uint64_t sole; /* of an own pool with one client to choose: the boot of that one */
-};
 
 struct holt_groups {
-  struct holt_trie index; /* all memberships, by pattern */
-  struct holt_list own;
-  size_t count, own_count, pool_count; /* own ones include the pools */
-  uint64_t oldest_ms;                  /* see holt_bus_take_oldest_ms: its birth; UINT64_MAX: none */
+  size_t count; /* of subscriptions in groups */
+  size_t pool_count;
+  uint64_t oldest_ms; /* see holt_bus_take_oldest_ms: its birth; UINT64_MAX: none */
   uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
   size_t choices_len; /* those of the event that was emitted last */
 };
 
-void holt__groups_init(struct holt_bus *bus);
-void holt__groups_free(struct holt_bus *bus); /* when the routes are gone */
 /* The subscription of a member ends. */
 void holt__groups_remove(struct holt_bus *bus, struct holt_sub *sub);
 /* A client tells its member that all its memberships leave. */
 void holt__groups_withdraw(struct holt_bus *bus);
 bool holt__groups_is_leaving(const struct holt_bus *bus, const struct holt_membership *membership);
-/* The id of a group or a member. */
-uint64_t holt__groups_id(const char *name);
-struct holt_membership *holt__groups_add_pool(struct holt_bus *bus, uint64_t group, struct holt_buf pattern);
-/* So many of its clients stay; with none, the pool leaves. */
-void holt__groups_weigh_pool(struct holt_bus *bus, struct holt_membership *pool, size_t staying,
-                             uint64_t sole);
-void holt__groups_remove_pool(struct holt_bus *bus, struct holt_membership *pool);
-/* Write at most `room` announcements as texts. Returns how many. */
-size_t holt__groups_announce(const struct holt_bus *bus, struct holt_writer *out, size_t room);
-/* The pattern, if this subject of a word is an announcement; else NULL. */
-const char *holt__groups_pattern(const char *subject);
-/* Enter and remove the memberships that a word announces. */
-void holt__groups_index(struct holt_bus *bus, struct holt_route *route);
-void holt__groups_forget(struct holt_bus *bus, struct holt_route *route);
 /* Give an event of this node or of its client the choices that it lacks, if they fit into a frame. They are
  * valid until the next call. */
 void holt__groups_choose(struct holt_bus *bus, struct holt_wire_event *wire);
 /* Make those choices name no member: the groups have had the event. */
 void holt__groups_choose_none(struct holt_bus *bus);
-/* Whether an own membership is the one of its group for this event. */
-bool holt__groups_is_chosen(struct holt_bus *bus, const struct holt_wire_event *wire,
-                            const struct holt_membership *own);
 /* Whether the event is for this member among its subscriptions. One of a group and node gets it at most. */
 bool holt__groups_is_for(struct holt_bus *bus, const struct holt_bus_event *e, const struct holt_match *match,
                          const struct holt_sub *sub);

@@ -133,7 +133,7 @@ void holt__handover_hear(struct holt_bus *bus, struct holt_bus_link *from, enum 
   }
   on_event(bus, boot, number, holt_read_bytes(in, holt_reader_left(in)));
   struct holt_bus_link *bl = find_client(bus, boot);
-  if (bl == NULL || bl->leaf.handed_by == from->gossip.boot) return;
-  bl->leaf.handed_by = from->gossip.boot;
+  if (bl == NULL || bl->leaf.handed_by == from->neighbour.last.boot) return;
+  bl->leaf.handed_by = from->neighbour.last.boot;
   holt__handover_moved(bus, bl);
 }

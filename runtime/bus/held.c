@@ -60,9 +60,10 @@ static bool may_carry(struct holt_link *link, const struct holt_msg *msg) {
 /* The first link on the route to a node, or NULL. A reply without a route takes the direct link to its caller
  * if that is a neighbour whose connection is down: it may come back. */
 static struct holt_link *link_towards(struct holt_bus *bus, uint64_t boot, const struct holt_msg *msg) {
-  struct holt_route *route = holt__routes_to(bus, boot);
-  if (route != NULL) return may_carry(route->first->link, msg) ? route->first->link : NULL;
-  struct holt_link *link = holt__relay_link_to(bus, boot);
+  const struct holt_vertex *to = holt_graph_route(bus->graph, boot);
+  struct holt_link *link =
+      to != NULL ? holt__link_of(to->way[HOLT_VIEW_ROUTES].first)->link : holt__relay_link_to(bus, boot);
+  if (to != NULL) return may_carry(link, msg) ? link : NULL;
   if (msg->type != HOLT_WIRE_REPLY) return link != NULL && holt_link_is_up(link) ? link : NULL;
   HOLT_LIST_EACH(&bus->links, node, next) {
     struct holt_link *other = HOLT_CONTAINER(node, struct holt_bus_link, node)->link;

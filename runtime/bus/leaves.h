@@ -34,9 +34,10 @@ struct holt_topic {
   struct holt_list wants;     /* of clients; in a group, the one chosen last is at the end */
   size_t standbys, staying;   /* wants of other members; wants of clients that do not leave */
   uint64_t number, made_ms;
-  uint64_t until_ms;            /* it outlives its wants until then */
-  uint64_t replay;              /* the last one that has taken its events */
-  bool is_told;                 /* other members stand by for it */
+  uint64_t until_ms; /* it outlives its wants until then */
+  uint64_t replay;   /* the last one that has taken its events */
+  bool is_told;      /* other members stand by for it */
+  struct holt_subscription subscription;
   struct holt_membership *pool; /* NULL: it is in no group */
   struct holt_list recent;      /* oldest first */
   uint64_t heir, heir_id;       /* of a pool: boot and id of the client that was lost last; 0: none */

@@ -31,7 +31,8 @@ int holt_bus_emit_to_all(struct holt_bus *bus, const char *subject, size_t subje
                                  .origin = holt_buf(bus->name, bus->name_len),
                                  .subject = holt_buf(subject, subject_len),
                                  .payload = payload};
-  if (bus->groups.count > 0) wire.choices = holt_buf(bus->groups.choices, bus->groups.choices_len);
+  if (holt_graph_has_groups(bus->graph))
+    wire.choices = holt_buf(bus->groups.choices, bus->groups.choices_len);
   int here = hand_out(bus, &wire, err);
   return here != 0 ? here : rc;
 }

@@ -2,6 +2,7 @@
  * first one that comes and the last one that goes. */
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 
@@ -19,42 +20,68 @@ static struct holt_pool *pool_of(struct holt_bus *bus, const char *subject) {
   struct holt_err err;
   if (pool != NULL) return pool;
   if (holt_subject_check(subject, len, false, &err) != 0) return NULL;
-  pool = holt_alloc(sizeof *pool + len + 1);
-  holt_list_init(&pool->seats);
-  pool->len = len;
-  memcpy(pool->subject, subject, len + 1);
-  if (!holt__annex_add(bus, pool)) {
-    free(pool);
+  struct holt_service *service = holt_graph_serve_for_clients(bus->graph, holt_buf(subject, len));
+  if (service == NULL) {
+    if (!bus->relay.has_warned)
+      holt_log(HOLT_LOG_WARN,
+               "%s: its clients serve the most subjects there may be, so '%s' and further ones get no "
+               "requests; let clients share subjects, or add members",
+               bus->name, subject);
+    bus->relay.has_warned = true;
     return NULL;
   }
+  pool = holt_alloc(sizeof *pool);
+  pool->service = service;
+  holt_list_init(&pool->seats);
   holt_trie_add(&bus->relay.pools, subject, len, &pool->item);
   return pool;
 }
 
-static void leave(struct holt_bus *bus, struct holt_seat *seat) {
-  struct holt_pool *pool = seat->pool;
-  holt_list_remove(&seat->node);
-  if (--pool->count > 0) return;
-  holt__annex_remove(bus, pool);
-  holt_trie_remove(&bus->relay.pools, &pool->item);
-  free(pool);
+static void take_seat(void *arg, const char *subject) {
+  struct holt_relay_link *client = arg;
+  bool may_serve = holt_link_may(client->link, HOLT_MAY_SERVE, subject, strlen(subject));
+  if (!may_serve) holt_link_deny(client->link, HOLT_MAY_SERVE, subject, strlen(subject));
+  struct holt_pool *pool = may_serve ? pool_of(client->bus, subject) : NULL;
+  if (pool == NULL) return;
+  struct holt_seat *seat = holt_alloc(sizeof *seat);
+  *seat = (struct holt_seat){.pool = pool, .client = client};
+  holt_list_push(&pool->seats, &seat->node);
+  holt_list_push(&client->seats, &seat->of_client);
+  pool->count++;
+}
+
+static void leave_all(struct holt_bus *bus, struct holt_list *seats) {
+  for (struct holt_list *node; (node = holt_list_shift(seats)) != NULL;) {
+    struct holt_seat *seat = HOLT_CONTAINER(node, struct holt_seat, of_client);
+    struct holt_pool *pool = seat->pool;
+    holt_list_remove(&seat->node);
+    free(seat);
+    if (--pool->count > 0) continue;
+    holt_graph_unserve(bus->graph, pool->service);
+    holt_trie_remove(&bus->relay.pools, &pool->item);
+    free(pool);
+  }
+}
+
+void holt__pools_leave(struct holt_relay_link *client) {
+  leave_all(client->bus, &client->seats);
 }
 
 /* The new seats come first, so that a subject which stays is no news. */
-void holt__pools_set(struct holt_relay_link *client, char *const *subjects, size_t count) {
-  struct holt_seat *seats = count == 0 ? NULL : holt_alloc(count * sizeof *seats);
-  size_t taken = 0;
-  for (size_t i = 0; i < count; i++) {
-    struct holt_pool *pool = pool_of(client->bus, subjects[i]);
-    if (pool == NULL) continue;
-    seats[taken] = (struct holt_seat){.pool = pool, .client = client};
-    holt_list_push(&pool->seats, &seats[taken++].node);
-    pool->count++;
-  }
-  for (size_t i = 0; i < client->seat_count; i++) leave(client->bus, &client->seats[i]);
-  free(client->seats);
-  client->seats = seats;
-  client->seat_count = taken;
+void holt__pools_hear(struct holt_relay_link *client, struct holt_buf route) {
+  struct holt_list old;
+  holt_list_init(&old);
+  holt_list_move(&old, &client->seats);
+  if (holt_graph_read_services(route, client->boot, take_seat, client))
+    leave_all(client->bus, &old);
+  else
+    holt_list_move(&client->seats, &old);
+}
+
+static bool is_tried(uint64_t boot, const uint64_t *tried, size_t count) {
+  for (size_t i = 0; i < count; i++)
+    if (tried[i] == boot) return true;
+  return false;
 }
 
 struct holt_relay_link *holt__pool_next(struct holt_pool *pool, size_t size, const uint64_t *tried,
@@ -64,7 +91,7 @@ struct holt_relay_link *holt__pool_next(struct holt_pool *pool, size_t size, con
     struct holt_list *first = holt_list_shift(&pool->seats);
     holt_list_push(&pool->seats, first);
     struct holt_relay_link *client = HOLT_CONTAINER(first, struct holt_seat, node)->client;
-    if (holt__is_tried(client->boot, tried, tried_count)) continue;
+    if (is_tried(client->boot, tried, tried_count)) continue;
     int rc = holt_link_room(client->link, HOLT_LANE_CALL, size);
     if (rc == 0) return client;
     if (busy == NULL || rc != HOLT_ESTALLED) busy = client;

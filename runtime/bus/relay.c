@@ -40,7 +40,7 @@ void holt__relay_pass(struct holt_call *call, const struct holt_wire_reply *repl
   copy.id = call->relayed->id;
   copy.responder = call->relayed->target;
   holt_call_cancel(call);
-  holt__routes_hurry(bus); /* a refusal goes behind the word that tells why */
+  holt__routes_hurry(bus); /* a refusal goes behind the ROUTE that tells why */
   holt__call_reply(bus, &copy, until_ms);
 }
 
@@ -149,14 +149,11 @@ static void on_watch(void *arg) {
   struct holt_bus *bus = arg;
   struct holt_list lost;
   holt_list_init(&lost);
-  holt__routes_compute(bus);
   HOLT_LIST_EACH(&bus->relay.watched, node, next) {
     const struct holt_call *call = HOLT_CONTAINER(node, struct holt_call, sent);
-    const struct holt_route *route = holt_map_get(&bus->routes.by_boot, call->tried[call->tried_count - 1]);
-    if (route != NULL && holt__route_is_annex(route)) /* its member may close, and still answer */
-      route = holt_map_get(&bus->routes.by_boot, route->neighbours[0]);
-    if (route != NULL && route->distance > 0) continue;
-    if (route != NULL && holt_env_now_ms(bus->env) < route->lost_ms + ABSENT_MS) {
+    uint64_t lost_ms = holt_graph_lost_ms(bus->graph, call->tried[call->tried_count - 1]);
+    if (lost_ms == 0) continue;
+    if (holt_env_now_ms(bus->env) < lost_ms + ABSENT_MS) {
       holt__relay_ways_changed(bus);
       continue;
     }
@@ -200,6 +197,7 @@ static struct holt_relay_link *link_new(struct holt_bus *bus, struct holt_link *
   rl->boot = holt_link_boot(link);
   holt_list_init(&rl->asked);
   holt_list_init(&rl->relayed);
+  holt_list_init(&rl->seats);
   holt_timer_init(&rl->absence, bus->env, on_absence, rl);
   holt_list_push(&bus->relay.links, &rl->node);
   holt_map_set(&bus->relay.clients, rl->boot, rl);
@@ -210,7 +208,7 @@ static void link_free(struct holt_relay_link *rl) {
   struct holt_bus *bus = rl->bus;
   if (holt_map_get(&bus->relay.clients, rl->boot) == rl) holt_map_remove(&bus->relay.clients, rl->boot);
   holt_list_remove(&rl->node);
-  holt__pools_set(rl, NULL, 0);
+  holt__pools_leave(rl);
   for (struct holt_list *node; (node = holt_list_shift(&rl->relayed)) != NULL;)
     holt_call_cancel(HOLT_CONTAINER(node, struct holt_relayed, of_client)->call);
   lose_all(&rl->asked);
@@ -230,7 +228,7 @@ void holt__relay_link_up(struct holt_bus *bus, struct holt_bus_link *bl) {
 void holt__relay_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
   if (bl->relay == NULL) return;
   holt__relay_member_closes(bus);
-  holt__pools_set(bl->relay, NULL, 0);
+  holt__pools_leave(bl->relay);
   holt_timer_start(&bl->relay->absence, ABSENT_MS);
 }
 
@@ -258,12 +256,10 @@ void holt__relay_init(struct holt_bus *bus) {
   holt_timer_init(&relay->watch, bus->env, on_watch, bus);
   relay->pools.is_flat = true;
   relay->alone_ms = holt_env_now_ms(bus->env);
-  holt__annexes_init(bus);
 }
 
 void holt__relay_free(struct holt_bus *bus) {
   HOLT_LIST_EACH(&bus->relay.links, node, next) link_free(HOLT_CONTAINER(node, struct holt_relay_link, node));
   holt_timer_stop(&bus->relay.watch);
   holt_map_free(&bus->relay.clients);
-  holt__annexes_free(bus);
 }

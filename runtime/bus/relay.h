@@ -1,8 +1,7 @@
 /* relay.h - the requests of clients. A client knows no routes, and only its member knows what it serves.
  *
  *   relay.c  a member makes calls on behalf of others: for its clients, and to them
- *   pool.c   which of a member's clients serve a subject
- *   annex.c  how a member offers those subjects to other nodes */
+ *   pool.c   which of a member's clients serve a subject; the graph offers it to other nodes in an *annex* */
 #ifndef HOLT_BUS_RELAY_H
 #define HOLT_BUS_RELAY_H
 
@@ -12,7 +11,6 @@
 #define HOLT_MOVE_MS 2000 /* so long a call waits for a client that moves to another member */
 
 struct holt_bus_link;
-struct holt_route;
 
 /* A link between a client and a member, at either end, from its first connection on. */
 struct holt_relay_link {
@@ -25,13 +23,12 @@ struct holt_relay_link {
   /* At a member: */
   struct holt_list relayed; /* the calls of the client … */
   uint64_t bytes;           /* … and their memory */
-  struct holt_seat *seats;  /* one for each subject that it serves */
-  size_t seat_count;
+  struct holt_list seats;   /* one for each subject that it serves */
 };
 
 /* A client's place in a pool. */
 struct holt_seat {
-  struct holt_list node; /* in pool->seats */
+  struct holt_list node, of_client; /* in pool->seats, in client->seats */
   struct holt_pool *pool;
   struct holt_relay_link *client;
 };
@@ -42,17 +39,7 @@ struct holt_pool {
   struct holt_list seats;     /* the first one is asked next */
   size_t count;
   uint64_t turn;
-  struct holt_annex *annex;
-  struct holt_list annex_node;
-  size_t len;
-  char subject[];
-};
-
-struct holt_annexes {
-  struct holt_annex **all;
-  size_t count;
-  struct holt_list roomy, untold;
-  bool has_warned;
+  struct holt_service *service;
 };
 
 struct holt_relay {
@@ -64,7 +51,7 @@ struct holt_relay {
   struct holt_list relayed; /* all calls on behalf of others … */
   uint64_t bytes;           /* … and their memory */
   struct holt_trie pools;
-  struct holt_annexes annexes;
+  bool has_warned; /* that the annexes are full */
   /* At a client: */
   struct holt_relay_link *member; /* NULL: none takes calls now … */
   uint64_t alone_ms;              /* … since then */
@@ -85,30 +72,13 @@ void holt__relay_ways_changed(struct holt_bus *bus);
 
 /* --- pool.c --------------------------------------------------------------------------------------- */
 
-/* From now on the client serves these subjects (borrowed), and no others. */
-void holt__pools_set(struct holt_relay_link *client, char *const *subjects, size_t count);
+/* From now on the client serves the subjects of its ROUTE (borrowed), and no others; or nothing. */
+void holt__pools_hear(struct holt_relay_link *client, struct holt_buf route);
+void holt__pools_leave(struct holt_relay_link *client);
 struct holt_pool *holt__pools_find(const struct holt_bus *bus, struct holt_buf subject);
 /* The client whose turn it is, but none of `tried`; if possible one with room for `size` bytes. NULL: none.
  */
 struct holt_relay_link *holt__pool_next(struct holt_pool *pool, size_t size, const uint64_t *tried,
                                         size_t tried_count);
-
-/* --- annex.c -------------------------------------------------------------------------------------- */
-
-void holt__annexes_init(struct holt_bus *bus);
-void holt__annexes_free(struct holt_bus *bus); /* when the pools are gone */
-/* Offer the subject of a new pool. False: all annexes are full, which is logged once. */
-bool holt__annex_add(struct holt_bus *bus, struct holt_pool *pool);
-void holt__annex_remove(struct holt_bus *bus, struct holt_pool *pool);
-uint64_t holt__annex_boot(uint64_t member, size_t index);
-bool holt__annex_is_of(uint64_t member, uint64_t boot);
-bool holt__route_is_annex(const struct holt_route *route);
-/* Write the word of the next annex that has changed. False: there is none. */
-bool holt__annex_write_news(struct holt_bus *bus, struct holt_writer *out);
-/* The version of an annex that was told last, and its word. 0: it has changed since, and is told soon. */
-uint64_t holt__annex_version(const struct holt_bus *bus, size_t index);
-void holt__annex_write(const struct holt_bus *bus, size_t index, struct holt_writer *out);
-/* The subjects of all annexes; `subject` is borrowed until return. */
-void holt__annexes_each(const struct holt_bus *bus, void (*cb)(void *arg, const char *subject), void *arg);
 
 #endif /* HOLT_BUS_RELAY_H */

@@ -34,10 +34,8 @@ static uint64_t boot_of(struct holt_bus *bus, const char *name) {
   for (struct holt_link *l = holt_links_first(bus->node_links); l != NULL;
        l = holt_links_next(bus->node_links, l))
     if (holt_link_is_up(l) && strcmp(holt_link_name(l), name) == 0) return holt_link_boot(l);
-  HOLT_LIST_EACH(&bus->routes.all, node, next) {
-    const struct holt_route *route = HOLT_CONTAINER(node, struct holt_route, node);
-    if (strcmp(route->name, name) == 0 && holt__routes_to(bus, route->boot) != NULL) return route->boot;
-  }
+  for (const struct holt_vertex *vertex = NULL; (vertex = holt_graph_next(bus->graph, vertex)) != NULL;)
+    if (strcmp(vertex->name, name) == 0 && vertex->way[HOLT_VIEW_ROUTES].hops > 0) return vertex->boot;
   return 0;
 }
 

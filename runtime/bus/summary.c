@@ -10,27 +10,6 @@
 enum { LONG_LIST = 64, LOOK_BACK = 128, ID_BYTES = 4, MARK_BYTES = 8 };
 enum { HAS_DROPS = 1, NEW_AUDIENCE = 2, IN_BACKLOG = 128 };
 
-struct holt_audience *holt_audience_new(struct holt_set ids) {
-  struct holt_audience *audience = holt_alloc(sizeof *audience);
-  *audience = (struct holt_audience){.refs = 1, .ids = ids};
-  return audience;
-}
-
-struct holt_audience *holt_audience_retain(struct holt_audience *audience) {
-  if (audience != NULL) audience->refs++;
-  return audience;
-}
-
-void holt_audience_release(struct holt_audience *audience) {
-  if (audience == NULL || --audience->refs > 0) return;
-  holt_set_free(&audience->ids);
-  free(audience);
-}
-
-bool holt_audience_is_equal(const struct holt_audience *a, const struct holt_audience *b) {
-  return a == b || (a != NULL && b != NULL && holt_set_is_equal(&a->ids, &b->ids));
-}
-
 /* --- Lists ---------------------------------------------------------------------------------------- */
 
 static size_t wanted_count(const struct holt_summary *s) {

@@ -2,23 +2,10 @@
 #ifndef HOLT_BUS_SUMMARY_H
 #define HOLT_BUS_SUMMARY_H
 
-#include "base/set.h"
-#include "wire/wire.h"
+#include "graph/graph.h"
 
-#define HOLT_AUDIENCE_MAX  256  /* nodes */
 #define HOLT_SUMMARY_BYTES 4096 /* hold the largest one */
 #define HOLT_SUMMARIES_MAX 1024 /* in a list; then the oldest goes, and its numbers count as lost */
-
-/* The nodes whose interest was considered, by the hashes of their names. Counted, immutable. */
-struct holt_audience {
-  uint32_t refs;
-  struct holt_set ids;
-};
-struct holt_audience *holt_audience_new(struct holt_set ids); /* taken */
-/* These three accept NULL. */
-struct holt_audience *holt_audience_retain(struct holt_audience *audience);
-void holt_audience_release(struct holt_audience *audience);
-bool holt_audience_is_equal(const struct holt_audience *a, const struct holt_audience *b);
 
 /* "No event of this range comes over this link, and each node of the audience wanted so many of them."
  * That holds wherever it is passed on to. A node outside the audience must assume that it wanted all. */

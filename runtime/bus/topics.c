@@ -86,8 +86,9 @@ static struct holt_topic *topic_for(struct holt_bus *bus, const struct holt_want
   holt_trie_add(&leaves->index, pattern, order->pattern.len, &topic->item);
   leaves->topic_count++;
   bus->was_heard = true;
-  holt__interest_add(bus, &topic->item);
-  if (is_group) topic->pool = holt__groups_add_pool(bus, order->group, order->pattern);
+  holt_graph_subscribe(bus->graph, &topic->subscription, &topic->item);
+  if (is_group) topic->pool = holt_graph_join(bus->graph, order->group, order->pattern, true);
+  bus->groups.pool_count += is_group;
   return topic;
 }
 
@@ -105,9 +106,10 @@ static void set_idle(struct holt_bus *bus, struct holt_topic *topic, bool is_idl
 
 static void end_topic(struct holt_bus *bus, struct holt_topic *topic) {
   set_idle(bus, topic, false);
-  if (topic->pool != NULL) holt__groups_remove_pool(bus, topic->pool);
+  if (topic->pool != NULL) holt_graph_quit(bus->graph, topic->pool);
+  bus->groups.pool_count -= topic->pool != NULL;
   holt__recent_clear(bus, topic);
-  holt__interest_remove(bus, &topic->item);
+  holt_graph_unsubscribe(bus->graph, &topic->subscription, holt_env_now_ms(bus->env));
   holt_trie_remove(&bus->leaves.index, &topic->item);
   holt_list_remove(&topic->node);
   bus->leaves.topic_count--;
@@ -160,7 +162,7 @@ static void end_want(struct holt_bus *bus, struct holt_want *want, uint64_t ling
     return;
   }
   set_idle(bus, topic, is_empty);
-  if (topic->pool != NULL) holt__groups_weigh_pool(bus, topic->pool, topic->staying, sole_of(topic));
+  if (topic->pool != NULL) holt_graph_weigh(bus->graph, topic->pool, topic->staying, sole_of(topic));
 }
 
 static void end_wants(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t linger_ms) {
@@ -180,7 +182,7 @@ void holt__topics_link_lost(struct holt_bus *bus, struct holt_bus_link *bl) {
     if (topic->pool == NULL) continue;
     topic->heir = holt_link_boot(bl->link);
     topic->has_heir_moved = false;
-    topic->heir_id = holt__groups_id(holt_link_name(bl->link));
+    topic->heir_id = holt_graph_id(holt_link_name(bl->link));
     topic->until_ms = holt_env_now_ms(bus->env) + ORPHAN_MS;
   }
   end_wants(bus, bl, bus->buffer_timeout_ms < LOST_MS ? bus->buffer_timeout_ms : LOST_MS);
@@ -216,7 +218,7 @@ static struct holt_want *want_new(struct holt_bus *bus, struct holt_bus_link *bl
   topic->staying += !want->is_leaving;
   set_idle(bus, topic, false);
   set_told(bus, topic, true);
-  if (topic->pool != NULL) holt__groups_weigh_pool(bus, topic->pool, topic->staying, sole_of(topic));
+  if (topic->pool != NULL) holt_graph_weigh(bus->graph, topic->pool, topic->staying, sole_of(topic));
   return want;
 }
 

@@ -45,7 +45,8 @@ struct limb {
 };
 
 struct holt_listener {
-  struct holt_path *path;
+  const struct holt_vertex *vertex;
+  struct holt_bus_link *first;
   uint64_t bit;
   struct queue unconfirmed;
   uint64_t bytes, bytes_max; /* of these, as frames */
@@ -58,12 +59,13 @@ struct holt_listener {
 struct holt_tree {
   uint64_t first, used_ms;
   uint64_t flooded;                     /* the last number that flooding has */
-  uint64_t flooded_ms, flooded_changes; /* the time and adverts->changes when `due` was set */
+  uint64_t flooded_ms, flooded_changes; /* the time and the changes of interest when `due` was set */
   uint64_t due, due_ms;                 /* flooding is to reach this number soon; since when it owes one */
-  uint64_t route_changes;               /* routes->changes at its begin */
+  uint64_t route_changes;               /* the changes of routes at its begin */
   bool is_announced;                    /* to all nodes that were there at its first event */
   bool has_absent;                      /* a link is down */
-  struct holt_paths paths;
+  struct holt_reach reach;
+  struct holt_map by_boot; /* the listeners */
   struct holt_listener *listeners[HOLT_TREE_LISTENERS_MAX];
   struct limb limbs[HOLT_TREE_LISTENERS_MAX];
   size_t listener_count, limb_count;
@@ -73,6 +75,10 @@ struct holt_tree {
   size_t len;
   char subject[HOLT_SUBJECT_MAX];
 };
+
+static const struct holt_way *way_to(const struct holt_vertex *vertex) {
+  return &vertex->way[HOLT_VIEW_TREE];
+}
 
 static uint64_t cost_of(size_t len) {
   return len + HOLT_WIRE_HEADER;
@@ -133,8 +139,8 @@ static void pass_over(struct holt_bus *bus, uint64_t from, uint64_t to) {
 static void prune(struct holt_bus *bus, const struct holt_tree *tree) {
   struct holt_tree_name name = {bus->boot, tree->first};
   if (tree->is_announced) {
-    for (size_t i = 0; i < tree->paths.by_boot.count && tree->paths.all[i].hops == 1; i++)
-      holt__graft_prune(bus, tree->paths.all[i].first, name);
+    for (size_t i = 0; i < tree->reach.count && way_to(tree->reach.all[i])->hops == 1; i++)
+      holt__graft_prune(bus, holt__link_of(way_to(tree->reach.all[i])->first), name);
   } else {
     for (size_t i = 0; i < tree->limb_count; i++) holt__graft_prune(bus, tree->limbs[i].bl, name);
   }
@@ -161,7 +167,8 @@ void holt__tree_end(struct holt_bus *bus) {
     free(tree->listeners[i]->unconfirmed.slots);
     free(tree->listeners[i]);
   }
-  holt__paths_free(&tree->paths);
+  holt_map_free(&tree->by_boot);
+  free(tree->reach.all);
   free(tree);
 }
 
@@ -178,13 +185,13 @@ static bool is_tree_message(void *arg, const struct holt_msg *msg) {
 }
 
 void holt__tree_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
-  if (bl->gossip.knows_trees) holt_link_withhold(bl->link, is_tree_message, NULL);
+  if (bl->neighbour.knows_trees) holt_link_withhold(bl->link, is_tree_message, NULL);
   holt__grafts_link_down(bus, bl);
   holt__tree_end(bus);
 }
 
 static bool may_have_returned(const struct holt_bus *bus, const struct holt_tree *tree) {
-  return tree->route_changes != bus->routes.changes;
+  return tree->route_changes != holt_graph_changes(bus->graph, HOLT_LSA_ROUTE);
 }
 
 /* Some node may not know that this one has begun to emit. */
@@ -199,12 +206,13 @@ static bool is_unheard_of(const struct holt_bus *bus, const struct holt_tree *tr
 static void let_flooding_follow(struct holt_bus *bus, struct holt_tree *tree) {
   uint64_t now = holt_env_now_ms(bus->env);
   uint64_t lag_max_ms = bus->buffer_timeout_ms / 2 < FOLLOW_MS ? bus->buffer_timeout_ms / 2 : FOLLOW_MS;
-  if (is_unheard_of(bus, tree) || tree->flooded_changes != bus->adverts.changes ||
+  if (is_unheard_of(bus, tree) ||
+      tree->flooded_changes != holt_graph_changes(bus->graph, HOLT_LSA_INTEREST) ||
       now >= tree->flooded_ms + lag_max_ms) {
     if (tree->flooded >= tree->due) tree->due_ms = now;
     tree->due = bus->sequence;
     tree->flooded_ms = now;
-    tree->flooded_changes = bus->adverts.changes;
+    tree->flooded_changes = holt_graph_changes(bus->graph, HOLT_LSA_INTEREST);
   }
   if (tree->flooded >= tree->due) return;
   const struct holt_msg *unconfirmed = oldest_of_all(tree);
@@ -252,30 +260,32 @@ uint64_t holt__tree_flooded(const struct holt_bus *bus) {
 
 /* --- Choosing listeners --------------------------------------------------------------------------- */
 
-static void add_listener(struct holt_tree *tree, struct holt_path *path) {
-  struct holt_listener *listener = path->listener = holt_alloc(sizeof *listener);
-  listener->path = path;
+static struct holt_listener *add_listener(struct holt_tree *tree, const struct holt_vertex *vertex) {
+  struct holt_listener *listener = holt_alloc(sizeof *listener);
+  holt_map_set(&tree->by_boot, vertex->boot, listener);
+  listener->vertex = vertex;
+  listener->first = holt__link_of(way_to(vertex)->first);
   listener->bit = (uint64_t)1 << tree->listener_count;
   /* A neighbour is held to the window of its link. One further away must not fill the links of its relays. */
-  listener->bytes_max = holt_link_window(path->first->link) * (path->hops == 1 ? 2 : 1);
+  listener->bytes_max = holt_link_window(listener->first->link) * (way_to(vertex)->hops == 1 ? 2 : 1);
   holt__gate_init(&listener->gate);
   tree->listeners[tree->listener_count++] = listener;
   size_t at = 0;
-  while (at < tree->limb_count && tree->limbs[at].bl != path->first) at++;
-  if (at == tree->limb_count) tree->limbs[tree->limb_count++].bl = path->first;
+  while (at < tree->limb_count && tree->limbs[at].bl != listener->first) at++;
+  if (at == tree->limb_count) tree->limbs[tree->limb_count++].bl = listener->first;
   tree->limbs[at].mask |= listener->bit;
+  return listener;
 }
 
 static void choose(void *arg, void *owner) {
   struct holt_tree *tree = arg;
-  const struct holt_advert *advert = owner;
-  if (advert->branch == NULL) return; /* it has left the graph */
-  struct holt_path *path = holt_map_get(&tree->paths.by_boot, advert->boot);
-  bool has_way = path != NULL && path->first != NULL;
-  if (has_way && path->listener == NULL && tree->listener_count < HOLT_TREE_LISTENERS_MAX)
-    add_listener(tree, path);
-  if (has_way && path->listener != NULL)
-    tree->mask |= path->listener->bit;
+  const struct holt_vertex *vertex = owner;
+  if (vertex->way[HOLT_VIEW_BRANCHES].hops == 0) return; /* it has left the graph */
+  struct holt_listener *listener = holt_map_get(&tree->by_boot, vertex->boot);
+  if (listener == NULL && way_to(vertex)->first != NULL && tree->listener_count < HOLT_TREE_LISTENERS_MAX)
+    listener = add_listener(tree, vertex);
+  if (listener != NULL)
+    tree->mask |= listener->bit;
   else if (!HOLT_BUS_BUG(TREE_SKIP_ABSENT))
     tree->is_whole = false;
 }
@@ -284,18 +294,18 @@ static void choose(void *arg, void *owner) {
  * confirmation crosses many. */
 static bool is_worthwhile(const struct holt_tree *tree) {
   size_t listeners = (size_t)__builtin_popcountll(tree->mask);
-  return listeners < CROWD || 4 * listeners < 3 * (tree->paths.link_ends / 2);
+  return listeners < CROWD || 4 * listeners < 3 * (tree->reach.link_ends / 2);
 }
 
 /* Sets `mask`. False: the tree cannot reach every listener, or flooding costs less. */
 static bool match(struct holt_bus *bus, struct holt_tree *tree, struct holt_buf subject) {
-  if (tree->changes != bus->adverts.changes || tree->len != subject.len ||
+  if (tree->changes != holt_graph_changes(bus->graph, HOLT_LSA_INTEREST) || tree->len != subject.len ||
       memcmp(tree->subject, subject.data, subject.len) != 0) {
     memcpy(tree->subject, subject.data, tree->len = subject.len);
-    tree->changes = bus->adverts.changes;
+    tree->changes = holt_graph_changes(bus->graph, HOLT_LSA_INTEREST);
     tree->mask = 0;
     tree->is_whole = true;
-    holt_key_index_match(&bus->adverts.index, subject, choose, tree);
+    holt_graph_listeners(bus->graph, subject, choose, tree);
     tree->is_whole = tree->is_whole && is_worthwhile(tree);
   }
   return tree->is_whole;
@@ -307,12 +317,12 @@ static struct holt_tree *begin(struct holt_bus *bus) {
   struct holt_tree *tree = bus->trees.own = holt_alloc(sizeof *tree);
   tree->first = bus->sequence + 1;
   tree->flooded = bus->sequence;
-  tree->flooded_changes = bus->adverts.changes;
-  tree->route_changes = bus->routes.changes;
+  tree->flooded_changes = holt_graph_changes(bus->graph, HOLT_LSA_INTEREST);
+  tree->route_changes = holt_graph_changes(bus->graph, HOLT_LSA_ROUTE);
   tree->used_ms = tree->flooded_ms = holt_env_now_ms(bus->env);
   HOLT_LIST_EACH(&bus->links, node, next)
   if (!holt_link_is_up(HOLT_CONTAINER(node, struct holt_bus_link, node)->link)) tree->has_absent = true;
-  holt__paths_find(bus, &tree->paths);
+  tree->reach = holt_graph_span(bus->graph);
   holt_timer_start(&bus->trees.watch, WATCH_MS);
   return tree;
 }
@@ -323,9 +333,9 @@ static struct holt_listener *lowest_of(const struct holt_tree *tree, uint64_t ma
 
 static int wait_for(struct holt_bus *bus, struct holt_listener *listener, struct holt_buf subject) {
   uint64_t now = holt_env_now_ms(bus->env);
-  const struct holt_route *route = holt_map_get(&bus->routes.by_boot, listener->path->boot);
+  const char *name = listener->vertex->name;
   if (listener->full_ms == 0) listener->full_ms = now | 1;
-  if (route != NULL) holt__slow_note(bus, route->name, now - oldest(&listener->unconfirmed)->born_ms, false);
+  if (*name != '\0') holt__slow_note(bus, name, now - oldest(&listener->unconfirmed)->born_ms, false);
   return holt__gate_refuse(bus, &listener->gate, subject);
 }
 
@@ -335,7 +345,7 @@ static int find_room(struct holt_bus *bus, struct holt_tree *tree, struct holt_b
   for (size_t i = 0; i < tree->limb_count; i++) {
     struct holt_bus_link *bl = tree->limbs[i].bl;
     if ((tree->limbs[i].mask & tree->mask) == 0) continue;
-    if (size > bl->gossip.frame_max) return give_up(bus, REST_MS);
+    if (size > bl->frame_max) return give_up(bus, REST_MS);
     if (!has_turn && holt__gate_holds(bus, &bl->gate, subject)) return HOLT_EAGAIN;
     int rc = holt_link_room(bl->link, HOLT_LANE_BUS, size);
     if (rc == HOLT_ESTALLED) return give_up(bus, REST_MS);
@@ -350,24 +360,24 @@ static int find_room(struct holt_bus *bus, struct holt_tree *tree, struct holt_b
   return 0;
 }
 
-static void graft(struct holt_bus *bus, const struct holt_tree *tree, const struct holt_path *path,
+static void graft(struct holt_bus *bus, const struct holt_tree *tree, const struct holt_vertex *to,
                   uint8_t index, uint64_t batch_bytes) {
   uint8_t rest[HOLT_TREE_HOPS_MAX * 8];
-  for (const struct holt_path *at = path; at->before != NULL; at = at->before)
-    holt_put_u64(rest + 8 * (size_t)(at->hops - 2), at->boot);
+  for (const struct holt_vertex *at = to; way_to(at)->before != NULL; at = way_to(at)->before)
+    holt_put_u64(rest + 8 * (size_t)(way_to(at)->hops - 2), at->boot);
   struct holt_graft_order order = {.tree = {bus->boot, tree->first},
                                    .index = index,
                                    .batch_bytes = (uint32_t)batch_bytes,
-                                   .rest = holt_buf(rest, 8 * (size_t)(path->hops - 1))};
-  holt__graft_send(bus, path->first, &order);
+                                   .rest = holt_buf(rest, 8 * (size_t)(way_to(to)->hops - 1))};
+  holt__graft_send(bus, holt__link_of(way_to(to)->first), &order);
 }
 
 static void announce(struct holt_bus *bus, struct holt_tree *tree) {
-  const struct holt_path *paths = tree->paths.all;
-  size_t count = tree->paths.by_boot.count;
+  struct holt_vertex *const *all = tree->reach.all;
+  size_t count = tree->reach.count;
   for (size_t i = 0; i < count; i++)
-    if (paths[i].first == NULL || paths[i].hops == HOLT_TREE_HOPS_MAX) return;
-  for (size_t i = 0; i < count; i++) graft(bus, tree, &paths[i], HOLT_TREE_NO_BIT, 0);
+    if (way_to(all[i])->first == NULL || way_to(all[i])->hops == HOLT_TREE_HOPS_MAX) return;
+  for (size_t i = 0; i < count; i++) graft(bus, tree, all[i], HOLT_TREE_NO_BIT, 0);
   tree->is_announced = true;
 }
 
@@ -376,10 +386,10 @@ static void send_along(struct holt_bus *bus, struct holt_tree *tree, struct holt
   for (uint64_t mask = tree->mask; mask != 0; mask &= mask - 1) {
     struct holt_listener *listener = lowest_of(tree, mask);
     if (listener->sent == 0)
-      graft(bus, tree, listener->path, (uint8_t)__builtin_ctzll(mask), listener->bytes_max / 16);
+      graft(bus, tree, listener->vertex, (uint8_t)__builtin_ctzll(mask), listener->bytes_max / 16);
     if (listener->received >= listener->sent) listener->silent_ms = msg->born_ms;
     listener->sent = msg->tag[1];
-    if (!HOLT_BUS_BUG(TREE_TRUST_RELAY) || listener->path->hops == 1) push(listener, kept);
+    if (!HOLT_BUS_BUG(TREE_TRUST_RELAY) || way_to(listener->vertex)->hops == 1) push(listener, kept);
   }
   for (size_t i = 0; i < tree->limb_count; i++)
     if ((tree->limbs[i].mask & tree->mask) != 0) holt__bus_send(bus, tree->limbs[i].bl, msg);
@@ -426,7 +436,7 @@ static void on_confirm(struct holt_bus *bus, const struct holt_bus_link *from, s
   uint64_t received = holt_read_u64(in), done = holt_read_u64(in);
   if (in->failed || index >= tree->listener_count) return;
   struct holt_listener *listener = tree->listeners[index];
-  if (listener->path->first != from || received > listener->sent || done > received) return;
+  if (listener->first != from || received > listener->sent || done > received) return;
   if (received > listener->received) {
     listener->received = received;
     listener->silent_ms = holt_env_now_ms(bus->env);

@@ -1,6 +1,5 @@
 /* tree.h - in a graph with loops, an event crosses only the links of one way to each listener.
  *
- *   paths.c  the shortest ways from this node
  *   tree.c   the origin: sends along its tree, and keeps each event until its listeners have confirmed it
  *   graft.c  a relay or a listener in the tree of another node
  *
@@ -14,7 +13,7 @@
  * handle them again.
  * - Only the listener confirms. What a relay has acknowledged counts for nothing.
  *
- * A tree lives within one state of the graph (holt__branches_reset ends it), and its messages within one
+ * A tree lives within one state of the graph (on_reshape ends it), and its messages within one
  * connection. It is named by its origin and its first number. */
 #ifndef HOLT_BUS_TREE_H
 #define HOLT_BUS_TREE_H
@@ -24,7 +23,6 @@
 #define HOLT_TREE_LISTENERS_MAX 64 /* one bit each, in the last bytes of a TREE_EVENT */
 #define HOLT_TREE_NO_BIT        64 /* index in a GRAFT that only announces the first event of a boot */
 #define HOLT_TREE_MASK_BYTES    8
-#define HOLT_TREE_HOPS_MAX      128
 
 struct holt_bus_event;
 
@@ -32,34 +30,11 @@ struct holt_trees {
   struct holt_tree *own;  /* NULL: own events are flooded */
   uint64_t rest_until_ms; /* no tree begins before */
   bool is_off;            /* see holt_bus_without_tree */
-  bool is_unknown;        /* see holt_bus_forget_trees */
   struct holt_timer watch;
   struct holt_map grafts; /* by the boot of their origin */
   struct holt_list all;   /* of these */
   struct holt_timer confirm;
 };
-
-/* --- paths.c -------------------------------------------------------------------------------------- */
-
-struct holt_path {
-  uint64_t boot;
-  const struct holt_path *before; /* NULL for a neighbour */
-  struct holt_bus_link *first;    /* NULL: a neighbour that can be in no tree */
-  unsigned hops;
-  struct holt_listener *listener; /* for tree.c; NULL at first */
-};
-
-struct holt_paths {
-  struct holt_path *all;
-  struct holt_map by_boot; /* a node that is missing cannot be reached */
-  size_t link_ends;        /* of the nodes that it reaches: about twice the links of the graph */
-};
-
-/* Whether the link is up, and its neighbour knows trees and may emit and hear everything. */
-bool holt__paths_may_use(const struct holt_bus_link *bl);
-/* Valid while the links stay as they are. */
-void holt__paths_find(struct holt_bus *bus, struct holt_paths *paths);
-void holt__paths_free(struct holt_paths *paths);
 
 /* --- tree.c --------------------------------------------------------------------------------------- */
 

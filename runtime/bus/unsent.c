@@ -16,8 +16,7 @@
 enum { MESSAGE_MAX = 16 * 1024, BATCH = 32, IDLE_MAX = 16 };
 
 void holt__unsent_tell(struct holt_bus *bus, struct holt_bus_link *bl) {
-  size_t len_max =
-      bl->gossip.frame_max != 0 && bl->gossip.frame_max < MESSAGE_MAX ? bl->gossip.frame_max : MESSAGE_MAX;
+  size_t len_max = bl->frame_max != 0 && bl->frame_max < MESSAGE_MAX ? bl->frame_max : MESSAGE_MAX;
   while (bl->passed.count > 0) {
     bus->scratch.len = 0;
     holt_summaries_write(&bl->passed, len_max, &bus->scratch);
@@ -33,7 +32,7 @@ void holt__unsent_tell(struct holt_bus *bus, struct holt_bus_link *bl) {
 /* An idle absent client cannot miss the numbers of an origin that it has never heard of. A few summaries are
  * enough for a gap, should it return with a subscription. */
 static bool is_needless(const struct holt_bus *bus, const struct holt_bus_link *bl, uint64_t boot) {
-  if (bl->passed.count < IDLE_MAX || !holt__strays_is_idle(bus, bl)) return false;
+  if (bl->passed.count < IDLE_MAX || !holt_graph_is_idle(bus->graph, &bl->neighbour)) return false;
   const struct holt_origin *origin = holt_map_get(&bus->origins.by_boot, boot);
   return origin != NULL && origin->first_ms > bl->backlog.down_ms;
 }
@@ -50,11 +49,11 @@ static void enqueue(struct holt_bus *bus, struct holt_bus_link *bl, const struct
 
 void holt__unsent_except(struct holt_bus *bus, struct holt_run *run, struct holt_bus_link *bl,
                          uint64_t from) {
-  uint64_t first = run->accounted[bl->index] + 1;
-  run->accounted[bl->index] = run->range.to;
+  uint64_t first = run->accounted[bl->neighbour.index] + 1;
+  run->accounted[bl->neighbour.index] = run->range.to;
   if (first >= from || HOLT_BUS_BUG(NO_SUMMARY)) return;
-  HOLT_ASSERT(bl->audience != NULL);
-  struct holt_summary summary = {.range = run->range, .audience = bl->audience};
+  HOLT_ASSERT(bl->neighbour.audience != NULL);
+  struct holt_summary summary = {.range = run->range, .audience = bl->neighbour.audience};
   summary.range.from = first;
   summary.range.to = from - 1;
   enqueue(bus, bl, &summary);
@@ -62,8 +61,8 @@ void holt__unsent_except(struct holt_bus *bus, struct holt_run *run, struct holt
 
 static void end_run(struct holt_bus *bus, struct holt_run *run) {
   if (run == NULL) return;
-  for (size_t i = 0; i < bus->branches.every.count; i++)
-    holt__unsent_except(bus, run, bus->branches.every.links[i], run->range.to + 1);
+  HOLT_LIST_EACH(&bus->links, node, next)
+  holt__unsent_except(bus, run, HOLT_CONTAINER(node, struct holt_bus_link, node), run->range.to + 1);
   holt_map_remove(&bus->runs.by_boot, run->range.boot);
   holt_list_remove(&run->node);
   bus->runs.latest = NULL;
@@ -94,7 +93,7 @@ void holt_bus_part(struct holt_bus *bus) {
 }
 
 static struct holt_run *run_new(struct holt_bus *bus, uint64_t boot, struct holt_buf origin, uint64_t from) {
-  size_t links = bus->branches.every.count;
+  size_t links = holt_graph_branches(bus->graph)->every.count;
   if (bus->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(bus);
   struct holt_run *run = holt_alloc(sizeof *run + links * sizeof run->accounted[0]);
   run->range = holt__bus_range(boot, origin, from);
@@ -107,7 +106,6 @@ static struct holt_run *run_new(struct holt_bus *bus, uint64_t boot, struct holt
 struct holt_run *holt__unsent_begin(struct holt_bus *bus, uint64_t boot, struct holt_buf origin,
                                     uint64_t from, uint64_t to) {
   struct holt_run *run = bus->runs.latest;
-  HOLT_ASSERT(bus->branches.all != NULL);
   if (run == NULL || run->range.boot != boot) run = holt_map_get(&bus->runs.by_boot, boot);
   if (run == NULL || run->range.to + 1 != from) {
     end_run(bus, run);
@@ -121,7 +119,7 @@ struct holt_run *holt__unsent_begin(struct holt_bus *bus, uint64_t boot, struct 
 
 static void count_wanted(void *arg, void *owner) {
   struct holt_summary *summary = arg;
-  ptrdiff_t at = holt_set_find(&summary->audience->ids, ((struct holt_advert *)owner)->id);
+  ptrdiff_t at = holt_set_find(&summary->audience->ids, ((struct holt_vertex *)owner)->id);
   if (at >= 0) summary->wanted[at] = 1;
 }
 
@@ -138,13 +136,13 @@ void holt__unsent_dropped(struct holt_bus *bus, struct holt_bus_link *bl, const 
   }
   if (msg->type != HOLT_WIRE_EVENT || holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0)
     return;
-  holt__branches_compute(bus);
+  holt_graph_branches(bus->graph);
   struct holt_summary summary = {.range = holt__bus_range(event.boot, event.origin, event.sequence),
                                  .has_drops = true};
-  if (bl->audience != NULL && !HOLT_BUS_BUG(GAP_FOR_ALL) && !holt__interest_is_behind(bus)) {
-    summary.audience = bl->audience;
-    summary.wanted = memset(wanted, 0, bl->audience->ids.count * sizeof wanted[0]);
-    holt_key_index_match(&bus->adverts.index, event.subject, count_wanted, &summary);
+  if (bl->neighbour.audience != NULL && !HOLT_BUS_BUG(GAP_FOR_ALL) && !holt__interest_is_behind(bus)) {
+    summary.audience = bl->neighbour.audience;
+    summary.wanted = memset(wanted, 0, bl->neighbour.audience->ids.count * sizeof wanted[0]);
+    holt_graph_listeners(bus->graph, event.subject, count_wanted, &summary);
   }
   holt_summaries_add(&bl->drops, &summary);
 }
@@ -164,9 +162,9 @@ static void pass_over(struct holt_bus *bus, struct holt_bus_link *bl, const stru
   uint64_t wanted[HOLT_AUDIENCE_MAX];
   part.range.from = from;
   part.range.to = to;
-  if (whole->audience != NULL && bl->audience != NULL &&
-      holt_set_is_subset(&bl->audience->ids, &whole->audience->ids))
-    part.audience = bl->audience;
+  if (whole->audience != NULL && bl->neighbour.audience != NULL &&
+      holt_set_is_subset(&bl->neighbour.audience->ids, &whole->audience->ids))
+    part.audience = bl->neighbour.audience;
   if (whole->audience != NULL && whole->has_drops) {
     part.wanted = wanted;
     for (size_t i = 0; i < part.audience->ids.count; i++) {
@@ -180,19 +178,20 @@ static void pass_over(struct holt_bus *bus, struct holt_bus_link *bl, const stru
 static void pass_on(void *arg, uint64_t from, uint64_t to) {
   const struct passing *p = arg;
   struct holt_bus *bus = p->bus;
-  holt__branches_compute(bus);
+  const struct holt_targets *every = &holt_graph_branches(bus->graph)->every;
   end_run(bus, holt_map_get(&bus->runs.by_boot, p->summary->range.boot));
-  for (size_t i = 0; i < bus->branches.every.count; i++)
-    if (bus->branches.every.links[i] != p->from)
-      pass_over(bus, bus->branches.every.links[i], p->summary, from, to);
+  for (size_t i = 0; i < every->count; i++)
+    if (holt__link_of(every->links[i]) != p->from)
+      pass_over(bus, holt__link_of(every->links[i]), p->summary, from, to);
 }
 
 /* A node that has just come within reach of an origin does not miss what was passed over before it was known.
  */
 static bool is_newcomer(const struct holt_bus *bus, const struct holt_origin *origin) {
-  const struct holt_advert *advert = holt_map_get(&bus->adverts.by_boot, origin->boot);
-  uint64_t since_ms =
-      advert != NULL && advert->first_ms < origin->first_ms ? advert->first_ms : origin->first_ms;
+  const struct holt_vertex *vertex = holt_graph_find(bus->graph, origin->boot);
+  const struct holt_lsa *interest = vertex != NULL ? &vertex->lsa[HOLT_LSA_INTEREST] : NULL;
+  bool is_earlier = interest != NULL && interest->version != 0 && interest->first_ms < origin->first_ms;
+  uint64_t since_ms = is_earlier ? interest->first_ms : origin->first_ms;
   return !origin->knows_us && holt_env_now_ms(bus->env) - since_ms < HOLT_HOLE_MS;
 }
 
@@ -204,15 +203,16 @@ void holt__unsent_hear(struct holt_bus *bus, struct holt_bus_link *from, const s
                                .to = range->to,
                                .slot = from->slot,
                                .lost_max = UINT64_MAX};
-  ptrdiff_t place =
-      summary->audience == NULL ? -1 : holt_set_find(&summary->audience->ids, bus->interest.own.id);
+  ptrdiff_t place = summary->audience == NULL
+                        ? -1
+                        : holt_set_find(&summary->audience->ids, holt_graph_self(bus->graph)->id);
   if (place >= 0) origin->knows_us = true;
   if (summary->is_outdated) {
     if (summary->may_follow) report.slot = 0; /* its numbers stay open */
   } else if (summary->has_drops) {
     if (place >= 0) report.lost_max = summary->wanted[place];
   } else if (place >= 0 && range->from > origin->highest &&
-             holt__branches_are_within(bus, from, summary->audience)) {
+             holt_graph_is_within(bus->graph, &from->neighbour, summary->audience)) {
     holt__origin_pass(&bus->origins, origin, range->from, range->to, holt_env_now_ms(bus->env));
     struct holt_run *run =
         holt__unsent_begin(bus, range->boot, holt_buf_text(range->origin), range->from, range->to);

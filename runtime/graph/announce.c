@@ -70,14 +70,16 @@ static struct holt_set link_changes(const struct holt_graph *graph) {
 
 /* Links that go can wait, and so can all links while one neighbour wants everything. */
 static bool is_urgent(const struct holt_lsa *own, const struct holt__update *delta) {
-  if (own->version == 0 || delta->keys.count > 0 || holt_set_find(&delta->links, HOLT_ANY_NODE) >= 0) return true;
+  if (own->version == 0 || delta->keys.count > 0 || holt_set_find(&delta->links, HOLT_ANY_NODE) >= 0)
+    return true;
   return holt_set_find(&own->links, HOLT_ANY_NODE) < 0 && !holt_set_is_subset(&delta->links, &own->links);
 }
 
 void holt__announce_interest(struct holt_graph *graph, bool may_wait) {
   struct holt_vertex *self = graph->self;
   const struct holt_lsa *own = &self->lsa[HOLT_LSA_INTEREST];
-  struct holt__update delta = {.boot = self->boot, .version = own->version + 1, .id = self->id, .is_delta = true};
+  struct holt__update delta = {
+      .boot = self->boot, .version = own->version + 1, .id = self->id, .is_delta = true};
   HOLT_ASSERT(!graph->is_client);
   delta.keys = take_keys(&graph->own.toggled);
   if (graph->own.has_new_links || !may_wait) delta.links = link_changes(graph);
@@ -162,7 +164,8 @@ void holt_graph_subscribe(struct holt_graph *graph, struct holt_subscription *su
   if (graph->self->keys.count + graph->own.toggled.count > HOLT_KEYS_MAX) sweep(graph, false);
 }
 
-void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *subscription, uint64_t now_ms) {
+void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *subscription,
+                            uint64_t now_ms) {
   HOLT_ASSERT(!holt_list_is_empty(&subscription->node));
   graph->now_ms = now_ms;
   holt_list_remove(&subscription->node);
@@ -262,7 +265,8 @@ struct holt_service *holt_graph_serve_for_clients(struct holt_graph *graph, stru
   size_t most = graph->frame_max < ANNEX_BYTES_MAX ? graph->frame_max : ANNEX_BYTES_MAX;
   size_t *at = &graph->own.full_annexes;
   HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
-  while (*at < graph->own.annex_count && ANNEX_HEAD + graph->own.annexes[*at].bytes + 1 + HOLT_SUBJECT_MAX > most)
+  while (*at < graph->own.annex_count &&
+         ANNEX_HEAD + graph->own.annexes[*at].bytes + 1 + HOLT_SUBJECT_MAX > most)
     ++*at;
   if (*at == HOLT_ANNEXES_MAX) return NULL;
   if (*at == graph->own.annex_count) add_annex(graph);

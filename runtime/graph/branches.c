@@ -31,7 +31,8 @@ bool holt_audience_is_equal(const struct holt_audience *a, const struct holt_aud
 /* --- Neighbours ----------------------------------------------------------------------------------- */
 
 /* The neighbour's vertex, if this node is its only neighbour. */
-static const struct holt_vertex *dead_end(const struct holt_graph *graph, const struct holt_neighbour *neighbour) {
+static const struct holt_vertex *dead_end(const struct holt_graph *graph,
+                                          const struct holt_neighbour *neighbour) {
   const struct holt_vertex *vertex = holt_map_get(&graph->by_boot, neighbour->last.boot);
   if (vertex == NULL || vertex->lsa[HOLT_LSA_INTEREST].links.count != 1) return NULL;
   return holt__lsa_lists(vertex, HOLT_LSA_INTEREST, graph->self->boot) ? vertex : NULL;
@@ -40,7 +41,8 @@ static const struct holt_vertex *dead_end(const struct holt_graph *graph, const 
 bool holt__neighbour_is_known(const struct holt_graph *graph, const struct holt_neighbour *neighbour) {
   if (graph->is_client || neighbour->state != HOLT_SYNC_SYNCED) return false;
   return neighbour->last.frame_max >= HOLT_GRAPH_FRAME_MIN &&
-         (neighbour->last.emits_all || dead_end(graph, neighbour) != NULL); /* else it speaks only for itself */
+         (neighbour->last.emits_all ||
+          dead_end(graph, neighbour) != NULL); /* else it speaks only for itself */
 }
 
 bool holt_graph_is_idle(const struct holt_graph *graph, const struct holt_neighbour *neighbour) {
@@ -115,7 +117,8 @@ static void compute(struct holt_graph *graph) {
       root->next_in_branch = link;
     }
   }
-  graph->branches.suits_tree = graph->match.always == 0 && (every->count + reach.link_ends) / 2 > reach.count &&
+  graph->branches.suits_tree = graph->match.always == 0 &&
+                               (every->count + reach.link_ends) / 2 > reach.count &&
                                !HOLT_BUS_BUG(TREE_NEVER);
   free(reach.all);
 }
@@ -151,7 +154,8 @@ static void choose(void *arg, void *vertex) {
   if (first == NULL || first->audience == NULL || first->root->match == graph->match.number) return;
   first->root->match = graph->match.number;
   for (struct holt_neighbour *link = first->root; link != NULL; link = link->next_in_branch)
-    if (!HOLT_BUS_BUG(FORGET_ABSENT) || link->is_up) graph->match.chosen.links[graph->match.chosen.count++] = link;
+    if (!HOLT_BUS_BUG(FORGET_ABSENT) || link->is_up)
+      graph->match.chosen.links[graph->match.chosen.count++] = link;
 }
 
 const struct holt_targets *holt_graph_match(struct holt_graph *graph, struct holt_buf subject) {
@@ -168,7 +172,8 @@ const struct holt_targets *holt_graph_match(struct holt_graph *graph, struct hol
   return graph->match.chosen.count == every->count ? every : &graph->match.chosen;
 }
 
-bool holt_graph_is_within(struct holt_graph *graph, struct holt_neighbour *from, struct holt_audience *audience) {
+bool holt_graph_is_within(struct holt_graph *graph, struct holt_neighbour *from,
+                          struct holt_audience *audience) {
   HOLT_ASSERT(audience != NULL);
   holt_graph_branches(graph);
   if (holt_audience_is_equal(from->covering, audience)) return true;

@@ -8,8 +8,8 @@
  * Failures:
  * - A message was dropped, or a delta does not fit the version here: the exchange begins again.
  * - KNOWN comes without a HELLO before it: the neighbour is an older holt, which knows no interest.
- * - An LSA exceeds the bound: it is refused, and the exchange begins again when a quarter of the room is free.
- *   While interest is missing, this node sends and attracts every event.
+ * - An LSA exceeds the bound: it is refused, and the exchange begins again when a quarter of the room is
+ * free. While interest is missing, this node sends and attracts every event.
  * - A neighbour's certificate limits its rights: the neighbour speaks only for itself, and the services and
  *   groups that it may not have are cut from its ROUTE. */
 #include "graph/graph_impl.h"
@@ -72,7 +72,8 @@ static void send_newer(struct holt_graph *graph, struct holt_neighbour *to, enum
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     struct holt_lsa *lsa = &vertex->lsa[kind];
     uint64_t version = holt__versions_get(&versions, vertex->boot);
-    if (vertex->boot < versions.lowest || vertex->boot > versions.highest || version >= lsa->version) continue;
+    if (vertex->boot < versions.lowest || vertex->boot > versions.highest || version >= lsa->version)
+      continue;
     if (version == 0 && lsa->is_stray)
       lsa->is_withheld = graph->has_withheld = true;
     else
@@ -224,7 +225,8 @@ void holt__neighbours_review(struct holt_graph *graph) {
 /* --- LSAs that arrive ----------------------------------------------------------------------------- */
 
 /* The vertex for an LSA of this cost, made if necessary; NULL: the LSA exceeds the bound. */
-static struct holt_vertex *admit(struct holt_graph *graph, uint64_t boot, enum holt_lsa_kind kind, size_t cost) {
+static struct holt_vertex *admit(struct holt_graph *graph, uint64_t boot, enum holt_lsa_kind kind,
+                                 size_t cost) {
   struct holt_vertex *vertex = holt_map_get(&graph->by_boot, boot);
   if (holt__lsa_fits(graph, vertex, kind, cost))
     return vertex != NULL ? vertex : holt__vertex_new(graph, boot, false);
@@ -270,7 +272,8 @@ static size_t count_after(const struct holt_set *set, const struct holt_set *cha
   return count;
 }
 
-static struct holt_buf store_interest(struct holt_graph *graph, struct holt__update *update, struct holt_buf body) {
+static struct holt_buf store_interest(struct holt_graph *graph, struct holt__update *update,
+                                      struct holt_buf body) {
   static const struct holt_vertex none;
   const struct holt_vertex *old = holt__vertex_with(graph, update->boot, HOLT_LSA_INTEREST);
   if (old == NULL) old = &none;
@@ -307,7 +310,8 @@ static void on_lsa(struct holt_graph *graph, struct holt_neighbour *from, enum h
     return;
   }
   if (holt__update_read_rest(kind, in, &update)) {
-    body = kind == HOLT_LSA_ROUTE ? store_route(graph, from, &update, body) : store_interest(graph, &update, body);
+    body = kind == HOLT_LSA_ROUTE ? store_route(graph, from, &update, body)
+                                  : store_interest(graph, &update, body);
     if (body.len > 0) holt__flood(graph, kind, from, body);
   }
   holt_set_free(&update.links);
@@ -331,7 +335,9 @@ void holt_graph_hear(struct holt_graph *graph, struct holt_neighbour *from, enum
   graph->now_ms = now_ms;
   if (graph->is_client) return;
   switch (type) {
-  case HOLT_GRAPH_ROUTE: on_lsa(graph, from, HOLT_LSA_ROUTE, &in, body); break;
+  case HOLT_GRAPH_ROUTE:
+    on_lsa(graph, from, HOLT_LSA_ROUTE, &in, body);
+    break;
   case HOLT_GRAPH_KNOWN:
     if (from->state == HOLT_SYNC_NEW) move(graph, from, HOLT_SYNC_OLD);
     if (from->is_up) send_newer(graph, from, HOLT_LSA_ROUTE, &in);

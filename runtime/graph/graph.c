@@ -39,7 +39,8 @@ void holt_graph_free(struct holt_graph *graph) {
 
 static bool take_due(struct holt_graph *graph, enum holt__due which) {
   bool is_due = graph->due_ms[which] <= graph->now_ms;
-  holt__due_set(graph, which, is_due ? HOLT_GRAPH_NEVER : graph->due_ms[which]); /* also sets the timer again */
+  holt__due_set(graph, which,
+                is_due ? HOLT_GRAPH_NEVER : graph->due_ms[which]); /* also sets the timer again */
   return is_due;
 }
 
@@ -47,7 +48,8 @@ void holt_graph_tick(struct holt_graph *graph, uint64_t now_ms) {
   graph->now_ms = now_ms;
   graph->timer_ms = HOLT_GRAPH_NEVER; /* it has run */
   if (take_due(graph, HOLT_DUE_ROUTE)) holt__announce_route(graph);
-  if (take_due(graph, HOLT_DUE_LINKS) && graph->phase != HOLT_PHASE_CLOSED) holt__announce_interest(graph, false);
+  if (take_due(graph, HOLT_DUE_LINKS) && graph->phase != HOLT_PHASE_CLOSED)
+    holt__announce_interest(graph, false);
   if (take_due(graph, HOLT_DUE_SWEEP)) holt__announce_sweep(graph, true);
   if (take_due(graph, HOLT_DUE_REVIEW)) {
     graph->has_withheld = false;
@@ -62,7 +64,8 @@ void holt_graph_tick(struct holt_graph *graph, uint64_t now_ms) {
 static const char *check_way(const struct holt_vertex *vertex, enum holt_lsa_kind kind) {
   const struct holt_way *way = &vertex->way[kind];
   bool is_lost = vertex->lsa[kind].version != 0 && way->hops == 0 && !vertex->is_local;
-  if (is_lost != (vertex->lsa[kind].lost_ms != 0)) return "an LSA is not lost exactly when no way leads to it";
+  if (is_lost != (vertex->lsa[kind].lost_ms != 0))
+    return "an LSA is not lost exactly when no way leads to it";
   if (way->hops == 0) return NULL;
   if (way->first == NULL || holt_list_is_empty(&way->first->node)) return "a way begins with no link";
   if (kind == HOLT_LSA_ROUTE && !way->first->is_up) return "a route begins with a link that is down";
@@ -72,7 +75,8 @@ static const char *check_way(const struct holt_vertex *vertex, enum holt_lsa_kin
   if (way->before == NULL) return way->hops == 1 ? NULL : "a way skips nodes";
   const struct holt_way *before = &way->before->way[kind];
   bool continues = before->hops + 1 == way->hops && before->first == way->first;
-  return continues && holt__lsa_lists(way->before, kind, vertex->boot) ? NULL : "a way does not follow the links";
+  return continues && holt__lsa_lists(way->before, kind, vertex->boot) ? NULL
+                                                                       : "a way does not follow the links";
 }
 
 static const char *check_vertex(const struct holt_graph *graph, const struct holt_vertex *vertex) {
@@ -97,7 +101,8 @@ const char *holt_graph_check(const struct holt_graph *graph) {
     for (int kind = 0; kind < HOLT_LSA_KINDS; kind++) cost[kind] += vertex->lsa[kind].cost;
   }
   for (int kind = 0; kind < HOLT_LSA_KINDS; kind++)
-    if (cost[kind] != graph->kind[kind].cost || cost[kind] > HOLT_LSA_COST_MAX) return "the bound is miscounted";
+    if (cost[kind] != graph->kind[kind].cost || cost[kind] > HOLT_LSA_COST_MAX)
+      return "the bound is miscounted";
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
     neighbours++;
     if (neighbour->audience != NULL && !holt__neighbour_is_known(graph, neighbour))

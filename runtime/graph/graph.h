@@ -7,8 +7,8 @@
  * Two rules keep events safe. A node whose LSA is missing or may be outdated wants every event. And a node
  * sends its pending LSA ahead of other messages, so the answer to an event finds a subscription made before.
  *
- * Pure: time comes in as `now_ms`; messages and the next deadline go out through holt_graph_ops. The fields of
- * all structs are read-only. A returned vertex is valid until the next holt_graph_tick. */
+ * Pure: time comes in as `now_ms`; messages and the next deadline go out through holt_graph_ops. The fields
+ * of all structs are read-only. A returned vertex is valid until the next holt_graph_tick. */
 #ifndef HOLT_GRAPH_GRAPH_H
 #define HOLT_GRAPH_GRAPH_H
 
@@ -35,17 +35,17 @@ enum holt_lsa_kind {
 };
 
 struct holt_lsa {
-  uint64_t version;      /* 0: this LSA is missing */
-  struct holt_set links; /* boots of the neighbours */
-  uint64_t first_ms;     /* when its first version arrived */
-  uint64_t lost_ms;      /* since when its links lead nowhere from here; 0: a way exists */
+  uint64_t version;              /* 0: this LSA is missing */
+  struct holt_set links;         /* boots of the neighbours */
+  uint64_t first_ms;             /* when its first version arrived */
+  uint64_t lost_ms;              /* since when its links lead nowhere from here; 0: a way exists */
   uint64_t first_change, change; /* holt_graph_changes at its first and its last version */
   size_t cost;                   /* what it takes of the bound */
   bool is_stray, is_withheld;    /* see expiry.c */
 };
 
 /* The one search for paths follows the links of one of these views. */
-enum holt_view {
+enum holt_graph_view {
   HOLT_VIEW_ROUTES = HOLT_LSA_ROUTE,      /* links that both ends report as up */
   HOLT_VIEW_BRANCHES = HOLT_LSA_INTEREST, /* all links */
   HOLT_VIEW_TREE,                         /* links that are up and carry trees */
@@ -127,8 +127,8 @@ enum holt_graph_right { HOLT_GRAPH_SERVE, HOLT_GRAPH_HEAR };
 /* None may be NULL. They may query the graph, and must not add or remove neighbours. */
 struct holt_graph_ops {
   /* Send the body (borrowed) to each neighbour, in order with all else that this node sends there. */
-  void (*send)(void *arg, enum holt_graph_message type, struct holt_buf body, struct holt_neighbour *const *to,
-               size_t count);
+  void (*send)(void *arg, enum holt_graph_message type, struct holt_buf body,
+               struct holt_neighbour *const *to, size_t count);
   /* Call holt_graph_tick at this time instead of the time set before; HOLT_GRAPH_NEVER: do not call it. */
   void (*set_timer)(void *arg, uint64_t due_ms);
   /* Call holt_graph_announce before this turn of the loop ends. */
@@ -187,7 +187,8 @@ struct holt_subscription {
 /* `pattern` is borrowed until holt_graph_unsubscribe returns. Its events keep coming for some seconds. */
 void holt_graph_subscribe(struct holt_graph *graph, struct holt_subscription *subscription,
                           const struct holt_trie_item *pattern);
-void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *subscription, uint64_t now_ms);
+void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *subscription,
+                            uint64_t now_ms);
 /* Stop attracting the events of ended subscriptions now. */
 void holt_graph_narrow(struct holt_graph *graph, uint64_t now_ms);
 
@@ -217,7 +218,8 @@ struct holt_membership *holt_graph_join(struct holt_graph *graph, uint64_t group
 void holt_graph_weigh(struct holt_graph *graph, struct holt_membership *own, size_t staying, uint64_t sole);
 void holt_graph_quit(struct holt_graph *graph, struct holt_membership *own);
 
-/* Send pending changes of subscriptions now; with holt_graph_hurry those of services, groups and links too. */
+/* Send pending changes of subscriptions now; with holt_graph_hurry those of services, groups and links too.
+ */
 void holt_graph_announce(struct holt_graph *graph);
 void holt_graph_hurry(struct holt_graph *graph, uint64_t now_ms);
 /* From now on this node offers no service of its own, and leaves all groups. */
@@ -244,7 +246,8 @@ struct holt_targets {
   size_t count;
 };
 
-/* Without this node the graph falls into branches. An event goes over every link into a branch that wants it. */
+/* Without this node the graph falls into branches. An event goes over every link into a branch that wants it.
+ */
 struct holt_branches {
   struct holt_targets every;
   bool suits_tree; /* the graph has a loop, and the interest of every branch is known */
@@ -256,14 +259,16 @@ const struct holt_targets *holt_graph_match(struct holt_graph *graph, struct hol
 void holt_graph_listeners(const struct holt_graph *graph, struct holt_buf subject,
                           void (*each)(void *arg, void *vertex), void *arg);
 /* Whether the audience includes all nodes behind the other links. */
-bool holt_graph_is_within(struct holt_graph *graph, struct holt_neighbour *from, struct holt_audience *audience);
+bool holt_graph_is_within(struct holt_graph *graph, struct holt_neighbour *from,
+                          struct holt_audience *audience);
 /* Whether this is one of many links, and its node is away, has no other link and has never subscribed. */
 bool holt_graph_is_idle(const struct holt_graph *graph, const struct holt_neighbour *neighbour);
 
 /* How a node's subscriptions compare with those of its other boots, as far as their LSAs are here. */
 enum holt_restart { HOLT_RESTART_UNKNOWN, HOLT_RESTART_SAME, HOLT_RESTART_WIDER };
 enum holt_restart holt_graph_compare_boots(const struct holt_graph *graph, const struct holt_vertex *vertex);
-/* The ids of the nodes, this one included, that have subscribed to more since that change. The caller frees. */
+/* The ids of the nodes, this one included, that have subscribed to more since that change. The caller frees.
+ */
 struct holt_set holt_graph_widened_since(const struct holt_graph *graph, uint64_t change);
 
 /* The vertices that a search has reached, the nearest first. The caller frees `all`. */
@@ -272,7 +277,8 @@ struct holt_reach {
   size_t count;
   size_t link_ends; /* of these vertices: about twice the links of the graph */
 };
-/* Set way[HOLT_VIEW_TREE] of all vertices, after holt_graph_branches. The result is valid until on_reshape returns. */
+/* Set way[HOLT_VIEW_TREE] of all vertices, after holt_graph_branches. The result is valid until on_reshape
+ * returns. */
 struct holt_reach holt_graph_span(struct holt_graph *graph);
 /* Whether the link is up, and its neighbour knows trees and may emit and hear everything. */
 bool holt_graph_carries_trees(const struct holt_neighbour *neighbour);
@@ -302,9 +308,10 @@ uint64_t holt_graph_annex_lost_ms(struct holt_graph *graph, struct holt_buf subj
 bool holt_graph_is_annex(const struct holt_vertex *vertex);
 bool holt_graph_is_own_annex(const struct holt_graph *graph, uint64_t boot);
 /* The subjects that other nodes and this node's clients serve; each is borrowed within the callback. */
-void holt_graph_services(const struct holt_graph *graph, void (*each)(void *arg, const char *subject), void *arg);
+void holt_graph_services(const struct holt_graph *graph, void (*each)(void *arg, const char *subject),
+                         void *arg);
 /* The same for the ROUTE of a client. False, and no callback: it is malformed, or not about `boot`. */
-bool holt_graph_read_services(struct holt_buf route, uint64_t boot, void (*each)(void *arg, const char *subject),
-                              void *arg);
+bool holt_graph_read_services(struct holt_buf route, uint64_t boot,
+                              void (*each)(void *arg, const char *subject), void *arg);
 
 #endif /* HOLT_GRAPH_GRAPH_H */

@@ -109,8 +109,8 @@ void holt__lsa_stamp(struct holt_graph *graph, struct holt_vertex *vertex, enum 
 /* Forget the LSA, and with its last LSA the vertex. */
 void holt__lsa_forget(struct holt_graph *graph, struct holt_vertex *vertex, enum holt_lsa_kind kind);
 void holt__vertex_free(struct holt_graph *graph, struct holt_vertex *vertex);
-void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex, const struct holt__update *delta,
-                          size_t cost);
+void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex,
+                          const struct holt__update *delta, size_t cost);
 void holt__entries_clear(struct holt_graph *graph, struct holt_vertex *vertex);
 struct holt_service *holt__service_add(struct holt_graph *graph, struct holt_vertex *vertex,
                                        struct holt_buf subject);
@@ -135,7 +135,7 @@ void holt__lsa_send(struct holt_graph *graph, const struct holt_vertex *vertex, 
 
 /* --- paths.c, branches.c -------------------------------------------------------------------------- */
 
-struct holt_reach holt__search(struct holt_graph *graph, enum holt_view view);
+struct holt_reach holt__search(struct holt_graph *graph, enum holt_graph_view view);
 void holt__routes_refresh(struct holt_graph *graph);
 void holt__routes_outdate(struct holt_graph *graph);
 /* Whether the vertices here tell what is wanted behind this link. */

@@ -1,8 +1,9 @@
 /* groups.c - which member of a group handles an event. The hashes and the score are part of the protocol.
  *
- * The rule is rendezvous hashing (Thaler and Ravishankar, 1998) among the members of the best rank: those that
- * stay, else those that leave, else those that were in reach last. The origin applies it, and its choice names
- * a node, not a boot. Without a choice each member applies it; they agree while they know the same members. */
+ * The rule is rendezvous hashing (Thaler and Ravishankar, 1998) among the members of the best rank: those
+ * that stay, else those that leave, else those that were in reach last. The origin applies it, and its choice
+ * names a node, not a boot. Without a choice each member applies it; they agree while they know the same
+ * members. */
 #include "graph/graph_impl.h"
 
 /* Below these, the rank of a member is the time at which it got out of reach. */
@@ -41,7 +42,8 @@ static uint64_t rank_of(const struct election *election, const struct holt_membe
     return 0;
   }
   if (!vertex->is_local && first == NULL) return vertex->lsa[HOLT_LSA_ROUTE].lost_ms;
-  return membership->is_leaving || (vertex->is_local && graph->phase != HOLT_PHASE_OPEN) ? RANK_LEAVES : RANK_STAYS;
+  return membership->is_leaving || (vertex->is_local && graph->phase != HOLT_PHASE_OPEN) ? RANK_LEAVES
+                                                                                         : RANK_STAYS;
 }
 
 /* -log2 of the score as a fraction of 2^64, with 16 binary places: by squaring, so that all nodes agree. */
@@ -85,16 +87,19 @@ static void elect(struct election *election) {
   const struct holt_wire_event *event = election->event;
   election->origin = holt_hash_bytes(0, event->origin.data, event->origin.len);
   holt__routes_refresh(election->graph);
-  holt_trie_match(&election->graph->memberships, (const char *)event->subject.data, event->subject.len, consider,
-                  election);
+  holt_trie_match(&election->graph->memberships, (const char *)event->subject.data, event->subject.len,
+                  consider, election);
 }
 
 struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wire_event *event,
                                   bool is_heard_here,
                                   uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]) {
   struct candidate best[HOLT_WIRE_CHOICES_MAX];
-  struct election election = {
-      .graph = graph, .event = event, .is_heard_here = is_heard_here, .best = best, .cap = HOLT_WIRE_CHOICES_MAX};
+  struct election election = {.graph = graph,
+                              .event = event,
+                              .is_heard_here = is_heard_here,
+                              .best = best,
+                              .cap = HOLT_WIRE_CHOICES_MAX};
   HOLT_ASSERT(event->choices.len <= (size_t)HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES);
   for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
     best[election.count++] = (struct candidate){.group = holt_get_u64(event->choices.data + at),

@@ -8,7 +8,12 @@
 
 #define ANNEX_MASK 0x616e6e6578000000u
 
-enum { PREFIX = HOLT_SUBJECT_MAX - HOLT_GROUP_PATTERN_MAX, PAIR = 16, KNOWN_MAX = 64 * 1024, HELLO_PAIRS = 16000 };
+enum {
+  PREFIX = HOLT_SUBJECT_MAX - HOLT_GROUP_PATTERN_MAX,
+  PAIR = 16,
+  KNOWN_MAX = 64 * 1024,
+  HELLO_PAIRS = 16000
+};
 /* Pools that stay have eight weights from each power of two to the next. */
 enum { STAYS = '+', LEAVES = '-', POOL_LEAVES = '!', POOL_LIGHTEST = '0', POOL_HEAVIEST = '~' };
 
@@ -39,7 +44,8 @@ uint64_t holt__weight_round(size_t count) {
   return weight_of(sign_of(count));
 }
 
-static void write_membership(struct holt_writer *out, const struct holt_membership *membership, bool is_leaving) {
+static void write_membership(struct holt_writer *out, const struct holt_membership *membership,
+                             bool is_leaving) {
   char room[256];
   struct holt_buf pattern = holt_trie_pattern(&membership->item, room);
   HOLT_ASSERT(pattern.len <= HOLT_GROUP_PATTERN_MAX);
@@ -47,7 +53,8 @@ static void write_membership(struct holt_writer *out, const struct holt_membersh
   holt_write_u8(out, (uint8_t)(PREFIX + pattern.len));
   holt_write_u8(out, ' ');
   holt_write_u8(out, (uint8_t)(membership->is_pool ? pool_sign : is_leaving ? LEAVES : STAYS));
-  for (int shift = 60; shift >= 0; shift -= 4) holt_write_u8(out, (uint8_t)HEX[membership->group >> shift & 15]);
+  for (int shift = 60; shift >= 0; shift -= 4)
+    holt_write_u8(out, (uint8_t)HEX[membership->group >> shift & 15]);
   holt_write_bytes(out, pattern.data, pattern.len);
 }
 
@@ -144,15 +151,16 @@ bool holt__update_read_rest(enum holt_lsa_kind kind, struct holt_reader *in, str
     update->keys = holt_set_read(in, 8, 2 * (size_t)HOLT_KEYS_MAX);
     return !in->failed;
   }
-  for (size_t i = 0; i < update->link_count && !in->failed; i++) holt_set_append(&update->links, holt_read_u64(in));
+  for (size_t i = 0; i < update->link_count && !in->failed; i++)
+    holt_set_append(&update->links, holt_read_u64(in));
   holt_set_sort(&update->links);
   update->entries = *in;
   for (size_t i = 0; i < update->entry_count && !in->failed; i++) holt_read_text8(in, text);
   return !in->failed && holt_reader_left(in) == 0;
 }
 
-bool holt_graph_read_services(struct holt_buf route, uint64_t boot, void (*each)(void *arg, const char *subject),
-                              void *arg) {
+bool holt_graph_read_services(struct holt_buf route, uint64_t boot,
+                              void (*each)(void *arg, const char *subject), void *arg) {
   struct holt_reader in = holt_reader(route);
   struct holt__update update;
   bool is_valid = holt__update_read_head(HOLT_LSA_ROUTE, &in, &update) && update.boot == boot &&

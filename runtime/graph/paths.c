@@ -13,12 +13,13 @@ bool holt_graph_carries_trees(const struct holt_neighbour *neighbour) {
 
 struct search {
   struct holt_graph *graph;
-  enum holt_view view;
+  enum holt_graph_view view;
   enum holt_lsa_kind kind; /* whose links it follows */
   struct holt_reach reach;
 };
 
-static bool is_linked(enum holt_view view, const struct holt_vertex *from, const struct holt_vertex *to) {
+static bool is_linked(enum holt_graph_view view, const struct holt_vertex *from,
+                      const struct holt_vertex *to) {
   if (view == HOLT_VIEW_ROUTES) return holt__lsa_lists(to, HOLT_LSA_ROUTE, from->boot);
   return view == HOLT_VIEW_BRANCHES || from->lsa[HOLT_LSA_ROUTE].version == 0 ||
          holt__lsa_lists(from, HOLT_LSA_ROUTE, to->boot);
@@ -51,8 +52,10 @@ static bool expand(struct search *search, bool takes_limited) {
   return has_limited;
 }
 
-struct holt_reach holt__search(struct holt_graph *graph, enum holt_view view) {
-  struct search search = {graph, view, view == HOLT_VIEW_ROUTES ? HOLT_LSA_ROUTE : HOLT_LSA_INTEREST,
+struct holt_reach holt__search(struct holt_graph *graph, enum holt_graph_view view) {
+  struct search search = {graph,
+                          view,
+                          view == HOLT_VIEW_ROUTES ? HOLT_LSA_ROUTE : HOLT_LSA_INTEREST,
                           {.all = holt_alloc((graph->by_boot.count + 1) * sizeof(struct holt_vertex *))}};
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) vertex->way[view] = (struct holt_way){0};
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
@@ -101,8 +104,8 @@ const struct holt_vertex *holt_graph_route(struct holt_graph *graph, uint64_t bo
 
 const struct holt_vertex *holt_graph_next(struct holt_graph *graph, const struct holt_vertex *vertex) {
   holt__routes_refresh(graph);
-  for (struct holt_list *at = vertex != NULL ? vertex->node.next : graph->vertices.next; at != &graph->vertices;
-       at = at->next) {
+  for (struct holt_list *at = vertex != NULL ? vertex->node.next : graph->vertices.next;
+       at != &graph->vertices; at = at->next) {
     vertex = HOLT_CONTAINER(at, struct holt_vertex, node);
     if (!vertex->is_local && vertex->lsa[HOLT_LSA_ROUTE].version != 0) return vertex;
   }
@@ -138,8 +141,8 @@ static const struct holt_vertex *server_of(const struct holt_trie_item *item) {
 }
 
 /* The hops to a server that a call may try; else 0. */
-static unsigned hops_to(const struct holt_graph *graph, const struct holt_vertex *server, struct holt_buf subject,
-                        const uint64_t *tried, size_t tried_count) {
+static unsigned hops_to(const struct holt_graph *graph, const struct holt_vertex *server,
+                        struct holt_buf subject, const uint64_t *tried, size_t tried_count) {
   const struct holt_way *way = &server->way[HOLT_VIEW_ROUTES];
   for (size_t i = 0; i < tried_count; i++)
     if (tried[i] == server->boot) return 0;
@@ -168,14 +171,16 @@ const struct holt_vertex *holt_graph_nearest(struct holt_graph *graph, struct ho
 
 uint64_t holt_graph_annex_lost_ms(struct holt_graph *graph, struct holt_buf subject) {
   uint64_t last_ms = 0;
-  for (struct holt_trie_item *item = first_service(graph, subject); item != NULL; item = holt_trie_next(item)) {
+  for (struct holt_trie_item *item = first_service(graph, subject); item != NULL;
+       item = holt_trie_next(item)) {
     uint64_t lost_ms = server_of(item)->lsa[HOLT_LSA_ROUTE].lost_ms;
     if (lost_ms > last_ms && holt_graph_is_annex(server_of(item))) last_ms = lost_ms;
   }
   return last_ms;
 }
 
-void holt_graph_services(const struct holt_graph *graph, void (*each)(void *arg, const char *subject), void *arg) {
+void holt_graph_services(const struct holt_graph *graph, void (*each)(void *arg, const char *subject),
+                         void *arg) {
   char room[257] = {0}; /* a pattern ends at room[256] */
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     if (vertex == graph->self) continue;

@@ -23,7 +23,8 @@ const struct holt_vertex *holt_graph_find(const struct holt_graph *graph, uint64
   return holt_map_get(&graph->by_boot, boot);
 }
 
-struct holt_vertex *holt__vertex_with(const struct holt_graph *graph, uint64_t boot, enum holt_lsa_kind kind) {
+struct holt_vertex *holt__vertex_with(const struct holt_graph *graph, uint64_t boot,
+                                      enum holt_lsa_kind kind) {
   struct holt_vertex *vertex = holt_map_get(&graph->by_boot, boot);
   return vertex != NULL && vertex->lsa[kind].version != 0 ? vertex : NULL;
 }
@@ -71,7 +72,8 @@ void holt__membership_remove(struct holt_graph *graph, struct holt_membership *m
 
 void holt__entries_clear(struct holt_graph *graph, struct holt_vertex *vertex) {
   HOLT_EACH(struct holt_service, service, &vertex->services) holt__service_remove(graph, service);
-  HOLT_EACH(struct holt_membership, membership, &vertex->memberships) holt__membership_remove(graph, membership);
+  HOLT_EACH(struct holt_membership, membership, &vertex->memberships)
+  holt__membership_remove(graph, membership);
   holt_writer_free(&vertex->route);
 }
 
@@ -107,8 +109,8 @@ static void toggle_keys(struct holt_graph *graph, struct holt_vertex *vertex, co
   graph->match.len = 0;
 }
 
-void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex, const struct holt__update *delta,
-                          size_t cost) {
+void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex,
+                          const struct holt__update *delta, size_t cost) {
   struct holt_lsa *lsa = &vertex->lsa[HOLT_LSA_INTEREST];
   if (lsa->version == 0) vertex->id = delta->id;
   holt__lsa_stamp(graph, vertex, HOLT_LSA_INTEREST, delta->version, cost);
@@ -179,7 +181,8 @@ static enum holt_graph_message type_of(enum holt_lsa_kind kind) {
 
 void holt__flood(struct holt_graph *graph, enum holt_lsa_kind kind, const struct holt_neighbour *except,
                  struct holt_buf body) {
-  struct holt_neighbour **to = holt_realloc(NULL, (graph->neighbour_count + 1) * sizeof(struct holt_neighbour *));
+  struct holt_neighbour **to =
+      holt_realloc(NULL, (graph->neighbour_count + 1) * sizeof(struct holt_neighbour *));
   size_t count = 0;
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
     bool is_ready = kind == HOLT_LSA_ROUTE || neighbour->state >= HOLT_SYNC_GREETED;

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "env/sim.h"
+#include "graph/graph.h"
 #include "node/node.h"
 #include "sim/throttle.h"
 
@@ -519,12 +520,21 @@ static void inject(struct run *run, struct fault *fault) {
   fault->heal_ms = holt_sim_now_ms(run->sim) + 1 + holt_rand_below(&run->rand, longest_ms);
 }
 
+static void check_graphs(struct run *run) {
+  for (unsigned i = 0; i < run->config->nodes; i++) {
+    const struct member *m = &run->members[i];
+    const char *fault = m->node != NULL ? holt_graph_check(holt_bus_graph(holt_node_bus(m->node))) : NULL;
+    if (fault != NULL) holt_bus_sim_fail(run->result, "in the graph of %s, %s", m->name, fault);
+  }
+}
+
 /* One fault at a time: two that overlap would heal each other. */
 static void run_faults(struct run *run) {
   struct fault fault = {0};
   uint64_t end = holt_sim_now_ms(run->sim) + FAULTS_MS;
   while (holt_sim_now_ms(run->sim) < end && run->result->is_ok) {
     holt_sim_run(run->sim, 1 + holt_rand_below(&run->rand, 500));
+    check_graphs(run);
     for (unsigned i = 0; i < run->config->flaps; i++) {
       const struct edge *e = &run->edges[holt_rand_below(&run->rand, run->edge_count)];
       holt_sim_break(run->sim, run->members[e->a].name, run->members[e->b].name);
@@ -773,6 +783,7 @@ void holt_bus_sim_run(const struct holt_bus_sim_config *config, struct holt_bus_
   settle(run);
   check_all(run);
   probe(run);
+  check_graphs(run);
   stop_all(run);
   result->hash = holt_sim_hash(run->sim);
   result->events = holt_sim_events(run->sim);

@@ -2,6 +2,7 @@
 #include <malloc.h>
 
 #include "bus/bus_impl.h"
+#include "graph/graph_impl.h"
 #include "link/link_impl.h"
 #include "link/stations.h"
 
@@ -89,7 +90,7 @@ static uint64_t come_and_go(unsigned count, bool has_hub, bool is_killed) {
 
 static size_t remembered(const struct station *s) {
   const struct holt_bus *bus = holt_node_bus(s->node);
-  return bus->routes.by_boot.count + bus->adverts.by_boot.count;
+  return bus->graph->by_boot.count;
 }
 
 static void check_flat(bool has_hub, bool is_killed) {
@@ -99,7 +100,7 @@ static void check_flat(bool has_hub, bool is_killed) {
   size_t midway = remembered(&n0);
   come_and_go(600, has_hub, is_killed);
   uint64_t last = come_and_go(SAMPLE, has_hub, is_killed);
-  printf("%llu, then %llu bytes a client; %zu, then %zu routes and adverts\n", (unsigned long long)first,
+  printf("%llu, then %llu bytes a client; %zu, then %zu vertices\n", (unsigned long long)first,
          (unsigned long long)last, midway, remembered(&n0));
   assert_in_range(last, 1, first * 3 / 2);
   assert_in_range(remembered(&n0), 1, midway * 5 / 4);
@@ -154,7 +155,7 @@ static void a_new_service_is_announced_at_once_after_many_clients(void **state) 
   holt_sim_run(room, 1000);
   holt_bus_serve(holt_node_bus(n1.node), "stock", 5, on_request, NULL);
   holt_sim_run(room, 200);
-  assert_non_null(holt__routes_nearest(holt_node_bus(n0.node), "stock", 5, NULL, 0));
+  assert_non_null(holt_graph_nearest(holt_node_bus(n0.node)->graph, holt_buf_text("stock"), NULL, 0, 0));
 }
 
 static void the_extras_of_many_absent_peers_are_kept_once(void **state) {

@@ -4,6 +4,7 @@
 #include "base/rand.h"
 #include "bus/bus_impl.h"
 #include "env/sim.h"
+#include "graph/graph_impl.h"
 #include "link/link_impl.h"
 #include "node/node.h"
 #include "unit.h"
@@ -68,7 +69,7 @@ static void fifty_nodes_with_a_thousand_subjects_take_under_5_mb_each(void **sta
     subscribe_thousand_each();
     size_t each = (heap_bytes() - before) / NODES;
     printf("%s: %zu bytes a node\n", is_mesh ? "mesh" : "ring", each);
-    assert_int_equal(holt_node_bus(nodes[7])->adverts.index.count, (NODES - 1) * 1000);
+    assert_int_equal(holt_node_bus(nodes[7])->graph->keys.count, (NODES - 1) * 1000);
     assert_true(each < 5000000);
     stop(NODES);
   }
@@ -145,15 +146,18 @@ static void damaged_adverts_and_summaries_leave_a_node_working(void **state) {
   struct holt_bus *bus = holt_node_bus(nodes[0]), *other = holt_node_bus(nodes[1]);
   struct holt_bus_link *bl = HOLT_CONTAINER(bus->links.next, struct holt_bus_link, node);
   struct holt_audience *audience = holt_audience_new((struct holt_set){0});
-  holt_set_append(&audience->ids, other->interest.own.id);
+  holt_set_append(&audience->ids, other->graph->self->id);
   holt_bus_subscribe(other, "x", 1, on_event, NULL);
   for (uint64_t i = 1; i < 20000; i++) {
     struct holt_writer bytes = {0};
     struct holt_summaries list = {0};
-    struct holt_advert advert = other->interest.own;
-    advert.boot = 1 + i % 5;
-    advert.version = i / 5;
-    holt__advert_write(&bytes, &advert, i % 3 == 0);
+    const struct holt_vertex *own = other->graph->self;
+    holt__advert_write(&bytes, &(struct holt__update){.boot = 1 + i % 5,
+                                                      .version = i / 5,
+                                                      .id = own->id,
+                                                      .is_delta = i % 3 == 0,
+                                                      .links = own->lsa[HOLT_LSA_INTEREST].links,
+                                                      .keys = own->keys});
     damage(&bytes);
     holt__gossip_send(bus, bl, holt_buf(bytes.data, bytes.len));
     bytes.len = 0;
@@ -176,7 +180,7 @@ static void damaged_adverts_and_summaries_leave_a_node_working(void **state) {
   assert_int_equal(holt_bus_emit(bus, "x", 1, 0, holt_buf("", 0), NULL), 0);
   holt_sim_run(room, 80000);
   assert_int_equal(other->stats.delivered, 1);
-  assert_int_equal(other->adverts.by_boot.count, 2);
+  assert_int_equal(other->graph->by_boot.count, 2);
   stop(3);
 }
 
@@ -209,7 +213,8 @@ static void damaged_messages_of_trees_leave_a_node_working(void **state) {
   struct holt_bus *bus = holt_node_bus(nodes[0]), *relay = holt_node_bus(nodes[1]),
                   *far = holt_node_bus(nodes[2]);
   struct holt_bus_link *bl = HOLT_CONTAINER(bus->links.next, struct holt_bus_link, node);
-  if (bl->gossip.boot != relay->boot) bl = HOLT_CONTAINER(bus->links.prev, struct holt_bus_link, node);
+  if (bl->neighbour.last.boot != relay->boot)
+    bl = HOLT_CONTAINER(bus->links.prev, struct holt_bus_link, node);
   holt_bus_subscribe(bus, "real", 4, on_event, NULL);
   holt_bus_subscribe(far, "x", 1, on_event, NULL);
   holt_sim_run(room, 1000);

@@ -2,6 +2,7 @@
 #include "base/rand.h"
 #include "bus/bus_impl.h"
 #include "env/sim.h"
+#include "graph/graph_impl.h"
 #include "node/node.h"
 #include "unit.h"
 
@@ -75,19 +76,19 @@ static void short_lived_clients_cause_no_gossip_and_leave_nothing(void **state) 
     holt_bus_subscribe(holt_node_bus(client), "news.*", 6, on_event, &unused);
     emit(client, "done");
     holt_sim_run(room, 30);
-    assert_int_equal(holt_node_bus(client)->adverts.by_boot.count, 0);
+    assert_int_equal(holt_node_bus(client)->graph->by_boot.count, 0);
     holt_node_free(client);
-    if (i == 0) changes = buses[1]->adverts.changes;
+    if (i == 0) changes = holt_graph_changes(buses[1]->graph, HOLT_LSA_INTEREST);
   }
   assert_int_equal(heard, COUNT);
-  assert_int_equal(buses[1]->adverts.changes, changes);
+  assert_int_equal(holt_graph_changes(buses[1]->graph, HOLT_LSA_INTEREST), changes);
   holt_sim_run(room, 60000);
   for (size_t i = 0; i < 2; i++) {
     assert_int_equal(buses[i]->origins.by_boot.count, HOLT_ORIGINS_KEPT);
     assert_int_equal(buses[i]->leaves.topic_count, 0);
     assert_true(holt_list_is_empty(&buses[i]->leaves.links));
   }
-  assert_int_equal(buses[0]->interest.own.keys.count, 0);
+  assert_int_equal(buses[0]->graph->self->keys.count, 0);
   assert_int_equal(gaps, 0);
   end();
 }

@@ -1,6 +1,7 @@
 /* Requests of clients: what a member's neighbours hear of them, and messages that no client would send. */
 #include "bus/bus_impl.h"
 #include "cluster/clusters.h"
+#include "graph/graph_impl.h"
 
 enum { CLIENTS = 200, SUBJECTS = 30 };
 
@@ -77,7 +78,7 @@ static void clients_that_serve_the_same_subject_are_no_news(void **state) {
   start_client(room, 0);
   serve(0, "price");
   holt_sim_run(room->sim, 1000);
-  uint64_t changes = bus_of(room, 1)->routes.changes;
+  uint64_t changes = holt_graph_changes(bus_of(room, 1)->graph, HOLT_LSA_ROUTE);
   for (int k = 1; k < CLIENTS; k++) {
     start_client(room, k);
     serve(k, "price");
@@ -88,8 +89,8 @@ static void clients_that_serve_the_same_subject_are_no_news(void **state) {
     holt_sim_run(room->sim, 20);
   }
   assert_int_equal(answers, CLIENTS - 1);
-  assert_int_equal(bus_of(room, 1)->routes.changes, changes);
-  assert_int_equal(holt_node_bus(clients[CLIENTS - 1].node)->routes.by_boot.count, 0);
+  assert_int_equal(holt_graph_changes(bus_of(room, 1)->graph, HOLT_LSA_ROUTE), changes);
+  assert_int_equal(holt_node_bus(clients[CLIENTS - 1].node)->graph->by_boot.count, 0);
   end_all(room);
 }
 
@@ -120,7 +121,7 @@ static void a_client_with_subjects_of_its_own_costs_the_same_among_many(void **s
   for (int k = 0; k < CLIENTS; k++) kill_client(k);
   holt_sim_run(room->sim, 2000);
   assert_null(bus_of(room, 0)->relay.pools.root);
-  assert_null(bus_of(room, 1)->routes.offers.root);
+  assert_null(bus_of(room, 1)->graph->services.root);
   end_all(room);
 }
 
