@@ -6,7 +6,7 @@ local holt = require "holt"
 local services = require "services"
 
 local FARE = 120
-local REVIEW_SECONDS = tonumber(os.getenv("REVIEW_SECONDS") or 2 * 86400)
+local REVIEW_SECONDS = tonumber(os.getenv("REVIEW_SECONDS") or (2 * 86400))
 
 local node = holt.node { cluster = { name = "booking", members = 3 } }
 local seats = node:map("seats") -- the booking that has each seat

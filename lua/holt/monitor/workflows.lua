@@ -20,7 +20,7 @@ function M.split(all)
   local workflows, queues = {}, {}
   for _, counts in ipairs(all) do
     local name, role = store.workflow_of(counts.name)
-    if role == "jobs" then
+    if name and role == "jobs" then
       workflows[#workflows + 1] = tables.merged(store.counts(name, counts), { jobs = counts })
     elseif not role or role == "replies" and counts.ready + counts.delayed + counts.dead > 0 then
       queues[#queues + 1] = counts

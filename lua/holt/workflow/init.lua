@@ -110,10 +110,12 @@ end
 function Workflow.internal.start(self, t, id, input, opts)
   local head, err = new_head(self, "t:start", id, input)
   opts = checks.start_options("t:start", opts, false)
-  if store.exists(t, self.store, id) then
+  if not head then
+    return t:abort(err) --[[@as any]]
+  elseif store.exists(t, self.store, id) then
     return false
   end
-  store.start(t, self.store, id, head or t:abort(err), opts)
+  store.start(t, self.store, id, head, opts)
   return true
 end
 
@@ -134,7 +136,10 @@ local function signalling(self, what, id, name, value, opts)
   end
   local bytes, err = store.pack(value)
   return function(t)
-    return store.signal(t, self.store, id, { name = name, value = bytes or t:abort(err), at = core.wall() }, signal_id)
+    if not bytes then
+      return t:abort(err) --[[@as any]]
+    end
+    return store.signal(t, self.store, id, { name = name, value = bytes, at = core.wall() }, signal_id)
   end
 end
 

@@ -41,7 +41,7 @@ end
 ---@param workflow holt.workflow.Handle
 ---@return string|nil note Why the runs could not be read.
 function M.check_fit(workflow)
-  local has_returned, found = pcall(first_misfit, workflow)
+  local has_returned, found = pcall(first_misfit, workflow) ---@type boolean, any
   if has_returned and found then
     error(errors.new("stuck", found), 0)
   elseif not has_returned and errors.is(found) and found.code == "canceled" then

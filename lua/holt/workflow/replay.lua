@@ -149,7 +149,7 @@ function Run:sleep(name, seconds)
 end
 
 ---@param name string
----@param signals? string|string[]
+---@param signals? string|table A name, a list of names, or the options.
 ---@param opts? { timeout?: number }
 ---@return string|nil signal
 ---@return any value
@@ -275,7 +275,7 @@ function Replay:line()
 end
 
 ---Words for a call: "step 'charge'".
----@param call holt.workflow.Call
+---@param call holt.workflow.Call|holt.StepInfo
 ---@return string
 function M.words(call)
   return WORDS[call.kind] and ("%s '%s'"):format(WORDS[call.kind], call.name) or call.kind == "again" and "w:again"

@@ -423,7 +423,10 @@ function M.revive(store, id, timeout)
     return head and 0, problem or not head and M.not_found(store, id) or nil
   end
   local is_put, failure = store.jobs:put(head.started, tables.merged(M.put_options(id, {}), { timeout = timeout }))
-  return is_put and 1 or is_put == false and 0 or nil, is_put == nil and failure or nil
+  if is_put == nil then
+    return nil, failure --[[@as holt.Error]]
+  end
+  return is_put and 1 or 0
 end
 
 return M

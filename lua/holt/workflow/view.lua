@@ -44,7 +44,7 @@ end
 local function get(self, id, reading)
   local info
   for _ = 1, 2 do
-    local job, err = self.jobs:get(id, reading)
+    local job, err = self.jobs:get(id, reading --[[@as holt.JobReadOptions]])
     local run, head
     if not err then
       run, err = store.load(self, id)

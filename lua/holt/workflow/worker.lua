@@ -125,7 +125,9 @@ local function change_head(run, changes, body)
   end
   local revision, err = commit(run, true, function(t)
     t:set(run.store.runs, run.key, head)
-    return body and body(t)
+    if body then
+      body(t)
+    end
   end)
   if revision then
     run.head, run.revision = head, revision
@@ -255,7 +257,9 @@ function ACTIONS.sleep(run, call)
   record.ended = record.due and core.wall() >= record.due and core.wall() or nil
   return noted(run, call, record, commit(run, true, function(t)
     write(t, run, call, record)
-    return record.ended or snooze(t, run, record.due)
+    if not record.ended then
+      snooze(t, run, record.due)
+    end
   end))
 end
 
@@ -273,7 +277,9 @@ function ACTIONS.wait(run, call)
   local changes = { inbox = inbox[1] and inbox or false, awaited = not record.ended and call.signals }
   return noted(run, call, record, change_head(run, changes, function(t)
     write(t, run, call, record)
-    return record.ended or snooze(t, run, record.due)
+    if not record.ended then
+      snooze(t, run, record.due)
+    end
   end))
 end
 
@@ -311,11 +317,9 @@ local function free_id(t, child, id)
 end
 
 function ACTIONS.child(run, call)
-  local record, id, input, err = new_record(run, call), store.branch_id(run, call.name), "", nil
-  if call.kind == "child" then
-    input, err = store.pack(call.input)
-  end
-  if err or #id > ID_MAX - 10 then
+  local record, id = new_record(run, call), store.branch_id(run, call.name)
+  local input, err = store.pack(call.kind == "child" and call.input)
+  if not input or #id > ID_MAX - 10 then
     return stick_at(run, call, err and "its input: " .. err.message or "its id would be too long; nest fewer runs, or use shorter names")
   end
   record.target, record.id = call.target.name, id
@@ -500,13 +504,14 @@ end
 ---@param job holt.Job
 ---@return any ...
 function M.take_reply(workflow, reply, job)
-  local id, name = store.parent_of(tostring(reply.id))
+  local job_id = tostring(reply.id)
+  local id, name = store.parent_of(job_id)
   local value, err = store.pack(reply.result)
   local outcome = reply.state ~= "done" and { error = reply.error or "no reason was given" }
     or (reply.error or err) and { lost = reply.error or assert(err).message } or { value = value }
   return workflow.node:txn(function(t)
-    if id then
-      store.deliver(t, workflow.store, { id = id, name = name }, { target = reply.queue, id = reply.id }, outcome)
+    if id and name then
+      store.deliver(t, workflow.store, { id = id, name = name }, { target = reply.queue, id = job_id }, outcome)
     end
     t:ack(job)
   end, OPTIMISTIC)

@@ -103,7 +103,7 @@ local function step_row(run, step)
   local outcome = step.error and "failed: " .. text(step.error)
     or table.concat({ step.signal and "got '" .. text(step.signal) .. "' " or "", value_text(step.value) or "" })
   return { text(step.name), step.kind, time_text(step.began),
-    not seconds and "-" or seconds < 2 and ("%.0f ms"):format(1000 * seconds) or jobs.span(seconds),
+    not seconds and "-" or seconds < 2 and ("%.0f ms"):format(1000 * seconds) or jobs.span(seconds or 0),
     not step.ended and (run.ended and "not ended" or awaited(run, step)) or brief(outcome, BRIEF_MAX) }
 end
 
