@@ -1,0 +1,2 @@
+-- The next version of node.lua.
+assert(loadfile("spec/workflow/trips/node.lua"))(2)
