@@ -41,14 +41,14 @@ local function end_runs(node)
     assert(orders:signal("signal", "go", "b"))
     assert(parts:signal("order/child/part", "go", "a part"))
     assert(prints:reserve { wait = 60 }:ack { result = "printed" })
-    assert(orders:retry("stuck") == 1)
+    assert(assert(orders:retry("stuck")) == 1)
     assert(orders:cancel("canceled"))]])
   for id, value in pairs { signal = "ab", child = "a part", job = "printed", stuck = "mended" } do
     assert.same({ true, value }, result_of(node, id))
   end
   assert.is_false(result_of(node, "canceled")[1])
   assert.is_false(node:eval("(parts:result('order/canceled/part', { wait = 60 }))"))
-  assert.same({ "canceled" }, node:eval("node:map('released'):keys()"))
+  assert.same({ { "canceled", true } }, node:eval("node:map('released'):export().entries"))
   assert.equal(6, node:eval("booked:get()"))
 end
 

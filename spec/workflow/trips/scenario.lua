@@ -4,7 +4,8 @@ local check = require("spec.workflow.trips.checker")
 
 local FATES = { "done", "child fails", "job fails", "canceled", "canceled", "done" }
 local SECONDS = 8 -- within which the trips begin
-local PATIENCE = 90 -- seconds without faults
+local PATIENCE = 120 -- seconds without faults
+local SKEW = 2 * 3600 -- seconds by which drawn faults can make a sleep longer, which follows the wall clocks
 local VERSION_2 = "spec/workflow/trips/version2.lua"
 
 local M = {}
@@ -60,10 +61,10 @@ local LIST_OPEN = [[
   end
   return table.concat(open, ", ")]]
 
-local function await_ends(s, ...)
-  local deadline, open = s:now() + PATIENCE, insist(s, LIST_OPEN, ...)
-  while open ~= "" and s:now() < deadline do
-    s:run(0.5)
+local function await_ends(s, seconds, ...)
+  local began, open = s:now(), insist(s, LIST_OPEN, ...)
+  while open ~= "" and s:now() < began + seconds do
+    s:run(0.5 + (s:now() - began) / 2)
     open = insist(s, LIST_OPEN, ...)
   end
   return open ~= "" and open or nil
@@ -81,10 +82,10 @@ local LEDGER = [[
   end)
   return _ and ledger]]
 
-local function gather(s, seen)
-  seen.open = await_ends(s, "trip", "leg", "receipt")
+local function gather(s, seen, patience)
+  seen.open = await_ends(s, patience, "trip", "leg", "receipt")
   insist(s, "return node:workflow('tally'):signal('tally', 'close', nil, { id = 'close' })")
-  seen.open = seen.open or await_ends(s, "tally", "leg")
+  seen.open = seen.open or await_ends(s, patience, "tally", "leg")
   for _, trip in ipairs(seen.trips) do
     local result = insist(s, RESULT, trip.id)
     trip.ok, trip.value, trip.version = result.ok, result.value, result.version
@@ -107,7 +108,7 @@ local function stand_in(s, seen)
 end
 
 ---@param s holt.Scenario
----@param disturb? fun(s: holt.Scenario) Faults of the spec's own, beside those of the seed.
+---@param disturb? fun(s: holt.Scenario) Faults of the spec's own, in place of drawn ones.
 ---@return table<string, string> broken See the checker.
 function M.play(s, disturb)
   local seen, busy = { trips = {}, runs = {}, calls = {}, numbered = {} }, 0
@@ -140,7 +141,7 @@ function M.play(s, disturb)
     s:eval(name, "if node then node:ready(60) end")
     assert(s:reload(name, { script = VERSION_2 }))
   end
-  gather(s, seen)
+  gather(s, seen, disturb and PATIENCE or PATIENCE + SKEW)
   return check(seen)
 end
 
