@@ -2,6 +2,8 @@
 local carry = require("spec.helper.carry")
 local test = require("holt.test")
 
+local PATIENCE = math.ceil(require("holt.test.waiting").timeout)
+
 local must, on = carry.must, carry.on
 
 -- Each run of `order` books once, waits in the way that its input names, and returns what it has got.
@@ -32,7 +34,8 @@ local function open_runs(node)
 end
 
 local function result_of(node, id)
-  return { node:eval(("local ok, value = orders:result(%q, { wait = 60 }) return ok, tostring(value)"):format(id), 90) }
+  local code = ("local ok, value = orders:result(%q, { wait = %d }) return ok, tostring(value)"):format(id, PATIENCE)
+  return { node:eval(code, 2 * PATIENCE) }
 end
 
 local function end_runs(node)
@@ -86,18 +89,35 @@ describe("runs that sleep, wait for a signal, a child or a job, or are stuck", f
     go_on(new, old:eval("orders:get('sleep').steps[2].due"))
   end)
 
-  it("end at the quota, where a start gives `full`", function()
-    local node = carry.start("a", nil, "max_state_bytes = 256 << 10")
-    open_runs(node)
+  local function fill(node)
     node:eval([[
       local ballast, count = node:map("ballast"), 0
       for _, size in ipairs { 10000, 500, 0 } do
         repeat count = count + 1 until not ballast:set(count, ("x"):rep(size))
       end]])
+  end
+
+  it("end at the quota, where a start gives `full`", function()
+    local node = carry.start("a", nil, "max_state_bytes = 256 << 10")
+    open_runs(node)
+    fill(node)
     assert.equal("full", node:eval("select(2, orders:start('more', 'sleep')).code"))
     assert.equal("full", node:eval("select(2, node:txn(function(t) t:start(orders, 'more', 'sleep') end)).code"))
     end_runs(node)
     assert.is_true(node:eval("orders:cancel('sleep', { force = true })"))
+  end)
+
+  it("end at the quota after a step that has sent a signal", function()
+    local node = carry.start("a", nil, "max_state_bytes = 256 << 10")
+    node:eval([[
+      orders = node:workflow("order", function(w)
+        w:wait("go")
+        return #w:step("tell", function() return orders:signal(w.id, "noise") and ("x"):rep(1000) end)
+      end)
+      assert(orders:start("o"))]])
+    fill(node)
+    node:eval("assert(orders:signal('o', 'go'))")
+    assert.same({ true, "1000" }, result_of(node, "o"))
   end)
 end)
 

@@ -14,9 +14,9 @@ local SCRIPT = [[
 ]]
 
 -- Runs `f` in a simulated member, and returns its results.
-local function simulated(f)
+local function simulated(f, errors)
   local results
-  test.sim("one member", { script = test.write("races.lua", SCRIPT), nodes = 1, seeds = 1 }, function(s)
+  test.sim("one member", { script = test.write("races.lua", SCRIPT), nodes = 1, seeds = 1, errors = errors }, function(s)
     s:ready()
     results = table.pack(s:eval("n1", f))
   end)
@@ -94,28 +94,56 @@ describe("a cancel", function()
     end))
   end)
 
-  it("ends a run that is delayed, behind its key, between two attempts, or stuck", function()
-    assert.same({ delayed = "canceled", behind = "canceled", failing = "canceled", stuck = "canceled", first = "waiting" }, simulated(function()
-      local function fail(w) w:step("call", function() return nil, "down" end) end
-      local waits = node:workflow("waits", function(w) w:wait("never") end)
-      local failing, stuck = node:workflow("failing", { backoff = 3600 }, fail), node:workflow("stuck", { attempts = 1 }, fail)
-      waits:start("delayed", nil, { delay = 3600 })
-      waits:start("first", nil, { key = "k" })
-      waits:start("behind", nil, { key = "k" })
-      failing:start("failing")
-      stuck:start("stuck")
-      holt.sleep(1)
-      local runs, states = { delayed = waits, behind = waits, failing = failing, stuck = stuck }, {}
-      for id, workflow in pairs(runs) do
-        assert(workflow:cancel(id))
+  it("ends a run that is delayed, between two attempts, or stuck", function()
+    assert.same({ delayed = "canceled", failing = "canceled", stuck = "canceled" }, simulated(function()
+      local states = {}
+      for name, options in pairs { delayed = {}, failing = { backoff = 3600 }, stuck = { attempts = 1 } } do
+        local workflow = node:workflow(name, options, function(w) w:step("call", function() return nil, "down" end) end)
+        workflow:start("o", nil, { delay = name == "delayed" and 3600 or nil })
+        holt.sleep(1)
+        assert(workflow:cancel("o"))
+        result(workflow, "o")
+        states[name] = state(workflow, "o")
       end
-      holt.sleep(5)
-      for id, workflow in pairs(runs) do
-        states[id] = state(workflow, id)
-      end
-      states.first = state(waits, "first")
       return states
     end))
+  end)
+
+  it("ends a run behind its key in its turn, without a step", function()
+    assert.same({ "canceled", { "first" } }, simulated(function()
+      local begun = {}
+      local orders = node:workflow("order", function(w)
+        w:step("begin", function() table.insert(begun, w.id) end)
+        w:sleep("nap", 5)
+      end)
+      orders:start("first", nil, { key = "k" })
+      orders:start("second", nil, { key = "k" })
+      orders:cancel("second")
+      result(orders, "second")
+      return { state(orders, "second"), begun }
+    end))
+  end)
+
+  it("during a step that then fails waits neither for the next attempt nor for a retry", function()
+    assert.same({ "canceled", "canceled", "canceled", "canceled" }, simulated(function()
+      local states = {}
+      for _, options in ipairs { { backoff = 3600 }, { attempts = 1 } } do
+        for _, is_raised in ipairs { false, true } do
+          local orders = node:workflow("order" .. #states, options, function(w)
+            w:step("call", function()
+              holt.sleep(2)
+              return nil, is_raised and error("down") or "down"
+            end)
+          end)
+          orders:start("o")
+          holt.sleep(1)
+          assert(orders:cancel("o"))
+          result(orders, "o")
+          table.insert(states, state(orders, "o"))
+        end
+      end
+      return states
+    end, "ignore"))
   end)
 
   it("a second time does not cut the undos short", function()
@@ -176,6 +204,21 @@ describe("a parent", function()
       end)
       orders:start("o")
       return result(orders, "o")
+    end))
+  end)
+
+  it("that has the id of a run whose job is a dead letter gets a job of its own", function()
+    assert.same({ { false, "no paper" }, { true, "printed" } }, simulated(function()
+      local prints, results = node:queue("prints"), {}
+      local orders = node:workflow("order", { keep = 1 }, function(w) return w:job("print", prints, 1) end)
+      for round = 1, 2 do
+        assert(orders:start("o"))
+        local job = assert(prints:reserve { wait = 10 }, "no job")
+        assert(round == 1 and job:fail("no paper") or job:ack { result = "printed" })
+        results[round] = result(orders, "o")
+        holt.sleep(3)
+      end
+      return results
     end))
   end)
 
@@ -323,5 +366,71 @@ describe("an id", function()
       until orders:start("o", "new")
       return result(orders, "o")
     end))
+  end)
+end)
+
+describe("a member that hears late of its write", function()
+  local SLOW = [[
+    holt = require "holt"
+    node = holt.node { cluster = { members = 3, election_timeout = 5 }, request_timeout = 1 }
+    stock, is_released = node:map("stock"), false
+  ]]
+
+  -- `f` gets a follower, and the leader.
+  local function with_follower(f)
+    test.sim("a follower", { script = test.write("slow.lua", SLOW), seeds = 1 }, function(s)
+      s:ready()
+      local leader = s:eval("n1", "node:leader()")
+      f(s, leader == "n1" and "n2" or "n1", leader)
+    end)
+  end
+
+  for ending, otherwise in pairs { ["has returned"] = "0", ["has aborted"] = "t:abort('sold out')" } do
+    it(("spends no attempt on a transactional step that %s on an old state, and runs it anew"):format(ending), function()
+      with_follower(function(s, follower, leader)
+        s:eval(follower, ([[
+          node:workflow("order", { attempts = 1 }, function(w)
+            w:step("hold on", function() repeat holt.sleep(0.01) until is_released end)
+            return w:txn("take", function(t) return t:get(stock, "apple") or %s end)
+          end):start("o")]]):format(otherwise))
+        s:run(1)
+        s:delay(0.7, follower)
+        s:eval(follower, "is_released = true")
+        s:run(1.2)
+        s:eval(leader, "assert(stock:set('apple', 3))")
+        assert.same({ true, 3 }, { s:eval(leader, "node:workflow('order'):result('o', { wait = 20 })") })
+      end)
+    end)
+  end
+
+  it("is told that a signal was not sent, since another one came first", function()
+    with_follower(function(s, follower, leader)
+      s:eval(follower, "assert(node:workflow('order'):start('o'))")
+      s:delay(0.7, follower)
+      s:eval(leader, "assert(node:workflow('order'):signal('o', 'first'))")
+      assert.same({ "unknown", "contended" }, s:eval(follower, [[
+        local _, err = node:workflow("order"):signal("o", "second")
+        return { err.code, select(2, err:outcome(10)).code }]]))
+    end)
+  end)
+
+  it("begins no step after its lease has ended", function()
+    with_follower(function(s, follower, leader)
+      local WORK = [[
+        node:workflow("order", { visibility = 2 }, function(w)
+          w:step("first", function() print("first") end)
+          w:step("second", function() print("second") end)
+        end):start("o")]]
+      s:delay(0.1, follower)
+      s:go(follower, WORK)
+      s:wait_output(follower, "first")
+      s:run(0.05)
+      s:pause(follower)
+      s:eval(leader, WORK)
+      assert.is_true((s:eval(leader, "node:workflow('order'):result('o', { wait = 20 })")))
+      s:resume(follower)
+      s:run(10)
+      assert.not_matches("second", s:output(follower))
+    end)
   end)
 end)
