@@ -20,8 +20,9 @@ local REFUSAL = "the cluster's state is full" -- see holt_cluster_refusal
 ---@return holt.Guard
 function M.use_reserve()
   local task = core.current() or false ---@type any
+  local former = core.reserve_tasks[task]
   core.reserve_tasks[task] = true
-  return defer(function() core.reserve_tasks[task] = nil end)
+  return defer(function() core.reserve_tasks[task] = former end)
 end
 
 ---Whether the quota has refused a write with this error. A script can give the code `full` to errors of its own.

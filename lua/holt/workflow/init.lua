@@ -4,6 +4,7 @@
 local arguments = require("holt.util.arguments")
 local checks = require("holt.workflow.checks")
 local core = require("holt.core")
+local errors = require("holt.errors")
 local figures = require("holt.workflow.figures")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
@@ -53,6 +54,8 @@ Workflow.__index = Workflow
 local function returned(ok, value)
   if ok then
     return value
+  elseif ok == false then
+    return errors.fail("contended", "the run had changed meanwhile, so nothing was written; call again")
   end
   return object.later(value, returned)
 end
@@ -222,6 +225,7 @@ end
 ---@return holt.Error? err
 function Workflow:retry(id, opts)
   opts = options.check("workflow:retry", opts, WAIT_RULES)
+  local _ <close> = quota.use_reserve()
   if id ~= nil then
     return store.revive(self.store, checks.name("workflow:retry", "an id", id, ID_MAX), opts.timeout)
   end

@@ -95,7 +95,7 @@ end
 ---@param name string
 ---@return string
 function M.branch_id(run, name)
-  local escaped = name:gsub("[%%/#]", function(char) return ("%%%02X"):format(char:byte()) end)
+  local escaped = name:gsub("[%%/#~]", function(char) return ("%%%02X"):format(char:byte()) end)
   return ("%s/%s/%s%s"):format(run.store.name, run.id, escaped, run.head.round and "#" .. run.head.round or "")
 end
 
@@ -103,7 +103,7 @@ end
 ---@return string|nil id Of the run.
 ---@return string|nil name Of its step.
 function M.parent_of(branch_id)
-  local id, escaped = branch_id:match("^[^/]+/(.+)/([^/#]+)#?%d*$")
+  local id, escaped = branch_id:match("^[^/]+/(.+)/([^/#~]+)[#~%d]*$")
   return id, id and escaped:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end)
 end
 

@@ -8,6 +8,7 @@
 -- - The cluster does not answer: the worker goes on asking while it has the lease, so an election repeats no step.
 -- @module holt.workflow.worker
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local figures = require("holt.workflow.figures")
 local lists = require("holt.util.lists")
@@ -23,6 +24,7 @@ local REST, REST_COUNT = 0.3, 3 -- see `give_way`
 local LONG = 3600 -- seconds; a longer wait ends at a time of day, so that it counts the time in which the cluster is down
 local ID_MAX = core.constants.limit.job_text
 local OPTIMISTIC = { optimistic = true }
+local LATEST = { linearizable = true, timeout = 1 }
 local MISFIT = "%s: %s. Deploy code that fits and retry the run, or cancel it by force"
 
 ---A run while this node has its job.
@@ -39,7 +41,8 @@ local ACTIONS = {}
 
 --- Writing ------------------------------------------------------------------------------------------------------------
 
--- Call `f` until the cluster has answered, or the lease is over. A write whose outcome is unknown is not sent again.
+-- Call `f` until the cluster has answered, or the lease is over. A write whose outcome is unknown is sent again only when the
+-- cluster has said that what it had read was old.
 ---@param job holt.Job
 ---@param f fun(...): any, any
 ---@param ... any
@@ -49,9 +52,11 @@ local function patiently(job, f, ...)
   local result, err = f(...)
   while result == nil and errors.is_transient(err) and job:is_held() do
     core.sleep(PAUSE)
-    if err.outcome then
+    local is_open = err.outcome ~= nil
+    if is_open then
       result, err = err:outcome(PAUSE)
-    else
+    end
+    if not is_open or result == false then
       result, err = f(...)
     end
   end
@@ -91,7 +96,7 @@ local function commit(run, is_guarded, body)
   end
   local ok, err = patiently(run.job, function()
     local is_done, problem = run.store.node:txn(whole, OPTIMISTIC)
-    return is_done or last and last.abortion and true, problem
+    return is_done or last and rawequal(last.abortion, problem) or nil, problem -- else the abort may rest on an old state
   end)
   if ok and last.abortion then
     return nil, nil, last.abortion
@@ -296,14 +301,13 @@ local function put_job(t, run, call, id)
   t:put(call.target, call.input, opts)
 end
 
--- A run that had the same id as this one may have left a child with the same id.
----@param t holt.Txn
----@param child holt.workflow.Store
+-- A run that had the same id as this one may have left a child or job with the same id.
 ---@param id string
+---@param is_taken fun(id: string): any
 ---@return string
-local function free_id(t, child, id)
+local function free_id(id, is_taken)
   local free, count = id, 1
-  while store.exists(t, child, free) do
+  while is_taken(free) do
     count = count + 1
     free = id .. "~" .. count
   end
@@ -317,6 +321,8 @@ function ACTIONS.child(run, call)
   end
   if err or #id > ID_MAX - 10 then
     return stick_at(run, call, err and "its input: " .. err.message or "its id would be too long; nest fewer runs, or use shorter names")
+  elseif call.kind == "job" then
+    id = free_id(id, function(free) return (patiently(run.job, call.target.get, call.target, free)) end)
   end
   record.target, record.id = call.target.name, id
   return noted(run, call, record, insist(run, function(t, is_again)
@@ -324,7 +330,7 @@ function ACTIONS.child(run, call)
       put_job(t, run, call, id)
     else
       local child = call.target.store
-      record.id = is_again and free_id(t, child, id) or id
+      record.id = is_again and free_id(id, function(free) return store.exists(t, child, free) end) or id
       store.expect_none(t, child, record.id)
       store.start(t, child, record.id, { input = input, started = record.began, version = call.target.version,
         parent = { workflow = run.store.name, id = run.id, name = call.name } }, branch_options(run, call))
@@ -476,6 +482,15 @@ local function give_way(workflow, job)
   return job:snooze(1 - core.wall() % 1 + REST / 3)
 end
 
+-- A cancel during an attempt that fails has found the job leased. It must not wait for the next attempt, or for a retry.
+---@param run holt.workflow.LeasedRun
+local function heed_late_cancel(run)
+  local head = run.job:is_held() and run.store.runs:get(run.key, LATEST)
+  if head and head.cancel then
+    run.job:snooze(0, { timeout = LATEST.timeout })
+  end
+end
+
 ---Take the run of a job as far as it can go.
 ---@param workflow holt.workflow.Handle
 ---@param job holt.Job
@@ -490,6 +505,7 @@ function M.work(workflow, job)
   end
   run.job, run.workflow, run.version = job, workflow, run.version or workflow.version
   run.replay = replays.new(workflow.f, run)
+  local _ <close> = not run.head.cancel and defer(heed_late_cancel, run) or nil
   repeat
     local call = run.replay:next()
     if core.is_simulated then
