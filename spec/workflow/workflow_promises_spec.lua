@@ -14,14 +14,9 @@ describe("workflows keep their promises", function()
 
   test.sim("with a delay of 40 ms", scenario.options { seeds = 1 }, keeps_promises(function(s) s:delay(0.04) end))
 
-  test.real("on real processes that are killed #slow", scenario.options(), keeps_promises(function(s)
-    for _, name in ipairs { "c1", "n1", "n2", "c2", "n3" } do
-      s:run(1.2)
-      s:crash(name)
-      s:run(0.5)
-      s:restart(name)
-    end
-  end))
+  test.sim("with that delay and crashes", scenario.options { seeds = 3 }, keeps_promises(scenario.crashes))
+
+  test.real("on real processes that are killed #slow", scenario.options(), keeps_promises(scenario.crashes))
 
   test.real("on real processes that are restarted one by one #slow", scenario.options(), keeps_promises(function(s)
     for _, name in ipairs(s.nodes) do

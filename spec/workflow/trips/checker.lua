@@ -3,6 +3,7 @@ local lists = require("holt.util.lists")
 
 -- The order in which a run makes its calls, if it makes them.
 local RANKS = { ["step 1"] = 1, ["step 2"] = 2, ["step 3"] = 3, ["undo 3"] = 4, ["undo 2"] = 5, ["undo 1"] = 6 }
+local FAILURES = { ["child fails"] = "no seat", ["job fails"] = "no paper", canceled = "plans change" }
 
 local function lines_of(seen, run)
   local lines = {}
@@ -16,6 +17,7 @@ local function has_called(seen, run, name)
   return lists.filter(seen.calls[run] or {}, function(call) return call.name == name end)[1] ~= nil
 end
 
+-- A call that has begun shows that the run's earlier calls are recorded.
 local function check_calls(run, calls, broken)
   table.sort(calls, function(a, b) return a.began < b.began end)
   for i = 2, #calls do
@@ -26,7 +28,7 @@ local function check_calls(run, calls, broken)
   end
 end
 
--- The line of a step has the number of one of its calls. No call of that step begins after the line is written.
+-- No line is there twice, and the line of a step has the number of one of its calls.
 local function check_lines(seen, run, broken)
   local is_written = {}
   for _, line in ipairs(lines_of(seen, run)) do
@@ -50,14 +52,15 @@ local function check_undos(seen, run, is_undone, broken)
   end
 end
 
--- What a trip writes if it gets to its end. A trip that fails or is canceled writes the beginning of that.
+-- What a trip writes if it gets to its end. A trip that fails, is canceled or is still open has written the beginning of that.
 local function check_ledger(seen, trip, broken)
   local expected = { "step 1", "vote 1=1", "vote 2=2", "vote 3=3", "told=true", "step 2", "step 3" }
   if trip.version == 2 then
     table.insert(expected, 2, "insured=true")
   end
   local lines = lines_of(seen, trip.id)
-  local count = trip.fate == "canceled" and math.min(#lines, #expected - 1) or #expected - (trip.fate == "child fails" and 1 or 0)
+  local most = #expected - ((trip.fate == "canceled" or trip.fate == "child fails") and 1 or 0)
+  local count = (trip.fate == "canceled" or trip.ok == nil) and math.min(#lines, most) or most
   for i = 1, math.max(count, #lines) do
     local line, wanted = lines[i] and lines[i]:gsub("^(step %d)=.*", "%1"), i <= count and expected[i] or nil
     if line ~= wanted then
@@ -68,8 +71,7 @@ local function check_ledger(seen, trip, broken)
 end
 
 local function check_end(trip, broken)
-  local ok, text = ({ done = true })[trip.fate] or false,
-    ({ done = "ticket of " .. trip.id, ["child fails"] = "no seat", ["job fails"] = "no paper", canceled = "plans change" })[trip.fate]
+  local ok, text = trip.fate == "done", FAILURES[trip.fate] or "ticket of " .. trip.id
   if trip.ok ~= ok or not tostring(trip.value):find(text, 1, true) then
     broken("children", "%s: the result is %s, %s; expected %s, %s", trip.id, trip.ok, trip.value, ok, text)
   end
@@ -88,7 +90,6 @@ end
 
 local function check_trip(seen, trip, broken)
   check_end(trip, broken)
-  check_ledger(seen, trip, broken)
   check_told(seen, trip, broken)
   check_undos(seen, trip.id, trip.fate ~= "done", broken)
   check_undos(seen, trip.id .. " back", trip.fate == "canceled" or trip.fate == "child fails", broken)
@@ -122,6 +123,7 @@ return function(seen)
     check_lines(seen, run, broken)
   end
   for _, trip in ipairs(seen.trips) do
+    check_ledger(seen, trip, broken)
     if trip.ok ~= nil then
       check_trip(seen, trip, broken)
     elseif not seen.open then

@@ -75,12 +75,12 @@ local RESULT = [[
   local ok, value = trips:result(..., { wait = 0, linearizable = true })
   return { ok = ok, value = tostring(value), version = (trips:get(...) or {}).version }]]
 local LEDGER = [[
-  local _, ledger = node:txn(function(t)
+  local ok, ledger = node:txn(function(t)
     local all = {}
     for run, lines in t:pairs(node:map("ledger")) do all[run] = lines end
     return all
   end)
-  return _ and ledger]]
+  return ok and ledger]]
 
 local function gather(s, seen, patience)
   seen.open = await_ends(s, patience, "trip", "leg", "receipt")
@@ -105,6 +105,19 @@ local function stand_in(s, seen)
     table.insert(seen.numbered, call)
     return 200, { number = #seen.numbered }
   end)
+end
+
+---Faults for `play`: one node after the other crashes, on a network that is slow enough to have writes under way.
+---@param s holt.Scenario
+function M.crashes(s)
+  s:delay(0.04)
+  for i = 1, 10 do
+    local name = s.nodes[i % #s.nodes + 1]
+    s:run(1)
+    s:crash(name)
+    s:run(0.3)
+    s:restart(name)
+  end
 end
 
 ---@param s holt.Scenario
