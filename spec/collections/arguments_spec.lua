@@ -51,6 +51,12 @@ describe("a call of the shared objects", function()
     return assert(queue:reserve({ wait = PATIENCE }))
   end
 
+  local function new_workflow()
+    local workflow = node:workflow(fresh())
+    assert(workflow:start("1"))
+    return workflow
+  end
+
   local store = { get = nothing, set = nothing, remove = nothing, clear = nothing, size = function() return 0 end,
     keys = function() return {} end }
 
@@ -70,6 +76,7 @@ describe("a call of the shared objects", function()
     Watch = function() return node:map(fresh()):watch() end,
     Schedule = function() return node:every("0 3 * * *", { id = fresh() }, nothing) end,
     Txn = nothing,
+    Workflow = function() return new_workflow() end,
   }
 
   -- Arguments that fit the call, by the names of its parameters.
@@ -80,7 +87,7 @@ describe("a call of the shared objects", function()
       options = { id = item.name == "every" and fresh() or nil },
       id = "1", ids = { "1" }, lease = held and held:detach(),
       object = node:map("m"), queue = node:queue("q"), counter = node:counter("c"),
-      expected = item.name == "update_all_if" and { k = 1 } or 1,
+      workflow = item.class == "holt.Txn" and new_workflow(), expected = item.name == "update_all_if" and { k = 1 } or 1,
       job = item.class == "holt.Txn" and new_job(), given = item.name == "import" and object:export() }
     local list, options_at = {}, nil
     for i, param in ipairs(item.params) do
