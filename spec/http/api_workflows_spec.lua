@@ -64,7 +64,7 @@ for _, place in ipairs { "member", "client" } do
     it("starts and signals a run before any node works on it, and keeps ids and values exact", function()
       local id, form = "../a/\255", { { ["$bytes"] = "/wA=" }, { ["$integer"] = "1152921504606846976" } }
       local exact_id, query = { ["$bytes"] = holt.base64.encode(id) }, "?run=" .. holt.http.escape(id)
-      assert.same({ is_new = true }, ok("POST", "/order/runs", { run_exact = exact_id, input_exact = form }, "shop"))
+      assert.same({ is_new = true, is_first = true }, ok("POST", "/order/runs", { run_exact = exact_id, input_exact = form }, "shop"))
       assert.same({ is_new = false }, ok("POST", "/order/runs", { run_exact = exact_id }))
       assert.same({ is_open = true }, ok("POST", "/order/signal", { run_exact = exact_id, signal = "approved", value_exact = form }))
       local run = ok("GET", "/order/run" .. query, nil, "support")
@@ -79,7 +79,7 @@ for _, place in ipairs { "member", "client" } do
 
     it("gives the repeat of a start or a signal the first answer, and does it once", function()
       for _ = 1, 2 do
-        assert.same({ is_new = true }, ok("POST", "/order/runs", { run = "a" }, nil, "start"))
+        assert.same({ is_new = true, is_first = true }, ok("POST", "/order/runs", { run = "a" }, nil, "start"))
         assert.same({ is_open = true }, ok("POST", "/order/signal", '{"run":"a","signal":"x"}', nil, "signal"))
         ok("POST", "/order/signal", { run = "a", signal = "y", signal_id = "y1" })
       end

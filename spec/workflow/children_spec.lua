@@ -17,6 +17,18 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
       end)
     end)
 
+    it("give true if they have no result", function()
+      scenario([[
+        local prints, child = node:queue("prints"), node:workflow("child", function(_, result) return result end)
+        prints:work(function() end)
+        flow = node:workflow("flow", function(w)
+          return w:join({ w:put("a", prints, 1), w:start("b", child), w:start("c", child, false) })
+        end)]], function(s, at)
+        s:eval(at, "flow:start('r')")
+        assert.same({ true, true, false }, flows.await(s, at, "r", "done").result)
+      end)
+    end)
+
     it("tell of each bad end", function()
       scenario([[
         local prints = node:queue("prints", { attempts = 1 })
@@ -49,6 +61,7 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
         end)]], function(s, at)
         s:eval(at, "flow:start('r') holt.sleep(2)")
         assert.same({ 1, 1 }, { s:eval(at, "node:workflow('child'):counts().stuck, node:queue('prints'):size()") })
+        assert.same({ [2] = true }, s:eval(at, "local steps = flow:get('r').steps return { steps[1].is_stuck, steps[2].is_stuck }"))
         s:eval(at, "flow:cancel('r')")
         flows.await(s, at, "r", "canceled")
         assert.same({ "child", "child", "parent" }, s:eval(at, "node:queue('trail'):export().items"))

@@ -63,6 +63,20 @@ describe("a deploy", function()
     end)
   end)
 
+  it("of older code tells of the runs that it cannot work on", function()
+    flows.at_member(VERSIONED, function(s, at)
+      s:eval(at, "flow:start('r')")
+      flows.await(s, at, "r", "waiting")
+      assert.equal(2, s:eval(at, "flow:runs()().version"))
+      for _, name in ipairs(s.nodes) do
+        assert.matches("run 'r' has version 2", s:reload(name, { script = flows.script("old.lua", OLD) })[1], 1, true)
+      end
+      s:eval(at, "flow:signal('r', 'go')")
+      s:run(60)
+      assert.matches("run 'r' needs version 2, and this node has 1", s:output("n1") .. s:output("n2") .. s:output("n3"), 1, true)
+    end)
+  end)
+
   it("without a reload leaves a run stuck that it does not fit, and repeats no step", function()
     with_waiting_run(function(s, at)
       local function replace(code)

@@ -63,7 +63,7 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
           return "shipped"
         end)]], function(s, at)
         s:eval(at, "flow:start('a'); flow:start('b')")
-        assert.matches("flow.lua:5: a bug", flows.await(s, at, "a", "stuck").error)
+        assert.matches("^step 'ship': .*flow.lua:5: a bug", flows.await(s, at, "a", "stuck").error)
         flows.await(s, at, "b", "stuck")
         assert.equal("stuck", s:eval(at, "select(2, flow:result('a', { wait = 100 })).code"))
         assert.same({ { name = "flow", running = 0, waiting = 0, stuck = 2, failing = 0 } }, s:eval(at, "node:workflows()"))
@@ -100,11 +100,12 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
           if what == "waits" then holt.sleep(1) end
           if what == "yields" then coroutine.yield() end
           if what == "join" then w:join({ 1 }) end
+          w:txn("two", function() return node:map("m"):set(1, 1) end)
         end)]], function(s, at)
         for what, text in pairs({ inside = "2: w:sleep: only the workflow's function",
           twice = "3: w:step: this run has used the name 'one'",
           waits = "4: a call that waits is outside a step", yields = "5: the function of a workflow cannot yield",
-          join = "6: w:join: expected what w:start" }) do
+          join = "6: w:join: expected what w:start", txn = "7: its body calls something that waits" }) do
           s:eval(at, function() return _G.flow:start(what, what) end)
           assert.matches("flow.lua:" .. text, flows.await(s, at, what, "stuck").error, 1, true)
         end
@@ -199,6 +200,8 @@ describe("a simulated run that is not repeatable fails at the first seed", funct
   for what, case in pairs({
     ["chance outside a step"] = { "local token = holt.uuid.v4() w:step('use', function() return token end)", "the variable 'token'" },
     ["the clock outside a step"] = { "local at = os.time() w:step('use', function() return at end)", "the variable 'at'" },
+    ["the clock before a wait"] = { "local at = os.time() w:sleep('s', 1) return os.time() - at", "the variable 'at'" },
+    ["a variable that outlives a wait"] = { "local x w:step('a', function() x = 1 end) w:sleep('s', 1) return x", "the variable 'x'" },
     ["a step that sets a variable"] = { "local x w:step('a', function() x = 1 end) w:step('b', function() return x end)", "variable 'x'" },
     ["a step that changes the input"] = { "w:step('a', function() input.x = 1 end) return input", "its result is another one" },
     ["a branch on shared state"] = { "if not m:get('x') then w:step('a', function() m:set('x', 1) end) end w:sleep('b', 1)",

@@ -32,8 +32,8 @@ local function planting(module, text, replacement)
   local source = assert(require("holt.file").read(path))
   local first, last = source:find(text, 1, true)
   assert(first and not source:find(text, last + 1, true), ("%s must have this text once; adapt the fault: %s"):format(path, text))
-  return ("local name = 'holt.workflow.%s' assert(not package.loaded[name]) package.preload[name] = assert(load(%q, '=planted'))")
-    :format(module, source:sub(1, first - 1) .. replacement .. source:sub(last + 1))
+  return ("local name = 'holt.workflow.%s' assert(not package.loaded[name]) package.preload[name] = assert(load(%q, '@%s'))")
+    :format(module, source:sub(1, first - 1) .. replacement .. source:sub(last + 1), path)
 end
 
 describe("the scenario of trips", function()

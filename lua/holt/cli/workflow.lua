@@ -105,7 +105,7 @@ texts.list = {
 }
 
 texts.runs = {
-  summary = "Print the open runs of a workflow, or those in one state: start, state, id and error. Exit code 1 when there is none.",
+  summary = "Print the open runs of a workflow, or those in one state: start, state, version, id and error. Exit code 1 when there is none.",
   examples = {
     { "holt workflow runs booking --state stuck --node n1", "runs that need you, and why" },
     { "holt workflow runs booking --state failed --json --node n1 | jq -r .id", "for programs: one object a run" },
@@ -172,6 +172,9 @@ texts.start = {
       print_json(answer)
     elseif not answer.is_new then
       term.note("%s exists, so nothing was started; a new run needs another id", run_of(request))
+    elseif answer.is_first then
+      term.note("no node has declared the workflow '%s' yet, so the run waits; if the name is wrong, remove it with: holt destroy "
+        .. "workflow.%s.jobs; holt destroy workflow.%s.runs", request.name, request.name, request.name)
     end
   end,
 }

@@ -316,7 +316,7 @@ end
 local function hire(self)
   local worker = { renewal = core.renewal(self.queue[1], self.lost) }
   function worker.note_raised(value)
-    worker.job.raised = debug.traceback(nil, 2)
+    worker.job.raised = errors.is(value) and value.code == "script_error" and value.traceback or debug.traceback(nil, 2)
     return value
   end
   self.list[#self.list + 1], self.running = worker, self.running + 1

@@ -57,13 +57,13 @@ function Node:workflows(options) end
 ---@class holt.RunSummary
 ---@field id string
 ---@field state holt.RunState
+---@field version? integer
 ---@field started number Seconds since 1970, as all times of a run.
 ---@field ended? number
 ---@field error? string Why it has failed, was canceled or is stuck; or the error of its last attempt.
 
 ---@class holt.RunInfo: holt.RunSummary
 ---@field workflow string
----@field version? integer
 ---@field input any
 ---@field result? any
 ---@field attempts? integer Of the present step.
@@ -84,6 +84,7 @@ function Node:workflows(options) end
 ---@field signal? string What it has got.
 ---@field target? string The workflow of the child, or the queue of the job.
 ---@field id? string Of the child or job.
+---@field is_stuck? boolean The child is stuck.
 
 ---What `node:workflow` returns.
 ---@class holt.Workflow
@@ -184,6 +185,7 @@ local Run = {}
 function Run:step(name, f) end
 
 ---Run a transaction exactly once, and return what its body returns. After `t:abort(err)` it returns `nil` and the text of `err`.
+---After an error or `nil, err` nothing is written, and it is tried again.
 ---@param name string
 ---@param body fun(t: holt.Txn): ...
 ---@return any ...
@@ -223,8 +225,8 @@ function Run:start(name, workflow, input, options) end
 ---@return holt.Branch
 function Run:put(name, queue, body, options) end
 
----Wait for a child or a job: its result, or `nil` and why it has failed. For a list, wait for all: the list of their results, or `nil`
----and the error of the first in the list that has failed.
+---Wait for a child or a job: its result (`true` for none), or `nil` and why it has failed. For a list, wait for all: the list of their
+---results, or `nil` and the error of the first in the list that has failed.
 ---@param branches holt.Branch|holt.Branch[]
 ---@return any result
 ---@return string? why

@@ -17,13 +17,18 @@ local LATER = 400 * 86400 + 3723 -- seconds by which the clock of a simulated re
 -- Raises the error of a read.
 ---@param workflow holt.workflow.Handle
 ---@return string|nil problem
+---@return string? note
 local function first_misfit(workflow)
+  local note
   local deadline, counts, place = core.now() + SAMPLE_SECONDS, assert(workflow.store.jobs:counts({ timeout = SAMPLE_SECONDS })), 0
   local stride = (counts.ready + counts.leased + counts.delayed + counts.waiting) // SAMPLE + 1
   for job in workflow.store.jobs:jobs() do
     place = place + 1
     local run = place % stride == 0 and store.load(workflow.store, job.id)
-    if run and run.count > 0 and run.version <= workflow.version then
+    if run and (run.version or 0) > workflow.version then
+      note = ("workflow '%s': run '%s' has version %d; this node, with version %d, leaves such runs to newer code")
+        :format(workflow.name, run.id, run.version, workflow.version)
+    elseif run and run.count > 0 then
       local replay = replays.new(workflow.f, run)
       local call = replay:next()
       if call.is_misfit then
@@ -35,20 +40,21 @@ local function first_misfit(workflow)
       break
     end
   end
+  return nil, note
 end
 
 ---Replay a sample of the open runs with new code. Raises an error if the code does not fit one of them.
 ---@param workflow holt.workflow.Handle
----@return string|nil note Why the runs could not be read.
+---@return string|nil note Of runs that could not be read, or need newer code.
 function M.check_fit(workflow)
-  local has_returned, found = pcall(first_misfit, workflow) ---@type boolean, any
+  local has_returned, found, note = pcall(first_misfit, workflow) ---@type boolean, any, string?
   if has_returned and found then
     error(errors.new("stuck", found), 0)
   elseif not has_returned and errors.is(found) and found.code == "canceled" then
     error(found, 0)
   end
   return not has_returned and ("workflow '%s': the new code was not checked against the open runs: %s")
-    :format(workflow.name, errors.text(found)) or nil
+    :format(workflow.name, errors.text(found)) or note
 end
 
 --- In a simulation ----------------------------------------------------------------------------------------------------
@@ -85,12 +91,14 @@ end
 
 -- What a replay of the same run comes to, on another day.
 ---@param live holt.workflow.Replay
----@return holt.workflow.Call
+---@return holt.workflow.Call call
+---@return { name: string, value: any }[] locals
 local function replay_later(live)
   local time = os.time
   local _ <close> = defer(function() rawset(os, "time", time) end)
   rawset(os, "time", function(date) return date and time(date) or time() + LATER end)
-  return replays.new(live.f, live.run):next()
+  local replay = replays.new(live.f, live.run)
+  return replay:next(), replay:locals()
 end
 
 ---Raise an error unless a replay from the top comes to the same call as the function that has run on.
@@ -100,8 +108,11 @@ function M.check_repeatable(live, call)
   if call.kind == "stuck" or call.kind == "raised" then
     return
   end
-  local again, problem = replay_later(live), nil
-  local variable = call.f and again.f and differing_local(call.f, again.f, {})
+  local again, locals = replay_later(live)
+  local variable, problem = call.f and again.f and differing_local(call.f, again.f, {}), nil
+  for i, own in ipairs(live:locals()) do
+    variable = variable or locals[i] and not is_alike(own.value, locals[i].value, {}) and own.name
+  end
   if again.is_misfit then
     problem = again.error
   elseif again.kind ~= call.kind or again.name ~= call.name or again.state ~= call.state then

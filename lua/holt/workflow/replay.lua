@@ -238,7 +238,8 @@ function Run:join(given)
     if record.error then
       return nil, is_list and ("%s: %s"):format(call.name, record.error) or record.error
     end
-    results[i] = store.unpack(record.value)
+    local result = store.unpack(record.value)
+    results[i] = result == nil or result
   end
   if is_list then
     return results
@@ -274,6 +275,23 @@ function Replay:line()
   return ("%s:%d"):format(info.short_src, info.lastlinedefined)
 end
 
+---The local variables of the function and of what it has called, while it waits for a call.
+---@return { name: string, value: any }[]
+function Replay:locals()
+  local list, level = {}, 0
+  while coroutine.status(self.thread) == "suspended" and debug.getinfo(self.thread, level, "") do
+    for i = 1, debug.getinfo(self.thread, level, "S").source:sub(1, #OWN) ~= OWN and math.maxinteger or 0 do
+      local name, value = debug.getlocal(self.thread, level, i)
+      if not name then
+        break
+      end
+      list[#list + 1] = name:sub(1, 1) ~= "(" and { name = name, value = value } or nil
+    end
+    level = level + 1
+  end
+  return list
+end
+
 ---Words for a call: "step 'charge'".
 ---@param call holt.workflow.Call|holt.StepInfo
 ---@return string
@@ -301,7 +319,8 @@ end
 ---@param raised any
 ---@return holt.Error
 local function error_of(self, raised)
-  local err = errors.is(raised) and raised or errors.new("script_error", errors.text(raised))
+  local text = errors.text(raised)
+  local err = errors.is(raised) and raised or errors.new("script_error", text:find(":%d+: ") and text or self:line() .. ": " .. text)
   if err.code == "cannot_block" then
     err = errors.new("script_error", self:line() .. ": a call that waits is outside a step; put it into w:step")
   end

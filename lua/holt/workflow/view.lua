@@ -35,6 +35,27 @@ local function info_of(self, id, head)
     parent = head.parent and { workflow = head.parent.workflow, id = head.parent.id }, steps = store.unpack(head.steps) }
 end
 
+-- Mark the open children that are stuck, as far as this node may read their workflows.
+---@param node holt.Node
+---@param steps holt.StepInfo[]
+local function mark_stuck(node, steps)
+  local open = {} ---@type table<string, table<string, holt.StepInfo>> By workflow and id.
+  for _, step in ipairs(steps) do
+    if step.kind == "child" and not step.ended then
+      open[step.target] = open[step.target] or {}
+      open[step.target][step.id] = step
+    end
+  end
+  for name, children in pairs(open) do
+    object.caught(pcall(function()
+      for job in store.open(node, name).jobs:jobs({ state = "dead" }) do
+        local step = children[job.id] or {}
+        step.is_stuck = true
+      end
+    end))
+  end
+end
+
 -- The job is read first, and twice if it is missing: a run that ends or starts between the reads is not taken for one without a job.
 ---@param self holt.workflow.Store
 ---@param id string
@@ -59,6 +80,7 @@ local function get(self, id, reading)
       steps = store.steps(run), is_canceled = run.head.cancel and true, attempts = job and job.attempts })
     info.error = not job and NO_JOB or job and job.error
     if job then
+      mark_stuck(self.node, info.steps)
       break
     end
   end
@@ -78,7 +100,8 @@ local function open_runs(self, states, reading)
     while loops[place] do
       local job = loops[place]()
       if job then
-        return { id = job.id, state = STATES[job.state], started = job.body, error = job.error }
+        local run = store.load(self, job.id)
+        return { id = job.id, state = STATES[job.state], started = job.body, error = job.error, version = run and run.version }
       end
       place = place + 1
     end
@@ -101,7 +124,8 @@ local function ended_runs(self, state, reading)
         at = at + 1
         local key, head = page.entries[at].key, page.entries[at].value
         if head.state == state then
-          return { id = key:sub(#range.prefix + 1), state = state, started = head.started, ended = head.ended, error = head.error }
+          return { id = key:sub(#range.prefix + 1), state = state, started = head.started, ended = head.ended, error = head.error,
+            version = head.version }
         end
       end
     end

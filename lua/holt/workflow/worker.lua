@@ -21,10 +21,12 @@ local M = {}
 
 local PAUSE = 0.1 -- seconds before the cluster is asked again
 local REST, REST_COUNT = 0.3, 3 -- see `give_way`
+local DEPLOY = 20 -- seconds for which runs of newer code are no reason for a warning
 local LONG = 3600 -- seconds; a longer wait ends at a time of day, so that it counts the time in which the cluster is down
 local ID_MAX = core.constants.limit.job_text
 local OPTIMISTIC = { optimistic = true }
 local LATEST = { linearizable = true, timeout = 1 }
+local WAITS_IN_TXN = "its body calls something that waits; read and write through `t`, as in t:set(map, key, value), or use w:step"
 local MISFIT = "%s: %s. Deploy code that fits and retry the run, or cancel it by force"
 
 ---A run while this node has its job.
@@ -448,6 +450,25 @@ end
 
 --- The worker ---------------------------------------------------------------------------------------------------------
 
+-- Do a call that runs a function of the script. An error that this raises gets the name of the step.
+---@type holt.workflow.Action
+local function perform_named(run, call)
+  local has_returned, ok, err = xpcall(ACTIONS[call.kind], function(raised)
+    local is_error = errors.is(raised)
+    if is_error and raised.code == "canceled" then
+      return raised
+    end
+    local text = is_error and (raised.code == "cannot_block" and call.kind == "txn" and WAITS_IN_TXN or raised.message)
+      or errors.text(raised)
+    text = ("%s: %s%s"):format(replays.words(call), text:find(":%d+: ") and "" or run.replay:line() .. ": ", text)
+    return errors.new(is_error and raised.code or "script_error", text, { cause = raised, traceback = debug.traceback(nil, 2) })
+  end, run, call)
+  if not has_returned then
+    error(ok, 0)
+  end
+  return ok, err
+end
+
 ---@type holt.workflow.Action
 local function perform(run, call)
   local is_new = call.name and call.kind ~= "join" and call.kind ~= "undo" and not run.records[call.name]
@@ -457,17 +478,23 @@ local function perform(run, call)
     return stick_at(run, call, ("a run has at most %d steps and %d MiB; split it into children, or begin anew with w:again")
       :format(store.RECORDS_MAX, store.RUN_MAX >> 20))
   end
-  return ACTIONS[call.kind](run, call)
+  return (call.f and perform_named or ACTIONS[call.kind])(run, call)
 end
 
 -- Leave a run to newer code. The nearest worker gets a ready job, so this node, and each other one that has met such a run, takes no job
 -- at the start of the next seconds; and that is when the run is ready again.
 ---@param workflow holt.workflow.Handle
 ---@param job holt.Job
+---@param version integer Of the run.
 ---@return any ...
-local function give_way(workflow, job)
+local function give_way(workflow, job, version)
   local is_resting = workflow.rests > 0
-  workflow.rests = REST_COUNT
+  workflow.rests, workflow.newer_since = REST_COUNT, workflow.newer_since or core.now()
+  if core.now() > workflow.newer_since + DEPLOY then
+    workflow.newer_since = math.huge
+    core.log("warn", ("%s: workflow '%s': run '%s' needs version %d, and this node has %d; it waits for newer code")
+      :format(workflow.node.name, workflow.name, job.id, version, workflow.version))
+  end
   if not is_resting then
     core.go_quiet(function()
       while workflow.rests > 0 do
@@ -499,7 +526,7 @@ function M.work(workflow, job)
   if not run then -- without an error: the run has been removed, and its job is acknowledged
     return nil, err
   elseif (run.version or 0) > workflow.version then
-    return nil, select(2, give_way(workflow, job))
+    return nil, select(2, give_way(workflow, job, run.version))
   end
   run.job, run.workflow, run.version = job, workflow, run.version or workflow.version
   run.replay = replays.new(workflow.f, run)

@@ -32,7 +32,8 @@ local OUTCOME = {
   id = schema.bytes(""), state = { type = "string", enum = STATES },
   error = schema.bytes("Why it has failed, was canceled or is stuck; or the error of its last attempt."),
 }
-local SUMMARY = tables.merged(OUTCOME, { started = time("When it was started."), ended = time("When it ended.") })
+local SUMMARY = tables.merged(OUTCOME, { started = time("When it was started."), ended = time("When it ended."),
+  version = schema.integer("Of the code with which it began.") })
 local RESULT = { description = "What the function of a run that is done has returned." }
 
 local STEP = schema.object({
@@ -42,10 +43,11 @@ local STEP = schema.object({
   error = schema.bytes("The child or job has failed, or the transaction was aborted."),
   signals = schema.list("What the wait is for.", schema.text("")), signal = schema.bytes("What the wait has got."),
   target = schema.bytes("The workflow of the child, or the queue of the job."), id = schema.bytes("Of the child or job."),
+  is_stuck = schema.boolean("The child is stuck."),
 }, "name", "kind", "began")
 
 local INFO = schema.object(tables.merged(SUMMARY, {
-  workflow = schema.text(""), version = schema.integer("Of the code with which it began."), input = { description = "As it was given." },
+  workflow = schema.text(""), input = { description = "As it was given." },
   result = RESULT, attempts = schema.integer("Of the present step."), is_canceled = schema.boolean("It is open, and undoes its steps."),
   parent = schema.object({ workflow = schema.text(""), id = schema.bytes("") }, "workflow", "id"),
   inbox = schema.list("Signals that no wait has taken.",
@@ -123,7 +125,8 @@ local function start(call, request)
   if request.at and request.delay then
     fail("invalid", "the run has both 'at' and 'delay'; give one of them")
   end
-  local workflow, answer = open(call, request, true), {}
+  local is_known = pcall(call.find, call, { name = store.names(request.name).jobs, stale = true }, QUEUE)
+  local workflow, answer = open(call, request, true), { is_first = not is_known or nil }
   must(once.commit(call, workflow, answer, function(t)
     answer.is_new = t:start(workflow, request.run, request.input, { delay = request.delay, at = request.at, priority = request.priority,
       key = request.key, tenant = request.tenant })
@@ -227,7 +230,8 @@ return {
       at = schema.seconds("In place of `delay`: when it begins, in seconds since 1970.", 0, AT_MAX),
       priority = schema.integer("The highest go first. Default 0.", -100, 100),
     }, "name", "run"),
-    answer = schema.object({ is_new = schema.boolean("False: a run with this id is open or kept, and nothing has changed.") }, "is_new"),
+    answer = schema.object({ is_new = schema.boolean("False: a run with this id is open or kept, and nothing has changed."),
+      is_first = schema.boolean("No node has declared or used this workflow before: check its name.") }, "is_new"),
     run = start,
   },
   workflow_signal = {

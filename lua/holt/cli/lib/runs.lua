@@ -66,9 +66,10 @@ end
 ---@param runs holt.RunSummary[]
 ---@return string[] lines
 function M.list(runs)
-  local rows = { { "started", "state", "run", "" } }
+  local rows = { { "started", "state", "version", "run", "" } }
   for i, run in ipairs(runs) do
-    rows[i + 1] = { time_text(run.started), run.state, text(run.id), run.error and brief(text(run.error), 2 * BRIEF_MAX) or "" }
+    rows[i + 1] = { time_text(run.started), run.state, tostring(run.version or "-"), text(run.id),
+      run.error and brief(text(run.error), 2 * BRIEF_MAX) or "" }
   end
   return M.aligned(rows)
 end
@@ -89,7 +90,8 @@ local function awaited(run, step)
     return ("waits for the signal %s%s"):format(table.concat(names, " or "), step.due and " until " .. time_text(step.due) or ""),
       "send it with: " .. M.command("workflow signal", run.workflow, run.id, step.signals[1])
   elseif step.kind == "child" then
-    return ("waits for a child in workflow '%s'"):format(text(step.target)), "see: " .. M.command("workflow get", step.target, step.id)
+    return ("waits for a %schild in workflow '%s'"):format(step.is_stuck and "stuck " or "", text(step.target)),
+      "see: " .. M.command("workflow get", step.target, step.id)
   elseif step.kind == "job" then
     return ("waits for a job in queue '%s'"):format(text(step.target)), "see: " .. M.command("queue get", step.target, step.id)
   end
@@ -122,16 +124,23 @@ end
 local function advice(run)
   local open = lists.filter(run.steps, function(step) return not step.ended and awaited(run, step) ~= nil end)
   local queue = ("workflow.%s.jobs"):format(run.workflow)
-  if run.state == "stuck" then
+  local last = lists.find_by(open, "is_stuck", true) or open[#open]
+  local has_signal = last and #lists.filter(run.inbox, function(signal) return lists.find(last.signals or {}, signal.name) end) > 0
+  if run.state == "stuck" and run.is_canceled then
+    return ("The run is stuck in its cancel; mend the cause, then: %s; or end it without its undos: %s --force"):format(
+      M.command("workflow retry", run.workflow, run.id), M.command("workflow cancel", run.workflow, run.id))
+  elseif run.state == "stuck" then
     return "The run is stuck; " .. M.remedy(run.workflow, run.id)
   elseif run.state == "running" then
     return "A worker has the run, or the run waits for one; see: " .. M.command("queue counts", queue)
   elseif run.error then
     return "The run waits for its next attempt; try now with: " .. M.command("queue promote", queue, run.id)
-  elseif not open[1] then
+  elseif has_signal then
+    return ("The run has its signal, and waits for a node with version %d or newer"):format(run.version)
+  elseif not last then
     return "The run waits for its time, or for an earlier run of its key; see: " .. M.command("queue get", queue, run.id)
   end
-  local words, command = awaited(run, open[#open])
+  local words, command = awaited(run, last)
   return "The run " .. words .. (command and "; " .. command or "")
 end
 
