@@ -369,6 +369,23 @@ describe("an id", function()
   end)
 end)
 
+describe("a run whose job is imported before its entries", function()
+  it("is stuck where operators see it, and goes on after a retry", function()
+    assert.same({ 1, { true, "done" } }, simulated(function()
+      local runs = node:map("workflow.order.runs", { key_codec = "raw" })
+      assert(node:workflow("order"):start("o"))
+      local entries = runs:export()
+      runs:clear()
+      local orders = node:workflow("order", function() return "done" end)
+      holt.sleep(1)
+      runs:import(entries)
+      local stuck = orders:counts().stuck
+      orders:retry()
+      return { stuck, result(orders, "o") }
+    end))
+  end)
+end)
+
 describe("a member that hears late of its write", function()
   local SLOW = [[
     holt = require "holt"

@@ -516,6 +516,18 @@ local function heed_late_cancel(run)
   end
 end
 
+-- A job has no open run. If the run has ended, the job is acknowledged; else an import may still bring the run.
+---@param workflow holt.workflow.Handle
+---@param job holt.Job
+---@return any ...
+local function set_aside(workflow, job)
+  local head, err = store.find(workflow.store, job.id)
+  if err or head and head.state then
+    return nil, err
+  end
+  return job:fail(("the map '%s' lacks this run; if an import has brought it since, retry the run"):format(workflow.store.runs.name))
+end
+
 ---Take the run of a job as far as it can go.
 ---@param workflow holt.workflow.Handle
 ---@param job holt.Job
@@ -523,8 +535,8 @@ end
 ---@return any err
 function M.work(workflow, job)
   local run, err = patiently(job, store.load, workflow.store, job.id)
-  if not run then -- without an error: the run has been removed, and its job is acknowledged
-    return nil, err
+  if not run then
+    return nil, err or select(2, set_aside(workflow, job))
   elseif (run.version or 0) > workflow.version then
     return nil, select(2, give_way(workflow, job, run.version))
   end
