@@ -105,7 +105,7 @@ texts.list = {
 }
 
 texts.runs = {
-  summary = "Print the open runs of a workflow, or those in one state: start, state, version, id and error. Exit code 1 when there is none.",
+  summary = "Print a workflow's open runs, or those in one state: start, state, version, id and error. Exit code 1 when there is none.",
   examples = {
     { "holt workflow runs booking --state stuck --node n1", "runs that need you, and why" },
     { "holt workflow runs booking --state failed --json --node n1 | jq -r .id", "for programs: one object a run" },
