@@ -343,16 +343,29 @@ static struct lua_listener *check_listener(lua_State *L) {
   return luaL_checkudata(L, 1, LISTENER);
 }
 
-static int l_listener_close(lua_State *L) {
-  struct lua_listener *l = check_listener(L);
-  if (l->listener == NULL) return 0;
+static void stop_listening(struct lua_listener *l) {
+  if (l->listener == NULL) return;
   holt_listener_close(l->listener);
   l->listener = NULL;
   holt__handles.listeners--;
+  holt__pending_wake(&l->waiters);
+}
+
+/* listener:stop(): give up the port. `accept` still returns the connections that the system has made. */
+static int l_listener_stop(lua_State *L) {
+  struct lua_listener *l = check_listener(L);
+  l->count_max = LUA_MAXINTEGER;
+  if (l->listener != NULL) holt_listener_flush(l->listener);
+  stop_listening(l);
+  return 0;
+}
+
+static int l_listener_close(lua_State *L) {
+  struct lua_listener *l = check_listener(L);
+  stop_listening(l);
   for (struct holt_list *node; (node = holt_list_shift(&l->accepted)) != NULL;)
     holt__stream_drop(HOLT_CONTAINER(node, struct holt__lua_stream, node));
   l->count = 0;
-  holt__pending_wake(&l->waiters);
   return 0;
 }
 
@@ -412,8 +425,10 @@ static int l_listener_address(lua_State *L) {
   return 1;
 }
 
+/* listen(address, is_shared?) */
 static int l_listen(lua_State *L) {
   const char *address = luaL_checkstring(L, 1);
+  bool is_shared = lua_toboolean(L, 2);
   struct holt_err err = {0};
   struct lua_listener *l = lua_newuserdatauv(L, sizeof *l, 0);
   memset(l, 0, sizeof *l);
@@ -421,7 +436,8 @@ static int l_listen(lua_State *L) {
   holt_list_init(&l->waiters);
   luaL_setmetatable(L, LISTENER);
   struct holt_env *env = holt_script_env(holt_script_of(L));
-  int rc = holt_env_listen(env, address, on_accept, l, &l->listener, l->address, &err);
+  int rc = (is_shared ? holt_env_listen_shared : holt_env_listen)(env, address, on_accept, l, &l->listener,
+                                                                  l->address, &err);
   if (rc != 0) {
     l->listener = NULL;
     return holt_lua_fail(L, &err);
@@ -469,9 +485,13 @@ void holt__binding_stream(lua_State *L) {
                                     {"write", l_stream_write}, {"close", l_stream_close},
                                     {"peer", l_stream_peer},   {"pace", l_stream_pace},
                                     {"hold", l_stream_hold},   {NULL, NULL}};
-  static const luaL_Reg listener[] = {{"accept", l_listener_accept},   {"close", l_listener_close},
-                                      {"address", l_listener_address}, {"secure", l_listener_secure},
-                                      {"pace", l_listener_pace},       {NULL, NULL}};
+  static const luaL_Reg listener[] = {{"accept", l_listener_accept},
+                                      {"close", l_listener_close},
+                                      {"address", l_listener_address},
+                                      {"secure", l_listener_secure},
+                                      {"pace", l_listener_pace},
+                                      {"stop", l_listener_stop},
+                                      {NULL, NULL}};
   static const luaL_Reg none[] = {{NULL, NULL}};
   static const luaL_Reg functions[] = {{"connect", l_connect},
                                        {"listen", l_listen},

@@ -220,7 +220,16 @@ void holt__stream_end(struct holt_stream *stream, int status) {
 
 int holt_env_listen(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
                     struct holt_listener **out, char actual[128], struct holt_err *err) {
-  return env->ops->listen(env, address, cb, arg, out, actual, err);
+  return env->ops->listen(env, address, false, cb, arg, out, actual, err);
+}
+
+int holt_env_listen_shared(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
+                           struct holt_listener **out, char actual[128], struct holt_err *err) {
+  return env->ops->listen(env, address, true, cb, arg, out, actual, err);
+}
+
+void holt_listener_flush(struct holt_listener *listener) {
+  listener->env->ops->listener_flush(listener);
 }
 
 void holt_listener_close(struct holt_listener *listener) {

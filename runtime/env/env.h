@@ -229,6 +229,13 @@ typedef void (*holt_accept_cb)(void *arg, struct holt_stream *stream);
  * Errors, with a sentence in `err`: HOLT_EADDRESS, HOLT_EHOST, HOLT_EINUSE, HOLT_EPERMISSION, HOLT_EIO. */
 int holt_env_listen(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
                     struct holt_listener **out, char actual[128], struct holt_err *err);
+/* The same on a TCP port that other listeners of this user may share, if all of them ask for it. The system
+ * gives each new connection to one of them (SO_REUSEPORT). */
+int holt_env_listen_shared(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
+                           struct holt_listener **out, char actual[128], struct holt_err *err);
+/* Hand over the connections that wait in the system's queue, which a close would reset. `cb` runs inside this
+ * call, and must not close the listener. */
+void holt_listener_flush(struct holt_listener *listener);
 void holt_listener_close(struct holt_listener *listener);
 
 struct holt_dial;

@@ -16,8 +16,9 @@ struct holt_env_ops {
   uint64_t (*memory_bytes)(void); /* NULL: that of a simulated host */
   /* The earliest timer may have changed. */
   void (*timers_changed)(struct holt_env *env);
-  int (*listen)(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
+  int (*listen)(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,
                 struct holt_listener **out, char actual[128], struct holt_err *err);
+  void (*listener_flush)(struct holt_listener *listener);
   void (*listener_close)(struct holt_listener *listener);
   struct holt_dial *(*dial)(struct holt_env *env, const char *address, holt_dial_cb cb, void *arg);
   void (*dial_cancel)(struct holt_dial *dial);

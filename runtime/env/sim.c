@@ -178,6 +178,7 @@ static const struct holt_env_ops sim_ops = {
     .random = host_random,
     .timers_changed = timers_changed,
     .listen = holt__sim_listen,
+    .listener_flush = holt__sim_listener_flush,
     .listener_close = holt__sim_listener_close,
     .dial = holt__sim_dial,
     .dial_cancel = holt__sim_dial_cancel,

@@ -97,8 +97,9 @@ size_t holt__sim_way_buffer(const struct holt_sim *sim, const struct sim_way *wa
 /* Queue a segment at both bottlenecks. Returns when it will have passed them. */
 uint64_t holt__sim_way_occupy(struct sim_way *way, uint64_t now_us, size_t len);
 
-int holt__sim_listen(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
+int holt__sim_listen(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,
                      struct holt_listener **out, char actual[128], struct holt_err *err);
+void holt__sim_listener_flush(struct holt_listener *listener);
 void holt__sim_listener_close(struct holt_listener *listener);
 struct holt_dial *holt__sim_dial(struct holt_env *env, const char *address, holt_dial_cb cb, void *arg);
 void holt__sim_dial_cancel(struct holt_dial *dial);

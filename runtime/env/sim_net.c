@@ -55,6 +55,7 @@ struct sim_listener {
   struct sim_host *host;
   struct holt_list node;
   uint16_t port;
+  bool is_shared;
   char path[128]; /* "unix:PATH", or "" */
   holt_accept_cb cb;
   void *arg;
@@ -362,7 +363,7 @@ static int split(struct sim_host *host, const char *address, char name[HOLT_HOST
   return 0;
 }
 
-int holt__sim_listen(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
+int holt__sim_listen(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,
                      struct holt_listener **out, char actual[128], struct holt_err *err) {
   struct sim_host *host = (struct sim_host *)env;
   char name[HOLT_HOST_BYTES];
@@ -371,10 +372,12 @@ int holt__sim_listen(struct holt_env *env, const char *address, holt_accept_cb c
   if (rc != 0) return rc;
   holt__sim_disturb(host->sim);
   if (port == 0) port = host->next_port++;
-  if (find_listener(host, port) != NULL)
+  const struct sim_listener *other = find_listener(host, port);
+  if (other != NULL && !(is_shared && other->is_shared))
     return holt_err_set(err, HOLT_EINUSE, "cannot listen on %s: another program listens there", address);
   struct sim_listener *l = holt_alloc(sizeof *l);
   *l = (struct sim_listener){.listener.env = env, .host = host, .port = port, .cb = cb, .arg = arg};
+  l->is_shared = is_shared && !is_path(address);
   holt_list_push(&host->listeners, &l->node);
   if (actual != NULL) snprintf(actual, 128, "%s:%u", host->name, port);
   if (is_path(address)) snprintf(l->path, sizeof l->path, "%s", address);
@@ -396,10 +399,25 @@ static void accept_now(void *arg) {
   struct sim_listener *l = find_listener(end->host, a->port);
   holt_list_remove(&a->node);
   free(a);
-  if (l == NULL)
+  if (l == NULL) {
     holt_stream_close(&end->stream, true);
-  else
-    l->cb(l->arg, &end->stream);
+    return;
+  }
+  if (l->is_shared) { /* the listeners of one port take turns */
+    holt_list_remove(&l->node);
+    holt_list_push(&l->host->listeners, &l->node);
+  }
+  l->cb(l->arg, &end->stream);
+}
+
+void holt__sim_listener_flush(struct holt_listener *listener) {
+  struct sim_listener *l = (struct sim_listener *)listener;
+  HOLT_LIST_EACH(&l->host->accepts, node, next) {
+    struct sim_accept *a = HOLT_CONTAINER(node, struct sim_accept, node);
+    if (a->port != l->port) continue;
+    holt__sim_event_cancel(l->host->sim, &a->event);
+    accept_now(a);
+  }
 }
 
 /* --- Dialling ------------------------------------------------------------------------------------- */

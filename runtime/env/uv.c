@@ -208,6 +208,7 @@ static const struct holt_env_ops uv_ops = {
     .memory_bytes = holt__process_memory_bytes,
     .timers_changed = timers_changed,
     .listen = holt__uv_listen,
+    .listener_flush = holt__uv_listener_flush,
     .listener_close = holt__uv_listener_close,
     .dial = holt__uv_dial,
     .dial_cancel = holt__uv_dial_cancel,

@@ -105,8 +105,9 @@ void holt__uv_stream_discard(struct holt_uv_stream *s);
 /* Close it now, also when it is lingering to send the rest. */
 void holt__uv_stream_cut(struct holt_uv_stream *s);
 
-int holt__uv_listen(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
+int holt__uv_listen(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,
                     struct holt_listener **out, char actual[128], struct holt_err *err);
+void holt__uv_listener_flush(struct holt_listener *listener);
 void holt__uv_listener_close(struct holt_listener *listener);
 struct holt_dial *holt__uv_dial(struct holt_env *env, const char *address, holt_dial_cb cb, void *arg);
 void holt__uv_dial_cancel(struct holt_dial *dial);

@@ -54,6 +54,7 @@ struct uv_listener {
 /* Sockets that are bound, and listen. */
 struct bound {
   int is_v6_only; /* IPv4 has separate sockets; otherwise [::] accepts IPv4 too, on every system */
+  bool is_shared;
   unsigned count;
   int fds[HOLT_UV_ADDRESSES];
 };
@@ -149,12 +150,10 @@ static void on_pause_over(void *arg) {
   watch(arg, true);
 }
 
-static void on_readable(uv_poll_t *poll, int status, int events) {
-  struct listener_socket *socket = HOLT_CONTAINER(poll, struct listener_socket, poll);
+static void accept_some(struct listener_socket *socket, int count_max) {
   struct uv_listener *l = socket->listener;
-  (void)status, (void)events; /* accept reports the error */
   holt__uv_refresh_now(l->uv);
-  for (int i = 0; i < TURN_MAX && !l->is_closed; i++) {
+  for (int i = 0; i < count_max && !l->is_closed; i++) {
     int fd = accept4(socket->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd >= 0 && is_for_files(l, fd)) {
       close(fd);
@@ -173,6 +172,16 @@ static void on_readable(uv_poll_t *poll, int status, int events) {
   }
 }
 
+static void on_readable(uv_poll_t *poll, int status, int events) {
+  (void)status, (void)events; /* accept reports the error */
+  accept_some(HOLT_CONTAINER(poll, struct listener_socket, poll), TURN_MAX);
+}
+
+void holt__uv_listener_flush(struct holt_listener *listener) {
+  struct uv_listener *l = (struct uv_listener *)listener;
+  for (unsigned i = 0; i < l->count; i++) accept_some(&l->sockets[i], 2 * BACKLOG);
+}
+
 /* --- Binding -------------------------------------------------------------------------------------- */
 
 static void unbind(struct bound *bound) {
@@ -186,6 +195,7 @@ static int bind_socket(struct bound *bound, const struct sockaddr *address, sock
   if (fd < 0) return uv_translate_sys_error(errno);
   bool is_tcp = address->sa_family != AF_UNIX, is_v6 = address->sa_family == AF_INET6;
   if ((!is_tcp || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0) &&
+      (!is_tcp || !bound->is_shared || setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) == 0) &&
       (!is_v6 || setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &bound->is_v6_only, sizeof(int)) == 0) &&
       bind(fd, address, len) == 0 && listen(fd, BACKLOG) == 0) {
     bound->fds[bound->count++] = fd;
@@ -339,10 +349,10 @@ void holt__uv_listener_close(struct holt_listener *listener) {
   }
 }
 
-int holt__uv_listen(struct holt_env *env, const char *address, holt_accept_cb cb, void *arg,
+int holt__uv_listen(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,
                     struct holt_listener **out, char actual[128], struct holt_err *err) {
   struct holt_uv *uv = (struct holt_uv *)env;
-  struct bound bound = {0};
+  struct bound bound = {.is_shared = is_shared};
   bool is_unix = strncmp(address, "unix:", 5) == 0;
   int rc = is_unix ? bind_unix(address + 5, &bound, err) : bind_tcp(uv, address, &bound, err);
   if (rc != 0) return rc;

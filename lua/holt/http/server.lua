@@ -5,6 +5,7 @@
 -- - At a limit, the connection that has waited longest for a request makes room, so slow senders lock no client out.
 --   If there is none, the new connection or request gets 503.
 -- - Draining: idle connections and streams end, requests under way are answered.
+--   On a shared port the other nodes get the new connections at once, and those that this node has may begin one more request.
 -- - Closing: no new connections; requests that are still under way after the time-out are canceled.
 -- @module holt.http.server
 local Connection = require("holt.http.connection")
@@ -20,6 +21,7 @@ local OPTIONS = { work = "max_connections", waiting = "max_waiting" }
 local WORDS = { work = "requests under way", waiting = "long polls and streams", open = "connections" }
 local REFUSALS_MAX = 64 -- connections beyond the limit that are told so at a time; more are reset
 local GRACE = 0.1 -- seconds that a connection has for its request before it may have to make room
+local LAST_CALL = 0.25 -- seconds in which a connection to a shared port may begin that request
 local TOLD_EVERY = 60
 local DAY = 24 * 3600
 local SOON = 14 * DAY -- before a certificate ends; clients of ACME renew earlier
@@ -29,6 +31,7 @@ local SOON = 14 * DAY -- before a certificate ends; clients of ACME renew earlie
 ---@field on_error fun(value: any, traceback: string, what: string, owner: holt.Node): boolean False: the server logs it.
 ---@field settings holt.WebOptions
 ---@field address string
+---@field is_last_call? boolean It has left a shared port, and still takes requests.
 ---@field wire table The module holt.http.wire.
 ---@field used { open: integer, idle: integer, work: integer, waiting: integer } Connections in all, and by their place.
 ---@field expires? integer When its certificate ends, in seconds since 1970.
@@ -223,21 +226,43 @@ function Server:start()
   self.tasks = self.tasks or { core.go(accept, self), core.go(watch_connections, self), self.key_files[1] and core.go(watch_keys, self) }
 end
 
----Each connection ends behind its answer.
----@param keeps_listening boolean For probes.
-function Server:drain(keeps_listening)
-  self.is_closed, self.drained_at = true, self.drained_at or core.now()
-  if not keeps_listening then
-    self.listener:close()
-  end
+local function end_connections(self)
   for connection in pairs(self.connections) do
-    if connection.state == "idle" or connection.state == "leaving" then
+    if connection.state == "idle" and not self.is_last_call or connection.state == "leaving" then
       connection.stream:close()
     elseif connection.state == "streaming" and not connection.is_canceled then
       connection.is_canceled = true
       connection.task:cancel()
     end
   end
+end
+
+-- Closing a listener resets the connections in its queue, although another node has the same port: so they are accepted first.
+local function leave_shared_port(self)
+  self.is_last_call, self.drained_at = true, math.huge
+  self.listener:stop()
+  accept(self)
+  core.go_quiet(function()
+    local deadline = core.now() + LAST_CALL
+    while next(self.connections) and core.now() < deadline do
+      core.sleep(LAST_CALL / 10)
+    end
+    core.sleep(LAST_CALL / 10) -- a handler may have held the loop: requests that have arrived meanwhile are read
+    self.is_last_call, self.drained_at = false, core.now()
+    end_connections(self)
+  end)
+end
+
+---Each connection ends behind its answer.
+---@param keeps_listening boolean For probes.
+function Server:drain(keeps_listening)
+  if self.settings.reuse_port and self.tasks and not self.is_closed then
+    leave_shared_port(self)
+  elseif not keeps_listening then
+    self.listener:close()
+  end
+  self.is_closed, self.drained_at = true, self.drained_at or core.now()
+  end_connections(self)
 end
 
 ---Close, and wait until the requests under way are answered; a handler that calls this is not waited for.
@@ -272,7 +297,7 @@ function Server.new(node, settings, key_files, wire)
     used = { open = 0, idle = 0, work = 0, waiting = 0 }, files_max = files_max(), refusing = 0, told = {} }, Server)
   local pem, err = read_keys(key_files) -- without waiting: no event and no request may come before the script has set its handlers
   if not err then
-    self.listener, err = core.listen(settings.listen)
+    self.listener, err = core.listen(settings.listen, settings.reuse_port)
   end
   if self.listener and key_files[1] then
     err = use_keys(self, pem)

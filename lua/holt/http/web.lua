@@ -4,6 +4,7 @@
 -- when it has succeeded; a server that it does not ask for is closed.
 --
 -- While its node drains, a server with the routes of the monitor goes on listening: /ready and the script's routes answer 503.
+-- A server on a shared port does not, since the system would go on giving it a share of the connections.
 -- @module holt.http.web
 local Server = require("holt.http.server")
 local core = require("holt.core")
@@ -22,6 +23,7 @@ local M = {}
 
 local RULES = {
   listen = { "string", example = 'listen = ":8080"', default = "127.0.0.1:8080" },
+  reuse_port = { "boolean", default = false },
   tls = { "boolean|string|table" },
   insecure = { "boolean" },
   monitor = { "boolean" },
@@ -220,6 +222,8 @@ local function settings_of(given)
   local problem = not settings.listen:find("^unix:") and core.address_problem(settings.listen)
   if problem then
     error(errors.new("bad_address", "HTTP: " .. problem), 0)
+  elseif settings.reuse_port and not settings.listen:find("^[^/]*:0*[1-9]%d*$") then
+    error(errors.new("bad_address", ('HTTP: nodes can share only a fixed TCP port, such as ":8080", not %s'):format(settings.listen)), 0)
   end
   local token = secret.read("token", settings.token and { option = "token", text = settings.token } or { env = "HOLT_HTTP_TOKEN" })
   settings.token, settings.is_local = token ~= "" and token or nil, core.address_is_local(settings.listen)
@@ -244,6 +248,8 @@ local function inherit(node, settings, key_files, run)
     if run and server.run and server.run ~= run and server.settings.listen == settings.listen and not server.is_closed then
       if (#server.key_files == 0) ~= (#key_files == 0) then
         error("node:http: switching TLS on or off needs a restart", 3)
+      elseif server.settings.reuse_port ~= settings.reuse_port then
+        error("node:http: switching reuse_port on or off needs a restart", 3)
       end
       return server
     end
@@ -255,11 +261,12 @@ local function is_node_ending(reason)
 end
 
 -- The connections that these routes have at work. When the node drains, also a request that has begun to arrive, and a stream that ends.
+-- During the last call of a shared port, all connections.
 local function each_busy(self, visit)
   for connection in pairs(self.server.connections) do
     local is_own = connection.state == "reading" and self.server.is_closed or connection.web == self
-    if is_own and (BUSY[connection.state] or connection.is_canceled) and connection.since_request <= (self.server.drained_at or math.huge)
-      and visit(connection) then
+    local is_busy = is_own and (BUSY[connection.state] or connection.is_canceled) or self.server.is_last_call
+    if is_busy and connection.since_request <= (self.server.drained_at or math.huge) and visit(connection) then
       return true
     end
   end

@@ -297,9 +297,10 @@ function core.spawn(options) end
 function core.connect(address, timeout) end
 
 ---@param address string
+---@param is_shared? boolean Other listeners that ask for it may have the same TCP port.
 ---@return holt.Listener|nil
 ---@return holt.Error? err
-function core.listen(address) end
+function core.listen(address, is_shared) end
 
 ---@param number integer 0, 1 or 2.
 ---@return holt.Stream|nil
@@ -432,6 +433,9 @@ local Listener = {}
 ---Its streams are paced from their first byte on.
 ---@param backlog? integer So many may wait for `accept`; 1,024 always may.
 function Listener:pace(backlog) end
+
+---Give up the port. `accept` still returns the connections that the system has made.
+function Listener:stop() end
 
 ---Further connections speak TLS with these keys.
 ---@param pem string

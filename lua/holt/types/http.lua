@@ -66,6 +66,7 @@ function Response:close() end
 ---@class holt.WebOptions
 ---@field listen? string host:port, :port or unix:PATH; port 0 takes a free one. Default "127.0.0.1:8080".
 ---@field tls? boolean|string|{ certificate: string, key?: string } true: the node's keys. Else PEM files; changes take effect within 10 s.
+---@field reuse_port? boolean Share the port with other nodes of this machine that set it too: docs/use/computing.md.
 ---@field insecure? boolean May listen outside this machine without TLS, and show the node's state without a token.
 ---@field monitor? boolean Serve /metrics, /health, /ready and /status. Default: true on this machine, false outside.
 ---@field dashboard? boolean Serve the paths of `monitor`, and /dashboard, which shows the contents of shared objects.
