@@ -47,6 +47,18 @@ describe("holt import", function()
     assert.matches("warning: .* is empty", (select(2, must(import(a, {})))))
   end)
 
+  it("takes back an export of objects whose names are not UTF-8", function()
+    local a, b = start("a"), start("b")
+    a:eval([[assert(node:map("m\xff\\x41"):set("k", 1) and node:queue("q\xfe"):push(2) and node:counter("plain"):set(3))]])
+    local exported = must(on(a, "export"))
+    must(import(b, { exported }))
+    assert.same({ 1, 2, 3 }, b:eval([[{ node:map("m\xff\\x41"):get("k"), node:queue("q\xfe"):peek(), (node:counter("plain"):get()) }]]))
+    assert.matches('^{"object64":"cf4=".*"item":2', (must(on(a, "export", "q\xfe"))))
+    for _, verb in ipairs({ "keys", "status" }) do
+      assert.matches("q\\xfe", must(on(a, verb)), 1, true)
+    end
+  end)
+
   it("obeys the options of put", function()
     local a = start("a")
     local _, said = must(import(a, {

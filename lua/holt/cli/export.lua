@@ -14,10 +14,17 @@ local ELSEWHERE = {
   remote_map = "its entries are in the store behind it",
 }
 
+-- A name that is not UTF-8 comes as base64; from an older node only as a text with \xNN for such bytes.
+local function name_of(found)
+  return found.name64 and core.from_base64(found.name64) or type(found.name) == "table" and found.name.text:gsub("\\x(%x%x)", core.from_hex)
+    or found.name
+end
+
 -- The chosen objects, in order of their names.
 local function choose(carrier, names)
   local by_name, chosen = {}, {}
   for _, found in ipairs(carrier:ask("list", {})) do
+    found.name = name_of(found)
     by_name[found.name] = found
   end
   for i, name in ipairs(names[1] and names or lists.keys(by_name)) do

@@ -138,7 +138,7 @@ local function print_queues(queues)
     count = count + (#words > 0 and 1 or 0)
     if #words > 0 and (count <= QUEUES_MAX or is_failing) then
       local why = is_failing and queue.last_error and "; last error: " .. jobs.text(queue.last_error) or ""
-      term.print(("queue    %s: %s%s"):format(jobs.text(queue.name), table.concat(words, ", "), why))
+      term.print(("queue    %s: %s%s"):format(queue.name, table.concat(words, ", "), why))
     end
   end
   if count > QUEUES_MAX then
@@ -207,6 +207,9 @@ local function print_status(status)
     print_client(status)
   elseif status.cluster then
     print_cluster(status)
+  end
+  for _, queue in ipairs(status.queues or {}) do
+    queue.name = jobs.text(queue.name)
   end
   local flows, queues = workflows.split(status.queues or {})
   print_workflows(flows)

@@ -66,7 +66,11 @@ function actions.list(node, request)
   if request.name then
     must(core.cluster_objects(node, request.name, true))
   end
-  return must(node:objects())
+  local list = must(node:objects())
+  for _, found in ipairs(list) do
+    found.name64 = not utf8.len(found.name) and core.to_base64(found.name) or nil
+  end
+  return list
 end
 
 -- A view of a queue as a source of pieces: lists of paused tenants, of jobs, of ids, then of results, in MessagePack.

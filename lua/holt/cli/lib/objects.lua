@@ -2,6 +2,7 @@
 -- 1 failed or not there, 2 usage, 3 no quorum, 4 time-out, 6 outcome unknown.
 -- @module holt.cli.lib.objects
 local asking = require("holt.cli.lib.ask")
+local jobs = require("holt.cli.lib.jobs")
 local json = require("holt.json")
 local settings = require("holt.cluster.settings")
 local sizes = require("holt.util.sizes")
@@ -163,7 +164,7 @@ M.keys = verbs.new("keys", {
       if request.name or values.json then
         show(item, values.json)
       else
-        term.print(("%-8s %8d  %s"):format(item.kind, item.size, item.name))
+        term.print(("%-8s %8d  %s"):format(item.kind, item.size, jobs.text(item.name)))
       end
     end
   end,
