@@ -45,6 +45,82 @@ describe("the option initial", function()
     end)
   end
 
+  local function items(queue)
+    assert(queue:ready(PATIENCE))
+    return queue:export().items
+  end
+
+  it("fills a queue once, over restarts, snapshots and clear, and again after destroy", function()
+    local folder, node = nodes.folder(), nil
+    local function start()
+      if node then
+        node:close()
+      end
+      node = cluster.start(1, { snapshot_threshold = 10 }, folder)[1]
+      return node:queue("seeds", { initial = { "a", "b" } })
+    end
+    assert.equal("a", start():pop())
+    local seeds = start()
+    assert.same({ "b" }, items(seeds))
+    assert(seeds:clear())
+    local cleared_at = seeds:export().revision
+    test.wait_until("a snapshot", function()
+      return node:counter("filler"):add() and node:status().cluster.snapshot > cleared_at
+    end)
+    seeds = start()
+    assert.same({}, items(seeds))
+    assert(seeds:destroy())
+    assert.same({ "a", "b" }, items(node:queue("seeds", { initial = { "a", "b" } })))
+  end)
+
+  it("fills a queue once if all nodes open it at the same time, with options to store", function()
+    local queues = {}
+    for i, node in ipairs(cluster.start(3)) do
+      queues[i] = node:queue("seeds", { initial = { 1, false, { n = 3 } }, attempts = 2 })
+    end
+    for _, queue in ipairs(queues) do
+      assert(queue:ready(PATIENCE))
+    end
+    assert.same({ 1, false, { n = 3 } }, items(queues[1]))
+    assert.equal(2, queues[1]:options().attempts)
+  end)
+
+  it("comes before the first push, put, clear and transaction of a queue", function()
+    local node = cluster.start(1)[1]
+    for name, write in pairs({
+      push = function(queue) return queue:push("own") end,
+      put = function(queue) return queue:put("own") end,
+      txn = function(queue) return node:txn(function(t) t:push(queue, "own") end) end,
+    }) do
+      local queue = node:queue(name, { initial = { "first" } })
+      assert(write(queue))
+      assert.same({ "first", "own" }, items(queue), name)
+    end
+    local cleared = node:queue("cleared", { initial = { "first" } })
+    assert(cleared:clear())
+    assert.same({}, items(cleared))
+  end)
+
+  it("fills a queue that was only paused, and no queue that has had a job, here or before an export", function()
+    local node = cluster.start(1)[1]
+    assert(node:queue("paused"):pause())
+    assert.same({ 1 }, items(node:queue("paused", { initial = { 1 } })))
+    local used = node:queue("used")
+    assert(used:push(0) and used:pop())
+    local exported = used:export()
+    assert.same({}, items(node:queue("used", { initial = { 1 } })))
+    assert(used:destroy() and used:import(exported))
+    assert.same({}, items(node:queue("used", { initial = { 2 } })))
+  end)
+
+  it("is a list of items that the codec of a queue takes", function()
+    local node = cluster.start(1)[1]
+    for _, wrong in ipairs({ { a = 1 }, { 1, nil, 3 }, { print } }) do
+      local _, message = pcall(function() node:queue("q", { initial = wrong }) end)
+      assert.matches("initial_spec.lua:%d+: node:queue: option 'initial'", message)
+    end
+  end)
+
   it("does not bring back an entry that has expired, at a member that opens the map later", function()
     local list, given = cluster.start(3), { initial = { code = 1 }, ttl = 0.05 }
     local codes = list[1]:map("codes", given)

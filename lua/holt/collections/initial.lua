@@ -1,8 +1,9 @@
---- The option `initial` of maps, records and counters: each key is set once in the life of an object.
+--- The option `initial` of maps, records, counters and queues: it takes effect once in the life of an object.
 --
 -- - The cluster marks each key that `initial` names, and sets none that has a mark.
 -- - An object from before version 3 has no marks. A key that the retained changes show in it is only marked.
 -- - The members have not agreed on version 3: keys are inserted where they are absent, and marked once they have.
+-- - A queue needs no mark: the number of its next job is 0 only until its first job, and outlasts a clear and an export.
 -- @module holt.collections.initial
 local core = require("holt.core")
 local object = require("holt.collections.object")
@@ -22,10 +23,12 @@ local PAUSE, LOOK = 0.1, 0.5 -- seconds after a failure; between two checks of t
 ---@class holt.Initial
 ---@field set fun(): boolean|nil, holt.Error? One attempt.
 ---@field is_due fun(): boolean, holt.Error? Whether the object is a new one, which has not got its initial values.
+---@field is_under_way? boolean
 
 ---@class holt.Object
 ---@field initial? holt.Initial
----@field is_beginning? boolean While the initial values are being set.
+---@field is_beginning? boolean While the initial values, or the options of a queue, are being stored.
+---@field holds? integer How many tasks do that.
 ---@field begun? holt.Gate|false Opens when that has ended.
 ---@field not_begun? holt.Error Why it failed.
 
@@ -46,15 +49,33 @@ local function persist(self, attempt)
   until self.closed or not self.node:is_open()
 end
 
+---The handle is beginning until each such hold is released.
+---@param self holt.Object
+---@return fun() release A second call does nothing.
+function M.hold(self)
+  if not self.is_beginning then
+    self.begun, self.is_beginning, self.holds = core.gate(), true, 0
+  end
+  local begun, share = self.begun --[[@as holt.Gate]], 1
+  self.holds = self.holds + 1
+  return function()
+    self.holds, share = self.holds - share, 0
+    if self.holds == 0 then
+      self.is_beginning = false
+      begun:open()
+    end
+  end
+end
+
 ---@param self holt.Object
 ---@param attempt? fun(): boolean|nil, holt.Error?
 local function start(self, attempt)
-  local begun = core.gate()
-  self.begun, self.not_begun, self.is_beginning = begun, nil, true
+  local release = M.hold(self)
+  self.not_begun, self.initial.is_under_way = nil, true
   core.go_quiet(function()
     self.not_begun = persist(self, attempt or self.initial.set)
-    self.is_beginning = false
-    begun:open()
+    self.initial.is_under_way = false
+    release()
   end)
 end
 
@@ -154,10 +175,48 @@ function M.number(self, number)
   start(self)
 end
 
+---Give a queue its first items in one step, unless it has ever had a job. An item that cannot be encoded is misuse.
+---@param self holt.Queue
+---@param items any[]
+---@param level integer
+function M.items(self, items, level)
+  local pushes = {}
+  for _, item in ipairs(items) do
+    local bytes, problem = core.object_encode(self[1], item)
+    if not bytes then
+      self:close()
+      error(("node:queue: option 'initial': %s"):format(assert(problem).message), level + 1)
+    end
+    table.move({ 1, object.ops("queue").push, false, bytes, false }, 1, 5, #pushes + 1, pushes)
+  end
+  local function is_due()
+    local head, tail = core.object_ends(self[1])
+    return tail == 0, (not head and tail or nil) --[[@as holt.Error?]]
+  end
+  local function set()
+    local size, revision = core.object_size(self[1]) -- first: a job that comes between the two reads fails the condition
+    if not size then
+      return nil, revision --[[@as holt.Error]]
+    end
+    local is_new, err = is_due()
+    if not is_new then
+      return not err, err
+    end
+    local is_unchanged = { 1, object.IF.unchanged, false, false, revision }
+    local done, problem = object.submit(self.node, core.now() + self.timeout, false, { self[1] }, is_unchanged, pushes)
+    if done == false then
+      return set()
+    end
+    return done, not done and problem or nil
+  end
+  self.initial = { set = set, is_due = is_due }
+  start(self)
+end
+
 ---The script asks again for a handle with `initial`: an object that was destroyed meanwhile gets its values anew.
 ---@param self holt.Object
 function M.again(self)
-  if not self.initial or self.is_beginning then
+  if not self.initial or self.initial.is_under_way then
     return
   elseif object.must_wait(self) then -- the caller does not
     start(self, function()

@@ -4,6 +4,7 @@ local backlog = require("holt.collections.backlog")
 local codecs = require("holt.collections.codecs")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
+local initial = require("holt.collections.initial")
 local jobs = require("holt.collections.jobs")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
@@ -22,6 +23,7 @@ local write = core.object_write
 
 local RULES = tables.merged(values.RULES, {
   codec = { "string|table" },
+  initial = { "table" },
   request_timeout = { "seconds" },
   max_batch_bytes = { "integer", min = 1 },
   events_max = { "integer", min = 1 },
@@ -38,13 +40,18 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field failure_period? holt.FailurePeriod
 local Queue = object.class()
 
+-- The time that is left for a write, which comes after the initial items.
+local function after_initial(self, timeout)
+  return self.is_beginning and self.initial and queue_options.await(self, timeout) or timeout
+end
+
 ---Append items, all in one step.
 function Queue:push(...)
   local count = select("#", ...)
   if count == 1 then
     local item = ...
     object.check_value(self, "push", item, "item")
-    local ok, err = write(self[1], OP.push, core.patience(self.timeout), nil, item)
+    local ok, err = write(self[1], OP.push, after_initial(self, core.patience(self.timeout)), nil, item)
     return ok, err
   end
   local list = {}
@@ -56,7 +63,7 @@ function Queue:push(...)
   if count == 0 then
     return true
   end
-  return object.run(self, list, core.patience(self.timeout), nil, false, true)
+  return object.run(self, list, after_initial(self, core.patience(self.timeout)), nil, false, true)
 end
 
 local close = Queue.close
@@ -95,6 +102,7 @@ function Queue:pop(opts)
     opts = options.check("queue:pop", opts, POP_RULES)
     wait, timeout = opts.wait or 0, opts.timeout or timeout
   end
+  timeout = after_initial(self, timeout)
   if wait > 0 then
     self.node.backend.follow(self)
   end
@@ -176,6 +184,7 @@ end
 ---Remove all items, also those that are leased, delayed or wait for their key, and forget the accepted ids;
 ---true also when it was empty.
 function Queue:clear(opts)
+  after_initial(self, object.timeout(self, "clear", opts))
   if (object.must_wait(self) or has_nothing(self)) and not object.fence(opts) then
     local timeout = object.timeout(self, "clear", opts)
     local ok, err = core.cluster_wait(self.node, "barrier", timeout)
@@ -206,7 +215,7 @@ function Queue.internal.by_stored_options(self)
   if not self.twin and next(self.settings.own) then
     local given = {}
     for name, value in pairs(self.given) do
-      given[name] = not values.RULES[name] and value or nil
+      given[name] = not values.RULES[name] and name ~= "initial" and value or nil
     end
     self.twin = M.new(self.node, self.name, given, 1, self.settings.own)
   end
@@ -222,7 +231,8 @@ object.finish(Queue, "queue", "kind")
 ---Get or create; returns at once.
 function M.new(node, name, given, level, fallback)
   given = options.check("node:queue", given, RULES)
-  local problem = values.problem(name, given)
+  local is_no_list = given.initial and tables.count(given.initial) ~= #given.initial
+  local problem = is_no_list and "option 'initial' is a list of items, without nil" or values.problem(name, given)
   if problem then
     error("node:queue: " .. problem, level)
   end
@@ -239,6 +249,9 @@ function M.new(node, name, given, level, fallback)
   self.twin = false
   self.pop_line = node.backend.line(self, -1) -- a pause holds back only jobs
   self.job_line = node.backend.line(self, (fallback or self.settings.own).rate or 0)
+  if given.initial and #given.initial > 0 then
+    initial.items(self, given.initial, level)
+  end
   return self
 end
 

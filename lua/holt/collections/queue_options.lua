@@ -8,6 +8,7 @@
 -- @module holt.collections.queue_options
 local core = require("holt.core")
 local errors = require("holt.errors")
+local initial = require("holt.collections.initial")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
@@ -130,8 +131,8 @@ end
 
 ---@param queue holt.Queue
 ---@param run holt.Scope
----@param begun holt.Gate
-local function persist(queue, run, begun)
+---@param release fun()
+local function persist(queue, run, release)
   local _ <close> = quota.use_reserve()
   local own, has_warned = queue.settings.own, false
   local needs_store = own.keep or own.tenant_workers or own.tenant_rate
@@ -148,22 +149,21 @@ local function persist(queue, run, begun)
     if ok or LASTING[code] then
       break
     elseif code == "wrong_version" or code == "full" then
-      queue.is_beginning = false
-      begun:open()
+      release()
     end
     queue.settings.closing:wait(queue.is_beginning and PAUSE or LONG_PAUSE)
   end
-  if queue.begun == begun then
-    queue.is_beginning, queue.settings.is_storing = false, false
+  if queue.settings.run == run then
+    queue.settings.is_storing = false
   end
-  begun:open()
+  release()
 end
 
 ---@param queue holt.Queue
 ---@param run holt.Scope
 local function start(queue, run)
-  queue.settings.run, queue.settings.is_storing, queue.begun, queue.is_beginning = run, true, core.gate(), true
-  core.go_quiet(persist, queue, run, queue.begun)
+  queue.settings.run, queue.settings.is_storing = run, true
+  core.go_quiet(persist, queue, run, initial.hold(queue))
 end
 
 ---The script has asked for this handle: store its options, unless this run has done so. Queues of holt's own store none.
@@ -186,7 +186,7 @@ function M.store(queue)
   end
 end
 
----Wait while the handle's options are being stored.
+---Wait while the handle's options and initial items are being stored.
 ---@param queue holt.Queue
 ---@param timeout? number Of the call that waits.
 ---@return number left Of that time.

@@ -47,6 +47,14 @@ local function check_open(self, method, level)
   end
 end
 
+-- The option `initial` of a counter or queue takes effect first: the body runs again after that.
+local function check_begun(self, handle, method)
+  if handle.initial and handle.is_beginning and not self.awaited[handle] then
+    self.unready = handle
+    error(errors.new("again", ("t:%s: %s '%s' is not ready; the body runs again"):format(method, handle.kind, handle.name)), 0)
+  end
+end
+
 -- The draft of one object: its place in the command, what was read of it, what is to be written.
 local function draft_of(self, handle, method, kinds, level)
   level = level or 3
@@ -71,6 +79,7 @@ local function draft_of(self, handle, method, kinds, level)
     self.boxes[#self.boxes + 1] = handle[1]
     draft = { handle = handle, place = #self.boxes, values = {}, is_read = {} }
     if QUEUE[handle.kind] then
+      check_begun(self, handle, method)
       draft.items, draft.first = nil, 1
     end
     self.drafts[id] = draft
@@ -200,10 +209,8 @@ local function counter_of(self, handle, method, given)
   local draft, number = draft_of(self, handle, method, COUNTER, 4), math.tointeger(given)
   if not number then
     error(("t:%s: expected a whole number, got %s"):format(method, tostring(given)), 3)
-  elseif handle.is_beginning and not self.awaited[handle] then -- its `initial` comes first
-    self.unready = handle
-    error(errors.new("again", ("t:%s: counter '%s' is not ready; the body runs again"):format(method, handle.name)), 0)
   end
+  check_begun(self, handle, method)
   return draft, number
 end
 

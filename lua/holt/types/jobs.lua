@@ -6,6 +6,7 @@
 ---always the stored `rate` and `per_tenant`.
 ---@class holt.QueueOptions
 ---@field codec? string|table As for a map.
+---@field initial? any[] Items that are pushed in one step if the queue has never had a job.
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer Split a large `push` into writes of about this size.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.

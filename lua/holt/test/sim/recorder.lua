@@ -338,9 +338,9 @@ local function watch(handle, kind, name, given)
     return kind == "queue" and watch_retry(handle) or handle
   end
   names[handle] = name
-  tell("opened", name, core.now(), given and given.initial)
-  if given and given.ttl then
-    tell("unrecordable", name, "ttl")
+  tell("opened", name, core.now(), kind ~= "queue" and given and given.initial or nil)
+  if given and (given.ttl or kind == "queue" and given.initial) then
+    tell("unrecordable", name, given.ttl and "ttl" or "initial")
   end
   for i, wrap in ipairs { record, refuse } do
     for method in KINDS[kind][i]:gmatch("%S+") do
