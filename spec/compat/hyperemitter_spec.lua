@@ -213,6 +213,23 @@ describe("a journal in HyperEmitter's manner", function()
     b:wait_for("saw('Hello x', 'Goodbye y')")
   end)
 
+  it("takes all that the stream of another journal gives, with keys and EventPeer", function()
+    local a = start("a", { data = true, listen = "127.0.0.1:" .. nodes.free_port() })
+    a:wait_for("log:read { filter = 'EventPeer' }() ~= nil")
+    local given, copied = a:eval([[
+      assert(log:emit('Hello', { from = 'x' }, { key = 'k' }) and log:emit('Goodbye', {}))
+      local copy = assert(node:journal('copy', { schema = arg[1], announce = false }))
+      for entry in log:read {} do assert(copy:emit(entry.name, entry.payload, { key = entry.key })) end
+      local function all(of)
+        local list = {}
+        for entry in of:read {} do list[#list + 1] = { name = entry.name, payload = entry.payload, key = entry.key } end
+        return list
+      end
+      return all(log), all(copy)]])
+    assert.same({ "EventPeer", "k", "Goodbye" }, { given[1].name, given[2].key, given[3].name })
+    assert.same(given, copied)
+  end)
+
   it("announces where it listens, once, and again only when that differs", function()
     local port = nodes.free_port()
     local a = start("a", { data = true, listen = "127.0.0.1:" .. port })

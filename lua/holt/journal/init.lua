@@ -67,7 +67,8 @@ local emit = core.journal_emit
 ---refuses: nil and an error (`schema`) that names the field.
 function Log:emit(name, message, opts)
   arguments.expect("log:emit", name, "string", "the name of a message")
-  local bytes, full = self.codecs:encode_users(name, message)
+  local encode = name == "EventPeer" and peers.is_announcement(message) and self.codecs.encode or self.codecs.encode_users
+  local bytes, full = encode(self.codecs, name, message)
   if not bytes then
     return nil, full
   elseif opts == nil then

@@ -68,6 +68,21 @@ function M.announce(log, addresses)
   end
 end
 
+---Whether a message has the form of an `EventPeer`. A script may copy such an entry from another journal.
+---@param message any
+---@return boolean
+function M.is_announcement(message)
+  if type(message) ~= "table" or type(message.id) ~= "string" or type(message.addresses) ~= "table" then
+    return false
+  end
+  for _, address in pairs(message.addresses) do
+    if type(address) ~= "table" or type(address.ip) ~= "string" or math.type(address.port) ~= "integer" then
+      return false
+    end
+  end
+  return true
+end
+
 --- Known peers ---------------------------------------------------------------------------------------------------------
 
 ---The addresses that were connected once, oldest first.
