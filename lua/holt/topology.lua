@@ -179,6 +179,17 @@ local function options_of(file, node)
   return given
 end
 
+-- Whether each setting stands in the node's row, or follows from what the file says for all nodes.
+local function origins_of(file, node)
+  local origins = { name = "node" }
+  for name in pairs(merged(file.options, node.options)) do
+    origins[name] = origins[name] or (node.options or {})[name] ~= nil and "node" or "file"
+  end
+  origins.listen, origins.connect = node.listen and "node" or "file", node.connect and "node" or "file"
+  origins.client = node.client and "node" or origins.client or origins.cluster
+  return origins
+end
+
 -- A list that begins `steps` items later, so that clients spread over the members.
 local function rotated(list, steps)
   local result = {}
@@ -267,6 +278,7 @@ function M.resolve(file, path)
       env = merged(file.env, node.env),
       args = node.args or file.args or {},
       options = given,
+      origins = origins_of(file, node),
       restart = node.restart or file.restart or "never",
     }
     nodes[i], by_name[node.name] = resolved, resolved
@@ -335,8 +347,12 @@ function M.clash(nodes)
   end
 end
 
--- pcall(chunk), during which os.getenv finds `env` in front of the environment.
-local function call_with(env, chunk)
+---pcall(chunk), during which os.getenv finds `env` in front of the environment.
+---@param env table<string, string|false>
+---@param chunk function
+---@return boolean ok
+---@return any result
+function M.call_with(env, chunk)
   local getenv = os.getenv
   function os.getenv(name) -- luacheck: ignore 122
     if env[name] == nil then
@@ -368,7 +384,7 @@ function M.load(path, env)
   local nodes = require("holt.node") -- a script is no topology file, and must not begin its work here
   local refusal = nodes.refusal
   nodes.refusal = ("this is a script, not a topology file; start it with: holt run %s"):format(path)
-  local ok, result = call_with(env or {}, chunk)
+  local ok, result = M.call_with(env or {}, chunk)
   nodes.refusal = refusal
   if not ok then
     local message = errors.text(result)

@@ -1,4 +1,5 @@
 /* constants.c - core.constants: the numbers of C that Lua passes or compares, by name. */
+#include "access/secret.h"
 #include "binding/object_impl.h"
 
 _Static_assert((int)HOLT_REPLY_KEY_CODEC == (int)HOLT_CODEC_RAW, "a handle can open a queue of replies");
@@ -24,6 +25,7 @@ static const struct {
     {"limit", "command_objects", HOLT_COMMAND_OBJECTS_MAX},
     {"limit", "depth", HOLT_CODEC_DEPTH_MAX},
     {"limit", "job_text", HOLT_JOB_TEXT_MAX},
+    {"limit", "secret_min", HOLT_SECRET_MIN},
     {"limit", "result", HOLT_JOB_RESULT_MAX},
     {"limit", "tenant", HOLT_JOB_TENANT_MAX},
     {"limit", "retries", HOLT_JOB_RETRIES_MAX},

@@ -41,7 +41,6 @@ local OPTIONS = "holt.NodeOptions" -- on the page of settings
 local VARIABLES = {
   HOLT_CONTROL = "The path of the control socket, or `none`, for `holt run` and for verbs that ask a node.",
   HOLT_HTTP_TOKEN = "The bearer token or password for /metrics, /status and the dashboard.",
-  HOLT_LOG_LEVEL = "The lowest level that is logged: `trace`, `debug`, `info`, `warn`, `error` or `silent`.",
   HOLT_LOG_FORMAT = "`text`, or `json` for one object a line.",
   HOLT_PROGRAM = "The program `holt` that the test kit starts.",
   HOLT_SIM_SEED = "The same as `holt test --seed`.",

@@ -368,6 +368,10 @@ describe("what the editor shows is what there is:", function()
     compare("holt.NodeOptions", defaults)
     compare("holt.ClusterOptions", defaults.cluster)
     assert.is_true(count >= 25)
+    for name, rule in pairs(config.rules) do
+      local description = rule.default and classes["holt.NodeOptions"].fields[name].description
+      assert.equal(rule.default, description and (description:match('Default "(.-)"') or number(description)), name)
+    end
     for _, flag in ipairs(require("holt.cli.run").flags) do
       local name, told = flag[1]:gsub("-", "_"), flag.help:gsub("at a member %d+, else ", ""):match("%((%d[%d%.]* ?M?i?B?)%)$")
       if config.rules[name] and told then

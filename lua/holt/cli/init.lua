@@ -15,6 +15,7 @@ local M = {}
 local VERBS = {
   "run",
   "up",
+  "config",
   "down",
   "ps",
   "reload",

@@ -1,5 +1,7 @@
---- holt reload NODE: a running node takes its script anew, without dropping links.
+--- holt reload: a running node takes its script anew, without dropping links; with --all one node after the other.
 local asking = require("holt.cli.lib.ask")
+local core = require("holt.core")
+local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 
 local verb = {
@@ -8,24 +10,143 @@ local verb = {
   summary = "Run a node's script again in the same process, keeping its links. A script with an error changes nothing.",
   examples = {
     { "holt reload n1", "the node n1 takes its changed script" },
-    { "kill -HUP PID", "the same, by a signal; the node logs an error" },
+    { "holt reload --all --topology shop.lua", "each node of this file in turn, up to the first that fails" },
+    { "kill -HUP PID", "one node, by a signal; the node logs an error" },
   },
-  flags = asking.flags(),
+  flags = asking.flags({ "all", help = "all nodes that run here, each when the one before is ready again" }, asking.TOPOLOGY,
+    asking.SOCKETS),
   arguments = { min = 0, max = 1, names = "NODE" },
 }
 
-function verb.run(values, arguments)
-  if arguments[1] then
-    values.node = arguments[1]
+local TIMEOUT = 35 -- the script's top level has 30 seconds
+local LOOK = 0.1 -- seconds between two questions whether a node is ready
+
+-- Every release answers these questions.
+local RELOAD = 'assert(require("holt.reload").run())'
+local PROCESS = 'require("holt.core").pid(), require("holt.reload").is_on()'
+local UNREADY = [[(function(unready)
+  for _, node in ipairs(require("holt.node").all()) do
+    local reason = (unready or function() return select(2, node:ready(0)) end)(node)
+    if reason then
+      return tostring(reason)
+    end
   end
-  values.timeout = values.timeout or 35 -- the script's top level has 30 seconds
-  local answer, code = asking.ask(values, { op = "eval", code = 'assert(require("holt.reload").run())' }, true)
-  if not answer then
-    return code
-  end
+  return false
+end)(require("holt.monitor").unready)]]
+
+---@param answer any[]
+local function tell_notes(answer)
   for _, note in ipairs(type(answer[1]) == "table" and answer[1] or {}) do
     term.note("%s", note)
   end
+end
+
+-- By name, with w2 before w10.
+---@param found holt.Running
+---@return string
+local function order_of(found)
+  return found.name:gsub("%d+", function(digits) return ("0"):rep(20 - #digits) .. digits end) .. "\0" .. found.path
+end
+
+-- One node of each process that runs a script. A node that does not answer stops the verb before any reload.
+---@param values table
+---@return holt.Running[]
+local function processes(values)
+  local running, problem, has_doubt = asking.running(nil, values)
+  if problem or has_doubt then
+    term.stop(1, "%s; no node was reloaded", problem or "not all nodes answer")
+  end
+  table.sort(running, function(a, b) return order_of(a) < order_of(b) end)
+  local list, by_pid = {}, {}
+  for _, found in ipairs(running) do
+    local answer, err = found.client:request({ op = "eval", code = PROCESS }, values.timeout or asking.TIMEOUT)
+    if not answer then
+      term.stop(1, "%s does not answer: %s; no node was reloaded", found.name, tostring(err))
+    elseif not answer[2] then
+      term.note("%s is left out: it runs no script", found.name)
+    elseif by_pid[answer[1]] then
+      by_pid[answer[1]].name = by_pid[answer[1]].name .. "+" .. found.name
+    else
+      list[#list + 1], by_pid[answer[1]] = found, found
+    end
+  end
+  return list[1] and list or term.stop(1, "no node with a script was found running %s; holt ps lists what runs", asking.where(values))
+end
+
+-- Why the node is not ready within this time, and the exit code; nothing if it is.
+---@param client holt.ControlClient
+---@param timeout number
+---@return string|nil reason
+---@return integer? exit
+local function await_ready(client, timeout)
+  local deadline = core.now() + timeout
+  while true do
+    local answer, err = client:request({ op = "eval", code = UNREADY }, timeout)
+    if not answer then
+      return asking.silence(assert(err)), 1
+    elseif not answer[1] then
+      return nil
+    elseif core.now() >= deadline then
+      return answer[1], asking.EXIT.timeout
+    end
+    core.sleep(LOOK)
+  end
+end
+
+-- Reload one process. Returns the script that it has then, and after a failure the exit code.
+---@param found holt.Running
+---@param timeout number
+---@return "new"|"old"|"unknown" script
+---@return integer? exit
+local function step(found, timeout)
+  local answer, err, has_answered, was_asked = asking.request(found.client, { timeout = timeout }, { op = "eval", code = RELOAD })
+  if has_answered and err then
+    term.say("%s refuses the reload: %s", found.name, tostring(err))
+    return "old", 1
+  elseif err then
+    term.say("%s does not answer: %s", found.name, asking.silence(err))
+    return was_asked and "unknown" or "old", was_asked and asking.EXIT.unknown or 1
+  end
+  tell_notes(answer)
+  local reason, exit = await_ready(found.client, timeout)
+  if reason then
+    term.say("%s has reloaded, but is not ready: %s", found.name, reason)
+  else
+    term.note("%s has reloaded, and is ready", found.name)
+  end
+  return "new", exit
+end
+
+---@param values table
+---@return integer exit
+local function reload_all(values)
+  local names, exit = { new = {}, old = {}, unknown = {} }, nil
+  for _, found in ipairs(processes(values)) do
+    local script = "old"
+    if not exit then
+      script, exit = step(found, values.timeout or TIMEOUT)
+    end
+    table.insert(names[script], found.name)
+  end
+  for _, script in ipairs(lists.filter({ "new", "unknown", "old" }, function(script) return names[script][1] end)) do
+    term.print(("%s script: %s"):format(script, table.concat(names[script], ", ")))
+  end
+  return exit or 0
+end
+
+function verb.run(values, arguments)
+  values.node = arguments[1] or values.node
+  if values.all and (values.node or values.control) then
+    term.stop(2, "reload: give either --all or one node")
+  elseif values.all then
+    return reload_all(values)
+  end
+  values.timeout = values.timeout or TIMEOUT
+  local answer, code = asking.ask(values, { op = "eval", code = RELOAD }, true)
+  if not answer then
+    return code
+  end
+  tell_notes(answer)
   term.note("reloaded")
   return 0
 end

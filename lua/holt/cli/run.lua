@@ -66,6 +66,7 @@ local verb = {
     { "drain-timeout", value = "SECONDS", help = "how long a stop waits for jobs, handlers and peers (5)", kind = "seconds" },
     { "data", value = "FOLDER", help = "keep the cluster's log and snapshots here (in memory)" },
     { "http", value = "ADDRESS", help = "serve the dashboard, /metrics, /health, /ready and /status there; includes --trace" },
+    { "http-reuse-port", help = "share that port with other nodes of this machine" },
     { "api", help = "serve the API for other languages at that address, too, under /v1" },
     { "api-tokens", value = "FILE", help = "the same for the bearer tokens in this file, with their rules" },
     { "trace", help = "keep the latest steps of events, for holt why" },
@@ -73,16 +74,14 @@ local verb = {
     { "insecure", help = "may listen outside this machine without encryption" },
     { "topology", "t", value = "FILE", help = "take this node's settings from a topology file" },
     { "control", value = "PATH", help = "place of the control socket, or \"none\"" },
-    { "log-level", value = "LEVEL", help = "trace debug info warn error silent",
-      values = { "trace", "debug", "info", "warn", "error", "silent" } },
+    { "log-level", value = "LEVEL", help = "trace debug info warn error silent", values = config.rules.log_level.values },
     { "log-format", value = "FORMAT", help = "text, or json: an object a line (HOLT_LOG_FORMAT)", values = { "text", "json" } },
   },
   arguments = { min = 1, max = 1, names = "SCRIPT" },
   takes_rest = true,
 }
 
-local LEVELS = { "trace", "debug", "info", "warn", "error", "silent" }
-local NOT_SETTINGS = { secret_file = true, topology = true, control = true, log_level = true, log_format = true, help = true }
+local NOT_SETTINGS = { secret_file = true, topology = true, control = true, log_format = true, help = true }
 
 -- `value`; without it, stop with a usage error.
 local function must(value, why)
@@ -101,7 +100,11 @@ local function warn_alone(nodes)
   end
 end
 
-local function layers(values)
+---The settings that the command line and the topology file give. It stops the verb if they are wrong.
+---@param values table Flags.
+---@return table flags
+---@return table launcher
+function verb.layers(values)
   local flags = {}
   for key, value in pairs(values) do
     if not NOT_SETTINGS[key] then
@@ -116,7 +119,7 @@ local function layers(values)
     term.stop(2, "run: %s", (problem:gsub("_", "-"):gsub("^option '", "'--")))
   end
   local level = os.getenv("HOLT_LOG_LEVEL")
-  problem = level and level ~= "" and options.problem("HOLT_LOG_LEVEL", level, { "string", values = LEVELS })
+  problem = level and level ~= "" and options.problem("HOLT_LOG_LEVEL", level, config.rules.log_level)
   if problem then
     term.stop(2, "run: %s", (problem:gsub("^option '(%S+)'", "%1")))
   elseif not values.topology then
@@ -247,7 +250,7 @@ end
 
 function verb.run(values, arguments, rest)
   local path = arguments[1]
-  local flags, launcher = layers(values)
+  local flags, launcher = verb.layers(values)
   local source, err = text.read_lua(path)
   if not source then
     local unreadable = err.code == "not_found" and "cannot read the script %s; give the path of a Lua file" or "%s"

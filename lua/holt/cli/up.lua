@@ -1,5 +1,6 @@
 --- holt up FILE: the nodes of a topology file as processes.
 local children = require("holt.cli.lib.children")
+local config = require("holt.node.config")
 local core = require("holt.core")
 local follow = require("holt.cli.lib.follow")
 local json = require("holt.json")
@@ -22,10 +23,10 @@ local verb = {
   flags = {
     { "restart", value = "POLICY", help = "instead of the file's: always, on-failure or never",
       values = { "always", "on-failure", "never" } },
-    { "only", value = "NAME", help = "start this node of the file; may be repeated", is_repeatable = true },
+    { "only", value = "NAME", help = "only this node of the file; may be repeated", is_repeatable = true },
     { "watch", help = "restart nodes, one at a time, when their script, its modules or the file change" },
     { "log-level", value = "LEVEL", help = "for all nodes: trace debug info warn error silent",
-      values = { "trace", "debug", "info", "warn", "error", "silent" } },
+      values = config.rules.log_level.values },
     { "log-format", value = "FORMAT", help = "for all nodes: text, or json: an object a line", values = { "text", "json" } },
     { "secret-file", value = "FILE", help = "the secret that all nodes share (HOLT_SECRET)" },
     { "insecure", help = "nodes may listen outside this machine without encryption" },
@@ -36,8 +37,12 @@ local verb = {
 
 local PASSED = { "log-level", "log-format", "secret-file", "insecure", "accept-plain" } -- flags that each node gets
 
--- What `holt ps` and `holt down` read from a node's environment is set here.
-local function command_of(kept, file, values)
+---The command that starts a node, with its `env`. What `holt ps` and `holt down` read from a node's environment is set here.
+---@param kept { node: table, count: integer }
+---@param file string
+---@param values table Flags.
+---@return table
+function verb.command_of(kept, file, values)
   local node = kept.node
   local command = { core.executable(), "run", node.script, "--topology", file, "--name", node.name }
   for _, flag in ipairs(PASSED) do
@@ -66,8 +71,11 @@ local function as_object(name, line)
   return object.node == nil and ('{"node":%s,%s'):format(node, fields) or line
 end
 
--- The nodes of the file to start.
-local function chosen(file, only)
+---The nodes of the file to start. It stops the verb if the file is wrong.
+---@param file string
+---@param only? string[]
+---@return table[]
+function verb.chosen(file, only)
   local plan, err = topology.load(file)
   if not plan then
     return term.stop(2, "%s", tostring(err))
@@ -171,12 +179,12 @@ end
 
 function verb.run(values, arguments)
   local file = arguments[1]
-  local list = chosen(file, values.only)
+  local list = verb.chosen(file, values.only)
   local group, display, keepers, tasks = children.new(), new_display(list), {}, {}
   local is_told = false
   local host = { group = group, on_line = display.on_line, last_lines = display.last_lines, is_watching = values.watch }
   function host.command(kept)
-    return command_of(kept, file, values)
+    return verb.command_of(kept, file, values)
   end
   function host.tell(kept, kind, text)
     display.talk(kept, kind == "bad" and term.say or term.note, display.paint("red", text))

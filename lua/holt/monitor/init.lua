@@ -20,8 +20,10 @@ local M = {}
 local METRICS = { ["Content-Type"] = "text/plain; version=0.0.4; charset=utf-8" }
 local CHALLENGE = { ["WWW-Authenticate"] = 'Basic realm="holt"' }
 
--- Why the node cannot do its work now; nil: it can.
-local function unready(node)
+---Why the node cannot do its work now; nil: it can.
+---@param node holt.Node
+---@return string|nil
+function M.unready(node)
   if drain.is_draining(node) then
     return "this node is stopping"
   end
@@ -104,7 +106,7 @@ function M.routes(node, settings)
       return handler(request, rules)
     end
   end
-  for path, check in pairs({ ["/health"] = unhealthy, ["/ready"] = unready }) do
+  for path, check in pairs({ ["/health"] = unhealthy, ["/ready"] = M.unready }) do
     routes[path] = function(request) -- load balancers have no token, and get no reason
       local reason, rules = check(node), admit(request)
       return reason and 503 or 200, { ok = not reason, reason = rules and privacy.error_text(rules, reason) }

@@ -155,7 +155,7 @@ local function start_monitor(node, settings)
     end
     local has_tls = is_outside and settings.keys ~= nil
     local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls, api = settings.api, api_tokens = settings.api_tokens,
-      insecure = is_outside and not has_tls and settings.insecure })
+      insecure = is_outside and not has_tls and settings.insecure, reuse_port = settings.http_reuse_port })
     core.log("info", ("%s: dashboard at %s/dashboard"):format(node.name, web.url))
   end
 end
@@ -169,6 +169,17 @@ local function misplaced_option(given)
     end
   end
   return first
+end
+
+---The settings of a node with these options of the script. It opens nothing.
+---@param given table
+---@return table<string, any> settings
+---@return table<string, string> origins
+---@return string|nil problem What is wrong with them.
+function M.settle(given)
+  local settings, origins = config.resolve(given)
+  cluster_settings.merge(settings)
+  return settings, origins, settings_problem(settings, origins)
 end
 
 ---Make a node. Wrong options raise at the caller's line; an address that cannot be used raises its error table.
@@ -187,12 +198,12 @@ function M.new(given)
   if kept then
     return kept
   end
-  local settings, origins = config.resolve(given)
-  cluster_settings.merge(settings)
+  local settings, origins, problem = M.settle(given)
   local plan = codec.plan(settings)
-  local problem = settings_problem(settings, origins)
   if problem then
     error("holt.node: " .. problem, 2)
+  elseif given.log_level or origins.log_level == "file" then -- the program has set the level of a flag or a variable at its start
+    core.log_level(settings.log_level)
   end
   local shared_secret = secret.take(settings, origins)
   local node = setmetatable({ [fields.ORIGINS] = origins, [fields.SETTINGS] = settings }, Node)

@@ -72,10 +72,12 @@
 ---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
 ---@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
 ---@field http? string Serve the dashboard, /metrics, /health, /ready and /status at this address. Includes `trace`.
+---@field http_reuse_port? boolean Share that port with other nodes of this machine that set it too.
 ---@field api? boolean Serve the API for other languages at the address `http`, under /v1.
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field trace? boolean Keep the latest 32,768 steps of events (4 MB), for `holt why`.
 ---@field data? string Folder for what has to survive the process: the cluster's state, journals. Default: memory only.
+---@field log_level? "trace"|"debug"|"info"|"warn"|"error"|"silent" The lowest level that the process logs. Default "warn".
 ---@field app_data? table Any table of yours, available as `node.app_data`.
 
 ---A node. `holt.node` makes it.
@@ -211,7 +213,7 @@ function Node:settings() end
 ---| "joined" # () This node is a member.
 ---| "left" # () This node has left by `node:leave`.
 ---| "rejoining" # () This node was removed, and joins again.
----| "follower" # () This node follows a leader.
+---| "follower" # () This node is a follower, as each member is at its start.
 ---| "candidate" # () This node stands for election.
 ---| "leader" # () This node leads.
 ---| "state_changed" # (new, old) The result of `node:role` has changed.

@@ -67,6 +67,7 @@ end
 ---@field min? number
 ---@field max? number
 ---@field is_hidden? boolean Messages do not quote the value.
+---@field default? any The checks ignore it.
 ---@field example? string For the message about a value of another type.
 
 local checks = {}

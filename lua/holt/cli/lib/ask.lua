@@ -84,9 +84,9 @@ local TOPOLOGY_OF = [[(function(file)
   return file == nil and os.getenv("HOLT_UP_FILE") or file
 end)(require("holt.cli.run").topology_file)]]
 
--- Those of the nodes that were started from this file; the connections to the others are closed.
+-- Those of the nodes that were started from this file; the connections to the others are closed. Also whether one did not tell.
 local function started_from(file, list, timeout)
-  local wanted, tasks, kept = core.real_path(file) or file, {}, {}
+  local wanted, tasks, kept, has_doubt = core.real_path(file) or file, {}, {}, false
   for i, found in ipairs(list) do
     tasks[i] = core.go(found.client.request, found.client, { op = "eval", code = TOPOLOGY_OF }, timeout or CALL)
   end
@@ -99,9 +99,10 @@ local function started_from(file, list, timeout)
     end
     if err then
       term.say("%s is left out: it does not tell its topology file: %s", found.name, tostring(err))
+      has_doubt = true
     end
   end
-  return kept
+  return kept, has_doubt
 end
 
 ---@class holt.Running
@@ -115,6 +116,7 @@ end
 ---@param values? table Flags: sockets, topology, timeout.
 ---@return holt.Running[]
 ---@return string|nil problem Why an existing node cannot be reached.
+---@return boolean has_doubt A node is left out that may belong to the topology file.
 function M.running(name, values)
   values = values or {}
   local folder, file = limits_of(values)
@@ -130,7 +132,11 @@ function M.running(name, values)
       problem = ("%s: %s"):format(found.path, tostring(err))
     end
   end
-  return file and started_from(file, list, values.timeout) or list, problem
+  local has_doubt = false
+  if file then
+    list, has_doubt = started_from(file, list, values.timeout)
+  end
+  return list, problem, has_doubt
 end
 
 -- The names of the nodes; and the paths of nodes that share a name.

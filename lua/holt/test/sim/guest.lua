@@ -45,7 +45,7 @@ local function separate_log(level)
 end
 
 local function prepare(plan)
-  separate_log(LEVELS[plan.env.HOLT_LOG_LEVEL] and plan.env.HOLT_LOG_LEVEL or "warn")
+  separate_log(plan.options.log_level or LEVELS[plan.env.HOLT_LOG_LEVEL] and plan.env.HOLT_LOG_LEVEL or "warn")
   function os.getenv(name)
     return plan.env[name] and tostring(plan.env[name]) or nil
   end
