@@ -17,6 +17,7 @@ slow=(
   'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua'
   'spec/project/(docs|examples_faults|guide|install|layers|package|parts)_spec.lua'
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
+  'spec/workflow/workflow_(operations|planted|races)_spec.lua'
 )
 SLOW=$(IFS='|' && echo "^(${slow[*]})$")
 

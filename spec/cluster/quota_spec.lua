@@ -195,6 +195,15 @@ describe("a cluster at its quota", function()
     assert.equal(1, node:queue("q.dead"):retry())
     assert.equal(0, queue:counts().dead)
   end)
+
+  it("retries one dead letter by its id", function()
+    local node = cluster.start(1, QUOTA)[1]
+    local queue = node:queue("q", { attempts = 1 })
+    assert(queue:put("first", { id = "a", remember = 0 }))
+    assert(assert(queue:reserve()):fail("no"))
+    fill_queue(queue)
+    assert.equal(1, assert(queue:retry({ id = "a" })))
+  end)
 end)
 
 describe("the quota", function()

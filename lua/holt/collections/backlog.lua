@@ -9,6 +9,7 @@ local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
+local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
 local tenants = require("holt.collections.tenants")
@@ -366,6 +367,7 @@ end
 ---@return integer|nil count
 ---@return holt.Error? err
 local function send_back(node, name, revision, letter, deadline)
+  local _ <close> = quota.use_reserve() -- to the quota, the move looks like a new job
   local boxes = { raw_box(node, name, deadline), raw_box(node, letter.from, deadline) }
   local job = { priority = letter.priority, key = letter.key, id = letter.id, error = letter.error, traceback = letter.traceback,
     tenant = letter.tenant }
