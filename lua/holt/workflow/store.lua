@@ -97,7 +97,7 @@ end
 ---@param name string
 ---@return string
 function M.branch_id(run, name)
-  local escaped = name:gsub("[%%/#]", function(char) return ("%%%02X"):format(char:byte()) end)
+  local escaped = name:gsub("[%%/#~]", function(char) return ("%%%02X"):format(char:byte()) end)
   return ("%s/%s/%s%s"):format(run.store.name, run.id, escaped, run.head.round and "#" .. run.head.round or "")
 end
 
@@ -105,7 +105,7 @@ end
 ---@return string|nil id Of the run.
 ---@return string|nil name Of its step.
 function M.parent_of(branch_id)
-  local id, escaped = branch_id:match("^[^/]+/(.+)/([^/#]+)#?%d*$")
+  local id, escaped = branch_id:match("^[^/]+/(.+)/([^/#~]+)[#~%d]*$")
   return id, id and escaped:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end)
 end
 
@@ -423,7 +423,10 @@ function M.revive(store, id, timeout)
     return head and 0, problem or not head and M.not_found(store, id) or nil
   end
   local is_put, failure = store.jobs:put(head.started, tables.merged(M.put_options(id, {}), { timeout = timeout }))
-  return is_put and 1 or is_put == false and 0 or nil, is_put == nil and failure or nil
+  if is_put == nil then
+    return nil, failure --[[@as holt.Error]]
+  end
+  return is_put and 1 or 0
 end
 
 return M
