@@ -291,7 +291,7 @@ static int make_raft(struct holt_cluster *c, uint64_t cluster_id, const struct h
   holt_raft_driver_init(&c->driver, c->raft, &driver_io, c, &driver, applied);
   c->cluster_id = cluster_id;
   c->leader_seen_ms = holt__cluster_now(c);
-  holt__cluster_tell(c, HOLT_CLUSTER_STATE, role_name(c, c->role), "none", 0);
+  holt_cluster_tell(c, HOLT_CLUSTER_STATE, role_name(c, c->role), "none", 0);
   return 0;
 }
 

@@ -427,10 +427,8 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   if (peer != NULL && peer->state == HOLT_PEER_SHAKING) holt__peer_retry(peer, err);
   bool is_told = err != NULL && (err->code == HOLT_ESELF || /* by the end of it that dialled */
                                  err->code == HOLT_ELIMIT); /* once a minute */
-  /* A balancer's health check, a dial that another one has overtaken, or a client at a member that closes. */
-  bool is_harmless = err != NULL && (conn->has_answered ? conn->is_client && err->code == HOLT_ECLOSED
-                                                        : err->code == HOLT_ERESET);
-  if (peer == NULL && state != HOLT_CONN_UP && err != NULL && !is_told && !is_harmless)
+  if (conn->is_client && err != NULL && err->code == HOLT_ECLOSED) is_told = true; /* the client moves on */
+  if (peer == NULL && state != HOLT_CONN_UP && err != NULL && !is_told)
     holt__links_refused(links, where, err);
   if (is_present) holt__link_judge_again(link, false);
   /* Somebody below us on the stack may still look at it. */

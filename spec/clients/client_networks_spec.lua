@@ -116,7 +116,7 @@ local function estrange(s, fleet, member)
   fleet.restart(member, "1", "foreign")
 end
 
-describe("a client and another cluster of the same name:", function()
+describe("a client and another cluster of the same name #slow:", function()
   it_simulates("sends neither a write nor an event to a stranger at a member's address", { size = 5 }, function(s, fleet)
     fleet.add(6, { "n1", "n5" })
     fleet.ready()
@@ -252,7 +252,7 @@ describe("a client that looks for a member:", function()
   end)
 end)
 
-describe("a member with far more than its share of clients", function()
+describe("a member with far more than its share of clients #slow", function()
   -- nats-server: after a rolling restart one server has two thirds of the clients, and one has none.
   it_simulates("asks a few at a time to move, at no cost to them, until the others have enough", { size = 3 }, function(s, fleet)
     fleet.add(24, { "n1" })
