@@ -1,5 +1,5 @@
 --- The pages of docs/reference, made of the tables that the program uses and of the descriptions for editors. guarantees.md and
--- limits.md are written by hand.
+-- limits.md are written by hand. The protocol of the control socket is made here too, and lies with the other protocols in docs/internals.
 local annotations = require("scripts.docs.annotations")
 local config = require("holt.node.config")
 local core = require("holt.core")
@@ -68,6 +68,13 @@ local VARIABLES = {
   TZDIR = "The time zone database, for schedules. Default `/usr/share/zoneinfo`.",
   XDG_RUNTIME_DIR = "Control sockets are in its folder `holt` if it belongs to the user, otherwise in `$TMPDIR/holt-UID`.",
 }
+
+---Where a page of `M.all` lies.
+---@param name string
+---@return string
+function M.path(name)
+  return (name == "control-socket.md" and "docs/internals" or M.FOLDER) .. "/" .. name
+end
 
 local function read(path)
   local file <close> = assert(io.open(path))
@@ -352,6 +359,8 @@ local SHARED_FLAGS = {
   { title = "Flags to dial a member", short = "dial flags", verb = "get",
     "connect", "keys", "secret-file", "channel", "cluster-name", "transport" },
   { title = "Flags to find fewer nodes", short = "search flags", verb = "ps", "topology", "sockets" },
+  { title = "Flags for a topology", short = "topology flags", verb = "up",
+    "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain" },
   { title = "Flags to open a journal", short = "journal flags", verb = "journal export", "db", "name", "schema", "codec" },
   { title = "Flags to link holders", short = "link flags", verb = "journal",
     "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure" },
@@ -384,11 +393,24 @@ local function setting_flags(verb, is_own)
   return #names > 0 and { "These flags set [the option](settings.md) of the same name: " .. markdown.codes(names) .. ".", "" } or {}
 end
 
+-- Flags that the head of the page describes, each with the patterns of a help that says no more than that.
+local PLAIN_FLAGS = {
+  json = { "^print JSON$", "^print .* as a JSON object$", "^one JSON object a %l+$", "^one object$", "an? .*object a line$" },
+  text = { "whatever %l+ looks? like$" },
+}
+
+local function is_plain(flag)
+  return #lists.filter(PLAIN_FLAGS[flag[1]] or {}, function(pattern)
+    return flag.help:find(pattern) ~= nil
+  end) > 0
+end
+
 -- The rows of a verb's own flags, and links to the shared ones. A flag is shared only if its whole row is that of the group.
 local function flag_lines(verb, list)
   local is_own, links = {}, {}
   for _, flag in ipairs(verb.flags) do
-    is_own[flag_row(flag)] = not flag.is_hidden
+    is_own[flag_row(flag)] = not flag.is_hidden and not is_plain(flag)
+    links[#links + 1] = is_plain(flag) and "`--" .. flag[1] .. "`" or nil
   end
   local lines = setting_flags(verb, is_own)
   for _, group in ipairs(SHARED_FLAGS) do
@@ -409,15 +431,20 @@ local function flag_lines(verb, list)
   return lines
 end
 
+-- A verb that has one form, with nothing but arguments, has that form as its heading.
+local function usage_lines(verb)
+  local usage = verb.usage:gsub(" %[options%]", "")
+  if usage:find("^holt " .. verb.name .. "[%u .|%[%]]*$") then
+    return { "## " .. usage }
+  end
+  return { "## holt " .. verb.name, "", (usage:gsub("[ ]*([^\n]+)", "    %1")) }
+end
+
 local function commands_page()
   local lines, list = begin("The command line", prose.commands), verbs()
   add(lines, "Exit codes: " .. read("lua/holt/cli/init.lua"):match("Exit codes: (.-)%. stdout"):gsub("\n%-%- ", " ") .. ".", "")
   for _, verb in ipairs(list) do
-    add(lines, "## holt " .. verb.name, "")
-    for line in verb.usage:gmatch("[^\n]+") do
-      line = line:gsub(" %[options%]", ""):match("^%s*(.-)$")
-      lines[#lines + 1] = line ~= "holt " .. verb.name and "    " .. line or nil
-    end
+    add(lines, usage_lines(verb))
     local summary = verb.summary:gsub("%s*Verbs: [^.]*%-%-help says more about one%.", "") -- they follow on the page
     add(lines, "", escape(summary), "", flag_lines(verb, list))
   end
@@ -509,15 +536,12 @@ end
 
 --- All ------------------------------------------------------------------------------------------------------------------------
 
-local function index_page(pages)
-  local links, usual = {}, {}
-  for i, page in ipairs(pages) do
-    links[i] = ("[%s](%s.md)"):format(page.title, page.name)
-  end
+local function index_page()
+  local usual = {}
   for i, names in ipairs(markdown.USUAL) do
     usual[i] = ("  - %s: %s"):format(names.words, markdown.codes(names))
   end
-  return begin("Reference", prose.index:format(table.concat(links, "; "), table.concat(usual, "\n")))
+  return begin("Reference", prose.index:format(table.concat(usual, "\n")))
 end
 
 ---All pages.
@@ -537,19 +561,18 @@ function M.all()
       end
     end
   end
-  local texts, listed = {}, {}
+  local texts = {}
   local function put(name, lines)
     texts[name .. ".md"] = table.concat(lines, "\n"):gsub("\n+$", ""):gsub("\n\n\n+", "\n\n") .. "\n"
-    listed[#listed + 1] = { name = name, title = lines[3]:sub(3) }
   end
   for _, page in ipairs(pages) do
     put(page.name, function_page(index, page))
   end
   put("settings", settings_page(index))
   put("command-line", commands_page())
-  put("control", control_page())
   put("errors", errors_page())
-  put("README", index_page(listed))
+  put("control-socket", control_page())
+  put("README", index_page())
   return texts, problems
 end
 

@@ -21,7 +21,8 @@ as unset. holt also reads these variables:
 
   commands = [[
 Each verb shows examples with `--help`. Data goes to standard output, and messages to standard error. Write a flag as `--name n1`,
-`--name=n1` or `-n n1`. Defaults are in brackets.]],
+`--name=n1` or `-n n1`. Defaults are in brackets. Where a verb takes `--json`, it prints a JSON object, or an object a line for a list.
+With `--text`, a value is a text, whatever it looks like.]],
 
   shared_errors = [[
 
@@ -42,7 +43,7 @@ Each request and each answer is a JSON object on one line:
     {"id": 1, "op": "call", "subject": "add", "value": [1, 2]}
     {"id": 1, "ok": true, "value": [3]}
 
-After a failure `ok` is false, and `error` has a [`code`](errors.md) and a `message`. Answers can arrive in any order, and repeat the `id`
+After a failure `ok` is false, and `error` has a [`code`](../reference/errors.md) and a `message`. Answers can arrive in any order, and repeat the `id`
 of their request.
 
 ## Requests
@@ -64,7 +65,7 @@ These are the methods of the op `session`. A session ends with its connection.
 ]],
 
   index = [[
-%s; [Guarantees](guarantees.md); [Limits](limits.md).
+[The index](../README.md#reference) lists the pages.
 
 ## How to read these pages
 

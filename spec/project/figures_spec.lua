@@ -15,27 +15,18 @@ local function write(path, text)
 end
 
 describe("README.md", function()
-  it("quotes the medians of the manual, and its machine", function()
-    local page, count = read(PAGE) .. read(DETAILS), 0
-    local machine, rows = read("README.md"):match("<!%-%- figures: readme %-%->\n| on (.-) | median |\n[|-]+\n(.-)<!%-%- end %-%->")
+  it("quotes the machine, medians, versions and ratios of the manual", function()
+    local page, count = read(PAGE), 0
+    local machine, rows = read("README.md"):match("<!%-%- figures: readme %-%->\n| on (.-) | holt .-\n[|-]+\n(.-\n)\n")
     assert.is_truthy(page:find(machine, 1, true), machine)
     for row in rows:gmatch("[^\n]+") do
-      assert.matches("^| .+ | %d[%d,.]* %S+ |$", row)
-      assert.is_truthy(page:find("\n" .. row, 1, true), row)
+      local ours, other, ratio = row:match("^(| [^|]+ | %d[^|]+ |) [^|]-(%a+ %d[%d.]+) | ([%d.]+) times its %l+ |$")
+      local at = assert(page:find("\n" .. assert(ours, row), 1, true), ours)
+      assert.equal(ratio, page:match("^[^\n]+| (%S+) |\n", at + 1))
+      assert.is_truthy(page:find(other, 1, true), other)
       count = count + 1
     end
-    assert.is_true(count >= 3)
-  end)
-
-  it("quotes its comparisons", function()
-    local page, count = read(PAGE), 0
-    local rows = read("README.md"):match("<!%-%- comparisons: readme %-%->\n.-\n[|-]+\n(.-)<!%-%- end %-%->")
-    for ours, theirs in rows:gmatch("(| [^|]+ | %d[^|]+ |)( [^|]+ | %d[^|]+ |)\n") do
-      local at = assert(select(2, page:find("\n" .. ours, 1, true)), ours)
-      assert.equal(theirs, page:match("^[^|]+|([^|]+|[^|]+|)", at + 1))
-      count = count + 1
-    end
-    assert.equal(3, count)
+    assert.is_true(count >= 4)
   end)
 end)
 
@@ -102,6 +93,15 @@ tell "${1:-apples}" "${HOLT##*/}_$BENCH_SECONDS" "${values[$(wc -l <"$work/runs"
     assert.matches("The measure broken failed", output)
   end)
 
+  it("has a place in the pages for each of its tables", function()
+    for verb, files in pairs { manual = { "tables.md", "figures.txt" }, details = { "details.md", "details.txt" } } do
+      local tables = copy .. "/scripts/measures/manual/" .. files[1]
+      write(tables, (read(tables):gsub("%b{}", "{build}")))
+      write(copy .. "/build/" .. files[2], "build: holt 9\n")
+      run("scripts/bench " .. verb .. " --write")
+    end
+  end)
+
   describe("manual --write", function()
     local function line(workload, value, unit)
       return ('{"workload":"%s","metric":"m","value":%s,"unit":"%s"}\n'):format(workload, value, unit)
@@ -120,21 +120,30 @@ tell "${1:-apples}" "${HOLT##*/}_$BENCH_SECONDS" "${values[$(wc -l <"$work/runs"
     it("puts medians, ranges and ratios between the marks", function()
       write(copy .. "/build/figures.txt", FIGURES .. "build: holt 9\n")
       run("scripts/bench manual --write")
-      assert.equal((OLD:format("one"):gsub("stale", "holt 9: 1,230,000 ops/s, 1,000 to 9,000,000")), read(copy .. "/" .. PAGE))
+      assert.equal((OLD:format("one"):gsub("stale", "holt 9: 1.23 million ops/s, 1,000 to 9.00 million")), read(copy .. "/" .. PAGE))
       assert.equal(read(copy .. "/" .. PAGE), read(copy .. "/" .. DETAILS))
-      assert.equal((OLD:format("two"):gsub("stale", "500,000 µs, 2.47")), read(copy .. "/README.md"))
+      assert.equal((OLD:format("two"):gsub("stale", "500 ms, 2.47")), read(copy .. "/README.md"))
     end)
 
-    it("leaves the comparisons to compare --write, which leaves the rest and prints its rows", function()
-      local compared = "<!-- comparisons: one -->\n%s\n<!-- end -->\n"
-      write(copy .. "/" .. PAGE, OLD:format("one") .. compared:format("old"))
-      write(copy .. "/scripts/measures/manual/comparisons.md", "## one\n\n| {b m} |\n")
-      write(copy .. "/build/comparisons.txt", line("b", 42, "jobs/s") .. "build: holt 9\n")
-      assert.matches("\n| 42.0 jobs/s |", run("scripts/bench compare --write"), 1, true)
-      assert.equal(OLD:format("one") .. compared:format("| 42.0 jobs/s |"), read(copy .. "/" .. PAGE))
+    it("writes sizes and times in units that people read", function()
+      write(copy .. "/scripts/measures/manual/tables.md", "## one\n\n{a m}; {b m}; {c m}, {range c m}; {d m}\n\n## two\n\n{nats}\n")
+      write(copy .. "/build/figures.txt", line("a", 9980000, "bytes") .. line("b", 999.7, "bytes") .. line("c", 900, "us")
+        .. line("c", 1300, "us") .. line("d", 1000000, "") .. "build: holt 9\nnats: NATS 2.9.10\n")
+      run("scripts/bench manual --write")
+      assert.matches("\n9.98 MB; 1.00 kB; 1.10 ms, 900 µs to 1.30 ms; 1,000,000\n", read(copy .. "/" .. PAGE), 1, true)
+      assert.matches("\nNATS 2.9.10\n", read(copy .. "/README.md"), 1, true)
+    end)
+
+    it("leaves the details to details --write, which leaves the rest", function()
+      local detail = "<!-- details: one -->\n%s\n<!-- end -->\n"
+      write(copy .. "/" .. DETAILS, OLD:format("one") .. detail:format("old"))
+      write(copy .. "/scripts/measures/manual/details.md", "## one\n\n| {b m} |\n")
+      write(copy .. "/build/details.txt", line("b", 42, "jobs/s") .. "build: holt 9\n")
+      run("scripts/bench details --write")
+      assert.equal(OLD:format("one") .. detail:format("| 42.0 jobs/s |"), read(copy .. "/" .. DETAILS))
       write(copy .. "/build/figures.txt", FIGURES .. "build: holt 9\n")
       run("scripts/bench manual --write")
-      assert.matches(compared:format("| 42.0 jobs/s |"), read(copy .. "/" .. PAGE), 1, true)
+      assert.matches(detail:format("| 42.0 jobs/s |"), read(copy .. "/" .. DETAILS), 1, true)
     end)
 
     for what, case in pairs {

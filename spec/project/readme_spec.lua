@@ -8,6 +8,13 @@ describe("README.md", function()
     pages.reader(nodes.folder()):follow(blocks)
   end)
 
+  it("has the two commands and a script on its first screen", function()
+    local commands, script = table.unpack(pages.blocks("README.md"))
+    assert.matches("^scripts/demo .*\nscripts/test ", commands.text)
+    assert.matches(":map .*:queue .*node:on%(", script.text)
+    assert.is_true(script.line + select(2, script.text:gsub("\n", "")) <= 35)
+  end)
+
   it("leads to each part of the manual", function()
     local listed, count = {}, 0
     for _, link in ipairs(pages.links("README.md")) do

@@ -15,7 +15,7 @@ describe("docs/reference", function()
   it("is what its command makes of the sources", function()
     assert.same({}, problems)
     for name, text in pairs(texts) do
-      local path = pages.FOLDER .. "/" .. name
+      local path = pages.path(name)
       assert(read(path) == text, ("%s is out of date; renew it with: %s"):format(path, pages.COMMAND))
     end
   end)
@@ -23,9 +23,9 @@ describe("docs/reference", function()
   it("has the flags that verbs share once, and a link to them at each verb that takes them", function()
     local page = texts["command-line.md"]
     assert.equal(1, select(2, page:gsub("or dial host:port of a member", "")))
-    assert.matches("(#flags-to-dial-a-member)", page:match("## holt push\n(.-)\n## "), 1, true)
-    assert.not_matches("(#flags-to-dial-a-member)", page:match("## holt backup\n(.-)\n## "), 1, true)
-    assert.matches("[`--node`, `--control`](#flags-to-ask-a-node)", page:match("## holt repl\n(.-)\n## "), 1, true)
+    assert.matches("(#flags-to-dial-a-member)", page:match("## holt push .-\n(.-)\n## "), 1, true)
+    assert.not_matches("(#flags-to-dial-a-member)", page:match("## holt backup .-\n(.-)\n## "), 1, true)
+    assert.matches("[`--node`, `--control`](#flags-to-ask-a-node)", page:match("## holt repl .-\n(.-)\n## "), 1, true)
   end)
 
   it("names each flag of holt run, also those that the page of settings describes", function()
@@ -92,7 +92,8 @@ describe("docs/reference", function()
   it("has no generated page that its command does not make", function()
     local manual = require("spec.helper.pages")
     for _, path in ipairs(manual.all()) do
-      assert.equal(texts[path:match("^docs/reference/(.+)")] ~= nil, manual.is_generated(path), path)
+      local name = path:match("[^/]+$")
+      assert.equal(texts[name] ~= nil and pages.path(name) == path, manual.is_generated(path), path)
     end
   end)
 end)

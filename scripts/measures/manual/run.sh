@@ -1,43 +1,53 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # scripts/bench sets runs
-# `scripts/bench manual`: what is measured for tables.md. With 3 runs of 1 second, all of it must fit into ten minutes on two cores.
-# `scripts/bench compare`: the same for comparisons.md, which must fit into three.
-raw=build/figures.txt
+# What `scripts/bench manual` measures for tables.md, and `scripts/bench details` for details.md. With 3 runs of 1 second, each must fit
+# into ten minutes on two cores.
+PATH=$PATH:$PWD/build/tools # scripts/setup --test puts servers there
 
 step() { # NAME [ARGUMENT...]
   printf '%4d s  %s\n' $((SECONDS - began)) "$*" >&2
   measure "$@" >>"$raw"
 }
 
-check_installed() {
-  local missing=0
-  has_nats || missing=1
-  has_redis || missing=1
-  has_zeromq || missing=1
+has_http_servers() {
   has wrk && has nginx && has node && [ -f /usr/lib/nginx/modules/ngx_http_lua_module.so ] ||
-    left_out "A part of the HTTP comparison" "wrk nginx libnginx-mod-http-lua lua-cjson nodejs" || missing=1
-  has mosquitto && has pgbench || left_out "A part of the comparison of connectors" "mosquitto postgresql" || missing=1
+    left_out "A part of the HTTP comparison" "wrk nginx libnginx-mod-http-lua lua-cjson nodejs"
+}
+
+has_connectors() { has mosquitto && has pgbench || left_out "A part of the comparison of connectors" "mosquitto postgresql"; }
+
+check_installed() { # SYSTEM...
+  local system missing=0
+  for system in "$@"; do "has_$system" || missing=1; done
   [ $missing = 0 ] || refuse "The manual shows holt beside all of these; nothing was measured."
 }
 
-version_of() { "$@" 2>&1 | grep -oE '[0-9]+\.[0-9]+' | sed -n 1p; }
+version_of() { "$@" 2>&1 | grep -oE '[0-9]+(\.[0-9]+){1,2}' | sed -n 1p; }
 
-conditions() { # VERB OTHERS
+# The condition NAME: a system with the version that it tells.
+version() { # NAME TITLE COMMAND...
+  local number
+  number=$(version_of "${@:3}") || refuse "$2 does not tell its version by: ${*:3}"
+  echo "$1: $2 $number" >>"$BENCH_WORK/conditions"
+}
+
+conditions() { # VERB
   local build system
   build=$(sed -En 's/^CMAKE_(BUILD_TYPE|C_FLAGS):[A-Z]*=(.+)/\2/p' "${HOLT%/*}/CMakeCache.txt" 2>/dev/null | paste -sd ' ') || true
   system=$(sed -n 's/^PRETTY_NAME="\(.*\)"/\1/p' /etc/os-release)
   echo "build: $("$HOLT" --version)${build:+, build type $build}"
   echo "machine: $(machine)"
-  echo "system: $system, Linux $(version_of uname -r), $(findmnt -no FSTYPE -T "$BENCH_WORK" | tail -n 1)"
+  echo "system: $system, Linux $(uname -r | cut -d. -f1,2), $(findmnt -no FSTYPE -T "$BENCH_WORK" | tail -n 1)"
   echo "command: scripts/bench $1 $runs $BENCH_SECONDS"
-  echo "others: NATS $(version_of nats-server --version), Redis $(version_of redis-server --version), $2," \
-    "Node.js $(version_of node --version)"
 }
 
-begin_run() { # VERB OTHERS
+begin_run() { # VERB
   began=$SECONDS
   mkdir -p build
-  conditions "$@" >"$BENCH_WORK/conditions"
+  conditions "$1" >"$BENCH_WORK/conditions"
+  version nats NATS nats-server --version
+  version redis Redis redis-server --version
+  version node Node.js node --version
   : >"$raw"
 }
 
@@ -47,26 +57,45 @@ end_run() {
 }
 
 measure_manual() {
-  local run began name
-  prepare expire
+  local run began name raw=build/figures.txt
+  prepare
   . scripts/measures/lib/measure.sh
-  check_installed
-  begin_run manual "ZeroMQ $(version_of pkg-config --modversion libzmq), nginx $(version_of nginx -v)"
-  step expire "$(scaled 100000)" $((2 + $(scaled 3)))
+  check_installed nats zeromq etcd bullmq
+  begin_run manual
+  version zeromq ZeroMQ pkg-config --modversion libzmq
+  version etcd etcd etcd --version
+  version bullmq BullMQ node -p 'require("./build/tools/bullmq/node_modules/bullmq/package.json").version'
   step sim 5
   step memory $(($(scaled 1) > 1 ? 100000 : $(scaled 100000)))
-  step ring "$(scaled 2000)"
-  step long-journal "$(scaled 1000000)"
-  step http "$runs"
-  step crowd "$(scaled 6)" none floods "sends frames" handshakes "never reads" "second good"
+  step waiting-runs "$(scaled 20000)"
+  step tenants
+  step long-runs
   step failover "$(scaled 5)"
-  for name in follower-burst big-value far-snapshot backlog mesh bystander watches idle-workers job-entries prefix snapshots clients journal-keys; do
-    step "$name"
-  done
   for ((run = 1; run <= runs; run++)); do
     step bus
     step members
     step tls bus_raw_64B bus_call_64B
+    for name in client-sets client-jobs node-jobs workflows; do step "$name"; done
+  done
+  end_run
+}
+
+measure_details() {
+  local run began name raw=build/details.txt
+  prepare expire
+  . scripts/measures/lib/measure.sh
+  check_installed nats redis http_servers connectors
+  begin_run details
+  version nginx nginx nginx -v
+  step expire "$(scaled 100000)" $((2 + $(scaled 3)))
+  step ring "$(scaled 2000)"
+  step long-journal "$(scaled 1000000)"
+  step http "$runs"
+  step crowd "$(scaled 6)" none floods "sends frames" handshakes "never reads" "second good"
+  for name in follower-burst big-value far-snapshot backlog mesh bystander watches idle-workers job-entries prefix snapshots clients journal-keys; do
+    step "$name"
+  done
+  for ((run = 1; run <= runs; run++)); do
     step cluster cluster_{mem,durable}_{seq,c64} cluster_local_read
     step queue
     for name in echo postgres mqtt nats-bridge; do step "$name"; done
@@ -75,25 +104,10 @@ measure_manual() {
   end_run
 }
 
-measure_comparisons() {
-  local run began name raw=build/comparisons.txt
-  prepare
-  . scripts/measures/lib/measure.sh
-  has_nats && has_etcd && has_bullmq || refuse "The manual shows holt beside all of these; nothing was measured."
-  begin_run compare "etcd $(version_of etcd --version), BullMQ $(version_of grep '"bullmq"' spec/bench/bullmq/package.json)"
-  for ((run = 1; run <= runs; run++)); do
-    for name in client-sets client-jobs node-jobs; do step "$name"; done
-  done
-  end_run
+write_pages() { # MARK TABLES
+  scripts/measures/manual/write "$1" "build/$1.txt" "scripts/measures/manual/$2" docs/run/performance.md docs/internals/benchmarks.md README.md
 }
 
-write_pages() { # MARK LINES TABLES
-  scripts/measures/manual/write "$1" "$2" "scripts/measures/manual/$3" docs/run/performance.md docs/internals/benchmarks.md README.md
-}
+write_manual() { write_pages figures tables.md; }
 
-write_manual() { write_pages figures "$raw" tables.md; }
-
-write_comparisons() {
-  write_pages comparisons build/comparisons.txt comparisons.md
-  sed -n '/<!-- comparisons: /,/<!-- end -->/ { /^<!--/!p }' docs/run/performance.md
-}
+write_details() { write_pages details details.md; }

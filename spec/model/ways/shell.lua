@@ -1,4 +1,5 @@
---- The requests that the verbs send to the control socket: docs/reference/control.md. An answer is { value } or { error = code }.
+--- The requests that the verbs send to the control socket: docs/internals/control-socket.md.
+-- An answer is { value } or { error = code }.
 local values = require("spec.model.values")
 
 local list, shown, with = values.list, values.shown, values.with
