@@ -165,7 +165,7 @@ static int open_authority(struct holt_buf text, int64_t now_s, struct authority 
         holt_err_set(err, HOLT_ECORRUPT, "the certificate of the authority does not say how long it is good");
   else if (out->until_s <= now_s)
     rc = holt_err_set(err, HOLT_EEXPIRED,
-                      "the authority has expired; make a new one, and new keys for all nodes");
+                      "the authority has expired; make a new authority, and new keys for all nodes");
   if (rc != 0) holt_pem_free(&out->pem);
   return rc;
 }

@@ -114,9 +114,9 @@ static int check_folder(const char *folder, bool is_shared_fine, struct holt_err
   is_trusted = info.st_uid == getuid() || (is_shared_fine && info.st_uid == 0);
   bool is_closed = (info.st_mode & (S_IWGRP | S_IWOTH)) == 0;
   if ((is_trusted && is_closed) || (is_shared_fine && (info.st_mode & S_ISVTX) != 0)) return 0;
-  return holt_err_set(
-      err, HOLT_EPERMISSION,
-      "in the folder %s other users could put a control socket in the place of this one; " ADVICE, folder);
+  return holt_err_set(err, HOLT_EPERMISSION,
+                      "in the folder %s other users could replace this node's control socket; " ADVICE,
+                      folder);
 }
 
 static int check_name(const char *name, struct holt_err *err) {
@@ -291,7 +291,8 @@ int holt__control_path_prepare(const char *path, struct holt_err *err) {
   rc = is_live(path);
   if (rc == 1) {
     return holt_err_set(err, HOLT_EINUSE,
-                        "a running node answers at %s; give this one another --name or --control PATH", path);
+                        "a running node answers at %s; give this node another --name or --control PATH",
+                        path);
   }
   if (rc < 0) return holt_err_set(err, rc, "cannot tell whether a node answers at %s; " ADVICE, path);
   if (unlink(path) != 0 && errno != ENOENT) {

@@ -388,7 +388,7 @@ int holt__uv_dir_open(struct holt_env *env, const char *path, struct holt_dir **
     if (error == EWOULDBLOCK)
       return holt_err_set(
           err, HOLT_ELOCKED,
-          "the folder '%s' is in use by another process; stop that one, or give another folder", path);
+          "the folder '%s' is in use by another process; stop that process, or give another folder", path);
     return holt__dir_fail(err, code_of(error), "lock the folder", path, NULL, words_of(error));
   }
   struct uv_dir *d = holt_alloc(sizeof *d);

@@ -334,7 +334,7 @@ int holt_journal_open(struct holt_journals *all, const struct holt_journal_confi
   size_t len = strlen(config->name);
   if (all->is_closing) return holt_err_set(err, HOLT_ECLOSED, "the node is closed");
   if (len == 0 || len > HOLT_BOOK_NAME_MAX)
-    return holt_err_set(err, HOLT_EINVAL, "the name of a journal has 1 to %d bytes, this one has %zu",
+    return holt_err_set(err, HOLT_EINVAL, "the name of a journal has 1 to %d bytes, not %zu",
                         HOLT_BOOK_NAME_MAX, len);
   if (config->entry_bytes_max > HOLT_JOURNAL_ENTRY_MAX)
     return holt_err_set(err, HOLT_EINVAL, "max_entry_bytes may be %u at most", HOLT_JOURNAL_ENTRY_MAX);

@@ -98,9 +98,9 @@ static int load_key(struct holt_journals *all, struct holt_err *err) {
     draw(all->env, job.seed);
     rc = holt_kv_run(all->kv, write_key, &job, err);
   } else if (rc != 0) {
-    rc =
-        holt_err_set(err, rc, "%s: the key of this directory cannot be read; move it away to begin a new one",
-                     holt_kv_path(all->kv));
+    rc = holt_err_set(err, rc,
+                      "%s: the key of this directory cannot be read; move the directory away to begin anew",
+                      holt_kv_path(all->kv));
   }
   if (rc == 0 && !has_file && keep_key(all->kv, job.seed, err) != 0)
     holt_log(HOLT_LOG_WARN, "%s: the key has no second copy: %s", holt_kv_path(all->kv), err->message);

@@ -303,7 +303,7 @@ static void explain(const struct search *s, struct holt_verdict *verdict) {
   for (size_t told = 0; !at->is_return && told < TOLD_COUNT; at = at->next, told++)
     holt__say_op(verdict, at->op);
   while (!at->is_return) at = at->next;
-  holt__say(verdict, "\nof which this one returned first:");
+  holt__say(verdict, "\nthe first of these calls to return was:");
   holt__say_op(verdict, at->op);
 }
 

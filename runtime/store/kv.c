@@ -103,7 +103,7 @@ static void run(struct holt_kv *kv, struct holt_kv_job *job) {
   else if (rc != 0)
     holt_err_set(&job->err, rc, "cannot %s the store in '%s': %s",
                  job == &kv->compaction ? "compact" : "write to", kv->path,
-                 rc == HOLT_ELOCKED ? "another program holds its write lock; end that one's transaction"
+                 rc == HOLT_ELOCKED ? "another program holds its write lock; end that program's transaction"
                                     : holt_err_text(rc));
   if (rc == HOLT_EIO) kv->failed = job->err;
   pthread_mutex_unlock(&kv->lock);

@@ -161,8 +161,8 @@ static int check_stamp(struct holt_kv *kv, const struct holt_kv_options *options
   if (version > options->version)
     return holt_err_set(
         err, HOLT_EVERSION,
-        "the folder '%s' was written by a newer holt (layout %u; this one knows up to %u): start "
-        "that one, or give this node another data directory",
+        "the folder '%s' was written by a newer holt (layout %u; this holt knows up to %u): start "
+        "the newer holt, or give this node another data directory",
         kv->path, (unsigned)version, options->version);
   if (rc == 0)
     rc = holt__kv_ask(&kv->writer, &rebuilds, "SELECT ifnull(max(rebuilds), -1) FROM store WHERE kind = %Q",

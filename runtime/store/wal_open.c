@@ -216,7 +216,7 @@ static int scan_batches(struct scan *scan) {
       return 0;
     }
     if (batch.chain != wal->chain || batch.sequence != wal->sequence + 1)
-      return corrupt(scan, wal->tail, "a batch that does not follow the one before");
+      return corrupt(scan, wal->tail, "a batch that does not follow the previous batch");
     int rc = apply_batch(scan, at, &batch);
     if (rc != 0) return rc;
     wal->tail += batch.size;
@@ -256,10 +256,11 @@ static int read_header(struct scan *scan, uint64_t number, struct wal_segment *s
   if (rc != 0) return rc;
   rc = holt__wal_segment_read(holt_buf(scan->bytes.data, scan->bytes.len), segment);
   if (rc == HOLT_EVERSION)
-    return holt_err_set(scan->err, rc,
-                        "%s was written by a newer holt (layout %u, this one knows up to %u); start the node "
-                        "with that one, or give it another directory",
-                        scan->name, holt_get_u32(scan->bytes.data + 8), WAL_VERSION);
+    return holt_err_set(
+        scan->err, rc,
+        "%s was written by a newer holt (layout %u, this holt knows up to %u); start the node "
+        "with the newer holt, or give it another directory",
+        scan->name, holt_get_u32(scan->bytes.data + 8), WAL_VERSION);
   if (rc != 0) return corrupt(scan, 0, "the header is damaged");
   rc = check_owner(scan, segment);
   if (rc != 0) return rc;
@@ -306,7 +307,7 @@ static int scan_segment(struct scan *scan, size_t place) {
     return 0;
   } else if (segment.chain != wal->chain || segment.sequence != wal->sequence + 1 ||
              !is_same_state(&segment.base, &wal->state)) {
-    return corrupt(scan, 0, "the segment does not follow the one before");
+    return corrupt(scan, 0, "the segment does not follow the previous segment");
   }
   begin_segment(scan, &segment);
   rc = scan_batches(scan);

@@ -541,7 +541,7 @@ static bool take_plain(struct tls_stream *s, const uint8_t *data, size_t len) {
     struct holt_err err;
     holt_err_set(
         &err, HOLT_ENOTLS,
-        "the node at %s does not speak TLS; start it with --keys FILE, or this one with --accept-plain "
+        "the node at %s does not speak TLS; start it with --keys FILE, or this node with --accept-plain "
         "for as long as nodes change over",
         s->address);
     if (s->tls->accept_plain)

@@ -138,11 +138,10 @@ static const struct {
     {ALERT(TLS13_AD_CERTIFICATE_REQUIRED), HOLT_ENOCERTIFICATE,
      "the other side asks for a certificate, and this node showed none"},
     {ALERT(SSL_AD_CERTIFICATE_EXPIRED), HOLT_EEXPIRED,
-     "the other side refused this node's certificate: it is not valid at this time; make a new one, or "
-     "compare "
-     "the clocks of both machines"},
+     "the other side refused this node's certificate: it is not valid at this time; renew it, or "
+     "compare the clocks of both machines"},
     {ALERT(SSL_AD_CERTIFICATE_REVOKED), HOLT_EREVOKED,
-     "the other side refused this node's certificate: it was revoked; this node needs a new one"},
+     "the other side refused this node's certificate: it was revoked; this node needs a new certificate"},
     {ALERT(SSL_AD_UNKNOWN_CA), HOLT_EAUTHORITY,
      "the other side refused this node's certificate: it does not know the authority; give both nodes keys "
      "of "

@@ -17,7 +17,7 @@ static int check_word(const char *word, size_t len, bool is_pattern, bool is_las
   for (size_t i = 0; i < len; i++) {
     if (word[i] == '*' || word[i] == '>') {
       *why = is_pattern ? "has '*' or '>' inside a word; a wildcard is a word of its own"
-                        : "has a wildcard; those are for patterns, an event needs one subject";
+                        : "has a wildcard; wildcards are for patterns, and an event needs one subject";
       return HOLT_EINVAL;
     }
     if (word[i] == ' ' || word[i] == '\0') {

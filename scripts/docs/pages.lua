@@ -289,7 +289,7 @@ end
 -- Variables that some source file reads.
 local function variables()
   local names, list = {}, {}
-  local reads = [[grep -rhoE '(getenv|variable|from_environment)\("[A-Z_]+"' lua runtime --include=*.lua --include=*.c]]
+  local reads = [[grep -rhoE '(getenv|variable|from_environment)\("[A-Z_]+"|\{ env = "HOLT_[A-Z_]+"' lua runtime --include=*.lua --include=*.c]]
   local found <close> = assert(io.popen(reads))
   for line in found:lines() do
     names[line:match('"([%u_]+)"')] = true

@@ -76,6 +76,9 @@ local callers = {}
 for i = 1, AT_ONCE do
   callers[i] = holt.go(call)
 end
+while done == 0 and callers[1]:status() ~= "failed" do
+  holt.sleep(0.005)
+end
 holt.sleep(WARM_UP)
 local before = sample()
 holt.sleep(assert(tonumber(os.getenv("BENCH_SECONDS") or "")))

@@ -109,7 +109,7 @@ describe("an address", function()
     local given = { advertise = ("x"):rep(130) .. ":1", cluster = { members = 1 } }
     assert.error_matches(function()
       holt.node(given)
-    end, "a cluster stores addresses of up to 127 bytes, and this one has 132")
+    end, "a cluster stores addresses of up to 127 bytes, not 132")
     given.cluster = nil
     holt.node(given):close()
   end)

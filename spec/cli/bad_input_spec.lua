@@ -412,8 +412,8 @@ describe("bad input to a cluster of processes", function()
       assert_turned_away(
         "n1",
         "spec",
-        "the log in '%S+/log%-%x+': %x+%.wal was written by a newer holt %(layout 7, this one knows up to %d+%); "
-          .. "start the node with that one, or give it another directory$"
+        "the log in '%S+/log%-%x+': %x+%.wal was written by a newer holt %(layout 7, this holt knows up to %d+%); "
+          .. "start the node with the newer holt, or give it another directory$"
       )
       files.write(path, old)
       assert_whole()

@@ -111,7 +111,7 @@ describe("a journal with fetch = false", function()
         ["{ fetch = false, authors = { log.id } }"] = "leave out the option 'authors'",
         ["{ keep = { confirmed_by = {} } }"] = "at least one node",
         ["{ keep = { confirmed_by = '' } }"] = "names of nodes",
-        ["{ keep = { confirmed_by = 'a' } }"] = "'a' is this one",
+        ["{ keep = { confirmed_by = 'a' } }"] = "'a' is this node",
         ["{ keep = { confirmed_by = true } }"] = "confirmed_by",
       } do
         assert.matches(message, s:eval("a", "return select(2, pcall(log.node.journal, log.node, 'x', " .. options .. "))"), 1, true)

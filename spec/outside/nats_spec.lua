@@ -132,7 +132,7 @@ describe("a NATS client", function()
     assert.error_matches(function() client:publish("a", {}) end, "holt.json.encode")
     assert.error_matches(function() client:publish("a", "", { headers = { A = "1\r\nB: 2" } }) end, "line ends")
     assert.error_matches(function() client:publish("a", "", { headers = { ["A:"] = "1" } }) end, "colons")
-    assert.error_matches(function() holt.nats("http://u:hush@host") end, "nats:// or tls://, but this one is \"http://host\"")
+    assert.error_matches(function() holt.nats("http://u:hush@host") end, "nats:// or tls://, but got \"http://host\"")
     assert.error_matches(function() holt.nats({ user = "u" }) end, "needs a password")
     assert(client:publish("a", ("x"):rep(1001))) -- before the login the limit is not known
     assert.equal("too_large", (code_of(client:flush())))

@@ -71,7 +71,7 @@ describe("a newcomer is told what to do about", function()
     },
     ["a subject with a wildcard"] = {
       'holt.node {}:emit("greet.*")',
-      "node:emit: the subject 'greet.*' has a wildcard; those are for patterns, an event needs one subject",
+      "node:emit: the subject 'greet.*' has a wildcard; wildcards are for patterns, and an event needs one subject",
     },
     ["a shared object without a cluster"] = {
       'holt.node {}:map("stock")',

@@ -45,7 +45,7 @@ end
 local function recall(call)
   local fingerprint, entry = call.caller.fingerprint or "", must(records_of(call):entry(call.caller.key))
   if not entry then
-    fail("again", "an earlier request with this Idempotency-Key has just failed; send this one again")
+    fail("again", "an earlier request with this Idempotency-Key has just failed; send this request again")
   elseif entry.value:sub(1, #fingerprint) ~= fingerprint then
     local text = "this Idempotency-Key belongs to another request; a repeat must have the same URL and the same bytes in its body"
     error(errors.new("invalid", text, { http_status = 422 }), 0)

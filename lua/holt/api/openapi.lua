@@ -74,7 +74,7 @@ local function describe(operation, method, fields)
     ["x-rights"] = operation.rights,
     responses = tables.merged(failures(operation, method), {
       ["200"] = {
-        description = operation.feed and "A stream. Its first event is named `ready`; those without a name have this JSON." or "Done.",
+        description = operation.feed and "A stream. Its first event is named `ready`; events without a name have this JSON." or "Done.",
         headers = operation.has_etag and { ETag = { description = "The revision, in quotation marks.", schema = { type = "string" } } },
         content = { [operation.feed and "text/event-stream" or "application/json"] = { schema = operation.answer } },
       },

@@ -19,7 +19,7 @@ local function tell(folder, about)
   if about.last > about.commit then
     term.print(("Whether the entries behind %d were acknowledged is unknown; they will count as done."):format(about.commit))
   end
-  term.print("Are there several survivors? Take the one whose last entry has the highest term, then the highest number.")
+  term.print("Are there several survivors? Take the survivor whose last entry has the highest term, then the highest number.")
 end
 
 local function run(values, arguments)
@@ -39,7 +39,7 @@ local function run(values, arguments)
   if not values.yes then
     tell(folder, about)
     term.print("")
-    term.print("Nothing was changed. If most members are gone for good: stop those that are left, then")
+    term.print("Nothing was changed. If most members are gone for good: stop the remaining members, then")
     term.print(("  holt recover %s --yes"):format(folder))
     return 0
   end

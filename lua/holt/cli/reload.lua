@@ -13,7 +13,7 @@ local verb = {
     { "holt reload --all --topology shop.lua", "each node of this file in turn, up to the first that fails" },
     { "kill -HUP PID", "one node, by a signal; the node logs an error" },
   },
-  flags = asking.flags({ "all", help = "all nodes that run here, each when the one before is ready again" }, asking.TOPOLOGY,
+  flags = asking.flags({ "all", help = "all nodes that run here, each when the previous node is ready again" }, asking.TOPOLOGY,
     asking.SOCKETS),
   arguments = { min = 0, max = 1, names = "NODE" },
 }

@@ -126,7 +126,7 @@ function verb.layers(values)
     return flags, {}
   end
   local file = must(topology.load(values.topology))
-  must(values.name, "--topology needs --name too: which of its nodes is this one?")
+  must(values.name, "--topology needs --name too: which node of the file is to run?")
   return flags, must(topology.settings(file, values.name))
 end
 

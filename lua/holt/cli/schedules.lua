@@ -25,7 +25,7 @@ return verbs.new("schedules", {
   summary = "Print the schedules with their last and next run. Times are due times, in UTC.",
   examples = {
     { "holt schedules --node n1", "one line a schedule" },
-    { "holt schedules --json --node n1 | jq 'select(.missed)'", "those that no node runs; times are seconds since 1970" },
+    { "holt schedules --json --node n1 | jq 'select(.missed)'", "schedules that no node runs; times are seconds since 1970" },
   },
   flags = { { "json", help = "one JSON object a schedule" } },
   show = function(list, values)

@@ -8,7 +8,7 @@ local term = require("holt.cli.lib.term")
 -- What busted is told with the same words.
 local PASSED = {
   { "filter", value = "PATTERN", help = "only specs whose name matches the Lua pattern; may be repeated", is_repeatable = true },
-  { "filter-out", value = "PATTERN", help = "leave those out whose name matches; may be repeated", is_repeatable = true },
+  { "filter-out", value = "PATTERN", help = "leave out specs whose name matches; may be repeated", is_repeatable = true },
   { "tags", "t", value = "TAGS", help = "only specs with one of these #tags" },
   { "exclude-tags", value = "TAGS", help = "leave specs with these #tags out" },
   { "shuffle", help = "run files and specs in random order" },

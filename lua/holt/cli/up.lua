@@ -17,7 +17,7 @@ local verb = {
   summary = "Run the nodes of a topology file as processes, until Ctrl-C or holt down.",
   examples = {
     { "holt up topology.lua", "start all nodes, show their output, stop all on Ctrl-C" },
-    { "holt up topology.lua --restart on-failure --watch", "restart nodes that crash, and those whose files change" },
+    { "holt up topology.lua --restart on-failure --watch", "restart nodes that crash, and nodes whose files change" },
     { "holt up topology.lua --only n1 --only n2", "two of its nodes" },
   },
   flags = {

@@ -105,7 +105,7 @@ texts.list = {
 }
 
 texts.runs = {
-  summary = "Print a workflow's open runs, or those in one state: start, state, version, id and error. Exit code 1 when there is none.",
+  summary = "Print a workflow's open runs, or its runs in one state: start, state, version, id and error. Exit code 1 when there is none.",
   examples = {
     { "holt workflow runs booking --state stuck --node n1", "runs that need you, and why" },
     { "holt workflow runs booking --state failed --json --node n1 | jq -r .id", "for programs: one object a run" },
@@ -118,7 +118,7 @@ texts.runs = {
   show = function(answer, values, request)
     if not answer.runs[1] then
       term.say("workflow '%s' has no %s", request.name, values.state and values.state .. " run"
-        or "open run; --state done, failed or canceled prints those that have ended")
+        or "open run; --state done, failed or canceled prints the runs that have ended")
       return 1
     elseif values.json then
       for _, run in ipairs(answer.runs) do
@@ -180,7 +180,7 @@ texts.start = {
 }
 
 texts.signal = {
-  summary = "Send a signal to a run, which keeps it until it waits for it. VALUE is JSON where it can be read as such, else a text. "
+  summary = "Send a signal to a run. The signal stays in the run's inbox until a wait takes it. A VALUE that is not JSON is a text. "
     .. "Exit code 1 when the run has ended, or there is none.",
   examples = { { "holt workflow signal booking b-17 approved '{\"by\": \"ada\"}' --node n1", "the run's w:wait gets the name and value" } },
   flags = {

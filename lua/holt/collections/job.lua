@@ -31,7 +31,7 @@ local Job = {}
 Job.__index = Job
 
 local function lost(job)
-  local _, err = object.fail(job.queue, "timeout", "job %s: its lease is over, another worker may have it, or it was canceled", job.id)
+  local _, err = object.fail(job.queue, "timeout", "job %s: its lease is over; another worker may have the job, or it was canceled", job.id)
   err.is_lost = true
   return nil, err
 end

@@ -48,7 +48,7 @@ local function encode_field(name, value, depth)
   if value == null or has_text(value) then
     return M.escape(name) .. "=" .. (value == null and "" or M.escape(tostring(value)))
   elseif type(value) ~= "table" then
-    return nil, ("the field '%s' is a %s; give a string, a number, a boolean or a table of those"):format(name, type(value))
+    return nil, ("the field '%s' is a %s; give a string, a number, a boolean or a table of such values"):format(name, type(value))
   elseif depth > DEPTH_MAX then
     return nil, ("the field '%s' is nested more than %d deep, or contains itself"):format(name:match("^[^[]*"), DEPTH_MAX)
   end

@@ -281,7 +281,7 @@ local function check_confirmers(names, node)
     if name == "" or #name > 64 or name:find("%c") then
       return ("'confirmed_by' takes names of nodes (1 to 64 bytes), not %q"):format(name)
     elseif name == node.name then
-      return ("'confirmed_by' takes names of other nodes, and '%s' is this one"):format(name)
+      return ("'confirmed_by' takes names of other nodes, and '%s' is this node"):format(name)
     end
   end
 end

@@ -53,7 +53,7 @@ local function conflict(box, name, schema)
   local old = schemas.load(kept)
   local problems = old and compatible.problems(old, schema)
   if problems then
-    return errors.new("schema_conflict", ("journal '%s': the schema %s does not go together with the one that its entries were "
+    return errors.new("schema_conflict", ("journal '%s': the schema %s conflicts with the schema that its entries were "
       .. "written with: %s"):format(name, schema.name, problems), {
         hint = ("`holt journal check %s --db FOLDER --name %s` names the first entry concerned; with --accept it takes the schema, if that "
           .. "reads all entries"):format(schema.name, name),

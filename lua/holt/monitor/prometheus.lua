@@ -29,14 +29,14 @@ local STATS = {
   { "handler_errors_total", "errors", "Handlers and tasks that raised an error." },
   { "slow_handlers_total", "slow_handlers", "Runs of Lua that held the loop for longer than handler_warning." },
   { "tasks", "tasks", "Tasks that have not ended, handlers included." },
-  { "links", "links", "Links that are up, without those of clients." },
+  { "links", "links", "Links that are up, without the links of clients." },
   { "lua_memory_bytes", "memory", "Memory of the Lua state." },
   { "resident_memory_bytes", "resident", "Resident memory of the process." },
 }
 local LINKS = {
   { "link_up", "up", "Whether the link is up." },
   { "link_buffered_messages", "buffered", "Messages that the peer has not acknowledged." },
-  { "link_buffered_bytes", "buffered_bytes", "Bytes of those messages." },
+  { "link_buffered_bytes", "buffered_bytes", "Bytes of the buffered messages." },
   { "link_dropped_total", "dropped", "Messages that were dropped for the peer." },
   { "link_connects_total", "connects", "Finished handshakes with the peer." },
 }

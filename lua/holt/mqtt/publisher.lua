@@ -202,7 +202,7 @@ function Publisher:put(message, timeout)
   while not self.is_closed and (self.count >= settings.buffer_max or self.bytes + size > settings.buffer_bytes) do
     deadline = deadline or core.now() + timeout
     if link.err or not self.progress:wait(deadline) then
-      return nil, link:error("buffer_full", ("%d messages wait for the broker; this one was not sent"):format(self.count))
+      return nil, link:error("buffer_full", ("%d messages wait for the broker; this message was not sent"):format(self.count))
     end
   end
   if self.is_closed then

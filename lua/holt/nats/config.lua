@@ -52,11 +52,11 @@ function M.subject_problem(subject, is_pattern)
   end
   local dotted = "." .. subject .. "."
   if subject:find("[\0- \127]") or dotted:find("..", 1, true) then
-    return ("a subject is words with dots between them, without spaces; this one is %q"):format(subject)
+    return ("a subject is words with dots between them, without spaces; got %q"):format(subject)
   elseif not is_pattern and dotted:find("%.[*>]%.") then
     return ("the wildcards * and > are for subscriptions; this subject is %q"):format(subject)
   elseif dotted:find("%.>%..") then
-    return ("the wildcard > is the last word of a subject; this one is %q"):format(subject)
+    return ("the wildcard > is the last word of a subject; got %q"):format(subject)
   end
 end
 

@@ -313,7 +313,7 @@ function M.check(client, log, opts)
   if not given.stream or not given.subject then
     arguments.refuse(WHAT, "it needs the options 'stream' and 'subject', such as { stream = 'ORDERS', subject = 'orders' }")
   elseif #given.stream > 200 or config.subject_problem(given.stream) or given.stream:find("[.*>]") then
-    arguments.refuse(WHAT, "the name of a stream is one word of at most 200 bytes; this one is %q", given.stream)
+    arguments.refuse(WHAT, "the name of a stream is one word of at most 200 bytes; got %q", given.stream)
   end
   local problem = type(given.subject) == "string" and config.subject_problem(given.subject)
   local cursor = given.cursor or ("nats." .. given.stream)

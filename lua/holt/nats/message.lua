@@ -16,7 +16,7 @@ function M.fields(what, headers)
   local fields, bytes = {}, #"NATS/1.0\r\n\r\n"
   for name, values in pairs(headers) do
     if type(name) ~= "string" or not name:find("^[!-9;-~]+$") then
-      arguments.refuse(what, "the name of a header is ASCII without spaces and colons; this one is %q", tostring(name))
+      arguments.refuse(what, "the name of a header is ASCII without spaces and colons; got %q", tostring(name))
     end
     for _, value in ipairs(type(values) == "table" and values or { values }) do
       if type(value) ~= "string" or value:find("[\0\r\n]") then

@@ -131,7 +131,7 @@ local function settings_problem(settings, origins)
     if problem then
       return "option 'advertise': " .. problem
     elseif settings.cluster and #address > 127 then
-      return ("option 'advertise': a cluster stores addresses of up to 127 bytes, and this one has %d"):format(#address)
+      return ("option 'advertise': a cluster stores addresses of up to 127 bytes, not %d"):format(#address)
     end
   end
   return type(settings.transport) == "table" and transport.problem(settings.transport)

@@ -121,7 +121,7 @@ local function follow(line, has_gap)
       hear(line, connection)
       connection:close()
       has_gap = true
-      core.log("warn", ("%s: a listener has lost its connection, and misses notifications until it has a new one"):format(label))
+      core.log("warn", ("%s: a listener has lost its connection, and misses notifications until it reconnects"):format(label))
     elseif is_final and not has_gap then
       line.is_refused = true
       return line.decided:open()

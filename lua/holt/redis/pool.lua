@@ -205,7 +205,7 @@ function Pool:share(database, deadline)
     if is_open and not line:is_full() then
       return line
     elseif core.now() >= deadline and is_open then
-      return errors.fail("busy", self.label .. " takes commands more slowly than they come; this one was not sent")
+      return errors.fail("busy", self.label .. " takes commands more slowly than they come; this command was not sent")
     elseif core.now() >= deadline then
       return self:unreachable()
     elseif is_open then

@@ -104,7 +104,7 @@ local function start(plans)
   end
   for _, plan in ipairs(plans) do
     if lists.find_by(started(), "name", plan.name) then
-      waiting.fail(("a node called '%s' runs already; give this one another name"):format(plan.name))
+      waiting.fail(("a node called '%s' runs already; give the new node another name"):format(plan.name))
     end
     doors[plan.name] = plan.listen and links.door(plan.name) or nil
   end

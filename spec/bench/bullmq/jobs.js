@@ -112,9 +112,11 @@ async function measure(size) {
       while (run.put - run.done > BACKLOG) await sleep(5);
     }
   });
+  while (run.done === 0) await sleep(5); // on a busy machine, the start alone can outlast the warm-up
   await sleep(WARM_UP * 1000);
   const [before, began, used] = [run.done, performance.now(), processorMicroseconds()];
   await sleep(seconds * 1000);
+  while (run.done === before) await sleep(5);
   const value = Math.round((run.done - before) / (performance.now() - began) * 1000);
   const costs = Object.entries(processorMicroseconds()).map(([metric, total]) => [metric, (total - used[metric]) / (run.done - before)]);
   run.isOver = true;

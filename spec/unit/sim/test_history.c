@@ -278,7 +278,7 @@ static void a_report_tells_the_order_found_and_what_could_not_be_next(void **sta
                                    "  client 1: update 6 if 5, found 5, from 3 to 9\n"
                                    "The state is then 6, and none of these fits or leads on:\n"
                                    "  client 3: get, found 5, from 10 to 11\n"
-                                   "of which this one returned first:\n"
+                                   "the first of these calls to return was:\n"
                                    "  client 3: get, found 5, from 10 to 11");
   holt_history_free(&history);
   record(&history, 3, "1-2 push 1; 6-9 pop = 1; 4-5 push 2; 3-7 pop = nil");

@@ -272,7 +272,7 @@ static void a_batch_of_another_log_at_the_right_place_is_refused(void **state) {
   holt_wal_free(one.wal);
   one.wal = open_log(&one.files, &rc, &err);
   assert_int_equal(rc, HOLT_ECORRUPT);
-  assert_non_null(strstr(err.message, "does not follow the one before"));
+  assert_non_null(strstr(err.message, "does not follow the previous"));
   life_end(&one);
   life_end(&other);
 }

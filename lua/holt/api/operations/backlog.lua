@@ -27,7 +27,7 @@ local JOB = schema.object({
   lease = { type = "number", description = "Seconds until its lease ends." },
   tenant = schema.bytes(""), reply = schema.bytes("The queue that its end is reported to."),
   holder = schema.bytes("The node that has its lease; after a slash the worker, if that gave a name."),
-  history = schema.list("Its last five attempts, the oldest first, with the one under way.", schema.object({
+  history = schema.list("Its last five attempts, the oldest first, with the attempt under way.", schema.object({
     node = schema.bytes(""), worker = schema.bytes(""), started = { type = "number", description = "Seconds since 1970." },
     duration = { type = "number", description = "Seconds." }, error = schema.bytes("Its first 200 bytes."),
   }, "started", "duration")),
@@ -175,7 +175,7 @@ return {
   },
   job_list = {
     route = "GET /v1/queues/{name}/jobs", method = "queue_jobs", verb = "queue jobs QUEUE", rights = READS, errors = { "not_found" },
-    summary = "List the first 100 or `count` jobs of a queue, or of those in one state. Gives `jobs` and `has_more`.",
+    summary = "List the first 100 or `count` jobs of a queue, or of its jobs in one state. Gives `jobs` and `has_more`.",
     request = schema.object({ name = NAME, count = COUNT, stale = schema.STALE,
       state = { type = "string", enum = backlog.FILTERS, description = "Only jobs in this state." } }, "name"),
     answer = schema.object({ jobs = schema.list("", JOB), has_more = schema.boolean("") }, "jobs", "has_more"),
@@ -186,25 +186,25 @@ return {
   job_cancel = {
     route = "POST /v1/queues/{name}/cancel", method = "queue_cancel", verb = "queue cancel QUEUE ID", errors = { "not_found" },
     rights = MOVES,
-    summary = "Remove one job, in any state, or its dead letter. Gives it as it was before.",
+    summary = "Remove one job, in any state, or its dead letter. Gives the job as it was before.",
     request = ONE_JOB, answer = JOB, run = cancel,
   },
   job_promote = {
     route = "POST /v1/queues/{name}/promote", method = "queue_promote", verb = "queue promote QUEUE ID", errors = { "not_found" },
     rights = { name = "write", searched_letters = "read" },
-    summary = "End the delay of one job. Gives it as it was before; `behind` is the id of the earlier job of its key that still blocks it.",
+    summary = "End the delay of one job. Gives the job as it was; `behind` is the id of an earlier, blocking job with the same key.",
     request = ONE_JOB, answer = JOB, run = promote,
   },
   job_retry = {
     route = "POST /v1/queues/{name}/retry", method = "queue_retry_job", result = "count", rights = MOVES,
     errors = { "not_found", "contended" },
-    summary = "Put one dead letter back: one from this queue, or one that is in it. Gives 1.",
+    summary = "Put back one dead letter that came from this queue, or that this queue holds. Gives 1.",
     request = ONE_JOB, answer = RETRIED, run = retry_job,
   },
   job_retry_all = {
     route = "POST /v1/queues/{name}/retry_all", method = "queue_retry", result = "count", verb = "queue retry QUEUE [ID]", rights = MOVES,
     errors = { "not_found" },
-    summary = "Put dead letters back: those from this queue, in any queue, and those that are in it. Gives how many.",
+    summary = "Put back the dead letters that came from this queue, and the dead letters that it holds. Gives how many.",
     request = schema.object({ name = NAME }, "name"), answer = RETRIED, run = retry_all,
   },
   object_queues = {

@@ -149,7 +149,7 @@ return {
       worker = schema.text("A name for this worker, which `get` shows as the holder of its jobs.", 64) }, "name"),
     answer = schema.object({ jobs = schema.list("Empty if there is none.", schema.object({
       lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
-      attempts = schema.integer("This one included."), fence = schema.integer("Rises with each lease."),
+      attempts = schema.integer("With this attempt."), fence = schema.integer("Rises with each lease."),
       error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
     }, "lease", "id", "body", "attempts", "fence")),
     visibility = { type = "number", description = "The seconds of the leases, if there are jobs." },

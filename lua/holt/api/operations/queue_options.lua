@@ -76,7 +76,7 @@ return {
   queue_configure = {
     route = "PATCH /v1/queues/{name}/options", method = "queue_configure", rights = { name = "write", dead_letters = "write" },
     errors = { "not_found" },
-    summary = "Change stored options of a queue, all in one step. `false` removes an option, and those that are not named stay.",
+    summary = "Change stored options of a queue, all in one step. `false` removes an option, and options that are not named stay.",
     request = schema.object({ name = NAME, options = removable(OPTIONS) }, "name", "options"), answer = STORED, run = configure,
   },
   queue_pause = {

@@ -45,7 +45,7 @@ return {
     route = "POST /v1/queues/{name}/results", rights = { name = "read" }, errors = { "wrong_version" },
     summary = "Tell how jobs have ended. With `wait` it is a long poll, which ends as soon as one of them is not pending.",
     request = schema.object({ name = NAME, ids = schema.list("", ID, 1, 1000), wait = WAIT }, "name", "ids"),
-    answer = schema.object({ results = schema.list("One for each id. Those beyond 1 MiB of results count as pending.", RESULT) },
+    answer = schema.object({ results = schema.list("An outcome for each id. Results beyond 1 MiB count as pending.", RESULT) },
       "results"),
     run = function(call, request)
       return { results = results(call, request, request.ids, "queue") }

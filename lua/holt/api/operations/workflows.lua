@@ -197,7 +197,7 @@ return {
   workflow_runs = {
     route = "GET /v1/workflows/{name}/runs", method = "workflow_runs", verb = "workflow runs WORKFLOW", rights = READS,
     errors = { "not_found" },
-    summary = "List the first 100 or `count` open runs, or those in one state. Gives `runs` and `has_more`.",
+    summary = "List the first 100 or `count` open runs, or the runs in one state. Gives `runs` and `has_more`.",
     request = schema.object({ name = NAME, count = schema.integer("At most so many.", 1, 1000), stale = schema.STALE,
       state = { type = "string", enum = lists.joined(STATES, { "failing" }), description = "Only runs in this state." } }, "name"),
     answer = schema.object({ runs = schema.list("", schema.object(SUMMARY, "id", "state", "started")), has_more = schema.boolean("") },

@@ -27,7 +27,7 @@ local verb = {
   flags = lists.joined(open.kept, {
     { "strict", help = "end at the first line that is refused, or has a bad key" },
     { "continue", help = "skip the lines of an earlier import also if that was complete, or came from standard input" },
-    { "again", help = "write every line, also those that an earlier import wrote" },
+    { "again", help = "write every line, also lines that an earlier import wrote" },
   }),
   arguments = { min = 1, max = 1, names = "FILE" },
 }

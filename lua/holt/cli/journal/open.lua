@@ -19,7 +19,7 @@ local CODECS = { "json", "msgpack", "raw" }
 M.common = {
   { "db", value = "FOLDER", help = "where the journal is kept (in memory)" },
   { "name", value = "NAME", help = "which journal of that folder (" .. M.DEFAULT_NAME .. ")" },
-  { "schema", value = "FILE", help = "the .proto file of its messages (the one it was made with)" },
+  { "schema", value = "FILE", help = "the .proto file of its messages (the stored schema)" },
   { "codec", value = "NAME", help = "in place of a schema: json, msgpack or raw", values = CODECS },
 }
 ---The same of verbs that need a folder.

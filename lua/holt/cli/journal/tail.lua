@@ -21,7 +21,7 @@ local verb = {
   },
   flags = lists.joined(open.common, open.links, {
     { "lines", "n", value = "COUNT", help = "how many (10)", kind = "integer" },
-    { "follow", "f", help = "go on with those that come" },
+    { "follow", "f", help = "keep printing new entries" },
     { "only", value = "NAME", help = "messages of this name; may be repeated", is_repeatable = true },
     { "key", value = "KEY", help = "entries with this key", is_single = true },
     { "meta", help = "hash, author, sequence, holder, node, time and position, too" },

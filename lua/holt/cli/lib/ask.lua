@@ -19,7 +19,7 @@ local CALL = 5 -- seconds until a node has taken a call
 function M.flags(...)
   local list = {
     { "node", "n", value = "NAME", help = "ask this node (HOLT_NAME); not needed where only one runs" },
-    { "control", value = "PATH", help = "or the one with this control socket (HOLT_CONTROL)" },
+    { "control", value = "PATH", help = "or the node with this control socket (HOLT_CONTROL)" },
     { "timeout", value = "SECONDS", help = "how long it may take (5)", kind = "seconds" },
   }
   return table.move({ ... }, 1, select("#", ...), #list + 1, list)
@@ -181,7 +181,7 @@ local function client_by_path(path)
     return client
   end
   local is_absent = err.code == "not_found" or err.code == "connection_refused"
-  local hint = is_absent and "; is it started? --control takes the place it was started with, --node its name" or ""
+  local hint = is_absent and "; is it started? --control takes the path of the node's socket, --node the node's name" or ""
   return nil, ("no node answers at %s: %s%s"):format(path, tostring(err), hint), 1
 end
 
@@ -195,7 +195,7 @@ local function absence(name, values)
   local near = options.nearest(name, names)
   return ("no node '%s' runs here; %s"):format(name, near and ("did you mean '%s'?"):format(near)
     or #list > 0 and "there are: " .. names_of(list)
-    or ("is it started? --node takes its name, --control the place it was started with%s"):format(
+    or ("is it started? --node takes the node's name, --control the path of its socket%s"):format(
       M.where(values) == "here" and "" or "; only nodes " .. M.where(values) .. " count"))
 end
 

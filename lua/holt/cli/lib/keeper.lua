@@ -23,7 +23,7 @@ local SIGNALS = {
   SIGABRT = "a crash: it found itself in an impossible state",
   SIGTERM = "it was asked to end",
   SIGINT = "it was interrupted",
-  SIGHUP = "its terminal closed, or it was told to reload before it could",
+  SIGHUP = "its terminal closed, or a reload came before the node was ready",
 }
 
 ---@class holt.Keeper

@@ -126,7 +126,7 @@ M.pop = verbs.new("pop", {
   summary = "Take the first item of a queue and print it. Exit code 1 when there is none.",
   examples = {
     { "holt pop jobs --node n1", "the first item, gone for all" },
-    { "holt pop jobs --wait 30 --node n1", "or the one that comes within 30 seconds" },
+    { "holt pop jobs --wait 30 --node n1", "or an item that comes within 30 seconds" },
   },
   flags = { { "wait", value = "SECONDS", help = "wait for an item (0)", kind = "seconds" }, JSON },
   show = function(answer, values, request)
@@ -174,7 +174,7 @@ M.destroy = verbs.new("destroy", {
   summary = "Remove an object of any kind from the cluster, with all that it holds. Exit code 1 when there is none.",
   examples = {
     { "holt destroy stock --node n1", "the map and its entries; the name is free again" },
-    { "holt destroy lock:ledger --force --node n1", "a lock: its holder loses it, and learns that at its next renewal" },
+    { "holt destroy lock:ledger --force --node n1", "a held lock; the holder notices at the next renewal" },
   },
   flags = { { "force", help = "also a lock that is held; a remote map without clearing its store" } },
   prepare = function(request, values)

@@ -42,8 +42,8 @@ local function unanswered(self, question)
   elseif question.is_forgotten then
     return object.fail(self, "unknown", "it was done, but its answer is not kept")
   end
-  local text = "its store has not answered in time (every member that may lead needs it): it may have been done, or may yet be; "
-    .. "err:outcome(timeout) waits for the answer"
+  local text = "its store has not answered in time (every member that may lead needs the store): "
+    .. "the operation may have been done, or may yet be; err:outcome(timeout) waits for the answer"
   local _, err = object.fail(self, "unknown", text)
   err.outcome = function(_, timeout)
     question.deadline, question.is_missed = core.now() + (timeout or self.timeout), true
