@@ -30,6 +30,7 @@ function(holt_folder name)
     return()
   endif()
   add_library(holt_${name} STATIC ${sources})
+  set_target_properties(holt_${name} PROPERTIES C_VISIBILITY_PRESET hidden) # so that the optimiser knows every caller
   target_include_directories(holt_${name} PUBLIC ${CMAKE_SOURCE_DIR}/runtime)
   target_link_libraries(holt_${name} PUBLIC ${ARGN})
 endfunction()

@@ -2,6 +2,7 @@
 #ifndef HOLT_BASE_BUF_H
 #define HOLT_BASE_BUF_H
 
+#include <endian.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -25,20 +26,12 @@ static inline void holt_put_u16(uint8_t *at, uint16_t v) {
   at[1] = (uint8_t)(v >> 8);
 }
 static inline void holt_put_u32(uint8_t *at, uint32_t v) {
-  at[0] = (uint8_t)v; /* written out, the compiler makes one store of it */
-  at[1] = (uint8_t)(v >> 8);
-  at[2] = (uint8_t)(v >> 16);
-  at[3] = (uint8_t)(v >> 24);
+  v = htole32(v);
+  memcpy(at, &v, sizeof v);
 }
 static inline void holt_put_u64(uint8_t *at, uint64_t v) {
-  at[0] = (uint8_t)v;
-  at[1] = (uint8_t)(v >> 8);
-  at[2] = (uint8_t)(v >> 16);
-  at[3] = (uint8_t)(v >> 24);
-  at[4] = (uint8_t)(v >> 32);
-  at[5] = (uint8_t)(v >> 40);
-  at[6] = (uint8_t)(v >> 48);
-  at[7] = (uint8_t)(v >> 56);
+  v = htole64(v);
+  memcpy(at, &v, sizeof v);
 }
 static inline uint16_t holt_get_u16(const uint8_t *at) {
   return (uint16_t)(at[0] | at[1] << 8);
@@ -48,6 +41,32 @@ static inline uint32_t holt_get_u32(const uint8_t *at) {
 }
 static inline uint64_t holt_get_u64(const uint8_t *at) {
   return (uint64_t)holt_get_u32(at) | (uint64_t)holt_get_u32(at + 4) << 32;
+}
+
+/* memcpy for what is mostly short: two pieces that may overlap, without a call up to 16 bytes. */
+static inline void holt_copy_short(void *to, const void *from, size_t len) {
+  char *out = (char *)to;
+  const char *in = (const char *)from;
+  if (len > 16) {
+    memcpy(out, in, len);
+  } else if (len >= 8) {
+    uint64_t head, tail;
+    memcpy(&head, in, 8);
+    memcpy(&tail, in + len - 8, 8);
+    memcpy(out, &head, 8);
+    memcpy(out + len - 8, &tail, 8);
+  } else if (len >= 4) {
+    uint32_t head, tail;
+    memcpy(&head, in, 4);
+    memcpy(&tail, in + len - 4, 4);
+    memcpy(out, &head, 4);
+    memcpy(out + len - 4, &tail, 4);
+  } else if (len > 0) {
+    char first = in[0], middle = in[len / 2], last = in[len - 1];
+    out[0] = first;
+    out[len / 2] = middle;
+    out[len - 1] = last;
+  }
 }
 
 /* A buffer that grows. Zero-initialised is empty; free with holt_writer_free.

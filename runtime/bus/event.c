@@ -24,7 +24,7 @@ void holt__bus_link_release(struct holt_bus_link *bl) {
 /* The names, NUL-terminated, lie behind the body of the event's own copy: one allocation holds everything. */
 static char *put_name(uint8_t **at, struct holt_buf name) {
   char *text = (char *)*at;
-  memcpy(text, name.data, name.len);
+  holt_copy_short(text, name.data, name.len);
   text[name.len] = '\0';
   *at += name.len + 1;
   return text;

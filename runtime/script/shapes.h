@@ -42,30 +42,4 @@ static inline struct holt_shape *holt_shape_of(struct holt_shapes *shapes, const
   return &shapes->shapes[((uintptr_t)first_id >> 5) & (HOLT_SHAPES_MAX - 1)];
 }
 
-/* memcpy for what is mostly short: two pieces that may overlap, without a call up to 16 bytes. */
-static inline void holt_copy_short(void *to, const void *from, size_t len) {
-  char *out = (char *)to;
-  const char *in = (const char *)from;
-  if (len > 16) {
-    memcpy(out, in, len);
-  } else if (len >= 8) {
-    uint64_t head, tail;
-    memcpy(&head, in, 8);
-    memcpy(&tail, in + len - 8, 8);
-    memcpy(out, &head, 8);
-    memcpy(out + len - 8, &tail, 8);
-  } else if (len >= 4) {
-    uint32_t head, tail;
-    memcpy(&head, in, 4);
-    memcpy(&tail, in + len - 4, 4);
-    memcpy(out, &head, 4);
-    memcpy(out + len - 4, &tail, 4);
-  } else if (len > 0) {
-    char first = in[0], middle = in[len / 2], last = in[len - 1];
-    out[0] = first;
-    out[len / 2] = middle;
-    out[len - 1] = last;
-  }
-}
-
 #endif /* HOLT_SCRIPT_SHAPES_H */

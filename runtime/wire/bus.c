@@ -16,7 +16,7 @@ size_t holt_wire_event_size(const struct holt_wire_event *event) {
 }
 
 static uint8_t *append(uint8_t *at, struct holt_buf bytes) {
-  if (bytes.len > 0) memcpy(at, bytes.data, bytes.len);
+  holt_copy_short(at, bytes.data, bytes.len);
   return at + bytes.len;
 }
 
