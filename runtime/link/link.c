@@ -589,48 +589,28 @@ void holt_link_drop(struct holt_link *link, enum holt_lane lane, struct holt_msg
   drop(link, lane, holt_msg_retain(msg), HOLT_ESTALLED, false);
 }
 
-/* The next message gets its number. Those that are not to be sent any more are dropped. False: none is left.
- */
-static bool number_next(struct holt_link *link, enum holt_lane lane) {
+/* The next message gets its number. Those that are not to be sent any more are dropped. NULL: no message is
+ * left, or no credit. */
+static struct holt_msg *number_next(struct holt_link *link, enum holt_lane lane) {
   struct holt_lane_out *out = &link->out[lane];
   for (;;) {
     put_notice(link, out);
-    if (out->pending.count == 0) return false;
+    if (out->pending.count == 0) return NULL;
     struct holt_msg *msg = holt__ring_at(&out->pending, 0);
     bool is_too_large = msg->len > link->conn->hello.frame_max;
     if (is_too_large || is_expired(link, msg)) {
       drop(link, lane, holt__lane_out_shift(out), is_too_large ? HOLT_ETOOLARGE : HOLT_ETIMEOUT, false);
       continue;
     }
-    if (!holt__lane_out_may_write(out, msg->len, link->window)) return false; /* no credit */
-    holt__ring_push(&out->unacked, holt__lane_out_shift(out));
-    return true;
+    if (!holt__lane_out_may_write(out, msg->len, link->window)) return NULL;
+    holt__lane_out_number(out);
+    return msg;
   }
 }
 
-/* The next message to write. For an older node, a copy without choices takes the place of an event. */
-static struct holt_msg *write_next(struct holt_link *link, struct holt_lane_out *out) {
-  const struct holt_msg *msg = holt__ring_at(&out->unacked, out->written);
-  struct holt_wire_event event;
-  if (!link->conn->takes_choices && msg->type == HOLT_WIRE_EVENT &&
-      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) == 0 && event.choices.len > 0) {
-    event.choices.len = 0;
-    size_t len = holt_wire_event_size(&event);
-    struct holt_msg *copy = holt_realloc(NULL, sizeof *copy + len);
-    *copy = (struct holt_msg){.refs = 1,
-                              .type = HOLT_WIRE_EVENT,
-                              .born_ms = msg->born_ms,
-                              .tag = {msg->tag[0], msg->tag[1]},
-                              .len = (uint32_t)len};
-    holt_wire_event_write(copy->data, &event);
-    holt_msg_release(holt__ring_swap(&out->unacked, out->written, copy));
-  }
-  return holt__lane_out_write(out);
-}
-
-struct holt_msg *holt__link_next_msg(struct holt_link *link, enum holt_lane lane) {
+/* The next message that has a number and is to be sent again. NULL: no credit. */
+static struct holt_msg *resend_next(struct holt_link *link, enum holt_lane lane) {
   struct holt_lane_out *out = &link->out[lane];
-  if (out->written == out->unacked.count) return number_next(link, lane) ? write_next(link, out) : NULL;
   struct holt_msg *again = holt__ring_at(&out->unacked, out->written);
   if (again->len > link->conn->hello.frame_max) { /* of another boot, which takes less than the last one */
     struct holt_msg *old = holt__lane_out_blank(out, out->written);
@@ -639,7 +619,36 @@ struct holt_msg *holt__link_next_msg(struct holt_link *link, enum holt_lane lane
     again->tag[0] = 0; /* this one was not sent to the remote as it is now */
     drop(link, lane, old, HOLT_ETOOLARGE, true);
   }
-  return holt__lane_out_may_write(out, again->len, link->window) ? write_next(link, out) : NULL;
+  return holt__lane_out_may_write(out, again->len, link->window) ? again : NULL;
+}
+
+/* For an older node, a copy without choices takes the place of `msg`, the next message to write. */
+static struct holt_msg *without_choices(struct holt_lane_out *out, struct holt_msg *msg) {
+  struct holt_wire_event event;
+  if (msg->type != HOLT_WIRE_EVENT ||
+      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0 || event.choices.len == 0)
+    return msg;
+  event.choices.len = 0;
+  size_t len = holt_wire_event_size(&event);
+  struct holt_msg *copy = holt_realloc(NULL, sizeof *copy + len);
+  *copy = (struct holt_msg){.refs = 1,
+                            .type = HOLT_WIRE_EVENT,
+                            .born_ms = msg->born_ms,
+                            .tag = {msg->tag[0], msg->tag[1]},
+                            .len = (uint32_t)len};
+  holt_wire_event_write(copy->data, &event);
+  holt_msg_release(holt__ring_swap(&out->unacked, out->written, copy));
+  return copy;
+}
+
+struct holt_msg *holt__link_next_msg(struct holt_link *link, enum holt_lane lane) {
+  struct holt_lane_out *out = &link->out[lane];
+  struct holt_msg *msg =
+      out->written == out->unacked.count ? number_next(link, lane) : resend_next(link, lane);
+  if (msg == NULL) return NULL;
+  if (!link->conn->takes_choices) msg = without_choices(out, msg);
+  holt__lane_out_write(out, msg);
+  return msg;
 }
 
 /* --- Acknowledging -------------------------------------------------------------------------------- */

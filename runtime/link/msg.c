@@ -29,30 +29,34 @@ void holt_msg_release(struct holt_msg *msg) {
 
 /* --- Ring ----------------------------------------------------------------------------------------- */
 
-static void count_in(struct holt_ring *ring, struct holt_msg *msg) {
+static void count_in(struct holt_ring *ring, const struct holt_msg *msg) {
   ring->bytes += msg->len;
   if (msg->is_quiet) {
     ring->quiet++;
     ring->quiet_bytes += msg->len;
   }
-  if (ring->load != NULL && msg->queued++ == 0) *ring->load += sizeof *msg + msg->len;
 }
 
-static void count_out(struct holt_ring *ring, struct holt_msg *msg) {
+static void count_out(struct holt_ring *ring, const struct holt_msg *msg) {
   ring->bytes -= msg->len;
   if (msg->is_quiet) {
     ring->quiet--;
     ring->quiet_bytes -= msg->len;
   }
+}
+
+static struct holt_msg *load(const struct holt_ring *ring, struct holt_msg *msg) {
+  if (ring->load != NULL && msg->queued++ == 0) *ring->load += sizeof *msg + msg->len;
+  return msg;
+}
+
+static struct holt_msg *unload(const struct holt_ring *ring, struct holt_msg *msg) {
   if (ring->load != NULL && --msg->queued == 0) *ring->load -= sizeof *msg + msg->len;
+  return msg;
 }
 
 void holt__ring_free(struct holt_ring *ring) {
-  for (size_t i = 0; i < ring->count; i++) {
-    struct holt_msg *msg = holt__ring_at(ring, i);
-    count_out(ring, msg);
-    holt_msg_release(msg);
-  }
+  for (size_t i = 0; i < ring->count; i++) holt_msg_release(unload(ring, holt__ring_at(ring, i)));
   free(ring->slots);
   *ring = (struct holt_ring){0};
 }
@@ -66,43 +70,49 @@ struct holt_msg *holt__ring_at(const struct holt_ring *ring, size_t index) {
   return ring->slots[slot_of(ring, index)];
 }
 
-static void resize(struct holt_ring *ring, size_t cap) {
-  struct holt_msg **slots = holt_realloc(NULL, cap * sizeof(struct holt_msg *));
-  for (size_t i = 0; i < ring->count; i++) slots[i] = holt__ring_at(ring, i);
-  free(ring->slots);
-  ring->slots = slots;
-  ring->cap = cap;
-  ring->head = 0;
+/* The ring is full. The slots before its head move behind the old end. */
+static void grow(struct holt_ring *ring) {
+  ring->cap = ring->cap == 0 ? 16 : ring->cap * 2;
+  ring->slots = holt_realloc(ring->slots, ring->cap * sizeof(struct holt_msg *));
+  memcpy(ring->slots + ring->count, ring->slots, ring->head * sizeof(struct holt_msg *));
 }
 
-void holt__ring_push(struct holt_ring *ring, struct holt_msg *msg) {
-  if (ring->count == ring->cap) resize(ring, ring->cap == 0 ? 16 : ring->cap * 2);
+/* These two leave the load as it is. */
+
+static void put_last(struct holt_ring *ring, struct holt_msg *msg) {
+  if (ring->count == ring->cap) grow(ring);
   ring->slots[slot_of(ring, ring->count++)] = msg;
   count_in(ring, msg);
 }
 
-void holt__ring_unshift(struct holt_ring *ring, struct holt_msg *msg) {
-  if (ring->count == ring->cap) resize(ring, ring->cap == 0 ? 16 : ring->cap * 2);
-  ring->head = slot_of(ring, ring->cap - 1);
-  ring->blank = 0;
-  ring->slots[ring->head] = msg;
-  ring->count++;
-  count_in(ring, msg);
-}
-
-struct holt_msg *holt__ring_shift(struct holt_ring *ring) {
-  if (ring->count == 0) return NULL;
+static struct holt_msg *take_first(struct holt_ring *ring) {
   struct holt_msg *msg = ring->slots[ring->head];
   ring->head = slot_of(ring, 1);
-  ring->count--;
   if (ring->blank > 0) ring->blank--;
   count_out(ring, msg);
-  if (ring->count == 0 && ring->cap > 64) { /* an idle link keeps no large ring */
+  if (--ring->count == 0 && ring->cap > 64) { /* an idle link keeps no large ring */
     free(ring->slots);
     ring->slots = NULL;
     ring->cap = ring->head = 0;
   }
   return msg;
+}
+
+void holt__ring_push(struct holt_ring *ring, struct holt_msg *msg) {
+  put_last(ring, load(ring, msg));
+}
+
+void holt__ring_unshift(struct holt_ring *ring, struct holt_msg *msg) {
+  if (ring->count == ring->cap) grow(ring);
+  ring->head = slot_of(ring, ring->cap - 1);
+  ring->blank = 0;
+  ring->slots[ring->head] = load(ring, msg);
+  ring->count++;
+  count_in(ring, msg);
+}
+
+struct holt_msg *holt__ring_shift(struct holt_ring *ring) {
+  return ring->count == 0 ? NULL : unload(ring, take_first(ring));
 }
 
 size_t holt__ring_first(struct holt_ring *ring) {
@@ -113,8 +123,8 @@ size_t holt__ring_first(struct holt_ring *ring) {
 struct holt_msg *holt__ring_swap(struct holt_ring *ring, size_t index, struct holt_msg *msg) {
   struct holt_msg *old = holt__ring_at(ring, index);
   ring->slots[slot_of(ring, index)] = msg;
-  count_out(ring, old);
-  count_in(ring, msg);
+  count_out(ring, unload(ring, old));
+  count_in(ring, load(ring, msg));
   return old;
 }
 
@@ -137,15 +147,20 @@ struct holt_msg *holt__lane_out_shift(struct holt_lane_out *lane) {
   return holt__ring_shift(&lane->pending);
 }
 
+void holt__lane_out_number(struct holt_lane_out *lane) {
+  HOLT_ASSERT(lane->pending.count > 0);
+  if (lane->notice_at > 0) lane->notice_at--;
+  put_last(&lane->unacked, take_first(&lane->pending));
+}
+
 /* An empty one may stand for a message that the remote has: its tag keeps how long that was. */
 static uint64_t cost_of(const struct holt_msg *msg) {
   return holt__cost(msg->type == HOLT_WIRE_EMPTY ? (size_t)msg->tag[0] : msg->len);
 }
 
-struct holt_msg *holt__lane_out_write(struct holt_lane_out *lane) {
-  struct holt_msg *msg = holt__ring_at(&lane->unacked, lane->written++);
+void holt__lane_out_write(struct holt_lane_out *lane, const struct holt_msg *msg) {
+  lane->written++;
   lane->written_cost += cost_of(msg);
-  return msg;
 }
 
 struct holt_msg *holt__lane_out_blank(struct holt_lane_out *lane, size_t index) {
@@ -174,7 +189,7 @@ int64_t holt__lane_out_ack(struct holt_lane_out *lane, uint64_t number) {
 static void set_written(struct holt_lane_out *lane, size_t count) {
   lane->written = 0;
   lane->written_cost = 0;
-  while (lane->written < count) holt__lane_out_write(lane);
+  while (lane->written < count) holt__lane_out_write(lane, holt__ring_at(&lane->unacked, lane->written));
   for (size_t i = count; i < lane->unacked.count; i++) {
     struct holt_msg *msg = holt__ring_at(&lane->unacked, i);
     if (msg->type == HOLT_WIRE_EMPTY) msg->tag[0] = 0;

@@ -50,8 +50,10 @@ void holt__lane_out_free(struct holt_lane_out *lane);
 static inline bool holt__lane_out_may_write(const struct holt_lane_out *lane, size_t len, uint64_t window) {
   return lane->written == 0 || lane->written_cost + holt__cost(len) <= window;
 }
-/* The next of `unacked` is being sent. */
-struct holt_msg *holt__lane_out_write(struct holt_lane_out *lane);
+/* The next of `pending` gets its number, and moves to `unacked`; the two rings share their load. */
+void holt__lane_out_number(struct holt_lane_out *lane);
+/* `msg`, the next of `unacked`, is being sent. */
+void holt__lane_out_write(struct holt_lane_out *lane, const struct holt_msg *msg);
 /* An empty message takes the place of the one at `index` of `unacked`, which is given away; NULL when memory
  * is out. The remote may have the old one: it goes on taking its part of the window. */
 struct holt_msg *holt__lane_out_blank(struct holt_lane_out *lane, size_t index);

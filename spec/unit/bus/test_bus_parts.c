@@ -291,7 +291,7 @@ static void acknowledging_the_second_of_four_leaves_two(void **state) {
   (void)state;
   struct holt_lane_out lane = {0};
   for (int i = 0; i < 4; i++) holt__ring_push(&lane.unacked, holt_msg_new(HOLT_WIRE_EVENT, 10));
-  for (int i = 0; i < 4; i++) holt__lane_out_write(&lane);
+  for (int i = 0; i < 4; i++) holt__lane_out_write(&lane, holt__ring_at(&lane.unacked, lane.written));
   assert_int_equal(holt__lane_out_ack(&lane, 2), 2);
   assert_int_equal(lane.unacked.count, 2);
   assert_int_equal(lane.unacked.bytes, 20);
@@ -312,7 +312,9 @@ static void what_the_other_side_has_takes_its_part_of_the_window_though_it_was_d
   assert_int_equal(lane.written_cost, 2 * (100 + HOLT_WIRE_HEADER));
   assert_false(holt__lane_out_may_write(&lane, 0, 2 * (100 + HOLT_WIRE_HEADER)));
   assert_true(holt__lane_out_may_write(&lane, 0, 2 * (100 + HOLT_WIRE_HEADER) + HOLT_WIRE_HEADER));
-  assert_int_equal(holt__lane_out_write(&lane)->len, 0);
+  const struct holt_msg *next = holt__ring_at(&lane.unacked, lane.written);
+  assert_int_equal(next->len, 0);
+  holt__lane_out_write(&lane, next);
   assert_int_equal(holt__lane_out_ack(&lane, 2), 2);
   assert_int_equal(lane.written_cost, HOLT_WIRE_HEADER);
   assert_int_equal(holt__lane_out_ack(&lane, 3), 1);

@@ -220,7 +220,7 @@ static void an_emptied_message_leaves_nothing_behind(void **state) {
   (void)state;
   struct holt_lane_out lane = {0};
   holt__ring_push(&lane.unacked, holt_msg_new(HOLT_WIRE_EVENT, 10));
-  holt__lane_out_write(&lane);
+  holt__lane_out_write(&lane, holt__ring_at(&lane.unacked, 0));
   holt_msg_release(holt__lane_out_blank(&lane, 0));
   assert_int_equal(holt__lane_out_count(&lane), 0);
   assert_int_equal(holt__lane_out_ack(&lane, 1), 1);
