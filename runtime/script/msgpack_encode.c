@@ -2,8 +2,8 @@
  * what it writes goes straight into our buffer.
  *
  * Scripts send tables of the same few shapes again and again: the keys of recent maps are kept in shapes.c,
- * encoded and with their order, so that only the values are to be encoded. Whatever differs from its shape is
- * encoded and sorted from there on. */
+ * encoded and with their order, so that only the values are to be encoded. A map that differs from its
+ * shape is encoded as the table gives it, and then sorted. */
 #include <float.h>
 #include <math.h>
 #include <msgpack/pack_define.h>
@@ -295,65 +295,38 @@ struct map {
   struct entry few[FEW];
 };
 
-/* Put keys between the values of the first entries of a map: as the table gave them, or in their order. */
-static int spell_out(struct encoder *e, struct map *map, const struct holt_shape *shape, bool in_order) {
-  struct holt_writer *out = e->out;
-  size_t start = map->header + 1, len = out->len - start;
-  uint8_t little[1024];
-  uint8_t *values = len <= sizeof little ? little : malloc(len);
-  if (values == NULL) return holt_err_code(e->err, HOLT_ENOMEM);
-  memcpy(values, out->data + start, len);
-  uint8_t *to = room(out, shape->starts[map->count]) - len; /* `room` may have moved the output */
-  for (size_t i = 0; i < map->count; i++) {
-    size_t at = in_order ? shape->order[i] : i;
-    size_t key_len = shape->starts[at + 1] - shape->starts[at];
-    size_t value = map->few[at].start, value_len = map->few[at].end - value;
-    holt_copy_short(to, shape->bytes + shape->starts[at], key_len);
-    holt_copy_short(to + key_len, values + (value - start), value_len);
-    to += key_len + value_len;
+/* Whether the table has the keys of the shape, in that order. Key and value of its first entry lie on the
+ * stack, at `key`. True: all other entries follow them there. */
+static bool push_entries(lua_State *L, int table, int key, const struct holt_shape *shape) {
+  if (!lua_checkstack(L, 2 * shape->count + 2)) return false;
+  for (size_t i = 0; i < shape->count && lua_topointer(L, -2) == shape->ids[i]; i++) {
+    lua_pushvalue(L, -2);
+    if (lua_next(L, table) != 0) continue;
+    if (i + 1 == shape->count) return true;
+    break;
   }
-  if (values != little) free(values);
-  return 0;
+  lua_settop(L, key + 1);
+  return false;
 }
 
-/* The keys have been put between the values: where things are now. */
-static void move_entries(struct map *map, const struct holt_shape *shape) {
-  size_t at = map->header + 1;
-  for (size_t i = 0; i < map->count; i++) {
-    struct entry *entry = &map->few[i];
-    size_t key_len = shape->starts[i + 1] - shape->starts[i], value_len = entry->end - entry->start;
-    entry->start = at;
-    entry->key_end = at + key_len;
-    at = entry->end = at + key_len + value_len;
-  }
-}
-
-/* Encode the values for as long as the keys are those of the shape. Returns 0 or an error code; then *is_over
- * says whether there is no entry left, else its key and value lie on the stack. */
-static int encode_known(struct encoder *e, struct map *map, struct holt_shape *shape, bool *is_over) {
-  lua_State *L = e->L;
-  int rc = 0;
+/* The entries lie on the stack, from `key` on. */
+static int encode_shaped(struct encoder *e, int key, struct holt_shape *shape, struct holt_codec_path *path) {
+  struct holt_codec_path inner = {.outer = path, .L = e->L};
+  int rc = pack_map(e->out, shape->count);
+  shape->misses = 0;
   shape->users++;
-  do {
-    if (map->count == shape->count || lua_topointer(L, map->key) != shape->ids[map->count]) break;
-    struct entry *entry = &map->few[map->count];
-    entry->start = e->out->len;
-    rc = encode(e, map->key + 1, &map->inner);
-    entry->end = e->out->len;
-    map->count++;
-    lua_settop(L, map->key); /* the key stays for lua_next */
-    *is_over = rc == 0 && lua_next(L, map->table) == 0;
-  } while (rc == 0 && !*is_over);
-  bool is_whole = *is_over && map->count == shape->count;
-  if (rc == 0) rc = spell_out(e, map, shape, is_whole);
-  if (rc == 0 && !is_whole) move_entries(map, shape);
-  if (is_whole) shape->misses = 0;
+  for (size_t i = 0; i < shape->count && rc == 0; i++) {
+    size_t at = shape->order[i], key_len = shape->starts[at + 1] - shape->starts[at];
+    holt_copy_short(room(e->out, key_len), shape->bytes + shape->starts[at], key_len);
+    inner.key = key + 2 * (int)at;
+    rc = encode(e, inner.key + 1, &inner);
+  }
   shape->users--;
   return rc;
 }
 
-/* Encode what is left, keys and values. */
-static int encode_unknown(struct encoder *e, struct map *map) {
+/* Keys and values, as the table gives them. */
+static int encode_entries(struct encoder *e, struct map *map) {
   lua_State *L = e->L;
   int rc = 0;
   do {
@@ -392,30 +365,35 @@ static int sort_entries(struct encoder *e, const struct map *map) {
   return reorder(e, map->header + 1, map->entries, map->count);
 }
 
-/* Key and value of the first entry lie on the stack. */
-static int encode_map(struct encoder *e, int table, struct holt_codec_path *path) {
-  lua_State *L = e->L;
+/* Key and value of the first entry lie on the stack, at `key`. */
+static NOINLINE int encode_unshaped(struct encoder *e, int table, int key, struct holt_shape *shape,
+                                    struct holt_codec_path *path) {
   struct map map; /* `few` is filled as it is needed */
   map.table = table;
-  map.key = lua_gettop(L) - 1;
+  map.key = key;
   map.header = e->out->len;
   map.count = 0;
-  map.inner = (struct holt_codec_path){.outer = path, .L = L, .key = map.key};
+  map.inner = (struct holt_codec_path){.outer = path, .L = e->L, .key = key};
   map.entries = map.few;
   *room(e->out, 1) = 0;
-  struct holt_shape *shape = holt_shape_of(e->shapes, lua_topointer(L, map.key));
-  bool is_over = false;
-  int rc = 0;
-  if (shape->count > 0) rc = encode_known(e, &map, shape, &is_over);
-  bool is_whole = rc == 0 && is_over && map.count == shape->count;
-  if (rc == 0 && !is_over) rc = encode_unknown(e, &map);
-  lua_settop(L, map.key - 1);
-  if (rc == 0 && !is_whole) {
+  int rc = encode_entries(e, &map);
+  if (rc == 0) {
     tell_missed(e, &map, shape);
     rc = sort_entries(e, &map);
   }
   if (rc == 0) put_map_header(e, map.header, map.count);
   if (map.entries != map.few) free(map.entries);
+  return rc;
+}
+
+/* Key and value of the first entry lie on the stack; afterwards neither. */
+static int encode_map(struct encoder *e, int table, struct holt_codec_path *path) {
+  lua_State *L = e->L;
+  int key = lua_gettop(L) - 1;
+  struct holt_shape *shape = holt_shape_of(e->shapes, lua_topointer(L, key));
+  int rc = push_entries(L, table, key, shape) ? encode_shaped(e, key, shape, path)
+                                              : encode_unshaped(e, table, key, shape, path);
+  lua_settop(L, key - 1);
   return rc;
 }
 
