@@ -29,7 +29,7 @@ void *holt_block_take(struct holt_blocks *blocks, size_t size_bytes) {
 
 void holt_block_give(struct holt_blocks *blocks, void *block, size_t size_bytes) {
   size_t list = list_of(size_bytes);
-  if (list >= HOLT_BLOCK_SIZES || blocks->count[list] >= HOLT_BLOCKS_KEPT_MAX / list_bytes(list)) {
+  if (list >= HOLT_BLOCK_SIZES || (blocks->count[list] + 1) * list_bytes(list) > HOLT_BLOCKS_KEPT_MAX) {
     free(block);
     return;
   }

@@ -153,15 +153,10 @@ struct holt_script *holt_script_attach(lua_State *L, struct holt_env *env) {
 
 /* --- A state of our own --------------------------------------------------------------------------- */
 
-static void *count_alloc(void *arg, void *block, size_t old_size, size_t new_size) {
-  struct holt_script *script = arg;
+/* Not inlined: a block that is given back, or none at all, would pay for the registers of this function. */
+static __attribute__((noinline)) void *obtain(struct holt_script *script, void *block, size_t old_size,
+                                              size_t new_size) {
   struct holt_memory *memory = &script->memory;
-  if (block == NULL) old_size = 0; /* then it tells a type */
-  if (new_size == 0) {
-    if (block != NULL) holt_block_give(&script->blocks, block, old_size);
-    memory->bytes -= old_size;
-    return NULL;
-  }
   if (memory->limit_bytes != 0 && new_size > old_size &&
       memory->bytes + (new_size - old_size) > memory->limit_bytes)
     return NULL;
@@ -171,6 +166,16 @@ static void *count_alloc(void *arg, void *block, size_t old_size, size_t new_siz
   memory->bytes += new_size - old_size;
   if (memory->bytes > memory->peak_bytes) memory->peak_bytes = memory->bytes;
   return fresh;
+}
+
+static void *count_alloc(void *arg, void *block, size_t old_size, size_t new_size) {
+  struct holt_script *script = arg;
+  if (block == NULL)
+    return new_size == 0 ? NULL : obtain(script, NULL, 0, new_size); /* `old_size` tells a type */
+  if (new_size > 0) return obtain(script, block, old_size, new_size);
+  script->memory.bytes -= old_size;
+  holt_block_give(&script->blocks, block, old_size);
+  return NULL;
 }
 
 static int l_open(lua_State *L) {
