@@ -3,6 +3,7 @@
  * - The bus calls on_event inside the loop: the event is queued, nothing more.
  * - Between turns holt__dispatch runs a handler for each, in a coroutine of the pool. Returned or raised: the
  * event is done. Parked: it is done too (its credit goes back), but the handler keeps it for holt.event().
+ * - Handlers that return at once follow each other in one coroutine, each as a task of its own.
  * - While a handler is parked, later events of that origin for that subscription wait in a lane (unless
  *   `concurrency` allows more); when it ends, the lane goes on with the next run.
  * - As many handlers are parked as there may be (`max_tasks`): the next events wait, with their credit, until
@@ -48,13 +49,14 @@ static void sub_off(struct lua_sub *sub) {
   holt__sub_release(sub);
 }
 
+static void end_delivery(struct delivery delivery) {
+  holt_event_done(delivery.event);
+  holt__sub_release(delivery.sub);
+}
+
 void holt__subs_close(struct lua_node *node) {
   HOLT_LIST_EACH(&node->subs, at, next) sub_off(HOLT_CONTAINER(at, struct lua_sub, node_list));
-  while (node->queue.count > 0) {
-    struct delivery delivery = holt__queue_shift(&node->queue);
-    holt_event_done(delivery.event);
-    holt__sub_release(delivery.sub);
-  }
+  while (node->queue.count > 0) end_delivery(holt__queue_shift(&node->queue));
   holt__queue_free(&node->queue);
 }
 
@@ -208,14 +210,58 @@ int holt__l_resubscribe(lua_State *L) {
   return 1;
 }
 
+/* --- The queue ------------------------------------------------------------------------------------ */
+
+/* The deliveries that one call of holt__dispatch takes from the node's queue. */
+struct slice {
+  struct lua_node *node;
+  unsigned taken;
+  uint64_t until_ns;
+};
+
+static bool has_room(const struct lane *lane) {
+  return lane->sub->concurrency == 0 || lane->active < lane->sub->concurrency;
+}
+
+/* True: the delivery is not for now. It has ended with its subscription, or waits in a lane. */
+static bool set_aside(struct delivery delivery) {
+  if (delivery.sub->sub == NULL) {
+    end_delivery(delivery);
+    return true;
+  }
+  struct lane *lane = holt__lane_find(delivery.sub, delivery.event->boot);
+  if (lane == NULL || (lane->waiting.count == 0 && has_room(lane))) return false;
+  holt__queue_push(&lane->waiting, delivery);
+  return true;
+}
+
+static bool is_over(const struct slice *slice) {
+  return slice->taken % BATCH == 0 && slice->taken > 0 &&
+         holt_env_clock_ns(holt_script_env(slice->node->script)) >= slice->until_ns;
+}
+
+/* The next delivery whose handler may begin. False: the slice has none. */
+static bool take_next(struct slice *slice, struct delivery *out) {
+  struct lua_node *node = slice->node;
+  while (!is_over(slice) && node->queue.count > 0 && holt__handler_has_room(node)) {
+    if (node->has_gap && node->before_gap == 0) break;
+    if (node->has_gap) node->before_gap--;
+    slice->taken++;
+    *out = holt__queue_shift(&node->queue);
+    if (!set_aside(*out)) return true;
+  }
+  return false;
+}
+
 /* --- One handler ---------------------------------------------------------------------------------- */
 
 /* A handler that runs: on the C stack until it parks, then allocated. */
 struct run {
   struct lua_sub *sub;
   struct holt_event *event;
-  struct lane *lane; /* NULL until it parks */
-  uint64_t began_ns; /* 0: it is not measured */
+  struct lane *lane;   /* NULL until it parks */
+  uint64_t began_ns;   /* 0: it is not measured */
+  struct slice *slice; /* has the deliveries that may follow it; NULL: none does */
 };
 
 struct parked_run {
@@ -264,6 +310,7 @@ static void run_parked(void *arg, struct holt_task *task) {
   struct parked_run *parked = holt_alloc(sizeof *parked);
   struct run *kept = &parked->run;
   *kept = *run;
+  kept->slice = NULL;
   parked->work = (struct lua_work){.task = task, .subject = sub->pattern, .run = sub->run};
   holt_list_init(&parked->work.of_node);
   holt_list_push(&sub->node->work, &parked->work.of_node);
@@ -313,42 +360,38 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
   holt__sub_release(sub);
 }
 
-static const struct holt_job run_job = {.push = run_push, .parked = run_parked, .ended = run_ended};
+static struct run run_of(struct delivery delivery, struct slice *slice) {
+  return (struct run){.sub = delivery.sub,
+                      .event = delivery.event,
+                      .began_ns = holt__probe_ns(delivery.sub->node),
+                      .slice = slice};
+}
+
+static bool run_next(void *arg) {
+  struct run *run = arg;
+  struct delivery next;
+  if (run->slice == NULL || !take_next(run->slice, &next)) return false;
+  if (run->began_ns != 0) measure(run, HOLT_STEP_HANDLED);
+  end_delivery((struct delivery){.sub = run->sub, .event = run->event});
+  *run = run_of(next, run->slice);
+  return true;
+}
+
+static const struct holt_job run_job = {
+    .push = run_push, .parked = run_parked, .ended = run_ended, .next = run_next};
 
 bool holt__handles_event(const struct holt_task *task) {
   return holt_task_job(task) == &run_job;
 }
 
-/* Takes the delivery's reference of the subscription. */
-static void run_handler(struct delivery delivery) {
-  struct run run = {
-      .sub = delivery.sub, .event = delivery.event, .began_ns = holt__probe_ns(delivery.sub->node)};
-  if (holt_task_run(delivery.sub->node->script, &run_job, &run, NULL) == HOLT_ENOMEM)
+/* Takes the delivery's reference of the subscription. Goes on with `slice` until a handler parks or raises.
+ */
+static void run_handler(struct delivery delivery, struct slice *slice) {
+  struct run run = run_of(delivery, slice);
+  if (holt_task_run(run.sub->node->script, &run_job, &run, NULL) == HOLT_ENOMEM)
     holt_log(HOLT_LOG_ERROR, "no memory to run the handler of '%s': event '%s' from '%s' is not handled",
-             delivery.sub->pattern, delivery.event->subject, delivery.event->origin);
-  holt_event_done(delivery.event);
-  holt__sub_release(delivery.sub);
-}
-
-static bool has_room(const struct lane *lane) {
-  return lane->sub->concurrency == 0 || lane->active < lane->sub->concurrency;
-}
-
-static void deliver(struct delivery delivery) {
-  struct lua_sub *sub = delivery.sub;
-  if (sub->sub == NULL) { /* off meanwhile */
-    holt_event_done(delivery.event);
-    holt__sub_release(sub);
-    return;
-  }
-  if (!holt_list_is_empty(&sub->lanes)) {
-    struct lane *lane = holt__lane_find(sub, delivery.event->boot);
-    if (lane != NULL && (lane->waiting.count > 0 || !has_room(lane))) {
-      holt__queue_push(&lane->waiting, delivery);
-      return;
-    }
-  }
-  run_handler(delivery);
+             run.sub->pattern, run.event->subject, run.event->origin);
+  end_delivery((struct delivery){.sub = run.sub, .event = run.event});
 }
 
 /* Events that waited behind a parked handler. The lane lives while it runs one: its own activity counts. */
@@ -358,7 +401,7 @@ static void run_lane(struct lane *lane) {
   while (lane->waiting.count > 0 &&
          lane->active - 1 < (lane->sub->concurrency == 0 ? 1u << 30 : lane->sub->concurrency) &&
          holt__handler_has_room(node))
-    run_handler(holt__queue_shift(&lane->waiting));
+    run_handler(holt__queue_shift(&lane->waiting), NULL);
   lane->active--;
   if (lane->active == 0 && lane->waiting.count == 0)
     holt__lane_free(lane);
@@ -376,14 +419,9 @@ bool holt__dispatch(struct lua_node *node) {
     run_lane(lane);
     holt__sub_release(sub);
   }
-  struct holt_env *env = holt_script_env(node->script);
-  uint64_t until_ns = node->queue.count > BATCH ? holt_env_clock_ns(env) + SLICE_NS : 0;
-  for (unsigned i = 1; node->queue.count > 0 && holt__handler_has_room(node); i++) {
-    if (node->has_gap && node->before_gap == 0) break;
-    if (node->has_gap) node->before_gap--;
-    deliver(holt__queue_shift(&node->queue));
-    if (i % BATCH == 0 && holt_env_clock_ns(env) >= until_ns) break;
-  }
+  struct slice slice = {.node = node};
+  if (node->queue.count > BATCH) slice.until_ns = holt_env_clock_ns(holt_script_env(node->script)) + SLICE_NS;
+  for (struct delivery delivery; take_next(&slice, &delivery);) run_handler(delivery, &slice);
   return !node->is_crowded && (node->queue.count > 0 || !holt_list_is_empty(&node->lanes));
 }
 

@@ -109,6 +109,10 @@ struct holt_job {
    * canceled before its first run or the script closes. Not in a protected call: whatever may raise goes
    * through holt_lua_call. Afterwards the coroutine returns to the pool, unless this calls holt_task_keep. */
   void (*ended)(void *arg, struct holt_task *task, lua_State *co, bool ok, int count);
+  /* May be NULL. The function has returned without ever parking; its results are dropped. True, in place of
+   * `ended`: `arg` now stands for another task, which begins at once in the same coroutine and so saves a
+   * switch. False: `ended` follows. No Lua here. */
+  bool (*next)(void *arg);
 };
 
 enum holt_task_state {

@@ -11,7 +11,8 @@ struct holt_task {
   struct holt_task *pooled; /* the next idle one */
   struct holt_script *script;
   lua_State *co;
-  int ref; /* anchors `co` in the registry */
+  lua_State *outer; /* while `co` runs: what ran before it */
+  int ref;          /* anchors `co` in the registry */
   const struct holt_job *job;
   void *arg;
   uint64_t serial;        /* unique for each run of a task, because the struct is reused */

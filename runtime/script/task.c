@@ -3,6 +3,7 @@
  * - holt_task_new takes an idle coroutine (or makes one) and queues it; holt_task_run runs it at once.
  * - A step resumes the coroutine. It ends (its results go to `ended`, the coroutine back to the pool), parks
  * (its wait keeps it until woken), or yields by itself (it goes on with the next run, after the others).
+ * - A body that returns at once may be followed by the job's `next` task, within the same step.
  * - A body that raises ends with a failure value; the coroutine is as good as new, for the body runs in a
  * pcall.
  * - Out of memory outside that pcall: the coroutine is reset, `ended` gets the plain message. */
@@ -14,6 +15,29 @@
 #include "script/script_impl.h"
 
 #define POOL_MAX 256 /* idle coroutines kept */
+
+static void begin(struct holt_task *task) {
+  struct holt_script *script = task->script;
+  task->serial = ++script->task_serial;
+  task->is_cancel_pending = false;
+  task->deadline_ms = 0;
+  task->is_overdue = false;
+  holt_list_push(&script->live, &task->live);
+}
+
+/* debug.sethook is for one coroutine; the next body never asked for it. */
+static void remove_hook(const struct holt_task *task) {
+  if (!task->script->keeps_hooks) lua_sethook(task->co, NULL, 0, 0);
+}
+
+/* From within the coroutine: the task has ended, and the job's next task takes its place. */
+static void renew(struct holt_task *task) {
+  holt__watch_leave(task->script, task->outer);
+  holt_list_remove(&task->live);
+  remove_hook(task);
+  begin(task);
+  holt__watch_enter(task->script, task->co);
+}
 
 static int body_end(lua_State *L, int status, lua_KContext context) {
   struct holt_task *task = (struct holt_task *)context;
@@ -28,9 +52,13 @@ static int l_body(lua_State *L) {
   struct holt_task *task = script->current;
   lua_pushcfunction(L, holt__failure);
   if (lua_gettop(L) > 1) lua_insert(L, 1);
-  int count = task->job->push(L, task->arg);
-  int status = lua_pcallk(L, count, LUA_MULTRET, 1, (lua_KContext)task, body_end);
-  return body_end(L, status, (lua_KContext)task);
+  const struct holt_job *job = task->job;
+  for (;; renew(task)) {
+    int count = job->push(L, task->arg);
+    int status = lua_pcallk(L, count, job->next != NULL ? 0 : LUA_MULTRET, 1, (lua_KContext)task, body_end);
+    if (status != LUA_OK || job->next == NULL || !job->next(task->arg))
+      return body_end(L, status, (lua_KContext)task);
+  }
 }
 
 /* --- The pool ------------------------------------------------------------------------------------- */
@@ -92,16 +120,12 @@ static struct holt_task *take(struct holt_script *script, const struct holt_job 
   }
   task->job = job;
   task->arg = arg;
-  task->serial = ++script->task_serial;
   task->wait = NULL;
   task->state = HOLT_TASK_NEW;
-  task->is_cancel_pending = false;
   task->has_parked = false;
   task->has_failed = false;
   task->is_kept = false;
-  task->deadline_ms = 0;
-  task->is_overdue = false;
-  holt_list_push(&script->live, &task->live);
+  begin(task);
   script->live_count++;
   return task;
 }
@@ -118,8 +142,7 @@ static void give_back(struct holt_task *task) {
     return;
   }
   lua_settop(task->co, 0);
-  /* debug.sethook is for one coroutine; the next body never asked for it */
-  if (!script->keeps_hooks) lua_sethook(task->co, NULL, 0, 0);
+  remove_hook(task);
   task->pooled = script->pool;
   script->pool = task;
   script->pool_count++;
@@ -185,9 +208,9 @@ static enum holt_task_state step(struct holt_task *task) {
   task->state = HOLT_TASK_RUNNING;
   script->current = task;
   int count = 0;
-  lua_State *outer = holt__watch_enter(script, co);
+  task->outer = holt__watch_enter(script, co);
   int status = lua_resume(co, script->L, given, &count);
-  holt__watch_leave(script, outer);
+  holt__watch_leave(script, task->outer);
   script->current = before;
   if (status == LUA_OK) {
     end(task, !task->has_failed, count);
