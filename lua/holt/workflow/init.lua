@@ -4,6 +4,7 @@
 local arguments = require("holt.util.arguments")
 local checks = require("holt.workflow.checks")
 local core = require("holt.core")
+local errors = require("holt.errors")
 local figures = require("holt.workflow.figures")
 local object = require("holt.collections.object")
 local options = require("holt.util.options")
@@ -39,6 +40,7 @@ local SIGNAL_RULES = { ["t:signal"] = { id = { "string" } }, ["workflow:signal"]
 ---@field f function
 ---@field workers holt.Workers[]
 ---@field rests integer Seconds in which its workers still make way for newer code.
+---@field newer_since? number When it first met a run of newer code.
 ---@field is_closed? boolean
 local Workflow = { kind = "workflow", internal = {} }
 Workflow.__index = Workflow
@@ -53,6 +55,8 @@ Workflow.__index = Workflow
 local function returned(ok, value)
   if ok then
     return value
+  elseif ok == false then
+    return errors.fail("contended", "the run had changed meanwhile, so nothing was written; call again")
   end
   return object.later(value, returned)
 end
@@ -110,10 +114,12 @@ end
 function Workflow.internal.start(self, t, id, input, opts)
   local head, err = new_head(self, "t:start", id, input)
   opts = checks.start_options("t:start", opts, false)
-  if store.exists(t, self.store, id) then
+  if not head then
+    return t:abort(err) --[[@as any]]
+  elseif store.exists(t, self.store, id) then
     return false
   end
-  store.start(t, self.store, id, head or t:abort(err), opts)
+  store.start(t, self.store, id, head, opts)
   return true
 end
 
@@ -134,7 +140,10 @@ local function signalling(self, what, id, name, value, opts)
   end
   local bytes, err = store.pack(value)
   return function(t)
-    return store.signal(t, self.store, id, { name = name, value = bytes or t:abort(err), at = core.wall() }, signal_id)
+    if not bytes then
+      return t:abort(err) --[[@as any]]
+    end
+    return store.signal(t, self.store, id, { name = name, value = bytes, at = core.wall() }, signal_id)
   end
 end
 
@@ -222,6 +231,7 @@ end
 ---@return holt.Error? err
 function Workflow:retry(id, opts)
   opts = options.check("workflow:retry", opts, WAIT_RULES)
+  local _ <close> = quota.use_reserve()
   if id ~= nil then
     return store.revive(self.store, checks.name("workflow:retry", "an id", id, ID_MAX), opts.timeout)
   end

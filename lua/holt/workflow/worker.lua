@@ -8,6 +8,7 @@
 -- - The cluster does not answer: the worker goes on asking while it has the lease, so an election repeats no step.
 -- @module holt.workflow.worker
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local figures = require("holt.workflow.figures")
 local lists = require("holt.util.lists")
@@ -20,9 +21,12 @@ local M = {}
 
 local PAUSE = 0.1 -- seconds before the cluster is asked again
 local REST, REST_COUNT = 0.3, 3 -- see `give_way`
+local DEPLOY = 20 -- seconds for which runs of newer code are no reason for a warning
 local LONG = 3600 -- seconds; a longer wait ends at a time of day, so that it counts the time in which the cluster is down
 local ID_MAX = core.constants.limit.job_text
 local OPTIMISTIC = { optimistic = true }
+local LATEST = { linearizable = true, timeout = 1 }
+local WAITS_IN_TXN = "its body calls something that waits; read and write through `t`, as in t:set(map, key, value), or use w:step"
 local MISFIT = "%s: %s. Deploy code that fits and retry the run, or cancel it by force"
 
 ---A run while this node has its job.
@@ -39,7 +43,8 @@ local ACTIONS = {}
 
 --- Writing ------------------------------------------------------------------------------------------------------------
 
--- Call `f` until the cluster has answered, or the lease is over. A write whose outcome is unknown is not sent again.
+-- Call `f` until the cluster has answered, or the lease is over. A write whose outcome is unknown is sent again only when the
+-- cluster has said that what it had read was old.
 ---@param job holt.Job
 ---@param f fun(...): any, any
 ---@param ... any
@@ -49,9 +54,11 @@ local function patiently(job, f, ...)
   local result, err = f(...)
   while result == nil and errors.is_transient(err) and job:is_held() do
     core.sleep(PAUSE)
-    if err.outcome then
+    local is_open = err.outcome ~= nil
+    if is_open then
       result, err = err:outcome(PAUSE)
-    else
+    end
+    if not is_open or result == false then
       result, err = f(...)
     end
   end
@@ -91,7 +98,7 @@ local function commit(run, is_guarded, body)
   end
   local ok, err = patiently(run.job, function()
     local is_done, problem = run.store.node:txn(whole, OPTIMISTIC)
-    return is_done or last and last.abortion and true, problem
+    return is_done or last and rawequal(last.abortion, problem) or nil, problem -- else the abort may rest on an old state
   end)
   if ok and last.abortion then
     return nil, nil, last.abortion
@@ -125,7 +132,9 @@ local function change_head(run, changes, body)
   end
   local revision, err = commit(run, true, function(t)
     t:set(run.store.runs, run.key, head)
-    return body and body(t)
+    if body then
+      body(t)
+    end
   end)
   if revision then
     run.head, run.revision = head, revision
@@ -255,7 +264,9 @@ function ACTIONS.sleep(run, call)
   record.ended = record.due and core.wall() >= record.due and core.wall() or nil
   return noted(run, call, record, commit(run, true, function(t)
     write(t, run, call, record)
-    return record.ended or snooze(t, run, record.due)
+    if not record.ended then
+      snooze(t, run, record.due)
+    end
   end))
 end
 
@@ -273,7 +284,9 @@ function ACTIONS.wait(run, call)
   local changes = { inbox = inbox[1] and inbox or false, awaited = not record.ended and call.signals }
   return noted(run, call, record, change_head(run, changes, function(t)
     write(t, run, call, record)
-    return record.ended or snooze(t, run, record.due)
+    if not record.ended then
+      snooze(t, run, record.due)
+    end
   end))
 end
 
@@ -296,14 +309,13 @@ local function put_job(t, run, call, id)
   t:put(call.target, call.input, opts)
 end
 
--- A run that had the same id as this one may have left a child with the same id.
----@param t holt.Txn
----@param child holt.workflow.Store
+-- A run that had the same id as this one may have left a child or job with the same id.
 ---@param id string
+---@param is_taken fun(id: string): any
 ---@return string
-local function free_id(t, child, id)
+local function free_id(id, is_taken)
   local free, count = id, 1
-  while store.exists(t, child, free) do
+  while is_taken(free) do
     count = count + 1
     free = id .. "~" .. count
   end
@@ -311,12 +323,12 @@ local function free_id(t, child, id)
 end
 
 function ACTIONS.child(run, call)
-  local record, id, input, err = new_record(run, call), store.branch_id(run, call.name), "", nil
-  if call.kind == "child" then
-    input, err = store.pack(call.input)
-  end
-  if err or #id > ID_MAX - 10 then
+  local record, id = new_record(run, call), store.branch_id(run, call.name)
+  local input, err = store.pack(call.kind == "child" and call.input)
+  if not input or #id > ID_MAX - 10 then
     return stick_at(run, call, err and "its input: " .. err.message or "its id would be too long; nest fewer runs, or use shorter names")
+  elseif call.kind == "job" then
+    id = free_id(id, function(free) return (patiently(run.job, call.target.get, call.target, free)) end)
   end
   record.target, record.id = call.target.name, id
   return noted(run, call, record, insist(run, function(t, is_again)
@@ -324,7 +336,7 @@ function ACTIONS.child(run, call)
       put_job(t, run, call, id)
     else
       local child = call.target.store
-      record.id = is_again and free_id(t, child, id) or id
+      record.id = is_again and free_id(id, function(free) return store.exists(t, child, free) end) or id
       store.expect_none(t, child, record.id)
       store.start(t, child, record.id, { input = input, started = record.began, version = call.target.version,
         parent = { workflow = run.store.name, id = run.id, name = call.name } }, branch_options(run, call))
@@ -438,6 +450,25 @@ end
 
 --- The worker ---------------------------------------------------------------------------------------------------------
 
+-- Do a call that runs a function of the script. An error that this raises gets the name of the step.
+---@type holt.workflow.Action
+local function perform_named(run, call)
+  local has_returned, ok, err = xpcall(ACTIONS[call.kind], function(raised)
+    local is_error = errors.is(raised)
+    if is_error and raised.code == "canceled" then
+      return raised
+    end
+    local text = is_error and (raised.code == "cannot_block" and call.kind == "txn" and WAITS_IN_TXN or raised.message)
+      or errors.text(raised)
+    text = ("%s: %s%s"):format(replays.words(call), text:find(":%d+: ") and "" or run.replay:line() .. ": ", text)
+    return errors.new(is_error and raised.code or "script_error", text, { cause = raised, traceback = debug.traceback(nil, 2) })
+  end, run, call)
+  if not has_returned then
+    error(ok, 0)
+  end
+  return ok, err
+end
+
 ---@type holt.workflow.Action
 local function perform(run, call)
   local is_new = call.name and call.kind ~= "join" and call.kind ~= "undo" and not run.records[call.name]
@@ -447,17 +478,23 @@ local function perform(run, call)
     return stick_at(run, call, ("a run has at most %d steps and %d MiB; split it into children, or begin anew with w:again")
       :format(store.RECORDS_MAX, store.RUN_MAX >> 20))
   end
-  return ACTIONS[call.kind](run, call)
+  return (call.f and perform_named or ACTIONS[call.kind])(run, call)
 end
 
 -- Leave a run to newer code. The nearest worker gets a ready job, so this node, and each other one that has met such a run, takes no job
 -- at the start of the next seconds; and that is when the run is ready again.
 ---@param workflow holt.workflow.Handle
 ---@param job holt.Job
+---@param version integer Of the run.
 ---@return any ...
-local function give_way(workflow, job)
+local function give_way(workflow, job, version)
   local is_resting = workflow.rests > 0
-  workflow.rests = REST_COUNT
+  workflow.rests, workflow.newer_since = REST_COUNT, workflow.newer_since or core.now()
+  if core.now() > workflow.newer_since + DEPLOY then
+    workflow.newer_since = math.huge
+    core.log("warn", ("%s: workflow '%s': run '%s' needs version %d, and this node has %d; it waits for newer code")
+      :format(workflow.node.name, workflow.name, job.id, version, workflow.version))
+  end
   if not is_resting then
     core.go_quiet(function()
       while workflow.rests > 0 do
@@ -470,6 +507,27 @@ local function give_way(workflow, job)
   return job:snooze(1 - core.wall() % 1 + REST / 3)
 end
 
+-- A cancel during an attempt that fails has found the job leased. It must not wait for the next attempt, or for a retry.
+---@param run holt.workflow.LeasedRun
+local function heed_late_cancel(run)
+  local head = run.job:is_held() and run.store.runs:get(run.key, LATEST)
+  if head and head.cancel then
+    run.job:snooze(0, { timeout = LATEST.timeout })
+  end
+end
+
+-- A job has no open run. If the run has ended, the job is acknowledged; else an import may still bring the run.
+---@param workflow holt.workflow.Handle
+---@param job holt.Job
+---@return any ...
+local function set_aside(workflow, job)
+  local head, err = store.find(workflow.store, job.id)
+  if err or head and head.state then
+    return nil, err
+  end
+  return job:fail(("the map '%s' lacks this run; if an import has brought it since, retry the run"):format(workflow.store.runs.name))
+end
+
 ---Take the run of a job as far as it can go.
 ---@param workflow holt.workflow.Handle
 ---@param job holt.Job
@@ -477,13 +535,14 @@ end
 ---@return any err
 function M.work(workflow, job)
   local run, err = patiently(job, store.load, workflow.store, job.id)
-  if not run then -- without an error: the run has been removed, and its job is acknowledged
-    return nil, err
+  if not run then
+    return nil, err or select(2, set_aside(workflow, job))
   elseif (run.version or 0) > workflow.version then
-    return nil, select(2, give_way(workflow, job))
+    return nil, select(2, give_way(workflow, job, run.version))
   end
   run.job, run.workflow, run.version = job, workflow, run.version or workflow.version
   run.replay = replays.new(workflow.f, run)
+  local _ <close> = not run.head.cancel and defer(heed_late_cancel, run) or nil
   repeat
     local call = run.replay:next()
     if core.is_simulated then
@@ -500,13 +559,14 @@ end
 ---@param job holt.Job
 ---@return any ...
 function M.take_reply(workflow, reply, job)
-  local id, name = store.parent_of(tostring(reply.id))
+  local job_id = tostring(reply.id)
+  local id, name = store.parent_of(job_id)
   local value, err = store.pack(reply.result)
   local outcome = reply.state ~= "done" and { error = reply.error or "no reason was given" }
     or (reply.error or err) and { lost = reply.error or assert(err).message } or { value = value }
   return workflow.node:txn(function(t)
-    if id then
-      store.deliver(t, workflow.store, { id = id, name = name }, { target = reply.queue, id = reply.id }, outcome)
+    if id and name then
+      store.deliver(t, workflow.store, { id = id, name = name }, { target = reply.queue, id = job_id }, outcome)
     end
     t:ack(job)
   end, OPTIMISTIC)
