@@ -49,6 +49,30 @@ for _, transport in ipairs({ "memory", "tcp" }) do
       assert.equal(0, core.task_count())
     end)
 
+    it("begins each handler of a burst afresh, whatever the handler before it did", function()
+      local a, b = pair()
+      local seen, expected = {}, {}
+      a.events:on("error", function() end)
+      a:on("n", function(n)
+        seen[#seen + 1] = { n, holt.event().sequence, type(debug.gethook()) ~= "function" }
+        if n % 3 == 0 then
+          debug.sethook(function() end, "l")
+        elseif n % 7 == 0 then
+          holt.sleep(0)
+        elseif n % 11 == 0 then
+          error("on purpose")
+        end
+        return n, n
+      end)
+      test.wait_until("the subscription is known", function() return b:flush() end)
+      for n = 1, 50 do
+        assert(b:emit("n", n))
+        expected[n] = { n, n, true }
+      end
+      test.wait_until("all events are handled", function() return #seen == 50 and core.task_count() == 0 end)
+      assert.same(expected, seen)
+    end)
+
     it("hand an event over with all its arguments, nil included", function()
       local a, b = pair()
       local got
