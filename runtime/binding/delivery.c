@@ -2,21 +2,24 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 #include "binding/node_impl.h"
 
 /* --- The ring ------------------------------------------------------------------------------------- */
 
+static HOLT_COLD void grow(struct delivery_queue *queue) {
+  size_t cap = queue->cap == 0 ? 16 : queue->cap * 2;
+  struct delivery *items = holt_alloc(cap * sizeof *items);
+  for (size_t i = 0; i < queue->count; i++) items[i] = queue->items[(queue->first + i) & (queue->cap - 1)];
+  free(queue->items);
+  queue->items = items;
+  queue->cap = cap;
+  queue->first = 0;
+}
+
 void holt__queue_push(struct delivery_queue *queue, struct delivery delivery) {
-  if (queue->count == queue->cap) {
-    size_t cap = queue->cap == 0 ? 16 : queue->cap * 2;
-    struct delivery *items = holt_alloc(cap * sizeof *items);
-    for (size_t i = 0; i < queue->count; i++) items[i] = queue->items[(queue->first + i) & (queue->cap - 1)];
-    free(queue->items);
-    queue->items = items;
-    queue->cap = cap;
-    queue->first = 0;
-  }
+  if (queue->count == queue->cap) grow(queue);
   queue->items[(queue->first + queue->count++) & (queue->cap - 1)] = delivery;
 }
 

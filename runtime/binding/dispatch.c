@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/node_impl.h"
@@ -29,7 +30,7 @@
 /* --- Subscriptions -------------------------------------------------------------------------------- */
 
 /* No handler of it starts from now on. */
-static void sub_off(struct lua_sub *sub) {
+static HOLT_COLD void sub_off(struct lua_sub *sub) {
   struct lua_node *node = sub->node;
   if (sub->sub == NULL) return;
   holt_bus_unsubscribe(holt_node_bus(node->node), sub->sub);
@@ -270,7 +271,7 @@ struct parked_run {
 };
 
 /* The handler is on top of the stack. */
-static void note_place(lua_State *L, struct lua_sub *sub) {
+static HOLT_COLD void note_place(lua_State *L, struct lua_sub *sub) {
   lua_Debug debug;
   char place[HOLT_TRACE_TEXT];
   lua_pushvalue(L, -1);

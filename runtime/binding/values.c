@@ -1,4 +1,5 @@
 /* values.c - the values of an event, a request or a reply: to bytes and back, by the codec in its frame. */
+#include "base/cold.h"
 #include "base/mem.h"
 #include "binding/node_impl.h"
 
@@ -67,19 +68,9 @@ int holt__values_encode(lua_State *L, struct lua_node *node, uint8_t codec, int 
   return 0;
 }
 
-int holt__values_push(lua_State *L, const struct lua_node *node, uint8_t codec, struct holt_buf bytes,
-                      const struct holt__origin *from) {
-  struct holt_err err;
-  if (codec == HOLT_CODEC_RAW) {
-    lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
-    return 1;
-  }
-  if (codec == HOLT_CODEC_MSGPACK) {
-    int count = holt_msgpack_decode(L, bytes, &err);
-    if (count >= 0) return count;
-    return holt_lua_raise(L, HOLT_ECODEC, "%s '%s' from '%s': %s", from->kind, from->subject, from->node,
-                          err.message);
-  }
+/* By a codec written in Lua. */
+static HOLT_COLD int push_by_lua(lua_State *L, const struct lua_node *node, uint8_t codec,
+                                 struct holt_buf bytes, const struct holt__origin *from) {
   int ref = node->decode_refs[codec];
   if (ref == LUA_NOREF && codec == HOLT_CODEC_PROTOBUF)
     return holt_lua_raise(L, HOLT_ECODEC,
@@ -102,4 +93,20 @@ int holt__values_push(lua_State *L, const struct lua_node *node, uint8_t codec, 
   }
   lua_remove(L, before + 1);
   return lua_gettop(L) - before;
+}
+
+int holt__values_push(lua_State *L, const struct lua_node *node, uint8_t codec, struct holt_buf bytes,
+                      const struct holt__origin *from) {
+  struct holt_err err;
+  if (codec == HOLT_CODEC_RAW) {
+    lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
+    return 1;
+  }
+  if (codec == HOLT_CODEC_MSGPACK) {
+    int count = holt_msgpack_decode(L, bytes, &err);
+    if (count >= 0) return count;
+    return holt_lua_raise(L, HOLT_ECODEC, "%s '%s' from '%s': %s", from->kind, from->subject, from->node,
+                          err.message);
+  }
+  return push_by_lua(L, node, codec, bytes, from);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 
@@ -109,16 +110,19 @@ void holt_event_release(struct holt_event *event) {
   holt_list_push(e->bus->spares.next, &e->node); /* in front: it is still warm */
 }
 
-void holt_event_done(struct holt_event *event) {
-  struct holt_bus_event *e = (struct holt_bus_event *)event;
-  HOLT_ASSERT(e->owed > 0);
-  if (--e->owed > 0) return;
+static HOLT_NOINLINE void settle(struct holt_bus_event *e) {
   if (e->graft != NULL) holt__graft_done(e);
   if (e->bus != NULL && e->from == NULL)
     e->bus->own_backlog -= e->msg->len;
   else if (e->bus != NULL && e->from->link != NULL)
     holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
-  holt_event_release(event); /* the one reference that all owners of `owed` share */
+  holt_event_release(&e->event); /* the one reference that all owners of `owed` share */
+}
+
+void holt_event_done(struct holt_event *event) {
+  struct holt_bus_event *e = (struct holt_bus_event *)event;
+  HOLT_ASSERT(e->owed > 0);
+  if (--e->owed == 0) settle(e);
 }
 
 uint64_t holt_event_age_ms(const struct holt_event *event) {

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 
@@ -55,26 +56,32 @@ bool holt__origins_prune(struct holt_origins *origins, uint64_t now_ms) {
   return origins->by_boot.count > HOLT_ORIGINS_KEPT;
 }
 
+static HOLT_COLD struct holt_origin *add_origin(struct holt_origins *origins, uint64_t boot,
+                                                uint64_t now_ms) {
+  forget_old(origins, now_ms);
+  struct holt_origin *origin = holt_alloc(sizeof *origin);
+  origin->boot = boot;
+  origin->first_ms = now_ms;
+  holt_list_init(&origin->node);
+  holt_list_init(&origin->changed);
+  holt_list_init(&origin->holed);
+  holt_map_set(&origins->by_boot, boot, origin);
+  return origin;
+}
+
+static HOLT_COLD void set_name(struct holt_origin *origin, struct holt_buf name) {
+  size_t len = name.len < HOLT_NAME_MAX ? name.len : HOLT_NAME_MAX;
+  origin->name = holt_realloc(origin->name, len + 1);
+  if (len > 0) memcpy(origin->name, name.data, len);
+  origin->name[len] = '\0';
+}
+
 struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boot, struct holt_buf name,
                                       uint64_t now_ms) {
   struct holt_origin *origin = origins->latest;
   if (origin == NULL || origin->boot != boot) origin = holt_map_get(&origins->by_boot, boot);
-  if (origin == NULL) {
-    forget_old(origins, now_ms);
-    origin = holt_alloc(sizeof *origin);
-    origin->boot = boot;
-    origin->first_ms = now_ms;
-    holt_list_init(&origin->node);
-    holt_list_init(&origin->changed);
-    holt_list_init(&origin->holed);
-    holt_map_set(&origins->by_boot, boot, origin);
-  }
-  if (origin->name == NULL || (origin->name[0] == '\0' && name.len > 0)) {
-    size_t len = name.len < HOLT_NAME_MAX ? name.len : HOLT_NAME_MAX;
-    origin->name = holt_realloc(origin->name, len + 1);
-    if (len > 0) memcpy(origin->name, name.data, len);
-    origin->name[len] = '\0';
-  }
+  if (origin == NULL) origin = add_origin(origins, boot, now_ms);
+  if (origin->name == NULL || (origin->name[0] == '\0' && name.len > 0)) set_name(origin, name);
   if (origins->latest != origin) {
     holt_list_remove(&origin->node);
     holt_list_push(&origins->used, &origin->node);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 
@@ -60,7 +61,7 @@ void holt__unsent_except(struct holt_bus *bus, struct holt_run *run, struct holt
   enqueue(bus, bl, &summary);
 }
 
-static void end_run(struct holt_bus *bus, struct holt_run *run) {
+static HOLT_COLD void end_run(struct holt_bus *bus, struct holt_run *run) {
   if (run == NULL) return;
   for (size_t i = 0; i < bus->branches.every.count; i++)
     holt__unsent_except(bus, run, bus->branches.every.links[i], run->range.to + 1);
@@ -93,7 +94,8 @@ void holt_bus_part(struct holt_bus *bus) {
   if (holt__unsent_tell_all(bus) || has_told) holt_links_flush(bus->node_links);
 }
 
-static struct holt_run *run_new(struct holt_bus *bus, uint64_t boot, struct holt_buf origin, uint64_t from) {
+static HOLT_COLD struct holt_run *run_new(struct holt_bus *bus, uint64_t boot, struct holt_buf origin,
+                                          uint64_t from) {
   size_t links = bus->branches.every.count;
   if (bus->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(bus);
   struct holt_run *run = holt_alloc(sizeof *run + links * sizeof run->accounted[0]);

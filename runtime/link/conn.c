@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 #include "link/link_impl.h"
 
@@ -111,7 +112,7 @@ static void on_writable(void *arg) {
 
 /* --- In ------------------------------------------------------------------------------------------- */
 
-static void fail(struct holt_conn *conn, const struct holt_err *err) {
+static HOLT_COLD void fail(struct holt_conn *conn, const struct holt_err *err) {
   struct holt_reason reason = {0};
   struct holt_writer body = {0};
   snprintf(reason.word, sizeof reason.word, "%s", holt_err_word(err->code));

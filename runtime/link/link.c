@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 #include "link/link_impl.h"
 
@@ -29,7 +30,8 @@ void holt__link_tell(struct holt_link *link, const struct holt_peer_notice *noti
 /* --- Dropping ------------------------------------------------------------------------------------- */
 
 /* `msg` (reference taken) leaves the buffer unsent. */
-static void drop(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg, int why, bool was_sent) {
+static HOLT_COLD void drop(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg, int why,
+                           bool was_sent) {
   struct holt_links *links = link->links;
   if (msg->is_quiet) {
     if (links->ops->on_dropped != NULL) links->ops->on_dropped(links->arg, link, msg, was_sent);
@@ -506,16 +508,15 @@ bool holt_link_is_stalled(const struct holt_link *link, enum holt_lane lane) {
   return since != 0 && holt_link_is_up(link) && now >= since + link->patience_ms;
 }
 
-int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
+static HOLT_COLD int refuse_present(struct holt_link *link, enum holt_lane lane, bool has_memory) {
+  bool needs_ack = !has_memory || !link->has_acknowledged;
+  if (needs_ack && link->choked_since_ms[lane] == 0) holt__conn_ping(link->conn); /* acknowledge now */
+  choke(link, lane);
+  return holt_link_is_stalled(link, lane) ? HOLT_ESTALLED : HOLT_EAGAIN;
+}
+
+static HOLT_COLD int room_if_absent(struct holt_link *link, enum holt_lane lane, size_t len) {
   struct holt_links *links = link->links;
-  if (holt_link_is_up(link)) {
-    bool has_memory = holt__lane_out_cost(&link->out[lane]) == 0 || !holt__links_are_short(links, true, len);
-    if (has_credit(link, lane, len) && has_memory) return 0;
-    bool needs_ack = !has_memory || !link->has_acknowledged;
-    if (needs_ack && link->choked_since_ms[lane] == 0) holt__conn_ping(link->conn); /* acknowledge now */
-    choke(link, lane);
-    return holt_link_is_stalled(link, lane) ? HOLT_ESTALLED : HOLT_EAGAIN;
-  }
   if (links->config.overflow == HOLT_OVERFLOW_DROP_OLDEST || link->is_client) return 0;
   bool is_full = is_absent_buffer_full(link, lane, len);
   bool has_memory = !holt__links_are_short(links, false, len);
@@ -525,6 +526,13 @@ int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
   if (!is_full) return HOLT_EAGAIN;
   link->waiting |= 1u << lane;
   return HOLT_EAGAIN;
+}
+
+int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
+  if (!holt_link_is_up(link)) return room_if_absent(link, lane, len);
+  bool has_memory =
+      holt__lane_out_cost(&link->out[lane]) == 0 || !holt__links_are_short(link->links, true, len);
+  return has_credit(link, lane, len) && has_memory ? 0 : refuse_present(link, lane, has_memory);
 }
 
 /* Tell those who wait as soon as there is any room: an acknowledgement covers many messages, so this is not
@@ -559,15 +567,8 @@ static void make_room_if_earlier(struct holt_link *link, const struct holt_msg *
   link->earlier_bytes += msg->len;
 }
 
-void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg) {
-  HOLT_ASSERT(holt_lane_is_numbered(lane));
+static HOLT_COLD void keep_for_absent(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg) {
   struct holt_lane_out *out = &link->out[lane];
-  if (holt_link_is_up(link)) {
-    holt__ring_push(&out->pending, holt_msg_retain(msg));
-    holt__links_weigh(link->links);
-    holt__conn_dirty(link->conn);
-    return;
-  }
   link->links->has_away_events = true;
   make_room_if_earlier(link, msg);
   while (!msg->is_quiet && out->pending.count > 0 && is_absent_buffer_full(link, lane, msg->len))
@@ -577,6 +578,17 @@ void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg
   else
     holt__ring_push(&out->pending, holt_msg_retain(msg));
   holt__links_weigh(link->links);
+}
+
+void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg) {
+  HOLT_ASSERT(holt_lane_is_numbered(lane));
+  if (!holt_link_is_up(link)) {
+    keep_for_absent(link, lane, msg);
+    return;
+  }
+  holt__ring_push(&link->out[lane].pending, holt_msg_retain(msg));
+  holt__links_weigh(link->links);
+  holt__conn_dirty(link->conn);
 }
 
 bool holt_link_is_choked(struct holt_link *link, enum holt_lane lane) {
@@ -609,7 +621,7 @@ static struct holt_msg *number_next(struct holt_link *link, enum holt_lane lane)
 }
 
 /* The next message that has a number and is to be sent again. NULL: no credit. */
-static struct holt_msg *resend_next(struct holt_link *link, enum holt_lane lane) {
+static HOLT_COLD struct holt_msg *resend_next(struct holt_link *link, enum holt_lane lane) {
   struct holt_lane_out *out = &link->out[lane];
   struct holt_msg *again = holt__ring_at(&out->unacked, out->written);
   if (again->len > link->conn->hello.frame_max) { /* of another boot, which takes less than the last one */

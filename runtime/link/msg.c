@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 
 /* --- Messages ------------------------------------------------------------------------------------- */
@@ -71,7 +72,7 @@ struct holt_msg *holt__ring_at(const struct holt_ring *ring, size_t index) {
 }
 
 /* The ring is full. The slots before its head move behind the old end. */
-static void grow(struct holt_ring *ring) {
+static HOLT_COLD void grow(struct holt_ring *ring) {
   ring->cap = ring->cap == 0 ? 16 : ring->cap * 2;
   ring->slots = holt_realloc(ring->slots, ring->cap * sizeof(struct holt_msg *));
   memcpy(ring->slots + ring->count, ring->slots, ring->head * sizeof(struct holt_msg *));
@@ -226,7 +227,7 @@ static uint32_t *cost_at(const struct holt_lane_in *lane, uint64_t number) {
   return &lane->costs[number & (lane->cap - 1)];
 }
 
-static void resize_costs(struct holt_lane_in *lane, size_t cap) {
+static HOLT_COLD void resize_costs(struct holt_lane_in *lane, size_t cap) {
   struct holt_lane_in old = *lane;
   lane->cap = cap;
   lane->costs = holt_realloc(NULL, cap * sizeof *lane->costs);

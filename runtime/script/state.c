@@ -5,6 +5,7 @@
 #include <lualib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 #include "script/script_impl.h"
 #include "script/shapes.h"
@@ -153,9 +154,7 @@ struct holt_script *holt_script_attach(lua_State *L, struct holt_env *env) {
 
 /* --- A state of our own --------------------------------------------------------------------------- */
 
-/* Not inlined: a block that is given back, or none at all, would pay for the registers of this function. */
-static __attribute__((noinline)) void *obtain(struct holt_script *script, void *block, size_t old_size,
-                                              size_t new_size) {
+static inline void *obtain(struct holt_script *script, void *block, size_t old_size, size_t new_size) {
   struct holt_memory *memory = &script->memory;
   if (memory->limit_bytes != 0 && new_size > old_size &&
       memory->bytes + (new_size - old_size) > memory->limit_bytes)
@@ -168,11 +167,20 @@ static __attribute__((noinline)) void *obtain(struct holt_script *script, void *
   return fresh;
 }
 
+/* These two are not inlined, or giving a block back would pay for their registers. */
+
+static HOLT_NOINLINE void *take(struct holt_script *script, size_t size) {
+  return obtain(script, NULL, 0, size);
+}
+
+static HOLT_NOINLINE void *resize(struct holt_script *script, void *block, size_t old_size, size_t new_size) {
+  return obtain(script, block, old_size, new_size);
+}
+
 static void *count_alloc(void *arg, void *block, size_t old_size, size_t new_size) {
   struct holt_script *script = arg;
-  if (block == NULL)
-    return new_size == 0 ? NULL : obtain(script, NULL, 0, new_size); /* `old_size` tells a type */
-  if (new_size > 0) return obtain(script, block, old_size, new_size);
+  if (block == NULL) return new_size == 0 ? NULL : take(script, new_size); /* `old_size` tells a type */
+  if (new_size > 0) return resize(script, block, old_size, new_size);
   script->memory.bytes -= old_size;
   holt_block_give(&script->blocks, block, old_size);
   return NULL;

@@ -38,7 +38,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND CMAKE_C_COMPILER_ID STREQUAL "
   foreach(folder wire link bus script)
     file(GLOB hot CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${folder}/*.c)
     set_source_files_properties(${hot} runtime/binding/dispatch.c runtime/binding/emit.c runtime/binding/values.c
-                                PROPERTIES COMPILE_OPTIONS "--param=max-inline-insns-auto=120;--param=inline-unit-growth=200")
+                                PROPERTIES COMPILE_OPTIONS "--param=max-inline-insns-auto=120;--param=inline-unit-growth=200;--param=large-stack-frame=2048")
   endforeach()
   add_link_options($<IF:$<STREQUAL:$<TARGET_PROPERTY:NAME>,holt>,-flto=auto,-fno-lto>)
 endif()
