@@ -10,12 +10,12 @@
 #include <msgpack/timestamp.h>
 #include <stdlib.h>
 
+#include "base/cold.h"
 #include "base/utf8.h"
 #include "script/codec.h"
 #include "script/script_impl.h"
 #include "script/shapes.h"
 
-#define NOINLINE      __attribute__((noinline))             /* keeps its large frame out of the common way */
 #define ALWAYS_INLINE inline __attribute__((always_inline)) /* only a table within a table costs a call */
 
 #define TABLES_MAX (16u << 20)
@@ -67,7 +67,7 @@ static inline bool is_short_ascii(const unsigned char *at, size_t len) {
 }
 
 /* Text or bytes: other languages tell them apart, and the same string must always give the same form. */
-static void put_text(struct holt_writer *out, const char *text, size_t len) {
+static ALWAYS_INLINE void put_text(struct holt_writer *out, const char *text, size_t len) {
   const uint8_t *at = (const uint8_t *)text;
   bool is_text = (len <= 16 && is_short_ascii(at, len)) || holt_utf8_is_valid(at, len);
   if (is_text && len < 32) {
@@ -250,7 +250,7 @@ static int reorder(struct encoder *e, size_t start, const struct entry *entries,
 }
 
 /* A key that is no string. */
-static NOINLINE int encode_key(struct encoder *e, int key, struct holt_codec_path *path) {
+static HOLT_NOINLINE int encode_key(struct encoder *e, int key, struct holt_codec_path *path) {
   int type = lua_type(e->L, key);
   if (type == LUA_TNUMBER || type == LUA_TBOOLEAN) return encode(e, key, path);
   char what[80];
@@ -296,10 +296,10 @@ struct map {
 };
 
 /* Whether the table has the keys of the shape, in that order. Key and value of its first entry lie on the
- * stack, at `key`. True: all other entries follow them there. */
-static bool push_entries(lua_State *L, int table, int key, const struct holt_shape *shape) {
+ * stack, at `key`; that key has the address `id`. True: all other entries follow them there. */
+static bool push_entries(lua_State *L, int table, int key, const void *id, const struct holt_shape *shape) {
   if (!lua_checkstack(L, 2 * shape->count + 2)) return false;
-  for (size_t i = 0; i < shape->count && lua_topointer(L, -2) == shape->ids[i]; i++) {
+  for (size_t i = 0; i < shape->count && id == shape->ids[i]; i++, id = lua_topointer(L, -2)) {
     lua_pushvalue(L, -2);
     if (lua_next(L, table) != 0) continue;
     if (i + 1 == shape->count) return true;
@@ -316,9 +316,10 @@ static int encode_shaped(struct encoder *e, int key, struct holt_shape *shape, s
   shape->misses = 0;
   shape->users++;
   for (size_t i = 0; i < shape->count && rc == 0; i++) {
-    size_t at = shape->order[i], key_len = shape->starts[at + 1] - shape->starts[at];
-    holt_copy_short(room(e->out, key_len), shape->bytes + shape->starts[at], key_len);
-    inner.key = key + 2 * (int)at;
+    const uint8_t *bytes = shape->keys[shape->order[i]];
+    memcpy(room(e->out, HOLT_SHAPE_KEY_BYTES), bytes, HOLT_SHAPE_KEY_BYTES); /* a fixed size is quickest */
+    e->out->len -= HOLT_SHAPE_KEY_BYTES - 1 - (bytes[0] & 0x1fu);
+    inner.key = key + 2 * shape->order[i];
     rc = encode(e, inner.key + 1, &inner);
   }
   shape->users--;
@@ -366,8 +367,8 @@ static int sort_entries(struct encoder *e, const struct map *map) {
 }
 
 /* Key and value of the first entry lie on the stack, at `key`. */
-static NOINLINE int encode_unshaped(struct encoder *e, int table, int key, struct holt_shape *shape,
-                                    struct holt_codec_path *path) {
+static HOLT_NOINLINE int encode_unshaped(struct encoder *e, int table, int key, struct holt_shape *shape,
+                                         struct holt_codec_path *path) {
   struct map map; /* `few` is filled as it is needed */
   map.table = table;
   map.key = key;
@@ -390,9 +391,10 @@ static NOINLINE int encode_unshaped(struct encoder *e, int table, int key, struc
 static int encode_map(struct encoder *e, int table, struct holt_codec_path *path) {
   lua_State *L = e->L;
   int key = lua_gettop(L) - 1;
-  struct holt_shape *shape = holt_shape_of(e->shapes, lua_topointer(L, key));
-  int rc = push_entries(L, table, key, shape) ? encode_shaped(e, key, shape, path)
-                                              : encode_unshaped(e, table, key, shape, path);
+  const void *id = lua_topointer(L, key);
+  struct holt_shape *shape = holt_shape_of(e->shapes, id);
+  int rc = push_entries(L, table, key, id, shape) ? encode_shaped(e, key, shape, path)
+                                                  : encode_unshaped(e, table, key, shape, path);
   lua_settop(L, key - 1);
   return rc;
 }
@@ -406,7 +408,7 @@ static int encode_numbered(struct encoder *e, int table, struct holt_codec_path 
   return encode_map(e, table, path);
 }
 
-static NOINLINE int encode_table(struct encoder *e, int at, struct holt_codec_path *path) {
+static HOLT_NOINLINE int encode_table(struct encoder *e, int at, struct holt_codec_path *path) {
   lua_State *L = e->L;
   static const char cycle[] = "this table contains itself; break the cycle before sending it";
   int rc = holt_codec_enter(path, lua_topointer(L, at), cycle, e->err);
@@ -425,7 +427,7 @@ static NOINLINE int encode_table(struct encoder *e, int at, struct holt_codec_pa
   return rc;
 }
 
-static NOINLINE int refuse(struct encoder *e, int at, const struct holt_codec_path *path) {
+static HOLT_NOINLINE int refuse(struct encoder *e, int at, const struct holt_codec_path *path) {
   char what[80];
   const char *type = lua_typename(e->L, lua_type(e->L, at));
   snprintf(what, sizeof what, "a %s cannot be sent; send a table, string or number that describes it", type);

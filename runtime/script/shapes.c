@@ -13,13 +13,9 @@ struct holt_shapes *holt_shapes_new(lua_State *L) {
 }
 
 static bool fits(const struct holt_buf *keys, size_t count) {
-  size_t total = 0;
-  if (count == 0 || count > HOLT_SHAPE_KEYS_MAX) return false;
-  for (size_t i = 0; i < count; i++) {
+  for (size_t i = 0; i < count; i++)
     if ((*keys[i].data & 0xe0) != 0xa0) return false; /* no text of at most 31 bytes */
-    total += keys[i].len;
-  }
-  return total <= HOLT_SHAPE_BYTES_MAX;
+  return count > 0 && count <= HOLT_SHAPE_KEYS_MAX;
 }
 
 /* The first byte tells the length, so that of two different keys neither begins with the other. */
@@ -53,16 +49,12 @@ void holt_shape_missed(lua_State *L, struct holt_shapes *shapes, struct holt_sha
                        const struct holt_buf *keys, size_t count) {
   if (shape->users > 0 || !fits(keys, count) || !is_worth_it(shape)) return;
   shape->count = (uint8_t)count;
-  size_t used = 0;
   for (size_t i = 0; i < count; i++) {
-    memcpy(shape->bytes + used, keys[i].data, keys[i].len);
-    shape->starts[i] = (uint8_t)used;
-    used += keys[i].len;
+    memcpy(shape->keys[i], keys[i].data, keys[i].len);
     size_t at = i;
     for (; at > 0 && is_before(keys[i], keys[shape->order[at - 1]]); at--)
       shape->order[at] = shape->order[at - 1];
     shape->order[at] = (uint8_t)i;
   }
-  shape->starts[count] = (uint8_t)used;
   take_keys(L, shapes, shape, table);
 }

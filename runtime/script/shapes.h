@@ -13,16 +13,15 @@
 
 #define HOLT_SHAPES_MAX      16 /* power of two */
 #define HOLT_SHAPE_KEYS_MAX  15
-#define HOLT_SHAPE_BYTES_MAX 240 /* of all keys, encoded */
+#define HOLT_SHAPE_KEY_BYTES 32 /* of the longest key, encoded */
 
 struct holt_shape {
-  uint8_t count;                           /* 0: none yet */
-  uint8_t misses;                          /* since it fitted last */
-  unsigned users;                          /* maps that are being encoded by it: it must stay as it is */
-  const void *ids[HOLT_SHAPE_KEYS_MAX];    /* addresses of the keys, as the table gives them */
-  uint8_t order[HOLT_SHAPE_KEYS_MAX];      /* order[i]: which key comes in place i */
-  uint8_t starts[HOLT_SHAPE_KEYS_MAX + 1]; /* in `bytes`, and where they end */
-  uint8_t bytes[HOLT_SHAPE_BYTES_MAX];     /* of each key: one of length, its text */
+  uint8_t count;                        /* 0: none yet */
+  uint8_t misses;                       /* since it fitted last */
+  unsigned users;                       /* maps that are being encoded by it: it must stay as it is */
+  const void *ids[HOLT_SHAPE_KEYS_MAX]; /* addresses of the keys, as the table gives them */
+  uint8_t order[HOLT_SHAPE_KEYS_MAX];   /* order[i]: which key comes in place i */
+  uint8_t keys[HOLT_SHAPE_KEYS_MAX][HOLT_SHAPE_KEY_BYTES]; /* of each: one byte with its length, its text */
 };
 
 struct holt_shapes {
