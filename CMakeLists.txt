@@ -19,9 +19,9 @@ include(scripts/cmake/libraries.cmake)
 include(GNUInstallDirs)
 
 # --- The house: one static library a folder, from the ground up --------------------------------------------------
-# holt_folder(NAME uses...) takes every .c file of runtime/NAME; `uses` are the folders and libraries it may include.
+# holt_folder(NAME uses...) takes every .c file below runtime/NAME; `uses` are the folders and libraries it may include.
 function(holt_folder name)
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${name}/*.c)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${name}/*.c)
   list(FILTER sources EXCLUDE REGEX "/main\\.c$")
   if(NOT sources)
     add_library(holt_${name} INTERFACE)

@@ -1,6 +1,6 @@
 /* constants.c - core.constants: the numbers of C that Lua passes or compares, by name. */
 #include "access/secret.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 
 _Static_assert((int)HOLT_REPLY_KEY_CODEC == (int)HOLT_CODEC_RAW, "a handle can open a queue of replies");
 _Static_assert((int)HOLT_REPLY_VALUE_CODEC == (int)HOLT_CODEC_MSGPACK, "a handle can read a reply");

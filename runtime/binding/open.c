@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "binding/binding.h"
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
 #include "binding/sources.h"
 
 static char core_key; /* place of the core table in the registry */

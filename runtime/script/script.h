@@ -149,7 +149,7 @@ lua_State *holt_task_stack(const struct holt_task *task);
 /* From within `ended`: keep the coroutine with its results until holt_task_release. */
 void holt_task_keep(struct holt_task *task);
 void holt_task_release(struct holt_task *task);
-/* The tasks that binding/task.c has begun and that have not ended. */
+/* The tasks that binding/script/task.c has begun and that have not ended. */
 #define HOLT_TASKS_MAX 250000 /* 1.7 KB each */
 struct holt_limit *holt_script_tasks(struct holt_script *script);
 /* Tasks that have not ended, handlers included. */

@@ -2,7 +2,7 @@
 --
 -- - The function returns: the job is done. It returns `nil, err` or raises an error: the job is tried again later.
 -- - It fails because the state is full: the job comes again, and the attempt does not count. Its writes may use the quota's reserve.
--- - The function waits or computes: the loop renews its lease (runtime/binding/renewal.c).
+-- - The function waits or computes: the loop renews its lease (runtime/binding/objects/renewal.c).
 -- - Further jobs are ready: one entry of the log acknowledges the job and leases the next one.
 -- - A lease is lost (the cluster cannot be reached in time): the function is canceled, because another worker may have the job.
 -- - The function outlasts the option `timeout`: it is canceled, and the attempt has failed.

@@ -284,7 +284,7 @@ core.constants = {}
 ---@type fun(box: holt.Box, keys: string[], prefix?: string, after?: string, limit?: integer): integer[]
 function core.object_select(box, keys, prefix, after, limit) end
 
----The numbers in the result of an operation. This function and the next ones are in runtime/binding/records.c.
+---The numbers in the result of an operation. This function and the next ones are in runtime/binding/objects/records.c.
 ---@type fun(op: integer, bytes: string): integer, integer, integer
 function core.result_of(op, bytes) end
 

@@ -190,7 +190,7 @@ function core.node_call_patiently(node, subject, timeout, request) end
 ---@return holt.Error? err
 function core.node_flush(node, timeout) end
 
----A simulated machine room; runtime/binding/room.c has its methods.
+---A simulated machine room; runtime/binding/sim/room.c has its methods.
 ---@param seed integer
 ---@param network_us integer Longest delay of a message.
 ---@param disk_us integer Longest time of a write.

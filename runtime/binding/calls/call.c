@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "binding/node_impl.h"
+#include "binding/node/node_impl.h"
 
 #define RAISED_MAX 400 /* bytes of what a handler raised, as serve.c sends it */
 

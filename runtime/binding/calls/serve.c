@@ -13,7 +13,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/node_impl.h"
+#include "binding/node/node_impl.h"
 
 #define BATCH    256 /* handlers begun between two turns of the loop */
 #define REPLY_MS 250 /* kept for the reply, when an operation of a handler fails */

@@ -1,8 +1,8 @@
 /* cluster.c - a node's place in its cluster as Lua sees it: settings and status. */
 #include <stdio.h>
 
-#include "binding/object_impl.h"
-#include "binding/quota.h"
+#include "binding/cluster/quota.h"
+#include "binding/objects/object_impl.h"
 #include "cluster/client.h"
 
 struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt_err *err) {

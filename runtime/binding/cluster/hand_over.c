@@ -1,6 +1,6 @@
 /* hand_over.c - a client holds no objects, so the readers hand over to the functions of the same names in the
  * table `readers` that its node was made with. Also what those and the member's side need of C. */
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 
 bool holt__has_readers(const struct lua_node *node) {
   return node->readers_ref != LUA_NOREF && holt__open_cluster(node, NULL) != NULL;

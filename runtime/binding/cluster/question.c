@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 #include "cluster/client.h"
 #include "link/rights.h"
 

@@ -1,6 +1,6 @@
 /* quota.c - the quota of a cluster's state as Lua sees it: its figures, and the tasks that use its reserve.
  */
-#include "binding/quota.h"
+#include "binding/cluster/quota.h"
 
 #include "cluster/quota.h"
 

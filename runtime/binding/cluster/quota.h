@@ -2,7 +2,7 @@
 #ifndef HOLT_BINDING_QUOTA_H
 #define HOLT_BINDING_QUOTA_H
 
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 
 /* holt_cluster_admit for the node's command, which the running task has written. */
 bool holt__quota_admit(lua_State *L, struct lua_node *node, struct holt_cluster *cluster);

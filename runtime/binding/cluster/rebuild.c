@@ -5,8 +5,8 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
-#include "binding/encoding.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
+#include "binding/script/encoding.h"
 #include "env/file.h"
 
 #define COPY  "holt.copy"

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/cold.h"
 #include "base/mem.h"
-#include "binding/node_impl.h"
+#include "binding/node/node_impl.h"
 
 /* --- The ring ------------------------------------------------------------------------------------- */
 

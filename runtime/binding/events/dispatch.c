@@ -19,7 +19,7 @@
 #include "base/cold.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/node_impl.h"
+#include "binding/node/node_impl.h"
 #include "bus/groups.h"
 
 /* Handlers run in batches. Quick ones get further batches before the next turn of the loop: if a turn read

@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "binding/emit.h"
-#include "binding/node_impl.h"
+#include "binding/events/emit.h"
+#include "binding/node/node_impl.h"
 #include "bus/own.h"
 
 /* holt_bus_emit, or holt_bus_emit_to_all */

@@ -10,8 +10,8 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
-#include "binding/journal_impl.h"
-#include "binding/outside.h"
+#include "binding/journal/journal_impl.h"
+#include "binding/outside/outside.h"
 #include "env/watchdog.h"
 
 #define JOURNAL "holt.journal"

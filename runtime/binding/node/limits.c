@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 
 #define SUBSCRIPTIONS_MAX 100000
 #define SERVICES_MAX      HOLT_WIRE_SUBJECTS_MAX /* as many as a node can tell the others */

@@ -9,9 +9,9 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
-#include "binding/emit.h"
-#include "binding/lua_transport.h"
-#include "binding/node_impl.h"
+#include "binding/events/emit.h"
+#include "binding/node/lua_transport.h"
+#include "binding/node/node_impl.h"
 
 /* --- The box -------------------------------------------------------------------------------------- */
 

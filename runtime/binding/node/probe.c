@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 #include "graph/graph.h"
 
 /* probe_start(node, is_tracing) */

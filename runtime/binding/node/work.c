@@ -1,7 +1,7 @@
 /* work.c - the handlers that a node has under way, for the drain of a script.
  *
  * A handler of an event is listed once it has parked; a request from its arrival until its handler ends. */
-#include "binding/node_impl.h"
+#include "binding/node/node_impl.h"
 #include "bus/groups.h"
 
 static bool is_meant(const struct lua_work *work, lua_Integer run, bool are_requests) {

@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 
 #define BATCH     512        /* changes told between two turns of the loop */
 #define BYTES_MAX (64 << 20) /* keys and values of changes that wait for one handle */

@@ -16,8 +16,8 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
-#include "binding/object_impl.h"
-#include "binding/quota.h"
+#include "binding/cluster/quota.h"
+#include "binding/objects/object_impl.h"
 #include "cluster/client.h"
 
 /* What the answer becomes in Lua. */

@@ -3,7 +3,7 @@
  * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id,
  * tenant, reply, from, error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder, history. */
 #include "binding/binding.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 
 #define VIEW "holt.queue_view"
 

@@ -6,8 +6,8 @@
 #include <limits.h>
 #include <string.h>
 
-#include "binding/key_range.h"
-#include "binding/object_impl.h"
+#include "binding/objects/key_range.h"
+#include "binding/objects/object_impl.h"
 
 static int find_item(lua_State *L, struct lua_object *object, struct holt_item **out, struct holt_err *err) {
   struct holt_object *there;

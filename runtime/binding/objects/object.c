@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "binding/binding.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 #include "cluster/client.h"
 
 #define CHANGES_MAX 100000 /* that wait to be told to one handle, when it does not say */

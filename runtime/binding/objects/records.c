@@ -1,6 +1,6 @@
 /* records.c - the bytes that collections/ defines, as values of Lua: results of operations, keys, and the
  * entries of pages. Lua has no layout of its own for any of them. Bytes that are too short raise. */
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 #include "cluster/client.h"
 
 static struct holt_reader check_reader(lua_State *L, int index) {

@@ -10,7 +10,7 @@
  * - It is refused, or `ends` has come: the renewal stops, and opens its gate.
  * - `is_over` is true: the renewal stops. */
 #include "binding/binding.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 
 #define RENEWAL_TYPE "holt.renewal"
 

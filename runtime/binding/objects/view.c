@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "binding/binding.h"
-#include "binding/object_impl.h"
+#include "binding/objects/object_impl.h"
 
 #define VIEW "holt.view"
 

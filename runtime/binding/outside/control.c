@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
 
 #define CONTROL "holt.control"
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
 
 #define DESCRIPTOR "holt.descriptor"
 

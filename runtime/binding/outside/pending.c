@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "binding/encoding.h"
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
+#include "binding/script/encoding.h"
 #include "env/file.h"
 #include "env/watchdog.h"
 

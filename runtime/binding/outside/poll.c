@@ -1,5 +1,5 @@
 /* poll.c - a task waits until the descriptor of a library is readable, or another task wakes it. */
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
 
 #define POLLER "holt.poller"
 

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
 #include "env/family.h"
 
 #define PROCESS "holt.process"

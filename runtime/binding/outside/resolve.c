@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
 
 #define LOOKUP "holt.lookup"
 

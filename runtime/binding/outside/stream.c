@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "binding/stream_impl.h"
+#include "binding/outside/stream_impl.h"
 #include "transport/tls.h"
 
 #define HOLD_MAX    (64u << 10)

@@ -7,7 +7,7 @@
 #ifndef HOLT_BINDING_STREAM_IMPL_H
 #define HOLT_BINDING_STREAM_IMPL_H
 
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
 
 #define HOLT__UNREAD_MAX (256u << 20) /* bytes; more cut the stream */
 

@@ -2,7 +2,7 @@
  *
  * - A read takes its bytes when all of them are there; one that fails takes nothing.
  * - The stream keeps the process alive only while a read waits. */
-#include "binding/stream_impl.h"
+#include "binding/outside/stream_impl.h"
 
 static size_t unread(const struct holt__lua_stream *s) {
   return s->end == HOLT_ECLOSED ? 0 : s->in.len - s->start;

@@ -8,7 +8,7 @@
 
 #include "access/identity.h"
 #include "base/mem.h"
-#include "binding/stream_impl.h"
+#include "binding/outside/stream_impl.h"
 #include "transport/tls.h"
 
 #define CONTEXT "holt.tls_context"

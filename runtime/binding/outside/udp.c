@@ -12,7 +12,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
 
 #define SOCKET     "holt.udp"
 #define SILENCE_MS 60000

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "binding/outside.h"
+#include "binding/outside/outside.h"
 
 #define HASH             "holt.hash"
 #define RANDOM_BYTES_MAX (16 << 20)

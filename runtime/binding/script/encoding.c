@@ -1,5 +1,5 @@
 /* encoding.c - base64 on OpenSSL, hex on libsodium. */
-#include "binding/encoding.h"
+#include "binding/script/encoding.h"
 
 #include <openssl/evp.h>
 #include <sodium.h>

@@ -1,5 +1,5 @@
 /* guest.c - see guest.h. While a guest runs, the log of the process goes into the mail. */
-#include "binding/guest.h"
+#include "binding/sim/guest.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "base/rand.h"
 #include "binding/binding.h"
-#include "binding/guest.h"
+#include "binding/sim/guest.h"
 #include "binding/sources.h"
 #include "sim/history_file.h"
 
