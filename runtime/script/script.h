@@ -109,6 +109,10 @@ struct holt_job {
    * canceled before its first run or the script closes. Not in a protected call: whatever may raise goes
    * through holt_lua_call. Afterwards the coroutine returns to the pool, unless this calls holt_task_keep. */
   void (*ended)(void *arg, struct holt_task *task, lua_State *co, bool ok, int count);
+  /* May be NULL. The function has returned without ever parking; its results are dropped. True, in place of
+   * `ended`: `arg` now stands for another task, which begins at once in the same coroutine and so saves a
+   * switch. False: `ended` follows. No Lua here. */
+  bool (*next)(void *arg);
 };
 
 enum holt_task_state {
@@ -145,7 +149,7 @@ lua_State *holt_task_stack(const struct holt_task *task);
 /* From within `ended`: keep the coroutine with its results until holt_task_release. */
 void holt_task_keep(struct holt_task *task);
 void holt_task_release(struct holt_task *task);
-/* The tasks that binding/task.c has begun and that have not ended. */
+/* The tasks that binding/script/task.c has begun and that have not ended. */
 #define HOLT_TASKS_MAX 250000 /* 1.7 KB each */
 struct holt_limit *holt_script_tasks(struct holt_script *script);
 /* Tasks that have not ended, handlers included. */
