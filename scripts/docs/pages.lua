@@ -289,8 +289,8 @@ end
 -- Variables that some source file reads.
 local function variables()
   local names, list = {}, {}
-  local reads = [[grep -rhoE '(getenv|variable|from_environment)\("[A-Z_]+"|\{ env = "HOLT_[A-Z_]+"' lua runtime --include=*.lua --include=*.c]]
-  local found <close> = assert(io.popen(reads))
+  local reads = [[(getenv|variable|from_environment)\("[A-Z_]+"|\{ env = "HOLT_[A-Z_]+"]]
+  local found <close> = assert(io.popen(("grep -rhoE '%s' lua runtime --include=*.lua --include=*.c"):format(reads)))
   for line in found:lines() do
     names[line:match('"([%u_]+)"')] = true
   end

@@ -43,8 +43,8 @@ Each request and each answer is a JSON object on one line:
     {"id": 1, "op": "call", "subject": "add", "value": [1, 2]}
     {"id": 1, "ok": true, "value": [3]}
 
-After a failure `ok` is false, and `error` has a [`code`](../reference/errors.md) and a `message`. Answers can arrive in any order, and repeat the `id`
-of their request.
+After a failure `ok` is false, and `error` has a [`code`](../reference/errors.md) and a `message`. Answers can arrive in any order, and
+repeat the `id` of their request.
 
 ## Requests
 
@@ -53,7 +53,8 @@ These are the values of `op`, with their further fields. The operations of [the 
   objects = [[
 ## Shared objects
 
-These are the methods of the op `object`. All take `timeout`. Reads take `is_local`, with which the node does not ask the other members.
+With the op `object`, the field `method` names one of these methods. All take `timeout`. Reads take `is_local`, with which the node does
+not ask the other members.
 `job` is the id or the number of a job; `id64` is its id in base64. Keys, values and bodies also have an
 [exact form](../use/api.md#exact-values).
 ]],
@@ -61,7 +62,7 @@ These are the methods of the op `object`. All take `timeout`. Reads take `is_loc
   sessions = [[
 ## Prompts
 
-These are the methods of the op `session`. A session ends with its connection.
+With the op `session`, `method` names one of these methods. A session ends with its connection.
 ]],
 
   index = [[

@@ -148,8 +148,8 @@ texts.get = {
 }
 
 texts.start = {
-  summary = "Start a run. RUN is its id: if a run with this id is open or kept, nothing changes. INPUT is JSON where it can be read as "
-    .. "such, else a text. The run waits until a node works on the workflow.",
+  summary = "Start a run. RUN is its id: if a run with this id is open or kept, nothing changes. An INPUT that is not JSON "
+    .. "is a text. The run waits until a node works on the workflow.",
   examples = {
     { "holt workflow start booking b-17 '{\"seat\": \"12A\"}' --node n1", "it is safe to repeat this" },
     { "holt workflow start booking b-18 \"$(cat order.json)\" --delay 60 --node n1", "with the input of a file, in a minute" },

@@ -26,7 +26,7 @@ function test.run(script, options) end
 ---@return holt.TestNode
 function test.start(options) end
 
----Wait until every event has been handled by all nodes, and the members of each cluster agree.
+---Wait until every event has been handled by all nodes, the members of each cluster agree, and their clients have caught up.
 ---@param timeout? number Seconds. Default 10.
 function test.settle(timeout) end
 
