@@ -580,12 +580,12 @@ static inline int find_room(struct holt_bus *bus, struct holt_bus_link *bl, stru
 
 static int emit_to_graph(struct holt_bus *bus, const struct holt_wire_event *wire, size_t size, bool has_turn,
                          struct holt_link **stalled, struct holt_err *err) {
-  const struct holt_targets *targets = holt__branches_match(bus, wire->subject);
   if (holt_graph_branches(bus->graph)->suits_tree && !bus->trees.is_off) {
+    holt__interest_hurry(bus);
     int rc = holt__tree_emit(bus, wire, has_turn, err);
     if (rc != HOLT_ENOTFOUND) return rc;
-    targets = holt__branches_match(bus, wire->subject);
   }
+  const struct holt_targets *targets = holt__branches_match(bus, wire->subject);
   for (size_t i = 0; i < targets->count; i++) {
     struct holt_bus_link *bl = holt__link_of(targets->links[i]);
     if (!holt_link_may(bl->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len))
