@@ -42,6 +42,11 @@ enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */
 enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED }; /* of FOLLOWING */
 enum { HOLT__BACKLOG_MAX = 256 << 20 };              /* bytes for one client, or its connection is cut */
 
+/* For holt_links_set_tag; `cluster_id` 0: the node is in no cluster yet. */
+static inline uint32_t holt__tag_of(uint64_t cluster_id) {
+  return cluster_id == 0 ? 1 : 2 + (uint32_t)(cluster_id % 0xfffffd);
+}
+
 /* Zero-initialised but for `link`. */
 struct holt__channel {
   struct holt_link *link;

@@ -220,13 +220,14 @@ static void message(struct holt_clients_end *end, struct holt_link *link,
   enter(c, HOLT__LEAVING);
 }
 
-/* Events, calls and journals wait until the node has shown that it is of the client's cluster. */
+/* At a node of another cluster, or of none, events, calls and journals wait until the client accepts it. */
 static void link_up(struct holt_clients_end *end, struct holt_link *link) {
   struct holt_client *c = (struct holt_client *)end;
   c->channel.link = link;
   c->dialer.up_ms = now_ms(c);
   c->unwell_ms = 0;
-  holt_link_hold(link, c->cluster_id != 0);
+  uint32_t tag = holt_link_tag(link);
+  holt_link_hold(link, c->cluster_id != 0 && tag != 0 && tag != holt__tag_of(c->cluster_id));
   enter(c, HOLT__GREETING);
   struct holt_writer *out = holt__to_member(c, HOLT__C_HELLO);
   holt_write_text8(out, c->name);
@@ -243,8 +244,9 @@ static void link_down(struct holt_clients_end *end, struct holt_link *link) {
   enter(c, HOLT__DIALLING);
 }
 
-/* A client soon leaves a node that is catching up with the cluster, if another address is left to try. Otherwise
- * its patience doubles after each round through all addresses, since a move does not mend a lost majority. */
+/* A client soon leaves a node that is catching up with the cluster, if another address is left to try.
+ * Otherwise its patience doubles after each round through all addresses, since a move does not mend a lost
+ * majority. */
 static bool is_tired(const struct holt_client *c) {
   uint32_t choices = c->dialer.count, rounds = choices > 0 ? c->moves / choices : 0;
   uint64_t patience_ms = c->dialer.silence_ms << (rounds < DOUBLINGS_MAX ? rounds : DOUBLINGS_MAX);

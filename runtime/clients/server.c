@@ -10,6 +10,7 @@
 
 #include "clients/server_impl.h"
 #include "link/rights.h"
+#include "link/roam.h"
 
 enum { BATCH_MAX = HOLT_CLUSTER_ENTRY_MAX + (2 << 20) };
 
@@ -198,6 +199,7 @@ static void link_down(struct holt_clients_end *end, struct holt_link *link) {
 
 static void tick(void *server) {
   struct holt_server *s = server;
+  holt_links_set_tag(s->links, holt__tag_of(holt_cluster_id(s->end.cluster)));
   holt__expiry_tick(s);
   review_soon(s);
   if (s->by_link.count == 0 || holt_env_now_ms(s->env) < s->second_ms) return;
@@ -269,8 +271,11 @@ int holt_server_new(struct holt_env *env, struct holt_links *links, const struct
   int rc = holt_cluster_new(env, links, config, ops, arg, &end.cluster, err);
   if (rc != 0) return rc;
   struct holt_server *s = *out = holt_alloc(sizeof *s);
-  *s = (struct holt_server){
-      .end = end, .env = env, .objects_max = UINT64_MAX, .timeout_ms = config->client_timeout_ms};
+  *s = (struct holt_server){.end = end,
+                            .env = env,
+                            .links = links,
+                            .objects_max = UINT64_MAX,
+                            .timeout_ms = config->client_timeout_ms};
   snprintf(s->name, sizeof s->name, "%s", config->name);
   holt_list_init(&s->waiting);
   holt_list_init(&s->served);

@@ -47,6 +47,7 @@ struct holt__connection {
 struct holt_server {
   struct holt_clients_end end;
   struct holt_env *env;
+  struct holt_links *links;
   char name[HOLT_NAME_MAX + 1]; /* of the cluster */
   const struct holt_server_ops *ops;
   void *arg;

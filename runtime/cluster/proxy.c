@@ -92,6 +92,10 @@ bool holt_cluster_clients_of(struct holt_cluster *c, uint64_t member, uint32_t *
   return true;
 }
 
+uint64_t holt_cluster_id(const struct holt_cluster *c) {
+  return c->cluster_id;
+}
+
 uint64_t holt_cluster_applied_index(const struct holt_cluster *c) {
   return c->machine.applied;
 }

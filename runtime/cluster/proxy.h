@@ -39,6 +39,7 @@ void holt_cluster_view(struct holt_cluster *cluster, struct holt_cluster_view *o
 bool holt_cluster_clients_of(struct holt_cluster *cluster, uint64_t member, uint32_t *count);
 /* Whether this node is a member, and has applied an entry of its leader's term. */
 bool holt_cluster_is_ready(const struct holt_cluster *cluster);
+uint64_t holt_cluster_id(const struct holt_cluster *cluster); /* 0: none yet */
 uint64_t holt_cluster_applied_index(const struct holt_cluster *cluster);
 
 /* --- Sessions. A list of them is a run of u64 of at most HOLT_CLUSTER_LIST_BYTES -------------------------

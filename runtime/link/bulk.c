@@ -115,6 +115,7 @@ static bool put_posts(struct holt_bulk *bulk, struct holt_writer *out, size_t li
 }
 
 static bool put_numbered(struct holt_conn *conn, struct holt_writer *out, size_t limit) {
+  if (conn->is_held) return false;
   uint64_t now = holt_env_now_ms(conn->links->env);
   for (size_t i = 0; i < sizeof sending_order / sizeof sending_order[0]; i++) {
     for (struct holt_msg *msg; (msg = holt__link_next_msg(conn->link, sending_order[i])) != NULL;) {

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 #include "link/link_impl.h"
 
@@ -43,7 +44,9 @@ static uint32_t features_of(const struct holt_links_config *config) {
 }
 
 void holt__conn_control(struct holt_conn *conn, enum holt_wire_type type, const struct holt_writer *body) {
-  uint32_t features = type == HOLT_WIRE_HELLO ? features_of(&conn->links->config) : 0;
+  uint32_t features = type == HOLT_WIRE_HELLO
+                          ? features_of(&conn->links->config) | conn->links->roam.tag << HOLT_WIRE_TAG_SHIFT
+                          : 0;
   holt__put_frame(&conn->control, type, HOLT_LANE_CONTROL, features, body == NULL ? NULL : body->data,
                   body == NULL ? 0 : body->len);
   holt__conn_weigh(conn);
@@ -111,7 +114,7 @@ static void on_writable(void *arg) {
 
 /* --- In ------------------------------------------------------------------------------------------- */
 
-static void fail(struct holt_conn *conn, const struct holt_err *err) {
+static HOLT_COLD void fail(struct holt_conn *conn, const struct holt_err *err) {
   struct holt_reason reason = {0};
   struct holt_writer body = {0};
   snprintf(reason.word, sizeof reason.word, "%s", holt_err_word(err->code));

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/cold.h"
 #include "base/mem.h"
 #include "link/link_impl.h"
 
@@ -29,7 +30,8 @@ void holt__link_tell(struct holt_link *link, const struct holt_peer_notice *noti
 /* --- Dropping ------------------------------------------------------------------------------------- */
 
 /* `msg` (reference taken) leaves the buffer unsent. */
-static void drop(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg, int why, bool was_sent) {
+static HOLT_COLD void drop(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg, int why,
+                           bool was_sent) {
   struct holt_links *links = link->links;
   if (msg->is_quiet) {
     if (links->ops->on_dropped != NULL) links->ops->on_dropped(links->arg, link, msg, was_sent);
@@ -505,16 +507,15 @@ bool holt_link_is_stalled(const struct holt_link *link, enum holt_lane lane) {
   return since != 0 && holt_link_is_up(link) && now >= since + link->patience_ms;
 }
 
-int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
+static HOLT_COLD int refuse_present(struct holt_link *link, enum holt_lane lane, bool has_memory) {
+  bool needs_ack = !has_memory || !link->has_acknowledged;
+  if (needs_ack && link->choked_since_ms[lane] == 0) holt__conn_ping(link->conn); /* acknowledge now */
+  choke(link, lane);
+  return holt_link_is_stalled(link, lane) ? HOLT_ESTALLED : HOLT_EAGAIN;
+}
+
+static HOLT_COLD int room_if_absent(struct holt_link *link, enum holt_lane lane, size_t len) {
   struct holt_links *links = link->links;
-  if (holt_link_is_up(link)) {
-    bool has_memory = holt__lane_out_cost(&link->out[lane]) == 0 || !holt__links_are_short(links, true, len);
-    if (has_credit(link, lane, len) && has_memory) return 0;
-    bool needs_ack = !has_memory || !link->has_acknowledged;
-    if (needs_ack && link->choked_since_ms[lane] == 0) holt__conn_ping(link->conn); /* acknowledge now */
-    choke(link, lane);
-    return holt_link_is_stalled(link, lane) ? HOLT_ESTALLED : HOLT_EAGAIN;
-  }
   if (links->config.overflow == HOLT_OVERFLOW_DROP_OLDEST || link->is_client) return 0;
   bool is_full = is_absent_buffer_full(link, lane, len);
   bool has_memory = !holt__links_are_short(links, false, len);
@@ -524,6 +525,13 @@ int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
   if (!is_full) return HOLT_EAGAIN;
   link->waiting |= 1u << lane;
   return HOLT_EAGAIN;
+}
+
+int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
+  if (!holt_link_is_up(link)) return room_if_absent(link, lane, len);
+  bool has_memory =
+      holt__lane_out_cost(&link->out[lane]) == 0 || !holt__links_are_short(link->links, true, len);
+  return has_credit(link, lane, len) && has_memory ? 0 : refuse_present(link, lane, has_memory);
 }
 
 /* Tell those who wait as soon as there is any room: an acknowledgement covers many messages, so this is not
@@ -558,15 +566,8 @@ static void make_room_if_earlier(struct holt_link *link, const struct holt_msg *
   link->earlier_bytes += msg->len;
 }
 
-void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg) {
-  HOLT_ASSERT(holt_lane_is_numbered(lane));
+static HOLT_COLD void keep_for_absent(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg) {
   struct holt_lane_out *out = &link->out[lane];
-  if (holt_link_is_up(link)) {
-    holt__ring_push(&out->pending, holt_msg_retain(msg));
-    holt__links_weigh(link->links);
-    holt__conn_dirty(link->conn);
-    return;
-  }
   link->links->has_away_events = true;
   make_room_if_earlier(link, msg);
   while (!msg->is_quiet && out->pending.count > 0 && is_absent_buffer_full(link, lane, msg->len))
@@ -576,6 +577,17 @@ void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg
   else
     holt__ring_push(&out->pending, holt_msg_retain(msg));
   holt__links_weigh(link->links);
+}
+
+void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg) {
+  HOLT_ASSERT(holt_lane_is_numbered(lane));
+  if (!holt_link_is_up(link)) {
+    keep_for_absent(link, lane, msg);
+    return;
+  }
+  holt__ring_push(&link->out[lane].pending, holt_msg_retain(msg));
+  holt__links_weigh(link->links);
+  holt__conn_dirty(link->conn);
 }
 
 bool holt_link_is_choked(struct holt_link *link, enum holt_lane lane) {
@@ -588,49 +600,28 @@ void holt_link_drop(struct holt_link *link, enum holt_lane lane, struct holt_msg
   drop(link, lane, holt_msg_retain(msg), HOLT_ESTALLED, false);
 }
 
-/* The next message gets its number. Those that are not to be sent any more are dropped. False: none is left.
- */
-static bool number_next(struct holt_link *link, enum holt_lane lane) {
+/* The next message gets its number. Those that are not to be sent any more are dropped. NULL: no message is
+ * left, or no credit. */
+static struct holt_msg *number_next(struct holt_link *link, enum holt_lane lane) {
   struct holt_lane_out *out = &link->out[lane];
   for (;;) {
     put_notice(link, out);
-    if (out->pending.count == 0) return false;
+    if (out->pending.count == 0) return NULL;
     struct holt_msg *msg = holt__ring_at(&out->pending, 0);
     bool is_too_large = msg->len > link->conn->hello.frame_max;
     if (is_too_large || is_expired(link, msg)) {
       drop(link, lane, holt__lane_out_shift(out), is_too_large ? HOLT_ETOOLARGE : HOLT_ETIMEOUT, false);
       continue;
     }
-    if (!holt__lane_out_may_write(out, msg->len, link->window)) return false; /* no credit */
-    holt__ring_push(&out->unacked, holt__lane_out_shift(out));
-    return true;
+    if (!holt__lane_out_may_write(out, msg->len, link->window)) return NULL;
+    holt__lane_out_number(out);
+    return msg;
   }
 }
 
-/* The next message to write. For an older node, a copy without choices takes the place of an event. */
-static struct holt_msg *write_next(struct holt_link *link, struct holt_lane_out *out) {
-  const struct holt_msg *msg = holt__ring_at(&out->unacked, out->written);
-  struct holt_wire_event event;
-  if (!link->conn->takes_choices && msg->type == HOLT_WIRE_EVENT &&
-      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) == 0 && event.choices.len > 0) {
-    event.choices.len = 0;
-    size_t len = holt_wire_event_size(&event);
-    struct holt_msg *copy = holt_realloc(NULL, sizeof *copy + len);
-    *copy = (struct holt_msg){.refs = 1,
-                              .type = HOLT_WIRE_EVENT,
-                              .born_ms = msg->born_ms,
-                              .tag = {msg->tag[0], msg->tag[1]},
-                              .len = (uint32_t)len};
-    holt_wire_event_write(copy->data, &event);
-    holt_msg_release(holt__ring_swap(&out->unacked, out->written, copy));
-  }
-  return holt__lane_out_write(out);
-}
-
-struct holt_msg *holt__link_next_msg(struct holt_link *link, enum holt_lane lane) {
+/* The next message that has a number and is to be sent again. NULL: no credit. */
+static HOLT_COLD struct holt_msg *resend_next(struct holt_link *link, enum holt_lane lane) {
   struct holt_lane_out *out = &link->out[lane];
-  if (link->conn->is_held) return NULL;
-  if (out->written == out->unacked.count) return number_next(link, lane) ? write_next(link, out) : NULL;
   struct holt_msg *again = holt__ring_at(&out->unacked, out->written);
   if (again->len > link->conn->hello.frame_max) { /* of another boot, which takes less than the last one */
     struct holt_msg *old = holt__lane_out_blank(out, out->written);
@@ -639,7 +630,36 @@ struct holt_msg *holt__link_next_msg(struct holt_link *link, enum holt_lane lane
     again->tag[0] = 0; /* this one was not sent to the remote as it is now */
     drop(link, lane, old, HOLT_ETOOLARGE, true);
   }
-  return holt__lane_out_may_write(out, again->len, link->window) ? write_next(link, out) : NULL;
+  return holt__lane_out_may_write(out, again->len, link->window) ? again : NULL;
+}
+
+/* For an older node, a copy without choices takes the place of `msg`, the next message to write. */
+static struct holt_msg *without_choices(struct holt_lane_out *out, struct holt_msg *msg) {
+  struct holt_wire_event event;
+  if (msg->type != HOLT_WIRE_EVENT ||
+      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0 || event.choices.len == 0)
+    return msg;
+  event.choices.len = 0;
+  size_t len = holt_wire_event_size(&event);
+  struct holt_msg *copy = holt_realloc(NULL, sizeof *copy + len);
+  *copy = (struct holt_msg){.refs = 1,
+                            .type = HOLT_WIRE_EVENT,
+                            .born_ms = msg->born_ms,
+                            .tag = {msg->tag[0], msg->tag[1]},
+                            .len = (uint32_t)len};
+  holt_wire_event_write(copy->data, &event);
+  holt_msg_release(holt__ring_swap(&out->unacked, out->written, copy));
+  return copy;
+}
+
+struct holt_msg *holt__link_next_msg(struct holt_link *link, enum holt_lane lane) {
+  struct holt_lane_out *out = &link->out[lane];
+  struct holt_msg *msg =
+      out->written == out->unacked.count ? number_next(link, lane) : resend_next(link, lane);
+  if (msg == NULL) return NULL;
+  if (!link->conn->takes_choices) msg = without_choices(out, msg);
+  holt__lane_out_write(out, msg);
+  return msg;
 }
 
 /* --- Acknowledging -------------------------------------------------------------------------------- */

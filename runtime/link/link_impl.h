@@ -89,6 +89,7 @@ struct holt_conn {
   size_t unsent;                                /* bytes that the stream has copied and not sent */
   struct holt_post linger;                      /* holt_link_post_with_next */
   bool has_lingered;
+  uint32_t tag; /* of its hello, see roam.h */
   bool is_held; /* holt_link_hold */
   struct holt_bulk bulk;
   struct holt_throttle throttle;
@@ -192,6 +193,7 @@ struct holt_outage {
 struct holt_roam {
   const struct holt_dialer_ops *dialer; /* NULL: this node is no client */
   void *arg;
+  uint32_t tag;    /* of a member */
   bool has_others; /* see holt_dialer_ops */
   bool has_moved;  /* the client has ended its last connection itself */
 };

@@ -49,8 +49,16 @@ void holt__roam_forget(struct holt_links *links) {
   if (links->roam.dialer != NULL) links->roam.dialer->forget(links->roam.arg);
 }
 
+void holt_links_set_tag(struct holt_links *links, uint32_t tag) {
+  links->roam.tag = tag;
+}
+
+uint32_t holt_link_tag(const struct holt_link *link) {
+  return link->conn != NULL ? link->conn->tag : 0;
+}
+
 void holt_link_hold(struct holt_link *link, bool is_held) {
-  if (link->conn == NULL) return;
+  if (link->conn == NULL || link->conn->is_held == is_held) return;
   link->conn->is_held = is_held;
   holt__conn_dirty(link->conn);
 }

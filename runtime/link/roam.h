@@ -30,6 +30,9 @@ const struct holt_links_config *holt_links_config(const struct holt_links *links
 /* Whether a refusal with this code does not change by itself. */
 bool holt_refusal_is_lasting(int code);
 
+/* A member's hello carries this tag of 24 bits, which stands for its cluster. 0: a hello has none. */
+void holt_links_set_tag(struct holt_links *links, uint32_t tag);
+uint32_t holt_link_tag(const struct holt_link *link);
 /* While it is held, a connection carries no numbered message from this node. It begins without a hold. */
 void holt_link_hold(struct holt_link *link, bool is_held);
 /* Say goodbye, and dial another member. `why` is reported. Not from a callback of the links. */

@@ -1,0 +1,460 @@
+/* serve.c - node:serve: requests from the bus to a handler in Lua, its results back as the reply.
+ *
+ * - The bus calls on_request inside the loop: the request is queued, nothing more.
+ * - Between turns holt__requests_run starts a handler for each, in a coroutine of the pool; those beyond
+ *   `concurrency` wait, and keep their link's credit meanwhile. Whose caller has given up is not run.
+ * - Returned: its results are the reply, in the request's codec where this node knows it. Parked: the
+ *   request's credit goes back. Raised: the caller gets message and code, this node an error event.
+ * - The handle is closed: what was received before is still answered. The node is closed: what has not begun
+ *   is not run. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "binding/node/node_impl.h"
+
+#define BATCH    256 /* handlers begun between two turns of the loop */
+#define REPLY_MS 250 /* kept for the reply, when an operation of a handler fails */
+#define LATE_MS  100 /* a caller with less time left hears nothing of a failure */
+
+struct lua_serve {
+  struct holt_list node_list;
+  struct lua_node *node;
+  struct holt_serve *serve; /* NULL when closed */
+  unsigned refs;            /* the node's list, and requests */
+  int ref;                  /* the handler */
+  lua_Integer number;
+  lua_Integer run;      /* the run of the script that it ends with; 0: none */
+  unsigned concurrency; /* 0: no limit */
+  unsigned active;
+  bool has_told;            /* that the handler returned nothing */
+  struct holt_list waiting; /* struct serving beyond `concurrency` */
+  char subject[HOLT_SUBJECT_MAX + 1];
+};
+
+struct serving {
+  struct holt_list node_list;
+  struct lua_serve *serve;
+  struct holt_request *request; /* NULL once answered */
+  uint64_t began_ns;            /* 0: it is not measured */
+  struct lua_work work;
+};
+
+static void serve_release(struct lua_serve *serve) {
+  if (--serve->refs > 0) return;
+  luaL_unref(holt_script_state(serve->node->script), LUA_REGISTRYINDEX, serve->ref);
+  holt__node_release(serve->node);
+  free(serve);
+}
+
+static void serving_free(struct serving *serving) {
+  holt_list_remove(&serving->node_list);
+  holt_list_remove(&serving->work.of_node);
+  serve_release(serving->serve);
+  free(serving);
+}
+
+static void fail(struct serving *serving, const char *message) {
+  struct holt_request *request = serving->request;
+  serving->request = NULL;
+  if (request != NULL) holt_request_fail(request, message);
+}
+
+/* --- One handler ---------------------------------------------------------------------------------- */
+
+/* An error `unknown` has the method `outcome`, which cannot be sent: a copy without it takes its place. */
+static void drop_outcome(lua_State *L, int at) {
+  luaL_checkstack(L, 5, NULL);
+  if (!lua_istable(L, at) || luaL_getmetafield(L, at, "__name") == LUA_TNIL) return;
+  bool is_error = lua_type(L, -1) == LUA_TSTRING && strcmp(lua_tostring(L, -1), "holt.error") == 0;
+  lua_pop(L, 1);
+  if (!is_error) return;
+  lua_newtable(L);
+  for (lua_pushnil(L); lua_next(L, at) != 0; lua_pop(L, 1)) {
+    lua_pushvalue(L, -2);
+    lua_pushvalue(L, -2);
+    lua_rawset(L, -5);
+  }
+  lua_pushnil(L);
+  lua_setfield(L, -2, "outcome");
+  lua_getmetatable(L, at);
+  lua_setmetatable(L, -2);
+  lua_replace(L, at);
+}
+
+/* The handler's results lie from place 2 on. */
+static int reply(lua_State *L, int status, lua_KContext context) {
+  (void)status;
+  struct serving *serving = (struct serving *)context;
+  struct lua_node *node = serving->serve->node;
+  struct holt_request *request = serving->request;
+  struct holt_buf payload = {0};
+  struct holt_err err = {0};
+  uint8_t codec = HOLT_CODEC_MSGPACK;
+  if (lua_gettop(L) < 2 && !serving->serve->has_told) {
+    serving->serve->has_told = true;
+    holt_log(
+        HOLT_LOG_WARN,
+        "%s: the handler of requests for '%s' returned nothing, and so does node:call at its caller; end the "
+        "handler with return VALUE, or with return nil if there is nothing to tell",
+        holt_node_name(node->node), serving->serve->subject);
+  }
+  if (holt_request_left_ms(request) > 0) {
+    codec = request->codec;
+    if (!holt__codec_is_known(node, codec)) codec = holt__codec_of(node, holt_buf_text(request->subject));
+    if (lua_gettop(L) >= 3) drop_outcome(L, 3);
+    int rc = holt__values_encode(L, node, codec, 2, "what the handler returned", 1, &payload, &err);
+    if (rc > 0) {
+      lua_settop(L, 3);
+      return lua_error(L);
+    }
+    if (rc < 0) return holt_lua_raise(L, err.code, "what the handler returned: %s", err.message);
+  }
+  serving->request = NULL;
+  holt_request_reply(request, codec, payload);
+  return 0;
+}
+
+/* (serving, handler, values…) */
+static int l_handle(lua_State *L) {
+  struct serving *serving = lua_touserdata(L, 1);
+  lua_callk(L, lua_gettop(L) - 2, LUA_MULTRET, (lua_KContext)serving, reply);
+  return reply(L, LUA_OK, (lua_KContext)serving);
+}
+
+static int run_push(lua_State *L, void *arg) {
+  struct serving *serving = arg;
+  const struct holt_request *request = serving->request;
+  struct holt__origin from = {.kind = "request", .subject = request->subject, .node = request->origin};
+  lua_pushcfunction(L, l_handle);
+  lua_pushlightuserdata(L, serving);
+  lua_rawgeti(L, LUA_REGISTRYINDEX, serving->serve->ref);
+  return 2 + holt__values_push(L, serving->serve->node, request->codec, request->payload, &from);
+}
+
+static void run_parked(void *arg, struct holt_task *task) {
+  struct serving *serving = arg;
+  serving->work.task = task;
+  holt_request_begun(serving->request);
+}
+
+struct reason {
+  lua_State *co;
+  char text[300], code[65];
+};
+
+/* What a handler raised: message and code of an error table, else a text for it. */
+static void reason_body(lua_State *L, void *arg) {
+  struct reason *reason = arg;
+  lua_pushvalue(reason->co, -1);
+  lua_xmove(reason->co, L, 1);
+  if (lua_istable(L, 1)) lua_getfield(L, 1, "value");
+  int value = lua_gettop(L);
+  if (lua_istable(L, value)) {
+    lua_pushliteral(L, "code");
+    if (lua_rawget(L, value) == LUA_TSTRING)
+      snprintf(reason->code, sizeof reason->code, "%s", lua_tostring(L, -1));
+    lua_pushliteral(L, "message");
+    if (lua_rawget(L, value) == LUA_TSTRING) value = lua_gettop(L);
+  }
+  holt_lua_push_text(L, value);
+  snprintf(reason->text, sizeof reason->text, "%s", lua_tostring(L, -1));
+}
+
+/* There is room for a request that waits beyond `concurrency`. */
+static void call_next(struct lua_serve *serve) {
+  struct holt_list *next = holt_list_shift(&serve->waiting);
+  if (next == NULL) return;
+  holt_list_push(&serve->node->requests, next);
+  holt_source_ready(serve->node->script, &serve->node->source);
+}
+
+static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok, int count) {
+  (void)task;
+  (void)count;
+  struct serving *serving = arg;
+  struct lua_serve *serve = serving->serve;
+  struct lua_node *node = serve->node;
+  if (serving->began_ns != 0)
+    holt_histogram_add(&node->probe->handlers, holt__probe_ns(node) - serving->began_ns);
+  if (!ok && serving->work.is_canceled) {
+    fail(serving, "the node was closed before the handler had finished; it may have run");
+  } else if (!ok && lua_isnil(co, -1)) {
+    fail(serving, "its handler was canceled");
+  } else if (!ok) {
+    char what[2 * HOLT_SUBJECT_MAX];
+    snprintf(what, sizeof what, "handler of requests for '%s'%s%s", serve->subject,
+             serving->request != NULL ? " from " : "",
+             serving->request != NULL ? serving->request->origin : "");
+    struct reason reason = {.co = co};
+    struct holt_err err = {0};
+    if (!lua_checkstack(co, 2) || holt_lua_call(node->script, reason_body, &reason, &err) != 0)
+      snprintf(reason.text, sizeof reason.text, "an error that has no text");
+    struct holt_request *request = serving->request;
+    serving->request = NULL;
+    if (request != NULL) holt_request_raise(request, reason.text, reason.code);
+    holt_script_report(node->script, co, what, node->self_ref);
+  }
+  serve->active--;
+  call_next(serve);
+  serving_free(serving);
+}
+
+static const struct holt_job serve_job = {.push = run_push, .parked = run_parked, .ended = run_ended};
+
+bool holt__handles_request(const struct holt_task *task) {
+  return holt_task_job(task) == &serve_job;
+}
+
+static void start(struct serving *serving) {
+  struct lua_serve *serve = serving->serve;
+  if (serving->work.is_canceled || holt_request_left_ms(serving->request) == 0) {
+    fail(serving, serving->work.is_canceled ? "the node was closed before the handler began"
+                                            : "its caller gave up before the handler began");
+    call_next(serve);
+    serving_free(serving);
+    return;
+  }
+  if (serve->concurrency > 0 && serve->active >= serve->concurrency) {
+    holt_list_push(&serve->waiting, &serving->node_list);
+    return;
+  }
+  serve->active++;
+  serving->work.run = serve->run;
+  serving->began_ns = holt__probe_ns(serve->node);
+  if (holt_task_run(serve->node->script, &serve_job, serving, NULL) != HOLT_ENOMEM) return;
+  serve->active--;
+  holt_log(HOLT_LOG_ERROR, "no memory to run the handler of requests for '%s'", serve->subject);
+  fail(serving, "no memory to run the handler");
+  serving_free(serving);
+}
+
+bool holt__requests_run(struct lua_node *node) {
+  for (int i = 0; i < BATCH; i++) {
+    struct holt_list *at = holt_list_shift(&node->requests);
+    if (at == NULL) return false;
+    start(HOLT_CONTAINER(at, struct serving, node_list));
+  }
+  return !holt_list_is_empty(&node->requests);
+}
+
+/* A request is on the way in: for holt.event(). False when `task` handles none. */
+bool holt__request_event(lua_State *L, const struct holt_task *task) {
+  if (holt_task_job(task) != &serve_job) return false;
+  const struct serving *serving = holt_task_arg(task);
+  const struct holt_request *request = serving->request;
+  if (request == NULL) return false;
+  char boot[17];
+  snprintf(boot, sizeof boot, "%016llx", (unsigned long long)request->boot);
+  lua_createtable(L, 0, 5);
+  lua_pushstring(L, request->subject);
+  lua_setfield(L, -2, "subject");
+  lua_pushstring(L, request->origin);
+  lua_setfield(L, -2, "origin");
+  lua_pushstring(L, boot);
+  lua_setfield(L, -2, "boot");
+  lua_pushinteger(L, request->hops);
+  lua_setfield(L, -2, "hops");
+  lua_pushnumber(L, (lua_Number)holt_request_left_ms(request) / 1000.0);
+  lua_setfield(L, -2, "left");
+  return true;
+}
+
+/* patience(seconds) -> the time-out of an operation that has none of its own: `seconds`; in the handler of a
+ * request at most so long that its caller still hears why it failed. */
+int holt__l_patience(lua_State *L) {
+  const struct holt_task *task = holt_task_current(holt_script_of(L));
+  lua_settop(L, 1);
+  if (task == NULL || holt_task_job(task) != &serve_job) return 1;
+  const struct serving *serving = holt_task_arg(task);
+  uint64_t left_ms = serving->request == NULL ? 0 : holt_request_left_ms(serving->request);
+  uint64_t reply_ms = left_ms / 10 < REPLY_MS ? left_ms / 10 : REPLY_MS;
+  lua_Number most = (lua_Number)(left_ms - reply_ms) / 1000.0;
+  bool is_late = left_ms < LATE_MS; /* the caller hears nothing any more: the operation has its full time */
+  if (is_late || most >= luaL_checknumber(L, 1)) return 1;
+  lua_pushnumber(L, most);
+  return 1;
+}
+
+/* --- Serving -------------------------------------------------------------------------------------- */
+
+static void on_request(void *arg, struct holt_request *request) {
+  struct lua_serve *serve = arg;
+  struct serving *serving = holt_alloc(sizeof *serving);
+  serving->serve = serve;
+  serving->request = request;
+  serving->work = (struct lua_work){.subject = serve->subject, .is_request = true};
+  holt_list_init(&serving->work.of_node);
+  holt_list_push(&serve->node->work, &serving->work.of_node);
+  serve->refs++;
+  holt_list_push(&serve->node->requests, &serving->node_list);
+  holt_source_ready(serve->node->script, &serve->node->source);
+}
+
+static void serve_close(struct lua_serve *serve) {
+  holt_bus_unserve(holt_node_bus(serve->node->node), serve->serve);
+  holt_limit_give(&serve->node->services);
+  serve->serve = NULL;
+  holt_list_remove(&serve->node_list);
+  serve_release(serve);
+}
+
+static lua_Integer serves_made;
+
+/* serve(node, subject, handler, concurrency | nil, is_ours, run) -> number | nil, err. With `is_ours` holt's
+ * own modules serve it, which the limit does not keep from working. */
+int holt__l_serve(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  size_t len;
+  const char *subject = luaL_checklstring(L, 2, &len);
+  luaL_checktype(L, 3, LUA_TFUNCTION);
+  lua_Integer concurrency = luaL_optinteger(L, 4, 0), run = luaL_optinteger(L, 6, 0);
+  struct holt_err err;
+  if (holt_subject_check(subject, len, false, &err) != 0) return luaL_argerror(L, 2, err.message);
+  if (node->node == NULL || holt_node_is_closing(node->node)) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  if (node->services.used >= node->services.max && !lua_toboolean(L, 5)) {
+    node->services.reached++;
+    holt_err_set(&err, HOLT_ELIMIT,
+                 "this node serves %llu subjects, the most there may be%s; serve one subject and tell by the "
+                 "request what is asked for",
+                 (unsigned long long)node->services.used,
+                 node->services.max < HOLT_WIRE_SUBJECTS_MAX ? " (option max_services)" : "");
+    return holt_lua_fail(L, &err);
+  }
+  lua_pushvalue(L, 3);
+  int ref = luaL_ref(L, LUA_REGISTRYINDEX);
+  struct lua_serve *serve = holt_alloc(sizeof *serve);
+  serve->serve = holt_bus_serve(holt_node_bus(node->node), subject, len, on_request, serve);
+  if (serve->serve == NULL) {
+    free(serve);
+    luaL_unref(L, LUA_REGISTRYINDEX, ref);
+    holt_err_set(&err, HOLT_EEXISTS,
+                 "this node serves '%s' already; close that handle first, or serve it from another node",
+                 subject);
+    return holt_lua_fail(L, &err);
+  }
+  if (lua_toboolean(L, 5)) holt_serve_exempt(serve->serve);
+  node->services.used++;
+  serve->node = holt__node_retain(node);
+  serve->refs = 1;
+  serve->ref = ref;
+  serve->number = ++serves_made;
+  serve->run = run;
+  serve->concurrency = (unsigned)concurrency;
+  serve->has_told = lua_toboolean(L, 5); /* holt's own handlers know what they do */
+  memcpy(serve->subject, subject, len);
+  holt_list_init(&serve->waiting);
+  holt_list_push(&node->serves, &serve->node_list);
+  lua_pushinteger(L, serve->number);
+  return 1;
+}
+
+/* unserve(node, number) -> whether it was served until now */
+int holt__l_unserve(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  lua_Integer number = luaL_checkinteger(L, 2);
+  bool found = false;
+  HOLT_LIST_EACH(&node->serves, at, next) {
+    struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
+    if (serve->number != number) continue;
+    serve_close(serve);
+    found = true;
+    break;
+  }
+  lua_pushboolean(L, found);
+  return 1;
+}
+
+static void count_subject(void *arg, const char *subject) {
+  *(size_t *)arg += strlen(subject) + 1;
+}
+
+struct gathered {
+  char *at, *end;
+};
+
+static void gather_subject(void *arg, const char *subject) {
+  struct gathered *gathered = arg;
+  size_t size = strlen(subject) + 1;
+  if ((size_t)(gathered->end - gathered->at) < size) return;
+  memcpy(gathered->at, subject, size);
+  gathered->at += size;
+}
+
+static void each_subject(const struct lua_node *node, bool only_served,
+                         void (*cb)(void *arg, const char *subject), void *arg) {
+  HOLT_LIST_EACH(&node->subs, at, next) {
+    if (!only_served) cb(arg, HOLT_CONTAINER(at, struct lua_sub, node_list)->pattern);
+  }
+  HOLT_LIST_EACH(&node->serves, at, next) {
+    cb(arg, HOLT_CONTAINER(at, struct lua_serve, node_list)->subject);
+  }
+  for (int i = 0; i < HOLT_KNOWN_SUBJECTS && !only_served; i++) {
+    char text[sizeof node->known[i].text + 1];
+    snprintf(text, sizeof text, "%.*s", (int)node->known[i].len, node->known[i].text);
+    if (text[0] != '\0') cb(arg, text);
+  }
+  if (node->node != NULL) holt_bus_served(holt_node_bus(node->node), cb, arg);
+}
+
+/* subjects(node, only_served) -> { pattern or subject … }, some more than once: what this node listens to and
+ * serves, what it emitted lately, what others serve. It looks twice, so that no memory is held while Lua may
+ * raise. */
+int holt__l_subjects(lua_State *L) {
+  const struct lua_node *node = holt__check_node(L, 1);
+  bool only_served = lua_toboolean(L, 2);
+  size_t room = 1;
+  each_subject(node, only_served, count_subject, &room);
+  char *texts = lua_newuserdatauv(L, room, 0);
+  struct gathered gathered = {.at = texts, .end = texts + room};
+  each_subject(node, only_served, gather_subject, &gathered);
+  lua_newtable(L);
+  lua_Integer count = 0;
+  for (const char *at = texts; at < gathered.at; at += strlen(at) + 1) {
+    lua_pushstring(L, at);
+    lua_rawseti(L, -2, ++count);
+  }
+  return 1;
+}
+
+/* reserve(node, number, handler, concurrency | nil, run) -> new number | false. The subject is served without
+ * a gap: requests that have not begun go to the new handler. */
+int holt__l_reserve(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  lua_Integer number = luaL_checkinteger(L, 2), concurrency = luaL_optinteger(L, 4, 0);
+  lua_Integer run = luaL_optinteger(L, 5, 0);
+  luaL_checktype(L, 3, LUA_TFUNCTION);
+  HOLT_LIST_EACH(&node->serves, at, next) {
+    struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
+    if (serve->number != number) continue;
+    lua_pushvalue(L, 3);
+    lua_rawseti(L, LUA_REGISTRYINDEX, serve->ref);
+    serve->concurrency = (unsigned)concurrency;
+    serve->number = ++serves_made;
+    serve->run = run;
+    lua_pushinteger(L, serve->number);
+    return 1;
+  }
+  lua_pushboolean(L, false);
+  return 1;
+}
+
+static void fail_all(struct holt_list *servings) {
+  struct holt_list *at;
+  while ((at = holt_list_shift(servings)) != NULL) {
+    struct serving *serving = HOLT_CONTAINER(at, struct serving, node_list);
+    fail(serving, "the node was closed before the handler began");
+    serving_free(serving);
+  }
+}
+
+void holt__serves_close(struct lua_node *node) {
+  HOLT_LIST_EACH(&node->serves, at, next) {
+    struct lua_serve *serve = HOLT_CONTAINER(at, struct lua_serve, node_list);
+    fail_all(&serve->waiting);
+    serve_close(serve);
+  }
+  fail_all(&node->requests);
+}

@@ -1,0 +1,509 @@
+/* jobs.c - local reads of the jobs of queues: figures, one job, and views of all jobs in pages.
+ *
+ * A job is a table: bytes (its body), number, state, priority, attempts; and where it has them key, id,
+ * tenant, reply, from, error, traceback, delay_ms, at_ms, age_ms, lease_ms, holder, history. */
+#include "binding/binding.h"
+#include "binding/objects/object_impl.h"
+
+#define VIEW "holt.queue_view"
+
+enum { STEP_BYTES = 64 }; /* what a job or an id counts in a page beside its texts, also a skipped one */
+
+static const char *const STATES[HOLT_JOB_STATES + 1] = {"all", "ready", "waiting", "delayed", "leased", NULL};
+
+static void push_text(lua_State *L, struct holt_buf text) {
+  lua_pushlstring(L, text.len > 0 ? (const char *)text.data : "", text.len);
+}
+
+static void set_text(lua_State *L, const char *name, struct holt_buf text) {
+  if (text.len == 0) return;
+  push_text(L, text);
+  lua_setfield(L, -2, name);
+}
+
+static void set_integer(lua_State *L, const char *name, uint64_t value) {
+  lua_pushinteger(L, (lua_Integer)value);
+  lua_setfield(L, -2, name);
+}
+
+/* { { ago_ms, duration_ms, is_running, node, worker, error }, … } */
+static void set_history(lua_State *L, const struct holt_job_info *job) {
+  struct holt_job_attempt attempts[HOLT_JOB_HISTORY_MAX];
+  int count = holt_job_attempts(job, attempts);
+  if (count == 0) return;
+  lua_createtable(L, count, 0);
+  for (int i = 0; i < count; i++) {
+    lua_createtable(L, 0, 6);
+    set_integer(L, "ago_ms", attempts[i].ago_ms);
+    set_integer(L, "duration_ms", attempts[i].duration_ms);
+    lua_pushboolean(L, attempts[i].is_running);
+    lua_setfield(L, -2, "is_running");
+    set_text(L, "node", attempts[i].node);
+    set_text(L, "worker", attempts[i].worker);
+    set_text(L, "error", attempts[i].error);
+    lua_rawseti(L, -2, i + 1);
+  }
+  lua_setfield(L, -2, "history");
+}
+
+/* { state, number, id, bytes, error, keep_ms } */
+static void push_result(lua_State *L, const struct holt_job_result *result) {
+  static const char *const OUTCOMES[] = {"pending", "done", "failed"};
+  lua_createtable(L, 0, 6);
+  set_text(L, "state", holt_buf_text(OUTCOMES[result->state]));
+  set_integer(L, "number", result->number);
+  set_text(L, "id", result->id);
+  set_text(L, "bytes", result->value);
+  set_text(L, "error", result->error);
+  set_integer(L, "keep_ms", result->left_ms);
+}
+
+static void push_job(lua_State *L, const struct holt_job_info *job) {
+  lua_createtable(L, 0, 8);
+  push_text(L, job->body);
+  lua_setfield(L, -2, "bytes");
+  set_integer(L, "number", job->number);
+  set_text(L, "state", holt_buf_text(STATES[job->state]));
+  set_integer(L, "priority", (uint64_t)job->priority);
+  set_integer(L, "attempts", job->attempts);
+  set_text(L, "key", job->key);
+  set_text(L, "id", job->id);
+  set_text(L, "tenant", job->tenant);
+  set_text(L, "reply", job->reply);
+  set_text(L, "from", job->from);
+  set_text(L, "error", job->error);
+  set_text(L, "traceback", job->traceback);
+  set_history(L, job);
+  if (job->age_ms != HOLT_JOB_NONE) set_integer(L, "age_ms", job->age_ms);
+  if (job->state == HOLT_JOB_LEASED) {
+    set_integer(L, "lease_ms", job->left_ms);
+    set_integer(L, "holder", job->holder);
+  } else if (job->at_ms != 0) {
+    set_integer(L, "at_ms", job->at_ms);
+  } else if (job->left_ms > 0) {
+    set_integer(L, "delay_ms", job->left_ms);
+  }
+}
+
+/* --- Figures ------------------------------------------------------------------------------------------- */
+
+struct origins {
+  lua_State *L;
+  const struct holt_object *queue;
+};
+
+static void set_letters(void *arg, struct holt_buf from) {
+  const struct origins *origins = arg;
+  push_text(origins->L, from);
+  lua_pushinteger(origins->L, (lua_Integer)holt_queue_letters(origins->queue, from));
+  lua_rawset(origins->L, -3);
+}
+
+static void set_flow(lua_State *L, const struct holt_object *queue, uint64_t unattended_ms) {
+  const struct holt_queue_flow *flow = holt_queue_flow(queue);
+  set_integer(L, "finished", flow->finished);
+  set_integer(L, "waits", flow->waits.count);
+  set_integer(L, "waited_ms", flow->waits.sum_ms);
+  set_integer(L, "runs", flow->runs.count);
+  set_integer(L, "ran_ms", flow->runs.sum_ms);
+  set_integer(L, "unattended_ms", unattended_ms);
+}
+
+/* Add `stamp`, and if that is not 0 `settings`: the stored options, named as in core.constants. */
+static void set_settings(lua_State *L, const struct holt_object *queue) {
+  static const char *const NAMES[HOLT_OPTION_DEAD] = {
+      "visibility", "timeout", "attempts", "backoff_min",    "backoff_max",
+      "remember",   "keep",    "rate",     "tenant_workers", "tenant_rate"};
+  struct holt_queue_settings stored;
+  holt_queue_settings(queue, &stored);
+  set_integer(L, "stamp", stored.stamp);
+  if (stored.stamp == 0) return;
+  lua_newtable(L);
+  for (int i = 0; i < HOLT_OPTION_DEAD; i++)
+    if (stored.numbers[i] != HOLT_JOB_NONE) set_integer(L, NAMES[i], stored.numbers[i]);
+  set_text(L, "dead", stored.dead);
+  lua_setfield(L, -2, "settings");
+}
+
+/* Append { tenant, left_ms } to the list on top. */
+static void add_pause(void *arg, struct holt_buf tenant, uint64_t left_ms) {
+  lua_State *L = arg;
+  lua_createtable(L, 0, 2);
+  set_text(L, "tenant", tenant);
+  set_integer(L, "left_ms", left_ms);
+  lua_rawseti(L, -2, (lua_Integer)lua_rawlen(L, -2) + 1);
+}
+
+static void set_pauses(lua_State *L, const struct holt_object *queue, uint64_t now_ms, size_t most) {
+  lua_newtable(L);
+  holt_queue_paused_tenants(queue, now_ms, most, add_pause, L);
+  lua_setfield(L, -2, "paused_tenants");
+}
+
+enum { NAMED_PAUSES_MAX = 20 }; /* paused tenants in the figures of a queue */
+
+/* { ready, available, waiting, delayed, leased, failing, failures, age_ms, is_paused,
+ * letters = { origin = n }, failed = { number, id, error } }, and the fields of set_flow */
+static void push_figures(lua_State *L, const struct holt_object *queue, struct holt_cluster *cluster) {
+  uint64_t counts[HOLT_JOB_STATES], now_ms = holt_cluster_clock_ms(cluster);
+  lua_createtable(L, 0, 16);
+  set_flow(L, queue, holt_queue_unattended_ms(holt_cluster_collections(cluster), queue, now_ms));
+  lua_newtable(L);
+  holt_queue_count(queue, counts, set_letters, &(struct origins){L, queue});
+  lua_setfield(L, -2, "letters");
+  for (int state = 1; state < HOLT_JOB_STATES; state++) set_integer(L, STATES[state], counts[state]);
+  struct holt_queue_summary summary;
+  holt_queue_summarize(queue, now_ms, &summary);
+  set_integer(L, "failing", summary.failing);
+  set_integer(L, "available", holt_queue_available(queue));
+  set_integer(L, "failures", summary.failures);
+  set_integer(L, "age_ms", summary.age_ms);
+  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
+  if (summary.lasting != 0) set_integer(L, "lasting", summary.lasting);
+  lua_pushboolean(L, summary.is_paused);
+  lua_setfield(L, -2, "is_paused");
+  if (summary.paused_tenants != 0) {
+    set_integer(L, "paused_tenant_count", summary.paused_tenants);
+    set_pauses(L, queue, now_ms, NAMED_PAUSES_MAX);
+  }
+  if (!summary.has_failed) return;
+  lua_createtable(L, 0, 3);
+  set_integer(L, "number", summary.failed_number);
+  set_text(L, "id", summary.failed_id);
+  set_text(L, "error", summary.error);
+  lua_setfield(L, -2, "failed");
+}
+
+/* object_jobs(box, count) -> the figures of the queue, its first `count` ready jobs | nil, err */
+static int l_object_jobs(lua_State *L) {
+  static const struct holt_object nothing = {.kind = HOLT_KIND_QUEUE};
+  struct lua_object *object = holt__check_object(L, 1);
+  lua_Integer most = luaL_optinteger(L, 2, 0);
+  luaL_argcheck(L, object->kind == HOLT_KIND_QUEUE, 1, "a queue is needed");
+  lua_settop(L, 2);
+  struct holt_object *there;
+  struct holt_err err;
+  int rc = holt__object_find(object, &there, &err);
+  if (rc == HOLT_EAGAIN && holt__has_readers(object->node))
+    return holt__hand_over(L, object->node, "object_jobs", 2);
+  if (rc != 0)
+    return rc == HOLT_EAGAIN ? holt__object_await(L, object, l_object_jobs, 2) : holt_lua_fail(L, &err);
+  const struct holt_object *queue = there != NULL ? there : &nothing;
+  struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
+  push_figures(L, queue, cluster);
+  if (holt_collections_version(holt_cluster_collections(cluster)) >= 4) set_settings(L, queue);
+  lua_newtable(L);
+  struct holt_cursor cursor;
+  struct holt_job_info job;
+  const struct holt_item *item;
+  holt_cursor_seek(&cursor, &queue->tree, holt_buf(NULL, 0));
+  for (lua_Integer i = 1; i <= most && (item = holt_cursor_next(&cursor)) != NULL; i++) {
+    if (!holt_queue_job(queue, item, &job)) break;
+    push_job(L, &job);
+    lua_rawseti(L, -2, i);
+  }
+  return 2;
+}
+
+static void set_times(lua_State *L, const char *name, const struct holt_job_times *times) {
+  lua_createtable(L, HOLT_JOB_TIME_BOUNDS + 1, 1);
+  for (int i = 0; i <= HOLT_JOB_TIME_BOUNDS; i++) {
+    lua_pushinteger(L, (lua_Integer)times->buckets[i]);
+    lua_rawseti(L, -2, i + 1);
+  }
+  lua_pushnumber(L, (double)times->sum_ms / 1000);
+  lua_setfield(L, -2, "sum");
+  lua_setfield(L, -2, name);
+}
+
+static bool has_failed(const struct holt_object *queue) {
+  struct holt_queue_summary summary;
+  holt_queue_summarize(queue, 0, &summary);
+  return summary.has_failed;
+}
+
+/* queue_figures(node, most, from) -> the figures of queues, each with its name: the first `most`, and as many
+ * more that had a failure; with `from` only those that have dead letters of that queue */
+static int l_queue_figures(lua_State *L) {
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_figures", 3);
+  struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), NULL);
+  lua_Integer most = luaL_checkinteger(L, 2), count = 0;
+  struct holt_buf from;
+  from.data = (const uint8_t *)luaL_optlstring(L, 3, NULL, &from.len);
+  lua_newtable(L);
+  if (cluster == NULL) return 1;
+  struct holt_collections *all = holt_cluster_collections(cluster);
+  const struct holt_object *queue;
+  for (size_t i = 0; count / 2 < most && (queue = holt_collections_at(all, i)) != NULL; i++) {
+    if (queue->kind != HOLT_KIND_QUEUE || (count >= most && !has_failed(queue))) continue;
+    if (from.data != NULL && holt_queue_letters(queue, from) == 0) continue;
+    push_figures(L, queue, cluster);
+    set_text(L, "name", holt_buf_text(queue->name));
+    lua_rawseti(L, -2, ++count);
+  }
+  return 1;
+}
+
+/* --- Jobs ---------------------------------------------------------------------------------------------- */
+
+/* The queue that the node at 1 and the name at 2 mean: 0 and the queue, NULL if there is none; or a code. */
+static int find_queue(lua_State *L, const struct holt_object **queue, uint64_t *now_ms,
+                      struct holt_err *err) {
+  const char *name = luaL_checkstring(L, 2);
+  struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), err);
+  if (cluster == NULL) return HOLT_ECLOSED;
+  const struct holt_object *object = holt_collections_find(holt_cluster_collections(cluster), name);
+  *queue = object != NULL && object->kind == HOLT_KIND_QUEUE ? object : NULL;
+  *now_ms = holt_cluster_clock_ms(cluster);
+  return 0;
+}
+
+/* queue_job(node, name, number, id) -> job | nil | nil, err; see holt_queue_find */
+static int l_queue_job(lua_State *L) {
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_job", 4);
+  uint64_t number = (uint64_t)luaL_checkinteger(L, 3), now_ms;
+  struct holt_buf id;
+  id.data = (const uint8_t *)luaL_checklstring(L, 4, &id.len);
+  const struct holt_object *queue;
+  struct holt_job_info job;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  if (queue != NULL && holt_queue_find(queue, id, number, now_ms, &job))
+    push_job(L, &job);
+  else
+    lua_pushnil(L);
+  return 1;
+}
+
+/* queue_result(node, name, number, id) -> result | nil | nil, err; only at a member */
+static int l_queue_result(lua_State *L) {
+  uint64_t number = (uint64_t)luaL_checkinteger(L, 3), now_ms;
+  struct holt_buf id;
+  id.data = (const uint8_t *)luaL_checklstring(L, 4, &id.len);
+  const struct holt_object *queue;
+  struct holt_job_result result;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  if (queue != NULL && holt_queue_result(queue, id, number, now_ms, &result))
+    push_result(L, &result);
+  else
+    lua_pushnil(L);
+  return 1;
+}
+
+/* queue_first_of_key(node, name, key) -> number | nil | nil, err */
+static int l_queue_first_of_key(lua_State *L) {
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_first_of_key", 3);
+  struct holt_buf key;
+  key.data = (const uint8_t *)luaL_checklstring(L, 3, &key.len);
+  const struct holt_object *queue;
+  uint64_t now_ms;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  uint64_t number = queue != NULL ? holt_queue_first_of_key(queue, key) : HOLT_JOB_NONE;
+  if (number != HOLT_JOB_NONE)
+    lua_pushinteger(L, (lua_Integer)number);
+  else
+    lua_pushnil(L);
+  return 1;
+}
+
+/* queue_remembers(node, name, id) -> milliseconds | nil, err */
+static int l_queue_remembers(lua_State *L) {
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_remembers", 3);
+  struct holt_buf id;
+  id.data = (const uint8_t *)luaL_checklstring(L, 3, &id.len);
+  const struct holt_object *queue;
+  uint64_t now_ms;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  lua_pushinteger(L, queue != NULL ? (lua_Integer)holt_queue_remembers_ms(queue, id, now_ms) : 0);
+  return 1;
+}
+
+/* queue_times(node, name) -> { wait = { count, …, sum = seconds }, run = the same }, { bound in seconds, … }
+ * | nil; at a member */
+static int l_queue_times(lua_State *L) {
+  const struct holt_object *queue;
+  uint64_t now_ms;
+  struct holt_err err;
+  if (holt__has_readers(holt__node_of(L, 1)) || find_queue(L, &queue, &now_ms, &err) != 0 || queue == NULL)
+    return 0;
+  lua_createtable(L, 0, 2);
+  set_times(L, "wait", &holt_queue_flow(queue)->waits);
+  set_times(L, "run", &holt_queue_flow(queue)->runs);
+  lua_createtable(L, HOLT_JOB_TIME_BOUNDS, 0);
+  for (int i = 0; i < HOLT_JOB_TIME_BOUNDS; i++) {
+    lua_pushnumber(L, holt_job_time_bounds_ms[i] / 1e3);
+    lua_rawseti(L, -2, i + 1);
+  }
+  return 2;
+}
+
+/* queue_tenant(node, name, tenant) -> { ready, waiting, delayed, leased, dead, failing, is_paused,
+ * pause_ms } | nil, err */
+static int l_queue_tenant(lua_State *L) {
+  static const struct holt_object nothing = {.kind = HOLT_KIND_QUEUE};
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_tenant", 3);
+  struct holt_buf tenant, name = holt_buf_text(luaL_checkstring(L, 2));
+  tenant.data = (const uint8_t *)luaL_checklstring(L, 3, &tenant.len);
+  luaL_argcheck(L, tenant.len > 0 && tenant.len <= HOLT_JOB_TENANT_MAX, 3, "not the name of a tenant");
+  const struct holt_object *queue;
+  uint64_t now_ms = 0, dead = 0;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  struct holt_tenant_summary summary;
+  holt_queue_tenant(queue != NULL ? queue : &nothing, tenant, now_ms, &summary);
+  struct holt_collections *all = holt_cluster_collections(holt__open_cluster(holt__node_of(L, 1), NULL));
+  for (size_t i = 0; (queue = holt_collections_at(all, i)) != NULL; i++)
+    if (queue->kind == HOLT_KIND_QUEUE) dead += holt_queue_tenant_letters(queue, name, tenant);
+  lua_createtable(L, 0, 7);
+  for (int state = 1; state < HOLT_JOB_STATES; state++) set_integer(L, STATES[state], summary.counts[state]);
+  set_integer(L, "dead", dead);
+  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
+  set_integer(L, "failing", summary.failing);
+  lua_pushboolean(L, summary.is_paused);
+  lua_setfield(L, -2, "is_paused");
+  return 1;
+}
+
+/* queue_view(node, name, state) -> view, { kind, options, is_paused, paused_tenants, next, size } | nil |
+ * nil, err */
+static int l_queue_view(lua_State *L) {
+  const struct lua_node *node = holt__node_of(L, 1);
+  if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_view", 3);
+  int state = luaL_checkoption(L, 3, STATES[0], STATES);
+  lua_settop(L, 3);
+  struct holt_queue_view **view = lua_newuserdatauv(L, sizeof(void *), 0);
+  *view = NULL;
+  luaL_setmetatable(L, VIEW);
+  const struct holt_object *queue;
+  uint64_t now_ms, counts[HOLT_JOB_STATES], size = 0;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  if (queue == NULL) {
+    lua_pushnil(L);
+    return 1;
+  }
+  *view = holt_queue_view_new(queue, state, now_ms);
+  struct holt_queue_summary summary;
+  holt_queue_summarize(queue, now_ms, &summary);
+  holt_queue_count(queue, counts, NULL, NULL);
+  for (int i = 1; i < HOLT_JOB_STATES; i++) size += counts[i];
+  lua_createtable(L, 0, 5);
+  set_text(L, "kind", holt_buf_text(holt_kind_name(queue->kind)));
+  push_text(L, queue->options);
+  lua_setfield(L, -2, "options");
+  lua_pushboolean(L, summary.is_paused);
+  lua_setfield(L, -2, "is_paused");
+  lua_pushboolean(L, holt_queue_has_results(queue));
+  lua_setfield(L, -2, "has_results");
+  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
+  set_settings(L, queue);
+  set_pauses(L, queue, now_ms, SIZE_MAX);
+  set_integer(L, "next", queue->tail);
+  set_integer(L, "size", size);
+  return 2;
+}
+
+/* One step of a view: pushes what it finds, and adds the bytes of its texts. */
+static enum holt_view_step step_job(lua_State *L, struct holt_queue_view *view, size_t *bytes) {
+  struct holt_job_info job;
+  enum holt_view_step step = holt_queue_view_job(view, &job);
+  if (step != HOLT_VIEW_FOUND) return step;
+  push_job(L, &job);
+  *bytes += job.body.len + job.key.len + job.id.len + job.error.len + job.traceback.len + job.from.len +
+            job.tenant.len + job.history.len + job.reply.len;
+  return step;
+}
+
+static enum holt_view_step step_id(lua_State *L, struct holt_queue_view *view, size_t *bytes) {
+  struct holt_job_id id;
+  enum holt_view_step step = holt_queue_view_id(view, &id);
+  if (step != HOLT_VIEW_FOUND) return step;
+  lua_createtable(L, 0, 3);
+  set_text(L, "id", id.id);
+  set_integer(L, "number", id.number);
+  set_integer(L, "remember_ms", id.left_ms);
+  *bytes += id.id.len;
+  return step;
+}
+
+static enum holt_view_step step_result(lua_State *L, struct holt_queue_view *view, size_t *bytes) {
+  struct holt_job_result result;
+  enum holt_view_step step = holt_queue_view_result(view, &result);
+  if (step != HOLT_VIEW_FOUND) return step;
+  push_result(L, &result);
+  *bytes += result.id.len + result.value.len + result.error.len;
+  return step;
+}
+
+static int read_page(lua_State *L,
+                     enum holt_view_step (*next)(lua_State *, struct holt_queue_view *, size_t *)) {
+  struct holt_queue_view **view = luaL_checkudata(L, 1, VIEW);
+  lua_Integer most = luaL_checkinteger(L, 2), count = 0;
+  luaL_argcheck(L, most > 0, 2, "a number above 0");
+  lua_newtable(L);
+  size_t bytes = 0;
+  for (enum holt_view_step step; bytes < (size_t)most; bytes += STEP_BYTES) {
+    if (*view == NULL || (step = next(L, *view, &bytes)) == HOLT_VIEW_END) break;
+    if (step == HOLT_VIEW_FOUND) lua_rawseti(L, -2, ++count);
+  }
+  if (bytes == 0) lua_pushnil(L);
+  return 1;
+}
+
+/* view:jobs(bytes) -> the next jobs, about so many bytes of them; maybe none | nil at the end */
+static int l_view_jobs(lua_State *L) {
+  return read_page(L, step_job);
+}
+
+/* view:ids(bytes) -> the same for { id, number, remember_ms } */
+static int l_view_ids(lua_State *L) {
+  return read_page(L, step_id);
+}
+
+/* view:results(bytes) -> the same for results */
+static int l_view_results(lua_State *L) {
+  return read_page(L, step_result);
+}
+
+static int l_view_close(lua_State *L) {
+  struct holt_queue_view **view = luaL_checkudata(L, 1, VIEW);
+  holt_queue_view_free(*view);
+  *view = NULL;
+  return 0;
+}
+
+void holt__binding_jobs(lua_State *L) {
+  static const luaL_Reg methods[] = {{"jobs", l_view_jobs},
+                                     {"ids", l_view_ids},
+                                     {"results", l_view_results},
+                                     {"close", l_view_close},
+                                     {NULL, NULL}};
+  static const luaL_Reg ends[] = {{"__gc", l_view_close}, {"__close", l_view_close}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"object_jobs", l_object_jobs},
+                                       {"queue_figures", l_queue_figures},
+                                       {"queue_first_of_key", l_queue_first_of_key},
+                                       {"queue_job", l_queue_job},
+                                       {"queue_remembers", l_queue_remembers},
+                                       {"queue_result", l_queue_result},
+                                       {"queue_tenant", l_queue_tenant},
+                                       {"queue_times", l_queue_times},
+                                       {"queue_view", l_queue_view},
+                                       {NULL, NULL}};
+  luaL_newmetatable(L, VIEW);
+  luaL_setfuncs(L, ends, 0);
+  luaL_newlib(L, methods);
+  lua_setfield(L, -2, "__index");
+  lua_pop(L, 1);
+  lua_pushvalue(L, -2);
+  lua_pushvalue(L, -2);
+  luaL_setfuncs(L, functions, 1);
+  lua_pop(L, 1);
+}
