@@ -8,11 +8,15 @@ local MEMBER = 'node = require("holt").node { insecure = true, cluster = { membe
 local CLIENTS = [[
   holt = require "holt"
   nodes, writes, failures = {}, {}, {}
-  for i = 1, COUNT do
-    nodes[i], writes[i] = holt.node { name = i < COUNT and "client" .. i or nil, insecure = true, cluster = { client = true }, connect = ADDRESS }, 0
-    nodes[i].events:on("error", function() end)
+  holt.node {} -- the kit waits for a node with the name of the process
+  function open(count, address)
+    for i = 1, count do
+      nodes[i], writes[i] = holt.node { name = "client" .. i, insecure = true, cluster = { client = true }, connect = address }, 0
+      nodes[i].events:on("error", function() end)
+      assert(nodes[i]:ready(60))
+    end
+    client = nodes[1]
   end
-  node = nodes[1]
   function write(i)
     while not is_over do
       local ok, err = nodes[i]:counter("writes"):add(1, { timeout = 30 })
@@ -22,10 +26,9 @@ local CLIENTS = [[
   end]]
 
 local function start_clients(count, address, given)
-  given.name, given.listen = "clients", false
-  given.script = CLIENTS:gsub("COUNT", count):gsub("ADDRESS", ("%q"):format(address))
+  given.name, given.listen, given.script = "clients", false, CLIENTS
   local clients = test.start(given)
-  clients:eval("for _, client in ipairs(nodes) do assert(client:ready(60)) end", 90)
+  clients:eval(("open(%d, %q)"):format(count, address), 90)
   return clients
 end
 
@@ -106,19 +109,19 @@ listen holt
       test.start({ name = "m" .. i, prefix = inside, script = MEMBER:gsub("COUNT", count), listen = ("127.0.0.1%d:7001"):format(i) })
     end
     local prefix = words(inside, "unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', hosts)
-    assert.equal("m2", start_clients(1, "db.test:7001", { prefix = prefix }):eval("node:status().cluster.via"))
+    assert.equal("m2", start_clients(1, "db.test:7001", { prefix = prefix }):eval("client:status().cluster.via"))
   end)
 
   it("go on with their recovered cluster, without waiting for client_timeout", function()
     local data = test.folder() .. "/m"
     local member = test.start({ name = "m", script = MEMBER:gsub("COUNT", 1), flags = { "--data=" .. data } })
     local clients = start_clients(1, member:address(), {})
-    local old = clients:eval("assert(node:counter('n'):add(1)) return node:status().cluster.id")
+    local old = clients:eval("assert(client:counter('n'):add(1)) return client:status().cluster.id")
     member:stop()
     assert.equal(0, test.holt("recover", data, "--yes"):wait())
     member:restart()
-    clients:wait_for(("node:status().cluster.id ~= %q"):format(old))
-    assert.equal(2, clients:eval("node:counter('n'):add(1)"))
+    clients:wait_for(("client:status().cluster.id ~= %q"):format(old))
+    assert.equal(2, clients:eval("client:counter('n'):add(1)"))
   end)
 
   releases.one("HOLT_OLD", "of the last release stay at a crowded member, while new ones move", function(program)
