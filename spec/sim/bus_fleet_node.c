@@ -150,7 +150,8 @@ void holt_fleet_start(struct holt_fleet_node *n) {
   config.link.name = n->name;
   config.link.timeout_ms = 4000;
   config.link.backoff_max_ms = 1000;
-  config.cluster.heartbeat_ms = 250;
+  config.cluster.election_ms = 1000;
+  config.cluster.heartbeat_ms = 300;
   config.insecure = true;
   config.cluster.name = n->role == HOLT_FLEET_PEER ? "" : "shop";
   config.cluster.is_client = n->role == HOLT_FLEET_CLIENT;
