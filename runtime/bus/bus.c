@@ -19,6 +19,7 @@
 #include "bus/bus_impl.h"
 #include "link/lag.h"
 #include "link/outage.h"
+#include "link/role.h"
 
 #define TICK_MS          250
 #define NEWCOMER_ORIGINS 16 /* a new link is told of so many latest origins, departed or not */
@@ -61,7 +62,7 @@ struct holt_msg *holt__bus_quiet_msg(struct holt_bus *bus, enum holt_wire_type t
 
 /* --- Gaps: those of one origin are joined within a message or a tick ------------------------------ */
 
-static void tell_gap(struct holt_bus *bus) {
+void holt__bus_tell_gap(struct holt_bus *bus) {
   uint64_t count = bus->gap_count;
   bus->gap_count = 0;
   if (count > 0 && bus->ops->on_gap != NULL)
@@ -69,7 +70,7 @@ static void tell_gap(struct holt_bus *bus) {
 }
 
 void holt__bus_note_gap(struct holt_bus *bus, const struct holt_origin *origin, uint64_t count) {
-  if (bus->gap.boot != origin->boot) tell_gap(bus);
+  if (bus->gap.boot != origin->boot) holt__bus_tell_gap(bus);
   bus->gap = holt__bus_range(origin->boot, holt_buf_text(origin->name), 0);
   bus->gap_count += count;
   bus->stats.lost += count;
@@ -80,7 +81,8 @@ static void on_gap(void *arg, const struct holt_origin *origin, struct holt_span
   struct holt_wire_range range = holt__bus_range(origin->boot, holt_buf_text(origin->name), span.from);
   range.to = span.to;
   holt__fanout_gap(bus, &range, count);
-  if (bus->leaves.made == 0 || !holt_list_is_empty(&bus->subs.all)) holt__bus_note_gap(bus, origin, count);
+  if (!holt_links_is_member(bus->node_links) || !holt_list_is_empty(&bus->subs.all))
+    holt__bus_note_gap(bus, origin, count);
 }
 
 /* --- Links ---------------------------------------------------------------------------------------- */
@@ -118,9 +120,10 @@ static void unblock(struct holt_bus_link *bl) {
 static void forget_link(struct holt_bus *bus, struct holt_bus_link *bl) {
   if (bus->uplink.bl == bl) holt__uplink_down(bus);
   if (bl->is_leaf) {
+    holt__takeover_cancel(bl);
     holt__fanout_link_down(bus, bl);
   } else {
-    holt__topics_link_lost(bus, bl);
+    holt__fanout_peer_down(bus, bl);
     holt__tree_link_down(bus, bl);
   }
   unblock(bl);
@@ -154,6 +157,7 @@ static void greet_peer(struct holt_bus *bus, struct holt_bus_link *bl) {
   struct holt_link *link = bl->link;
   holt__tree_end(bus);
   if (!holt_link_is_resumed(link)) bl->told_changes = bl->told_sequence = 0;
+  holt__checkpoint_greet(bus, bl);
   holt__gossip_link_up(bus, bl);
   holt__missed_tell(bus, bl);
   holt__backlog_link_up(bus, bl);
@@ -169,6 +173,9 @@ void holt_bus_link_up(struct holt_bus *bus, struct holt_link *link) {
   struct holt_bus_link *bl = holt__bus_link(bus, link);
   if (bl->is_leaf) {
     bl->gossip.frame_max = holt_link_frame_max(link);
+    bl->leaf.moved = false;
+    bl->leaf.connection = 0;
+    if (!holt_link_is_resumed(link)) holt__takeover_cancel(bl);
     holt__fanout_link_down(bus, bl); /* it may hold the events of a peer of that name */
   } else {
     greet_peer(bus, bl);
@@ -191,9 +198,9 @@ void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link) {
   if (bl->is_leaf) {
     holt__fanout_link_down(bus, bl);
     unblock(bl);
-    if (bus->is_closed) holt__unsent_tell_all(bus); /* its next member is to know which events were here */
+    if (bus->is_closed) holt__unsent_tell_all(bus); /* an older member learns so which events were here */
   } else {
-    holt__topics_link_lost(bus, bl);
+    holt__fanout_peer_down(bus, bl);
     holt__tree_link_down(bus, bl);
     if (!bus->is_client) holt__backlog_link_down(bus, bl);
   }
@@ -297,11 +304,17 @@ static void forward(struct holt_bus *bus, struct holt_bus_event *e, const struct
 
 /* --- Receiving ------------------------------------------------------------------------------------ */
 
+static bool is_chosen(struct holt_bus *bus, const struct holt_bus_event *e, const struct holt_match *match,
+                      const struct holt_sub *sub) {
+  return holt__groups_is_for(bus, e, match, sub) &&
+         (!bus->is_client || holt__uplink_take_choice(bus, &e->event, sub->membership->group));
+}
+
 void holt__bus_hand_out(struct holt_bus *bus, struct holt_bus_event *e, const struct holt_match *match) {
   bool is_delivered = false;
   for (size_t i = 0; i < match->count; i++) {
     struct holt_sub *sub = match->subs[i];
-    if (sub->is_dead || (sub->membership != NULL && !holt__groups_is_for(bus, e, match, sub))) continue;
+    if (sub->is_dead || (sub->membership == NULL ? e->is_repeated : !is_chosen(bus, e, match, sub))) continue;
     is_delivered = true;
     e->owed++;
     sub->cb(sub->arg, &e->event);
@@ -326,6 +339,7 @@ static void hear_last(struct holt_bus *bus, const struct holt_wire_range *range)
   uint64_t now = holt_env_now_ms(bus->env);
   struct holt_origin *origin =
       holt__origins_get(&bus->origins, range->boot, holt_buf_text(range->origin), now);
+  if (bus->is_client) holt__doubt_extend(bus, origin, range->to);
   holt__origin_last(&bus->origins, origin, range->to, now);
   holt__bus_start_ticking(bus);
 }
@@ -374,25 +388,14 @@ bool holt__bus_read_event(struct holt_bus *bus, struct holt_buf body, struct hol
 }
 
 /* A client knows no other members of groups: its member chooses, and writes the event anew into `out`. */
-static void choose_for_client(struct holt_bus *bus, const struct holt_leaf *leaf,
-                              struct holt_wire_event *wire, struct holt_buf *body, struct holt_writer *out) {
+static void choose_for_client(struct holt_bus *bus, struct holt_wire_event *wire, struct holt_buf *body,
+                              struct holt_writer *out) {
   holt__groups_choose(bus, wire);
-  if (leaf->has_parted && wire->sequence <= leaf->repeated) holt__groups_choose_none(bus);
   size_t size = holt_wire_event_size(wire);
   holt_wire_event_write(holt_writer_grow(out, size), wire);
   *body = holt_buf(out->data, size);
   int rc = holt_wire_event_read(*body, wire, NULL);
   HOLT_ASSERT(rc == 0);
-}
-
-/* Of a duplicate that a client is chosen for: its hole may have closed, or a copy without choices was first.
- * Otherwise it was handed over twice. */
-static bool is_missed(struct holt_bus *bus, const struct holt_origin *origin,
-                      const struct holt_wire_event *wire) {
-  if (wire->sequence <= origin->resumed) return false;
-  const struct holt_match *match =
-      holt__subs_match(&bus->subs, (const char *)wire->subject.data, wire->subject.len);
-  return wire->sequence <= origin->given_up || match->count > 1;
 }
 
 /* Takes the event over, or says that it is none of ours (any more). */
@@ -420,21 +423,26 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
     return false;
   }
   struct holt_origin *origin = holt__bus_origin_over(bus, bl, wire.boot, wire.origin);
+  if (bl->is_leaf) {
+    if (wire.sequence <= origin->accepted || bl->leaf.moved) return false;
+    origin->accepted = wire.sequence;
+  }
+  if (bus->is_client) holt__uplink_heard(bus, origin, wire.sequence, message->age_ms);
   enum holt_seen seen = holt__origin_see(&bus->origins, origin, wire.sequence, now);
   if (wire.sequence <= bl->leaf.offered && message->age_ms > now - bus->started_ms)
     seen = HOLT_SEEN_DUPLICATE; /* an earlier start of this member may have handled it */
-  if (seen == HOLT_SEEN_DUPLICATE) {
+  bool is_repeated = seen == HOLT_SEEN_DUPLICATE;
+  if (is_repeated && !(bus->is_client && wire.choices.len > 0)) {
     trace_link(bus, HOLT_STEP_DUPLICATE, wire.boot, wire.sequence, link);
     bus->stats.duplicates++;
-    if (bus->is_client && wire.choices.len > 0 && is_missed(bus, origin, &wire))
-      holt__handover_lose(bus, &wire);
     return false;
   }
   const struct holt_match *match = holt__subs_match(&bus->subs, subject, wire.subject.len);
   holt__bus_trace(bus, HOLT_STEP_RECEIVED, &wire, wire.subject);
   if (match->count == 0) holt__bus_trace(bus, HOLT_STEP_UNHEARD, &wire, holt_buf_text(""));
+  static const struct holt_match none = {0};
+  if (wire.sequence <= origin->before.handled) match = &none;
   if (origin->taken_count > 0) {
-    static const struct holt_match none = {0};
     seen = holt__origin_beside_tree(origin, wire.sequence, seen);
     bus->stats.duplicates += seen == HOLT_SEEN_DUPLICATE;
     if (seen == HOLT_SEEN_DUPLICATE) match = &none; /* it is still new to the other links */
@@ -444,10 +452,12 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
   if (match->count == 0 && !is_passed_on && !has_topics) return false;
   struct holt_link_message taken = *message;
   struct holt_writer chosen = {0};
-  if (bl->is_leaf && bus->groups.count > 0) choose_for_client(bus, &bl->leaf, &wire, &taken.body, &chosen);
+  if (bl->is_leaf && bus->groups.count > 0) choose_for_client(bus, &wire, &taken.body, &chosen);
   struct holt_bus_event *e = holt__event_new(bus, bl, &taken, &wire);
   if (e != NULL) { /* else memory is out: as if it had been dropped; the next event shows the hole */
-    e->event.late = seen == HOLT_SEEN_LATE;
+    e->event.late = seen != HOLT_SEEN_NEW;
+    e->is_repeated = is_repeated;
+    if (wire.sequence <= bl->leaf.contested && wire.choices.len > 0) holt__handover_lose(bus, e->msg);
     if (is_passed_on) forward(bus, e, &wire);
     if (has_topics) {
       holt__fanout_match(bus, &wire);
@@ -464,6 +474,10 @@ void holt_bus_link_message(struct holt_bus *bus, struct holt_link *link,
                            const struct holt_link_message *message) {
   struct holt_bus_link *bl = holt_link_data(link);
   bool is_taken = false;
+  if (message->lane == HOLT_LANE_BUS && (bus->is_sealed || bl->leaf.takeover != NULL)) {
+    if (!bus->is_sealed) holt__takeover_defer(bus, bl, message);
+    return;
+  }
   if (message->type == HOLT_WIRE_EVENT) {
     is_taken = on_event(bus, bl, message);
   } else if (message->lane == HOLT_LANE_CALL) {
@@ -479,7 +493,7 @@ void holt_bus_link_message(struct holt_bus *bus, struct holt_link *link,
     if (message->type == HOLT_WIRE_WITHHELD) holt__border_tell_all(bus);
   }
   if (!is_taken) holt_link_consume(link, message->lane, message->number);
-  tell_gap(bus);
+  holt__bus_tell_gap(bus);
 }
 
 /* --- Emitting ------------------------------------------------------------------------------------- */
@@ -755,7 +769,7 @@ static void on_tick(void *arg) {
   struct holt_bus *bus = arg;
   uint64_t now = holt_env_now_ms(bus->env);
   holt__origins_close_holes(&bus->origins, now);
-  tell_gap(bus);
+  holt__bus_tell_gap(bus);
   if (bus->origins.by_boot.count > HOLT_ORIGINS_KEPT) holt__fanout_sweep_later(bus);
   bool is_news = !holt_list_is_empty(&bus->runs.all) || has_news(bus);
   if (is_news && now - bus->told_ms >= HOLT_LAST_MS) tell_last_to_all(bus);
@@ -825,8 +839,24 @@ void holt_bus_close(struct holt_bus *bus) {
   holt__gates_wake_all(bus);
 }
 
+void holt_bus_seal(struct holt_bus *bus) {
+  HOLT_ASSERT(bus->is_closed);
+  if (bus->all_links.next != bus->all_links.prev) bus->is_sealed = true;
+}
+
+void holt_bus_part(struct holt_bus *bus) {
+  holt__grafts_confirm(bus);
+  holt__handover_part(bus);
+  if (bus->uplink.bl != NULL) holt__fanout_say(bus, bus->uplink.bl, HOLT_GOSSIP_RESET, 0);
+  holt__unsent_tell_all(bus);
+  holt__checkpoint_leave(bus);
+  holt__bus_tell_gap(bus);
+  holt_links_flush(bus->node_links);
+}
+
 void holt_bus_free(struct holt_bus *bus) {
   if (bus == NULL) return;
+  bus->is_sealed = true;
   holt__flush_close(bus);
   HOLT_LIST_EACH(&bus->all_links, node, next)
   forget_link(bus, HOLT_CONTAINER(node, struct holt_bus_link, of_all));

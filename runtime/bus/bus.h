@@ -238,10 +238,13 @@ void holt_bus_close(struct holt_bus *bus);
 bool holt_bus_owes_answers(const struct holt_bus *bus);
 /* Tell these callers HOLT_EREMOTE, "may have run"; what their handlers still answer is thrown away. */
 void holt_bus_give_up_answers(struct holt_bus *bus);
-/* Whether a closed member may still get events for the groups of its clients. */
-bool holt_bus_is_handing_over(const struct holt_bus *bus);
+/* Call it again and again while a member closes. False: no further event comes for the groups of its clients.
+ */
+bool holt_bus_hand_over(struct holt_bus *bus);
+/* From now on a closed node that passes events on takes none: their senders keep them. */
+void holt_bus_seal(struct holt_bus *bus);
 /* Just before the links close: tell the neighbours what was passed over, which would count as lost, and
- * confirm what trees have brought, which would come again. */
+ * what this node has handled, which its next start would handle again. */
 void holt_bus_part(struct holt_bus *bus);
 /* Frees everything. Events still handed out stay valid until their holt_event_done. */
 void holt_bus_free(struct holt_bus *bus);

@@ -11,6 +11,7 @@
  *   line.c     requests of our own that wait in line for a way with room
  *   held.c     replies and forwarded requests that wait for a route, or for room on it
  *   missed.c   events that forgotten neighbours have missed
+ *   checkpoint.c  what a node that closes leaves for its next start
  *   border.c   events that a neighbour may not hear, by the rules of its certificate
  *   gate.c     emitters that wait for room
  *   slow.c     receivers that hold up events
@@ -114,10 +115,12 @@ struct holt_origin {
   uint64_t boot;
   char *name; /* owned; "" while unknown */
   uint64_t highest;
-  uint64_t given_up; /* no hole above this number has closed */
-  uint64_t resumed;  /* at a client: `highest` when its connection began … */
-  uint64_t skipped;  /* … and the missing numbers right above that, unless they are reported */
-  bool is_doubted;   /* they are a gap (doubt.c) */
+  uint64_t accepted; /* of a client: members have accepted its events up to this number (takeover.c) */
+  struct {
+    uint64_t arrived, handled;
+  } before;         /* how far an earlier start of this node has come (checkpoint.c) */
+  uint64_t resumed; /* at a client: `highest` when its connection began */
+  struct holt_doubt doubt;
   uint64_t first_ms, last_ms;
   bool knows_us;           /* a summary of its events had this node in its audience */
   bool is_expected;        /* this node was there at its first event */
@@ -168,6 +171,10 @@ bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin,
 /* What a flooded event that was `seen` so is to the handlers, if `taken_count` is not 0. */
 enum holt_seen holt__origin_beside_tree(const struct holt_origin *origin, uint64_t number,
                                         enum holt_seen seen);
+/* The last number that flooding or a tree has brought; and the last one below which this node lacks nothing.
+ */
+uint64_t holt__origin_latest(const struct holt_origin *origin);
+uint64_t holt__origin_settled(const struct holt_origin *origin);
 /* Numbers that are missing here, and of which this is the first report of its kind, are handed to `each` in
  * ranges. Those that every link that carries the origin has reported are given up at once. */
 void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin,
@@ -207,7 +214,8 @@ struct holt_bus_link {
   struct holt_gossip gossip;
   struct holt_backlog backlog;
   struct holt_leaf leaf;
-  size_t index; /* in branches->every; valid, as the next two, while branches are computed */
+  struct holt_writer checkpoint; /* of the remote's last close */
+  size_t index;                  /* in branches->every; valid, as the next two, while branches are computed */
   struct holt_bus_link *next_in_branch;
   struct holt_audience *audience;
   struct holt_audience *covering; /* the last for which holt__branches_are_within held … */
@@ -223,6 +231,7 @@ struct holt_bus_event {
   struct holt_graft *graft; /* NULL, or the one that confirms it … */
   struct holt_list open;    /* … and its place there */
   uint32_t refs, owed;
+  bool is_repeated;           /* at a client: its listeners have had it, its groups perhaps not */
   struct holt_bus_link *from; /* NULL: see own.h */
   uint64_t number;            /* at its link */
   struct holt_msg *msg;       /* of a spare it may be NULL */
@@ -415,6 +424,16 @@ void holt__missed_keep(struct holt_bus *bus, struct holt_bus_link *bl);
 void holt__missed_tell(struct holt_bus *bus, struct holt_bus_link *bl);
 void holt__missed_free(struct holt_bus *bus);
 
+/* --- checkpoint.c --------------------------------------------------------------------------------- */
+
+/* The links are about to close. */
+void holt__checkpoint_leave(struct holt_bus *bus);
+/* The link is up, and has sent nothing yet. */
+void holt__checkpoint_greet(struct holt_bus *bus, struct holt_bus_link *bl);
+/* KEEP or CHECKPOINT. */
+void holt__checkpoint_hear(struct holt_bus *bus, struct holt_bus_link *from, enum holt_gossip_kind kind,
+                           struct holt_reader *in);
+
 /* --- border.c ------------------------------------------------------------------------------------- */
 
 /* These events are not for the node at the other end: it is told soon that it does not miss them. */
@@ -488,6 +507,7 @@ struct holt_bus {
   bool was_heard;           /* there has been a subscription */
   bool is_withdrawn;        /* it serves only its own calls */
   bool is_closed;
+  bool is_sealed;           /* see holt_bus_seal */
   struct holt_trace *trace; /* NULL: steps are not kept */
   struct holt_bus_stats stats;
 };
@@ -521,6 +541,7 @@ void holt__bus_pass_as(struct holt_bus *bus, struct holt_bus_link *bl, struct ho
 void holt__bus_send_own(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_msg *msg, bool may_drop);
 /* Report lost events of this node's own subscriptions, at the end of the message or the tick. */
 void holt__bus_note_gap(struct holt_bus *bus, const struct holt_origin *origin, uint64_t count);
+void holt__bus_tell_gap(struct holt_bus *bus);
 void holt__bus_hand_out(struct holt_bus *bus, struct holt_bus_event *e, const struct holt_match *match);
 /* The link has no room for an emit. Returns HOLT_EAGAIN. */
 int holt__bus_wait_for(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_buf subject);
@@ -536,6 +557,8 @@ struct holt_bus_event *holt__event_new(struct holt_bus *bus, struct holt_bus_lin
                                        const struct holt_link_message *message,
                                        const struct holt_wire_event *wire);
 void holt__event_free(struct holt_bus_event *e); /* one that nothing refers to */
+/* Whether a handler of this node has neither returned from it nor parked. */
+bool holt__event_is_unhandled(const struct holt_bus_event *e);
 void holt__bus_link_release(struct holt_bus_link *bl);
 
 #endif /* HOLT_BUS_BUS_IMPL_H */

@@ -17,6 +17,7 @@ void holt__bus_link_release(struct holt_bus_link *bl) {
   holt_summaries_free(&bl->passed);
   holt_audience_release(bl->covering);
   holt_writer_free(&bl->gossip.in);
+  holt_writer_free(&bl->checkpoint);
   free(bl->withheld);
   free(bl);
 }
@@ -70,6 +71,7 @@ struct holt_bus_event *holt__event_new(struct holt_bus *bus, struct holt_bus_lin
   e->bus = bus;
   e->refs = e->owed = 1; /* ours, while it is being handed out */
   e->from = from;
+  e->is_repeated = false;
   e->number = message->number;
   if (from != NULL) from->refs++;
   holt_list_push(&bus->events, &e->node);
@@ -119,6 +121,10 @@ void holt_event_done(struct holt_event *event) {
   else if (e->bus != NULL && e->from->link != NULL)
     holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
   holt_event_release(event); /* the one reference that all owners of `owed` share */
+}
+
+bool holt__event_is_unhandled(const struct holt_bus_event *e) {
+  return e->owed > (holt_list_is_empty(&e->blocked) ? 0u : 1u);
 }
 
 uint64_t holt_event_age_ms(const struct holt_event *event) {

@@ -30,9 +30,13 @@ struct matching {
   const struct holt_wire_event *wire;
 };
 
-static bool may_take(const struct holt_bus_link *bl, const struct holt_wire_event *wire) {
-  return bl->leaf.is_live && holt_link_boot(bl->link) != wire->boot &&
+bool holt__fanout_may_pass(const struct holt_bus_link *bl, const struct holt_wire_event *wire) {
+  return holt_link_boot(bl->link) != wire->boot &&
          holt_link_may(bl->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len);
+}
+
+static bool may_take(const struct holt_bus_link *bl, const struct holt_wire_event *wire) {
+  return bl->leaf.is_live && holt__fanout_may_pass(bl, wire);
 }
 
 bool holt__fanout_may_hear(const struct holt_bus_link *bl, const struct holt_msg *event) {
@@ -58,21 +62,26 @@ static bool is_better(const struct holt_want *want, const struct holt_want *othe
   return rank_of(want) != rank_of(other) ? rank_of(want) < rank_of(other) : want->turn < other->turn;
 }
 
+static struct holt_pick *pick_of(struct holt_leaves *leaves, uint64_t group) {
+  for (size_t i = 0; i < leaves->pick_count; i++)
+    if (leaves->picks[i].topic->pool->group == group) return &leaves->picks[i];
+  return NULL;
+}
+
 static void pick(struct holt_leaves *leaves, struct holt_topic *topic, const struct holt_wire_event *wire) {
-  size_t at = 0;
-  while (at < leaves->pick_count && leaves->picks[at]->topic->pool->group != topic->pool->group) at++;
-  if (at == HOLT_WIRE_CHOICES_MAX) return;
-  struct holt_want *best = at < leaves->pick_count ? leaves->picks[at] : NULL;
+  struct holt_pick *known = pick_of(leaves, topic->pool->group);
+  struct holt_pick best = known != NULL ? *known : (struct holt_pick){topic, NULL};
   HOLT_LIST_EACH(&topic->wants, node, next) {
     struct holt_want *want = HOLT_CONTAINER(node, struct holt_want, node);
     if (!may_take(want->bl, wire)) continue;
-    if (is_better(want, best)) best = want;
+    if (is_better(want, best.want)) best = (struct holt_pick){topic, want};
     if (rank_of(want) == 0) break;
   }
-  if (holt_list_is_empty(&topic->wants) && wire->choices.len > 0) holt__pointers_add(&leaves->orphans, topic);
-  if (best == NULL) return;
-  leaves->picks[at] = best;
-  if (at == leaves->pick_count) leaves->pick_count++;
+  bool has_heir = topic->heirs[0].boot != 0 && wire->choices.len > 0;
+  if (known != NULL)
+    *known = best;
+  else if ((best.want != NULL || has_heir) && leaves->pick_count < HOLT_WIRE_CHOICES_MAX)
+    leaves->picks[leaves->pick_count++] = best;
 }
 
 static void consider(void *arg, struct holt_trie_item *item) {
@@ -80,7 +89,8 @@ static void consider(void *arg, struct holt_trie_item *item) {
   struct holt_leaves *leaves = &m->bus->leaves;
   struct holt_topic *topic = HOLT_CONTAINER(item, struct holt_topic, item);
   if (topic->pool != NULL) {
-    if (holt__groups_is_chosen(m->bus, m->wire, topic->pool)) pick(leaves, topic, m->wire);
+    if (!leaves->is_inherited && holt__groups_is_chosen(m->bus, m->wire, topic->pool))
+      pick(leaves, topic, m->wire);
     return;
   }
   holt__pointers_add(&leaves->matched, topic);
@@ -97,12 +107,15 @@ bool holt__fanout_is_needed(const struct holt_bus *bus, const struct holt_wire_e
 void holt__fanout_match(struct holt_bus *bus, const struct holt_wire_event *wire) {
   struct holt_leaves *leaves = &bus->leaves;
   leaves->matches++;
-  leaves->takers.count = leaves->matched.count = leaves->orphans.count = leaves->pick_count = 0;
+  leaves->takers.count = leaves->matched.count = leaves->pick_count = 0;
+  const struct holt_origin *origin = holt_map_get(&bus->origins.by_boot, wire->boot);
+  leaves->is_inherited = origin != NULL && wire->sequence <= origin->before.arrived;
   holt_trie_match(&leaves->index, (const char *)wire->subject.data, wire->subject.len, consider,
                   &(struct matching){bus, wire});
   for (size_t i = 0; i < leaves->pick_count; i++) {
-    add_taker(leaves, leaves->picks[i]->bl);
-    leaves->picks[i]->bl->leaf.is_picked = true;
+    if (leaves->picks[i].want == NULL) continue;
+    add_taker(leaves, leaves->picks[i].want->bl);
+    leaves->picks[i].want->bl->leaf.is_picked = true;
   }
 }
 
@@ -114,8 +127,8 @@ static struct holt_msg *copy_for(struct holt_leaves *leaves, const struct holt_b
   uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
   wire.choices = holt_buf(choices, 0);
   for (size_t i = 0; i < leaves->pick_count; i++) {
-    struct holt_want *want = leaves->picks[i];
-    if (want->bl != bl) continue;
+    struct holt_want *want = leaves->picks[i].want;
+    if (want == NULL || want->bl != bl) continue;
     holt_put_u64(choices + wire.choices.len, want->topic->pool->group);
     holt_put_u64(choices + wire.choices.len + 8, holt__groups_id(holt_link_name(bl->link)));
     wire.choices.len += HOLT_WIRE_CHOICE_BYTES;
@@ -126,50 +139,41 @@ static struct holt_msg *copy_for(struct holt_leaves *leaves, const struct holt_b
   return holt__bus_event_msg(&wire, born_ms);
 }
 
-/* Whether a client of the group has the event, or an orphan before this one. */
-static bool is_served(const struct holt_leaves *leaves, size_t orphan, uint64_t group) {
-  for (size_t i = 0; i < leaves->pick_count; i++)
-    if (leaves->picks[i]->topic->pool->group == group) return true;
-  for (size_t i = 0; i < orphan; i++)
-    if (((struct holt_topic *)leaves->orphans.items[i])->pool->group == group) return true;
-  return false;
-}
-
-static void send_orphans(struct holt_bus *bus, struct holt_wire_event wire, uint64_t born_ms) {
+static void send_to_heir(struct holt_bus *bus, const struct holt_topic *topic, struct holt_wire_event wire,
+                         uint64_t born_ms) {
+  const struct holt_heir *heir = &topic->heirs[topic->heirs[0].boot == wire.boot];
   uint8_t choice[HOLT_WIRE_CHOICE_BYTES];
+  if (heir->boot == 0) return; /* the origin was alone in the pool */
+  holt_put_u64(choice, topic->pool->group);
+  holt_put_u64(choice + 8, heir->id);
   wire.choices = holt_buf(choice, sizeof choice);
-  for (size_t i = 0; i < bus->leaves.orphans.count; i++) {
-    const struct holt_topic *topic = bus->leaves.orphans.items[i];
-    if (is_served(&bus->leaves, i, topic->pool->group)) continue;
-    holt_put_u64(choice, topic->pool->group);
-    holt_put_u64(choice + 8, topic->heir_id);
-    struct holt_msg *msg = holt__bus_event_msg(&wire, born_ms);
-    if (msg != NULL) holt__handover_send(bus, topic->heir, msg, topic->has_heir_moved);
-    holt_msg_release(msg);
-  }
+  struct holt_msg *msg = holt__bus_event_msg(&wire, born_ms);
+  if (msg != NULL) holt__handover_send(bus, heir->boot, msg, heir->member != 0);
+  holt_msg_release(msg);
 }
 
 /* Whether a choice names a pool that has ended, perhaps with an earlier start of this member. */
-static bool is_stranded(const struct holt_bus *bus, const struct holt_wire_event *wire) {
-  uint64_t pool = holt__groups_id(bus->name) + 1;
-  for (size_t at = 0; at < wire->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
-    if (holt_get_u64(wire->choices.data + at + 8) == pool &&
-        !is_served(&bus->leaves, bus->leaves.orphans.count, holt_get_u64(wire->choices.data + at)))
+static bool is_stranded(struct holt_bus *bus, const struct holt_wire_event *wire) {
+  for (size_t at = 0; at < wire->choices.len && !bus->leaves.is_inherited; at += HOLT_WIRE_CHOICE_BYTES)
+    if (holt_get_u64(wire->choices.data + at + 8) == holt__groups_id(bus->name) + 1 &&
+        pick_of(&bus->leaves, holt_get_u64(wire->choices.data + at)) == NULL)
       return true;
   return false;
 }
 
 void holt__fanout_send(struct holt_bus *bus, const struct holt_wire_event *wire, struct holt_bus_event *e) {
   struct holt_leaves *leaves = &bus->leaves;
-  if (wire->choices.len > 0 && is_stranded(bus, wire)) holt__handover_lose(bus, wire);
-  if (leaves->takers.count == 0 && leaves->matched.count == 0 && leaves->orphans.count == 0) return;
+  bool is_lost = is_stranded(bus, wire);
+  if (!is_lost && leaves->matched.count == 0 && leaves->pick_count == 0) return;
   uint64_t born_ms = e != NULL ? e->msg->born_ms : holt_env_now_ms(bus->env);
   struct holt_wire_event plain = *wire;
   plain.choices.len = 0;
   if (e != NULL) plain.hops++;
-  send_orphans(bus, plain, born_ms);
   struct holt_msg *shared = holt__bus_event_msg(&plain, born_ms);
   if (shared == NULL) return;
+  if (is_lost) holt__handover_lose(bus, shared);
+  for (size_t i = 0; i < leaves->pick_count; i++)
+    if (leaves->picks[i].want == NULL) send_to_heir(bus, leaves->picks[i].topic, plain, born_ms);
   for (size_t i = 0; i < leaves->matched.count; i++) holt__recent_add(bus, leaves->matched.items[i], shared);
   for (size_t i = 0; i < leaves->takers.count; i++) {
     struct holt_bus_link *bl = leaves->takers.items[i];
@@ -258,36 +262,43 @@ static void excuse(struct holt_leaves *leaves, struct holt_bus_link *bl) {
 /* --- Links ---------------------------------------------------------------------------------------- */
 
 static void on_resume(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_reader *in) {
-  uint64_t number;
-  void *want;
-  bool has_groups = false;
   bl->leaf.connection = holt_read_u64(in);
-  bl->leaf.repeated = holt_read_u64(in);
+  holt_read_u64(in); /* for older members */
   bl->leaf.offered = holt_read_u64(in);
-  struct holt_absence absence = {.ms = holt_read_u64(in)};
-  absence.former = holt_read_u64(in);
+  uint64_t now = holt_env_now_ms(bus->env), away_ms = holt_read_u64(in);
+  struct holt_absence absence = {.since_ms = now > away_ms ? now - away_ms : 0, .former = holt_read_u64(in)};
   if (in->failed) return;
-  struct holt_reader positions = *in;
+  struct holt_buf positions = holt_read_bytes(in, holt_reader_left(in) / 16 * 16);
+  absence.sent = holt_reader_left(in) == 8 ? holt_read_u64(in) : bl->leaf.offered;
+  struct holt_reader replayed = holt_reader(positions);
   bl->leaf.is_live = true;
-  bl->leaf.has_parted = absence.former == 0;
-  for (size_t cursor = 0; holt_map_next(&bl->leaf.wants, &cursor, &number, &want);)
-    has_groups = has_groups || ((struct holt_want *)want)->topic->pool != NULL;
-  if (has_groups && bl->leaf.connection > 1) holt__handover_moved(bus, bl);
-  holt__recent_replay(bus, bl, in);
-  holt__doubt_tell(bus, bl, &absence, positions);
+  holt__recent_replay(bus, bl, &replayed);
+  holt__takeover_begin(bus, bl, &absence, positions);
 }
 
-void holt__fanout_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
-                       struct holt_reader *in) {
-  if (kind == HOLT_GOSSIP_RESUME && !bl->leaf.is_live) {
-    on_resume(bus, bl, in);
-  } else if (kind == HOLT_GOSSIP_FLUSH) {
-    holt__flush_hear(bus, bl, kind, in);
-  } else if (kind != HOLT_GOSSIP_FLUSHED) {
+bool holt__clients_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
+                        struct holt_reader *in) {
+  switch (kind) {
+  case HOLT_GOSSIP_RESET:
+  case HOLT_GOSSIP_WANT:
+  case HOLT_GOSSIP_UNWANT:
     holt__topics_hear(bus, bl, kind, in);
-  } else if (holt_read_u64(in) == bl->leaf.roll) {
-    excuse(&bus->leaves, bl);
+    return true;
+  case HOLT_GOSSIP_HANDOVER:
+  case HOLT_GOSSIP_MOVED:
+  case HOLT_GOSSIP_RELEASED:
+    holt__handover_hear(bus, bl, kind, in);
+    return true;
+  default:
+    break;
   }
+  if (bus->is_client && kind == HOLT_GOSSIP_GAP) holt__uplink_hear_gap(bus, in);
+  if (bus->is_client && kind == HOLT_GOSSIP_DOUBT) holt__doubt_hear(bus);
+  if (!bl->is_leaf) return false;
+  if (kind == HOLT_GOSSIP_RESUME && !bl->leaf.is_live) on_resume(bus, bl, in);
+  if (kind == HOLT_GOSSIP_FLUSH) holt__flush_hear(bus, bl, kind, in);
+  if (kind == HOLT_GOSSIP_FLUSHED && holt_read_u64(in) == bl->leaf.roll) excuse(&bus->leaves, bl);
+  return true;
 }
 
 static bool take_out(void *chosen, const struct holt_msg *msg) {
@@ -301,7 +312,7 @@ static bool take_out(void *chosen, const struct holt_msg *msg) {
 void holt__fanout_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
   struct holt_pointers chosen = {0};
   bool was_live = bl->leaf.is_live;
-  bl->leaf.repeated = bl->leaf.offered = bl->leaf.handed_by = 0;
+  bl->leaf.offered = bl->leaf.contested = bl->leaf.handed_by = 0;
   holt__topics_link_lost(bus, bl);
   excuse(&bus->leaves, bl);
   holt_link_withhold(bl->link, take_out, &chosen);
@@ -310,16 +321,22 @@ void holt__fanout_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
     if (was_live)
       holt__handover_send(bus, holt_link_boot(bl->link), chosen.items[i], false);
     else
-      holt__handover_lose_msg(bus, chosen.items[i]);
+      holt__handover_lose(bus, chosen.items[i]);
     holt_msg_release(chosen.items[i]);
   }
   free(chosen.items);
+  if (!bus->is_closed || !was_live || bus->groups.count == 0) return;
+  HOLT_LIST_EACH(&bus->links, node, next) {
+    struct holt_bus_link *member = HOLT_CONTAINER(node, struct holt_bus_link, node);
+    if (member->leaf.releases) holt__takeover_release(bus, member, holt_link_boot(bl->link), 0);
+  }
 }
 
-bool holt__fanout_part(struct holt_bus *bus) {
-  HOLT_LIST_EACH(&bus->leaves.links, node, next)
-  holt__fanout_link_down(bus, HOLT_CONTAINER(node, struct holt_bus_link, node));
-  return !holt_list_is_empty(&bus->leaves.links);
+void holt__fanout_peer_down(struct holt_bus *bus, struct holt_bus_link *bl) {
+  bl->leaf.releases = false;
+  holt__topics_link_lost(bus, bl);
+  holt__handover_peer_down(bus, bl);
+  holt__takeover_answered(bus, bl, NULL);
 }
 
 /* --- Life ----------------------------------------------------------------------------------------- */
@@ -343,6 +360,8 @@ static void sweep(void *arg) {
 void holt__fanout_init(struct holt_bus *bus) {
   struct holt_leaves *leaves = &bus->leaves;
   holt_list_init(&leaves->links);
+  holt_list_init(&leaves->takeovers);
+  holt_list_init(&leaves->round.node);
   holt_list_init(&leaves->topics);
   holt_list_init(&leaves->idle);
   holt_list_init(&leaves->recent);
@@ -352,7 +371,7 @@ void holt__fanout_init(struct holt_bus *bus) {
 }
 
 void holt__fanout_close(struct holt_bus *bus) {
-  bus->leaves.closed_ms = bus->leaves.stirred_ms = holt_env_now_ms(bus->env);
+  bus->leaves.closed_ms = holt_env_now_ms(bus->env);
   holt_timer_stop(&bus->leaves.sweep);
 }
 
@@ -363,5 +382,5 @@ void holt__fanout_free(struct holt_bus *bus) {
   holt_timer_stop(&bus->leaves.roll_timer);
   free(bus->leaves.takers.items);
   free(bus->leaves.matched.items);
-  free(bus->leaves.orphans.items);
+  holt__uplink_free(bus);
 }

@@ -152,10 +152,14 @@ static void on_begin(void *arg) {
   begin_wave(bus, holt_env_random(bus->env), NULL);
 }
 
-int holt_bus_flush(struct holt_bus *bus, struct holt_bus_flush *flush) {
-  if (bus->is_closed) return HOLT_ECLOSED;
+void holt__flush_add(struct holt_bus *bus, struct holt_bus_flush *flush) {
   holt_list_push(&bus->flushes.waiting, &flush->node);
   if (!holt_timer_is_active(&bus->flushes.begin)) holt_timer_start(&bus->flushes.begin, 0);
+}
+
+int holt_bus_flush(struct holt_bus *bus, struct holt_bus_flush *flush) {
+  if (bus->is_closed) return HOLT_ECLOSED;
+  holt__flush_add(bus, flush);
   return 0;
 }
 

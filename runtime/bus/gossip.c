@@ -183,16 +183,9 @@ static void on_hello(struct holt_bus *bus, struct holt_bus_link *bl, struct holt
 static void on_message(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_buf body) {
   struct holt_reader in = holt_reader(body);
   uint8_t kind = holt_read_u8(&in);
-  if (bl->is_leaf) {
-    holt__fanout_hear(bus, bl, (enum holt_gossip_kind)kind, &in);
-    return;
-  }
-  if (kind >= HOLT_GOSSIP_RESET && kind <= HOLT_GOSSIP_UNWANT)
-    holt__topics_hear(bus, bl, (enum holt_gossip_kind)kind, &in);
-  if (kind == HOLT_GOSSIP_HANDOVER || kind == HOLT_GOSSIP_MOVED)
-    holt__handover_hear(bus, bl, (enum holt_gossip_kind)kind, &in);
-  if (kind == HOLT_GOSSIP_GAP && bus->is_client) holt__uplink_hear_gap(bus, &in);
-  if (kind == HOLT_GOSSIP_DOUBT && bus->is_client) holt__doubt_hear(bus);
+  if (holt__clients_hear(bus, bl, (enum holt_gossip_kind)kind, &in)) return;
+  if (kind == HOLT_GOSSIP_KEEP || kind == HOLT_GOSSIP_CHECKPOINT)
+    holt__checkpoint_hear(bus, bl, (enum holt_gossip_kind)kind, &in);
   if (kind == HOLT_GOSSIP_HELLO) on_hello(bus, bl, &in);
   if (bl->gossip.state < HOLT_PARTNER_GREETED) return; /* it was meant for an earlier boot */
   if (kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT)

@@ -270,11 +270,6 @@ void holt__groups_choose(struct holt_bus *bus, struct holt_wire_event *wire) {
   bus->groups.choices_len = wire->choices.len;
 }
 
-void holt__groups_choose_none(struct holt_bus *bus) {
-  for (size_t at = 0; at < bus->groups.choices_len; at += HOLT_WIRE_CHOICE_BYTES)
-    holt_put_u64(bus->groups.choices + at + 8, 0);
-}
-
 /* --- Hearing -------------------------------------------------------------------------------------- */
 
 /* Of this node's subscriptions in a group: the oldest that stays, else the oldest. */

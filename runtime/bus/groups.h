@@ -80,8 +80,6 @@ void holt__groups_forget(struct holt_bus *bus, struct holt_route *route);
 /* Give an event of this node or of its client the choices that it lacks, if they fit into a frame. They are
  * valid until the next call. */
 void holt__groups_choose(struct holt_bus *bus, struct holt_wire_event *wire);
-/* Make those choices name no member: the groups have had the event. */
-void holt__groups_choose_none(struct holt_bus *bus);
 /* Whether an own membership is the one of its group for this event. */
 bool holt__groups_is_chosen(struct holt_bus *bus, const struct holt_wire_event *wire,
                             const struct holt_membership *own);

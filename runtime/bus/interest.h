@@ -146,7 +146,10 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_GAP,
   HOLT_GOSSIP_HANDOVER,
   HOLT_GOSSIP_MOVED,
-  HOLT_GOSSIP_DOUBT
+  HOLT_GOSSIP_DOUBT,
+  HOLT_GOSSIP_RELEASED,
+  HOLT_GOSSIP_KEEP, /* these two: see checkpoint.c */
+  HOLT_GOSSIP_CHECKPOINT
 };
 
 /*  NEW ──HELLO──> GREETED ──SYNCED──> SYNCED      a new boot: NEW
@@ -253,6 +256,8 @@ struct holt_flushes {
 };
 
 void holt__flush_init(struct holt_bus *bus);
+/* As holt_bus_flush, also on a closed bus. */
+void holt__flush_add(struct holt_bus *bus, struct holt_bus_flush *flush);
 void holt__flush_close(struct holt_bus *bus);
 void holt__flush_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
                       struct holt_reader *in);

@@ -106,6 +106,24 @@ enum holt_seen holt__origin_beside_tree(const struct holt_origin *origin, uint64
   return number < origin->taken[origin->taken_count - 1].to ? HOLT_SEEN_LATE : seen;
 }
 
+uint64_t holt__origin_latest(const struct holt_origin *origin) {
+  uint64_t taken = origin->taken_count > 0 ? origin->taken[origin->taken_count - 1].to : 0;
+  return taken > origin->highest ? taken : origin->highest;
+}
+
+uint64_t holt__origin_settled(const struct holt_origin *origin) {
+  for (size_t at = 0; at < origin->hole_count; at++) {
+    const struct holt_hole *hole = &origin->holes[at];
+    if (hole->lost_max == 0 || hole->is_silent) continue;
+    uint64_t settled = hole->from - 1;
+    for (size_t i = 0; i < origin->taken_count; i++)
+      if (origin->taken[i].from <= settled + 1 && origin->taken[i].to > settled)
+        settled = origin->taken[i].to;
+    if (settled < hole->to) return settled;
+  }
+  return holt__origin_latest(origin);
+}
+
 /* A span is of no use once flooding has passed it and has left no hole there. */
 static void forget_taken(struct holt_origin *origin) {
   uint64_t settled = origin->hole_count > 0 ? origin->holes[0].from - 1 : origin->highest;
@@ -144,7 +162,10 @@ static void remove_hole(struct holt_origins *origins, struct holt_origin *origin
 static void close_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at) {
   struct holt_hole hole = origin->holes[at];
   remove_hole(origins, origin, at);
-  if (hole.to > origin->given_up) origin->given_up = hole.to;
+  /* An earlier start had these numbers. Of those that it has not handled, only dropped ones are lost. */
+  uint64_t before = hole.told & HOLT_REPORT_DROPPED ? origin->before.handled : origin->before.arrived;
+  if (hole.to <= before) return;
+  if (hole.from <= before) hole.from = before + 1;
   uint64_t missing = hole.to - hole.from + 1 - count_taken(origin, hole.from, hole.to);
   uint64_t lost = hole.lost_max < missing ? hole.lost_max : missing;
   if (!hole.is_silent && lost > 0)
@@ -177,8 +198,6 @@ static void close_unwanted(struct holt_origins *origins, struct holt_origin *ori
   for (size_t i = 0; i < origin->hole_count; i++)
     if (i >= origin->hole_count / 2 || origin->holes[i].lost_max > 0)
       origin->holes[kept++] = origin->holes[i];
-    else if (origin->holes[i].to > origin->given_up)
-      origin->given_up = origin->holes[i].to;
   origins->hole_count -= origin->hole_count - kept;
   origin->hole_count = kept;
 }
@@ -208,19 +227,10 @@ static void raise_highest(struct holt_origins *origins, struct holt_origin *orig
   holt_list_push(&origins->changed, &origin->changed);
 }
 
-static void skip_first(struct holt_origins *origins, struct holt_origin *origin, uint64_t number) {
-  struct holt_span span = {origin->highest + 1, number - 1};
-  if (origin->is_doubted)
-    origins->on_gap(origins->arg, origin, span, number - span.from);
-  else
-    origin->skipped = number - span.from;
-}
-
 /* Numbers above the highest and below `number` are missing. */
 static void miss_below(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
                        uint64_t now_ms) {
   if (number <= origin->highest + 1) return;
-  if (origin->resumed != 0 && origin->resumed == origin->highest) skip_first(origins, origin, number);
   insert_hole(origins, origin, origin->hole_count,
               (struct holt_hole){.from = origin->highest + 1,
                                  .to = number - 1,

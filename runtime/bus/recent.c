@@ -61,14 +61,15 @@ static struct holt_evicted *evicted_of(struct holt_topic *topic, const struct ho
   return &topic->evicted[at];
 }
 
-static void evict(struct holt_leaves *leaves, struct recent *recent) {
+static void evict(struct holt_bus *bus, struct recent *recent) {
+  if (recent->is_owed) holt__handover_lose(bus, recent->msg);
   struct holt_evicted *evicted = recent->topic != NULL ? evicted_of(recent->topic, recent->msg) : NULL;
   if (evicted != NULL && recent->msg->tag[1] >= evicted->range.to) {
     evicted->range.to = recent->msg->tag[1];
     evicted->born_ms = recent->msg->born_ms;
     evicted->count++;
   }
-  let_go(leaves, recent);
+  let_go(&bus->leaves, recent);
 }
 
 void holt__recent_trim(struct holt_bus *bus) {
@@ -78,8 +79,7 @@ void holt__recent_trim(struct holt_bus *bus) {
     struct recent *recent = HOLT_CONTAINER(node, struct recent, node);
     bool is_old = holt_env_now_ms(bus->env) >= recent->kept_ms + HOLT_RECENT_MS;
     if (!is_old && leaves->recent_count <= COUNT_MAX && leaves->recent_bytes <= bytes_max) return;
-    if (recent->is_owed) holt__handover_lose_msg(bus, recent->msg);
-    evict(leaves, recent);
+    evict(bus, recent);
   }
 }
 
@@ -115,7 +115,7 @@ void holt__recent_park(struct holt_bus *bus, uint64_t boot, struct holt_msg *msg
 void holt__recent_greet(struct holt_bus *bus, struct holt_bus_link *bl) {
   HOLT_LIST_EACH(&bus->leaves.parked, node, next) {
     const struct recent *recent = HOLT_CONTAINER(node, struct recent, of_topic);
-    if (recent->is_owed) holt__handover_repeat(bus, bl, recent->client, recent->msg);
+    if (recent->is_owed) holt__handover_tell(bus, bl, recent->client, recent->msg);
   }
 }
 
@@ -124,6 +124,17 @@ void holt__recent_acquit(struct holt_bus *bus, uint64_t boot) {
     struct recent *recent = HOLT_CONTAINER(node, struct recent, of_topic);
     if (recent->client == boot) recent->is_owed = false;
   }
+}
+
+bool holt__recent_owes(const struct holt_bus *bus) {
+  HOLT_LIST_EACH(&bus->leaves.parked, node, next)
+  if (HOLT_CONTAINER(node, struct recent, of_topic)->is_owed) return true;
+  return false;
+}
+
+void holt__recent_expire(struct holt_bus *bus) {
+  HOLT_LIST_EACH(&bus->leaves.parked, node, next)
+  evict(bus, HOLT_CONTAINER(node, struct recent, of_topic));
 }
 
 void holt__recent_clear(struct holt_bus *bus, struct holt_topic *topic) {
@@ -211,7 +222,7 @@ void holt__recent_replay(struct holt_bus *bus, struct holt_bus_link *bl, struct 
     uint64_t boot = holt_read_u64(in);
     holt_map_set(&replay.positions, boot, (void *)holt_read_bytes(in, 8).data);
   }
-  send_parked(bus, bl); /* first: a copy without choices would make them duplicates */
+  send_parked(bus, bl); /* first: to an older client a copy without choices would make them duplicates */
   gather_all(&bus->leaves, &replay);
   holt__unsent_tell(bus, bl);
   struct holt_pointers *events = &replay.events;

@@ -16,6 +16,7 @@
 #include "link/role.h"
 
 enum { ENDED_MS = 2000, LOST_MS = 300000, ORPHAN_MS = 5000, WANTS_MAX = 131072, IDLE_MAX = 4096 };
+enum { RESET_RELEASES = 1 }; /* a flag in the RESET of a member: it knows RELEASED */
 
 /* --- Telling -------------------------------------------------------------------------------------- */
 
@@ -57,8 +58,8 @@ static void set_told(struct holt_bus *bus, struct holt_topic *topic, bool is_tol
 }
 
 void holt__topics_greet(struct holt_bus *bus, struct holt_bus_link *bl) {
-  if (!holt_link_joins_members(bl->link) || bus->leaves.made == 0) return;
-  holt__fanout_say(bus, bl, HOLT_GOSSIP_RESET, 0);
+  if (!holt_link_joins_members(bl->link)) return;
+  holt__fanout_say(bus, bl, HOLT_GOSSIP_RESET, RESET_RELEASES);
   HOLT_LIST_EACH(&bus->leaves.topics, node, next) {
     const struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
     if (topic->is_told) tell(bus, bl, topic);
@@ -125,6 +126,13 @@ void holt__topics_sweep(struct holt_bus *bus) {
   }
 }
 
+void holt__topics_end_pools(struct holt_bus *bus) {
+  HOLT_LIST_EACH(&bus->leaves.topics, node, next) {
+    struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
+    if (topic->pool != NULL) end_topic(bus, topic);
+  }
+}
+
 void holt__topics_free(struct holt_bus *bus) {
   HOLT_LIST_EACH(&bus->leaves.topics, node, next)
   end_topic(bus, HOLT_CONTAINER(node, struct holt_topic, node));
@@ -178,9 +186,10 @@ void holt__topics_link_lost(struct holt_bus *bus, struct holt_bus_link *bl) {
   for (size_t cursor = 0; holt_map_next(&bl->leaf.wants, &cursor, &number, &want);) {
     struct holt_topic *topic = ((struct holt_want *)want)->topic;
     if (topic->pool == NULL) continue;
-    topic->heir = holt_link_boot(bl->link);
-    topic->has_heir_moved = false;
-    topic->heir_id = holt__groups_id(holt_link_name(bl->link));
+    if (topic->heirs[0].boot != holt_link_boot(bl->link))
+      topic->heirs[1] = holt_env_now_ms(bus->env) < topic->until_ms ? topic->heirs[0] : (struct holt_heir){0};
+    topic->heirs[0] =
+        (struct holt_heir){.boot = holt_link_boot(bl->link), .id = holt__groups_id(holt_link_name(bl->link))};
     topic->until_ms = holt_env_now_ms(bus->env) + ORPHAN_MS;
   }
   end_wants(bus, bl, bus->buffer_timeout_ms < LOST_MS ? bus->buffer_timeout_ms : LOST_MS);
@@ -239,7 +248,10 @@ void holt__topics_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt
                        struct holt_reader *in) {
   if (!bl->is_leaf && !holt_link_joins_members(bl->link)) return;
   uint64_t linger_ms = bl->is_leaf ? ENDED_MS : 0;
-  if (kind == HOLT_GOSSIP_RESET) end_wants(bus, bl, ENDED_MS);
+  if (kind == HOLT_GOSSIP_RESET) {
+    end_wants(bus, bl, ENDED_MS);
+    bl->leaf.releases = (holt_read_u64(in) & RESET_RELEASES) != 0;
+  }
   if (kind == HOLT_GOSSIP_WANT) on_want(bus, bl, in);
   if (kind == HOLT_GOSSIP_UNWANT)
     end_want(bus, holt_map_remove(&bl->leaf.wants, holt_read_u64(in)), linger_ms);

@@ -86,13 +86,6 @@ bool holt__unsent_tell_all(struct holt_bus *bus) {
   return has_told;
 }
 
-void holt_bus_part(struct holt_bus *bus) {
-  bool has_told = holt__grafts_confirm(bus) || bus->uplink.bl != NULL;
-  has_told = holt__fanout_part(bus) || has_told;
-  if (bus->uplink.bl != NULL) holt__fanout_say(bus, bus->uplink.bl, HOLT_GOSSIP_RESET, 0);
-  if (holt__unsent_tell_all(bus) || has_told) holt_links_flush(bus->node_links);
-}
-
 static struct holt_run *run_new(struct holt_bus *bus, uint64_t boot, struct holt_buf origin, uint64_t from) {
   size_t links = bus->branches.every.count;
   if (bus->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(bus);

@@ -5,6 +5,7 @@
  * are at work on are answered and peers have acknowledged everything, those that are still dialled or briefly
  * away included, or the drain time is over: then callers that still wait for a reply get an error, and events
  * that were not acknowledged are counted; say goodbye; on_closed on a later turn.
+ * - events of other nodes keep coming, so that some are always unacknowledged: the bus is sealed.
  * - a second close does not wait. free closes at once and calls nobody. */
 #include "node/node.h"
 
@@ -18,6 +19,7 @@
 #include "node/place.h"
 
 #define DRAIN_LOOK_MS 20
+#define SEAL_LOOKS    25 /* nodes that close together acknowledge each other's last events meanwhile */
 
 struct holt_node {
   struct holt_env *env;
@@ -35,7 +37,8 @@ struct holt_node {
   uint64_t id, boot;
   bool insecure, has_tls;
   uint64_t drain_timeout_ms, drain_until_ms;
-  bool has_warned; /* that the cluster is open to the network */
+  unsigned busy_looks; /* at which nothing but acknowledgements was missing */
+  bool has_warned;     /* that the cluster is open to the network */
   bool is_closing, is_closed;
   bool has_drawn_name; /* the name was generated for this start */
   bool needs_nothing;  /* neighbours need not keep events for this node */
@@ -303,10 +306,13 @@ static void end(struct holt_node *node) {
 static void look_drained(void *arg) {
   struct holt_node *node = arg;
   bool leads_on = node->cluster != NULL && holt_cluster_hand_over(node->cluster);
-  bool serves_on = holt_bus_is_handing_over(node->bus) && holt_cluster_goes_on(node->cluster);
-  bool is_drained = !leads_on && !serves_on && holt_links_unacknowledged(node->links) == 0 &&
+  bool serves_on =
+      node->cluster != NULL && holt_bus_hand_over(node->bus) && holt_cluster_goes_on(node->cluster);
+  bool is_done = !leads_on && !serves_on && !holt_bus_owes_answers(node->bus);
+  if (is_done && ++node->busy_looks == SEAL_LOOKS) holt_bus_seal(node->bus);
+  bool is_drained = is_done && holt_links_unacknowledged(node->links) == 0 &&
                     !holt_links_await(node->links, node->drain_timeout_ms) &&
-                    !holt_bus_owes_answers(node->bus) && holt_journals_are_idle(node->journals);
+                    holt_journals_are_idle(node->journals);
   if (is_drained || holt_env_now_ms(node->env) >= node->drain_until_ms)
     end(node);
   else {

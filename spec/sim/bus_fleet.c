@@ -31,12 +31,15 @@ static void add_nodes(struct holt_fleet *fleet, enum holt_fleet_role role, unsig
   }
 }
 
-/* A group has two nodes at least, so that one is left while another stops. */
+/* While one node of a group stops, another is left that is not the origin. */
 static void add_group(struct holt_fleet *fleet, unsigned handler) {
   unsigned subjects = 1 + draw(fleet, 3), first = draw(fleet, 2) * fleet->members;
   unsigned size = 2 + draw(fleet, 3), range = fleet->count - first, at = draw(fleet, range);
-  for (unsigned i = 0; i < size; i++)
-    fleet->nodes[first + (at + i) % range].handlers[handler].subjects = subjects;
+  for (unsigned i = 0; i < size; i++) {
+    struct holt_fleet_node *n = &fleet->nodes[first + (at + i) % range];
+    n->handlers[handler].subjects = subjects;
+    if (size == 2 || range == 2) n->emits = false;
+  }
 }
 
 static void draw_fleet(struct holt_fleet *fleet) {

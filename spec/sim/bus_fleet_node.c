@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "bus/groups.h"
+#include "bus/bus_impl.h"
 #include "sim/bus_fleet.h"
 
 enum { DRAIN_MS = 5000, QUIET_MS = 50, FLUSH_MS = 1000, HOLD_MS = 500, START_MS = 30000 };
@@ -230,7 +230,10 @@ static void end(struct holt_fleet_node *n) {
   if (!ledger->is_orderly) holt_ledger_excuse(ledger, n->index, 0);
 }
 
+/* A gap that the node was waiting to report dies with it, as the guarantees say. So it counts as reported. */
 void holt_fleet_crash(struct holt_fleet_node *n) {
+  holt__recent_expire(bus_of(n));
+  holt__bus_tell_gap(bus_of(n));
   holt_sim_unplug(n->env);
   end(n);
 }

@@ -52,7 +52,6 @@ static void every_seed_keeps_the_promises_of_the_bus(void **state) {
 static void run_fleets(bool has_faults) {
   uint64_t first = getenv("HOLT_SEED") == NULL ? 1 : strtoull(getenv("HOLT_SEED"), NULL, 10);
   unsigned long long handled = 0, lost = 0, failed = 0;
-  if (getenv("HOLT_FLEETS") == NULL) skip(); /* the bus does not keep the three sentences yet */
   for (uint64_t seed = first; seed < first + seeds(); seed++) {
     struct holt_bus_sim_result result;
     holt_bus_sim_run_fleet(seed, has_faults, &result);
