@@ -89,7 +89,7 @@ static void consider(void *arg, struct holt_trie_item *item) {
   struct holt_leaves *leaves = &m->bus->leaves;
   struct holt_topic *topic = HOLT_CONTAINER(item, struct holt_topic, item);
   if (topic->pool != NULL) {
-    if (!leaves->is_inherited && holt__groups_is_chosen(m->bus, m->wire, topic->pool))
+    if (!leaves->is_inherited && holt_graph_is_chosen(m->bus->graph, m->wire, topic->pool))
       pick(leaves, topic, m->wire);
     return;
   }
@@ -130,7 +130,7 @@ static struct holt_msg *copy_for(struct holt_leaves *leaves, const struct holt_b
     struct holt_want *want = leaves->picks[i].want;
     if (want == NULL || want->bl != bl) continue;
     holt_put_u64(choices + wire.choices.len, want->topic->pool->group);
-    holt_put_u64(choices + wire.choices.len + 8, holt__groups_id(holt_link_name(bl->link)));
+    holt_put_u64(choices + wire.choices.len + 8, holt_graph_id(holt_link_name(bl->link)));
     wire.choices.len += HOLT_WIRE_CHOICE_BYTES;
     want->turn = ++leaves->turns;
     holt_list_remove(&want->node);
@@ -155,7 +155,7 @@ static void send_to_heir(struct holt_bus *bus, const struct holt_topic *topic, s
 /* Whether a choice names a pool that has ended, perhaps with an earlier start of this member. */
 static bool is_stranded(struct holt_bus *bus, const struct holt_wire_event *wire) {
   for (size_t at = 0; at < wire->choices.len && !bus->leaves.is_inherited; at += HOLT_WIRE_CHOICE_BYTES)
-    if (holt_get_u64(wire->choices.data + at + 8) == holt__groups_id(bus->name) + 1 &&
+    if (holt_get_u64(wire->choices.data + at + 8) == holt_graph_id(bus->name) + 1 &&
         pick_of(&bus->leaves, holt_get_u64(wire->choices.data + at)) == NULL)
       return true;
   return false;
@@ -325,7 +325,7 @@ void holt__fanout_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
     holt_msg_release(chosen.items[i]);
   }
   free(chosen.items);
-  if (!bus->is_closed || !was_live || bus->groups.count == 0) return;
+  if (!bus->is_closed || !was_live || !holt_graph_has_groups(bus->graph)) return;
   HOLT_LIST_EACH(&bus->links, node, next) {
     struct holt_bus_link *member = HOLT_CONTAINER(node, struct holt_bus_link, node);
     if (member->leaf.releases) holt__takeover_release(bus, member, holt_link_boot(bl->link), 0);

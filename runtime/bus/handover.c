@@ -179,7 +179,7 @@ void holt__handover_part(struct holt_bus *bus) {
   holt__recent_expire(bus);
   if (bus->leaves.rounds == QUIET_ROUNDS) { /* else origins keep events for the pools of its next start */
     holt__topics_end_pools(bus);
-    holt__routes_close(bus);
+    holt_graph_close(bus->graph, holt_env_now_ms(bus->env));
   }
   HOLT_LIST_EACH(&bus->events, node, next) { /* a peer keeps what is not acknowledged, a client does not */
     const struct holt_bus_event *e = HOLT_CONTAINER(node, struct holt_bus_event, node);

@@ -46,11 +46,12 @@ struct holt_topic {
   struct holt_list wants;     /* of clients; in a group, the one chosen last is at the end */
   size_t standbys, staying;   /* wants of other members; wants of clients that do not leave */
   uint64_t number, made_ms;
-  uint64_t until_ms;                  /* it outlives its wants until then */
-  uint64_t replay;                    /* the last one that has taken its events */
-  bool is_told;                       /* other members stand by for it */
-  struct holt_membership *pool;       /* NULL: it is in no group */
-  struct holt_list recent;            /* oldest first */
+  uint64_t until_ms; /* it outlives its wants until then */
+  uint64_t replay;   /* the last one that has taken its events */
+  bool is_told;      /* other members stand by for it */
+  struct holt_subscription subscription;
+  struct holt_membership *pool; /* NULL: it is in no group */
+  struct holt_list recent;      /* oldest first */
   struct holt_heir heirs[HOLT_HEIRS]; /* the one lost last is first */
   struct holt_evicted *evicted;
   size_t evicted_count;

@@ -73,7 +73,7 @@ void holt__takeover_begin(struct holt_bus *bus, struct holt_bus_link *bl, const 
   takeover->absence = *absence;
   takeover->positions.len = 0;
   holt_write_bytes(&takeover->positions, positions.data, positions.len);
-  if (bl->leaf.connection > 1 && bus->groups.count > 0) {
+  if (bl->leaf.connection > 1 && holt_graph_has_groups(bus->graph)) {
     holt__handover_moved(bus, bl);
     HOLT_LIST_EACH(&bus->links, node, next) {
       struct holt_bus_link *member = HOLT_CONTAINER(node, struct holt_bus_link, node);
