@@ -452,8 +452,7 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
   if (match->count == 0 && !is_passed_on && !has_topics) return false;
   struct holt_link_message taken = *message;
   struct holt_writer chosen = {0};
-  if (bl->is_leaf && holt_graph_has_groups(bus->graph))
-    choose_for_client(bus, &wire, &taken.body, &chosen);
+  if (bl->is_leaf && holt_graph_has_groups(bus->graph)) choose_for_client(bus, &wire, &taken.body, &chosen);
   struct holt_bus_event *e = holt__event_new(bus, bl, &taken, &wire);
   if (e != NULL) { /* else memory is out: as if it had been dropped; the next event shows the hole */
     e->event.late = seen != HOLT_SEEN_NEW;

@@ -216,7 +216,7 @@ struct holt_bus_link {
   struct holt_writer parts;        /* of a gossip message */
   struct holt_backlog backlog;
   struct holt_leaf leaf;
-  struct holt_writer checkpoint; /* of the remote's last close */
+  struct holt_writer checkpoint;  /* of the remote's last close */
   struct holt_withheld *withheld; /* see border.c; NULL: nothing ever was */
 };
 

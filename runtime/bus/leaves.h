@@ -50,8 +50,8 @@ struct holt_topic {
   uint64_t replay;   /* the last one that has taken its events */
   bool is_told;      /* other members stand by for it */
   struct holt_subscription subscription;
-  struct holt_membership *pool; /* NULL: it is in no group */
-  struct holt_list recent;      /* oldest first */
+  struct holt_membership *pool;       /* NULL: it is in no group */
+  struct holt_list recent;            /* oldest first */
   struct holt_heir heirs[HOLT_HEIRS]; /* the one lost last is first */
   struct holt_evicted *evicted;
   size_t evicted_count;

@@ -49,10 +49,12 @@ static void every_seed_keeps_the_promises_of_the_bus(void **state) {
   assert_true(sum.late > 0);
 }
 
+/* The two kinds share the seeds of a run. */
 static void run_fleets(bool has_faults) {
+  unsigned count = (seeds() + 1) / 2;
   uint64_t first = getenv("HOLT_SEED") == NULL ? 1 : strtoull(getenv("HOLT_SEED"), NULL, 10);
   unsigned long long handled = 0, lost = 0, failed = 0;
-  for (uint64_t seed = first; seed < first + seeds(); seed++) {
+  for (uint64_t seed = first; seed < first + count; seed++) {
     struct holt_bus_sim_result result;
     holt_bus_sim_run_fleet(seed, has_faults, &result);
     if (!result.is_ok) printf("seed %llu: %s\n", (unsigned long long)seed, result.what);
@@ -60,7 +62,7 @@ static void run_fleets(bool has_faults) {
     handled += result.handled;
     lost += result.lost;
   }
-  printf("%u seeds: %llu handled, %llu in gaps\n", seeds(), handled, lost);
+  printf("%u seeds: %llu handled, %llu in gaps\n", count, handled, lost);
   assert_int_equal(failed, 0);
   if (has_faults && seeds() >= 100) assert_true(lost > 0);
 }
@@ -110,7 +112,7 @@ static void two_hundred_nodes_with_flapping_links_converge(void **state) {
 
 static void every_seeded_bug_of_interest_is_noticed(void **state) {
   (void)state;
-  for (int bug = 1; bug < HOLT_BUS_BUG_END; bug++) {
+  for (int bug = 1; bug < HOLT_BUS_BUG_ACCEPT_TWICE; bug++) {
     struct holt_bus_sim_result result = {.is_ok = true};
     unsigned seed = 0;
     holt_bus_bug = bug;
@@ -118,6 +120,19 @@ static void every_seeded_bug_of_interest_is_noticed(void **state) {
       struct holt_bus_sim_config config = holt_bus_sim_draw(++seed);
       holt_bus_sim_run(&config, &result);
     }
+    holt_bus_bug = 0;
+    if (result.is_ok) fail_msg("bug %d is not noticed", bug);
+    printf("bug %d, seed %u: %s\n", bug, seed, result.what);
+  }
+}
+
+static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
+  (void)state;
+  for (int bug = HOLT_BUS_BUG_ACCEPT_TWICE; bug < HOLT_BUS_BUG_END; bug++) {
+    struct holt_bus_sim_result result = {.is_ok = true};
+    unsigned seed = 0;
+    holt_bus_bug = bug;
+    while (result.is_ok && seed < 300) holt_bus_sim_run_fleet(++seed, bug == HOLT_BUS_BUG_NO_DOUBT, &result);
     holt_bus_bug = 0;
     if (result.is_ok) fail_msg("bug %d is not noticed", bug);
     printf("bug %d, seed %u: %s\n", bug, seed, result.what);
@@ -150,6 +165,7 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(one_seed_gives_one_run),
       cmocka_unit_test(every_seeded_bug_of_interest_is_noticed),
+      cmocka_unit_test(every_seeded_bug_of_stops_and_moves_is_noticed),
       cmocka_unit_test(two_seeds_give_two_runs),
       cmocka_unit_test(rare_seeds_keep_them_too),
       cmocka_unit_test(two_hundred_nodes_with_flapping_links_converge),

@@ -1,0 +1,99 @@
+/* object_impl.h - shared objects as Lua holds them; for the files of the cluster's binding only.
+ *
+ * A handle is a box with one lua_object: which object it means and how its keys and values become bytes. It
+ * is counted by its box, by calls under way and by changes in the queue. The object itself may not exist yet,
+ * and is looked up anew after a snapshot took the place of the state, or an object has ended. */
+#ifndef HOLT_BINDING_OBJECT_IMPL_H
+#define HOLT_BINDING_OBJECT_IMPL_H
+
+#include "binding/node/node_impl.h"
+
+/* How one side of an entry becomes bytes: a codec we bring, or two functions of Lua's (registry references)
+ * of the shape encode(value) -> bytes | nil, err and decode(bytes) -> true, value | nil, err. */
+struct object_codec {
+  uint8_t id;
+  int encode_ref, decode_ref; /* LUA_NOREF: raw or msgpack, by id */
+};
+
+struct change; /* change.c */
+
+struct lua_object {
+  struct lua_node *node; /* counted */
+  unsigned refs;
+  uint8_t kind;
+  bool is_closed;
+  struct object_codec key, value;
+  struct holt_buf options;      /* ours: what all members must agree on */
+  struct holt_list watching;    /* in lua_node's list while it has a listener */
+  struct lua_object *same_name; /* then: the next one whose name has the same hash */
+  int watch_ref, self_ref;      /* the Lua function that is told of changes, and its first argument */
+  size_t queued, queued_bytes, changes_max; /* changes that wait to be told, see change.c */
+  bool is_for_results;                      /* it is told of jobs that leave, not of items */
+  size_t missed;                            /* left out, to be told by "resync" */
+  uint64_t patience_ms;                     /* how long a local read waits for the state of this member */
+  struct change *newest;                    /* the one queued last, while it waits */
+  struct holt_object *found;                /* NULL: not there when looked for last */
+  unsigned epoch;                           /* of lua_node's `objects_epoch`, when it was found */
+  uint64_t ended;                           /* holt_collections_ended at that time */
+  char name[256];
+};
+
+/* The cluster of an open node; NULL with a sentence (`err` may be NULL) when it is closed or in none. */
+struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt_err *err);
+
+/* object.c */
+struct lua_object *holt__check_object(lua_State *L, int index);
+void holt__object_release(struct lua_object *object);
+/* 0 and the object, NULL while it does not exist; HOLT_ECLOSED, HOLT_EWRONGKIND, HOLT_EOPTIONS with a
+ * sentence; HOLT_EAGAIN: this node does not have the state (holt_cluster_has_state) or is a client, so
+ * the result is unknown. */
+int holt__object_find(struct lua_object *object, struct holt_object **out, struct holt_err *err);
+/* limits.c. 0; HOLT_ELIMIT with a sentence when the object does not exist and its cluster has all the objects
+ * it may have. Calls under way are not counted, so many at once may go a little beyond. */
+int holt__object_room(struct lua_node *node, const struct lua_object *object, struct holt_err *err);
+/* Fill `err` with what stands against this object: code HOLT_EWRONGKIND or HOLT_EOPTIONS. */
+int holt__object_blame(const struct lua_object *object, int code, struct holt_err *err);
+/* The bytes of the key or value at stack place `index`, valid until `scratch` or the stack changes. 0, or a
+ * code with a sentence. */
+int holt__key_bytes(lua_State *L, const struct lua_object *object, int index, struct holt_writer *scratch,
+                    struct holt_buf *out, struct holt_err *err);
+int holt__value_bytes(lua_State *L, const struct lua_object *object, int index, struct holt_writer *scratch,
+                      struct holt_buf *out, struct holt_err *err);
+/* Push the one value of `bytes`, or push nothing: a code with a sentence. */
+int holt__key_push(lua_State *L, const struct lua_object *object, struct holt_buf bytes,
+                   struct holt_err *err);
+int holt__value_push(lua_State *L, const struct lua_object *object, struct holt_buf bytes,
+                     struct holt_err *err);
+/* change.c. Begin, or end, to queue the changes of its object for this handle. */
+void holt__changes_follow(struct lua_object *object);
+void holt__changes_unfollow(struct lua_object *object);
+/* look.c. The parts of an emitter's key: pushes the event's name, then the member's id. */
+void holt__subscription_push(lua_State *L, struct holt_buf key);
+
+/* look.c, command.c, jobs.c: add their functions to the table below the metatable of boxes, which is on top
+ * and stays.
+ */
+void holt__binding_look(lua_State *L);
+void holt__binding_commands(lua_State *L);
+void holt__binding_jobs(lua_State *L);
+void holt__binding_renewals(lua_State *L);
+void holt__binding_hand_over(lua_State *L);
+void holt__binding_constants(lua_State *L);
+void holt__binding_records(lua_State *L);
+/* For a local read that holt__object_find refused with HOLT_EAGAIN: wait until this member has the state,
+ * then `read(L)` again, with its `count` arguments; or nil, err. The last act of the function. */
+int holt__object_await(lua_State *L, struct lua_object *object, lua_CFunction read, int count);
+/* hand_over.c. Whether the node is open, and functions of Lua read for it. */
+bool holt__has_readers(const struct lua_node *node);
+/* Call the node's function for `reader` with the first `count` arguments. It may wait. The last act of the
+ * function. */
+int holt__hand_over(lua_State *L, const struct lua_node *node, const char *reader, int count);
+/* Submit one operation without Lua, also from a callback; the cluster is open. `request` may be NULL. */
+void holt__submit_op(const struct lua_object *object, struct holt_cluster_request *request, uint8_t op,
+                     const struct holt_op_args *args, uint64_t timeout_ms);
+/* The result of a command's last operation; it borrows from `bytes`. False: the answer has none. */
+bool holt__last_result(struct holt_buf bytes, struct holt_result *result);
+/* Calls under way about this object end with HOLT_ECLOSED. */
+void holt__object_calls_shut(struct lua_object *object);
+
+#endif /* HOLT_BINDING_OBJECT_IMPL_H */
