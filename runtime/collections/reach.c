@@ -1,6 +1,5 @@
 #include "collections/reach.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "collections/kind.h"
@@ -20,9 +19,10 @@ static void tell(void *arg, struct holt_buf name) {
 }
 
 static void tell_origins(struct holt_collections *c, struct holt_buf name, struct walk *walk) {
-  char text[256];
+  char text[256] = {0};
   uint64_t counts[HOLT_JOB_STATES];
-  snprintf(text, sizeof text, "%.*s", (int)name.len, (const char *)name.data);
+  if (name.len == 0 || name.len >= sizeof text) return;
+  memcpy(text, name.data, name.len);
   const struct holt_object *queue = holt_collections_find(c, text);
   if (queue && queue->kind == HOLT_KIND_QUEUE) holt_queue_count(queue, counts, tell, walk);
 }

@@ -22,7 +22,7 @@
 #include "graph/keys.h"
 #include "graph/lsa.h"
 
-#define HOLT_LSA_COST_MAX ((size_t)64 * 1024 * 1024) /* for the LSAs of one kind */
+#define HOLT_LSA_COST_MAX (64 * 1024 * 1024) /* for the LSAs of one kind */
 #define HOLT_TIDY_MS      5000
 
 /* The present one may be removed. */

@@ -41,10 +41,10 @@ describe("a client with rules", function()
     local ear = keys("issue", "ear", "use shop", "write alarms", "serve _holt.emitter.*")
     local script = [[
       local ask = require "holt.collections.client.ask"
-      local call = ask.call
-      function ask.call(node, timeout, name, ...)
+      local wait = ask.wait
+      function ask.wait(node, limit, name, ...)
         is_tidy = is_tidy or name == "emitters.await_end"
-        return call(node, timeout, name, ...)
+        return wait(node, limit, name, ...)
       end
       assert(node:emitter("alarms"):subscribe("fire", function() end))
     ]]

@@ -202,7 +202,7 @@ describe("a cluster at its quota", function()
     assert(queue:put("first", { id = "a", remember = 0 }))
     assert(assert(queue:reserve()):fail("no"))
     fill_queue(queue)
-    assert.equal(1, assert(queue:retry({ id = "a" })))
+    assert.same({ true, 1 }, { holt.go(queue.retry, queue, { id = "a" }):join() })
   end)
 end)
 
