@@ -81,7 +81,7 @@ end
 ---@return holt.ShownNode
 local function shown_node(node, file, values)
   local command = up.command_of({ node = node, count = 0 }, file, values)
-  local ok, found = topology.call_with(command.env, function() return settle(command) end)
+  local ok, found = (topology --[[@as table]]).call_with(command.env, function() return settle(command) end)
   if not ok and type(found) == "table" and found.exit then
     error(found, 0)
   elseif not ok then

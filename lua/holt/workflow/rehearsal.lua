@@ -111,7 +111,7 @@ function M.check_repeatable(live, call)
   local again, locals = replay_later(live)
   local variable, problem = call.f and again.f and differing_local(call.f, again.f, {}), nil
   for i, own in ipairs(live:locals()) do
-    variable = variable or locals[i] and not is_alike(own.value, locals[i].value, {}) and own.name
+    variable = variable or locals[i] and not is_alike(own.value, locals[i].value, {}) and own.name or nil
   end
   if again.is_misfit then
     problem = again.error
