@@ -20,7 +20,10 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_GAP,
   HOLT_GOSSIP_HANDOVER,
   HOLT_GOSSIP_MOVED,
-  HOLT_GOSSIP_DOUBT
+  HOLT_GOSSIP_DOUBT,
+  HOLT_GOSSIP_RELEASED,
+  HOLT_GOSSIP_KEEP, /* these two: see checkpoint.c */
+  HOLT_GOSSIP_CHECKPOINT
 };
 
 struct holt_gossip {

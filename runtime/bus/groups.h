@@ -46,8 +46,6 @@ bool holt__groups_is_leaving(const struct holt_bus *bus, const struct holt_membe
 /* Give an event of this node or of its client the choices that it lacks, if they fit into a frame. They are
  * valid until the next call. */
 void holt__groups_choose(struct holt_bus *bus, struct holt_wire_event *wire);
-/* Make those choices name no member: the groups have had the event. */
-void holt__groups_choose_none(struct holt_bus *bus);
 /* Whether the event is for this member among its subscriptions. One of a group and node gets it at most. */
 bool holt__groups_is_for(struct holt_bus *bus, const struct holt_bus_event *e, const struct holt_match *match,
                          const struct holt_sub *sub);

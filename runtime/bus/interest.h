@@ -67,6 +67,8 @@ struct holt_flushes {
 };
 
 void holt__flush_init(struct holt_bus *bus);
+/* As holt_bus_flush, also on a closed bus. */
+void holt__flush_add(struct holt_bus *bus, struct holt_bus_flush *flush);
 void holt__flush_close(struct holt_bus *bus);
 void holt__flush_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_gossip_kind kind,
                       struct holt_reader *in);
