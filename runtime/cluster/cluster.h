@@ -34,8 +34,7 @@ struct holt_cluster_config {
   uint32_t members;      /* begin a cluster once so many empty nodes of it have met; 0: only join one */
   uint64_t election_ms, heartbeat_ms;
   bool can_lead, is_voter;
-  bool
-      is_client; /* for node/: make it with holt_client_new; its name may be "": whichever cluster it meets */
+  bool is_client; /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */
   uint64_t
       client_timeout_ms; /* as the leader: the session of a client that no member has seen for so long ends */
   uint8_t priority;

@@ -61,15 +61,17 @@ describe("clients on real processes", function()
     end
     local inside = network({}, "-rn")
     local outside, pid = network(inside, "-n")
-    run(inside, ("ip link add name near type veth peer name far netns %s; ip addr add 192.0.2.1/24 dev near; ip link set near up"):format(pid))
+    run(inside, ("ip link add name near type veth peer name far netns %s"):format(pid))
+    run(inside, "ip addr add 192.0.2.1/24 dev near; ip link set near up")
     run(outside, [[ip addr add 192.0.2.2/24 dev far; ip link set far up
       ip route add 198.51.100.0/24 via 192.0.2.9; ip neigh add 192.0.2.9 lladdr 02:00:00:00:00:09 dev far]]) -- packets to members vanish
     local members, addresses, servers = {}, {}, {}
     for i = 1, 5 do
       run(inside, ("ip addr add 198.51.100.%d/32 dev lo"):format(i))
-      members[i] = test.start({ name = "m" .. i, prefix = inside, script = MEMBER:gsub("COUNT", 5), listen = ("198.51.100.%d:7001"):format(i),
+      local address = ("198.51.100.%d:7001"):format(i)
+      members[i] = test.start({ name = "m" .. i, prefix = inside, script = MEMBER:gsub("COUNT", 5), listen = address,
         connect = { table.unpack(addresses) }, flags = { "--insecure", "--data=" .. test.folder() .. "/m" .. i } })
-      addresses[i] = ("198.51.100.%d:7001"):format(i)
+      addresses[i] = address
       servers[i] = ("  server m%d %s check inter 500 rise 1"):format(i, addresses[i])
     end
     test.program(words(inside, "haproxy", "-db", "-f", test.write("haproxy.cfg", ([[
@@ -93,7 +95,8 @@ listen holt
       member:wait_for("node:ready()")
       clients:wait_for(("math.min(table.unpack(writes)) >= %d"):format(clients:eval("math.max(table.unpack(writes))") + 20))
     end
-    local total = clients:eval("is_over = true local sum = 0 for i, task in ipairs(tasks) do task:join() sum = sum + writes[i] end return sum")
+    local total = clients:eval([[is_over = true
+      local sum = 0 for i, task in ipairs(tasks) do task:join() sum = sum + writes[i] end return sum]])
     assert.same({}, clients:eval("failures"))
     assert.equal(total, members[1]:eval("node:barrier() and node:counter('writes'):get()"))
   end)
@@ -129,7 +132,8 @@ listen holt
     local second = test.start({ name = "m2", script = MEMBER:gsub("COUNT", 2), connect = { first } })
     first:wait_for("node:ready()")
     local old = start_clients(12, first:address(), { program = program })
-    test.start({ name = "new", script = 'node = require("holt").node { cluster = { client = true } }', listen = false, connect = { first:address() } })
+    test.start({ name = "new", script = 'node = require("holt").node { cluster = { client = true } }', listen = false,
+      connect = { first:address() } })
     second:wait_for("node:status().cluster.clients == 1")
     old:eval("for _, client in ipairs(nodes) do assert(client:peers()[1]:status().connects == 1 and client:counter('n'):add(1)) end")
   end)

@@ -167,7 +167,7 @@ describe("a client and another cluster of the same name #slow:", function()
     assert.equal(own, s:eval("c1", ID))
   end)
 
-  it_simulates("goes on at once with a cluster without data folders that has started over", { size = 1, in_memory = true }, function(s, fleet)
+  it_simulates("goes on at once with a cluster in memory that has started over", { size = 1, in_memory = true }, function(s, fleet)
     fleet.add(1, { "n1" })
     fleet.ready()
     fleet.restart("n1")
