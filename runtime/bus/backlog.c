@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "bus/bus_impl.h"
 #include "link/outage.h"
+#include "link/role.h"
 
 enum { BATCH = 32 };
 
@@ -155,7 +156,8 @@ static bool misses_all(struct holt_bus *bus, const struct holt_bus_link *from,
 void holt__backlog_hear(struct holt_bus *bus, struct holt_bus_link *from, const struct holt_summary *summary,
                         bool is_flagged) {
   bool is_far = summary->range.boot != holt_link_boot(from->link);
-  bool is_old = is_flagged || (is_far && holt_env_now_ms(bus->env) < from->neighbour.up_ms + HOLT_HOLE_MS);
+  bool is_slow = is_far && !holt_link_joins_members(from->link); /* members have links of their own */
+  bool is_old = is_flagged || (is_slow && holt_env_now_ms(bus->env) < from->neighbour.up_ms + HOLT_HOLE_MS);
   if (!is_old || summary->audience == NULL) {
     holt__unsent_hear(bus, from, summary);
     return;

@@ -68,7 +68,8 @@ static struct holt_pick *pick_of(struct holt_leaves *leaves, uint64_t group) {
   return NULL;
 }
 
-static void pick(struct holt_leaves *leaves, struct holt_topic *topic, const struct holt_wire_event *wire) {
+static void pick(struct holt_bus *bus, struct holt_topic *topic, const struct holt_wire_event *wire) {
+  struct holt_leaves *leaves = &bus->leaves;
   struct holt_pick *known = pick_of(leaves, topic->pool->group);
   struct holt_pick best = known != NULL ? *known : (struct holt_pick){topic, NULL};
   HOLT_LIST_EACH(&topic->wants, node, next) {
@@ -77,7 +78,9 @@ static void pick(struct holt_leaves *leaves, struct holt_topic *topic, const str
     if (is_better(want, best.want)) best = (struct holt_pick){topic, want};
     if (rank_of(want) == 0) break;
   }
-  bool has_heir = topic->heirs[0].boot != 0 && wire->choices.len > 0;
+  /* Without a choice, an heir steps in only for the origin, which has made the pool seem useless. */
+  bool is_alone = topic->pool->sole == wire->boot && holt_env_now_ms(bus->env) < topic->until_ms;
+  bool has_heir = topic->heirs[0].boot != 0 && (wire->choices.len > 0 || is_alone);
   if (known != NULL)
     *known = best;
   else if ((best.want != NULL || has_heir) && leaves->pick_count < HOLT_WIRE_CHOICES_MAX)
@@ -90,7 +93,7 @@ static void consider(void *arg, struct holt_trie_item *item) {
   struct holt_topic *topic = HOLT_CONTAINER(item, struct holt_topic, item);
   if (topic->pool != NULL) {
     if (!leaves->is_inherited && holt_graph_is_chosen(m->bus->graph, m->wire, topic->pool))
-      pick(leaves, topic, m->wire);
+      pick(m->bus, topic, m->wire);
     return;
   }
   holt__pointers_add(&leaves->matched, topic);

@@ -44,6 +44,7 @@ void holt__handover_tell(struct holt_bus *bus, const struct holt_bus_link *only,
 }
 
 void holt__handover_moved(struct holt_bus *bus, const struct holt_bus_link *bl) {
+  holt__routes_hurry(bus); /* the new pools are known before the old ones retire */
   tell(bus, NULL, HOLT_GOSSIP_MOVED, holt_link_boot(bl->link), bl->leaf.connection, holt_buf("", 0));
 }
 
@@ -110,9 +111,13 @@ static void on_moved(struct holt_bus *bus, const struct holt_bus_link *from, uin
   }
   holt__recent_acquit(bus, boot);
   HOLT_LIST_EACH(&bus->leaves.topics, node, next) {
-    struct holt_heir *heirs = HOLT_CONTAINER(node, struct holt_topic, node)->heirs;
-    for (size_t i = 0; i < HOLT_HEIRS; i++)
-      if (heirs[i].boot == boot) heirs[i].member = holt_link_boot(from->link);
+    struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
+    bool is_empty = topic->pool != NULL && holt_list_is_empty(&topic->wants);
+    for (struct holt_heir *heir = topic->heirs; heir < topic->heirs + HOLT_HEIRS; heir++) {
+      if (heir->boot == boot) heir->member = holt_link_boot(from->link);
+      is_empty = is_empty && (heir->boot == 0 || heir->member != 0);
+    }
+    if (is_empty && from->leaf.releases) holt_graph_retire(bus->graph, topic->pool);
   }
 }
 

@@ -142,8 +142,10 @@ void holt__topics_free(struct holt_bus *bus) {
 
 /* --- Wants ---------------------------------------------------------------------------------------- */
 
-/* The boot of the only client that the pool can choose; 0: it has none, or several. */
-static uint64_t sole_of(const struct holt_topic *topic) {
+/* The boot of the only client that the pool can choose; 0: it has none, or several. While the clients of a
+ * closing member move, no other pool may be known yet, so its heirs count too. */
+static uint64_t sole_of(const struct holt_bus *bus, const struct holt_topic *topic) {
+  if (bus->is_closed && holt_env_now_ms(bus->env) < topic->until_ms) return 0;
   bool has_one = topic->wants.next == topic->wants.prev;
   if (!has_one && topic->staying != 1) return 0;
   HOLT_LIST_EACH(&topic->wants, node, next) {
@@ -170,7 +172,7 @@ static void end_want(struct holt_bus *bus, struct holt_want *want, uint64_t ling
     return;
   }
   set_idle(bus, topic, is_empty);
-  if (topic->pool != NULL) holt_graph_weigh(bus->graph, topic->pool, topic->staying, sole_of(topic));
+  if (topic->pool != NULL) holt_graph_weigh(bus->graph, topic->pool, topic->staying, sole_of(bus, topic));
 }
 
 static void end_wants(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t linger_ms) {
@@ -227,7 +229,7 @@ static struct holt_want *want_new(struct holt_bus *bus, struct holt_bus_link *bl
   topic->staying += !want->is_leaving;
   set_idle(bus, topic, false);
   set_told(bus, topic, true);
-  if (topic->pool != NULL) holt_graph_weigh(bus->graph, topic->pool, topic->staying, sole_of(topic));
+  if (topic->pool != NULL) holt_graph_weigh(bus->graph, topic->pool, topic->staying, sole_of(bus, topic));
   return want;
 }
 

@@ -305,10 +305,18 @@ void holt_graph_weigh(struct holt_graph *graph, struct holt_membership *own, siz
   uint64_t weight = holt__weight_round(staying);
   HOLT_ASSERT(own->vertex == graph->self);
   HOLT_ASSERT(own->is_pool || staying <= 1);
-  if (own->weight != weight || own->is_leaving != (staying == 0)) holt__announce_route_in(graph, 0);
+  if (own->is_retired || own->weight != weight || own->is_leaving != (staying == 0))
+    holt__announce_route_in(graph, 0);
   own->weight = weight;
   own->is_leaving = staying == 0;
   own->sole = sole;
+  own->is_retired = false;
+}
+
+void holt_graph_retire(struct holt_graph *graph, struct holt_membership *own) {
+  HOLT_ASSERT(own->vertex == graph->self);
+  if (!own->is_retired) holt__announce_route_in(graph, 0);
+  own->is_retired = true;
 }
 
 void holt_graph_quit(struct holt_graph *graph, struct holt_membership *own) {

@@ -207,6 +207,7 @@ struct holt_membership {
   uint64_t weight;
   uint64_t sole; /* of an own pool with one client to choose: the boot of that client */
   bool is_pool, is_leaving;
+  bool is_retired; /* see holt_graph_retire */
 };
 /* The id of a group or a member. A node's pool has the node's id plus 1. */
 uint64_t holt_graph_id(const char *name);
@@ -216,6 +217,8 @@ struct holt_membership *holt_graph_join(struct holt_graph *graph, uint64_t group
                                         bool is_pool);
 /* So many handlers or clients stay. With none the member leaves: it is chosen only where no other stays. */
 void holt_graph_weigh(struct holt_graph *graph, struct holt_membership *own, size_t staying, uint64_t sole);
+/* Until it is weighed again, a pool is neither announced nor chosen. Earlier choices still name it. */
+void holt_graph_retire(struct holt_graph *graph, struct holt_membership *own);
 void holt_graph_quit(struct holt_graph *graph, struct holt_membership *own);
 
 /* Send pending changes of subscriptions now; with holt_graph_hurry those of services, groups and links too.

@@ -31,6 +31,7 @@ static uint64_t rank_of(const struct election *election, const struct holt_membe
   const struct holt_graph *graph = election->graph;
   const struct holt_vertex *vertex = membership->vertex;
   const struct holt_neighbour *first = vertex->way[HOLT_VIEW_ROUTES].first;
+  if (membership->is_retired) return 0;
   if (vertex->is_local && membership->sole == election->event->boot) return 0;
   if (election->voter != NULL) {
     if (membership->group != election->voter->group || membership->member == election->origin) return 0;

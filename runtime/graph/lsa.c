@@ -105,6 +105,7 @@ void holt__route_write(struct holt_writer *out, const struct holt_vertex *vertex
   HOLT_LIST_EACH(&vertex->memberships, node, next) {
     if ((flags & HOLT_WITH_GROUPS) == 0 || head.subject_count == HOLT_WIRE_SUBJECTS_MAX) break;
     const struct holt_membership *membership = HOLT_CONTAINER(node, struct holt_membership, node);
+    if (membership->is_retired) continue;
     write_membership(&entries, membership, membership->is_leaving || (flags & HOLT_ALL_LEAVING) != 0);
     head.subject_count++;
   }
