@@ -65,7 +65,8 @@ void holt_fleet_await(struct holt_fleet_node *n);
 /* These two run the simulation until the node is down. */
 void holt_fleet_stop(struct holt_fleet_node *n);
 void holt_fleet_crash(struct holt_fleet_node *n);
-/* Each handler is replaced by a new one. */
+/* A real reload keeps the subscription of an unchanged pattern, and so does this one under faults. Without
+ * faults it replaces each subscription, as a changed pattern does. */
 void holt_fleet_reload(struct holt_fleet_node *n);
 
 #endif /* HOLT_SPEC_BUS_FLEET_H */

@@ -72,7 +72,7 @@ void holt_fleet_reload(struct holt_fleet_node *n) {
     struct holt_fleet_handler *handler = &n->handlers[i];
     const char *pattern = patterns[handler->subjects];
     struct holt_sub *former = handler->sub;
-    if (pattern == NULL) continue;
+    if (pattern == NULL || (former != NULL && !n->fleet->ledger.is_orderly)) continue;
     handler->node = n;
     handler->sub = holt_bus_subscribe(bus_of(n), pattern, strlen(pattern), on_event, handler);
     if (groups[i] != NULL) holt_bus_enrol(bus_of(n), handler->sub, groups[i]);
