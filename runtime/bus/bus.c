@@ -167,6 +167,7 @@ static void greet_peer(struct holt_bus *bus, struct holt_bus_link *bl) {
   holt__border_open(bus, bl);
   holt__topics_greet(bus, bl);
   holt__recent_greet(bus, bl);
+  holt__takeover_greet(bus, bl);
   holt__bus_start_ticking(bus);
 }
 
@@ -437,6 +438,7 @@ static bool on_event(struct holt_bus *bus, struct holt_bus_link *bl,
     bus->stats.duplicates++;
     return false;
   }
+  if (bl->leaf.connection > 1 && !bus->leaves.knows_groups) origin->unchosen++;
   const struct holt_match *match = holt__subs_match(&bus->subs, subject, wire.subject.len);
   holt__bus_trace(bus, HOLT_STEP_RECEIVED, &wire, wire.subject);
   if (match->count == 0) holt__bus_trace(bus, HOLT_STEP_UNHEARD, &wire, holt_buf_text(""));

@@ -116,6 +116,7 @@ struct holt_origin {
   char *name; /* owned; "" while unknown */
   uint64_t highest;
   uint64_t accepted; /* of a client: members have accepted its events up to this number (takeover.c) */
+  uint64_t unchosen; /* of a client: its events that this member has accepted before it knew the groups */
   struct {
     uint64_t arrived, handled;
   } before;         /* how far an earlier start of this node has come (checkpoint.c) */

@@ -365,6 +365,7 @@ void holt__fanout_init(struct holt_bus *bus) {
   holt_list_init(&leaves->links);
   holt_list_init(&leaves->takeovers);
   holt_list_init(&leaves->round.node);
+  holt_list_init(&leaves->survey.node);
   holt_list_init(&leaves->topics);
   holt_list_init(&leaves->idle);
   holt_list_init(&leaves->recent);

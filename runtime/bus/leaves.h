@@ -109,9 +109,11 @@ struct holt_leaves {
   struct holt_list parked; /* those of them that were handed over */
   size_t recent_count, recent_bytes;
   uint64_t recent_made;
-  uint64_t closed_ms;          /* of a member that closes: when it began, … */
-  unsigned rounds;             /* … the round trips begun since its last handover, … */
-  struct holt_bus_flush round; /* … and the one under way */
+  uint64_t closed_ms;           /* of a member that closes: when it began, … */
+  unsigned rounds;              /* … the round trips begun since its last handover, … */
+  struct holt_bus_flush round;  /* … and the one under way */
+  struct holt_bus_flush survey; /* the first round trip that includes another member … */
+  bool knows_groups;            /* … has ended */
   struct holt_timer sweep;
   uint64_t roll; /* number of the last roll call … */
   size_t silent; /* … and the clients that owe their answer to it */
@@ -245,6 +247,8 @@ void holt__doubt_see(struct holt_bus *bus, struct holt_origin *origin, uint64_t 
 
 /* --- takeover.c ----------------------------------------------------------------------------------- */
 
+/* The link to a peer or to another member is up. */
+void holt__takeover_greet(struct holt_bus *bus, const struct holt_bus_link *bl);
 /* RESUME; `positions` are copied. */
 void holt__takeover_begin(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_absence *absence,
                           struct holt_buf positions);

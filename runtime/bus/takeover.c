@@ -8,12 +8,15 @@
  *   accepted. A member that closes says so unasked.
  * - When all have answered, the new member accepts the events above these numbers.
  * - A member is lost before its answer, or is of a release that gives none: the new member accepts the events
- *   that it has not seen. If the lost member was the client's, both may choose for these: they are a gap. */
+ *   that it has not seen. If the lost member was the client's, both may choose for these: they are a gap.
+ * - A member that has just started knows no groups of other nodes until its first round trip through the
+ *   graph, and cannot choose in them. If groups turn up, the events that it has accepted so far are a gap. */
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
 #include "bus/bus_impl.h"
+#include "link/role.h"
 
 /* The window of the client's link bounds them. */
 struct deferred {
@@ -111,4 +114,29 @@ void holt__takeover_answered(struct holt_bus *bus, struct holt_bus_link *member,
     holt_map_remove(&takeover->awaited, (uintptr_t)member);
     end_if_answered(bus, takeover);
   }
+}
+
+/* --- The first round trip of a member ------------------------------------------------------------- */
+
+static void on_surveyed(void *arg, int status) {
+  struct holt_bus *bus = arg;
+  (void)status;
+  HOLT_LIST_EACH(&bus->links, node, next)
+  if (holt_link_joins_members(HOLT_CONTAINER(node, struct holt_bus_link, node)->link))
+    bus->leaves.knows_groups = true;
+  if (!bus->leaves.knows_groups || !holt_graph_has_groups(bus->graph)) return;
+  HOLT_LIST_EACH(&bus->origins.used, node, next) {
+    const struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
+    if (origin->unchosen > 0) holt__bus_note_gap(bus, origin, origin->unchosen);
+  }
+  holt__bus_start_ticking(bus);
+}
+
+void holt__takeover_greet(struct holt_bus *bus, const struct holt_bus_link *bl) {
+  struct holt_bus_flush *survey = &bus->leaves.survey;
+  if (bus->leaves.knows_groups || !holt_link_joins_members(bl->link) || !holt_list_is_empty(&survey->node))
+    return;
+  survey->cb = on_surveyed;
+  survey->arg = bus;
+  holt__flush_add(bus, survey);
 }

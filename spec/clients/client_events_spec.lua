@@ -159,6 +159,36 @@ describe("events at clients", function()
     assert.same({ 11, 12 }, s:eval("m2", "heard"))
   end, 1)
 
+  -- w1 and w2 are a group. w1 reaches only its member, which is cut off from the others and restarts.
+  for _, when in ipairs({ "before", "after" }) do
+    fleet(("that a client emits %s the crash of its cut-off member reach their group, or are a gap"):format(when), 2, function(s)
+      s:eval("w2", "hear('order.*', 'billing') assert(node:flush())")
+      s:eval("w1", "hear('order.*', 'billing') assert(node:flush()) send(1)")
+      s:run(1)
+      local member = s:eval("w1", "via()")
+      for _, name in ipairs({ "m1", "m2", "m3" }) do
+        if name ~= member then
+          s:cut("w1", name)
+          s:cut(member, name)
+        end
+      end
+      s:cut("w2", member)
+      if when == "before" then s:eval("w1", "send(40)") end
+      s:run(0.5)
+      s:crash(member)
+      if when == "after" then s:eval("w1", "send(40)") end
+      s:restart(member)
+      s:run(3)
+      s:heal()
+      s:run(40)
+      local accounted = s:eval("w2", "#heard + missed")
+      for _, name in ipairs({ "w1", "m1", "m2", "m3" }) do
+        accounted = accounted + s:eval(name, "missed")
+      end
+      assert(accounted >= 41, accounted .. " of 41 events are handled or reported")
+    end, 4)
+  end
+
   fleet("that no member has kept are a gap, at the clients that wanted them", 4, function(s)
     s:eval("w4", "hear 'order.paid'")
     s:eval("w1", "hear 'order.*' assert(node:flush())")
