@@ -114,7 +114,7 @@ end
 ---@param node holt.Node
 ---@param kept table
 ---@return holt.RunCounts[]
-local function workflows_at_client(node, kept)
+local function asked_workflows(node, kept)
   if core.now() >= kept.next_counts then
     kept.next_counts = core.now() + COUNTS_EVERY
     core.go_quiet(function()
@@ -141,7 +141,7 @@ end
 local function state(node, kept, rules)
   local status, graph = privacy.status(node, rules), inspect.graph(node)
   local flows, queues = workflows.split(status.queues or {})
-  status.workflows = lists.filter(status.role == "client" and workflows_at_client(node, kept) or flows, function(workflow)
+  status.workflows = lists.filter(node.backend.holds_state(node) and flows or asked_workflows(node, kept), function(workflow)
     return rules:allow("read", store.names(workflow.name).jobs)
   end)
   status.peers, status.queues = distinct_peers(status), lists.filter(queues, function(queue) return rules:allow("read", queue.name) end)
