@@ -13,8 +13,9 @@
 
 bool holt__doubt_is_orphan(const struct holt_bus *bus, const struct holt_absence *absence) {
   HOLT_LIST_EACH(&bus->links, node, next) {
-    const struct holt_link *link = HOLT_CONTAINER(node, struct holt_bus_link, node)->link;
-    if (holt_link_is_up(link) && holt_link_boot(link) == absence->former) return false;
+    const struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
+    bool has_greeted = bl->leaf.releases || bl->neighbour.state == HOLT_SYNC_SYNCED;
+    if (holt_link_is_up(bl->link) && has_greeted && holt_link_boot(bl->link) == absence->former) return false;
   }
   return absence->former != 0 && absence->former != bus->boot;
 }

@@ -68,6 +68,10 @@ static struct holt_pick *pick_of(struct holt_leaves *leaves, uint64_t group) {
   return NULL;
 }
 
+static const struct holt_heir *heir_for(const struct holt_topic *topic, uint64_t origin) {
+  return &topic->heirs[topic->heirs[0].boot == origin];
+}
+
 static void pick(struct holt_bus *bus, struct holt_topic *topic, const struct holt_wire_event *wire) {
   struct holt_leaves *leaves = &bus->leaves;
   struct holt_pick *known = pick_of(leaves, topic->pool->group);
@@ -80,7 +84,7 @@ static void pick(struct holt_bus *bus, struct holt_topic *topic, const struct ho
   }
   /* Without a choice, an heir steps in only for the origin, which has made the pool seem useless. */
   bool is_alone = topic->pool->sole == wire->boot && holt_env_now_ms(bus->env) < topic->until_ms;
-  bool has_heir = topic->heirs[0].boot != 0 && (wire->choices.len > 0 || is_alone);
+  bool has_heir = heir_for(topic, wire->boot)->boot != 0 && (wire->choices.len > 0 || is_alone);
   if (known != NULL)
     *known = best;
   else if ((best.want != NULL || has_heir) && leaves->pick_count < HOLT_WIRE_CHOICES_MAX)
@@ -144,9 +148,8 @@ static struct holt_msg *copy_for(struct holt_leaves *leaves, const struct holt_b
 
 static void send_to_heir(struct holt_bus *bus, const struct holt_topic *topic, struct holt_wire_event wire,
                          uint64_t born_ms) {
-  const struct holt_heir *heir = &topic->heirs[topic->heirs[0].boot == wire.boot];
+  const struct holt_heir *heir = heir_for(topic, wire.boot);
   uint8_t choice[HOLT_WIRE_CHOICE_BYTES];
-  if (heir->boot == 0) return; /* the origin was alone in the pool */
   holt_put_u64(choice, topic->pool->group);
   holt_put_u64(choice + 8, heir->id);
   wire.choices = holt_buf(choice, sizeof choice);
@@ -155,7 +158,7 @@ static void send_to_heir(struct holt_bus *bus, const struct holt_topic *topic, s
   holt_msg_release(msg);
 }
 
-/* Whether a choice names a pool that has ended, perhaps with an earlier start of this member. */
+/* Whether a choice names a pool that has only the origin, or has ended, perhaps with an earlier start. */
 static bool is_stranded(struct holt_bus *bus, const struct holt_wire_event *wire) {
   for (size_t at = 0; at < wire->choices.len && !bus->leaves.is_inherited; at += HOLT_WIRE_CHOICE_BYTES)
     if (holt_get_u64(wire->choices.data + at + 8) == holt_graph_id(bus->name) + 1 &&

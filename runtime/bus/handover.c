@@ -82,6 +82,17 @@ void holt__handover_lose(struct holt_bus *bus, const struct holt_msg *msg) {
 
 /* --- Hearing -------------------------------------------------------------------------------------- */
 
+/* Whether this member has lost the client, and knows no member that serves it. Its own MOVED may still be on
+ * the way, and acquit the member that hands events over. */
+static bool was_last_here(const struct holt_bus *bus, uint64_t boot) {
+  HOLT_LIST_EACH(&bus->leaves.topics, node, next) {
+    const struct holt_heir *heirs = HOLT_CONTAINER(node, struct holt_topic, node)->heirs;
+    for (size_t i = 0; i < HOLT_HEIRS; i++)
+      if (heirs[i].boot == boot && heirs[i].member == 0) return true;
+  }
+  return false;
+}
+
 static void on_event(struct holt_bus *bus, struct holt_bus_link *from, uint64_t boot, uint64_t age_ms,
                      struct holt_buf body) {
   struct holt_wire_event wire;
@@ -90,7 +101,7 @@ static void on_event(struct holt_bus *bus, struct holt_bus_link *from, uint64_t 
   struct holt_msg *msg = holt__bus_event_msg(&wire, now > age_ms ? now - age_ms : 0);
   if (msg == NULL) return;
   if (boot != holt_link_boot(from->link))
-    place(bus, boot, msg, false);
+    place(bus, boot, msg, was_last_here(bus, boot));
   else if (holt__fanout_may_pass(from, &wire))
     holt__bus_send(bus, from, msg); /* for its next start */
   holt_msg_release(msg);

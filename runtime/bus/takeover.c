@@ -50,10 +50,11 @@ static void end_if_answered(struct holt_bus *bus, struct holt_takeover *takeover
   struct holt_bus_link *bl = takeover->client;
   struct holt_list deferred;
   HOLT_ASSERT(bl->leaf.takeover == takeover);
+  /* Also before the end: a former member that returns meanwhile has not been asked. */
+  if (holt__doubt_is_orphan(bus, &takeover->absence)) bl->leaf.contested = takeover->absence.sent;
   if (takeover->awaited.count > 0 || !bl->leaf.is_live) return;
   holt__doubt_tell(bus, bl, &takeover->absence,
                    holt_reader(holt_buf(takeover->positions.data, takeover->positions.len)));
-  if (holt__doubt_is_orphan(bus, &takeover->absence)) bl->leaf.contested = takeover->absence.sent;
   holt_list_init(&deferred);
   holt_list_move(&deferred, &takeover->deferred);
   holt__takeover_cancel(bl);

@@ -97,6 +97,20 @@ static void rare_seeds_keep_them_too(void **state) {
   }
 }
 
+static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
+  (void)state;
+  static const uint64_t rare[] = {
+      139,  /* the chosen pool of a closing member has had only the origin */
+      5101, /* a client dies at its next member before its events are handed over */
+      5215, /* the former member of a client returns during the takeover */
+  };
+  for (size_t i = 0; i < sizeof rare / sizeof rare[0]; i++) {
+    struct holt_bus_sim_result result;
+    holt_bus_sim_run_fleet(rare[i], true, &result);
+    if (!result.is_ok) fail_msg("seed %llu: %s", (unsigned long long)rare[i], result.what);
+  }
+}
+
 static void two_hundred_nodes_with_flapping_links_converge(void **state) {
   (void)state;
   unsigned count = seeds() / 600 + 1;
@@ -169,6 +183,7 @@ int main(void) {
       cmocka_unit_test(every_seeded_bug_of_stops_and_moves_is_noticed),
       cmocka_unit_test(two_seeds_give_two_runs),
       cmocka_unit_test(rare_seeds_keep_them_too),
+      cmocka_unit_test(rare_seeds_of_a_fleet_keep_them_too),
       cmocka_unit_test(two_hundred_nodes_with_flapping_links_converge),
       cmocka_unit_test(every_seed_keeps_the_promises_of_the_bus),
       cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_through_orderly_changes),
