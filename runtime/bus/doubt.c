@@ -11,11 +11,11 @@
 
 /* --- The member ----------------------------------------------------------------------------------- */
 
-bool holt__doubt_is_orphan(const struct holt_bus *bus, const struct holt_absence *absence) {
+/* Whether its former member is gone, and has not closed in order. */
+static bool is_orphan(const struct holt_bus *bus, const struct holt_absence *absence) {
   HOLT_LIST_EACH(&bus->links, node, next) {
-    const struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
-    bool has_greeted = bl->leaf.releases || bl->neighbour.state == HOLT_SYNC_SYNCED;
-    if (holt_link_is_up(bl->link) && has_greeted && holt_link_boot(bl->link) == absence->former) return false;
+    const struct holt_link *link = HOLT_CONTAINER(node, struct holt_bus_link, node)->link;
+    if (holt_link_is_up(link) && holt_link_boot(link) == absence->former) return false;
   }
   return absence->former != 0 && absence->former != bus->boot;
 }
@@ -23,7 +23,7 @@ bool holt__doubt_is_orphan(const struct holt_bus *bus, const struct holt_absence
 static bool is_doubtful(const struct holt_bus *bus, const struct holt_bus_link *bl,
                         const struct holt_absence *absence) {
   uint64_t number;
-  bool is_unhanded = bus->started_ms >= absence->since_ms || holt__doubt_is_orphan(bus, absence);
+  bool is_unhanded = bus->started_ms >= absence->since_ms || is_orphan(bus, absence);
   void *value;
   for (size_t cursor = 0; holt_map_next(&bl->leaf.wants, &cursor, &number, &value);) {
     const struct holt_want *want = value;

@@ -339,7 +339,7 @@ void holt__fanout_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
 }
 
 void holt__fanout_peer_down(struct holt_bus *bus, struct holt_bus_link *bl) {
-  bl->leaf.releases = false;
+  bl->leaf.has_greeted = bl->leaf.releases = false;
   holt__topics_link_lost(bus, bl);
   holt__handover_peer_down(bus, bl);
   holt__takeover_answered(bus, bl, NULL);

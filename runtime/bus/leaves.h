@@ -75,7 +75,8 @@ struct holt_leaf {
   bool is_live;                   /* it has said RESUME on this connection */
   uint64_t connection;            /* how many the client has had, this one included */
   bool moved;                     /* another member has taken over: events that still come are not accepted */
-  bool releases;                  /* of a member: it answers MOVED with RELEASED */
+  bool has_greeted;               /* of a member: it has said RESET on this connection, … */
+  bool releases;                  /* … and that it answers MOVED with RELEASED */
   uint64_t offered;               /* another member may have had its events up to this number */
   uint64_t contested;             /* a member that is lost may have accepted its events up to this number */
   struct holt_takeover *takeover; /* NULL: its events are accepted as they come */
@@ -234,8 +235,6 @@ struct holt_doubt {
   bool is_told;      /* the member has said DOUBT, so they are a gap */
 };
 
-/* Whether its former member is gone, and has not closed in order. */
-bool holt__doubt_is_orphan(const struct holt_bus *bus, const struct holt_absence *absence);
 /* Behind the events that the client is sent again. `positions` are those of its RESUME. */
 void holt__doubt_tell(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_absence *absence,
                       struct holt_reader positions);

@@ -46,12 +46,21 @@ void holt__takeover_cancel(struct holt_bus_link *bl) {
   bl->leaf.takeover = NULL;
 }
 
+/* Whether the former member of a client is lost, or has not yet said whether it answers MOVED. */
+static bool is_out_of_touch(const struct holt_bus *bus, uint64_t former) {
+  HOLT_LIST_EACH(&bus->links, node, next) {
+    const struct holt_bus_link *member = HOLT_CONTAINER(node, struct holt_bus_link, node);
+    if (member->leaf.has_greeted && holt_link_boot(member->link) == former) return false;
+  }
+  return former != 0 && former != bus->boot;
+}
+
 static void end_if_answered(struct holt_bus *bus, struct holt_takeover *takeover) {
   struct holt_bus_link *bl = takeover->client;
   struct holt_list deferred;
   HOLT_ASSERT(bl->leaf.takeover == takeover);
   /* Also before the end: a former member that returns meanwhile has not been asked. */
-  if (holt__doubt_is_orphan(bus, &takeover->absence)) bl->leaf.contested = takeover->absence.sent;
+  if (is_out_of_touch(bus, takeover->absence.former)) bl->leaf.contested = takeover->absence.sent;
   if (takeover->awaited.count > 0 || !bl->leaf.is_live) return;
   holt__doubt_tell(bus, bl, &takeover->absence,
                    holt_reader(holt_buf(takeover->positions.data, takeover->positions.len)));

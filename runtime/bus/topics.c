@@ -254,6 +254,7 @@ void holt__topics_hear(struct holt_bus *bus, struct holt_bus_link *bl, enum holt
   uint64_t linger_ms = bl->is_leaf ? ENDED_MS : 0;
   if (kind == HOLT_GOSSIP_RESET) {
     end_wants(bus, bl, ENDED_MS);
+    bl->leaf.has_greeted = true;
     bl->leaf.releases = (holt_read_u64(in) & RESET_RELEASES) != 0;
   }
   if (kind == HOLT_GOSSIP_WANT) on_want(bus, bl, in);

@@ -103,6 +103,7 @@ static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
       139,  /* the chosen pool of a closing member has had only the origin */
       5101, /* a client dies at its next member before its events are handed over */
       5215, /* the former member of a client returns during the takeover */
+      525,  /* the same, and its greeting is still on the way */
   };
   for (size_t i = 0; i < sizeof rare / sizeof rare[0]; i++) {
     struct holt_bus_sim_result result;
