@@ -44,7 +44,9 @@ static uint32_t features_of(const struct holt_links_config *config) {
 }
 
 void holt__conn_control(struct holt_conn *conn, enum holt_wire_type type, const struct holt_writer *body) {
-  uint32_t features = type == HOLT_WIRE_HELLO ? features_of(&conn->links->config) : 0;
+  uint32_t features = type == HOLT_WIRE_HELLO
+                          ? features_of(&conn->links->config) | conn->links->roam.tag << HOLT_WIRE_TAG_SHIFT
+                          : 0;
   holt__put_frame(&conn->control, type, HOLT_LANE_CONTROL, features, body == NULL ? NULL : body->data,
                   body == NULL ? 0 : body->len);
   holt__conn_weigh(conn);
@@ -403,8 +405,9 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   enum holt_conn_state state = conn->state;
   char where[128];
   memcpy(where, conn->stream->peer, sizeof where);
-  if (peer != NULL && state != HOLT_CONN_UP && err != NULL && err->code != HOLT_EDUPLICATE)
-    holt_stream_shun(conn->stream);
+  bool has_failed = state != HOLT_CONN_UP || links->config.is_client; /* a client goes on to another member */
+  if (peer != NULL && has_failed && err != NULL && err->code != HOLT_EDUPLICATE)
+    links->roam.has_others = holt_stream_shun(conn->stream);
   if (is_polite) send_last_words(conn);
   holt_stream_close(conn->stream, !is_polite);
   holt_timer_stop(&conn->timer);
@@ -427,6 +430,7 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   if (peer != NULL && peer->state == HOLT_PEER_SHAKING) holt__peer_retry(peer, err);
   bool is_told = err != NULL && (err->code == HOLT_ESELF || /* by the end of it that dialled */
                                  err->code == HOLT_ELIMIT); /* once a minute */
+  if (conn->is_client && err != NULL && err->code == HOLT_ECLOSED) is_told = true; /* the client moves on */
   if (peer == NULL && state != HOLT_CONN_UP && err != NULL && !is_told)
     holt__links_refused(links, where, err);
   if (is_present) holt__link_judge_again(link, false);

@@ -358,6 +358,7 @@ void holt__conn_on_control(struct holt_conn *conn, const struct holt_frame *fram
   switch (frame->type) {
   case HOLT_WIRE_HELLO:
     conn->takes_choices = (frame->age_ms & HOLT_WIRE_TAKES_CHOICES) != 0;
+    conn->tag = frame->age_ms >> HOLT_WIRE_TAG_SHIFT;
     conn->takes_clients = (frame->age_ms & HOLT_WIRE_TAKES_CLIENTS) != 0;
     conn->is_client = conn->peer == NULL && (frame->age_ms & HOLT_WIRE_IS_CLIENT) != 0;
     on_hello(conn, body);

@@ -1,0 +1,104 @@
+/* client_impl.h - what the files of a client share. Each file uses only those below it:
+ *
+ *   client.c     its states, its member, and when it moves; the backend of its cluster object
+ *   writes.c     its session, operations and barriers
+ *   questions.c  reads and waits
+ *   follows.c    changes of objects
+ *   dialer.c     addresses and dials */
+#ifndef HOLT_CLIENTS_CLIENT_IMPL_H
+#define HOLT_CLIENTS_CLIENT_IMPL_H
+
+#include "clients/channel.h"
+#include "clients/clients.h"
+#include "clients/dialer.h"
+#include "cluster/backend.h"
+
+/*            link up              STATE             WELCOME            the node closes
+ *  DIALLING ─────────> GREETING ─────────> WAITING ─────────> SERVED ─────────────────> PARTING
+ *      ^                  └──REFUSED──> REJECTED
+ *      └── link down, from any state; LEAVING, which follows any state with a link, ends the link at once */
+enum holt__client_state {
+  HOLT__DIALLING,
+  HOLT__GREETING,
+  HOLT__REJECTED,
+  HOLT__WAITING,
+  HOLT__SERVED,
+  HOLT__PARTING,
+  HOLT__LEAVING
+};
+
+struct holt_client {
+  struct holt_clients_end end;
+  struct holt_env *env;
+  const struct holt_client_ops *ops;
+  void *arg;
+  char name[HOLT_NAME_MAX + 1]; /* of the cluster */
+  uint64_t election_ms;         /* of its own settings */
+  enum holt__client_state state;
+  enum { HOLT__RUNNING, HOLT__CLOSING, HOLT__CLOSED } life;
+  struct holt__dialer dialer;
+  struct holt__channel channel; /* has a link unless the client is DIALLING */
+  struct holt_timer pump;
+  struct holt_upkeep upkeep;
+  struct holt_cluster_view view; /* what a member that the client accepts has said last */
+  struct holt_err why;           /* it is LEAVING */
+  uint64_t leader;               /* not 0 while operations can be sent */
+  uint64_t seen;                 /* the highest index that a member has told */
+  uint64_t unwell_ms;            /* since when this member is of no use; 0: it is of use */
+  uint32_t moves;                /* since a member was of use */
+  uint32_t pins;
+  /* Its cluster. */
+  uint64_t cluster_id, home_id; /* home_id: the cluster that it has left for a foreign one; 0: none */
+  uint64_t answered_ms, led_ms; /* when it last had a member of its cluster; one with a leader */
+  uint64_t loyalty_ms, probe_ms;
+  /* writes.c */
+  uint64_t session;         /* 0: none */
+  bool is_opening;          /* this member was asked for one */
+  uint64_t paused_ms;       /* no operation is sent until then */
+  uint32_t pauses;          /* in a row, without an answer between them */
+  struct holt_list opening; /* requests of holt_client_await_session */
+  struct holt_object about; /* see holt_cluster_describe; its options are ours */
+  /* questions.c */
+  struct holt_list questions, unasked;
+  struct holt_map question_by_tag;
+  uint64_t last_tag;
+  /* follows.c */
+  struct holt_list follows;
+  struct holt_map follow_by_name;
+  void (*on_missed)(void *arg, const char *name);
+  void *missed_arg;
+};
+
+static inline bool holt__is_served(const struct holt_client *c) {
+  return c->state == HOLT__SERVED || c->state == HOLT__PARTING;
+}
+
+/* The writer of a record for the member, which is sent at the end of the turn. */
+static inline struct holt_writer *holt__to_member(struct holt_client *c, uint8_t kind) {
+  if (c->channel.out.len - c->channel.sealed >= 1 << 20) holt__channel_seal(&c->channel, 0);
+  holt_cluster_stir(c->end.cluster);
+  return holt__channel_record(&c->channel, kind);
+}
+
+/* Each `record` returns false for a malformed one. `welcome`: a member serves from now on. */
+bool holt__writes_record(struct holt_client *c, uint8_t kind, struct holt_reader *in);
+void holt__writes_renew(struct holt_client *c); /* go on without a session, under a new id */
+void holt__writes_welcome(struct holt_client *c, bool has_session);
+void holt__writes_turn(struct holt_client *c);
+
+bool holt__questions_record(struct holt_client *c, struct holt_reader *in);
+void holt__questions_welcome(struct holt_client *c);
+void holt__questions_turn(struct holt_client *c);
+void holt__questions_end(struct holt_client *c, uint64_t due_ms,
+                         int code);                              /* those with a deadline up to then */
+uint64_t holt__questions_latest_ms(const struct holt_client *c); /* the first deadline, with its slack */
+void holt__questions_cancel(struct holt_cluster *cluster, struct holt_cluster_request *request);
+
+bool holt__follows_record(struct holt_client *c, uint8_t kind, struct holt_reader *in);
+void holt__follows_watch(struct holt_cluster *cluster, const char *name, bool is_wanted);
+/* `is_other_cluster`: the revisions that the client knows mean nothing there. */
+void holt__follows_welcome(struct holt_client *c, bool is_other_cluster);
+void holt__follows_lost(struct holt_client *c);
+void holt__follows_free(struct holt_client *c);
+
+#endif /* HOLT_CLIENTS_CLIENT_IMPL_H */
