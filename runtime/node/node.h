@@ -6,7 +6,7 @@
 #ifndef HOLT_NODE_NODE_H
 #define HOLT_NODE_NODE_H
 
-#include "bus/bus.h"
+#include "events/events.h"
 #include "clients/clients.h"
 #include "journal/journal.h"
 #include "link/link.h"

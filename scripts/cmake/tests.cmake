@@ -22,8 +22,10 @@ if(CMOCKA)
   file(GLOB DAG_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/dag/*.c) # so does the journal's simulation
   target_sources(test_dag_sim PRIVATE ${DAG_SOURCES})
   target_compile_options(test_dag_sim PRIVATE -include ${CMAKE_SOURCE_DIR}/spec/unit/dag/dag_bug.h)
-  file(GLOB BUS_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/bus/*.c ${CMAKE_SOURCE_DIR}/runtime/graph/*.c) # and that of the bus
-  target_sources(test_bus_sim PRIVATE ${BUS_SOURCES})
+  foreach(folder graph events clients server) # and that of the bus
+    file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${folder}/*.c)
+    target_sources(test_bus_sim PRIVATE ${sources})
+  endforeach()
   target_compile_definitions(test_bus_sim PRIVATE HOLT_BUS_BUGS)
 endif()
 file(GLOB BENCHES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/bench/bench_*.c) # figures for docs/internals/benchmarks.md

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "bus/bus_impl.h"
+#include "events/events_impl.h"
 #include "sim/bus_fleet.h"
 
 enum { DRAIN_MS = 5000, QUIET_MS = 50, FLUSH_MS = 1000, HOLD_MS = 500, START_MS = 30000 };

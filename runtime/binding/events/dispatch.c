@@ -20,7 +20,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/node/node_impl.h"
-#include "bus/groups.h"
+#include "events/groups.h"
 
 /* Handlers run in batches. Quick ones get further batches before the next turn of the loop: if a turn read
  * more events than it handles, a whole window of them would wait, and leave the processor's cache. */

@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "binding/events/emit.h"
 #include "binding/node/node_impl.h"
-#include "bus/own.h"
+#include "events/own.h"
 
 /* holt_bus_emit, or holt_bus_emit_to_all */
 typedef int (*send_cb)(struct holt_bus *bus, const char *subject, size_t subject_len, uint8_t codec,

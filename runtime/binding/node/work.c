@@ -2,7 +2,7 @@
  *
  * A handler of an event is listed once it has parked; a request from its arrival until its handler ends. */
 #include "binding/node/node_impl.h"
-#include "bus/groups.h"
+#include "events/groups.h"
 
 static bool is_meant(const struct lua_work *work, lua_Integer run, bool are_requests) {
   return work->run == run && work->is_request == are_requests;

@@ -1,0 +1,351 @@
+/* origins.c - what has been seen of each origin: the highest number, and the holes below it.
+ *
+ * An event is a duplicate when its number is neither above the highest nor in a hole. A hole can be filled
+ * for five seconds, or until it is known that its events were dropped; then it closes and is told as a gap,
+ * except for the numbers before the first one seen of an origin that has not announced itself. Too many
+ * holes: the oldest closes early.
+ *
+ * All this is about flooding. What a tree has brought ahead of it is kept beside, and is never a gap. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/cold.h"
+#include "base/mem.h"
+#include "events/events_impl.h"
+
+void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_gap_cb on_gap, void *arg) {
+  *origins = (struct holt_origins){.forget_ms = forget_ms, .on_gap = on_gap, .arg = arg};
+  holt_list_init(&origins->used);
+  holt_list_init(&origins->changed);
+  holt_list_init(&origins->holed);
+}
+
+static void free_origin(struct holt_origins *origins, struct holt_origin *origin) {
+  if (origins->latest == origin) origins->latest = NULL;
+  origins->hole_count -= origin->hole_count;
+  holt_map_remove(&origins->by_boot, origin->boot);
+  holt_list_remove(&origin->node);
+  holt_list_remove(&origin->changed);
+  holt_list_remove(&origin->holed);
+  free(origin->name);
+  free(origin->holes);
+  free(origin->taken);
+  free(origin);
+}
+
+void holt__origins_free(struct holt_origins *origins) {
+  HOLT_LIST_EACH(&origins->used, node, next)
+  free_origin(origins, HOLT_CONTAINER(node, struct holt_origin, node));
+  holt_map_free(&origins->by_boot);
+}
+
+static void forget_old(struct holt_origins *origins, uint64_t now_ms) {
+  HOLT_LIST_EACH(&origins->used, node, next) {
+    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
+    if (origins->by_boot.count < HOLT_ORIGINS_MAX && now_ms - origin->last_ms < origins->forget_ms) return;
+    free_origin(origins, origin);
+  }
+}
+
+bool holt__origins_prune(struct holt_origins *origins, uint64_t now_ms) {
+  HOLT_LIST_EACH(&origins->used, node, next) {
+    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
+    if (origins->by_boot.count <= HOLT_ORIGINS_KEPT || now_ms - origin->last_ms < origins->forget_ms) break;
+    free_origin(origins, origin);
+  }
+  return origins->by_boot.count > HOLT_ORIGINS_KEPT;
+}
+
+static HOLT_COLD struct holt_origin *add_origin(struct holt_origins *origins, uint64_t boot,
+                                                uint64_t now_ms) {
+  forget_old(origins, now_ms);
+  struct holt_origin *origin = holt_alloc(sizeof *origin);
+  origin->boot = boot;
+  origin->first_ms = now_ms;
+  holt_list_init(&origin->node);
+  holt_list_init(&origin->changed);
+  holt_list_init(&origin->holed);
+  holt_map_set(&origins->by_boot, boot, origin);
+  return origin;
+}
+
+static HOLT_COLD void set_name(struct holt_origin *origin, struct holt_buf name) {
+  size_t len = name.len < HOLT_NAME_MAX ? name.len : HOLT_NAME_MAX;
+  origin->name = holt_realloc(origin->name, len + 1);
+  if (len > 0) memcpy(origin->name, name.data, len);
+  origin->name[len] = '\0';
+}
+
+struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boot, struct holt_buf name,
+                                      uint64_t now_ms) {
+  struct holt_origin *origin = origins->latest;
+  if (origin == NULL || origin->boot != boot) origin = holt_map_get(&origins->by_boot, boot);
+  if (origin == NULL) origin = add_origin(origins, boot, now_ms);
+  if (origin->name == NULL || (origin->name[0] == '\0' && name.len > 0)) set_name(origin, name);
+  if (origins->latest != origin) {
+    holt_list_remove(&origin->node);
+    holt_list_push(&origins->used, &origin->node);
+    origins->latest = origin;
+  }
+  origin->last_ms = now_ms;
+  return origin;
+}
+
+/* --- What trees have brought ---------------------------------------------------------------------- */
+
+void holt__origins_expect(struct holt_origins *origins, uint64_t boot, uint64_t now_ms) {
+  holt__origins_get(origins, boot, holt_buf_text(""), now_ms)->is_expected = true;
+}
+
+static uint64_t count_taken(const struct holt_origin *origin, uint64_t from, uint64_t to) {
+  uint64_t count = 0;
+  for (size_t i = 0; i < origin->taken_count; i++) {
+    uint64_t low = origin->taken[i].from > from ? origin->taken[i].from : from;
+    uint64_t high = origin->taken[i].to < to ? origin->taken[i].to : to;
+    if (low <= high) count += high - low + 1;
+  }
+  return count;
+}
+
+enum holt_seen holt__origin_beside_tree(const struct holt_origin *origin, uint64_t number,
+                                        enum holt_seen seen) {
+  if (count_taken(origin, number, number) > 0 && !HOLT_BUS_BUG(TREE_FORGET_TAKEN)) return HOLT_SEEN_DUPLICATE;
+  return number < origin->taken[origin->taken_count - 1].to ? HOLT_SEEN_LATE : seen;
+}
+
+uint64_t holt__origin_latest(const struct holt_origin *origin) {
+  uint64_t taken = origin->taken_count > 0 ? origin->taken[origin->taken_count - 1].to : 0;
+  return taken > origin->highest ? taken : origin->highest;
+}
+
+uint64_t holt__origin_settled(const struct holt_origin *origin) {
+  for (size_t at = 0; at < origin->hole_count; at++) {
+    const struct holt_hole *hole = &origin->holes[at];
+    if (hole->lost_max == 0 || hole->is_silent) continue;
+    uint64_t settled = hole->from - 1;
+    for (size_t i = 0; i < origin->taken_count; i++)
+      if (origin->taken[i].from <= settled + 1 && origin->taken[i].to > settled)
+        settled = origin->taken[i].to;
+    if (settled < hole->to) return settled;
+  }
+  return holt__origin_latest(origin);
+}
+
+/* A span is of no use once flooding has passed it and has left no hole there. */
+static void forget_taken(struct holt_origin *origin) {
+  uint64_t settled = origin->hole_count > 0 ? origin->holes[0].from - 1 : origin->highest;
+  size_t kept = 0;
+  for (size_t i = 0; i < origin->taken_count; i++)
+    if (origin->taken[i].to > settled) origin->taken[kept++] = origin->taken[i];
+  origin->taken_count = kept;
+}
+
+bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin, uint64_t flooded,
+                       struct holt_span span, uint64_t now_ms) {
+  struct holt_span *last = origin->taken_count > 0 ? &origin->taken[origin->taken_count - 1] : NULL;
+  if (span.to <= origin->highest || (last != NULL && span.to <= last->to)) return false;
+  if (last != NULL && last->from == span.from) {
+    last->to = span.to;
+    return true;
+  }
+  if (last != NULL && span.from <= last->to) return false;
+  if (last == NULL) origin->taken = holt_alloc(HOLT_TAKEN_MAX * sizeof *origin->taken);
+  if (last == NULL && origin->highest == 0) holt__origin_last(origins, origin, flooded, now_ms);
+  forget_taken(origin);
+  if (origin->taken_count == HOLT_TAKEN_MAX) return false;
+  origin->taken[origin->taken_count++] = span;
+  return true;
+}
+
+/* --- Holes ---------------------------------------------------------------------------------------- */
+
+static void remove_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at) {
+  if (--origin->hole_count == 0) holt_list_remove(&origin->holed);
+  origins->hole_count--;
+  memmove(origin->holes + at, origin->holes + at + 1, (origin->hole_count - at) * sizeof *origin->holes);
+}
+
+/* The hole will not be filled any more. */
+static void close_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at) {
+  struct holt_hole hole = origin->holes[at];
+  remove_hole(origins, origin, at);
+  /* An earlier start had these numbers. Of those that it has not handled, only dropped ones are lost. */
+  uint64_t before = hole.told & HOLT_REPORT_DROPPED ? origin->before.handled : origin->before.arrived;
+  if (hole.to <= before) return;
+  if (hole.from <= before) hole.from = before + 1;
+  uint64_t missing = hole.to - hole.from + 1 - count_taken(origin, hole.from, hole.to);
+  uint64_t lost = hole.lost_max < missing ? hole.lost_max : missing;
+  if (!hole.is_silent && lost > 0)
+    origins->on_gap(origins->arg, origin, (struct holt_span){hole.from, hole.to}, lost);
+}
+
+static size_t oldest_hole(const struct holt_origin *origin) {
+  size_t oldest = 0;
+  for (size_t i = 1; i < origin->hole_count; i++)
+    if (origin->holes[i].since_ms < origin->holes[oldest].since_ms) oldest = i;
+  return oldest;
+}
+
+static void insert_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at,
+                        struct holt_hole hole) {
+  if (origin->hole_count == origin->hole_cap) {
+    origin->hole_cap = origin->hole_cap == 0 ? 4 : origin->hole_cap * 2;
+    origin->holes = holt_realloc(origin->holes, origin->hole_cap * sizeof *origin->holes);
+  }
+  memmove(origin->holes + at + 1, origin->holes + at, (origin->hole_count - at) * sizeof *origin->holes);
+  origin->holes[at] = hole;
+  if (origin->hole_count++ == 0) holt_list_push(&origins->holed, &origin->holed);
+  origins->hole_count++;
+}
+
+/* In the older half: those that are open only for nodes behind this one. On a loop each second event can
+ * leave one. */
+static void close_unwanted(struct holt_origins *origins, struct holt_origin *origin) {
+  size_t kept = 0;
+  for (size_t i = 0; i < origin->hole_count; i++)
+    if (i >= origin->hole_count / 2 || origin->holes[i].lost_max > 0)
+      origin->holes[kept++] = origin->holes[i];
+  origins->hole_count -= origin->hole_count - kept;
+  origin->hole_count = kept;
+}
+
+static void bound_holes(struct holt_origins *origins, struct holt_origin *origin) {
+  if (origin->hole_count > HOLT_HOLES_MAX) close_unwanted(origins, origin);
+  while (origin->hole_count > HOLT_HOLES_MAX) close_hole(origins, origin, oldest_hole(origin));
+}
+
+/* Index of the first hole that ends at `number` or later. */
+static size_t hole_at(const struct holt_origin *origin, uint64_t number) {
+  size_t low = 0, high = origin->hole_count;
+  while (low < high) {
+    size_t middle = (low + high) / 2;
+    if (origin->holes[middle].to < number)
+      low = middle + 1;
+    else
+      high = middle;
+  }
+  return low;
+}
+
+static void raise_highest(struct holt_origins *origins, struct holt_origin *origin, uint64_t number) {
+  origin->highest = number;
+  origin->change = ++origins->changes;
+  holt_list_remove(&origin->changed);
+  holt_list_push(&origins->changed, &origin->changed);
+}
+
+/* Numbers above the highest and below `number` are missing. */
+static void miss_below(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
+                       uint64_t now_ms) {
+  if (number <= origin->highest + 1) return;
+  insert_hole(origins, origin, origin->hole_count,
+              (struct holt_hole){.from = origin->highest + 1,
+                                 .to = number - 1,
+                                 .since_ms = now_ms,
+                                 .lost_max = origins->is_sparse ? 0 : UINT64_MAX,
+                                 .is_silent = origin->highest == 0 && origin->taken_count == 0 &&
+                                              !origin->is_expected});
+}
+
+enum holt_seen holt__origin_see(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
+                                uint64_t now_ms) {
+  if (number > origin->highest) {
+    miss_below(origins, origin, number, now_ms);
+    raise_highest(origins, origin, number);
+    bound_holes(origins, origin);
+    return HOLT_SEEN_NEW;
+  }
+  size_t at = hole_at(origin, number);
+  if (at == origin->hole_count || origin->holes[at].from > number) return HOLT_SEEN_DUPLICATE;
+  struct holt_hole *hole = &origin->holes[at];
+  if (hole->from == hole->to) {
+    remove_hole(origins, origin, at);
+  } else if (hole->from == number) {
+    hole->from++;
+  } else if (hole->to == number) {
+    hole->to--;
+  } else {
+    struct holt_hole upper = *hole;
+    upper.from = number + 1;
+    hole->to = number - 1;
+    insert_hole(origins, origin, at + 1, upper);
+    bound_holes(origins, origin);
+  }
+  return HOLT_SEEN_LATE;
+}
+
+/* Cut the hole at `at` so that a hole begins at `number`, and return the index of that one. */
+static size_t split_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at,
+                         uint64_t number) {
+  if (origin->holes[at].from >= number) return at;
+  struct holt_hole upper = origin->holes[at];
+  upper.from = number;
+  origin->holes[at].to = number - 1;
+  insert_hole(origins, origin, at + 1, upper);
+  return at + 1;
+}
+
+void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin,
+                         const struct holt_report *report, uint64_t now_ms,
+                         void (*each)(void *arg, uint64_t from, uint64_t to), void *arg) {
+  uint64_t from = report->from, to = report->to;
+  if (to > origin->highest) {
+    uint64_t begin = from > origin->highest ? from : origin->highest + 1;
+    miss_below(origins, origin, begin, now_ms);
+    insert_hole(origins, origin, origin->hole_count,
+                (struct holt_hole){.from = begin, .to = to, .since_ms = now_ms, .lost_max = UINT64_MAX});
+    raise_highest(origins, origin, to);
+  }
+  for (size_t at = hole_at(origin, from); at < origin->hole_count && origin->holes[at].from <= to;) {
+    at = split_hole(origins, origin, at, from);
+    if (origin->holes[at].to > to) split_hole(origins, origin, at, to + 1);
+    struct holt_hole *hole = &origin->holes[at];
+    bool is_sharper = report->lost_max < hole->lost_max;
+    if (is_sharper || (hole->told & report->kind) == 0) each(arg, hole->from, hole->to);
+    if (is_sharper) hole->lost_max = report->lost_max;
+    hole->told |= (uint8_t)report->kind;
+    hole->reporters |= report->slot & ~HOLT_SLOT_SHARED;
+    hole->is_silent = false;
+    if ((origin->carriers & ~hole->reporters) == 0)
+      close_hole(origins, origin, at);
+    else
+      at++;
+  }
+  bound_holes(origins, origin);
+}
+
+void holt__origin_pass(struct holt_origins *origins, struct holt_origin *origin, uint64_t from, uint64_t to,
+                       uint64_t now_ms) {
+  HOLT_ASSERT(from > origin->highest);
+  miss_below(origins, origin, from, now_ms);
+  raise_highest(origins, origin, to);
+  bound_holes(origins, origin);
+}
+
+void holt__origin_last(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
+                       uint64_t now_ms) {
+  if (number <= origin->highest) return;
+  miss_below(origins, origin, number + 1, now_ms);
+  raise_highest(origins, origin, number);
+  bound_holes(origins, origin);
+}
+
+void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint64_t since_ms) {
+  if (slot == HOLT_SLOT_SHARED) return;
+  for (struct holt_list *node = origins->used.prev; node != &origins->used; node = node->prev) {
+    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
+    if (origin->last_ms < since_ms) return;
+    origin->carriers &= ~slot;
+    for (size_t i = 0; i < origin->hole_count; i++) origin->holes[i].reporters &= ~slot;
+  }
+}
+
+void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms) {
+  if (origins->hole_count == 0) return;
+  HOLT_LIST_EACH(&origins->holed, node, next) {
+    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
+    for (size_t at = origin->hole_count; at-- > 0;)
+      if (now_ms - origin->holes[at].since_ms >= (origins->is_sparse ? HOLT_RECENT_MS : HOLT_HOLE_MS))
+        close_hole(origins, origin, at);
+  }
+}

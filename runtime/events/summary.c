@@ -1,0 +1,172 @@
+/* summary.c - see summary.h. A message has the ranges with drops first, then a zero boot, at which older
+ * nodes stop reading, then the summaries. */
+#include "events/summary.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "graph/bug.h"
+
+enum { LONG_LIST = 64, LOOK_BACK = 128, ID_BYTES = 4, MARK_BYTES = 8 };
+enum { HAS_DROPS = 1, NEW_AUDIENCE = 2, IN_BACKLOG = 128 };
+
+/* --- Lists ---------------------------------------------------------------------------------------- */
+
+static size_t wanted_count(const struct holt_summary *s) {
+  return s->has_drops && s->audience != NULL ? s->audience->ids.count : 0;
+}
+
+static void remove_first(struct holt_summaries *list, size_t count) {
+  for (size_t i = 0; i < count; i++) {
+    /* The analyser does not count references. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
+    holt_audience_release(list->items[i].audience);
+    free(list->items[i].wanted);
+  }
+  list->count -= count;
+  if (list->count > 0) memmove(list->items, list->items + count, list->count * sizeof *list->items);
+}
+
+void holt_summaries_free(struct holt_summaries *list) {
+  remove_first(list, list->count);
+  free(list->items);
+  *list = (struct holt_summaries){0};
+}
+
+static bool are_alike(const struct holt_summary *a, const struct holt_summary *b) {
+  if (a->has_drops != b->has_drops) return false;
+  for (size_t i = 0; i < wanted_count(a); i++) {
+    uint64_t wanted = a->wanted[i] + b->wanted[i];
+    if (wanted != 0 && wanted != b->range.to - a->range.from + 1) return false;
+  }
+  return true;
+}
+
+static struct holt_summary *find_before(struct holt_summaries *list, const struct holt_summary *s) {
+  for (size_t i = list->count; i-- > 0 && i + LOOK_BACK >= list->count;) {
+    struct holt_summary *last = &list->items[i];
+    if (last->range.boot == s->range.boot && last->range.to + 1 == s->range.from)
+      return holt_audience_is_equal(last->audience, s->audience) ? last : NULL;
+  }
+  return NULL;
+}
+
+static void add(struct holt_summaries *list, const struct holt_summary *s, bool joins_any) {
+  struct holt_summary *into = find_before(list, s);
+  if (into == NULL || !(joins_any || are_alike(into, s))) {
+    if (list->count == HOLT_SUMMARIES_MAX) remove_first(list, 1);
+    if (list->count == list->cap) {
+      list->cap = list->cap == 0 ? 2 : list->cap * 2;
+      list->items = holt_realloc(list->items, list->cap * sizeof *list->items);
+    }
+    into = &list->items[list->count++];
+    *into = (struct holt_summary){.range = s->range, .audience = holt_audience_retain(s->audience)};
+  }
+  size_t count = wanted_count(s);
+  into->range.to = s->range.to;
+  into->has_drops = into->has_drops || s->has_drops;
+  if (HOLT_BUS_BUG(JOIN_WITHOUT_COUNTS) && into->wanted != NULL) return;
+  if (count > 0 && into->wanted == NULL) into->wanted = holt_alloc(count * sizeof *into->wanted);
+  for (size_t i = 0; i < count; i++) into->wanted[i] += s->wanted[i];
+}
+
+void holt_summaries_add(struct holt_summaries *list, const struct holt_summary *summary) {
+  add(list, summary, list->count >= LONG_LIST);
+}
+
+void holt_summaries_move(struct holt_summaries *to, struct holt_summaries *from) {
+  for (size_t i = 0; i < from->count; i++) holt_summaries_add(to, &from->items[i]);
+  holt_summaries_free(from);
+}
+
+void holt_summaries_shrink(struct holt_summaries *list, size_t count_max) {
+  struct holt_summaries joined = {0};
+  for (size_t i = 0; i < list->count; i++) add(&joined, &list->items[i], true);
+  if (joined.count > count_max) remove_first(&joined, joined.count - count_max);
+  holt_summaries_free(list);
+  holt_summaries_move(list, &joined);
+}
+
+/* --- Bytes ---------------------------------------------------------------------------------------- */
+
+static bool has_new_audience(const struct holt_summaries *list, size_t i) {
+  return !holt_audience_is_equal(list->items[i].audience, i == 0 ? NULL : list->items[i - 1].audience);
+}
+
+static size_t size_of(const struct holt_summaries *list, size_t i) {
+  const struct holt_summary *s = &list->items[i];
+  size_t ids = s->audience != NULL && has_new_audience(list, i) ? s->audience->ids.count : 0;
+  return holt_wire_range_size(&s->range) * (s->has_drops ? 2 : 1) + 3 + ids * ID_BYTES + wanted_count(s) * 8;
+}
+
+static void write_summary(struct holt_writer *out, const struct holt_summary *s, bool is_new) {
+  holt_wire_range_write(out, &s->range);
+  holt_write_u8(out, (s->has_drops ? HAS_DROPS : 0) | (is_new ? NEW_AUDIENCE : 0));
+  if (is_new) holt_set_write(out, s->audience != NULL ? &s->audience->ids : &(struct holt_set){0}, ID_BYTES);
+  for (size_t i = 0; i < wanted_count(s); i++) holt_write_u64(out, s->wanted[i]);
+}
+
+void holt_summaries_write(struct holt_summaries *list, size_t len_max, struct holt_writer *out) {
+  size_t count = 0, len = MARK_BYTES;
+  bool has_audience = false;
+  for (; count < list->count && (len += size_of(list, count)) <= len_max; count++)
+    has_audience = has_audience || list->items[count].audience != NULL;
+  if (count == 0 && list->count > 0) count = 1; /* its bare range may fit; if not, the missing numbers tell */
+  for (size_t i = 0; i < count; i++)
+    if (list->items[i].has_drops && holt_wire_range_size(&list->items[i].range) <= len_max)
+      holt_wire_range_write(out, &list->items[i].range);
+  if (has_audience) holt_write_u64(out, 0);
+  for (size_t i = 0; has_audience && i < count; i++)
+    write_summary(out, &list->items[i], has_new_audience(list, i));
+  remove_first(list, count);
+  if (list->count == 0 && list->cap > 4) holt_summaries_free(list);
+}
+
+/* Move behind the zero boot, if the message has one. */
+static bool find_summaries(struct holt_reader *in) {
+  struct holt_reader ahead = *in;
+  struct holt_wire_range range;
+  while (holt_reader_left(&ahead) < MARK_BYTES || holt_get_u64(ahead.at) != 0)
+    if (holt_wire_range_read(&ahead, &range, NULL) != 1) return false;
+  in->at = ahead.at + MARK_BYTES;
+  return true;
+}
+
+/* Where the flags of the first summary are; 0: there is none. */
+static size_t find_flags(struct holt_buf body) {
+  struct holt_reader in = holt_reader(body);
+  struct holt_wire_range range;
+  if (!find_summaries(&in) || holt_wire_range_read(&in, &range, NULL) != 1) return 0;
+  return holt_reader_left(&in) == 0 ? 0 : body.len - holt_reader_left(&in);
+}
+
+void holt_summaries_flag_backlog(uint8_t *body, size_t len) {
+  size_t at = find_flags(holt_buf(body, len));
+  if (at != 0) body[at] |= IN_BACKLOG;
+}
+
+bool holt_summaries_are_backlog(struct holt_buf body) {
+  size_t at = find_flags(body);
+  return at != 0 && (body.data[at] & IN_BACKLOG) != 0;
+}
+
+void holt_summaries_read(struct holt_buf body, void (*each)(void *arg, const struct holt_summary *summary),
+                         void *arg) {
+  struct holt_reader in = holt_reader(body);
+  struct holt_summary s = {0};
+  uint64_t wanted[HOLT_AUDIENCE_MAX];
+  bool has_summaries = find_summaries(&in);
+  for (int n = 0; n < HOLT_WIRE_RANGE_MAX && holt_wire_range_read(&in, &s.range, NULL) == 1; n++) {
+    uint8_t flags = has_summaries ? holt_read_u8(&in) : HAS_DROPS;
+    if ((flags & NEW_AUDIENCE) != 0) {
+      struct holt_set ids = holt_set_read(&in, ID_BYTES, HOLT_AUDIENCE_MAX);
+      holt_audience_release(s.audience);
+      s.audience = ids.count == 0 ? NULL : holt_audience_new(ids);
+    }
+    s.has_drops = (flags & HAS_DROPS) != 0 || s.audience == NULL;
+    s.wanted = wanted_count(&s) > 0 ? wanted : NULL;
+    for (size_t i = 0; i < wanted_count(&s); i++) wanted[i] = holt_read_u64(&in);
+    if (in.failed) break;
+    each(arg, &s);
+  }
+  holt_audience_release(s.audience);
+}

@@ -1,0 +1,74 @@
+/* connection.c - one client at its member: its states, and the records that wait for it. */
+#include "server/server_impl.h"
+
+enum { BACKLOGS_BYTES = 64 << 20, CROWDED_BYTES = 64 << 10 }; /* of all clients; beyond that, of one */
+enum { CHOKED_BYTES = 1 << 20 };
+
+#define TO(state) (1u << HOLT__##state)
+static const unsigned MOVES[] = {
+    [HOLT__NEW] = TO(CUT) | TO(DENIED) | TO(GREETED),
+    [HOLT__DENIED] = TO(CUT),
+    [HOLT__GREETED] = TO(CUT) | TO(INFORMED),
+    [HOLT__INFORMED] = TO(CUT) | TO(WELCOMED),
+    [HOLT__WELCOMED] = TO(CUT),
+    [HOLT__CUT] = TO(CUT),
+};
+
+void holt__connection_enter(struct holt__connection *conn, enum holt__connection_state state) {
+  HOLT_ASSERT(MOVES[conn->state] & 1u << state);
+  HOLT_ASSERT(conn->state >= HOLT__WELCOMED ||
+              conn->relay_count + conn->questions.count + conn->feeds.count == 0);
+  conn->state = state;
+  if (state != HOLT__INFORMED) holt_list_remove(&conn->node);
+  if (state == HOLT__GREETED) holt_list_push(&conn->server->waiting, &conn->node);
+  if (state == HOLT__WELCOMED) holt_list_push(&conn->server->served, &conn->node);
+}
+
+static void mark_dirty(struct holt__connection *conn) {
+  if (!holt_list_is_empty(&conn->dirty)) return;
+  holt_list_push(&conn->server->dirty, &conn->dirty);
+  holt_cluster_stir(conn->server->end.cluster);
+}
+
+void holt__connection_cut(struct holt__connection *conn) {
+  holt__connection_enter(conn, HOLT__CUT);
+  conn->channel.out.len = conn->channel.sealed; /* none of it will be sent */
+  mark_dirty(conn);
+}
+
+struct holt_writer *holt__to_client(struct holt__connection *conn, uint8_t kind) {
+  if (conn->state == HOLT__CUT || holt__channel_backlog(&conn->channel) > HOLT__BACKLOG_MAX)
+    holt__connection_cut(conn);
+  mark_dirty(conn);
+  return holt__channel_record(&conn->channel, kind);
+}
+
+bool holt__connection_is_behind(const struct holt__connection *conn, size_t bytes) {
+  bool is_crowded = conn->is_held_up && conn->server->backlog_bytes > BACKLOGS_BYTES;
+  return holt__channel_backlog(&conn->channel) > (is_crowded ? CROWDED_BYTES : bytes);
+}
+
+bool holt__connection_is_choked(const struct holt__connection *conn) {
+  return holt__connection_is_behind(conn, CHOKED_BYTES);
+}
+
+void holt__connections_flush(void *server) {
+  struct holt_server *s = server;
+  struct holt_list turn;
+  holt_list_init(&turn);
+  holt_list_move(&turn, &s->dirty);
+  s->backlog_bytes = 0;
+  for (struct holt_list *at; (at = holt_list_shift(&turn)) != NULL;) {
+    struct holt__connection *conn = HOLT_CONTAINER(at, struct holt__connection, dirty);
+    if (conn->state == HOLT__CUT) {
+      holt_link_reset(conn->channel.link); /* which frees the connection */
+      continue;
+    }
+    conn->told_index = conn->state == HOLT__WELCOMED ? holt_cluster_applied_index(s->end.cluster) : 0;
+    enum holt__flow flow = holt__channel_flush(&conn->channel, conn->told_index);
+    s->backlog_bytes += holt__channel_backlog(&conn->channel);
+    conn->is_held_up = flow != HOLT__FLOW_DONE;
+    if (conn->is_held_up) holt_list_push(&s->dirty, at);
+    if (flow == HOLT__FLOW_MOVING) holt_timer_start(&s->pump, 1);
+  }
+}

@@ -1,0 +1,244 @@
+/* proposals.c - a member proposes the operations of its clients, and passes their barriers.
+ *
+ * Each becomes an operation of the member, and so shares its window, its batches and its claims.
+ * The entry names the client's session and number, under which it is applied once, whichever members have
+ * proposed it.
+ *
+ * - Applied: ANSWER. The member refuses it (rules, size, max_objects): ANSWER, too, which says so.
+ * - Its time is over before it was proposed, or too much is under way: AGAIN, and this try went nowhere.
+ * - The member cannot tell any more what became of it: AGAIN, and the try stays open. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/server_impl.h"
+#include "cluster/quota.h"
+
+enum { RELAYS_MAX = 65536 }; /* of one client */
+enum {
+  RELAYED_BYTES_MAX = 64 << 20, /* of all clients; the member's own operations wait behind them */
+  SHARE_BYTES = 8 << 10,        /* that one client may always have under way */
+  RELAY_BYTES = 1 << 10,        /* what a relay counts beside its command, which bounds their number */
+};
+enum { PATIENCE_MS = 5000 }; /* for a session or a barrier */
+
+struct relay {
+  struct holt_list node;
+  struct holt_cluster_request request;
+  struct holt__connection *conn;
+  uint64_t number; /* the client's seq or tag */
+  size_t bytes;
+  char name[]; /* of the first object */
+};
+
+static struct relay *relay_new(struct holt__connection *conn, holt_cluster_request_cb cb, uint64_t number,
+                               struct holt_buf name, size_t bytes) {
+  struct relay *relay = holt_alloc(sizeof *relay + name.len + 1);
+  relay->request.cb = cb;
+  relay->request.arg = relay;
+  relay->conn = conn;
+  relay->number = number;
+  relay->bytes = RELAY_BYTES + bytes;
+  if (name.len > 0) memcpy(relay->name, name.data, name.len);
+  holt_list_push(&conn->relays, &relay->node);
+  conn->relay_count++;
+  conn->relayed_bytes += relay->bytes;
+  conn->server->relayed_bytes += relay->bytes;
+  return relay;
+}
+
+static void relay_free(struct relay *relay) {
+  relay->conn->relay_count--;
+  relay->conn->relayed_bytes -= relay->bytes;
+  relay->conn->server->relayed_bytes -= relay->bytes;
+  holt_list_remove(&relay->node);
+  free(relay);
+}
+
+void holt__proposals_cancel(struct holt__connection *conn) {
+  HOLT_LIST_EACH(&conn->relays, at, next) {
+    struct relay *relay = HOLT_CONTAINER(at, struct relay, node);
+    (conn->has_said_bye ? holt_cluster_cancel : holt_cluster_drop)(conn->server->end.cluster,
+                                                                   &relay->request);
+    relay_free(relay);
+  }
+}
+
+/* --- Sessions ------------------------------------------------------------------------------------------ */
+
+void holt__proposals_tell_session(struct holt__connection *conn, int code, const char *words) {
+  struct holt_writer *out = holt__to_client(conn, HOLT__M_SESSION);
+  holt_write_u64(out, conn->session);
+  holt_write_u8(out, (uint8_t)-code);
+  holt_write_bytes(out, words, strlen(words));
+}
+
+static void on_opened(void *arg, int code, struct holt_buf answer, uint64_t number) {
+  (void)number;
+  struct holt__connection *conn = ((struct relay *)arg)->conn;
+  struct holt_err err = {.code = code == 0 ? 0 : HOLT_EAGAIN};
+  relay_free(arg);
+  if (code == 0) conn->session = holt_get_u64(answer.data);
+  if (code == HOLT_ELIMIT)
+    holt_err_set(&err, code, "the cluster has %d sessions of clients, the most there may be",
+                 HOLT_CLUSTER_SESSIONS_MAX);
+  if (code == HOLT_EINVAL) holt_err_set(&err, code, "another client has the id of this one");
+  holt__proposals_tell_session(conn, err.code, err.message);
+}
+
+static bool on_open(struct holt__connection *conn, struct holt_reader *in) {
+  uint64_t id = holt_read_u64(in);
+  if (in->failed || conn->session != 0 || conn->relay_count >= RELAYS_MAX) return false;
+  struct relay *relay = relay_new(conn, on_opened, 0, holt_buf(NULL, 0), 0);
+  holt_cluster_open_session(conn->server->end.cluster, &relay->request, id,
+                            holt_link_name(conn->channel.link), PATIENCE_MS);
+  return true;
+}
+
+static void on_bye(struct holt__connection *conn) {
+  uint8_t session[8];
+  holt_put_u64(session, conn->session);
+  if (conn->session != 0)
+    holt_cluster_close_sessions(conn->server->end.cluster, holt_buf(session, sizeof session));
+  conn->session = 0;
+  conn->has_said_bye = true;
+}
+
+/* --- Operations ---------------------------------------------------------------------------------------- */
+
+static void send_answer(struct holt__connection *conn, uint64_t seq, int code, bool is_applied,
+                        struct holt_buf answer) {
+  struct holt_writer *out = holt__to_client(conn, HOLT__M_ANSWER);
+  holt_write_u64(out, seq);
+  holt_write_u8(out, (uint8_t)-code);
+  holt_write_u8(out, is_applied);
+  holt_write_bytes(out, answer.data, answer.len);
+}
+
+static void send_again(struct holt__connection *conn, uint64_t seq, bool was_tried) {
+  struct holt_writer *out = holt__to_client(conn, HOLT__M_AGAIN);
+  holt_write_u64(out, seq);
+  holt_write_u8(out, was_tried);
+}
+
+static void describe(struct holt__connection *conn, const char *name) {
+  const struct holt_object *object = holt_cluster_describe(conn->server->end.cluster, name);
+  if (!object) return;
+  struct holt_writer *out = holt__to_client(conn, HOLT__M_ABOUT);
+  holt_write_text8(out, name);
+  holt_write_u8(out, object->kind);
+  if (object->options.len > 0) holt_write_bytes(out, object->options.data, object->options.len);
+}
+
+/* The client cannot look up why the objects have refused. */
+static void pass_answer(const struct relay *relay, struct holt_buf bytes) {
+  struct holt_answer answer;
+  struct holt_err err;
+  bool is_error = holt_answer_read(&answer, bytes) == 0 && answer.type == HOLT_ANSWER_ERROR;
+  if (is_error && answer.code == HOLT_EQUOTA) {
+    holt_cluster_refusal(relay->conn->server->end.cluster, &err);
+    send_answer(relay->conn, relay->number, err.code, true, holt_buf_text(err.message));
+    return;
+  }
+  if (is_error) describe(relay->conn, relay->name);
+  send_answer(relay->conn, relay->number, 0, true, bytes);
+}
+
+static void on_applied(void *arg, int code, struct holt_buf answer, uint64_t number) {
+  (void)number;
+  struct relay *relay = arg;
+  if (code == 0)
+    pass_answer(relay, answer);
+  else if (code == HOLT_ETOOLARGE) /* an earlier try was applied, and its answer was too long to keep */
+    send_answer(relay->conn, relay->number, HOLT_EUNKNOWN, true, answer);
+  else
+    send_again(relay->conn, relay->number, code != HOLT_EBUSY && code != HOLT_ENOLEADER);
+  relay_free(relay);
+}
+
+struct check {
+  struct holt__connection *conn;
+  struct holt_buf first;
+  struct holt_err *err;
+  int code;
+};
+
+static bool check_name(void *arg, struct holt_buf name) {
+  struct check *check = arg;
+  struct holt_server *s = check->conn->server;
+  const char *text = (const char *)name.data;
+  size_t count = holt_collections_count(holt_cluster_collections(s->end.cluster));
+  if (check->first.len == 0) check->first = name;
+  if (count >= s->objects_max) {
+    char whole[256];
+    snprintf(whole, sizeof whole, "%.*s", (int)name.len, text);
+    if (holt_collections_find(holt_cluster_collections(s->end.cluster), whole)) return true;
+    check->code = holt_err_set(check->err, HOLT_ELIMIT,
+                               "'%s' is not made: the cluster has %zu shared objects, the most there may be; "
+                               "destroy those that are not needed, or raise the members' option max_objects",
+                               whole, count);
+  }
+  return check->code == 0;
+}
+
+static int check_command(struct check *check, struct holt_buf command) {
+  struct holt__connection *conn = check->conn;
+  int rc = holt_cluster_check_command(conn->server->end.cluster, conn->channel.link, command, check->err);
+  if (rc != 0) return rc;
+  if (holt_command_names(command, check_name, check) != 0)
+    return holt_err_set(check->err, HOLT_EINVAL, "the member does not know this operation; update its holt");
+  return check->code;
+}
+
+static bool has_room(const struct holt__connection *conn, size_t bytes) {
+  if (conn->relayed_bytes + bytes <= SHARE_BYTES) return true;
+  return conn->relay_count < RELAYS_MAX && conn->server->relayed_bytes < RELAYED_BYTES_MAX;
+}
+
+/* Whether a session is the client's own was checked when the connection got it. */
+static bool on_operation(struct holt__connection *conn, struct holt_reader *in) {
+  struct holt_cluster_op op = {.session = holt_read_u64(in)};
+  op.seq = holt_read_u64(in);
+  op.low = holt_read_u64(in);
+  op.timeout_ms = holt_read_u32(in);
+  op.is_claim = holt_read_u8(in) != 0;
+  op.command = holt__read_rest(in);
+  if (in->failed) return false;
+  struct holt_err err;
+  struct check check = {.conn = conn, .err = &err};
+  if (op.session == 0 || op.session != conn->session || !has_room(conn, op.command.len))
+    send_again(conn, op.seq, false);
+  else if (check_command(&check, op.command) != 0)
+    send_answer(conn, op.seq, err.code, false, holt_buf_text(err.message));
+  else
+    holt_cluster_relay(conn->server->end.cluster,
+                       &relay_new(conn, on_applied, op.seq, check.first, op.command.len)->request, &op);
+  return true;
+}
+
+/* --- Barriers ------------------------------------------------------------------------------------------ */
+
+static void on_passed(void *arg, int code, struct holt_buf answer, uint64_t number) {
+  (void)answer;
+  (void)number;
+  struct relay *relay = arg;
+  struct holt_writer *out = holt__to_client(relay->conn, HOLT__M_READ);
+  holt_write_u64(out, relay->number);
+  holt_write_u8(out, (uint8_t)-code);
+  relay_free(relay);
+}
+
+static bool on_barrier(struct holt__connection *conn, struct holt_reader *in) {
+  uint64_t tag = holt_read_u64(in);
+  if (in->failed || conn->relay_count >= 2 * RELAYS_MAX) return false;
+  holt_cluster_barrier(conn->server->end.cluster,
+                       &relay_new(conn, on_passed, tag, holt_buf(NULL, 0), 0)->request, PATIENCE_MS);
+  return true;
+}
+
+bool holt__proposals_record(struct holt__connection *conn, uint8_t kind, struct holt_reader *in) {
+  if (kind == HOLT__C_OPEN) return on_open(conn, in);
+  if (kind == HOLT__C_OPERATION) return on_operation(conn, in);
+  if (kind == HOLT__C_BARRIER) return on_barrier(conn, in);
+  if (kind == HOLT__C_BYE) on_bye(conn);
+  return true;
+}

@@ -1,0 +1,301 @@
+/* server.c - the clients of a member: who is served, what they are told of the cluster, and their questions.
+ *
+ * - A client says HELLO: it gets STATE now and after each change, and WELCOME once this member has the state
+ *   and has applied the index that the client has seen.
+ * - This member loses the state, or a client breaks the protocol or a bound: its connection is cut, at the
+ *   end of the turn, and it moves to another member.
+ * - What a turn has for a client goes as one batch. An idle client is told the index once a second. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/server_impl.h"
+#include "link/rights.h"
+#include "link/roam.h"
+
+enum { BATCH_MAX = HOLT_CLUSTER_ENTRY_MAX + (2 << 20) };
+
+/* --- The state of the cluster -------------------------------------------------------------------------- */
+
+static void tell_state(struct holt__connection *conn) {
+  holt_write_bytes(holt__to_client(conn, HOLT__M_STATE), conn->server->state.data, conn->server->state.len);
+}
+
+/* A client of another cluster needs a leader here: else this one may be what a recovery has left behind. */
+static void welcome(struct holt_server *s, struct holt__connection *conn) {
+  bool is_ours = conn->cluster_id == s->view.cluster_id;
+  if (is_ours ? holt_cluster_applied_index(s->end.cluster) < conn->seen
+              : conn->cluster_id != 0 && !s->view.is_ready)
+    return;
+  if (!is_ours ||
+      !holt_cluster_is_session_of(s->end.cluster, conn->session, holt_link_name(conn->channel.link)))
+    conn->session = 0;
+  holt__connection_enter(conn, HOLT__WELCOMED);
+  holt_write_u8(holt__to_client(conn, HOLT__M_WELCOME), conn->session != 0);
+}
+
+/* Bring all clients up to date. */
+static void review(struct holt_server *s) {
+  struct holt_writer state = {0};
+  holt_cluster_view(s->end.cluster, &s->view);
+  holt__view_write(&state, &s->view);
+  bool is_news = state.len != s->state.len || memcmp(state.data, s->state.data, state.len) != 0;
+  holt_writer_free(&s->state);
+  s->state = state;
+  HOLT_LIST_EACH(&s->served, at, next) {
+    if (!is_news && s->view.can_serve) break;
+    (s->view.can_serve ? tell_state
+                       : holt__connection_cut)(HOLT_CONTAINER(at, struct holt__connection, node));
+  }
+  HOLT_LIST_EACH(&s->waiting, at, next) {
+    struct holt__connection *conn = HOLT_CONTAINER(at, struct holt__connection, node);
+    if (is_news || conn->state == HOLT__GREETED) tell_state(conn);
+    if (conn->state == HOLT__GREETED) holt__connection_enter(conn, HOLT__INFORMED);
+    if (conn->state == HOLT__INFORMED && s->view.can_serve) welcome(s, conn);
+  }
+}
+
+static void review_soon(void *server) {
+  struct holt_server *s = server;
+  s->is_review_due = s->by_link.count > 0;
+  if (s->is_review_due) holt_cluster_stir(s->end.cluster);
+}
+
+/* --- Questions ----------------------------------------------------------------------------------------- */
+
+static void send_reply(struct holt__connection *conn, uint64_t tag, int code, struct holt_buf reply) {
+  struct holt_writer *out = holt__to_client(conn, HOLT__M_REPLY);
+  holt_write_u64(out, tag);
+  holt_write_u8(out, (uint8_t)-code);
+  holt_write_bytes(out, reply.data, reply.len);
+}
+
+static bool on_ask(struct holt__connection *conn, struct holt_reader *in) {
+  struct holt_server *s = conn->server;
+  uint64_t tag = holt_read_u64(in);
+  if (in->failed || holt_map_get(&conn->questions, tag)) return false;
+  if (!s->ops || conn->questions.count >= HOLT_QUESTIONS_MAX) {
+    if (tag != 0) send_reply(conn, tag, s->ops ? HOLT_EBUSY : HOLT_EUNSUPPORTED, holt_buf(NULL, 0));
+    return true;
+  }
+  if (tag != 0) holt_map_set(&conn->questions, tag, conn);
+  conn->has_asked = true;
+  s->ops->on_question(s->arg, conn->number, tag, holt__read_rest(in));
+  return true;
+}
+
+static bool on_withdraw(struct holt__connection *conn, struct holt_reader *in) {
+  struct holt_server *s = conn->server;
+  uint64_t tag = holt_read_u64(in);
+  if (holt_map_remove(&conn->questions, tag)) s->ops->on_withdrawn(s->arg, conn->number, tag);
+  return !in->failed;
+}
+
+/* Not to a connection that is cut: a member that has lost the state may have answered from an empty one. */
+void holt_server_reply(struct holt_server *s, uint64_t connection, uint64_t tag, struct holt_buf reply) {
+  struct holt__connection *conn = holt_map_get(&s->by_number, connection);
+  if (conn && conn->state != HOLT__CUT && holt_map_remove(&conn->questions, tag))
+    send_reply(conn, tag, 0, reply);
+}
+
+bool holt_server_is_choked(struct holt_server *s, uint64_t connection) {
+  const struct holt__connection *conn = holt_map_get(&s->by_number, connection);
+  return conn && holt__connection_is_choked(conn);
+}
+
+struct holt_link *holt_server_link(struct holt_server *s, uint64_t connection) {
+  const struct holt__connection *conn = holt_map_get(&s->by_number, connection);
+  return conn ? conn->channel.link : NULL;
+}
+
+/* --- Receiving ----------------------------------------------------------------------------------------- */
+
+static int check_hello(const struct holt__connection *conn, const char *cluster, struct holt_err *err) {
+  const struct holt_server *s = conn->server;
+  struct holt_link *link = conn->channel.link;
+  size_t len = strlen(s->name);
+  if (strcmp(cluster, s->name) != 0)
+    return holt_err_set(err, HOLT_EFOREIGN,
+                        "it is a member of the cluster '%s', and the client asks for '%.64s'; give both the "
+                        "same cluster.name",
+                        s->name, cluster);
+  if (holt_link_may(link, HOLT_MAY_USE, s->name, len)) return 0;
+  holt_link_deny(link, HOLT_MAY_USE, s->name, len);
+  return holt_link_denied_err(link, HOLT_MAY_USE, s->name, len, err);
+}
+
+/* An empty name asks for whichever cluster the member is in. */
+static bool on_hello(struct holt__connection *conn, struct holt_reader *in) {
+  char cluster[256];
+  struct holt_err err;
+  holt_read_text8(in, cluster);
+  conn->cluster_id = holt_read_u64(in);
+  conn->seen = holt_read_u64(in);
+  conn->session = holt_read_u64(in);
+  if (holt_reader_left(in) > 0) conn->features = holt_read_u8(in);
+  if (in->failed) return false;
+  if (check_hello(conn, cluster[0] ? cluster : conn->server->name, &err) == 0) {
+    holt__connection_enter(conn, HOLT__GREETED);
+    review_soon(conn->server);
+    return true;
+  }
+  holt__connection_enter(conn, HOLT__DENIED);
+  struct holt_writer *out = holt__to_client(conn, HOLT__M_REFUSED);
+  holt_write_text8(out, holt_err_word(err.code));
+  holt_write_text8(out, err.message);
+  return true;
+}
+
+static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
+  struct holt__connection *conn = arg;
+  if (kind == HOLT__C_HELLO) return conn->state == HOLT__NEW && on_hello(conn, in);
+  if (conn->state != HOLT__WELCOMED) return false;
+  if (kind == HOLT__C_ASK) return on_ask(conn, in);
+  if (kind == HOLT__C_WITHDRAW) return on_withdraw(conn, in);
+  if (kind == HOLT__C_FOLLOW || kind == HOLT__C_UNFOLLOW) return holt__feeds_record(conn, kind, in);
+  return holt__proposals_record(conn, kind, in);
+}
+
+static void message(struct holt_clients_end *end, struct holt_link *link,
+                    const struct holt_link_message *frame) {
+  static const struct holt__channel_ops ops = {.record = on_record};
+  struct holt__connection *conn = holt_map_get(&((struct holt_server *)end)->by_link, (uintptr_t)link);
+  if (frame->type != HOLT_WIRE_CLIENT || !conn || conn->state == HOLT__CUT) return;
+  if (holt__channel_feed(&conn->channel, frame->body, BATCH_MAX, &ops, conn) != 0) holt__connection_cut(conn);
+}
+
+static void link_up(struct holt_clients_end *end, struct holt_link *link) {
+  struct holt_server *s = (struct holt_server *)end;
+  struct holt__connection *conn = holt_alloc(sizeof *conn);
+  conn->server = s;
+  conn->channel.link = link;
+  conn->number = ++s->connections;
+  holt_list_init(&conn->node);
+  holt_list_init(&conn->dirty);
+  holt_list_init(&conn->relays);
+  holt_map_set(&s->by_link, (uintptr_t)link, conn);
+  holt_map_set(&s->by_number, conn->number, conn);
+}
+
+static void connection_free(struct holt__connection *conn) {
+  holt__proposals_cancel(conn);
+  holt__feeds_cancel(conn);
+  holt_list_remove(&conn->node);
+  holt_list_remove(&conn->dirty);
+  holt_map_free(&conn->questions);
+  holt__channel_free(&conn->channel);
+  free(conn);
+}
+
+static void link_down(struct holt_clients_end *end, struct holt_link *link) {
+  struct holt_server *s = (struct holt_server *)end;
+  struct holt__connection *conn = holt_map_remove(&s->by_link, (uintptr_t)link);
+  if (!conn) return;
+  holt_map_remove(&s->by_number, conn->number);
+  if (conn->has_asked) s->ops->on_gone(s->arg, conn->number);
+  connection_free(conn);
+}
+
+/* --- The proxy of the cluster -------------------------------------------------------------------------- */
+
+static void tick(void *server) {
+  struct holt_server *s = server;
+  holt_links_set_tag(s->links, holt__tag_of(holt_cluster_id(s->end.cluster)));
+  holt__expiry_tick(s);
+  review_soon(s);
+  if (s->by_link.count == 0 || holt_env_now_ms(s->env) < s->second_ms) return;
+  s->second_ms = holt_env_now_ms(s->env) + 1000;
+  holt__balance(s);
+  HOLT_LIST_EACH(&s->served, at, next) {
+    struct holt__connection *conn = HOLT_CONTAINER(at, struct holt__connection, node);
+    if (conn->told_index != holt_cluster_applied_index(s->end.cluster)) holt__to_client(conn, HOLT__M_INDEX);
+  }
+}
+
+static void turn(void *server) {
+  struct holt_server *s = server;
+  if (s->is_review_due) review(s);
+  s->is_review_due = false;
+  holt__feeds_catch_up(s);
+  holt__connections_flush(s);
+}
+
+/* Call `end` for each connection, which it may not take out of the map. */
+static void end_all(struct holt_server *s, void (*end)(struct holt__connection *conn)) {
+  size_t cursor = 0;
+  uint64_t number;
+  void *conn;
+  while (holt_map_next(&s->by_number, &cursor, &number, &conn)) end(conn);
+}
+
+static void dismiss(struct holt__connection *conn) {
+  holt__feeds_cancel(conn);
+  if (conn->state == HOLT__WELCOMED) holt__connection_cut(conn);
+}
+
+static void on_discard(void *server) {
+  end_all(server, dismiss);
+}
+
+static void close_server(void *server) {
+  struct holt_server *s = server;
+  end_all(s, connection_free);
+  holt_timer_stop(&s->pump);
+  holt_upkeep_stop(&s->upkeep);
+  holt_map_free(&s->by_link);
+  holt_map_free(&s->by_number);
+  holt_map_free(&s->topics);
+  holt_map_free(&s->silences);
+  holt_writer_free(&s->state);
+}
+
+/* --- Life ---------------------------------------------------------------------------------------------- */
+
+static void free_server(struct holt_clients_end *end) {
+  holt_cluster_free(end->cluster);
+  free(end);
+}
+
+int holt_server_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
+                    const struct holt_cluster_ops *ops, void *arg, struct holt_server **out,
+                    struct holt_err *err) {
+  static const struct holt_cluster_proxy proxy = {.tick = tick,
+                                                  .turn = turn,
+                                                  .close = close_server,
+                                                  .on_news = review_soon,
+                                                  .on_change = holt__feeds_on_change,
+                                                  .on_snapshot = holt__feeds_on_snapshot,
+                                                  .on_discard = on_discard,
+                                                  .on_present = holt__expiry_on_present};
+  struct holt_clients_end end = {
+      .link_up = link_up, .link_down = link_down, .message = message, .free = free_server};
+  int rc = holt_cluster_new(env, links, config, ops, arg, &end.cluster, err);
+  if (rc != 0) return rc;
+  struct holt_server *s = *out = holt_alloc(sizeof *s);
+  *s = (struct holt_server){.end = end,
+                            .env = env,
+                            .links = links,
+                            .objects_max = UINT64_MAX,
+                            .timeout_ms = config->client_timeout_ms};
+  snprintf(s->name, sizeof s->name, "%s", config->name);
+  holt_list_init(&s->waiting);
+  holt_list_init(&s->served);
+  holt_list_init(&s->dirty);
+  holt_list_init(&s->live);
+  holt_list_init(&s->behind);
+  holt_timer_init(&s->pump, env, holt__connections_flush, s);
+  s->upkeep = (struct holt_upkeep){.idle_ms = holt__expiry_idle_ms, .arg = s};
+  holt_upkeep_start(&s->upkeep, env);
+  holt_cluster_set_proxy(end.cluster, &proxy, s);
+  return 0;
+}
+
+struct holt_clients_end *holt_server_end(struct holt_server *s) {
+  return &s->end;
+}
+
+void holt_server_attach(struct holt_server *s, const struct holt_server_ops *ops, void *arg,
+                        uint64_t objects_max) {
+  s->ops = ops;
+  s->arg = arg;
+  s->objects_max = objects_max;
+}
