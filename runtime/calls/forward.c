@@ -1,5 +1,4 @@
-/* held.c - replies and forwarded requests that wait: for room on the first link of their route, or for a
- * route.
+/* forward.c - sends replies and forwarded requests along their routes.
  *
  * - A route with room: the message is sent at once.
  * - No room: it waits in the queue of that link, which drains when the link reports room. A request leaves
@@ -14,7 +13,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "events/events_impl.h"
+#include "calls/calls_impl.h"
 
 #define HOPE_MS 5000 /* how long a closing node waits for a route to open */
 #define EXTRA   128  /* overhead of an entry besides its bytes */
@@ -22,24 +21,24 @@
 #define LOOK_MS 1000 /* interval of the search for expired messages */
 
 struct held {
-  struct holt_list node; /* in bus_link->held, or in held->homeless */
+  struct holt_list node; /* in the queue of an edge, or in unrouted */
   uint64_t to;           /* boot */
   uint64_t until_ms;
   struct holt_msg *msg;
 };
 
-static void let_go(struct holt_bus *bus, struct held *h) {
-  bus->held.bytes -= h->msg->len + EXTRA;
+static void let_go(struct holt_calls *calls, struct held *h) {
+  calls->held.bytes -= h->msg->len + EXTRA;
   holt_list_remove(&h->node);
   holt_msg_release(h->msg);
   free(h);
 }
 
 /* The request certainly did not run: its caller may ask another node. */
-static void give_back(struct holt_bus *bus, struct held *h) {
+static void give_back(struct holt_calls *calls, struct held *h) {
   struct holt_msg *msg = holt_msg_retain(h->msg);
-  let_go(bus, h);
-  holt__calls_on_dropped(bus, msg, false);
+  let_go(calls, h);
+  holt__give_back(calls, msg, false);
   holt_msg_release(msg);
 }
 
@@ -57,117 +56,124 @@ static bool may_carry(struct holt_link *link, const struct holt_msg *msg) {
          holt_link_may(link, HOLT_MAY_SERVE, (const char *)call.subject.data, call.subject.len);
 }
 
-/* The first link on the route to a node, or NULL. A reply without a route takes the direct link to its caller
+/* The first edge on the route to a node, or NULL. A reply without a route takes the direct link to its caller
  * if that is a neighbour whose connection is down: it may come back. */
-static struct holt_link *link_towards(struct holt_bus *bus, uint64_t boot, const struct holt_msg *msg) {
-  const struct holt_vertex *to = holt_graph_route(bus->graph, boot);
-  struct holt_link *link =
-      to != NULL ? holt__link_of(to->way[HOLT_VIEW_ROUTES].first)->link : holt__relay_link_to(bus, boot);
-  if (to != NULL) return may_carry(link, msg) ? link : NULL;
-  if (msg->type != HOLT_WIRE_REPLY) return link != NULL && holt_link_is_up(link) ? link : NULL;
-  HOLT_LIST_EACH(&bus->links, node, next) {
-    struct holt_link *other = HOLT_CONTAINER(node, struct holt_bus_link, node)->link;
-    if (holt_link_boot(other) == boot) return other;
+static struct holt_edge *edge_towards(struct holt_calls *calls, uint64_t boot, const struct holt_msg *msg) {
+  const struct holt_vertex *to = holt_graph_route(calls->overlay->graph, boot);
+  if (to != NULL) {
+    struct holt_edge *first = holt_edge_of(to->way[HOLT_VIEW_ROUTES].first);
+    return may_carry(first->link, msg) ? first : NULL;
   }
-  return link;
+  bool is_reply = msg->type == HOLT_WIRE_REPLY;
+  struct holt_link *link =
+      calls->gateway.link_to != NULL ? calls->gateway.link_to(calls->gateway_arg, boot) : NULL;
+  if (link != NULL) return is_reply || holt_link_is_up(link) ? holt_overlay_edge(calls->overlay, link) : NULL;
+  HOLT_LIST_EACH(&calls->overlay->edges, node, next) {
+    struct holt_edge *edge = HOLT_CONTAINER(node, struct holt_edge, node);
+    if (is_reply && edge->is_neighbour && holt_link_boot(edge->link) == boot) return edge;
+  }
+  return NULL;
 }
 
 /* The requests in the queue of a link go back to their callers. */
-static void give_requests_back(struct holt_bus *bus, struct holt_bus_link *bl) {
+static void give_requests_back(struct holt_calls *calls, struct holt_edge *edge) {
   struct holt_list requests; /* giving one back may add to the same queue */
   holt_list_init(&requests);
-  HOLT_LIST_EACH(&bl->held, node, next) {
+  HOLT_LIST_EACH(&holt__calls_edge(edge)->held, node, next) {
     if (HOLT_CONTAINER(node, struct held, node)->msg->type != HOLT_WIRE_CALL) continue;
     holt_list_remove(node);
     holt_list_push(&requests, node);
   }
-  for (struct held *h; (h = first_of(&requests)) != NULL;) give_back(bus, h);
+  for (struct held *h; (h = first_of(&requests)) != NULL;) give_back(calls, h);
 }
 
 /* Send from the queue of a link. */
-static void advance(struct holt_bus *bus, struct holt_bus_link *bl) {
-  uint64_t now = holt_env_now_ms(bus->env);
+static void advance(struct holt_calls *calls, struct holt_edge *edge) {
+  uint64_t now = holt_env_now_ms(calls->env);
   int rc = 0;
-  for (struct held *h; rc == 0 && (h = first_of(&bl->held)) != NULL;) {
-    if (now < h->until_ms) rc = holt_link_room(bl->link, HOLT_LANE_CALL, h->msg->len);
+  for (struct held *h; rc == 0 && (h = first_of(&holt__calls_edge(edge)->held)) != NULL;) {
+    if (now < h->until_ms) rc = holt_link_room(edge->link, HOLT_LANE_CALL, h->msg->len);
     if (rc != 0) break;
-    if (now < h->until_ms) holt_link_send(bl->link, HOLT_LANE_CALL, h->msg);
-    let_go(bus, h);
+    if (now < h->until_ms) holt_link_send(edge->link, HOLT_LANE_CALL, h->msg);
+    let_go(calls, h);
   }
-  if (rc == HOLT_ESTALLED) give_requests_back(bus, bl);
+  if (rc == HOLT_ESTALLED) give_requests_back(calls, edge);
 }
 
-static void place(struct holt_bus *bus, struct held *h) {
-  bool is_answer = h->msg->type == HOLT_WIRE_REPLY;
-  struct holt_link *link = link_towards(bus, h->to, h->msg);
+static void route(struct holt_calls *calls, struct held *h) {
+  struct holt_edge *edge = edge_towards(calls, h->to, h->msg);
   holt_list_remove(&h->node);
-  if (link == NULL && !is_answer) {
-    give_back(bus, h);
+  if (edge == NULL && h->msg->type != HOLT_WIRE_REPLY) {
+    give_back(calls, h);
     return;
   }
-  struct holt_bus_link *bl = link == NULL ? NULL : holt__bus_link(bus, link);
-  bool is_first = bl != NULL && holt_list_is_empty(&bl->held);
-  holt_list_push(bl == NULL ? &bus->held.homeless : &bl->held, &h->node);
-  if (is_first) advance(bus, bl);
+  struct holt_list *queue = edge != NULL ? &holt__calls_edge(edge)->held : &calls->held.unrouted;
+  bool is_first = holt_list_is_empty(queue);
+  holt_list_push(queue, &h->node);
+  if (is_first && edge != NULL) advance(calls, edge);
 }
 
 /* The routes have changed: messages without a route, or whose link went down, look for one. */
 static void look_again(void *arg) {
-  struct holt_bus *bus = arg;
-  uint64_t now = holt_env_now_ms(bus->env);
+  struct holt_calls *calls = arg;
+  uint64_t now = holt_env_now_ms(calls->env);
   struct holt_list all;
   holt_list_init(&all);
-  holt_list_move(&all, &bus->held.homeless);
-  holt_list_init(&bus->held.homeless);
+  holt_list_move(&all, &calls->held.unrouted);
   for (struct held *h; (h = first_of(&all)) != NULL;) {
     if (now >= h->until_ms)
-      let_go(bus, h);
+      let_go(calls, h);
     else
-      place(bus, h);
+      route(calls, h);
   }
 }
 
+/* NULL when memory is out. */
+static struct holt_msg *reply_msg(const struct holt_wire_reply *reply, uint64_t born_ms) {
+  struct holt_msg *msg = holt_msg_new(HOLT_WIRE_REPLY, holt_wire_reply_size(reply));
+  if (msg == NULL) return NULL;
+  holt_wire_reply_write(msg->data, reply);
+  msg->born_ms = born_ms;
+  return msg;
+}
+
 /* The same reply with a short error as its payload. NULL when memory is out. */
-static struct holt_msg *shorten(const struct holt_msg *msg, const char *word) {
+static struct holt_msg *shorten(const struct holt_msg *msg, const char *why) {
   struct holt_wire_reply reply;
   if (holt_wire_reply_read(holt_buf(msg->data, msg->len), &reply, NULL) != 0) return NULL;
   reply.status = HOLT_REPLY_RAISED;
-  reply.payload = holt_buf_text(word);
-  struct holt_msg *small = holt_msg_new(HOLT_WIRE_REPLY, holt_wire_reply_size(&reply));
-  if (small == NULL) return NULL;
-  holt_wire_reply_write(small->data, &reply);
-  small->born_ms = msg->born_ms;
-  return small;
+  reply.payload = holt_buf_text(why);
+  return reply_msg(&reply, msg->born_ms);
 }
 
-static void drop_old(struct holt_bus *bus, struct holt_list *list) {
+static void drop_old(struct holt_calls *calls, struct holt_list *list) {
   HOLT_LIST_EACH(list, node, next) {
     struct held *h = HOLT_CONTAINER(node, struct held, node);
-    if (holt_env_now_ms(bus->env) >= h->until_ms) let_go(bus, h);
+    if (holt_env_now_ms(calls->env) >= h->until_ms) let_go(calls, h);
   }
 }
 
 /* Whether `len` more bytes exceed the limit, after messages past their deadline are dropped. */
-static bool is_full_for(struct holt_bus *bus, size_t len) {
-  uint64_t now = holt_env_now_ms(bus->env);
-  if (bus->held.bytes + len > HOLT_HELD_MAX && now >= bus->held.look_ms) {
-    bus->held.look_ms = now + LOOK_MS;
-    drop_old(bus, &bus->held.homeless);
-    HOLT_LIST_EACH(&bus->all_links, node, next)
-    drop_old(bus, &HOLT_CONTAINER(node, struct holt_bus_link, of_all)->held);
+static bool is_full_for(struct holt_calls *calls, size_t len) {
+  uint64_t now = holt_env_now_ms(calls->env);
+  if (calls->held.bytes + len > HOLT_HELD_MAX && now >= calls->held.look_ms) {
+    calls->held.look_ms = now + LOOK_MS;
+    drop_old(calls, &calls->held.unrouted);
+    HOLT_LIST_EACH(&calls->overlay->edges, node, next)
+    drop_old(calls, &holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held);
   }
-  return bus->held.bytes + len > HOLT_HELD_MAX;
+  return calls->held.bytes + len > HOLT_HELD_MAX;
 }
 
-void holt__held_send(struct holt_bus *bus, uint64_t to, struct holt_msg *msg, uint64_t until_ms) {
-  struct holt_link *link = link_towards(bus, to, msg);
-  struct holt_bus_link *bl = link == NULL ? NULL : holt__bus_link(bus, link);
-  if (bl != NULL && holt_list_is_empty(&bl->held) && holt_link_room(link, HOLT_LANE_CALL, msg->len) == 0) {
-    holt_link_send(link, HOLT_LANE_CALL, msg);
+void holt__held_send(struct holt_calls *calls, uint64_t to, struct holt_msg *msg, uint64_t until_ms) {
+  struct holt_edge *edge = edge_towards(calls, to, msg);
+  if (edge != NULL && holt_list_is_empty(&holt__calls_edge(edge)->held) &&
+      holt_link_room(edge->link, HOLT_LANE_CALL, msg->len) == 0) {
+    holt_link_send(edge->link, HOLT_LANE_CALL, msg);
     holt_msg_release(msg);
     return;
   }
-  bool is_full = is_full_for(bus, msg->len);
+  bool is_full = is_full_for(calls, msg->len);
   if (is_full && msg->type == HOLT_WIRE_REPLY && msg->len > SMALL) {
     struct holt_msg *small = shorten(msg, "it ran, but too many answers wait for room on the way back");
     holt_msg_release(msg);
@@ -177,71 +183,136 @@ void holt__held_send(struct holt_bus *bus, uint64_t to, struct holt_msg *msg, ui
   struct held *h = holt_alloc(sizeof *h);
   *h = (struct held){.to = to, .until_ms = until_ms, .msg = msg};
   holt_list_init(&h->node);
-  bus->held.bytes += msg->len + EXTRA;
+  calls->held.bytes += msg->len + EXTRA;
   if (is_full && msg->type == HOLT_WIRE_CALL)
-    give_back(bus, h);
-  else if (bus->held.bytes > 2 * (uint64_t)HOLT_HELD_MAX)
-    let_go(bus, h); /* no room even for a short error: its caller runs into the deadline */
+    give_back(calls, h);
+  else if (calls->held.bytes > 2 * (uint64_t)HOLT_HELD_MAX)
+    let_go(calls, h); /* no room even for a short error: its caller runs into the deadline */
   else
-    place(bus, h);
+    route(calls, h);
+}
+
+/* --- Replies and forwarded requests ------------------------------------------------------------------ */
+
+void holt__reply(struct holt_calls *calls, const struct holt_wire_reply *reply, uint64_t until_ms) {
+  if (reply->origin == calls->overlay->boot) {
+    calls->loopback(calls, reply);
+    return;
+  }
+  struct holt_msg *msg = reply_msg(reply, holt_env_now_ms(calls->env));
+  if (msg != NULL) holt__held_send(calls, reply->origin, msg, until_ms);
+}
+
+void holt__refuse(struct holt_calls *calls, const struct holt_wire_call *wire, struct holt_wire_reply reply) {
+  reply.origin = wire->origin;
+  reply.id = wire->id;
+  reply.responder = wire->target;
+  reply.name = holt_buf_text(calls->overlay->name);
+  holt__reply(calls, &reply, holt_env_now_ms(calls->env) + HOLT_REPLY_WAIT_MS);
+}
+
+void holt__give_back(struct holt_calls *calls, const struct holt_msg *msg, bool was_sent) {
+  struct holt_wire_call wire;
+  if (msg->type == HOLT_WIRE_CALL && holt_wire_call_read(holt_buf(msg->data, msg->len), &wire, NULL) == 0)
+    holt__refuse(calls, &wire,
+                 (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE, .may_have_run = was_sent});
+}
+
+/* Nodes that do not know of the code read the text up to the NUL. */
+struct holt_writer holt__error_payload(const char *message, const char *code) {
+  struct holt_writer payload = {0};
+  holt_write_bytes(&payload, message, strlen(message) + (code[0] != '\0'));
+  holt_write_bytes(&payload, code, strlen(code));
+  return payload;
+}
+
+void holt__forward_reply(struct holt_calls *calls, const struct holt_wire_reply *reply, uint64_t age_ms) {
+  struct holt_wire_reply copy = *reply;
+  uint64_t now = holt_env_now_ms(calls->env);
+  if (copy.hops++ == UINT8_MAX) return;
+  holt_overlay_hurry(calls->overlay);
+  struct holt_msg *msg = reply_msg(&copy, now > age_ms ? now - age_ms : 0);
+  if (msg != NULL) holt__held_send(calls, copy.origin, msg, now + HOLT_REPLY_WAIT_MS);
+}
+
+/* For another node: forward it on the route to the target, as soon as there is room. A request that cannot be
+ * forwarded has not arrived. */
+void holt__forward_request(struct holt_calls *calls, const struct holt_link_message *message,
+                           const struct holt_wire_call *wire) {
+  holt_overlay_hurry(calls->overlay); /* should it go back, then behind the ROUTE that tells why */
+  const struct holt_vertex *to =
+      wire->hops == UINT8_MAX ? NULL : holt_graph_route(calls->overlay->graph, wire->target);
+  struct holt_msg *msg = NULL;
+  if (to != NULL) msg = holt_msg_new(HOLT_WIRE_CALL, message->body.len);
+  if (msg == NULL) {
+    holt__refuse(calls, wire, (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE});
+    return;
+  }
+  memcpy(msg->data, message->body.data, message->body.len);
+  msg->data[HOLT_WIRE_CALL_HOPS]++;
+  uint64_t now = holt_env_now_ms(calls->env);
+  msg->born_ms = now > message->age_ms ? now - message->age_ms : 0;
+  holt__held_send(calls, wire->target, msg, now + wire->left_ms - message->age_ms);
 }
 
 /* --- What happens to links ------------------------------------------------------------------------ */
 
-void holt__held_room(struct holt_bus *bus) {
-  if (bus->held.bytes == 0) return;
-  HOLT_LIST_EACH(&bus->all_links, node, next) {
-    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, of_all);
-    if (!holt_list_is_empty(&bl->held)) advance(bus, bl);
+void holt__held_room(struct holt_calls *calls) {
+  if (calls->held.bytes == 0) return;
+  HOLT_LIST_EACH(&calls->overlay->edges, node, next) {
+    struct holt_edge *edge = HOLT_CONTAINER(node, struct holt_edge, node);
+    if (!holt_list_is_empty(&holt__calls_edge(edge)->held)) advance(calls, edge);
   }
 }
 
-void holt__held_ways_changed(struct holt_bus *bus) {
-  if (!holt_list_is_empty(&bus->held.homeless)) holt_env_post(bus->env, &bus->held.look_again);
+void holt__held_routes_changed(struct holt_calls *calls) {
+  if (!holt_list_is_empty(&calls->held.unrouted)) holt_env_post(calls->env, &calls->held.look_again);
 }
 
-void holt__held_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
-  holt_list_move(&bus->held.homeless, &bl->held);
-  holt_list_init(&bl->held);
-  holt__held_ways_changed(bus);
+void holt__held_edge_down(struct holt_calls *calls, struct holt_edge *edge) {
+  holt_list_move(&calls->held.unrouted, &holt__calls_edge(edge)->held);
+
+  holt__held_routes_changed(calls);
 }
 
 /* --- Life ----------------------------------------------------------------------------------------- */
 
-void holt__held_init(struct holt_bus *bus) {
-  holt_list_init(&bus->held.homeless);
-  holt_post_init(&bus->held.look_again, look_again, bus);
+void holt__held_init(struct holt_calls *calls) {
+  holt_list_init(&calls->held.unrouted);
+  holt_post_init(&calls->held.look_again, look_again, calls);
 }
 
-bool holt__held_are_owed(const struct holt_bus *bus) {
-  if (bus->held.bytes == 0) return false;
-  HOLT_LIST_EACH(&bus->all_links, node, next)
-  if (!holt_list_is_empty(&HOLT_CONTAINER(node, struct holt_bus_link, of_all)->held)) return true;
-  HOLT_LIST_EACH(&bus->held.homeless, other, after)
-  if (holt_env_now_ms(bus->env) - HOLT_CONTAINER(other, struct held, node)->msg->born_ms < HOPE_MS)
+bool holt__held_are_owed(const struct holt_calls *calls) {
+  if (calls->held.bytes == 0) return false;
+  HOLT_LIST_EACH(&calls->overlay->edges, node, next)
+  if (!holt_list_is_empty(&holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held)) return true;
+  HOLT_LIST_EACH(&calls->held.unrouted, other, after)
+  if (holt_env_now_ms(calls->env) - HOLT_CONTAINER(other, struct held, node)->msg->born_ms < HOPE_MS)
     return true;
   return false;
 }
 
-void holt__held_give_up(struct holt_bus *bus) {
-  look_again(bus); /* a route may have changed on this turn */
-  HOLT_LIST_EACH(&bus->all_links, node, next)
-  give_requests_back(bus, HOLT_CONTAINER(node, struct holt_bus_link, of_all));
-  HOLT_LIST_EACH(&bus->all_links, other, after) {
-    struct holt_bus_link *bl = HOLT_CONTAINER(other, struct holt_bus_link, of_all);
-    for (struct held *h; (h = first_of(&bl->held)) != NULL; let_go(bus, h)) {
-      struct holt_msg *word =
+void holt__held_give_up(struct holt_calls *calls) {
+  look_again(calls); /* a route may have changed on this turn */
+  HOLT_LIST_EACH(&calls->overlay->edges, node, next)
+  give_requests_back(calls, HOLT_CONTAINER(node, struct holt_edge, node));
+  HOLT_LIST_EACH(&calls->overlay->edges, other, after) {
+    struct holt_edge *edge = HOLT_CONTAINER(other, struct holt_edge, node);
+    for (struct held *h; (h = first_of(&holt__calls_edge(edge)->held)) != NULL; let_go(calls, h)) {
+      struct holt_msg *msg =
           h->msg->len <= SMALL
               ? holt_msg_retain(h->msg)
               : shorten(h->msg, "it ran, but the node was closed before there was room for its answer");
-      if (word != NULL) holt_link_send(bl->link, HOLT_LANE_CALL, word);
-      holt_msg_release(word);
+      if (msg != NULL) holt_link_send(edge->link, HOLT_LANE_CALL, msg);
+      holt_msg_release(msg);
     }
   }
 }
 
-void holt__held_free(struct holt_bus *bus) {
-  for (struct held *h; (h = first_of(&bus->held.homeless)) != NULL;) let_go(bus, h);
-  HOLT_ASSERT(bus->held.bytes == 0);
-  holt_post_cancel(&bus->held.look_again);
+void holt__held_free(struct holt_calls *calls) {
+  HOLT_LIST_EACH(&calls->overlay->edges, node, next)
+  holt__held_edge_down(calls, HOLT_CONTAINER(node, struct holt_edge, node));
+  for (struct held *h; (h = first_of(&calls->held.unrouted)) != NULL;) let_go(calls, h);
+  HOLT_ASSERT(calls->held.bytes == 0);
+  holt_post_cancel(&calls->held.look_again);
 }

@@ -1,4 +1,4 @@
-/* clients.h - a client, and the server by which a member serves clients. See docs/internals/clients.md.
+/* clients.h - a client of a cluster; server/ is the other end. See docs/internals/clients.md.
  *
  * A client holds no state and is linked to one member at a time. Its cluster object takes operations,
  * barriers and holt_cluster_watch as a member's does. It reads by questions, which are bytes that the script
@@ -6,7 +6,9 @@
 #ifndef HOLT_CLIENTS_CLIENTS_H
 #define HOLT_CLIENTS_CLIENTS_H
 
+#include "calls/calls.h"
 #include "cluster/cluster.h"
+#include "events/events.h"
 
 enum {
   HOLT_QUESTION_MAX = HOLT_CLUSTER_ENTRY_MAX, /* bytes */
@@ -54,34 +56,29 @@ void holt_client_await_session(struct holt_client *client, struct holt_cluster_r
 /* Take or drop a pin. A client with pins stays at its member when that asks it to move. */
 void holt_client_pin(struct holt_client *client, bool is_pinned);
 
-/* --- The server of a member ---------------------------------------------------------------------------- */
+/* --- The events and calls of a client ---------------------------------------------------------------- */
 
-struct holt_server;
+#define HOLT_RECENT_MS     30000 /* how long members and clients keep their latest events */
+#define HOLT_POSITIONS_MAX 1024  /* origins in a RESUME */
 
-/* Make a member's cluster, as holt_cluster_new does, together with its server. */
-int holt_server_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
-                    const struct holt_cluster_ops *ops, void *arg, struct holt_server **out,
-                    struct holt_err *err);
-struct holt_clients_end *holt_server_end(struct holt_server *server);
-
-/* The server knows each connection of a client by a number, which it never gives again. */
-struct holt_server_ops {
-  /* The member has applied all that the client has seen. `question` is borrowed. Answer with
-   * holt_server_reply, unless `tag` is 0. */
-  void (*on_question)(void *arg, uint64_t connection, uint64_t tag, struct holt_buf question);
-  /* The client does not wait for that reply any more. */
-  void (*on_withdrawn)(void *arg, uint64_t connection, uint64_t tag);
-  /* The connection has ended. Only for one that has asked something. */
-  void (*on_gone)(void *arg, uint64_t connection);
+/* The body of a WANT: a subscription of a client, or a topic of a member. */
+enum { HOLT_WANT_GROUP = 1, HOLT_WANT_LEAVING = 2 };
+struct holt_want_order {
+  uint64_t number, age_ms, group;
+  uint8_t flags;
+  struct holt_buf pattern;
 };
-/* `ops` are borrowed. The server refuses operations that make more than `objects_max` objects. */
-void holt_server_attach(struct holt_server *server, const struct holt_server_ops *ops, void *arg,
-                        uint64_t objects_max);
-/* `reply` is copied. Without effect when the question was withdrawn, or the connection has ended. */
-void holt_server_reply(struct holt_server *server, uint64_t connection, uint64_t tag, struct holt_buf reply);
-/* Whether the client is behind with taking what it was sent: wait before you answer it more. */
-bool holt_server_is_choked(struct holt_server *server, uint64_t connection);
-/* The link of a client, borrowed until the loop turns; NULL when the connection has ended. */
-struct holt_link *holt_server_link(struct holt_server *server, uint64_t connection);
+void holt_want_send(struct holt_edge *edge, const struct holt_want_order *order);
+
+/* The gateway of `events` and `calls` (borrowed). Make it before the first link; free it after
+ * holt_overlay_clear. */
+struct holt_uplink *holt_uplink_new(struct holt_overlay *overlay, struct holt_events *events,
+                                    struct holt_calls *calls);
+/* Whether a move to another member may cut off calls or requests: some are under way, or the member has not
+ * said that it closes. */
+bool holt_uplink_needs_member(struct holt_uplink *uplink);
+/* The link is about to close: the subscriptions end. */
+void holt_uplink_part(struct holt_uplink *uplink);
+void holt_uplink_free(struct holt_uplink *uplink);
 
 #endif /* HOLT_CLIENTS_CLIENTS_H */

@@ -1,103 +1,352 @@
-/* uplink.c - a client and its member. leaves.h has the whole picture.
+/* uplink.c - the events and calls of a client. server/broker_impl.h and server/relay.c have the other end.
  *
  * - Each connection begins with RESET, a WANT for each subscription, and RESUME.
- * - The member gets every event of the client, which knows nothing of the interest of other nodes.
+ * - The member gets every event and call of the client, which knows nothing of other nodes. A member may die
+ * with events that it has not passed on, so the next member gets the latest events again.
  * - The client gets only events that it wants, so a missing number means nothing. It reports as a gap what
- *   its member says was lost.
+ * its member says was lost, or doubtful (server/doubt.c).
  * - An event of a group may come twice after a move, or behind a copy for a plain listener. So the client
- *   remembers separately what it was chosen for. */
+ * remembers separately what it was chosen for. */
+#include <stdlib.h>
+
+#include "base/mem.h"
 #include "base/rand.h"
-#include "events/events_impl.h"
-#include "link/role.h"
+#include "clients/clients.h"
+#include "graph/bug.h"
+#include "link/outage.h"
+#include "link/roam.h"
 
-enum { FLIGHT_MS = 500 };    /* that a message may take between a client and a member */
-enum { CHOSEN_MAX = 32768 }; /* in each generation */
+enum {
+  FLIGHT_MS = 500, /* that a message may take between a client and a member */
+  SETTLE_MS = 200, /* for the last acknowledgement of a member that closes */
+  SWEEP_MS = 1000,
+  CHOSEN_MAX = 32768, /* in each generation */
+  RECENT_MAX = 32768,
+  RECENT_BYTES = 2 * 1024 * 1024,
+};
 
-static void tell(struct holt_bus *bus, const struct holt_sub *sub) {
-  char room[HOLT_SUBJECT_MAX + 1];
-  uint64_t since_ms = sub->made_ms > bus->uplink.first_ms ? sub->made_ms : bus->uplink.first_ms;
-  struct holt_want_order order = {.number = sub->number,
-                                  .age_ms = holt_env_now_ms(bus->env) - since_ms,
-                                  .pattern = holt_trie_pattern(&sub->item, room)};
-  if (order.age_ms > bus->buffer_timeout_ms) order.age_ms = bus->buffer_timeout_ms; /* origins expire */
-  if (sub->membership != NULL) {
-    order.group = sub->membership->group;
-    order.flags = HOLT_WANT_GROUP | (holt__groups_is_leaving(bus, sub->membership) ? HOLT_WANT_LEAVING : 0);
-  }
-  if (sub->made_ms > bus->uplink.told_ms) bus->uplink.told_ms = since_ms;
-  holt__want_send(bus, bus->uplink.bl, &order);
+struct holt_uplink {
+  struct holt_overlay *overlay;
+  struct holt_env *env;
+  struct holt_events *events;
+  struct holt_calls *calls;
+  struct holt_edge *edge;  /* NULL: there is no member now */
+  bool takes_calls;        /* the member is there, and has not said that it closes … */
+  uint64_t alone_ms;       /* … else since when */
+  struct holt_list recent; /* its latest own events, oldest first */
+  size_t recent_count, recent_bytes;
+  struct holt_timer sweep;
+  uint64_t told; /* the member knows the subscriptions up to this number */
+  uint64_t connections;
+  uint64_t left;                /* its last number when it last moved away from a member that closes */
+  uint64_t sent;                /* its last number when it last lost a member */
+  uint64_t acknowledged;        /* members have taken its events up to this number */
+  uint64_t first_ms, up_ms;     /* when it met its first member, and its present one */
+  uint64_t told_ms;             /* when it last told a subscription */
+  uint64_t heard_ms;            /* when the last event came */
+  uint64_t paused_ms, woken_ms; /* the last long time without an event */
+  struct holt_map chosen[2];    /* the latest events of its groups; the newer generation first */
+  uint64_t lost_ms, former;     /* when it lost the last one, and that member's boot */
+};
+
+struct recent {
+  struct holt_list node;
+  struct holt_msg *msg;
+};
+
+/* What the client keeps of an origin. */
+struct position {
+  uint64_t resumed; /* its highest number when the connection began */
+  /* The numbers that may have passed during the absence: */
+  uint64_t from, to; /* above the first, up to the second; 0: the origin is newer than the connection */
+  bool is_bounded;   /* an event from after the return has come */
+  bool is_doubted;   /* the member has said DOUBT, so they are a gap */
+};
+
+static struct position *position_of(struct holt_origin *origin) {
+  return holt_origin_data(origin, sizeof(struct position));
 }
 
-void holt__uplink_tell(struct holt_bus *bus) {
-  struct holt_list *all = &bus->subs.all, *at = all;
-  if (bus->uplink.bl == NULL) return;
-  while (at->prev != all && HOLT_CONTAINER(at->prev, struct holt_sub, node)->number > bus->uplink.told)
-    at = at->prev;
-  for (; at != all; at = at->next) tell(bus, HOLT_CONTAINER(at, struct holt_sub, node));
-  bus->uplink.told = bus->subs.made;
-}
+/* --- Subscriptions ----------------------------------------------------------------------------------- */
 
-void holt__uplink_changed(struct holt_bus *bus, const struct holt_sub *sub) {
-  if (bus->uplink.bl != NULL && sub->number <= bus->uplink.told) tell(bus, sub);
-}
-
-void holt__uplink_ended(struct holt_bus *bus, const struct holt_sub *sub) {
-  if (bus->uplink.bl == NULL || sub->number > bus->uplink.told) return;
-  holt__uplink_tell(bus); /* a subscription that replaces this one goes first */
-  holt__fanout_say(bus, bus->uplink.bl, HOLT_GOSSIP_UNWANT, sub->number);
-}
-
-/* The positions only spare traffic: the client drops what it has seen in any case. */
-static void resume(struct holt_bus *bus) {
+void holt_want_send(struct holt_edge *edge, const struct holt_want_order *order) {
   struct holt_writer body = {0};
-  size_t count = 0;
-  uint64_t away_ms = holt_env_now_ms(bus->env) - bus->uplink.lost_ms;
-  holt_write_u8(&body, HOLT_GOSSIP_RESUME);
-  holt_write_u64(&body, bus->uplink.connections);
-  holt_write_u64(&body, bus->uplink.acknowledged);
-  holt_write_u64(&body,
-                 bus->uplink.left > bus->uplink.acknowledged ? bus->uplink.left : bus->uplink.acknowledged);
-  holt_write_u64(&body, away_ms < bus->buffer_timeout_ms ? away_ms : bus->buffer_timeout_ms);
-  holt_write_u64(&body, bus->uplink.former);
-  for (struct holt_list *at = bus->origins.used.prev; at != &bus->origins.used; at = at->prev) {
-    struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
-    holt__doubt_resume(origin);
-    origin->resumed = origin->highest;
-    if (count++ >= HOLT_POSITIONS_MAX) continue;
-    holt_write_u64(&body, origin->boot);
-    holt_write_u64(&body, origin->highest);
-  }
-  holt_write_u64(&body, bus->uplink.sent);
-  holt__gossip_send(bus, bus->uplink.bl, holt_buf(body.data, body.len));
+  holt_write_u8(&body, HOLT_GOSSIP_WANT);
+  holt_write_u64(&body, order->number);
+  holt_write_u64(&body, order->age_ms);
+  holt_write_u8(&body, order->flags);
+  holt_write_u64(&body, order->group);
+  holt_write_bytes(&body, order->pattern.data, order->pattern.len);
+  holt_edge_gossip(edge, holt_buf(body.data, body.len));
   holt_writer_free(&body);
 }
 
-void holt__uplink_up(struct holt_bus *bus, struct holt_bus_link *bl) {
-  struct holt_uplink *uplink = &bus->uplink;
-  if (uplink->connections++ == 0) {
-    uplink->first_ms = uplink->lost_ms = holt_env_now_ms(bus->env);
-  } else if (!holt_link_is_resumed(bl->link)) {
-    uint64_t before = holt__recent_resend(bus, bl); /* the buffer may begin with those of the last resend */
-    if (before > uplink->acknowledged) uplink->acknowledged = before;
+static void tell(void *arg, const struct holt_sub *sub) {
+  struct holt_uplink *uplink = arg;
+  char room[HOLT_SUBJECT_MAX + 1];
+  uint64_t since_ms = sub->made_ms > uplink->first_ms ? sub->made_ms : uplink->first_ms;
+  struct holt_want_order order = {.number = sub->number,
+                                  .age_ms = holt_env_now_ms(uplink->env) - since_ms,
+                                  .pattern = holt_trie_pattern(&sub->item, room)};
+  if (order.age_ms > uplink->overlay->buffer_timeout_ms)
+    order.age_ms = uplink->overlay->buffer_timeout_ms; /* origins expire */
+  if (sub->membership != NULL) {
+    order.group = sub->membership->group;
+    bool is_leaving = sub->membership->is_leaving || uplink->overlay->phase != HOLT_PHASE_OPEN;
+    order.flags = HOLT_WANT_GROUP | (is_leaving ? HOLT_WANT_LEAVING : 0);
   }
-  uplink->bl = bl;
-  uplink->up_ms = holt_env_now_ms(bus->env);
-  uplink->told = 0;
-  holt__fanout_say(bus, bl, HOLT_GOSSIP_RESET, 0);
-  holt__uplink_tell(bus);
-  resume(bus);
-  uplink->former = holt_link_boot(bl->link);
+  if (sub->made_ms > uplink->told_ms) uplink->told_ms = since_ms;
+  if (sub->number > uplink->told) uplink->told = sub->number;
+  holt_want_send(uplink->edge, &order);
 }
 
-void holt__uplink_heard(struct holt_bus *bus, struct holt_origin *origin, uint64_t number, uint64_t age_ms) {
-  struct holt_uplink *uplink = &bus->uplink;
-  uint64_t now = holt_env_now_ms(bus->env);
+static void tell_new(struct holt_uplink *uplink) {
+  if (uplink->edge != NULL) holt_events_subs(uplink->events, uplink->told, tell, uplink);
+}
+
+static void on_sub(void *arg, const struct holt_sub *sub, bool has_ended) {
+  struct holt_uplink *uplink = arg;
+  if (uplink->edge == NULL || sub->number > uplink->told) return;
+  if (has_ended) {
+    tell_new(uplink); /* a subscription that replaces this one goes first */
+    holt_edge_say(uplink->edge, HOLT_GOSSIP_UNWANT, sub->number);
+  } else {
+    tell(uplink, sub);
+  }
+}
+
+static void leave_group(void *uplink, const struct holt_sub *sub) {
+  if (sub->membership != NULL) on_sub(uplink, sub, false);
+}
+
+/* Whether this client is chosen for the event in this group for the first time. */
+static bool takes(void *arg, const struct holt_event *event, uint64_t group) {
+  struct holt_uplink *uplink = arg;
+  struct holt_map *chosen = uplink->chosen;
+  uint64_t key = holt_hash_u64(holt_hash_u64(event->boot + group) + event->sequence);
+  if (chosen[0].count == CHOSEN_MAX) {
+    holt_map_free(&chosen[1]);
+    chosen[1] = chosen[0];
+    chosen[0] = (struct holt_map){0};
+  }
+  if (event->late && holt_map_get(&chosen[1], key) != NULL) return false;
+  return holt_map_set(&chosen[0], key, uplink) == NULL || HOLT_BUS_BUG(FORGET_CHOICES);
+}
+
+/* --- Own events -------------------------------------------------------------------------------------- */
+
+static void forget_oldest(struct holt_uplink *uplink) {
+  struct recent *recent = HOLT_CONTAINER(holt_list_shift(&uplink->recent), struct recent, node);
+  uplink->recent_count--;
+  uplink->recent_bytes -= recent->msg->len;
+  holt_msg_release(recent->msg);
+  free(recent);
+}
+
+static void sweep(void *arg) {
+  struct holt_uplink *uplink = arg;
+  while (uplink->recent_count > 0) {
+    const struct holt_msg *oldest = HOLT_CONTAINER(uplink->recent.next, struct recent, node)->msg;
+    bool is_old = holt_env_now_ms(uplink->env) >= oldest->born_ms + HOLT_RECENT_MS;
+    if (!is_old && uplink->recent_count <= RECENT_MAX && uplink->recent_bytes <= RECENT_BYTES) break;
+    forget_oldest(uplink);
+  }
+  /* A timer would keep a program alive that has no link. */
+  bool is_active = uplink->overlay->neighbour_count > 0 && !holt_overlay_is_closed(uplink->overlay);
+  if (uplink->recent_count > 0 && is_active && !holt_timer_is_active(&uplink->sweep))
+    holt_timer_start(&uplink->sweep, SWEEP_MS);
+}
+
+static void on_emitted(void *arg, struct holt_msg *msg) {
+  struct holt_uplink *uplink = arg;
+  struct recent *recent = holt_alloc(sizeof *recent);
+  recent->msg = holt_msg_retain(msg);
+  holt_list_push(&uplink->recent, &recent->node);
+  uplink->recent_count++;
+  uplink->recent_bytes += msg->len;
+  sweep(uplink);
+}
+
+static bool take_out(void *list, const struct holt_msg *msg) {
+  if (msg->type != HOLT_WIRE_EVENT) return msg->type == HOLT_WIRE_LAST;
+  struct recent *buffered = holt_alloc(sizeof *buffered);
+  buffered->msg = holt_msg_retain((struct holt_msg *)msg);
+  holt_list_push(list, &buffered->node);
+  return true;
+}
+
+/* The latest own events go ahead of those in the buffer of the link. Returns the number before the buffer. */
+static uint64_t resend(struct holt_uplink *uplink, struct holt_link *link) {
+  struct holt_list buffered;
+  holt_list_init(&buffered);
+  holt_link_withhold(link, take_out, &buffered);
+  uint64_t first = holt_list_is_empty(&buffered)
+                       ? holt_events_sequence(uplink->events) + 1
+                       : HOLT_CONTAINER(buffered.next, struct recent, node)->msg->tag[1];
+  HOLT_LIST_EACH(&uplink->recent, node, next) {
+    struct holt_msg *msg = HOLT_CONTAINER(node, struct recent, node)->msg;
+    bool is_fresh = holt_env_now_ms(uplink->env) - msg->born_ms < uplink->overlay->buffer_timeout_ms / 2;
+    if (msg->tag[1] < first && is_fresh) holt_link_send(link, HOLT_LANE_BUS, msg);
+  }
+  for (struct holt_list *node; (node = holt_list_shift(&buffered)) != NULL; free(node)) {
+    struct holt_msg *msg = HOLT_CONTAINER(node, struct recent, node)->msg;
+    holt_link_send(link, HOLT_LANE_BUS, msg);
+    holt_msg_release(msg);
+  }
+  return first - 1;
+}
+
+/* --- Losses ------------------------------------------------------------------------------------------ */
+
+static void note_gap(struct holt_uplink *uplink, const struct holt_origin *origin, uint64_t count) {
+  holt_events_note_gap(uplink->events, holt_origin_boot(origin), holt_origin_name(origin), count);
+}
+
+/* The numbers up to this one may have passed during the absence, too. */
+static void extend_doubt(struct holt_uplink *uplink, struct holt_origin *origin, uint64_t number) {
+  struct position *position = position_of(origin);
+  if (position->to == 0) return;
+  if (number > position->to) position->to = number;
+  if (!position->is_doubted) return;
+  note_gap(uplink, origin, position->to - position->from);
+  position->from = position->to;
+}
+
+static void on_arrival(void *arg, struct holt_origin *origin, uint64_t number, uint64_t age_ms) {
+  struct holt_uplink *uplink = arg;
+  uint64_t now = holt_env_now_ms(uplink->env);
   if (now > uplink->heard_ms + FLIGHT_MS) {
     uplink->paused_ms = uplink->heard_ms;
     uplink->woken_ms = now;
   }
   uplink->heard_ms = now;
-  holt__doubt_see(bus, origin, number, age_ms);
+  if (position_of(origin)->is_bounded) return;
+  extend_doubt(uplink, origin, number - 1);
+  position_of(origin)->is_bounded = age_ms < now - uplink->up_ms;
+}
+
+/* Of `count` lost events in the range, as many as can lie above `seen`. */
+static uint64_t count_above(const struct holt_wire_range *range, uint64_t count, uint64_t seen) {
+  uint64_t above = range->to > seen ? range->to - seen : 0;
+  return count < above ? count : above;
+}
+
+/* Of a backlog the client may have had the events from another member. */
+static void on_summary(void *arg, enum holt_wire_type type, const struct holt_summary *summary,
+                       bool is_backlog) {
+  struct holt_uplink *uplink = arg;
+  const struct holt_wire_range *range = &summary->range;
+  struct holt_origin *origin = holt_events_origin(uplink->events, range->boot, holt_buf_text(range->origin));
+  uint64_t seen = is_backlog ? holt_origin_highest(origin) : position_of(origin)->resumed;
+  if (type == HOLT_WIRE_LAST)
+    extend_doubt(uplink, origin, range->to);
+  else
+    note_gap(uplink, origin, count_above(range, summary->wanted != NULL ? summary->wanted[0] : 1, seen));
+  holt_events_hear_last(uplink->events, origin, range->to);
+}
+
+static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
+  struct holt_uplink *uplink = arg;
+  struct holt_origin *origin = NULL;
+  struct holt_wire_range range;
+  (void)from;
+  if (kind == HOLT_GOSSIP_GAP) {
+    uint64_t count = holt_read_u64(&in);
+    if (!in.failed && holt_wire_range_read(&in, &range, NULL) == 1)
+      origin = holt_events_find_origin(uplink->events, range.boot);
+    if (origin != NULL) note_gap(uplink, origin, count_above(&range, count, position_of(origin)->resumed));
+  }
+  while (kind == HOLT_GOSSIP_DOUBT && (origin = holt_events_next_origin(uplink->events, origin)) != NULL) {
+    position_of(origin)->is_doubted = true;
+    extend_doubt(uplink, origin, 0);
+  }
+  holt_events_tell_gap(uplink->events);
+}
+
+/* --- Calls ------------------------------------------------------------------------------------------- */
+
+static void choose(void *arg, const struct holt_attempt *attempt, struct holt_call_way *way) {
+  const struct holt_uplink *uplink = arg;
+  struct holt_buf subject = attempt->wire->subject;
+  if (!uplink->takes_calls || attempt->tried_count > 0) return;
+  if (!holt_link_may(uplink->edge->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len)) return;
+  if (attempt->is_probe && holt_calls_serves(uplink->calls, subject)) return;
+  *way = (struct holt_call_way){.edge = uplink->edge,
+                                .boot = attempt->is_patient ? HOLT_WIRE_ANY_LATER : HOLT_WIRE_ANY,
+                                .name = "",
+                                .is_indirect = true};
+}
+
+static struct holt_link *link_to(void *arg, uint64_t boot) {
+  (void)boot;
+  return holt_links_first(((struct holt_uplink *)arg)->overlay->links);
+}
+
+static const char *outage(void *arg, uint64_t *since_ms) {
+  const struct holt_uplink *uplink = arg;
+  if (uplink->takes_calls) return NULL;
+  *since_ms = uplink->alone_ms;
+  return "this client reaches no member of its cluster";
+}
+
+static void stop_calling(void *arg) {
+  struct holt_uplink *uplink = arg;
+  if (uplink->takes_calls) uplink->alone_ms = holt_env_now_ms(uplink->env);
+  uplink->takes_calls = false;
+}
+
+bool holt_uplink_needs_member(struct holt_uplink *uplink) {
+  struct holt_link *link = link_to(uplink, 0);
+  /* The next member would take an event without acknowledgement for a new one. */
+  bool awaits_acknowledgement = uplink->edge != NULL && holt_link_has_events(uplink->edge->link) &&
+                                holt_env_now_ms(uplink->env) < uplink->alone_ms + SETTLE_MS;
+  return uplink->takes_calls || awaits_acknowledgement ||
+         holt_calls_need(uplink->calls, link != NULL ? holt_link_data(link) : NULL);
+}
+
+/* --- Connections ------------------------------------------------------------------------------------- */
+
+/* The positions only spare traffic: the client drops what it has seen in any case. */
+static void resume(struct holt_uplink *uplink) {
+  struct holt_writer body = {0};
+  size_t count = 0;
+  uint64_t away_ms = holt_env_now_ms(uplink->env) - uplink->lost_ms;
+  holt_write_u8(&body, HOLT_GOSSIP_RESUME);
+  holt_write_u64(&body, uplink->connections);
+  holt_write_u64(&body, uplink->acknowledged);
+  holt_write_u64(&body, uplink->left > uplink->acknowledged ? uplink->left : uplink->acknowledged);
+  holt_write_u64(&body,
+                 away_ms < uplink->overlay->buffer_timeout_ms ? away_ms : uplink->overlay->buffer_timeout_ms);
+  holt_write_u64(&body, uplink->former);
+  for (struct holt_origin *origin = NULL;
+       (origin = holt_events_next_origin(uplink->events, origin)) != NULL;) {
+    struct position *position = position_of(origin);
+    if (position->is_bounded) *position = (struct position){0}; /* else the last absence goes on */
+    position->resumed = holt_origin_highest(origin);
+    if (position->to == 0) position->from = position->to = position->resumed;
+    if (count++ >= HOLT_POSITIONS_MAX) continue;
+    holt_write_u64(&body, holt_origin_boot(origin));
+    holt_write_u64(&body, holt_origin_highest(origin));
+  }
+  holt_write_u64(&body, uplink->sent);
+  holt_edge_gossip(uplink->edge, holt_buf(body.data, body.len));
+  holt_writer_free(&body);
+}
+
+static void greet(struct holt_uplink *uplink, struct holt_edge *edge) {
+  if (uplink->connections++ == 0) {
+    uplink->first_ms = uplink->lost_ms = holt_env_now_ms(uplink->env);
+  } else if (!holt_link_is_resumed(edge->link)) {
+    uint64_t before = resend(uplink, edge->link); /* the buffer may begin with those of the last resend */
+    if (before > uplink->acknowledged) uplink->acknowledged = before;
+  }
+  uplink->edge = edge;
+  uplink->up_ms = holt_env_now_ms(uplink->env);
+  uplink->told = 0;
+  holt_edge_say(uplink->edge, HOLT_GOSSIP_RESET, 0);
+  tell_new(uplink);
+  resume(uplink);
+  uplink->former = holt_link_boot(edge->link);
 }
 
 /* Since when the client may have missed events. A link can be dead for long before it falls, and a client
@@ -110,58 +359,74 @@ static uint64_t find_lost_ms(const struct holt_uplink *uplink, uint64_t now, boo
   return lost_ms < now ? lost_ms : now;
 }
 
-void holt__uplink_down(struct holt_bus *bus) {
-  struct holt_uplink *uplink = &bus->uplink;
-  if (uplink->bl == NULL) return;
-  bool has_moved = holt_links_has_moved(bus->node_links);
-  bool is_closing = bus->relay.member == NULL; /* the member has said so */
-  uplink->bl = NULL;
-  uplink->lost_ms = find_lost_ms(uplink, holt_env_now_ms(bus->env), has_moved || is_closing);
-  uplink->sent = bus->sequence;
+static void on_down(struct holt_uplink *uplink) {
+
+  bool has_moved = holt_links_has_moved(uplink->overlay->links);
+  bool is_closing = !uplink->takes_calls; /* the member has said so */
+  uplink->edge = NULL;
+  uplink->lost_ms = find_lost_ms(uplink, holt_env_now_ms(uplink->env), has_moved || is_closing);
+  uplink->sent = holt_events_sequence(uplink->events);
   if (is_closing) uplink->former = 0;
-  if (is_closing && has_moved) uplink->left = bus->sequence;
+  if (is_closing && has_moved) uplink->left = holt_events_sequence(uplink->events);
 }
 
-void holt__uplink_free(struct holt_bus *bus) {
-  holt_map_free(&bus->uplink.chosen[0]);
-  holt_map_free(&bus->uplink.chosen[1]);
+static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
+  struct holt_uplink *uplink = arg;
+  if (change == HOLT_EDGE_GREETING) greet(uplink, edge);
+  if (edge != uplink->edge) return;
+  if (change == HOLT_EDGE_UP) uplink->takes_calls = true;
+  if (change == HOLT_EDGE_LEAVING) stop_calling(uplink); /* so the end counts as orderly */
+  if (change != HOLT_EDGE_DOWN && change != HOLT_EDGE_LEAVING) return;
+  on_down(uplink);
+  stop_calling(uplink);
 }
 
-bool holt__uplink_take_choice(struct holt_bus *bus, const struct holt_event *event, uint64_t group) {
-  struct holt_map *chosen = bus->uplink.chosen;
-  uint64_t key = holt_hash_u64(holt_hash_u64(event->boot + group) + event->sequence);
-  if (chosen[0].count == CHOSEN_MAX) {
-    holt_map_free(&chosen[1]);
-    chosen[1] = chosen[0];
-    chosen[0] = (struct holt_map){0};
-  }
-  if (event->late && holt_map_get(&chosen[1], key) != NULL) return false;
-  return holt_map_set(&chosen[0], key, bus) == NULL || HOLT_BUS_BUG(FORGET_CHOICES);
+static void on_change(void *arg, enum holt_overlay_change change) {
+  struct holt_uplink *uplink = arg;
+  if (change == HOLT_OVERLAY_ANNOUNCED) tell_new(uplink);
+  if (change == HOLT_OVERLAY_CLOSING) holt_timer_stop(&uplink->sweep);
+  if (change == HOLT_OVERLAY_CLOSING || change == HOLT_OVERLAY_WITHDRAWING)
+    holt_events_subs(uplink->events, 0, leave_group, uplink);
 }
 
-/* --- Losses --------------------------------------------------------------------------------------- */
-
-/* Of `count` lost events in the range, as many as can lie above `seen`. */
-static uint64_t count_above(const struct holt_wire_range *range, uint64_t count, uint64_t seen) {
-  uint64_t above = range->to > seen ? range->to - seen : 0;
-  return count < above ? count : above;
+struct holt_uplink *holt_uplink_new(struct holt_overlay *overlay, struct holt_events *events,
+                                    struct holt_calls *calls) {
+  static const struct holt_layer_ops layer = {
+      .on_edge = on_edge, .on_change = on_change, .on_gossip = on_gossip};
+  static const struct holt_events_gateway for_events = {.is_sparse = true,
+                                                        .on_sub = on_sub,
+                                                        .on_emitted = on_emitted,
+                                                        .on_arrival = on_arrival,
+                                                        .on_summary = on_summary,
+                                                        .takes = takes};
+  static const struct holt_calls_gateway for_calls = {.choose = choose,
+                                                      .link_to = link_to,
+                                                      .outage = outage,
+                                                      .on_relay_closing = stop_calling,
+                                                      .is_terminal = true};
+  struct holt_uplink *uplink = holt_alloc(sizeof *uplink);
+  *uplink = (struct holt_uplink){.overlay = overlay,
+                                 .env = overlay->env,
+                                 .events = events,
+                                 .calls = calls,
+                                 .alone_ms = overlay->started_ms};
+  holt_list_init(&uplink->recent);
+  holt_timer_init(&uplink->sweep, uplink->env, sweep, uplink);
+  holt_overlay_attach(overlay, HOLT_LAYER_UPLINK, &layer, uplink);
+  holt_events_set_gateway(events, &for_events, uplink);
+  holt_calls_set_gateway(calls, &for_calls, uplink);
+  return uplink;
 }
 
-void holt__uplink_hear_loss(struct holt_bus *bus, const struct holt_summary *summary, bool is_unsure) {
-  const struct holt_wire_range *range = &summary->range;
-  uint64_t now = holt_env_now_ms(bus->env);
-  struct holt_origin *origin =
-      holt__origins_get(&bus->origins, range->boot, holt_buf_text(range->origin), now);
-  uint64_t count = summary->wanted != NULL ? summary->wanted[0] : 1;
-  holt__bus_note_gap(bus, origin, count_above(range, count, is_unsure ? origin->highest : origin->resumed));
-  holt__origin_last(&bus->origins, origin, range->to, now);
-  holt__bus_start_ticking(bus);
+void holt_uplink_part(struct holt_uplink *uplink) {
+  if (uplink->edge != NULL) holt_edge_say(uplink->edge, HOLT_GOSSIP_RESET, 0);
 }
 
-void holt__uplink_hear_gap(struct holt_bus *bus, struct holt_reader *in) {
-  struct holt_wire_range range;
-  uint64_t count = holt_read_u64(in);
-  if (in->failed || holt_wire_range_read(in, &range, NULL) != 1) return;
-  const struct holt_origin *origin = holt_map_get(&bus->origins.by_boot, range.boot);
-  if (origin != NULL) holt__bus_note_gap(bus, origin, count_above(&range, count, origin->resumed));
+void holt_uplink_free(struct holt_uplink *uplink) {
+  holt_overlay_attach(uplink->overlay, HOLT_LAYER_UPLINK, NULL, NULL);
+  while (uplink->recent_count > 0) forget_oldest(uplink);
+  holt_timer_stop(&uplink->sweep);
+  holt_map_free(&uplink->chosen[0]);
+  holt_map_free(&uplink->chosen[1]);
+  free(uplink);
 }

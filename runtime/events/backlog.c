@@ -5,7 +5,10 @@
  * - The summaries of the backlog are flagged: they rest on the subscriptions from before the outage.
  * - The receiver knows which nodes have subscribed meanwhile: itself, and those behind it. They count the
  *   events of such a summary as lost. For all other nodes the summary holds.
- * - A summary of a far origin is slow, and may be flagged by no link: for a while those count as old, too. */
+ * - A summary of a far origin is slow, and may be flagged by no link: for a while those count as old, too.
+ * - A neighbour that was forgotten meanwhile is told by its name which events were dropped for it. Bounded:
+ * the last MISSED_RANGES ranges of the HOLT_MISSED_MAX neighbours that were forgotten last. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -13,7 +16,7 @@
 #include "link/outage.h"
 #include "link/role.h"
 
-enum { BATCH = 32 };
+enum { BATCH = 32, MISSED_RANGES = 16 };
 
 /* --- Sending -------------------------------------------------------------------------------------- */
 
@@ -24,8 +27,8 @@ struct lifted {
 
 /* The summaries of a backlog, by origin and first number. */
 struct resending {
-  struct holt_bus *bus;
-  struct holt_bus_link *bl;
+  struct holt_events *events;
+  struct holt_events_link *el;
   struct lifted *items;
   size_t count, cap;
   struct holt_map next; /* boot -> its first item that is not sent whole */
@@ -58,8 +61,8 @@ static int compare_lifted(const void *a, const void *b) {
 }
 
 static void put(struct resending *r, const struct holt_summary *summary) {
-  if (summary->range.from <= summary->range.to) holt_summaries_add(&r->bl->passed, summary);
-  if (r->bl->passed.count >= BATCH) holt__unsent_tell(r->bus, r->bl);
+  if (summary->range.from <= summary->range.to) holt_summaries_add(&r->el->passed, summary);
+  if (r->el->passed.count >= BATCH) holt__unsent_tell(r->events, r->el);
 }
 
 /* What the summaries say of the numbers below this one. One with drops cannot be cut: it has only counts. */
@@ -78,22 +81,23 @@ static void put_before(struct resending *r, uint64_t boot, uint64_t number) {
   holt_map_set(&r->next, boot, item);
 }
 
-static void resend(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_msg **msgs, size_t count) {
-  struct resending r = {.bus = bus, .bl = bl};
+static void resend(struct holt_events *events, struct holt_events_link *el, struct holt_msg **msgs,
+                   size_t count) {
+  struct resending r = {.events = events, .el = el};
   for (size_t i = 0; i < count; i++)
     if (msgs[i]->type == HOLT_WIRE_DROPPED)
       holt_summaries_read(holt_buf(msgs[i]->data, msgs[i]->len), lift, &r);
-  for (size_t i = 0; i < bl->drops.count; i++) lift(&r, &bl->drops.items[i]);
-  holt_summaries_free(&bl->drops);
+  for (size_t i = 0; i < el->drops.count; i++) lift(&r, &el->drops.items[i]);
+  holt_summaries_free(&el->drops);
   if (r.count > 0) qsort(r.items, r.count, sizeof *r.items, compare_lifted);
   for (size_t i = r.count; i-- > 0;) holt_map_set(&r.next, r.items[i].summary.range.boot, &r.items[i]);
   for (size_t i = 0; i < count; i++) {
     if (msgs[i]->type == HOLT_WIRE_EVENT) put_before(&r, msgs[i]->tag[0], msgs[i]->tag[1]);
-    holt__unsent_tell(bus, bl);
+    holt__unsent_tell(events, el);
     if (msgs[i]->type == HOLT_WIRE_LAST)
-      bl->told_changes = bl->told_sequence = 0; /* it would pass the summaries: the next one tells all */
+      el->told_changes = el->told_sequence = 0; /* it would pass the summaries: the next one tells all */
     else if (msgs[i]->type != HOLT_WIRE_DROPPED)
-      holt_link_send(bl->link, HOLT_LANE_BUS, msgs[i]);
+      holt_link_send(el->link, HOLT_LANE_BUS, msgs[i]);
     holt_msg_release(msgs[i]);
   }
   for (size_t i = 0; i < r.count; i++) {
@@ -101,75 +105,130 @@ static void resend(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_m
     holt_audience_release(r.items[i].summary.audience);
     free(r.items[i].summary.wanted);
   }
-  holt__unsent_tell(bus, bl);
+  holt__unsent_tell(events, el);
   holt_map_free(&r.next);
   free(r.items);
 }
 
+/* --- Forgotten neighbours ---------------------------------------------------------------------------- */
+
+struct missed {
+  struct holt_list node; /* in events->missed, the one forgotten last at the end */
+  char name[HOLT_NAME_MAX + 1];
+  struct holt_summaries summaries;
+};
+
+static void let_go(struct holt_events *events, struct missed *missed) {
+  events->missed_count--;
+  holt_list_remove(&missed->node);
+  holt_summaries_free(&missed->summaries);
+  free(missed);
+}
+
+static struct missed *find(const struct holt_events *events, const char *name) {
+  HOLT_LIST_EACH(&events->missed, node, next) {
+    struct missed *missed = HOLT_CONTAINER(node, struct missed, node);
+    if (strcmp(missed->name, name) == 0) return missed;
+  }
+  return NULL;
+}
+
+static void keep_missed(struct holt_events *events, struct holt_events_link *el) {
+  const char *name = holt_link_name(el->link);
+  holt_summaries_move(&el->drops, &el->passed);
+  if (el->drops.count == 0 || *name == '\0' || holt_overlay_is_closed(events->overlay) ||
+      holt_link_is_left(el->link))
+    return;
+  struct missed *old = find(events, name);
+  if (old != NULL) let_go(events, old);
+  struct missed *missed = holt_alloc(sizeof *missed);
+  snprintf(missed->name, sizeof missed->name, "%s", name);
+  holt_summaries_shrink(&el->drops, MISSED_RANGES);
+  holt_summaries_move(&missed->summaries, &el->drops);
+  holt_list_push(&events->missed, &missed->node);
+  if (++events->missed_count > HOLT_MISSED_MAX)
+    let_go(events, HOLT_CONTAINER(events->missed.next, struct missed, node));
+}
+
+static void tell_missed(struct holt_events *events, struct holt_events_link *el) {
+  struct missed *missed = events->missed_count == 0 ? NULL : find(events, holt_link_name(el->link));
+  if (missed == NULL) return;
+  holt_summaries_move(&el->drops, &missed->summaries);
+  let_go(events, missed);
+  holt_link_notice(el->link);
+}
+
+void holt__backlog_free(struct holt_events *events) {
+  HOLT_LIST_EACH(&events->missed, node, next) let_go(events, HOLT_CONTAINER(node, struct missed, node));
+}
+
 /* --- Links ---------------------------------------------------------------------------------------- */
 
-void holt__backlog_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
-  holt__interest_hurry(bus);
-  bl->backlog.was_down = true;
-  bl->backlog.down_ms = holt_env_now_ms(bus->env);
-  bl->backlog.down_change = holt_graph_changes(bus->graph, HOLT_LSA_INTEREST);
-  holt_link_begin_outage(bl->link);
+void holt__backlog_link_down(struct holt_events *events, struct holt_events_link *el) {
+  holt_overlay_hurry_interest(events->overlay);
+  el->backlog.was_down = true;
+  el->backlog.down_ms = holt_env_now_ms(events->env);
+  el->backlog.down_change = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
+  holt_link_begin_outage(el->link);
 }
 
-void holt__backlog_link_up(struct holt_bus *bus, struct holt_bus_link *bl) {
+void holt__backlog_link_up(struct holt_events *events, struct holt_events_link *el) {
   size_t count;
-  holt_set_free(&bl->backlog.widened);
-  holt__interest_hurry(bus);
-  if (bl->backlog.was_down)
-    bl->backlog.widened = holt_graph_widened_since(bus->graph, bl->backlog.down_change);
-  if (bl->backlog.was_down) holt__unsent_settle(bus);
-  holt__unsent_tell(bus, bl);
-  struct holt_msg **msgs = holt_link_take_backlog(bl->link, &count);
-  if (msgs != NULL) resend(bus, bl, msgs, count);
+  tell_missed(events, el);
+  holt_set_free(&el->backlog.widened);
+  holt_overlay_hurry_interest(events->overlay);
+  if (el->backlog.was_down)
+    el->backlog.widened = holt_graph_widened_since(events->graph, el->backlog.down_change);
+  if (el->backlog.was_down) holt__unsent_settle(events);
+  holt__unsent_tell(events, el);
+  struct holt_msg **msgs = holt_link_take_backlog(el->link, &count);
+  if (msgs != NULL) resend(events, el, msgs, count);
   free(msgs);
-  holt_link_each_notice(bl->link, holt_summaries_flag_backlog);
-  bl->backlog.has_drops = bl->drops.count > 0;
-  if (bl->backlog.has_drops) /* a stalled link drops its newest events, an absent one its oldest */
-    qsort(bl->drops.items, bl->drops.count, sizeof *bl->drops.items, compare_summaries);
-  holt_link_end_outage(bl->link);
+  holt_link_each_notice(el->link, holt_summaries_flag_backlog);
+  el->backlog.has_drops = el->drops.count > 0;
+  if (el->backlog.has_drops) /* a stalled link drops its newest events, an absent one its oldest */
+    qsort(el->drops.items, el->drops.count, sizeof *el->drops.items, compare_summaries);
+  holt_link_end_outage(el->link);
 }
 
-void holt__backlog_link_gone(struct holt_bus_link *bl) {
-  holt_link_end_outage(bl->link);
-  holt_set_free(&bl->backlog.widened);
+void holt__backlog_link_gone(struct holt_events *events, struct holt_events_link *el) {
+  keep_missed(events, el);
+  holt_link_end_outage(el->link);
+  holt_set_free(&el->backlog.widened);
 }
 
 /* --- Hearing -------------------------------------------------------------------------------------- */
 
 /* A sender that names this node in a backlog, and has no advert of an earlier start, has forgotten it. */
-static bool misses_all(struct holt_bus *bus, const struct holt_bus_link *from,
+static bool misses_all(struct holt_events *events, const struct holt_events_link *from,
                        const struct holt_summary *summary, bool is_flagged) {
-  const struct holt_vertex *own = holt_graph_self(bus->graph);
+  const struct holt_vertex *own = holt_graph_self(events->graph);
   if (from->backlog.was_down) return holt_set_find(&from->backlog.widened, own->id) >= 0;
-  holt__interest_hurry(bus);
+  holt_overlay_hurry_interest(events->overlay);
   if (own->keys.count == 0) return false;
-  enum holt_restart start = holt_graph_compare_boots(bus->graph, own);
+  enum holt_restart start = holt_graph_compare_boots(events->graph, own);
   return start == HOLT_RESTART_WIDER || (start == HOLT_RESTART_UNKNOWN && is_flagged &&
                                          holt_set_find(&summary->audience->ids, own->id) >= 0);
 }
 
-void holt__backlog_hear(struct holt_bus *bus, struct holt_bus_link *from, const struct holt_summary *summary,
-                        bool is_flagged) {
+void holt__backlog_hear(struct holt_events *events, struct holt_events_link *from,
+                        const struct holt_summary *summary, bool is_flagged) {
   bool is_far = summary->range.boot != holt_link_boot(from->link);
   bool is_slow = is_far && !holt_link_joins_members(from->link); /* members have links of their own */
-  bool is_old = is_flagged || (is_slow && holt_env_now_ms(bus->env) < from->neighbour.up_ms + HOLT_HOLE_MS);
+  bool is_old =
+      is_flagged || (is_slow && holt_env_now_ms(events->env) < from->edge->neighbour.up_ms + HOLT_HOLE_MS);
   if (!is_old || summary->audience == NULL) {
-    holt__unsent_hear(bus, from, summary);
+    holt__unsent_hear(events, from, summary);
     return;
   }
   const struct holt_set *ids = &summary->audience->ids;
   struct holt_summary revised = *summary;
   uint64_t wanted[HOLT_AUDIENCE_MAX];
-  revised.is_outdated = misses_all(bus, from, summary, is_flagged);
-  revised.may_follow = is_far && !summary->has_drops && bus->link_count > 1;
+  revised.is_outdated = misses_all(events, from, summary, is_flagged);
+  revised.may_follow = is_far && !summary->has_drops && events->overlay->neighbour_count > 1;
   for (size_t i = 0; i < ids->count; i++) {
     wanted[i] = summary->has_drops ? summary->wanted[i] : 0;
-    if (ids->items[i] == holt_graph_self(bus->graph)->id
+    if (ids->items[i] == holt_graph_self(events->graph)->id
             ? !revised.is_outdated
             : holt_set_find(&from->backlog.widened, ids->items[i]) < 0)
       continue;
@@ -177,5 +236,5 @@ void holt__backlog_hear(struct holt_bus *bus, struct holt_bus_link *from, const 
     revised.wanted = wanted;
     revised.has_drops = true;
   }
-  holt__unsent_hear(bus, from, &revised);
+  holt__unsent_hear(events, from, &revised);
 }

@@ -10,16 +10,24 @@
 
 enum { ENTRY_BYTES = 24, ENTRIES_MAX = 4096 };
 
+static void note_unhandled(void *entries, const struct holt_edge *from, const struct holt_msg *msg) {
+  uint8_t *entry = holt_map_get(entries, msg->tag[0]);
+  (void)from;
+  if (entry != NULL && msg->tag[1] <= holt_get_u64(entry + 16)) holt_put_u64(entry + 16, msg->tag[1] - 1);
+}
+
 /* An entry: the boot of an origin, its last number that has come with all before it, and the last of these
  * that the handlers are done with. */
-void holt__checkpoint_leave(struct holt_bus *bus) {
+void holt__checkpoint_leave(struct holt_events *events) {
   struct holt_writer body = {0};
   struct holt_map entries = {0};
-  if (bus->is_client || bus->is_flooding || !bus->was_heard || bus->origins.by_boot.count == 0) return;
-  size_t count = bus->origins.by_boot.count < ENTRIES_MAX ? bus->origins.by_boot.count : ENTRIES_MAX;
+  if (events->origins.is_sparse || events->overlay->era == HOLT_ERA_ROUTES || !events->was_heard ||
+      events->origins.by_boot.count == 0)
+    return;
+  size_t count = events->origins.by_boot.count < ENTRIES_MAX ? events->origins.by_boot.count : ENTRIES_MAX;
   holt_write_u8(&body, HOLT_GOSSIP_KEEP);
   uint8_t *entry = holt_writer_grow(&body, count * ENTRY_BYTES);
-  for (struct holt_list *at = bus->origins.used.prev; count-- > 0; at = at->prev, entry += ENTRY_BYTES) {
+  for (struct holt_list *at = events->origins.used.prev; count-- > 0; at = at->prev, entry += ENTRY_BYTES) {
     const struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
     uint64_t arrived = holt__origin_settled(origin);
     holt_put_u64(entry, origin->boot);
@@ -27,27 +35,22 @@ void holt__checkpoint_leave(struct holt_bus *bus) {
     holt_put_u64(entry + 16, arrived > origin->before.handled ? arrived : origin->before.handled);
     holt_map_set(&entries, origin->boot, entry);
   }
-  HOLT_LIST_EACH(&bus->events, node, next) {
-    const struct holt_bus_event *e = HOLT_CONTAINER(node, struct holt_bus_event, node);
-    entry = holt__event_is_unhandled(e) ? holt_map_get(&entries, e->event.boot) : NULL;
-    if (entry != NULL && e->event.sequence <= holt_get_u64(entry + 16))
-      holt_put_u64(entry + 16, e->event.sequence - 1);
-  }
-  HOLT_LIST_EACH(&bus->links, node, next) {
-    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
-    if (holt_link_may_all(bl->link, HOLT_MAY_HEAR)) holt__gossip_send(bus, bl, holt_buf(body.data, body.len));
+  holt_events_unhandled(events, note_unhandled, &entries);
+  HOLT_LIST_EACH(&events->links, node, next) {
+    struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
+    if (holt_link_may_all(el->link, HOLT_MAY_HEAR)) holt_edge_gossip(el->edge, holt_buf(body.data, body.len));
   }
   holt_map_free(&entries);
   holt_writer_free(&body);
 }
 
-void holt__checkpoint_greet(struct holt_bus *bus, struct holt_bus_link *bl) {
-  if (bl->checkpoint.len > 0 && !holt_link_is_resumed(bl->link) && !HOLT_BUS_BUG(NO_CHECKPOINT))
-    holt__gossip_send(bus, bl, holt_buf(bl->checkpoint.data, bl->checkpoint.len));
+void holt__checkpoint_greet(struct holt_events_link *el) {
+  if (el->checkpoint.len > 0 && !holt_link_is_resumed(el->link) && !HOLT_BUS_BUG(NO_CHECKPOINT))
+    holt_edge_gossip(el->edge, holt_buf(el->checkpoint.data, el->checkpoint.len));
 }
 
-void holt__checkpoint_hear(struct holt_bus *bus, struct holt_bus_link *from, enum holt_gossip_kind kind,
-                           struct holt_reader *in) {
+void holt__checkpoint_hear(struct holt_events *events, struct holt_events_link *from,
+                           enum holt_gossip_kind kind, struct holt_reader *in) {
   if (kind == HOLT_GOSSIP_KEEP) {
     struct holt_buf entries = holt_read_bytes(in, holt_reader_left(in));
     from->checkpoint.len = 0;
@@ -56,9 +59,8 @@ void holt__checkpoint_hear(struct holt_bus *bus, struct holt_bus_link *from, enu
   }
   while (holt_reader_left(in) >= ENTRY_BYTES) {
     uint64_t boot = holt_read_u64(in), arrived = holt_read_u64(in), handled = holt_read_u64(in);
-    if (boot == bus->boot || !holt__bus_may_speak_of(from, boot)) continue;
-    struct holt_origin *origin =
-        holt__origins_get(&bus->origins, boot, holt_buf_text(""), holt_env_now_ms(bus->env));
+    if (boot == events->boot || !holt_edge_may_speak_of(from->edge, boot)) continue;
+    struct holt_origin *origin = holt_events_origin(events, boot, holt_buf_text(""));
     if (arrived > origin->before.arrived) origin->before.arrived = arrived;
     if (handled > origin->before.handled) origin->before.handled = handled;
   }

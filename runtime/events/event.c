@@ -11,17 +11,6 @@
 
 #define SPARE_BYTES_MAX 256
 
-void holt__bus_link_release(struct holt_bus_link *bl) {
-  if (--bl->refs > 0) return;
-  HOLT_ASSERT(bl->link == NULL);
-  holt_summaries_free(&bl->drops);
-  holt_summaries_free(&bl->passed);
-  holt_writer_free(&bl->parts);
-  holt_writer_free(&bl->checkpoint);
-  free(bl->withheld);
-  free(bl);
-}
-
 /* The names, NUL-terminated, lie behind the body of the event's own copy: one allocation holds everything. */
 static char *put_name(uint8_t **at, struct holt_buf name) {
   char *text = (char *)*at;
@@ -31,17 +20,17 @@ static char *put_name(uint8_t **at, struct holt_buf name) {
   return text;
 }
 
-void holt__event_free(struct holt_bus_event *e) {
+static void delivery_free(struct holt_delivery *e) {
   holt_msg_release(e->msg);
   free(e);
 }
 
 /* An event with a message of `len` bytes and `tail` behind them; NULL when memory is out. A spare keeps a
  * small message: once a slow peer holds a window of them, what the allocator gives is scattered and cold. */
-static struct holt_bus_event *take_spare(struct holt_bus *bus, size_t len, size_t tail) {
-  struct holt_list *node = holt_list_shift(&bus->spares);
-  struct holt_bus_event *e = node ? HOLT_CONTAINER(node, struct holt_bus_event, node) : holt_alloc(sizeof *e);
-  if (node != NULL) bus->spare_count--;
+static struct holt_delivery *take_spare(struct holt_events *events, size_t len, size_t tail) {
+  struct holt_list *node = holt_list_shift(&events->spares);
+  struct holt_delivery *e = node ? HOLT_CONTAINER(node, struct holt_delivery, node) : holt_alloc(sizeof *e);
+  if (node != NULL) events->spare_count--;
   if (e->msg != NULL && e->msg_bytes >= len + tail && e->msg_bytes <= 2 * (len + tail)) {
     *e->msg = (struct holt_msg){.refs = 1, .type = HOLT_WIRE_EVENT, .len = (uint32_t)len};
     return e;
@@ -54,27 +43,27 @@ static struct holt_bus_event *take_spare(struct holt_bus *bus, size_t len, size_
   return NULL;
 }
 
-struct holt_bus_event *holt__event_new(struct holt_bus *bus, struct holt_bus_link *from,
-                                       const struct holt_link_message *message,
-                                       const struct holt_wire_event *wire) {
+struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt_edge *from,
+                                         const struct holt_link_message *message,
+                                         const struct holt_wire_event *wire) {
   struct holt_buf body = message->body;
-  struct holt_bus_event *e = take_spare(bus, body.len, wire->origin.len + wire->subject.len + 2);
+  struct holt_delivery *e = take_spare(events, body.len, wire->origin.len + wire->subject.len + 2);
   if (e == NULL) return NULL;
   struct holt_msg *msg = e->msg;
-  uint64_t now = holt_env_now_ms(bus->env);
+  uint64_t now = holt_env_now_ms(events->env);
   memcpy(msg->data, body.data, body.len);
   msg->data[HOLT_WIRE_EVENT_HOPS]++;
   msg->tag[0] = wire->boot;
   msg->tag[1] = wire->sequence;
   msg->born_ms = now > message->age_ms ? now - message->age_ms : 0;
   uint8_t *names = msg->data + body.len;
-  e->bus = bus;
+  e->events = events;
   e->refs = e->owed = 1; /* ours, while it is being handed out */
   e->from = from;
   e->is_repeated = false;
   e->number = message->number;
-  if (from != NULL) from->refs++;
-  holt_list_push(&bus->events, &e->node);
+  if (from != NULL) holt_edge_retain(from);
+  holt_list_push(&events->deliveries, &e->node);
   holt_list_init(&e->blocked);
   e->event = (struct holt_event){
       .origin = put_name(&names, wire->origin),
@@ -89,50 +78,63 @@ struct holt_bus_event *holt__event_new(struct holt_bus *bus, struct holt_bus_lin
 }
 
 void holt_event_retain(struct holt_event *event) {
-  ((struct holt_bus_event *)event)->refs++;
+  ((struct holt_delivery *)event)->refs++;
 }
 
 void holt_event_release(struct holt_event *event) {
-  struct holt_bus_event *e = (struct holt_bus_event *)event;
+  struct holt_delivery *e = (struct holt_delivery *)event;
   HOLT_ASSERT(e->refs > 0);
   if (--e->refs > 0) return;
   holt_list_remove(&e->node);
   holt_list_remove(&e->blocked);
-  if (e->from != NULL) holt__bus_link_release(e->from);
-  if (e->bus == NULL || e->bus->spare_count == HOLT_SPARES_MAX) {
-    holt__event_free(e);
+  if (e->from != NULL) holt_edge_release(e->from);
+  if (e->events == NULL || e->events->spare_count == HOLT_SPARES_MAX) {
+    delivery_free(e);
     return;
   }
   if (e->msg->refs > 1 || e->msg_bytes > SPARE_BYTES_MAX) {
     holt_msg_release(e->msg);
     e->msg = NULL;
   }
-  e->bus->spare_count++;
-  holt_list_push(e->bus->spares.next, &e->node); /* in front: it is still warm */
+  e->events->spare_count++;
+  holt_list_push(e->events->spares.next, &e->node); /* in front: it is still warm */
 }
 
-static HOLT_NOINLINE void settle(struct holt_bus_event *e) {
+static HOLT_NOINLINE void settle(struct holt_delivery *e) {
   if (e->graft != NULL) holt__graft_done(e);
-  if (e->bus != NULL && e->from == NULL)
-    e->bus->own_backlog -= e->msg->len;
-  else if (e->bus != NULL && e->from->link != NULL)
+  if (e->events != NULL && e->from == NULL)
+    e->events->own_backlog -= e->msg->len;
+  else if (e->events != NULL && e->from->link != NULL)
     holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
   holt_event_release(&e->event); /* the one reference that all owners of `owed` share */
 }
 
 void holt_event_done(struct holt_event *event) {
-  struct holt_bus_event *e = (struct holt_bus_event *)event;
+  struct holt_delivery *e = (struct holt_delivery *)event;
   HOLT_ASSERT(e->owed > 0);
   if (--e->owed == 0) settle(e);
 }
 
-bool holt__event_is_unhandled(const struct holt_bus_event *e) {
-  return e->owed > (holt_list_is_empty(&e->blocked) ? 0u : 1u);
+uint64_t holt_event_age_ms(const struct holt_event *event) {
+  const struct holt_delivery *e = (const struct holt_delivery *)event;
+  if (e->events == NULL) return 0;
+  uint64_t now = holt_env_now_ms(e->events->env);
+  return now > e->msg->born_ms ? now - e->msg->born_ms : 0;
 }
 
-uint64_t holt_event_age_ms(const struct holt_event *event) {
-  const struct holt_bus_event *e = (const struct holt_bus_event *)event;
-  if (e->bus == NULL) return 0;
-  uint64_t now = holt_env_now_ms(e->bus->env);
-  return now > e->msg->born_ms ? now - e->msg->born_ms : 0;
+void holt_events_unhandled(struct holt_events *events,
+                           void (*each)(void *arg, const struct holt_edge *from, const struct holt_msg *msg),
+                           void *arg) {
+  HOLT_LIST_EACH(&events->deliveries, node, next) {
+    const struct holt_delivery *e = HOLT_CONTAINER(node, struct holt_delivery, node);
+    if (e->from != NULL && e->owed > (holt_list_is_empty(&e->blocked) ? 0u : 1u)) each(arg, e->from, e->msg);
+  }
+}
+
+/* Handlers that hold an event release it later. */
+void holt__deliveries_free(struct holt_events *events) {
+  for (struct holt_list *node; (node = holt_list_shift(&events->deliveries)) != NULL;)
+    HOLT_CONTAINER(node, struct holt_delivery, node)->events = NULL;
+  for (struct holt_list *node; (node = holt_list_shift(&events->spares)) != NULL;)
+    delivery_free(HOLT_CONTAINER(node, struct holt_delivery, node));
 }

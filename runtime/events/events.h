@@ -1,20 +1,16 @@
-/* bus.h - events to every node reachable over any graph of links: subjects, patterns, flooding, duplicates,
+/* events.h - events to every node reachable over any graph of links: subscriptions, flooding, duplicates,
  * gaps.
  *
  * An event is (origin boot, sequence). Each node handles it once per boot, in order per origin, and passes it
  * on over its other links behind which a node listens to it. Call from the loop's thread only. Durations are
  * milliseconds. */
-#ifndef HOLT_BUS_BUS_H
-#define HOLT_BUS_BUS_H
+#ifndef HOLT_EVENTS_EVENTS_H
+#define HOLT_EVENTS_EVENTS_H
 
-#include "base/buf.h"
-#include "base/limit.h"
-#include "env/env.h"
-#include "link/link.h"
-#include "wire/subject.h"
+#include "events/summary.h"
+#include "overlay/overlay.h"
 
-struct holt_bus;
-struct holt_sub;
+struct holt_events;
 
 /* One event on its way to the handlers of this node. Valid until holt_event_done. Fields are read-only. */
 struct holt_event {
@@ -41,162 +37,91 @@ void holt_event_done(struct holt_event *event);
 void holt_event_retain(struct holt_event *event);
 void holt_event_release(struct holt_event *event);
 
+/* --- Subscriptions ----------------------------------------------------------------------------------- */
+
+/* Fields are read-only. */
+struct holt_sub {
+  struct holt_list node; /* in the order they were made */
+  struct holt_trie_item item;
+  struct holt_subscription subscription;
+  uint64_t number, made_ms;
+  bool is_dead;
+  struct holt_membership *membership; /* NULL: it is in no group */
+  holt_event_cb cb;
+  void *arg;
+};
+
 /* Subscribe to a valid pattern. Order among subscriptions is the order they were made in. */
-struct holt_sub *holt_bus_subscribe(struct holt_bus *bus, const char *pattern, size_t len, holt_event_cb cb,
-                                    void *arg);
+struct holt_sub *holt_events_subscribe(struct holt_events *events, const char *pattern, size_t len,
+                                       holt_event_cb cb, void *arg);
 /* No further call of its callback; events handed out before are still owed their holt_event_done. */
-void holt_bus_unsubscribe(struct holt_bus *bus, struct holt_sub *sub);
+void holt_events_unsubscribe(struct holt_events *events, struct holt_sub *sub);
 /* The `arg` of the oldest subscription with this very pattern and callback, or of the next one `after`. NULL:
  * none. */
-void *holt_bus_subscriber(struct holt_bus *bus, const char *pattern, size_t len, holt_event_cb cb,
-                          const struct holt_sub *after);
+void *holt_events_subscriber(struct holt_events *events, const char *pattern, size_t len, holt_event_cb cb,
+                             const struct holt_sub *after);
 
-/* Write new subscriptions to the links now, instead of at the end of the turn; only the first few of a turn.
- * Not from a callback. */
-void holt_bus_announce(struct holt_bus *bus);
+/* Whether anything has subscribed so far. */
+bool holt_events_was_heard(const struct holt_events *events);
 
-/* Buses of one loop. Each hears what the others emit from the moment it has subscribed. Zero-initialised. */
-struct holt_bus_group {
-  struct holt_list widened;
-};
-/* `group` is borrowed until the bus is freed. */
-void holt_bus_join(struct holt_bus *bus, struct holt_bus_group *group);
-/* For simulations of an upgrade: act as a holt that knows nothing of interest. Before the first link. */
-void holt_bus_flood(struct holt_bus *bus);
-/* The same for a holt that knows interest, and no trees. */
-void holt_bus_forget_trees(struct holt_bus *bus);
-/* Own events take every way to their listeners. Before the first link. */
-void holt_bus_without_tree(struct holt_bus *bus);
+#define HOLT_MEMBERSHIPS_MAX 256 /* of one node */
+
+/* Make a new subscription a member of `group` (borrowed); it stays one until it ends. Its pattern has at most
+ * HOLT_GROUP_PATTERN_MAX bytes, and the node has fewer than HOLT_MEMBERSHIPS_MAX memberships. */
+void holt_events_enrol(struct holt_events *events, struct holt_sub *sub, const char *group);
+size_t holt_events_memberships(const struct holt_events *events);
+/* A member that leaves is chosen only where none stays. It still gets the events that it is chosen for. */
+void holt_events_set_leaving(struct holt_events *events, struct holt_sub *sub, bool is_leaving);
+/* The present age of the oldest event that members have heard since the last call; 0: there was none. */
+uint64_t holt_events_take_oldest_ms(struct holt_events *events);
 
 /* The caller owns the memory. `cb` runs once, on a later turn: with 0, or HOLT_ECLOSED. */
-struct holt_bus_flush {
+struct holt_events_flush {
   struct holt_list node;
   void (*cb)(void *arg, int status);
   void *arg;
 };
 /* Wait until this node and all that it is connected with, over any number of links, know each other's
  * subscriptions. HOLT_ECLOSED: `cb` will not run. */
-int holt_bus_flush(struct holt_bus *bus, struct holt_bus_flush *flush);
-void holt_bus_flush_cancel(struct holt_bus_flush *flush); /* harmless after `cb` */
+int holt_events_flush(struct holt_events *events, struct holt_events_flush *flush);
+void holt_events_flush_cancel(struct holt_events_flush *flush); /* harmless after `cb` */
 /* A neighbour whose answer is missing, or NULL. Borrowed until the loop turns. */
-const char *holt_bus_flush_awaited(const struct holt_bus *bus);
+const char *holt_events_flush_awaited(const struct holt_events *events);
 
-/* Whether anything has subscribed so far. */
-bool holt_bus_was_heard(const struct holt_bus *bus);
+/* --- Emitting ---------------------------------------------------------------------------------------- */
 
 /* Send an event to every other node that listens to it. Own subscriptions do not run. The bytes are copied.
- * 0, or: HOLT_EAGAIN     some link has no room and wants us to wait (see holt_bus_wait);
+ * 0, or: HOLT_EAGAIN     some link has no room and wants us to wait (see holt_events_wait);
  *        HOLT_ETOOLARGE  the event would not fit into one frame;
  *        HOLT_EFULL      a link with overflow "error" is full (nothing was sent anywhere);
- *        HOLT_ECLOSED    the bus is closing. */
-int holt_bus_emit(struct holt_bus *bus, const char *subject, size_t subject_len, uint8_t codec,
-                  struct holt_buf payload, struct holt_err *err);
+ *        HOLT_ECLOSED    the node is closing. */
+int holt_events_emit(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,
+                     struct holt_buf payload, struct holt_err *err);
 
-/* A place in the queue of those who wait to emit. The caller owns the memory and zero-initialises it. */
-struct holt_bus_waiter {
+/* As holt_events_emit. An event that was sent also goes to the subscriptions of this node, with 0 hops. */
+int holt_events_emit_to_all(struct holt_events *events, const char *subject, size_t subject_len,
+                            uint8_t codec, struct holt_buf payload, struct holt_err *err);
+/* Bytes of such events that are not done. The caller bounds them. */
+size_t holt_events_own_backlog(const struct holt_events *events);
+
+/* An emitter that waits for room. The caller owns the memory and zero-initialises it. */
+struct holt_events_waiter {
   struct holt_list node;
-  void (*cb)(void *arg); /* runs once: the waiter has left the queue and should try holt_bus_emit again */
+  void (*cb)(void *arg); /* runs once: the waiter has left the queue and should try holt_events_emit again */
   void *arg;
   uint64_t subject; /* its hash */
   bool is_retry;    /* it had its turn before: queues up in front */
   bool is_woken;    /* `cb` ran and no emit of its subject has been tried since */
 };
 /* Queue up right after HOLT_EAGAIN; again with the same waiter when the retry finds no room either. */
-void holt_bus_wait(struct holt_bus *bus, struct holt_bus_waiter *waiter, void (*cb)(void *arg), void *arg);
+void holt_events_wait(struct holt_events *events, struct holt_events_waiter *waiter, void (*cb)(void *arg),
+                      void *arg);
 /* Leave the queue, or give one's turn away. Harmless for a waiter that does not wait. */
-void holt_bus_wait_cancel(struct holt_bus *bus, struct holt_bus_waiter *waiter);
+void holt_events_wait_cancel(struct holt_events *events, struct holt_events_waiter *waiter);
 
-/* --- Request and reply ---------------------------------------------------------------------------- */
+/* --- Figures ----------------------------------------------------------------------------------------- */
 
-struct holt_serve;
-struct holt_call;
-
-/* One request for a handler of this node. Fields are read-only, valid until it is answered. */
-struct holt_request {
-  const char *subject;
-  const char *origin; /* name of the calling node */
-  uint64_t boot;      /* of the calling node */
-  struct holt_buf payload;
-  uint8_t codec;
-  uint8_t hops;
-};
-
-/* A request; runs inside the loop. The receiver owes exactly one holt_request_reply or holt_request_fail. */
-typedef void (*holt_serve_cb)(void *arg, struct holt_request *request);
-
-/* Answer requests for `subject` (no wildcards). Every node learns of it. NULL when this node serves it
- * already. */
-struct holt_serve *holt_bus_serve(struct holt_bus *bus, const char *subject, size_t len, holt_serve_cb cb,
-                                  void *arg);
-/* The limit of requests does not apply to it: for a service whose callers are patient and bound themselves.
- */
-void holt_serve_exempt(struct holt_serve *serve);
-/* No further request; those handed out before are still owed their answer. */
-void holt_bus_unserve(struct holt_bus *bus, struct holt_serve *serve);
-/* From now on only calls of this node are served. Other nodes learn that, and their requests are refused as
- * not run. */
-void holt_bus_withdraw(struct holt_bus *bus);
-/* Every subject that other nodes serve, as far as this one knows; `subject` is borrowed until return. */
-void holt_bus_served(const struct holt_bus *bus, void (*cb)(void *arg, const char *subject), void *arg);
-
-/* Whether a move to another member may cut off calls or requests of a client: some are under way, or its
- * member has not said that it closes. */
-bool holt_bus_needs_member(const struct holt_bus *bus);
-/* Whether a client can leave a member that goes on at no cost: it serves no subject, and has no call under
- * way.
- */
-bool holt_bus_is_at_rest(const struct holt_bus *bus);
-
-/* Milliseconds until the caller gives up; 0: it has, so running the handler is in vain. */
-uint64_t holt_request_left_ms(const struct holt_request *request);
-/* The handler has parked: its request no longer counts against its link's credit. Answering implies it. */
-void holt_request_begun(struct holt_request *request);
-/* Answer, and let go of the request. */
-void holt_request_reply(struct holt_request *request, uint8_t codec, struct holt_buf payload);
-/* The handler raised; the caller gets remote_error with this text. */
-void holt_request_fail(struct holt_request *request, const char *message);
-/* The same for a handler that raised an error with a code, which the caller gets too; "": no code. */
-void holt_request_raise(struct holt_request *request, const char *message, const char *code);
-
-/* How a call ended. 0; or HOLT_ENORESPONDER (nobody serves it), HOLT_EREMOTE (the handler raised),
- * HOLT_ETIMEOUT, HOLT_EUNREACHABLE, HOLT_ECLOSED, HOLT_EFULL, HOLT_ESTALLED. `err.node` names the responder
- * where one was chosen. */
-struct holt_call_result {
-  struct holt_err err; /* code 0: answered */
-  bool may_have_run;   /* on failure: whether the handler may have run (or may yet) */
-  const char *node;    /* who answered, borrowed until return */
-  uint8_t codec;
-  struct holt_buf
-      payload; /* borrowed until return; of HOLT_EREMOTE: message, NUL, code, or the message alone */
-};
-typedef void (*holt_call_cb)(void *arg, const struct holt_call_result *result);
-
-/* Ask the nearest node that serves `subject`; among equally near ones they take turns. `cb` runs once, on a
- * later turn, at the latest after `timeout_ms`. The call is valid until `cb` ran or it was cancelled. It is
- * tried with another responder only when it surely did not reach the first. NULL with `err`: HOLT_ETOOLARGE,
- * HOLT_ECLOSED, HOLT_EFULL (too much under way already), HOLT_ESTALLED (and none of it was taken for a
- * second); both may also come to `cb`, when many calls were made at once. HOLT_ELIMIT: see struct
- * holt_bus_limits; to `cb` it comes when every responder is at its limit. */
-struct holt_call *holt_bus_call(struct holt_bus *bus, const char *subject, size_t len, uint8_t codec,
-                                struct holt_buf payload, uint64_t timeout_ms, holt_call_cb cb, void *arg,
-                                struct holt_err *err);
-/* The same for a call that rather waits until its deadline than end in want of a responder, of a way or of
- * room, as long as it surely did not run. Those of one subject are sent in the order they were made in. How
- * many wait is for the caller to bound. NULL with `err`: HOLT_ETOOLARGE, HOLT_ECLOSED. */
-struct holt_call *holt_bus_call_patiently(struct holt_bus *bus, const char *subject, size_t len,
-                                          uint8_t codec, struct holt_buf payload, uint64_t timeout_ms,
-                                          holt_call_cb cb, void *arg, struct holt_err *err);
-/* Give up; `cb` does not run. The handler may run all the same. */
-void holt_call_cancel(struct holt_call *call);
-
-/* Whoever holds the bus may set `max`. */
-struct holt_bus_limits {
-  struct holt_limit calls;    /* own calls that wait for their answer, but for patient ones */
-  struct holt_limit requests; /* of other nodes, whose answer is owed; a further one is refused */
-};
-struct holt_bus_limits *holt_bus_limits(struct holt_bus *bus);
-
-struct holt_bus_stats {
+struct holt_events_stats {
   uint64_t emitted;    /* own events */
   uint64_t received;   /* event frames that came in */
   uint64_t delivered;  /* handed to at least one subscription */
@@ -207,17 +132,58 @@ struct holt_bus_stats {
   uint64_t denied;     /* events and requests of neighbours that the rules of their certificates forbid */
   uint64_t no_peer;    /* own events that had no peer, neither connected nor away */
 };
-void holt_bus_stats(const struct holt_bus *bus, struct holt_bus_stats *out);
+void holt_events_stats(const struct holt_events *events, struct holt_events_stats *out);
 
 /* The receivers that have held up events in the last seconds, and how far each was behind; none that has
  * restarted or cannot be reached. `name` is borrowed until return. */
-void holt_bus_slow(struct holt_bus *bus, void (*each)(void *arg, const char *name, uint64_t lag_ms),
-                   void *arg);
+void holt_events_slow(struct holt_events *events, void (*each)(void *arg, const char *name, uint64_t lag_ms),
+                      void *arg);
 
-/* What this node knows of all nodes (graph/graph.h). Returned: valid until the bus is freed. */
-struct holt_graph *holt_bus_graph(struct holt_bus *bus);
+enum { HOLT_TRACE_STEPS = 32768, HOLT_TRACE_TEXT = 95 };
 
-struct holt_bus_ops {
+/* X(kind, name), and what the text of such a step is */
+#define HOLT_STEPS(X)                                                                                        \
+  X(EMITTED, "emitted")     /* the subject */                                                                \
+  X(RECEIVED, "received")   /* the subject */                                                                \
+  X(DUPLICATE, "duplicate") /* the peer that sent it again */                                                \
+  X(FORWARDED, "forwarded") /* the peer */                                                                   \
+  X(KEPT, "kept")           /* the peer, which is away */                                                    \
+  X(DROPPED, "dropped")     /* the peer */                                                                   \
+  X(WITHHELD, "withheld")   /* the peer */                                                                   \
+  X(UNWANTED, "unwanted")   /* the peer */                                                                   \
+  X(UNHEARD, "unheard")     /* nothing: no handler matches */                                                \
+  X(WAITING, "waiting")     /* where the handler is defined, as for the next two */                          \
+  X(HANDLED, "handled")                                                                                      \
+  X(RAISED, "raised")
+
+enum holt_step_kind {
+#define X(kind, name) HOLT_STEP_##kind,
+  HOLT_STEPS(X)
+#undef X
+};
+
+struct holt_step {
+  uint64_t boot, sequence; /* of the event */
+  uint64_t at_ns, took_ns;
+  uint8_t kind;
+  char text[HOLT_TRACE_TEXT]; /* cut to fit */
+};
+
+/* The latest steps of events at one node, for `holt why`. A ring. */
+struct holt_trace {
+  uint64_t count; /* ever added; step i is at i % HOLT_TRACE_STEPS */
+  struct holt_step steps[HOLT_TRACE_STEPS];
+};
+
+/* Returned: the step, valid until the next one is added. `text` is copied. */
+struct holt_step *holt_trace_add(struct holt_trace *trace, enum holt_step_kind kind, uint64_t boot,
+                                 uint64_t sequence, uint64_t at_ns, struct holt_buf text);
+/* Keep the steps from now on. `trace` is borrowed until holt_events_free. */
+void holt_events_trace(struct holt_events *events, struct holt_trace *trace);
+
+/* --- Life -------------------------------------------------------------------------------------------- */
+
+struct holt_events_ops {
   /* `count` events of `origin` were lost on their way here and will never be handled. */
   void (*on_gap)(void *arg, const char *origin, uint64_t boot, uint64_t count);
   /* `count` own events were discarded: there is no link, not even to a node that is away. Called once a turn;
@@ -225,38 +191,120 @@ struct holt_bus_ops {
   void (*on_no_peer)(void *arg, uint64_t count);
 };
 
-struct holt_bus *holt_bus_new(struct holt_env *env, struct holt_links *links, uint64_t boot, const char *name,
-                              uint64_t buffer_timeout_ms, const struct holt_bus_ops *ops, void *arg);
-/* Take no more emits, calls and requests: they get HOLT_ECLOSED, and so do those who wait once they try
- * again. Requests that were handed out are still to be answered. */
-void holt_bus_close(struct holt_bus *bus);
-/* Whether callers elsewhere wait for answers from here, or for one that looks for its way here. */
-bool holt_bus_owes_answers(const struct holt_bus *bus);
-/* Tell these callers HOLT_EREMOTE, "may have run"; what their handlers still answer is thrown away. */
-void holt_bus_give_up_answers(struct holt_bus *bus);
-/* Call it again and again while a member closes. False: no further event comes for the groups of its clients.
+struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct holt_events_ops *ops,
+                                    void *arg);
+/* Own events take every way to their listeners. Before the first link. */
+void holt_events_without_tree(struct holt_events *events);
+/* Just before the links close: tell the neighbours what was passed over, which would count as lost, and what
+ * this node has handled, which its next start would handle again. */
+void holt_events_part(struct holt_events *events);
+/* After holt_overlay_clear. Events still handed out stay valid until their holt_event_done. */
+void holt_events_free(struct holt_events *events);
+
+/* What the links tell: see struct holt_links_ops. holt_events_hear gets the messages of the bus lane. */
+void holt_events_hear(struct holt_events *events, struct holt_edge *from,
+                      const struct holt_link_message *message);
+bool holt_events_notice(struct holt_edge *edge, size_t len_max, struct holt_writer *out);
+void holt_events_credit(struct holt_edge *edge, uint64_t bytes);
+void holt_events_merged(struct holt_edge *edge);
+void holt_events_room(struct holt_events *events);
+
+/* --- Gateways ---------------------------------------------------------------------------------------- */
+
+/* A gateway carries events over edges that the graph does not serve. Each function may be NULL. */
+struct holt_origin;
+struct holt_events_gateway {
+  /* For the listeners of holt_events_tap. `match` finds the edges for an event, and returns their number;
+   * `taker` and `send` are about the last match. `event` is NULL for an own event. */
+  size_t (*match)(void *arg, const struct holt_wire_event *wire);
+  struct holt_edge *(*taker)(void *arg, size_t index);
+  void (*send)(void *arg, const struct holt_wire_event *wire, struct holt_event *event);
+  /* `count` events of the range are lost. A node without own subscriptions then reports no gap itself. */
+  void (*on_gap)(void *arg, const struct holt_wire_range *range, uint64_t count);
+  /* A flush begins. Returns the number for holt_events_roll_ended; 0: it need not wait. */
+  uint64_t (*call_roll)(void *arg);
+
+  /* For a node that hears through one neighbour, which sends only what the node wants. Missing numbers are no
+   * gap here, and nothing is kept or told for other nodes. */
+  bool is_sparse;
+  void (*on_sub)(void *arg, const struct holt_sub *sub, bool has_ended); /* or its membership has changed */
+  void (*on_emitted)(void *arg, struct holt_msg *msg);
+  void (*on_arrival)(void *arg, struct holt_origin *origin, uint64_t number, uint64_t age_ms);
+  /* Hears each range of a LAST, DROPPED or WITHHELD, and each expired event, in place of this folder. */
+  void (*on_summary)(void *arg, enum holt_wire_type type, const struct holt_summary *summary,
+                     bool is_backlog);
+  /* Whether a chosen member handles the event. With this function, groups are offered duplicates too. */
+  bool (*takes)(void *arg, const struct holt_event *event, uint64_t group);
+};
+/* `gateway` is copied. */
+void holt_events_set_gateway(struct holt_events *events, const struct holt_events_gateway *gateway,
+                             void *arg);
+
+/* As holt_graph_subscribe and holt_graph_unsubscribe, for a listener of the gateway. */
+void holt_events_tap(struct holt_events *events, struct holt_subscription *subscription,
+                     const struct holt_trie_item *pattern);
+void holt_events_untap(struct holt_events *events, struct holt_subscription *subscription);
+/* The subscriptions above this number, oldest first. */
+void holt_events_subs(struct holt_events *events, uint64_t number,
+                      void (*each)(void *arg, const struct holt_sub *sub), void *arg);
+/* As holt_events_flush, also while the node closes. */
+void holt_events_round_trip(struct holt_events *events, struct holt_events_flush *flush);
+/* Returns whether a flush waits for the next roll call. */
+bool holt_events_roll_ended(struct holt_events *events, uint64_t roll);
+
+/* An EVENT message; NULL when memory is out. */
+struct holt_msg *holt_event_msg(const struct holt_wire_event *wire, uint64_t born_ms);
+/* Send an EVENT (retained) whether there is room or not. */
+void holt_events_send(struct holt_events *events, struct holt_edge *to, struct holt_msg *msg);
+/* The same, but a stalled link drops it, and a choked link holds up the acknowledgement of `event` (may be
+ * NULL). */
+void holt_events_pass(struct holt_events *events, struct holt_edge *to, struct holt_event *event,
+                      struct holt_msg *msg);
+/* What the next notice of the link tells. For an edge that is no neighbour, the gateway keeps the list. */
+struct holt_summaries *holt_events_drops(struct holt_edge *edge);
+/* The events (borrowed) that came over a link, and from which a handler has neither returned nor parked. */
+void holt_events_unhandled(struct holt_events *events,
+                           void (*each)(void *arg, const struct holt_edge *from, const struct holt_msg *msg),
+                           void *arg);
+uint64_t holt_events_sequence(const struct holt_events *events); /* of the last own event */
+
+/* The steps by which holt_events_hear takes an EVENT: screen, see, accept, and at last holt_events_tell_gap.
  */
-bool holt_bus_hand_over(struct holt_bus *bus);
-/* From now on a closed node that passes events on takes none: their senders keep them. */
-void holt_bus_seal(struct holt_bus *bus);
-/* Just before the links close: tell the neighbours what was passed over, which would count as lost, and
- * what this node has handled, which its next start would handle again. */
-void holt_bus_part(struct holt_bus *bus);
-/* Frees everything. Events still handed out stay valid until their holt_event_done. */
-void holt_bus_free(struct holt_bus *bus);
+enum holt_seen { HOLT_SEEN_NEW, HOLT_SEEN_LATE, HOLT_SEEN_DUPLICATE };
+/* NULL: the event is malformed, forbidden, expired or this node's own. */
+struct holt_origin *holt_events_screen(struct holt_events *events, struct holt_edge *from,
+                                       const struct holt_link_message *message, struct holt_wire_event *wire);
+enum holt_seen holt_events_see(struct holt_events *events, struct holt_origin *origin, uint64_t number);
+/* Pass the event on and hand it out. True: it consumes the message when it is done; else the caller does. */
+bool holt_events_accept(struct holt_events *events, struct holt_edge *from,
+                        const struct holt_link_message *message, const struct holt_wire_event *wire,
+                        const struct holt_origin *origin, enum holt_seen seen);
+/* False: the event is malformed, or its subject is. */
+bool holt_events_parse(struct holt_events *events, struct holt_buf body, struct holt_wire_event *wire);
+/* Give an event the choices of groups that it lacks, if they fit into a frame. They are valid until the next
+ * call. */
+void holt_events_choose(struct holt_events *events, struct holt_wire_event *wire);
 
-/* What the links tell their bus (the node wires these to struct holt_links_ops). */
-void holt_bus_link_message(struct holt_bus *bus, struct holt_link *link,
-                           const struct holt_link_message *message);
-void holt_bus_link_dropped(struct holt_bus *bus, struct holt_link *link, struct holt_msg *msg, bool was_sent);
-void holt_bus_link_unnamed(struct holt_bus *bus, struct holt_link *link); /* new, or dialled in vain */
-void holt_bus_link_merged(struct holt_bus *bus, struct holt_link *link);
-void holt_bus_link_down(struct holt_bus *bus, struct holt_link *link);
-bool holt_bus_link_notice(struct holt_bus *bus, struct holt_link *link, size_t len_max,
-                          struct holt_writer *out);
-void holt_bus_link_room(struct holt_bus *bus);
-void holt_bus_link_credit(struct holt_bus *bus, struct holt_link *link, uint64_t bytes);
-void holt_bus_link_up(struct holt_bus *bus, struct holt_link *link);
-void holt_bus_link_gone(struct holt_bus *bus, struct holt_link *link);
+/* Lost events of this node's own subscriptions. They are reported by holt_events_tell_gap, or at the next
+ * tick. */
+void holt_events_note_gap(struct holt_events *events, uint64_t boot, struct holt_buf origin, uint64_t count);
+void holt_events_tell_gap(struct holt_events *events);
 
-#endif /* HOLT_BUS_BUS_H */
+/* What has been seen of one origin. Returned: valid until the next origin is added, or the loop turns. */
+struct holt_origin *holt_events_find_origin(const struct holt_events *events, uint64_t boot); /* or NULL */
+struct holt_origin *holt_events_origin(struct holt_events *events, uint64_t boot, struct holt_buf name);
+/* Walk all, the one used last first. Begin with NULL; NULL ends. */
+struct holt_origin *holt_events_next_origin(const struct holt_events *events,
+                                            const struct holt_origin *origin);
+/* `number` was the last one: what is missing up to it may still come, for some seconds. */
+void holt_events_hear_last(struct holt_events *events, struct holt_origin *origin, uint64_t number);
+uint64_t holt_origin_boot(const struct holt_origin *origin);
+struct holt_buf holt_origin_name(const struct holt_origin *origin);
+uint64_t holt_origin_highest(const struct holt_origin *origin); /* that flooding has brought … */
+uint64_t holt_origin_latest(const struct holt_origin *origin);  /* … or a tree */
+uint64_t
+holt_origin_inherited(const struct holt_origin *origin); /* an earlier start of this node had these */
+/* Memory of the gateway, zeroed at first and freed with the origin. `size` is the same in each call. */
+void *holt_origin_data(struct holt_origin *origin, size_t size);
+
+#endif /* HOLT_EVENTS_EVENTS_H */

@@ -1,62 +1,47 @@
-/* bus_impl.h - how the files of bus/ share their work:
+/* events_impl.h - what the files of events/ share. Each file uses only those below it:
  *
- *   subject.c  subjects and patterns, and which subscriptions an event has
- *   origins.c  what has been seen of each origin: duplicates, holes, gaps
- *   event.c    one event between its link, its handlers and the links onward
- *   bus.c      emitting, receiving, passing on
- *   gossip.c   joins the graph to the links
- *   call.c     requests and replies
- *   relay.h    lists the files for the requests of clients
- *   groups.c   the subscriptions that are in groups
- *   line.c     requests of our own that wait in line for a way with room
- *   held.c     replies and forwarded requests that wait for a route, or for room on it
- *   missed.c   events that forgotten neighbours have missed
+ *   events.c      what happens to the edges; life
+ *   emit.c        own events
+ *   receive.c     events, summaries and last numbers that arrive
+ *   last.c        the tick: holes close, and neighbours are told the last numbers
+ *   tree.c        this node's tree; with graft.c, see tree.h
+ *   flush.c       a round trip through the graph
  *   checkpoint.c  what a node that closes leaves for its next start
- *   border.c   events that a neighbour may not hear, by the rules of its certificate
- *   gate.c     emitters that wait for room
- *   slow.c     receivers that hold up events
- *
- * interest.h, tree.h and leaves.h list the files that decide where an event goes.
- */
-#ifndef HOLT_BUS_BUS_IMPL_H
-#define HOLT_BUS_BUS_IMPL_H
+ *   backlog.c     what a link carries after an outage, or after its node was forgotten
+ *   send.c        an event goes into the buffers of links
+ *   subs.c        subscriptions and their groups
+ *   event.c       one event between its link, its handlers and the links onward
+ *   confirm.c     a listener in a tree confirms its events
+ *   unsent.c      summaries of the events that a link does not carry
+ *   border.c      events that a neighbour may not hear, by the rules of its certificate
+ *   gate.c        emitters that wait for room
+ *   report.c      gaps, slow receivers and the steps of events
+ *   origins.c     what has been seen of each origin: duplicates, holes, gaps
+ *   summary.c     lists of summaries, and their bytes */
+#ifndef HOLT_EVENTS_EVENTS_IMPL_H
+#define HOLT_EVENTS_EVENTS_IMPL_H
 
-#include "base/map.h"
 #include "events/events.h"
 #include "events/gate.h"
-#include "events/groups.h"
-#include "events/interest.h"
-#include "server/broker_impl.h"
-#include "server/relay.h"
-#include "events/trace.h"
 #include "events/tree.h"
-#include "link/rights.h"
-#include "wire/trie.h"
+#include "graph/bug.h"
 
 /* The bit of all links that found no bit of their own: what they carry is never known to be dropped
  * everywhere. */
-#define HOLT_SLOT_SHARED  ((uint64_t)1 << 63)
-#define HOLT_SPARES_MAX   4096
-#define HOLT_HOLES_MAX    1024  /* ranges kept per origin, then the oldest closes early */
-#define HOLT_ORIGINS_MAX  65536 /* then the one silent for longest is forgotten */
-#define HOLT_ORIGINS_KEPT 256   /* so many stay, however long they are silent */
-#define HOLT_TAKEN_MAX    8     /* trees of one origin that flooding has not caught up with */
-#define HOLT_SLOW_MAX     64
-#define HOLT_HOLE_MS      5000 /* how long a hole may still be filled */
-#define HOLT_LAST_MS      1000 /* neighbours are told the last numbers this often */
+#define HOLT_SLOT_SHARED    ((uint64_t)1 << 63)
+#define HOLT_SPARES_MAX     4096
+#define HOLT_HOLES_MAX      1024  /* ranges kept per origin, then the oldest closes early */
+#define HOLT_ORIGINS_MAX    65536 /* then the one silent for longest is forgotten */
+#define HOLT_ORIGINS_KEPT   256   /* so many stay, however long they are silent */
+#define HOLT_TAKEN_MAX      8     /* trees of one origin that flooding has not caught up with */
+#define HOLT_SLOW_MAX       64
+#define HOLT_HOLE_MS        5000  /* how long a hole may still be filled */
+#define HOLT_SPARSE_HOLE_MS 30000 /* the same at a sparse node: its neighbour may resend for so long */
+#define HOLT_TICK_MS        250
+#define HOLT_MISSED_MAX     1000 /* forgotten neighbours that are told what they missed */
+#define HOLT_LAST_MS        1000 /* neighbours are told the last numbers this often */
 
-/* --- subject.c ------------------------------------------------------------------------------------ */
-
-struct holt_sub {
-  struct holt_list node; /* in subs->all, in the order they were made */
-  struct holt_trie_item item;
-  struct holt_subscription subscription;
-  uint64_t number, made_ms;
-  bool is_dead;
-  struct holt_membership *membership; /* NULL: it is in no group */
-  holt_event_cb cb;
-  void *arg;
-};
+/* --- State ------------------------------------------------------------------------------------------- */
 
 /* The subscriptions of one subject, in the order they were made. */
 struct holt_match {
@@ -73,18 +58,6 @@ struct holt_subs {
   uint64_t made;
   struct holt_match latest;
 };
-
-void holt__subs_init(struct holt_subs *subs);
-void holt__subs_free(struct holt_subs *subs);
-struct holt_sub *holt__subs_add(struct holt_subs *subs, const char *pattern, size_t len, holt_event_cb cb,
-                                void *arg);
-void holt__subs_remove(struct holt_subs *subs, struct holt_sub *sub);
-/* Whether this is the subject asked for last, and so a good one. */
-bool holt__subs_is_latest(const struct holt_subs *subs, const char *subject, size_t len);
-/* Valid until the next call; skip those that are dead. */
-const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *subject, size_t len);
-
-/* --- origins.c ------------------------------------------------------------------------------------ */
 
 struct holt_hole {
   uint64_t from, to;
@@ -115,12 +88,11 @@ struct holt_origin {
   uint64_t boot;
   char *name; /* owned; "" while unknown */
   uint64_t highest;
-  uint64_t accepted; /* of a client: members have accepted its events up to this number (takeover.c) */
+  void *data; /* see holt_origin_data */
   struct {
     uint64_t arrived, handled;
-  } before;         /* how far an earlier start of this node has come (checkpoint.c) */
-  uint64_t resumed; /* at a client: `highest` when its connection began */
-  struct holt_doubt doubt;
+  } before; /* how far an earlier start of this node has come (checkpoint.c) */
+
   uint64_t first_ms, last_ms;
   bool knows_us;           /* a summary of its events had this node in its audience */
   bool is_expected;        /* this node was there at its first event */
@@ -131,8 +103,6 @@ struct holt_origin {
       *taken; /* ascending: a tree has brought all events of these numbers that were for this node */
   size_t taken_count;
 };
-
-enum holt_seen { HOLT_SEEN_NEW, HOLT_SEEN_LATE, HOLT_SEEN_DUPLICATE };
 
 /* `count` events of the span are lost. */
 typedef void (*holt_gap_cb)(void *arg, const struct holt_origin *origin, struct holt_span span,
@@ -147,10 +117,136 @@ struct holt_origins {
   struct holt_origin *latest; /* the one asked for last */
   uint64_t forget_ms;
   size_t hole_count; /* in all origins */
-  bool is_sparse;    /* at a client: missing numbers are no gap */
+  bool is_sparse;    /* see struct holt_events_gateway */
   holt_gap_cb on_gap;
   void *arg;
 };
+
+/* The last outage of one link. */
+struct holt_backlog {
+  bool was_down;
+  bool has_drops;                /* some from before the link came up are not told yet */
+  uint64_t down_ms, down_change; /* when it began, and the changes of interest then */
+  struct holt_set widened;       /* ids of the nodes that subscribed during it */
+};
+
+/* Consecutive events of one origin that went through this node. */
+struct holt_run {
+  struct holt_list node;
+  struct holt_wire_range range;
+  uint64_t
+      accounted[]; /* by the index of a link: the last number that it got or that is in a summary for it */
+};
+
+struct holt_runs {
+  struct holt_map by_boot;
+  struct holt_list all;
+  struct holt_run *latest;
+};
+
+struct holt_flushes {
+  struct holt_list waves;
+  size_t wave_count;
+  struct holt_wave *own;
+  struct holt_list waiting, riding; /* callers: for the next own wave, and of the present one */
+  struct holt_timer begin;
+};
+
+/* What events/ keeps of an edge. */
+struct holt_events_link {
+  struct holt_list node; /* in events->links; alone if the edge is no neighbour */
+  struct holt_edge *edge;
+  struct holt_link *link;
+  uint64_t made_ms;
+  uint64_t slot;                /* its bit in holt_origin.carriers */
+  uint64_t told_changes;        /* last numbers were told up to this change … */
+  uint64_t told_sequence;       /* … and of our own events up to this one */
+  struct holt_list blocked;     /* events that wait for its credit to be acknowledged */
+  struct holt_gate gate;        /* emitters that wait for it */
+  struct holt_summaries drops;  /* of what left its buffer: sent in that place */
+  struct holt_summaries passed; /* of what never entered it: sent behind it */
+  struct holt_backlog backlog;
+  struct holt_writer checkpoint;  /* of the remote's last close */
+  struct holt_withheld *withheld; /* see border.c; NULL: nothing ever was */
+};
+
+/* An event that is handed out, or waits for the credit of a link. */
+struct holt_delivery {
+  struct holt_event event;    /* first */
+  struct holt_events *events; /* NULL after holt_events_free */
+  struct holt_list node;      /* in events->deliveries */
+  struct holt_list blocked;   /* in `blocked` of a link, one link at a time */
+  struct holt_graft *graft;   /* NULL, or the one that confirms it … */
+  struct holt_list open;      /* … and its node there */
+  uint32_t refs, owed;
+  bool is_repeated;       /* its listeners have had it, its groups perhaps not */
+  struct holt_edge *from; /* retained; NULL: see holt_events_emit_to_all */
+  uint64_t number;        /* at its link */
+  struct holt_msg *msg;   /* of a spare it may be NULL */
+  size_t msg_bytes;       /* room in it */
+};
+
+struct holt_events {
+  struct holt_overlay *overlay;
+  struct holt_env *env; /* from here to `frame_max`: as in the overlay, for the path of an event */
+  struct holt_graph *graph;
+  const char *name;
+  size_t name_len;
+  uint64_t boot, buffer_timeout_ms;
+  uint32_t frame_max;
+  const struct holt_events_ops *ops;
+  void *arg;
+  struct holt_events_gateway gateway;
+  void *gateway_arg;
+  size_t tap_count;
+  uint64_t sequence;
+  struct holt_subs subs;
+  bool was_heard; /* there has been a subscription or a tap */
+  struct holt_origins origins;
+  struct holt_list links; /* of the neighbours */
+  uint64_t slots;         /* bits given to links */
+  struct holt_list deliveries, spares;
+  unsigned spare_count;
+  struct holt_gates gates;
+  struct holt_timer tick, prune;
+  uint64_t told_ms; /* when last numbers were told */
+  struct holt_runs runs;
+  struct holt_flushes flushes;
+  struct holt_trees trees;
+  struct {
+    size_t count;       /* of subscriptions in groups */
+    uint64_t oldest_ms; /* see holt_events_take_oldest_ms: its birth; UINT64_MAX: none */
+    uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
+    size_t choices_len; /* those of the event that was emitted last */
+  } groups;
+  struct holt_list missed; /* see backlog.c */
+  size_t missed_count;
+  struct holt_writer scratch;
+  struct holt_wire_range gap; /* the origin of lost events that are not reported yet … */
+  uint64_t gap_count;         /* … and how many */
+  struct holt_post no_peer;   /* reports events without a peer … */
+  uint64_t no_peer_untold;    /* … and how many there are */
+  size_t own_backlog;         /* see holt_events_own_backlog */
+  bool is_heard_here;         /* the event that is being emitted */
+  struct holt_slow *slow;
+  size_t slow_count;
+  struct holt_trace *trace; /* NULL: steps are not kept */
+  struct holt_events_stats stats;
+};
+
+static inline struct holt_events_link *holt__link_at(const struct holt_edge *edge) {
+  return edge->data[HOLT_LAYER_EVENTS];
+}
+
+static inline struct holt_events_link *holt__link_of(const struct holt_neighbour *neighbour) {
+  return holt__link_at(holt_edge_of(neighbour));
+}
+
+static inline void holt__start_ticking(struct holt_events *events) {
+  if (!holt_timer_is_active(&events->tick)) holt_timer_start(&events->tick, HOLT_TICK_MS);
+}
+
+/* --- origins.c --------------------------------------------------------------------------------------- */
 
 void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_gap_cb on_gap, void *arg);
 void holt__origins_free(struct holt_origins *origins);
@@ -171,9 +267,7 @@ bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin,
 /* What a flooded event that was `seen` so is to the handlers, if `taken_count` is not 0. */
 enum holt_seen holt__origin_beside_tree(const struct holt_origin *origin, uint64_t number,
                                         enum holt_seen seen);
-/* The last number that flooding or a tree has brought; and the last one below which this node lacks nothing.
- */
-uint64_t holt__origin_latest(const struct holt_origin *origin);
+/* The last number below which this node lacks nothing. */
 uint64_t holt__origin_settled(const struct holt_origin *origin);
 /* Numbers that are missing here, and of which this is the first report of its kind, are handed to `each` in
  * ranges. Those that every link that carries the origin has reported are given up at once. */
@@ -192,299 +286,129 @@ void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint
 /* Give up the holes that are old enough. */
 void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms);
 
-/* --- event.c -------------------------------------------------------------------------------------- */
+/* --- report.c ---------------------------------------------------------------------------------------- */
 
-/* What the bus keeps of a link; outlives it while events still point here. */
-struct holt_bus_link {
-  struct holt_list node;   /* in bus->links, or in leaves->links */
-  struct holt_list of_all; /* in bus->all_links */
-  bool is_leaf;            /* it leads to a client */
-  struct holt_link *link;  /* NULL: gone */
-  uint32_t refs;
-  uint64_t made_ms;
-  uint64_t slot;                   /* its bit in holt_origin.carriers */
-  uint64_t told_changes;           /* last numbers were told up to this change … */
-  uint64_t told_sequence;          /* … and of our own events up to this one */
-  struct holt_list blocked;        /* events that wait for its credit to be acknowledged */
-  struct holt_gate gate;           /* emitters that wait for it */
-  struct holt_list held;           /* replies and requests that wait for room */
-  struct holt_summaries drops;     /* of what left its buffer: sent in that place */
-  struct holt_summaries passed;    /* of what never entered it: sent behind it */
-  struct holt_relay_link *relay;   /* NULL: it is none between a client and a member */
-  struct holt_neighbour neighbour; /* in the graph, unless it leads to a client */
-  uint32_t frame_max;              /* of its last connection */
-  struct holt_writer parts;        /* of a gossip message */
-  struct holt_backlog backlog;
-  struct holt_leaf leaf;
-  struct holt_writer checkpoint;  /* of the remote's last close */
-  struct holt_withheld *withheld; /* see border.c; NULL: nothing ever was */
-};
-
-static inline struct holt_bus_link *holt__link_of(const struct holt_neighbour *neighbour) {
-  return HOLT_CONTAINER(neighbour, struct holt_bus_link, neighbour);
-}
-
-struct holt_bus_event {
-  struct holt_event event;  /* first */
-  struct holt_bus *bus;     /* NULL once the bus is gone */
-  struct holt_list node;    /* in bus->events */
-  struct holt_list blocked; /* in bus_link->blocked, one link at a time */
-  struct holt_graft *graft; /* NULL, or the one that confirms it … */
-  struct holt_list open;    /* … and its place there */
-  uint32_t refs, owed;
-  bool is_repeated;           /* at a client: its listeners have had it, its groups perhaps not */
-  struct holt_bus_link *from; /* NULL: see own.h */
-  uint64_t number;            /* at its link */
-  struct holt_msg *msg;       /* of a spare it may be NULL */
-  size_t msg_bytes;           /* room in it */
-};
-
-/* --- call.c --------------------------------------------------------------------------------------- */
-
-#define HOLT_CALL_TRIES_MAX 8 /* responders asked for one call, each of which it surely did not reach */
-
-struct holt_serve {
-  struct holt_list node; /* in calls->serves */
-  struct holt_trie_item item;
-  char subject[HOLT_SUBJECT_MAX + 1];
-  size_t len;
-  struct holt_service *service;
-  holt_serve_cb cb;
-  void *arg;
-  bool is_exempt;
-};
-
-/* A request's place in the line of those of its subject. */
-struct holt_place {
-  struct holt_list node; /* in line->places; in no list: it does not wait */
-  uint64_t id;           /* places of a line are in the order of their ids */
-};
-
-/* Requests of one subject that wait, oldest first. */
-struct holt_line {
-  struct holt_list node; /* in lines->all */
-  struct holt_trie_item item;
-  struct holt_list places;
-};
-
-struct holt_lines {
-  struct holt_list all;
-  struct holt_trie by_subject;
-  struct holt_timer timer; /* runs while anybody waits */
-  /* Send what waits at `place` (out of its line by then) if there is room now. False: it goes back. */
-  bool (*try_one)(struct holt_place *place);
-};
-
-struct holt_calls {
-  struct holt_map open; /* our own, by id */
-  struct holt_lines lines;
-  struct holt_list serves, requests;
-  struct holt_trie served;
-  struct holt_bus_limits limits;
-  uint64_t refused_told_ms; /* when the log last told of a refused request; 0: never */
-  uint64_t next_id, turn;
-};
-
-void holt__calls_init(struct holt_bus *bus);
-/* Every open call of this node ends with HOLT_ECLOSED, on this turn. Relayed ones that were sent go on. */
-void holt__calls_close(struct holt_bus *bus);
-void holt__calls_free(struct holt_bus *bus);
-void holt__calls_on_message(struct holt_bus *bus, struct holt_link *link,
-                            const struct holt_link_message *message);
-void holt__calls_on_dropped(struct holt_bus *bus, struct holt_msg *msg, bool was_sent);
-struct holt_serve *holt__calls_find_serve(struct holt_bus *bus, const char *subject, size_t len);
-
-/* --- line.c --------------------------------------------------------------------------------------- */
-
-#define HOLT_LINE_RETRY_MS                                                                                   \
-  10 /* how soon those who wait are tried again, should nothing tell of room before */
-
-void holt__lines_init(struct holt_lines *lines, struct holt_env *env,
-                      bool (*try_one)(struct holt_place *place));
-/* Somebody waits with this subject: whoever comes later stands behind. */
-bool holt__lines_are_busy(const struct holt_lines *lines, const char *subject, size_t len);
-/* Wait: behind all smaller ids, before all larger ones. */
-void holt__line_wait(struct holt_lines *lines, const char *subject, size_t len, struct holt_place *place);
-/* Wait no longer. Harmless for one that does not. */
-void holt__line_leave(struct holt_place *place);
-/* There may be room: try the first of each line, and the next as long as it goes. */
-void holt__lines_try(struct holt_lines *lines);
-/* The places stay with their owners. */
-void holt__lines_free(struct holt_lines *lines);
-
-/* --- held.c --------------------------------------------------------------------------------------- */
-
-/* The most bytes of waiting replies and forwarded requests. Beyond that, requests go back to their callers,
- * and replies are replaced by a short error. */
-#define HOLT_HELD_MAX (64 * 1024 * 1024)
-
-struct holt_held {
-  struct holt_list homeless; /* without a route */
-  struct holt_post look_again;
-  uint64_t bytes;
-  uint64_t look_ms; /* earliest time of the next search for expired messages */
-};
-
-void holt__held_init(struct holt_bus *bus);
-/* Send a request or a reply (reference taken) towards the node of boot `to`: at once, or as soon as there is
- * a route with room, at the latest at `until_ms`. */
-void holt__held_send(struct holt_bus *bus, uint64_t to, struct holt_msg *msg, uint64_t until_ms);
-/* A link has room again. */
-void holt__held_room(struct holt_bus *bus);
-/* The routes have changed: waiting messages may have one. */
-void holt__held_ways_changed(struct holt_bus *bus);
-/* The link went down, or is about to be freed. */
-void holt__held_link_down(struct holt_bus *bus, struct holt_bus_link *bl);
-/* Whether replies wait that can still be sent. */
-bool holt__held_are_owed(const struct holt_bus *bus);
-/* The node closes: requests go back, and callers get a short error instead of the large replies that wait. */
-void holt__held_give_up(struct holt_bus *bus);
-void holt__held_free(struct holt_bus *bus); /* when all links are gone */
-
-/* --- missed.c ------------------------------------------------------------------------------------- */
-
-#define HOLT_MISSED_MAX    1000
-#define HOLT_MISSED_RANGES 16
-
-/* The link is about to be freed: keep the missed ranges that its remote has not been told about. */
-void holt__missed_keep(struct holt_bus *bus, struct holt_bus_link *bl);
-/* The link is up: report the events that its remote missed before it was forgotten. */
-void holt__missed_tell(struct holt_bus *bus, struct holt_bus_link *bl);
-void holt__missed_free(struct holt_bus *bus);
-
-/* --- checkpoint.c --------------------------------------------------------------------------------- */
-
-/* The links are about to close. */
-void holt__checkpoint_leave(struct holt_bus *bus);
-/* The link is up, and has sent nothing yet. */
-void holt__checkpoint_greet(struct holt_bus *bus, struct holt_bus_link *bl);
-/* KEEP or CHECKPOINT. */
-void holt__checkpoint_hear(struct holt_bus *bus, struct holt_bus_link *from, enum holt_gossip_kind kind,
-                           struct holt_reader *in);
+/* Something of this origin has come over the link. */
+struct holt_origin *holt__origin_over(struct holt_events *events, struct holt_events_link *el, uint64_t boot,
+                                      struct holt_buf name);
+void holt__on_gap(void *events, const struct holt_origin *origin, struct holt_span span, uint64_t count);
+/* An event has found no room for this receiver, which has not dealt with one of `lag_ms` ago. */
+void holt__slow_note(struct holt_events *events, const char *name, uint64_t lag_ms, bool is_stalled);
+void holt__trace(struct holt_events *events, enum holt_step_kind kind, const struct holt_wire_event *event,
+                 struct holt_buf text);
+void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint64_t boot, uint64_t sequence,
+                      const struct holt_link *link);
 
 /* --- border.c ------------------------------------------------------------------------------------- */
 
 /* These events are not for the node at the other end: it is told soon that it does not miss them. */
-void holt__border_withhold(struct holt_bus *bus, struct holt_bus_link *bl,
-                           const struct holt_wire_range *range);
+void holt__border_withhold(struct holt_events_link *el, const struct holt_wire_range *range);
 /* A neighbour has withheld them from this node. */
-void holt__border_hear(struct holt_bus *bus, struct holt_bus_link *from, const struct holt_wire_range *range);
+void holt__border_hear(struct holt_events *events, struct holt_events_link *from,
+                       const struct holt_wire_range *range);
 /* Whether there is something to tell, and telling it. */
-bool holt__border_has_news(const struct holt_bus_link *bl);
-void holt__border_tell(struct holt_bus *bus, struct holt_bus_link *bl);
-void holt__border_tell_all(struct holt_bus *bus);
+bool holt__border_has_news(const struct holt_events_link *el);
+void holt__border_tell(struct holt_events_link *el);
+void holt__border_tell_all(struct holt_events *events);
 /* The link is up, and its remote may be another than the events in the buffer were meant for. */
-void holt__border_open(struct holt_bus *bus, struct holt_bus_link *bl);
+void holt__border_open(struct holt_events_link *el);
 
-/* --- slow.c --------------------------------------------------------------------------------------- */
+/* --- unsent.c ---------------------------------------------------------------------------------------- */
 
-/* An event has found no room for this receiver, which has not dealt with one of `lag_ms` ago. */
-void holt__slow_note(struct holt_bus *bus, const char *name, uint64_t lag_ms, bool is_stalled);
+/* These numbers count as passed over on each link for which holt__unsent_except is not called. */
+struct holt_run *holt__unsent_begin(struct holt_events *events, uint64_t boot, struct holt_buf origin,
+                                    uint64_t from, uint64_t to);
+void holt__unsent_except(struct holt_events *events, struct holt_run *run, struct holt_events_link *el,
+                         uint64_t from);
+/* End all runs: what they have passed over becomes summaries. */
+void holt__unsent_settle(struct holt_events *events);
+/* Settle, and tell all links. */
+void holt__unsent_tell_all(struct holt_events *events);
+/* Put the summaries of a link into its buffer. */
+void holt__unsent_tell(struct holt_events *events, struct holt_events_link *el);
+void holt__unsent_dropped(struct holt_events *events, struct holt_events_link *el,
+                          const struct holt_msg *msg);
+void holt__unsent_hear(struct holt_events *events, struct holt_events_link *from,
+                       const struct holt_summary *summary);
 
-/* --- bus.c ---------------------------------------------------------------------------------------- */
-
-struct holt_bus {
-  struct holt_env *env;
-  struct holt_links *node_links;
-  const struct holt_bus_ops *ops;
-  void *arg;
-  uint64_t boot, sequence;
-  uint64_t started_ms;
-  char name[HOLT_NAME_MAX + 1];
-  size_t name_len;
-  uint64_t buffer_timeout_ms;
-  uint32_t frame_max;
-  struct holt_subs subs;
-  struct holt_origins origins;
-  struct holt_list links;     /* without those to clients … */
-  struct holt_list all_links; /* … and with them */
-  struct holt_list events;
-  struct holt_gates gates;
-  struct holt_slow *slow;
-  size_t slow_count;
-  struct holt_list spares; /* events kept for the next ones */
-  unsigned spare_count;
-  struct holt_timer timer; /* holes, and telling last numbers */
-  uint64_t slots;          /* bits given to links */
-  uint64_t told_ms;        /* when last numbers were told */
-  size_t link_count;       /* of `links` */
-  bool is_client;
-  struct holt_leaves leaves;
-  struct holt_uplink uplink;
-  struct holt_graph *graph;
-  struct holt_gossip gossip;
-  struct holt_runs runs;
-  struct holt_flushes flushes;
-  struct holt_trees trees;
-  struct holt_writer scratch;
-  struct holt_wire_range gap; /* the origin of lost events that are not reported yet … */
-  uint64_t gap_count;         /* … and how many */
-  bool is_flooding;           /* see holt_bus_flood */
-  struct holt_groups groups;
-  struct holt_calls calls;
-  struct holt_relay relay;
-  struct holt_held held;
-  struct holt_list missed;
-  size_t missed_count;
-  struct holt_post no_peer; /* reports events without a peer … */
-  uint64_t no_peer_untold;  /* … and how many there are */
-  size_t own_backlog;       /* bytes; see own.h */
-  bool is_heard_here;       /* the event that is being emitted */
-  bool was_heard;           /* there has been a subscription */
-  bool is_withdrawn;        /* it serves only its own calls */
-  bool is_closed;
-  bool is_sealed;           /* see holt_bus_seal */
-  struct holt_trace *trace; /* NULL: steps are not kept */
-  struct holt_bus_stats stats;
-};
-
-struct holt_bus_link *holt__bus_link(struct holt_bus *bus, struct holt_link *link);
-/* A range of one number. */
-struct holt_wire_range holt__bus_range(uint64_t boot, struct holt_buf origin, uint64_t number);
-/* A message for housekeeping, of bounded size. Never NULL. */
-struct holt_msg *holt__bus_quiet_msg(struct holt_bus *bus, enum holt_wire_type type, size_t len);
-/* Something of this origin has come over the link. */
-struct holt_origin *holt__bus_origin_over(struct holt_bus *bus, struct holt_bus_link *bl, uint64_t boot,
-                                          struct holt_buf name);
-/* A neighbour that may not emit everything speaks for itself only: a false number or advert would keep events
- * of others from their handlers. */
-bool holt__bus_may_speak_of(const struct holt_bus_link *bl, uint64_t boot);
-
-/* Steps that flooding and trees share. */
-void holt__bus_trace(struct holt_bus *bus, enum holt_step_kind kind, const struct holt_wire_event *event,
-                     struct holt_buf text);
-void holt__bus_start_ticking(struct holt_bus *bus);
-/* False: it is malformed, or its subject is. */
-bool holt__bus_read_event(struct holt_bus *bus, struct holt_buf body, struct holt_wire_event *wire);
-/* Behind the summaries of what came before it. */
-void holt__bus_send(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_msg *msg);
-/* The event is not acknowledged before the link has credit for it. */
-void holt__bus_pass_on(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_bus_event *e);
-/* The same with another message in the place of the event's own. */
-void holt__bus_pass_as(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_bus_event *e,
-                       struct holt_msg *msg);
-/* With `may_drop`, a stalled link without room does not get it. */
-void holt__bus_send_own(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_msg *msg, bool may_drop);
-/* Report lost events of this node's own subscriptions, at the end of the message or the tick. */
-void holt__bus_note_gap(struct holt_bus *bus, const struct holt_origin *origin, uint64_t count);
-void holt__bus_tell_gap(struct holt_bus *bus);
-void holt__bus_hand_out(struct holt_bus *bus, struct holt_bus_event *e, const struct holt_match *match);
-/* The link has no room for an emit. Returns HOLT_EAGAIN. */
-int holt__bus_wait_for(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_buf subject);
-/* The event takes the next number. */
-void holt__bus_count_emit(struct holt_bus *bus, const struct holt_wire_event *wire);
-/* The EVENT message of an own event; NULL when memory is out. */
-struct holt_msg *holt__bus_event_msg(const struct holt_wire_event *wire, uint64_t born_ms);
-/* Flood an own event that a tree has not got confirmed. It waits for no room. */
-void holt__bus_flood_again(struct holt_bus *bus, const struct holt_wire_event *wire, struct holt_msg *msg);
+/* --- event.c ----------------------------------------------------------------------------------------- */
 
 /* The event of a message that came in, with a copy of its bytes. NULL when memory is out. */
-struct holt_bus_event *holt__event_new(struct holt_bus *bus, struct holt_bus_link *from,
-                                       const struct holt_link_message *message,
-                                       const struct holt_wire_event *wire);
-void holt__event_free(struct holt_bus_event *e); /* one that nothing refers to */
-/* Whether a handler of this node has neither returned from it nor parked. */
-bool holt__event_is_unhandled(const struct holt_bus_event *e);
-void holt__bus_link_release(struct holt_bus_link *bl);
+struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt_edge *from,
+                                         const struct holt_link_message *message,
+                                         const struct holt_wire_event *wire);
+void holt__deliveries_free(struct holt_events *events);
 
-#endif /* HOLT_BUS_BUS_IMPL_H */
+/* --- subs.c ------------------------------------------------------------------------------------------ */
+
+void holt__subs_init(struct holt_subs *subs);
+void holt__subs_free(struct holt_subs *subs);
+struct holt_sub *holt__subs_add(struct holt_subs *subs, const char *pattern, size_t len, holt_event_cb cb,
+                                void *arg);
+void holt__subs_remove(struct holt_subs *subs, struct holt_sub *sub);
+/* Whether this is the subject asked for last, and so a good one. */
+bool holt__subs_is_latest(const struct holt_subs *subs, const char *subject, size_t len);
+/* Valid until the next call; skip those that are dead. */
+const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *subject, size_t len);
+
+void holt__hand_out(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
+
+/* --- send.c ------------------------------------------------------------------------------------------ */
+
+/* Behind the summaries of what came before it. */
+void holt__send(struct holt_events *events, struct holt_events_link *el, struct holt_msg *msg);
+/* Send `msg` for the event, which is not acknowledged before the link has credit for it. */
+void holt__pass(struct holt_events *events, struct holt_events_link *el, struct holt_delivery *e,
+                struct holt_msg *msg);
+/* Pass an event on over the other links that want it. */
+void holt__forward(struct holt_events *events, struct holt_delivery *e, const struct holt_wire_event *wire);
+/* Send an own event. With `may_drop`, a stalled link without room does not get it. */
+void holt__flood(struct holt_events *events, const struct holt_targets *targets,
+                 const struct holt_wire_event *wire, struct holt_msg *msg, bool may_drop);
+/* Whether an event that has come may concern the gateway; and sending it there. */
+bool holt__is_tapped(const struct holt_events *events, const struct holt_wire_event *wire);
+void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,
+                        const struct holt_wire_event *wire);
+void holt__note_slow(struct holt_events *events, const struct holt_events_link *el);
+/* The link has no room for an emit. Returns HOLT_EAGAIN. */
+int holt__wait_for(struct holt_events *events, struct holt_events_link *el, struct holt_buf subject);
+/* The event takes the next number. */
+void holt__count_emit(struct holt_events *events, const struct holt_wire_event *wire);
+
+/* --- backlog.c --------------------------------------------------------------------------------------- */
+
+void holt__backlog_link_down(struct holt_events *events, struct holt_events_link *el);
+void holt__backlog_link_up(struct holt_events *events, struct holt_events_link *el);
+void holt__backlog_link_gone(struct holt_events *events, struct holt_events_link *el);
+/* A summary has come; `is_flagged`: see holt_summaries_are_backlog. */
+void holt__backlog_hear(struct holt_events *events, struct holt_events_link *from,
+                        const struct holt_summary *summary, bool is_flagged);
+void holt__backlog_free(struct holt_events *events);
+
+/* --- checkpoint.c --------------------------------------------------------------------------------- */
+
+/* The links are about to close. */
+void holt__checkpoint_leave(struct holt_events *events);
+/* The link is up, and has sent nothing yet. */
+void holt__checkpoint_greet(struct holt_events_link *el);
+/* KEEP or CHECKPOINT. */
+void holt__checkpoint_hear(struct holt_events *events, struct holt_events_link *from,
+                           enum holt_gossip_kind kind, struct holt_reader *in);
+
+/* --- flush.c ----------------------------------------------------------------------------------------- */
+
+void holt__flush_init(struct holt_events *events);
+void holt__flush_close(struct holt_events *events);
+void holt__flush_hear(struct holt_events *events, struct holt_events_link *el, enum holt_gossip_kind kind,
+                      struct holt_reader *in);
+/* The partner has turned out to be OLD, or is SYNCED. */
+void holt__flush_link_ready(struct holt_events *events, struct holt_events_link *el);
+/* No answer can be expected over this link. */
+void holt__flush_link_lost(struct holt_events *events, struct holt_events_link *el);
+
+/* --- last.c, emit.c ---------------------------------------------------------------------------------- */
+
+void holt__tick_init(struct holt_events *events);
+void holt__tell_no_peer(void *events);
+
+#endif /* HOLT_EVENTS_EVENTS_IMPL_H */

@@ -28,6 +28,7 @@ static void free_origin(struct holt_origins *origins, struct holt_origin *origin
   holt_list_remove(&origin->changed);
   holt_list_remove(&origin->holed);
   free(origin->name);
+  free(origin->data);
   free(origin->holes);
   free(origin->taken);
   free(origin);
@@ -91,6 +92,27 @@ struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boo
   return origin;
 }
 
+uint64_t holt_origin_boot(const struct holt_origin *origin) {
+  return origin->boot;
+}
+
+struct holt_buf holt_origin_name(const struct holt_origin *origin) {
+  return holt_buf_text(origin->name);
+}
+
+uint64_t holt_origin_highest(const struct holt_origin *origin) {
+  return origin->highest;
+}
+
+uint64_t holt_origin_inherited(const struct holt_origin *origin) {
+  return origin->before.arrived;
+}
+
+void *holt_origin_data(struct holt_origin *origin, size_t size) {
+  if (origin->data == NULL) origin->data = holt_alloc(size);
+  return origin->data;
+}
+
 /* --- What trees have brought ---------------------------------------------------------------------- */
 
 void holt__origins_expect(struct holt_origins *origins, uint64_t boot, uint64_t now_ms) {
@@ -113,7 +135,7 @@ enum holt_seen holt__origin_beside_tree(const struct holt_origin *origin, uint64
   return number < origin->taken[origin->taken_count - 1].to ? HOLT_SEEN_LATE : seen;
 }
 
-uint64_t holt__origin_latest(const struct holt_origin *origin) {
+uint64_t holt_origin_latest(const struct holt_origin *origin) {
   uint64_t taken = origin->taken_count > 0 ? origin->taken[origin->taken_count - 1].to : 0;
   return taken > origin->highest ? taken : origin->highest;
 }
@@ -128,7 +150,7 @@ uint64_t holt__origin_settled(const struct holt_origin *origin) {
         settled = origin->taken[i].to;
     if (settled < hole->to) return settled;
   }
-  return holt__origin_latest(origin);
+  return holt_origin_latest(origin);
 }
 
 /* A span is of no use once flooding has passed it and has left no hole there. */
@@ -345,7 +367,7 @@ void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms) {
   HOLT_LIST_EACH(&origins->holed, node, next) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
     for (size_t at = origin->hole_count; at-- > 0;)
-      if (now_ms - origin->holes[at].since_ms >= (origins->is_sparse ? HOLT_RECENT_MS : HOLT_HOLE_MS))
+      if (now_ms - origin->holes[at].since_ms >= (origins->is_sparse ? HOLT_SPARSE_HOLE_MS : HOLT_HOLE_MS))
         close_hole(origins, origin, at);
   }
 }

@@ -1,6 +1,15 @@
-/* subject.c - the subscriptions that an event has. */
+/* subs.c - subscriptions, and which of them get an event.
+ *
+ * Each event goes to one member of a group of subscriptions, as in a queue group of NATS:
+ * - A member announces its group and pattern (graph/graph.h), and hears every event of the pattern.
+ * - The origin chooses one member of each group that it knows, and writes its choices into the event. A
+ * choice names the node, not its boot: the next start gets what was kept for it.
+ * - An event has no choice for a group if its origin knew no member, or if it has passed an older node. Each
+ * member then chooses by the same rule; they agree while they know the same members.
+ * - The graph chooses among nodes, this file among the subscriptions of one node. */
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "events/events_impl.h"
 
@@ -39,10 +48,10 @@ void holt__subs_remove(struct holt_subs *subs, struct holt_sub *sub) {
   subs->latest.len = 0;
 }
 
-void *holt_bus_subscriber(struct holt_bus *bus, const char *pattern, size_t len, holt_event_cb cb,
-                          const struct holt_sub *after) {
+void *holt_events_subscriber(struct holt_events *events, const char *pattern, size_t len, holt_event_cb cb,
+                             const struct holt_sub *after) {
   struct holt_trie_item *item =
-      after != NULL ? holt_trie_next(&after->item) : holt_trie_exact(&bus->subs.index, pattern, len);
+      after != NULL ? holt_trie_next(&after->item) : holt_trie_exact(&events->subs.index, pattern, len);
   while (item != NULL && HOLT_CONTAINER(item, struct holt_sub, item)->cb != cb) item = holt_trie_next(item);
   return item == NULL ? NULL : HOLT_CONTAINER(item, struct holt_sub, item)->arg;
 }
@@ -74,4 +83,130 @@ const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *su
   holt_trie_match(&subs->index, subject, len, add_to_match, match);
   if (match->count > 1) qsort(match->subs, match->count, sizeof(struct holt_sub *), by_age);
   return match;
+}
+
+bool holt_events_parse(struct holt_events *events, struct holt_buf body, struct holt_wire_event *wire) {
+  struct holt_err err;
+  if (holt_wire_event_read(body, wire, NULL) != 0) return false;
+  const char *subject = (const char *)wire->subject.data;
+  return holt__subs_is_latest(&events->subs, subject, wire->subject.len) ||
+         holt_subject_check(subject, wire->subject.len, false, &err) == 0;
+}
+
+static void tell_gateway(const struct holt_events *events, const struct holt_sub *sub, bool has_ended) {
+  if (events->gateway.on_sub != NULL) events->gateway.on_sub(events->gateway_arg, sub, has_ended);
+}
+
+struct holt_sub *holt_events_subscribe(struct holt_events *events, const char *pattern, size_t len,
+                                       holt_event_cb cb, void *arg) {
+  events->was_heard = true;
+  struct holt_sub *sub = holt__subs_add(&events->subs, pattern, len, cb, arg);
+  sub->made_ms = holt_env_now_ms(events->env);
+  holt_graph_subscribe(events->graph, &sub->subscription, &sub->item);
+  return sub;
+}
+
+void holt_events_unsubscribe(struct holt_events *events, struct holt_sub *sub) {
+  if (sub->membership != NULL) holt_graph_quit(events->graph, sub->membership);
+  events->groups.count -= sub->membership != NULL;
+  sub->membership = NULL;
+  tell_gateway(events, sub, true);
+  holt_graph_unsubscribe(events->graph, &sub->subscription, holt_env_now_ms(events->env));
+  holt__subs_remove(&events->subs, sub);
+}
+
+bool holt_events_was_heard(const struct holt_events *events) {
+  return events->was_heard;
+}
+
+void holt_events_subs(struct holt_events *events, uint64_t number,
+                      void (*each)(void *arg, const struct holt_sub *sub), void *arg) {
+  struct holt_list *all = &events->subs.all, *at = all;
+  while (at->prev != all && HOLT_CONTAINER(at->prev, struct holt_sub, node)->number > number) at = at->prev;
+  for (; at != all; at = at->next) each(arg, HOLT_CONTAINER(at, struct holt_sub, node));
+}
+
+void holt_events_tap(struct holt_events *events, struct holt_subscription *subscription,
+                     const struct holt_trie_item *pattern) {
+  HOLT_ASSERT(events->gateway.match != NULL);
+  events->was_heard = true;
+  events->tap_count++;
+  holt_graph_subscribe(events->graph, subscription, pattern);
+}
+
+void holt_events_untap(struct holt_events *events, struct holt_subscription *subscription) {
+  HOLT_ASSERT(events->tap_count > 0);
+  events->tap_count--;
+  holt_graph_unsubscribe(events->graph, subscription, holt_env_now_ms(events->env));
+}
+
+/* --- Groups ------------------------------------------------------------------------------------------ */
+
+void holt_events_enrol(struct holt_events *events, struct holt_sub *sub, const char *group) {
+  char room[HOLT_SUBJECT_MAX + 1];
+  struct holt_buf pattern = holt_trie_pattern(&sub->item, room);
+  HOLT_ASSERT(holt_events_memberships(events) < HOLT_MEMBERSHIPS_MAX);
+  sub->membership = holt_graph_join(events->graph, holt_graph_id(group), pattern, false);
+  events->groups.count++;
+  tell_gateway(events, sub, false);
+}
+
+size_t holt_events_memberships(const struct holt_events *events) {
+  return events->groups.count;
+}
+
+void holt_events_set_leaving(struct holt_events *events, struct holt_sub *sub, bool is_leaving) {
+  if (sub->membership->is_leaving == is_leaving) return;
+  holt_graph_weigh(events->graph, sub->membership, !is_leaving, 0);
+  tell_gateway(events, sub, false);
+}
+
+uint64_t holt_events_take_oldest_ms(struct holt_events *events) {
+  uint64_t now = holt_env_now_ms(events->env), born = events->groups.oldest_ms;
+  events->groups.oldest_ms = UINT64_MAX;
+  return now > born ? now - born : 0;
+}
+
+void holt_events_choose(struct holt_events *events, struct holt_wire_event *wire) {
+  wire->choices = holt_graph_choose(events->graph, wire, events->is_heard_here, events->groups.choices);
+  if (holt_wire_event_size(wire) > events->frame_max) wire->choices.len = 0;
+  events->groups.choices_len = wire->choices.len;
+}
+
+/* Of this node's subscriptions in a group: the oldest that stays, else the oldest. */
+static const struct holt_sub *first_of(const struct holt_match *match, uint64_t group) {
+  const struct holt_sub *first = NULL;
+  for (size_t i = 0; i < match->count; i++) {
+    const struct holt_sub *sub = match->subs[i];
+    if (sub->membership == NULL || sub->membership->group != group) continue;
+    if (!sub->membership->is_leaving) return sub;
+    if (first == NULL) first = sub;
+  }
+  return first;
+}
+
+/* One subscription of a group and node gets the event at most. */
+static bool is_chosen(struct holt_events *events, const struct holt_delivery *e,
+                      const struct holt_match *match, const struct holt_sub *sub) {
+  const struct holt_membership *own = sub->membership;
+  if (e->msg->born_ms < events->groups.oldest_ms) events->groups.oldest_ms = e->msg->born_ms;
+  if (first_of(match, own->group) != sub) return false;
+  struct holt_wire_event wire;
+  int rc = holt_wire_event_read(holt_buf(e->msg->data, e->msg->len), &wire, NULL);
+  HOLT_ASSERT(rc == 0);
+  return holt_graph_is_chosen(events->graph, &wire, own) &&
+         (events->gateway.takes == NULL || events->gateway.takes(events->gateway_arg, &e->event, own->group));
+}
+
+void holt__hand_out(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match) {
+  bool is_delivered = false;
+  for (size_t i = 0; i < match->count; i++) {
+    struct holt_sub *sub = match->subs[i];
+    if (sub->is_dead || (sub->membership == NULL ? e->is_repeated : !is_chosen(events, e, match, sub)))
+      continue;
+    is_delivered = true;
+    e->owed++;
+    sub->cb(sub->arg, &e->event);
+  }
+  if (is_delivered) events->stats.delivered++;
 }

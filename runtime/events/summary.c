@@ -10,6 +10,14 @@
 enum { LONG_LIST = 64, LOOK_BACK = 128, ID_BYTES = 4, MARK_BYTES = 8 };
 enum { HAS_DROPS = 1, NEW_AUDIENCE = 2, IN_BACKLOG = 128 };
 
+_Static_assert(HOLT_SUMMARY_BYTES <= HOLT_GRAPH_FRAME_MIN, "a link with known interest takes every summary");
+
+struct holt_wire_range holt_range_of(uint64_t boot, struct holt_buf origin, uint64_t number) {
+  struct holt_wire_range range = {.boot = boot, .from = number, .to = number};
+  memcpy(range.origin, origin.data, origin.len < HOLT_NAME_MAX ? origin.len : HOLT_NAME_MAX);
+  return range;
+}
+
 /* --- Lists ---------------------------------------------------------------------------------------- */
 
 static size_t wanted_count(const struct holt_summary *s) {

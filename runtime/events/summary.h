@@ -1,11 +1,14 @@
 /* summary.h - what a link carries in place of events, and lists of these that wait to be sent. Pure. */
-#ifndef HOLT_BUS_SUMMARY_H
-#define HOLT_BUS_SUMMARY_H
+#ifndef HOLT_EVENTS_SUMMARY_H
+#define HOLT_EVENTS_SUMMARY_H
 
 #include "graph/graph.h"
 
 #define HOLT_SUMMARY_BYTES 4096 /* hold the largest one */
 #define HOLT_SUMMARIES_MAX 1024 /* in a list; then the oldest goes, and its numbers count as lost */
+
+/* A range of one number. */
+struct holt_wire_range holt_range_of(uint64_t boot, struct holt_buf origin, uint64_t number);
 
 /* "No event of this range comes over this link, and each node of the audience wanted so many of them."
  * That holds wherever it is passed on to. A node outside the audience must assume that it wanted all. */
@@ -40,4 +43,4 @@ void holt_summaries_read(struct holt_buf body, void (*each)(void *arg, const str
 void holt_summaries_flag_backlog(uint8_t *body, size_t len);
 bool holt_summaries_are_backlog(struct holt_buf body);
 
-#endif /* HOLT_BUS_SUMMARY_H */
+#endif /* HOLT_EVENTS_SUMMARY_H */

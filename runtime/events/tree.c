@@ -40,18 +40,18 @@ struct queue {
 
 /* A link of this node that leads to listeners. */
 struct limb {
-  struct holt_bus_link *bl;
+  struct holt_events_link *el;
   uint64_t mask;
 };
 
 struct holt_listener {
   const struct holt_vertex *vertex;
-  struct holt_bus_link *first;
+  struct holt_events_link *first;
   uint64_t bit;
   struct queue unconfirmed;
   uint64_t bytes, bytes_max; /* of these, as frames */
   uint64_t sent, received;   /* last numbers; `sent` is 0 until it is grafted */
-  uint64_t silent_ms;        /* since when it owes word of an event that it has received */
+  uint64_t silent_ms;        /* since when it owes the receipt of an event */
   uint64_t full_ms;          /* since when its queue has been full and has not moved; 0: it is not */
   struct holt_gate gate;
 };
@@ -120,50 +120,52 @@ static struct holt_msg *oldest_of_all(const struct holt_tree *tree) {
   return found;
 }
 
-static void flood_again(struct holt_bus *bus, struct holt_msg *kept) {
+static void flood_again(struct holt_events *events, struct holt_msg *kept) {
   struct holt_wire_event wire;
   bool is_plain = kept->type == HOLT_WIRE_EVENT;
   int rc = holt_wire_event_read(holt_buf(kept->data, kept->len - (is_plain ? 0 : HOLT_TREE_MASK_BYTES)),
                                 &wire, NULL);
   HOLT_ASSERT(rc == 0);
-  struct holt_msg *msg = is_plain ? holt_msg_retain(kept) : holt__bus_event_msg(&wire, kept->born_ms);
+  struct holt_msg *msg = is_plain ? holt_msg_retain(kept) : holt_event_msg(&wire, kept->born_ms);
   if (msg == NULL) return; /* its missing number tells */
-  if (!HOLT_BUS_BUG(TREE_NO_FLOOD)) holt__bus_flood_again(bus, &wire, msg);
+  if (!HOLT_BUS_BUG(TREE_NO_FLOOD))
+    holt__flood(events, holt_overlay_match(events->overlay, wire.subject), &wire, msg, false);
   holt_msg_release(msg);
 }
 
-static void pass_over(struct holt_bus *bus, uint64_t from, uint64_t to) {
-  if (from <= to) holt__unsent_begin(bus, bus->boot, holt_buf(bus->name, bus->name_len), from, to);
+static void pass_over(struct holt_events *events, uint64_t from, uint64_t to) {
+  if (from <= to)
+    holt__unsent_begin(events, events->boot, holt_buf(events->name, events->name_len), from, to);
 }
 
-static void prune(struct holt_bus *bus, const struct holt_tree *tree) {
-  struct holt_tree_name name = {bus->boot, tree->first};
+static void prune(struct holt_events *events, const struct holt_tree *tree) {
+  struct holt_tree_name name = {events->boot, tree->first};
   if (tree->is_announced) {
     for (size_t i = 0; i < tree->reach.count && way_to(tree->reach.all[i])->hops == 1; i++)
-      holt__graft_prune(bus, holt__link_of(way_to(tree->reach.all[i])->first), name);
+      holt__graft_prune(holt__link_of(way_to(tree->reach.all[i])->first), name);
   } else {
-    for (size_t i = 0; i < tree->limb_count; i++) holt__graft_prune(bus, tree->limbs[i].bl, name);
+    for (size_t i = 0; i < tree->limb_count; i++) holt__graft_prune(tree->limbs[i].el, name);
   }
 }
 
-void holt__tree_end(struct holt_bus *bus) {
-  struct holt_tree *tree = bus->trees.own;
+void holt__tree_end(struct holt_events *events) {
+  struct holt_tree *tree = events->trees.own;
   if (tree == NULL) return;
-  bus->trees.own = NULL;
-  holt_timer_stop(&bus->trees.watch);
-  prune(bus, tree);
+  events->trees.own = NULL;
+  holt_timer_stop(&events->trees.watch);
+  prune(events, tree);
   uint64_t next = tree->flooded + 1;
   for (struct holt_msg *msg; (msg = oldest_of_all(tree)) != NULL; next++) {
-    pass_over(bus, next, msg->tag[1] - 1);
+    pass_over(events, next, msg->tag[1] - 1);
     next = msg->tag[1];
-    flood_again(bus, msg);
+    flood_again(events, msg);
     for (size_t i = 0; i < tree->listener_count; i++) release_up_to(tree->listeners[i], next);
-    bus->trees.rest_until_ms = holt_env_now_ms(bus->env) + REST_MS;
+    events->trees.rest_until_ms = holt_env_now_ms(events->env) + REST_MS;
   }
-  pass_over(bus, next, bus->sequence);
-  holt__bus_start_ticking(bus);
+  pass_over(events, next, events->sequence);
+  holt__start_ticking(events);
   for (size_t i = 0; i < tree->listener_count; i++) {
-    holt__gate_close(bus, &tree->listeners[i]->gate);
+    holt__gate_close(events, &tree->listeners[i]->gate);
     free(tree->listeners[i]->unconfirmed.slots);
     free(tree->listeners[i]);
   }
@@ -173,9 +175,9 @@ void holt__tree_end(struct holt_bus *bus) {
 }
 
 /* Returns HOLT_ENOTFOUND. */
-static int give_up(struct holt_bus *bus, uint64_t rest_ms) {
-  holt__tree_end(bus);
-  bus->trees.rest_until_ms = holt_env_now_ms(bus->env) + rest_ms;
+static int give_up(struct holt_events *events, uint64_t rest_ms) {
+  holt__tree_end(events);
+  events->trees.rest_until_ms = holt_env_now_ms(events->env) + rest_ms;
   return HOLT_ENOTFOUND;
 }
 
@@ -184,56 +186,56 @@ static bool is_tree_message(void *arg, const struct holt_msg *msg) {
   return holt_wire_is_of_tree(msg->type);
 }
 
-void holt__tree_link_down(struct holt_bus *bus, struct holt_bus_link *bl) {
-  if (bl->neighbour.knows_trees) holt_link_withhold(bl->link, is_tree_message, NULL);
-  holt__grafts_link_down(bus, bl);
-  holt__tree_end(bus);
+void holt__tree_link_down(struct holt_events *events, struct holt_events_link *el) {
+  if (el->edge->neighbour.knows_trees) holt_link_withhold(el->link, is_tree_message, NULL);
+  holt__grafts_link_down(events, el);
+  holt__tree_end(events);
 }
 
-static bool may_have_returned(const struct holt_bus *bus, const struct holt_tree *tree) {
-  return tree->route_changes != holt_graph_changes(bus->graph, HOLT_LSA_ROUTE);
+static bool may_have_returned(const struct holt_events *events, const struct holt_tree *tree) {
+  return tree->route_changes != holt_graph_changes(events->graph, HOLT_LSA_ROUTE);
 }
 
 /* Some node may not know that this one has begun to emit. */
-static bool is_unheard_of(const struct holt_bus *bus, const struct holt_tree *tree) {
-  return tree->flooded == 0 && (!tree->is_announced || may_have_returned(bus, tree));
+static bool is_unheard_of(const struct holt_events *events, const struct holt_tree *tree) {
+  return tree->flooded == 0 && (!tree->is_announced || may_have_returned(events, tree));
 }
 
 /* Flooding follows as far as events are confirmed. That is due soon:
  * - while a node has not heard of this origin;
  * - after subscriptions have changed: a summary rests on those of its time;
  * - before other nodes forget this origin. */
-static void let_flooding_follow(struct holt_bus *bus, struct holt_tree *tree) {
-  uint64_t now = holt_env_now_ms(bus->env);
-  uint64_t lag_max_ms = bus->buffer_timeout_ms / 2 < FOLLOW_MS ? bus->buffer_timeout_ms / 2 : FOLLOW_MS;
-  if (is_unheard_of(bus, tree) ||
-      tree->flooded_changes != holt_graph_changes(bus->graph, HOLT_LSA_INTEREST) ||
+static void let_flooding_follow(struct holt_events *events, struct holt_tree *tree) {
+  uint64_t now = holt_env_now_ms(events->env);
+  uint64_t lag_max_ms = events->buffer_timeout_ms / 2 < FOLLOW_MS ? events->buffer_timeout_ms / 2 : FOLLOW_MS;
+  if (is_unheard_of(events, tree) ||
+      tree->flooded_changes != holt_graph_changes(events->graph, HOLT_LSA_INTEREST) ||
       now >= tree->flooded_ms + lag_max_ms) {
     if (tree->flooded >= tree->due) tree->due_ms = now;
-    tree->due = bus->sequence;
+    tree->due = events->sequence;
     tree->flooded_ms = now;
-    tree->flooded_changes = holt_graph_changes(bus->graph, HOLT_LSA_INTEREST);
+    tree->flooded_changes = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
   }
   if (tree->flooded >= tree->due) return;
   const struct holt_msg *unconfirmed = oldest_of_all(tree);
-  uint64_t confirmed = unconfirmed != NULL ? unconfirmed->tag[1] - 1 : bus->sequence;
-  pass_over(bus, tree->flooded + 1, confirmed);
+  uint64_t confirmed = unconfirmed != NULL ? unconfirmed->tag[1] - 1 : events->sequence;
+  pass_over(events, tree->flooded + 1, confirmed);
   tree->flooded = confirmed;
-  holt__bus_start_ticking(bus);
+  holt__start_ticking(events);
 }
 
 /* A node that has not heard of this origin cannot wait for a slow listener. Nor can one that may have
  * returned with a new subscription: it takes only the summaries of the next seconds for its outage
  * (backlog.c). */
-static bool is_flooding_overdue(const struct holt_bus *bus, const struct holt_tree *tree) {
-  return tree->flooded < tree->due && holt_env_now_ms(bus->env) >= tree->due_ms + HOLT_STALLED_MS &&
-         (is_unheard_of(bus, tree) || may_have_returned(bus, tree));
+static bool is_flooding_overdue(const struct holt_events *events, const struct holt_tree *tree) {
+  return tree->flooded < tree->due && holt_env_now_ms(events->env) >= tree->due_ms + HOLT_STALLED_MS &&
+         (is_unheard_of(events, tree) || may_have_returned(events, tree));
 }
 
 static void on_watch(void *arg) {
-  struct holt_bus *bus = arg;
-  struct holt_tree *tree = bus->trees.own;
-  uint64_t now = holt_env_now_ms(bus->env);
+  struct holt_events *events = arg;
+  struct holt_tree *tree = events->trees.own;
+  uint64_t now = holt_env_now_ms(events->env);
   bool has_failed = false;
   for (size_t i = 0; i < tree->listener_count; i++) {
     const struct holt_listener *listener = tree->listeners[i];
@@ -241,21 +243,24 @@ static void on_watch(void *arg) {
     bool is_stalled = listener->full_ms != 0 && now >= listener->full_ms + HOLT_STALLED_MS;
     has_failed = has_failed || is_silent || is_stalled;
   }
-  let_flooding_follow(bus, tree);
+  let_flooding_follow(events, tree);
   if (has_failed)
-    give_up(bus, FAULT_REST_MS);
-  else if (is_flooding_overdue(bus, tree) || (now >= tree->used_ms + IDLE_MS && oldest_of_all(tree) == NULL))
-    holt__tree_end(bus);
+    give_up(events, FAULT_REST_MS);
+  else if (is_flooding_overdue(events, tree) ||
+           (now >= tree->used_ms + IDLE_MS && oldest_of_all(tree) == NULL))
+    holt__tree_end(events);
   else
-    holt_timer_start(&bus->trees.watch, WATCH_MS);
+    holt_timer_start(&events->trees.watch, WATCH_MS);
 }
 
-void holt__tree_init(struct holt_bus *bus) {
-  holt_timer_init(&bus->trees.watch, bus->env, on_watch, bus);
+void holt__tree_init(struct holt_events *events) {
+  holt_list_init(&events->trees.all);
+  holt_timer_init(&events->trees.watch, events->env, on_watch, events);
+  holt_timer_init(&events->trees.confirm, events->env, holt__grafts_confirm, events);
 }
 
-uint64_t holt__tree_flooded(const struct holt_bus *bus) {
-  return bus->trees.own != NULL ? bus->trees.own->flooded : bus->sequence;
+uint64_t holt__tree_flooded(const struct holt_events *events) {
+  return events->trees.own != NULL ? events->trees.own->flooded : events->sequence;
 }
 
 /* --- Choosing listeners --------------------------------------------------------------------------- */
@@ -271,8 +276,8 @@ static struct holt_listener *add_listener(struct holt_tree *tree, const struct h
   holt__gate_init(&listener->gate);
   tree->listeners[tree->listener_count++] = listener;
   size_t at = 0;
-  while (at < tree->limb_count && tree->limbs[at].bl != listener->first) at++;
-  if (at == tree->limb_count) tree->limbs[tree->limb_count++].bl = listener->first;
+  while (at < tree->limb_count && tree->limbs[at].el != listener->first) at++;
+  if (at == tree->limb_count) tree->limbs[tree->limb_count++].el = listener->first;
   tree->limbs[at].mask |= listener->bit;
   return listener;
 }
@@ -298,14 +303,14 @@ static bool is_worthwhile(const struct holt_tree *tree) {
 }
 
 /* Sets `mask`. False: the tree cannot reach every listener, or flooding costs less. */
-static bool match(struct holt_bus *bus, struct holt_tree *tree, struct holt_buf subject) {
-  if (tree->changes != holt_graph_changes(bus->graph, HOLT_LSA_INTEREST) || tree->len != subject.len ||
+static bool match(struct holt_events *events, struct holt_tree *tree, struct holt_buf subject) {
+  if (tree->changes != holt_graph_changes(events->graph, HOLT_LSA_INTEREST) || tree->len != subject.len ||
       memcmp(tree->subject, subject.data, subject.len) != 0) {
     memcpy(tree->subject, subject.data, tree->len = subject.len);
-    tree->changes = holt_graph_changes(bus->graph, HOLT_LSA_INTEREST);
+    tree->changes = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
     tree->mask = 0;
     tree->is_whole = true;
-    holt_graph_listeners(bus->graph, subject, choose, tree);
+    holt_graph_listeners(events->graph, subject, choose, tree);
     tree->is_whole = tree->is_whole && is_worthwhile(tree);
   }
   return tree->is_whole;
@@ -313,17 +318,17 @@ static bool match(struct holt_bus *bus, struct holt_tree *tree, struct holt_buf 
 
 /* --- Emitting ------------------------------------------------------------------------------------- */
 
-static struct holt_tree *begin(struct holt_bus *bus) {
-  struct holt_tree *tree = bus->trees.own = holt_alloc(sizeof *tree);
-  tree->first = bus->sequence + 1;
-  tree->flooded = bus->sequence;
-  tree->flooded_changes = holt_graph_changes(bus->graph, HOLT_LSA_INTEREST);
-  tree->route_changes = holt_graph_changes(bus->graph, HOLT_LSA_ROUTE);
-  tree->used_ms = tree->flooded_ms = holt_env_now_ms(bus->env);
-  HOLT_LIST_EACH(&bus->links, node, next)
-  if (!holt_link_is_up(HOLT_CONTAINER(node, struct holt_bus_link, node)->link)) tree->has_absent = true;
-  tree->reach = holt_graph_span(bus->graph);
-  holt_timer_start(&bus->trees.watch, WATCH_MS);
+static struct holt_tree *begin(struct holt_events *events) {
+  struct holt_tree *tree = events->trees.own = holt_alloc(sizeof *tree);
+  tree->first = events->sequence + 1;
+  tree->flooded = events->sequence;
+  tree->flooded_changes = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
+  tree->route_changes = holt_graph_changes(events->graph, HOLT_LSA_ROUTE);
+  tree->used_ms = tree->flooded_ms = holt_env_now_ms(events->env);
+  HOLT_LIST_EACH(&events->links, node, next)
+  if (!holt_link_is_up(HOLT_CONTAINER(node, struct holt_events_link, node)->link)) tree->has_absent = true;
+  tree->reach = holt_graph_span(events->graph);
+  holt_timer_start(&events->trees.watch, WATCH_MS);
   return tree;
 }
 
@@ -331,83 +336,83 @@ static struct holt_listener *lowest_of(const struct holt_tree *tree, uint64_t ma
   return tree->listeners[__builtin_ctzll(mask)];
 }
 
-static int wait_for(struct holt_bus *bus, struct holt_listener *listener, struct holt_buf subject) {
-  uint64_t now = holt_env_now_ms(bus->env);
+static int wait_for(struct holt_events *events, struct holt_listener *listener, struct holt_buf subject) {
+  uint64_t now = holt_env_now_ms(events->env);
   const char *name = listener->vertex->name;
   if (listener->full_ms == 0) listener->full_ms = now | 1;
-  if (*name != '\0') holt__slow_note(bus, name, now - oldest(&listener->unconfirmed)->born_ms, false);
-  return holt__gate_refuse(bus, &listener->gate, subject);
+  if (*name != '\0') holt__slow_note(events, name, now - oldest(&listener->unconfirmed)->born_ms, false);
+  return holt__gate_refuse(events, &listener->gate, subject);
 }
 
 /* 0, HOLT_EAGAIN, or HOLT_ENOTFOUND when the tree has ended. */
-static int find_room(struct holt_bus *bus, struct holt_tree *tree, struct holt_buf subject, size_t size,
+static int find_room(struct holt_events *events, struct holt_tree *tree, struct holt_buf subject, size_t size,
                      bool has_turn) {
   for (size_t i = 0; i < tree->limb_count; i++) {
-    struct holt_bus_link *bl = tree->limbs[i].bl;
+    struct holt_events_link *el = tree->limbs[i].el;
     if ((tree->limbs[i].mask & tree->mask) == 0) continue;
-    if (size > bl->frame_max) return give_up(bus, REST_MS);
-    if (!has_turn && holt__gate_holds(bus, &bl->gate, subject)) return HOLT_EAGAIN;
-    int rc = holt_link_room(bl->link, HOLT_LANE_BUS, size);
-    if (rc == HOLT_ESTALLED) return give_up(bus, REST_MS);
-    if (rc != 0) return holt__bus_wait_for(bus, bl, subject);
+    if (size > el->edge->frame_max) return give_up(events, REST_MS);
+    if (!has_turn && holt__gate_holds(events, &el->gate, subject)) return HOLT_EAGAIN;
+    int rc = holt_link_room(el->link, HOLT_LANE_BUS, size);
+    if (rc == HOLT_ESTALLED) return give_up(events, REST_MS);
+    if (rc != 0) return holt__wait_for(events, el, subject);
   }
   for (uint64_t mask = tree->mask; mask != 0; mask &= mask - 1) {
     struct holt_listener *listener = lowest_of(tree, mask);
-    if (!has_turn && holt__gate_holds(bus, &listener->gate, subject)) return HOLT_EAGAIN;
+    if (!has_turn && holt__gate_holds(events, &listener->gate, subject)) return HOLT_EAGAIN;
     if (listener->bytes > 0 && listener->bytes + cost_of(size) > listener->bytes_max)
-      return wait_for(bus, listener, subject);
+      return wait_for(events, listener, subject);
   }
   return 0;
 }
 
-static void graft(struct holt_bus *bus, const struct holt_tree *tree, const struct holt_vertex *to,
+static void graft(struct holt_events *events, const struct holt_tree *tree, const struct holt_vertex *to,
                   uint8_t index, uint64_t batch_bytes) {
   uint8_t rest[HOLT_TREE_HOPS_MAX * 8];
   for (const struct holt_vertex *at = to; way_to(at)->before != NULL; at = way_to(at)->before)
     holt_put_u64(rest + 8 * (size_t)(way_to(at)->hops - 2), at->boot);
-  struct holt_graft_order order = {.tree = {bus->boot, tree->first},
+  struct holt_graft_order order = {.tree = {events->boot, tree->first},
                                    .index = index,
                                    .batch_bytes = (uint32_t)batch_bytes,
                                    .rest = holt_buf(rest, 8 * (size_t)(way_to(to)->hops - 1))};
-  holt__graft_send(bus, holt__link_of(way_to(to)->first), &order);
+  holt__graft_send(holt__link_of(way_to(to)->first), &order);
 }
 
-static void announce(struct holt_bus *bus, struct holt_tree *tree) {
+static void announce(struct holt_events *events, struct holt_tree *tree) {
   struct holt_vertex *const *all = tree->reach.all;
   size_t count = tree->reach.count;
   for (size_t i = 0; i < count; i++)
     if (way_to(all[i])->first == NULL || way_to(all[i])->hops == HOLT_TREE_HOPS_MAX) return;
-  for (size_t i = 0; i < count; i++) graft(bus, tree, all[i], HOLT_TREE_NO_BIT, 0);
+  for (size_t i = 0; i < count; i++) graft(events, tree, all[i], HOLT_TREE_NO_BIT, 0);
   tree->is_announced = true;
 }
 
-static void send_along(struct holt_bus *bus, struct holt_tree *tree, struct holt_msg *msg,
+static void send_along(struct holt_events *events, struct holt_tree *tree, struct holt_msg *msg,
                        struct holt_msg *kept) {
   for (uint64_t mask = tree->mask; mask != 0; mask &= mask - 1) {
     struct holt_listener *listener = lowest_of(tree, mask);
     if (listener->sent == 0)
-      graft(bus, tree, listener->vertex, (uint8_t)__builtin_ctzll(mask), listener->bytes_max / 16);
+      graft(events, tree, listener->vertex, (uint8_t)__builtin_ctzll(mask), listener->bytes_max / 16);
     if (listener->received >= listener->sent) listener->silent_ms = msg->born_ms;
     listener->sent = msg->tag[1];
     if (!HOLT_BUS_BUG(TREE_TRUST_RELAY) || way_to(listener->vertex)->hops == 1) push(listener, kept);
   }
   for (size_t i = 0; i < tree->limb_count; i++)
-    if ((tree->limbs[i].mask & tree->mask) != 0) holt__bus_send(bus, tree->limbs[i].bl, msg);
+    if ((tree->limbs[i].mask & tree->mask) != 0) holt__send(events, tree->limbs[i].el, msg);
 }
 
-int holt__tree_emit(struct holt_bus *bus, const struct holt_wire_event *wire, bool has_turn,
+int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wire, bool has_turn,
                     struct holt_err *err) {
-  struct holt_tree *tree = bus->trees.own;
-  uint64_t now = holt_env_now_ms(bus->env);
+  struct holt_tree *tree = events->trees.own;
+  uint64_t now = holt_env_now_ms(events->env);
   size_t size = holt_wire_event_size(wire) + HOLT_TREE_MASK_BYTES;
-  if (size > bus->frame_max || holt__interest_is_behind(bus)) {
-    holt__tree_end(bus);
+  if (size > events->frame_max || holt_overlay_is_behind(events->overlay)) {
+    holt__tree_end(events);
     return HOLT_ENOTFOUND;
   }
-  if (tree == NULL && now < bus->trees.rest_until_ms) return HOLT_ENOTFOUND;
-  if (tree == NULL) tree = begin(bus);
-  if (!match(bus, tree, wire->subject)) return give_up(bus, REST_MS);
-  int rc = find_room(bus, tree, wire->subject, size, has_turn);
+  if (tree == NULL && now < events->trees.rest_until_ms) return HOLT_ENOTFOUND;
+  if (tree == NULL) tree = begin(events);
+  if (!match(events, tree, wire->subject)) return give_up(events, REST_MS);
+  int rc = find_room(events, tree, wire->subject, size, has_turn);
   if (rc != 0) return rc;
   struct holt_msg *msg = holt_msg_new(HOLT_WIRE_TREE_EVENT, size);
   if (msg == NULL) return holt_err_code(err, HOLT_ENOMEM);
@@ -416,12 +421,12 @@ int holt__tree_emit(struct holt_bus *bus, const struct holt_wire_event *wire, bo
   msg->tag[0] = wire->boot;
   msg->tag[1] = wire->sequence;
   msg->born_ms = tree->used_ms = now;
-  struct holt_msg *plain = tree->has_absent ? holt__bus_event_msg(wire, now) : NULL;
-  holt__bus_count_emit(bus, wire);
-  if (wire->sequence == 1) announce(bus, tree);
-  send_along(bus, tree, msg, plain != NULL ? plain : msg);
+  struct holt_msg *plain = tree->has_absent ? holt_event_msg(wire, now) : NULL;
+  holt__count_emit(events, wire);
+  if (wire->sequence == 1) announce(events, tree);
+  send_along(events, tree, msg, plain != NULL ? plain : msg);
   if (plain != NULL) {
-    holt_links_log_event(bus->node_links, plain);
+    holt_links_log_event(events->overlay->links, plain);
     holt_msg_release(plain);
   }
   holt_msg_release(msg);
@@ -430,8 +435,9 @@ int holt__tree_emit(struct holt_bus *bus, const struct holt_wire_event *wire, bo
 
 /* --- Confirmations -------------------------------------------------------------------------------- */
 
-static void on_confirm(struct holt_bus *bus, const struct holt_bus_link *from, struct holt_reader *in) {
-  const struct holt_tree *tree = bus->trees.own;
+static void on_confirm(struct holt_events *events, const struct holt_events_link *from,
+                       struct holt_reader *in) {
+  const struct holt_tree *tree = events->trees.own;
   uint8_t index = holt_read_u8(in);
   uint64_t received = holt_read_u64(in), done = holt_read_u64(in);
   if (in->failed || index >= tree->listener_count) return;
@@ -439,26 +445,26 @@ static void on_confirm(struct holt_bus *bus, const struct holt_bus_link *from, s
   if (listener->first != from || received > listener->sent || done > received) return;
   if (received > listener->received) {
     listener->received = received;
-    listener->silent_ms = holt_env_now_ms(bus->env);
+    listener->silent_ms = holt_env_now_ms(events->env);
   }
   size_t count = listener->unconfirmed.count;
   release_up_to(listener, done);
   if (listener->unconfirmed.count == count) return;
   listener->full_ms = 0;
-  holt__gate_open(bus, &listener->gate);
+  holt__gate_open(events, &listener->gate);
 }
 
-void holt__tree_hear(struct holt_bus *bus, struct holt_bus_link *from, enum holt_gossip_kind kind,
-                     struct holt_buf body) {
-  struct holt_reader in = holt_reader(holt_buf(body.data + 1, body.len - 1));
+void holt__tree_hear(struct holt_events *events, struct holt_events_link *from, enum holt_gossip_kind kind,
+                     struct holt_reader in) {
+  struct holt_buf body = holt_buf(in.at - 1, holt_reader_left(&in) + 1); /* with its kind */
   struct holt_tree_name name = {.boot = holt_read_u64(&in)};
   name.first = holt_read_u64(&in);
   if (in.failed) return;
-  bool is_own = bus->trees.own != NULL && name.first == bus->trees.own->first;
-  if (name.boot != bus->boot)
-    holt__graft_pass_up(bus, from, name, kind == HOLT_GOSSIP_CUT, body);
+  bool is_own = events->trees.own != NULL && name.first == events->trees.own->first;
+  if (name.boot != events->boot)
+    holt__graft_pass_up(events, from, name, kind == HOLT_GOSSIP_CUT, body);
   else if (is_own && kind == HOLT_GOSSIP_CONFIRM)
-    on_confirm(bus, from, &in);
+    on_confirm(events, from, &in);
   else if (is_own && holt_link_may_all(from->link, HOLT_MAY_EMIT))
-    give_up(bus, FAULT_REST_MS);
+    give_up(events, FAULT_REST_MS);
 }

@@ -2,6 +2,7 @@
  *
  *   tree.c   the origin: sends along its tree, and keeps each event until its listeners have confirmed it
  *   graft.c  a relay or a listener in the tree of another node
+ *   confirm.c  a listener confirms
  *
  * A tree runs ahead of flooding, which stays as it is and only lags. When the tree ends, for whatever reason,
  * the origin floods all its numbers in order: an event that some listener has not confirmed as that event,
@@ -15,21 +16,24 @@
  *
  * A tree lives within one state of the graph (on_reshape ends it), and its messages within one
  * connection. It is named by its origin and its first number. */
-#ifndef HOLT_BUS_TREE_H
-#define HOLT_BUS_TREE_H
+#ifndef HOLT_EVENTS_TREE_H
+#define HOLT_EVENTS_TREE_H
 
-#include "events/interest.h"
+#include "events/events.h"
 
 #define HOLT_TREE_LISTENERS_MAX 64 /* one bit each, in the last bytes of a TREE_EVENT */
 #define HOLT_TREE_NO_BIT        64 /* index in a GRAFT that only announces the first event of a boot */
 #define HOLT_TREE_MASK_BYTES    8
 
-struct holt_bus_event;
+#define HOLT_TREE_NAME_BYTES 16
+
+struct holt_delivery;
+struct holt_events_link;
 
 struct holt_trees {
   struct holt_tree *own;  /* NULL: own events are flooded */
   uint64_t rest_until_ms; /* no tree begins before */
-  bool is_off;            /* see holt_bus_without_tree */
+  bool is_off;            /* see holt_events_without_tree */
   struct holt_timer watch;
   struct holt_map grafts; /* by the boot of their origin */
   struct holt_list all;   /* of these */
@@ -38,20 +42,20 @@ struct holt_trees {
 
 /* --- tree.c --------------------------------------------------------------------------------------- */
 
-void holt__tree_init(struct holt_bus *bus);
-/* As holt_bus_emit, for the event with the next number; with `has_turn` it passes emits that wait.
+void holt__tree_init(struct holt_events *events);
+/* As holt_events_emit, for the event with the next number; with `has_turn` it passes emits that wait.
  * HOLT_ENOTFOUND: there is no tree, flood it. */
-int holt__tree_emit(struct holt_bus *bus, const struct holt_wire_event *wire, bool has_turn,
+int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wire, bool has_turn,
                     struct holt_err *err);
 /* Flood what is not confirmed. Harmless without a tree. */
-void holt__tree_end(struct holt_bus *bus);
+void holt__tree_end(struct holt_events *events);
 /* The last own number that flooding has reached. */
-uint64_t holt__tree_flooded(const struct holt_bus *bus);
+uint64_t holt__tree_flooded(const struct holt_events *events);
 /* CONFIRM or CUT, for the tree of this node or of another. */
-void holt__tree_hear(struct holt_bus *bus, struct holt_bus_link *from, enum holt_gossip_kind kind,
-                     struct holt_buf body);
+void holt__tree_hear(struct holt_events *events, struct holt_events_link *from, enum holt_gossip_kind kind,
+                     struct holt_reader in);
 /* The link has lost its connection, or is about to be freed. */
-void holt__tree_link_down(struct holt_bus *bus, struct holt_bus_link *bl);
+void holt__tree_link_down(struct holt_events *events, struct holt_events_link *el);
 
 /* --- graft.c -------------------------------------------------------------------------------------- */
 
@@ -68,20 +72,39 @@ struct holt_graft_order {
   struct holt_buf rest; /* the boots behind the receiver, 8 bytes each */
 };
 
-void holt__grafts_init(struct holt_bus *bus);
-void holt__grafts_free(struct holt_bus *bus); /* when all links are gone */
-void holt__graft_send(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_graft_order *order);
-void holt__graft_prune(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_tree_name tree);
+struct holt_graft {
+  struct holt_list node; /* in trees->all */
+  struct holt_tree_name tree;
+  struct holt_events_link *parent;
+  struct holt_graft_child *children;
+  size_t child_count;
+  uint64_t bits; /* all that were grafted here */
+  /* As a listener. */
+  uint64_t own;            /* its bit; 0: it only relays */
+  uint64_t from, received; /* first and last number; 0: none */
+  struct holt_list open;   /* events that its handlers are not done with, oldest first */
+  uint64_t done_bytes, batch_bytes;
+  bool has_news;
+};
+
+void holt__graft_send(struct holt_events_link *el, const struct holt_graft_order *order);
+void holt__graft_prune(struct holt_events_link *el, struct holt_tree_name tree);
 /* GRAFT, PRUNE or TREE_EVENT. True: an event has taken the message over, and will consume it. */
-bool holt__graft_hear(struct holt_bus *bus, struct holt_bus_link *from,
+bool holt__graft_hear(struct holt_events *events, struct holt_events_link *from,
                       const struct holt_link_message *message);
 /* A CONFIRM, or with `is_cut` a CUT, is on its way to the origin. */
-void holt__graft_pass_up(struct holt_bus *bus, struct holt_bus_link *from, struct holt_tree_name tree,
-                         bool is_cut, struct holt_buf body);
-/* Send the confirmations that are due. Returns whether there were any. */
-bool holt__grafts_confirm(struct holt_bus *bus);
-/* The handlers are done with an event that has a graft. */
-void holt__graft_done(struct holt_bus_event *e);
-void holt__grafts_link_down(struct holt_bus *bus, struct holt_bus_link *bl);
+void holt__graft_pass_up(struct holt_events *events, struct holt_events_link *from,
+                         struct holt_tree_name tree, bool is_cut, struct holt_buf body);
 
-#endif /* HOLT_BUS_TREE_H */
+void holt__grafts_link_down(struct holt_events *events, struct holt_events_link *el);
+
+/* --- confirm.c --------------------------------------------------------------------------------------- */
+
+void holt__tree_name_put(uint8_t *at, struct holt_tree_name tree);
+/* Send the confirmations that are due. */
+void holt__grafts_confirm(void *events);
+void holt__graft_confirm_soon(struct holt_events *events, struct holt_graft *graft);
+/* The handlers are done with an event that has a graft. */
+void holt__graft_done(struct holt_delivery *e);
+
+#endif /* HOLT_EVENTS_TREE_H */

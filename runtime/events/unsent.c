@@ -16,98 +16,93 @@
 
 enum { MESSAGE_MAX = 16 * 1024, BATCH = 32, IDLE_MAX = 16 };
 
-void holt__unsent_tell(struct holt_bus *bus, struct holt_bus_link *bl) {
-  size_t len_max = bl->frame_max != 0 && bl->frame_max < MESSAGE_MAX ? bl->frame_max : MESSAGE_MAX;
-  while (bl->passed.count > 0) {
-    bus->scratch.len = 0;
-    holt_summaries_write(&bl->passed, len_max, &bus->scratch);
-    if (bus->scratch.len == 0) continue;
-    if (bl->is_leaf) holt_summaries_flag_backlog(bus->scratch.data, bus->scratch.len);
-    struct holt_msg *msg = holt__bus_quiet_msg(bus, HOLT_WIRE_DROPPED, bus->scratch.len);
-    memcpy(msg->data, bus->scratch.data, bus->scratch.len);
-    holt_link_send(bl->link, HOLT_LANE_BUS, msg);
-    holt_msg_release(msg);
+void holt__unsent_tell(struct holt_events *events, struct holt_events_link *el) {
+  size_t len_max =
+      el->edge->frame_max != 0 && el->edge->frame_max < MESSAGE_MAX ? el->edge->frame_max : MESSAGE_MAX;
+  while (el->passed.count > 0) {
+    events->scratch.len = 0;
+    holt_summaries_write(&el->passed, len_max, &events->scratch);
+    if (events->scratch.len == 0) continue;
+    holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_DROPPED,
+                   holt_buf(events->scratch.data, events->scratch.len));
   }
 }
 
-/* An idle absent client cannot miss the numbers of an origin that it has never heard of. A few summaries are
- * enough for a gap, should it return with a subscription. */
-static bool is_needless(const struct holt_bus *bus, const struct holt_bus_link *bl, uint64_t boot) {
-  if (bl->passed.count < IDLE_MAX || !holt_graph_is_idle(bus->graph, &bl->neighbour)) return false;
-  const struct holt_origin *origin = holt_map_get(&bus->origins.by_boot, boot);
-  return origin != NULL && origin->first_ms > bl->backlog.down_ms;
+/* An idle absent neighbour cannot miss the numbers of an origin that it has never heard of. A few summaries
+ * are enough for a gap, should it return with a subscription. */
+static bool is_needless(const struct holt_events *events, const struct holt_events_link *el, uint64_t boot) {
+  if (el->passed.count < IDLE_MAX || !holt_graph_is_idle(events->graph, &el->edge->neighbour)) return false;
+  const struct holt_origin *origin = holt_map_get(&events->origins.by_boot, boot);
+  return origin != NULL && origin->first_ms > el->backlog.down_ms;
 }
 
-static void enqueue(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_summary *summary) {
-  if (summary->range.boot == holt_link_boot(bl->link) || is_needless(bus, bl, summary->range.boot)) return;
-  holt_summaries_add(&bl->passed, summary);
-  if ((summary->has_drops || bl->passed.count >= BATCH) && holt_link_is_up(bl->link) &&
-      !holt_link_is_choked(bl->link, HOLT_LANE_BUS))
-    holt__unsent_tell(bus, bl);
+static void enqueue(struct holt_events *events, struct holt_events_link *el,
+                    const struct holt_summary *summary) {
+  if (summary->range.boot == holt_link_boot(el->link) || is_needless(events, el, summary->range.boot)) return;
+  holt_summaries_add(&el->passed, summary);
+  if ((summary->has_drops || el->passed.count >= BATCH) && holt_link_is_up(el->link) &&
+      !holt_link_is_choked(el->link, HOLT_LANE_BUS))
+    holt__unsent_tell(events, el);
 }
 
 /* --- Runs ----------------------------------------------------------------------------------------- */
 
-void holt__unsent_except(struct holt_bus *bus, struct holt_run *run, struct holt_bus_link *bl,
+void holt__unsent_except(struct holt_events *events, struct holt_run *run, struct holt_events_link *el,
                          uint64_t from) {
-  uint64_t first = run->accounted[bl->neighbour.index] + 1;
-  run->accounted[bl->neighbour.index] = run->range.to;
+  uint64_t first = run->accounted[el->edge->neighbour.index] + 1;
+  run->accounted[el->edge->neighbour.index] = run->range.to;
   if (first >= from || HOLT_BUS_BUG(NO_SUMMARY)) return;
-  HOLT_ASSERT(bl->neighbour.audience != NULL);
-  struct holt_summary summary = {.range = run->range, .audience = bl->neighbour.audience};
+  HOLT_ASSERT(el->edge->neighbour.audience != NULL);
+  struct holt_summary summary = {.range = run->range, .audience = el->edge->neighbour.audience};
   summary.range.from = first;
   summary.range.to = from - 1;
-  enqueue(bus, bl, &summary);
+  enqueue(events, el, &summary);
 }
 
-static HOLT_COLD void end_run(struct holt_bus *bus, struct holt_run *run) {
+static HOLT_COLD void end_run(struct holt_events *events, struct holt_run *run) {
   if (run == NULL) return;
-  HOLT_LIST_EACH(&bus->links, node, next)
-  holt__unsent_except(bus, run, HOLT_CONTAINER(node, struct holt_bus_link, node), run->range.to + 1);
-  holt_map_remove(&bus->runs.by_boot, run->range.boot);
+  HOLT_LIST_EACH(&events->links, node, next)
+  holt__unsent_except(events, run, HOLT_CONTAINER(node, struct holt_events_link, node), run->range.to + 1);
+  holt_map_remove(&events->runs.by_boot, run->range.boot);
   holt_list_remove(&run->node);
-  bus->runs.latest = NULL;
+  events->runs.latest = NULL;
   free(run);
 }
 
-void holt__unsent_settle(struct holt_bus *bus) {
-  HOLT_LIST_EACH(&bus->runs.all, node, next) end_run(bus, HOLT_CONTAINER(node, struct holt_run, node));
-  holt_map_free(&bus->runs.by_boot);
+void holt__unsent_settle(struct holt_events *events) {
+  HOLT_LIST_EACH(&events->runs.all, node, next) end_run(events, HOLT_CONTAINER(node, struct holt_run, node));
+  holt_map_free(&events->runs.by_boot);
 }
 
-bool holt__unsent_tell_all(struct holt_bus *bus) {
-  bool has_told = false;
-  holt__unsent_settle(bus);
-  HOLT_LIST_EACH(&bus->links, node, next) {
-    struct holt_bus_link *bl = HOLT_CONTAINER(node, struct holt_bus_link, node);
-    has_told = has_told || bl->passed.count > 0;
-    holt__unsent_tell(bus, bl);
-  }
-  return has_told;
+void holt__unsent_tell_all(struct holt_events *events) {
+
+  holt__unsent_settle(events);
+  HOLT_LIST_EACH(&events->links, node, next)
+  holt__unsent_tell(events, HOLT_CONTAINER(node, struct holt_events_link, node));
 }
 
-static HOLT_COLD struct holt_run *run_new(struct holt_bus *bus, uint64_t boot, struct holt_buf origin,
+static HOLT_COLD struct holt_run *run_new(struct holt_events *events, uint64_t boot, struct holt_buf origin,
                                           uint64_t from) {
-  size_t links = holt_graph_branches(bus->graph)->every.count;
-  if (bus->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(bus);
+  size_t links = holt_graph_branches(events->graph)->every.count;
+  if (events->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(events);
   struct holt_run *run = holt_alloc(sizeof *run + links * sizeof run->accounted[0]);
-  run->range = holt__bus_range(boot, origin, from);
+  run->range = holt_range_of(boot, origin, from);
   for (size_t i = 0; i < links; i++) run->accounted[i] = from - 1;
-  holt_list_push(&bus->runs.all, &run->node);
-  holt_map_set(&bus->runs.by_boot, boot, run);
+  holt_list_push(&events->runs.all, &run->node);
+  holt_map_set(&events->runs.by_boot, boot, run);
   return run;
 }
 
-struct holt_run *holt__unsent_begin(struct holt_bus *bus, uint64_t boot, struct holt_buf origin,
+struct holt_run *holt__unsent_begin(struct holt_events *events, uint64_t boot, struct holt_buf origin,
                                     uint64_t from, uint64_t to) {
-  struct holt_run *run = bus->runs.latest;
-  if (run == NULL || run->range.boot != boot) run = holt_map_get(&bus->runs.by_boot, boot);
+  struct holt_run *run = events->runs.latest;
+  if (run == NULL || run->range.boot != boot) run = holt_map_get(&events->runs.by_boot, boot);
   if (run == NULL || run->range.to + 1 != from) {
-    end_run(bus, run);
-    run = run_new(bus, boot, origin, from);
+    end_run(events, run);
+    run = run_new(events, boot, origin, from);
   }
   run->range.to = to;
-  return bus->runs.latest = run;
+  return events->runs.latest = run;
 }
 
 /* --- Drops ---------------------------------------------------------------------------------------- */
@@ -122,44 +117,46 @@ static void keep(void *list, const struct holt_summary *summary) {
   if (summary->has_drops || !HOLT_BUS_BUG(LOSE_SUMMARY)) holt_summaries_add(list, summary);
 }
 
-void holt__unsent_dropped(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_msg *msg) {
+void holt__unsent_dropped(struct holt_events *events, struct holt_events_link *el,
+                          const struct holt_msg *msg) {
   struct holt_wire_event event;
   uint64_t wanted[HOLT_AUDIENCE_MAX];
   if (msg->type == HOLT_WIRE_DROPPED) {
-    holt_summaries_read(holt_buf(msg->data, msg->len), keep, &bl->drops);
-    holt_link_notice(bl->link);
+    holt_summaries_read(holt_buf(msg->data, msg->len), keep, &el->drops);
+    holt_link_notice(el->link);
   }
   if (msg->type != HOLT_WIRE_EVENT || holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0)
     return;
-  holt_graph_branches(bus->graph);
-  struct holt_summary summary = {.range = holt__bus_range(event.boot, event.origin, event.sequence),
+  holt_graph_branches(events->graph);
+  struct holt_summary summary = {.range = holt_range_of(event.boot, event.origin, event.sequence),
                                  .has_drops = true};
-  if (bl->neighbour.audience != NULL && !HOLT_BUS_BUG(GAP_FOR_ALL) && !holt__interest_is_behind(bus)) {
-    summary.audience = bl->neighbour.audience;
-    summary.wanted = memset(wanted, 0, bl->neighbour.audience->ids.count * sizeof wanted[0]);
-    holt_graph_listeners(bus->graph, event.subject, count_wanted, &summary);
+  if (el->edge->neighbour.audience != NULL && !HOLT_BUS_BUG(GAP_FOR_ALL) &&
+      !holt_overlay_is_behind(events->overlay)) {
+    summary.audience = el->edge->neighbour.audience;
+    summary.wanted = memset(wanted, 0, el->edge->neighbour.audience->ids.count * sizeof wanted[0]);
+    holt_graph_listeners(events->graph, event.subject, count_wanted, &summary);
   }
-  holt_summaries_add(&bl->drops, &summary);
+  holt_summaries_add(&el->drops, &summary);
 }
 
 /* --- Hearing -------------------------------------------------------------------------------------- */
 
 struct passing {
-  struct holt_bus *bus;
-  const struct holt_bus_link *from;
+  struct holt_events *events;
+  const struct holt_events_link *from;
   const struct holt_summary *summary;
 };
 
 /* With the link's own audience where the summary covers it: that is shorter, and joins with others. */
-static void pass_over(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_summary *whole,
-                      uint64_t from, uint64_t to) {
+static void pass_over(struct holt_events *events, struct holt_events_link *el,
+                      const struct holt_summary *whole, uint64_t from, uint64_t to) {
   struct holt_summary part = *whole;
   uint64_t wanted[HOLT_AUDIENCE_MAX];
   part.range.from = from;
   part.range.to = to;
-  if (whole->audience != NULL && bl->neighbour.audience != NULL &&
-      holt_set_is_subset(&bl->neighbour.audience->ids, &whole->audience->ids))
-    part.audience = bl->neighbour.audience;
+  if (whole->audience != NULL && el->edge->neighbour.audience != NULL &&
+      holt_set_is_subset(&el->edge->neighbour.audience->ids, &whole->audience->ids))
+    part.audience = el->edge->neighbour.audience;
   if (whole->audience != NULL && whole->has_drops) {
     part.wanted = wanted;
     for (size_t i = 0; i < part.audience->ids.count; i++) {
@@ -167,55 +164,56 @@ static void pass_over(struct holt_bus *bus, struct holt_bus_link *bl, const stru
       wanted[i] = count <= to - from ? count : to - from + 1;
     }
   }
-  enqueue(bus, bl, &part);
+  enqueue(events, el, &part);
 }
 
 static void pass_on(void *arg, uint64_t from, uint64_t to) {
   const struct passing *p = arg;
-  struct holt_bus *bus = p->bus;
-  const struct holt_targets *every = &holt_graph_branches(bus->graph)->every;
-  end_run(bus, holt_map_get(&bus->runs.by_boot, p->summary->range.boot));
+  struct holt_events *events = p->events;
+  const struct holt_targets *every = &holt_graph_branches(events->graph)->every;
+  end_run(events, holt_map_get(&events->runs.by_boot, p->summary->range.boot));
   for (size_t i = 0; i < every->count; i++)
     if (holt__link_of(every->links[i]) != p->from)
-      pass_over(bus, holt__link_of(every->links[i]), p->summary, from, to);
+      pass_over(events, holt__link_of(every->links[i]), p->summary, from, to);
 }
 
 /* A node that has just come within reach of an origin does not miss what was passed over before it was known.
  */
-static bool is_newcomer(const struct holt_bus *bus, const struct holt_origin *origin) {
-  const struct holt_vertex *vertex = holt_graph_find(bus->graph, origin->boot);
+static bool is_newcomer(const struct holt_events *events, const struct holt_origin *origin) {
+  const struct holt_vertex *vertex = holt_graph_find(events->graph, origin->boot);
   const struct holt_lsa *interest = vertex != NULL ? &vertex->lsa[HOLT_LSA_INTEREST] : NULL;
   bool is_earlier = interest != NULL && interest->version != 0 && interest->first_ms < origin->first_ms;
   uint64_t since_ms = is_earlier ? interest->first_ms : origin->first_ms;
-  return !origin->knows_us && holt_env_now_ms(bus->env) - since_ms < HOLT_HOLE_MS;
+  return !origin->knows_us && holt_env_now_ms(events->env) - since_ms < HOLT_HOLE_MS;
 }
 
-void holt__unsent_hear(struct holt_bus *bus, struct holt_bus_link *from, const struct holt_summary *summary) {
+void holt__unsent_hear(struct holt_events *events, struct holt_events_link *from,
+                       const struct holt_summary *summary) {
   const struct holt_wire_range *range = &summary->range;
-  struct holt_origin *origin = holt__bus_origin_over(bus, from, range->boot, holt_buf_text(range->origin));
+  struct holt_origin *origin = holt__origin_over(events, from, range->boot, holt_buf_text(range->origin));
   struct holt_report report = {.kind = summary->has_drops ? HOLT_REPORT_DROPPED : HOLT_REPORT_PASSED,
                                .from = range->from,
                                .to = range->to,
                                .slot = from->slot,
                                .lost_max = UINT64_MAX};
-  ptrdiff_t place = summary->audience == NULL
-                        ? -1
-                        : holt_set_find(&summary->audience->ids, holt_graph_self(bus->graph)->id);
-  if (place >= 0) origin->knows_us = true;
+  ptrdiff_t at = summary->audience == NULL
+                     ? -1
+                     : holt_set_find(&summary->audience->ids, holt_graph_self(events->graph)->id);
+  if (at >= 0) origin->knows_us = true;
   if (summary->is_outdated) {
     if (summary->may_follow) report.slot = 0; /* its numbers stay open */
   } else if (summary->has_drops) {
-    if (place >= 0) report.lost_max = summary->wanted[place];
-  } else if (place >= 0 && range->from > origin->highest &&
-             holt_graph_is_within(bus->graph, &from->neighbour, summary->audience)) {
-    holt__origin_pass(&bus->origins, origin, range->from, range->to, holt_env_now_ms(bus->env));
+    if (at >= 0) report.lost_max = summary->wanted[at];
+  } else if (at >= 0 && range->from > origin->highest &&
+             holt_graph_is_within(events->graph, &from->edge->neighbour, summary->audience)) {
+    holt__origin_pass(&events->origins, origin, range->from, range->to, holt_env_now_ms(events->env));
     struct holt_run *run =
-        holt__unsent_begin(bus, range->boot, holt_buf_text(range->origin), range->from, range->to);
-    holt__unsent_except(bus, run, from, range->from);
+        holt__unsent_begin(events, range->boot, holt_buf_text(range->origin), range->from, range->to);
+    holt__unsent_except(events, run, from, range->from);
     return;
-  } else if (place >= 0 || !bus->was_heard || is_newcomer(bus, origin)) {
+  } else if (at >= 0 || !events->was_heard || is_newcomer(events, origin)) {
     report.lost_max = 0;
   }
-  holt__origin_report(&bus->origins, origin, &report, holt_env_now_ms(bus->env), pass_on,
-                      &(struct passing){bus, from, summary});
+  holt__origin_report(&events->origins, origin, &report, holt_env_now_ms(events->env), pass_on,
+                      &(struct passing){events, from, summary});
 }

@@ -1,11 +1,11 @@
 /* node.c - one node from start to a clean end.
  *
- * - new: check the settings, draw ids, make transport, links and bus.
- * - close: the bus takes nothing more; wait until another member leads, if we did, the requests that handlers
- * are at work on are answered and peers have acknowledged everything, those that are still dialled or briefly
- * away included, or the drain time is over: then callers that still wait for a reply get an error, and events
- * that were not acknowledged are counted; say goodbye; on_closed on a later turn.
- * - events of other nodes keep coming, so that some are always unacknowledged: the bus is sealed.
+ * - new: check the settings, draw ids, make the transport, the links and the layers on them.
+ * - close: the node takes nothing more; wait until another member leads, if we did, the requests that
+ * handlers are at work on are answered and peers have acknowledged everything, those that are still dialled
+ * or briefly away included, or the drain time is over: then callers that still wait for a reply get an error,
+ * and events that were not acknowledged are counted; say goodbye; on_closed on a later turn.
+ * - events of other nodes keep coming, so that some are always unacknowledged: the overlay is sealed.
  * - a second close does not wait. free closes at once and calls nobody. */
 #include "node/node.h"
 
@@ -25,7 +25,12 @@ struct holt_node {
   struct holt_env *env;
   struct holt_transport *transport;
   struct holt_links *links;
-  struct holt_bus *bus;
+  struct holt_overlay *overlay;
+  struct holt_events *events;
+  struct holt_calls *calls;
+  struct holt_uplink *uplink; /* of a client */
+  struct holt_broker *broker; /* these two: of a member */
+  struct holt_relay *relay;
   struct holt_cluster *cluster; /* NULL: none */
   struct holt_client *client;   /* at most one of these two … */
   struct holt_server *server;
@@ -59,12 +64,12 @@ struct holt_node_config holt_node_defaults(void) {
                                    .drain_timeout_ms = 5000};
 }
 
-/* --- Between links and bus ------------------------------------------------------------------------ */
+/* --- Between links and layers --------------------------------------------------------------------- */
 
 static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_notice *notice) {
   struct holt_node *node = arg;
   struct holt_link *link = notice->event == HOLT_PEER_BACKOFF ? holt_peer_link(peer) : NULL;
-  if (link != NULL && *holt_link_name(link) == '\0') holt_bus_link_unnamed(node->bus, link);
+  if (link != NULL && *holt_link_name(link) == '\0') holt_overlay_link_unnamed(node->overlay, link);
   if (link != NULL && node->server != NULL) holt_cluster_dial_failed(node->cluster, peer, &notice->err);
   if (node->ops->on_peer != NULL) node->ops->on_peer(node->arg, peer, notice);
 }
@@ -94,13 +99,13 @@ static void cluster_link_down(struct holt_node *node, struct holt_link *link) {
 }
 
 static void on_link_new(void *arg, struct holt_link *link) {
-  holt_bus_link_unnamed(((struct holt_node *)arg)->bus, link);
+  holt_overlay_link_unnamed(((struct holt_node *)arg)->overlay, link);
 }
 
 static void on_link_up(void *arg, struct holt_link *link) {
   struct holt_node *node = arg;
   if (holt__place_learn(node->near_host, node->links, link)) tell_cluster(node);
-  holt_bus_link_up(node->bus, link);
+  holt_overlay_link_up(node->overlay, link);
   if (joins_client_and_member(node, link))
     node->end->link_up(node->end, link);
   else if (node->cluster != NULL)
@@ -112,7 +117,7 @@ static void on_link_down(void *arg, struct holt_link *link) {
   struct holt_node *node = arg;
   holt_journals_link_down(node->journals, link);
   cluster_link_down(node, link);
-  holt_bus_link_down(node->bus, link);
+  holt_overlay_link_down(node->overlay, link);
 }
 
 /* One that was closed on purpose goes without having been down. */
@@ -120,13 +125,23 @@ static void on_link_gone(void *arg, struct holt_link *link) {
   struct holt_node *node = arg;
   holt_journals_link_down(node->journals, link);
   cluster_link_down(node, link);
-  holt_bus_link_gone(node->bus, link);
+  holt_overlay_link_gone(link);
+}
+
+static void hear_call_lane(struct holt_node *node, struct holt_edge *from,
+                           const struct holt_link_message *message) {
+  if (!holt_overlay_hear(from, message)) holt_calls_hear(node->calls, from, message);
 }
 
 static void on_message(void *arg, struct holt_link *link, const struct holt_link_message *message) {
   struct holt_node *node = arg;
-  if (message->lane == HOLT_LANE_BUS || message->lane == HOLT_LANE_CALL)
-    holt_bus_link_message(node->bus, link, message);
+  struct holt_edge *edge = holt_link_data(link);
+  if (message->lane == HOLT_LANE_BUS && edge->is_neighbour)
+    holt_events_hear(node->events, edge, message);
+  else if (message->lane == HOLT_LANE_BUS)
+    holt_broker_hear(node->broker, edge, message);
+  else if (message->lane == HOLT_LANE_CALL)
+    hear_call_lane(node, edge, message);
   else if (message->lane == HOLT_LANE_RAFT && joins_client_and_member(node, link))
     node->end->message(node->end, link, message);
   else if (message->lane == HOLT_LANE_RAFT && node->cluster != NULL)
@@ -139,25 +154,30 @@ static void on_message(void *arg, struct holt_link *link, const struct holt_link
 
 static void on_dropped(void *arg, struct holt_link *link, struct holt_msg *msg, bool was_sent) {
   if (msg->type == HOLT_WIRE_JOURNAL) return; /* the next connection begins with what each side has */
-  holt_bus_link_dropped(((struct holt_node *)arg)->bus, link, msg, was_sent);
+  holt_overlay_link_dropped(((struct holt_node *)arg)->overlay, link, msg, was_sent);
+}
+
+static struct holt_edge *edge_of(const struct holt_node *node, struct holt_link *link) {
+  return holt_overlay_edge(node->overlay, link);
 }
 
 static bool on_notice(void *arg, struct holt_link *link, size_t len_max, struct holt_writer *out) {
-  return holt_bus_link_notice(((struct holt_node *)arg)->bus, link, len_max, out);
+  return holt_events_notice(edge_of(arg, link), len_max, out);
 }
 
 static void on_room(void *arg) {
   struct holt_node *node = arg;
-  holt_bus_link_room(node->bus);
+  holt_calls_room(node->calls);
+  holt_events_room(node->events);
   holt_journals_room(node->journals);
 }
 
 static void on_credit(void *arg, struct holt_link *link, uint64_t bytes) {
-  holt_bus_link_credit(((struct holt_node *)arg)->bus, link, bytes);
+  holt_events_credit(edge_of(arg, link), bytes);
 }
 
 static void on_merged(void *arg, struct holt_link *link) {
-  holt_bus_link_merged(((struct holt_node *)arg)->bus, link);
+  holt_events_merged(edge_of(arg, link));
 }
 
 static void on_refused(void *arg, const char *where, const struct holt_err *err) {
@@ -204,11 +224,11 @@ static void on_replaced(void *arg) {
 }
 
 static bool needs_member(void *arg) {
-  return holt_bus_needs_member(((struct holt_node *)arg)->bus);
+  return holt_uplink_needs_member(((struct holt_node *)arg)->uplink);
 }
 
 static bool is_at_rest(void *arg) {
-  return holt_bus_is_at_rest(((struct holt_node *)arg)->bus);
+  return holt_calls_are_at_rest(((struct holt_node *)arg)->calls);
 }
 
 static void on_journal(void *arg, const struct holt_journal_notice *notice) {
@@ -221,7 +241,7 @@ static const struct holt_client_ops client_ops = {
     .cluster = {.on_event = on_cluster, .on_change = on_change, .on_replaced = on_replaced},
     .needs_member = needs_member,
     .is_at_rest = is_at_rest};
-static const struct holt_bus_ops bus_ops = {.on_gap = on_gap, .on_no_peer = on_no_peer};
+static const struct holt_events_ops events_ops = {.on_gap = on_gap, .on_no_peer = on_no_peer};
 
 /* --- Settings ------------------------------------------------------------------------------------- */
 
@@ -322,9 +342,14 @@ static void close_now(struct holt_node *node) {
 
 /* Tell those who wait in vain, then close. */
 static void end(struct holt_node *node) {
-  if (!node->is_closed) holt_bus_give_up_answers(node->bus);
-  if (!node->is_closed && node->cluster != NULL) holt_cluster_step_down(node->cluster);
-  if (!node->is_closed) holt_bus_part(node->bus);
+  if (node->is_closed) return;
+  holt_calls_give_up_answers(node->calls);
+  if (node->relay != NULL) holt_relay_give_up_answers(node->relay);
+  if (node->cluster != NULL) holt_cluster_step_down(node->cluster);
+  if (node->broker != NULL) holt_broker_part(node->broker);
+  if (node->uplink != NULL) holt_uplink_part(node->uplink);
+  holt_events_part(node->events);
+  holt_links_flush(node->links);
   close_now(node);
 }
 
@@ -332,9 +357,11 @@ static void look_drained(void *arg) {
   struct holt_node *node = arg;
   bool leads_on = node->cluster != NULL && holt_cluster_hand_over(node->cluster);
   bool serves_on =
-      node->cluster != NULL && holt_bus_hand_over(node->bus) && holt_cluster_goes_on(node->cluster);
-  bool is_done = !leads_on && !serves_on && !holt_bus_owes_answers(node->bus);
-  if (is_done && ++node->busy_looks == SEAL_LOOKS) holt_bus_seal(node->bus);
+      node->broker != NULL && holt_broker_hand_over(node->broker) && holt_cluster_goes_on(node->cluster);
+  bool owes_answers =
+      holt_calls_owes_answers(node->calls) || (node->relay != NULL && holt_relay_owes_answers(node->relay));
+  bool is_done = !leads_on && !serves_on && !owes_answers;
+  if (is_done && ++node->busy_looks == SEAL_LOOKS) holt_overlay_seal(node->overlay);
   bool is_drained = is_done && holt_links_unacknowledged(node->links) == 0 &&
                     !holt_links_await(node->links, node->drain_timeout_ms) &&
                     holt_journals_are_idle(node->journals);
@@ -365,6 +392,25 @@ static int join_cluster(struct holt_node *node, const struct holt_node_config *c
   node->end = node->client != NULL ? holt_client_end(node->client) : holt_server_end(node->server);
   node->cluster = node->end->cluster;
   return 0;
+}
+
+static void make_layers(struct holt_node *node, const struct holt_links_config *link) {
+  node->overlay = holt_overlay_new(node->env, node->links, link);
+  node->events = holt_events_new(node->overlay, &events_ops, node);
+  node->calls = holt_calls_new(node->overlay);
+  if (link->is_client) node->uplink = holt_uplink_new(node->overlay, node->events, node->calls);
+  if (link->takes_clients) node->broker = holt_broker_new(node->overlay, node->events);
+  if (link->takes_clients) node->relay = holt_relay_new(node->overlay, node->calls);
+}
+
+static void free_layers(struct holt_node *node) {
+  holt_calls_free(node->calls);
+  holt_overlay_clear(node->overlay);
+  if (node->relay != NULL) holt_relay_free(node->relay);
+  if (node->broker != NULL) holt_broker_free(node->broker);
+  if (node->uplink != NULL) holt_uplink_free(node->uplink);
+  holt_events_free(node->events);
+  holt_overlay_free(node->overlay);
 }
 
 int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
@@ -404,8 +450,8 @@ int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
   node->links = holt_links_new(env, &link, &links_ops, node);
   if (config->secret.data != NULL) holt_secret_wipe(&secret);
   node->journals = holt_journals_new(env, node->links, node->name, config->journal, &journals_ops, node);
-  node->bus = holt_bus_new(env, node->links, node->boot, node->name, link.buffer_timeout_ms, &bus_ops, node);
-  if (config->floods) holt_bus_without_tree(node->bus);
+  make_layers(node, &link);
+  if (config->floods) holt_events_without_tree(node->events);
   holt_timer_init(&node->drain, env, look_drained, node);
   holt_post_init(&node->closed, tell_closed, node);
   rc = join_cluster(node, config, err);
@@ -431,10 +477,12 @@ void holt_node_close_within(struct holt_node *node, uint64_t most_ms) {
   /* Earlier subscriptions count as well: a script may end them before it closes, and its next start has them
    * again. */
   node->needs_nothing =
-      node->has_drawn_name || (!holt_bus_was_heard(node->bus) && holt_links_is_leaf(node->links));
+      node->has_drawn_name || (!holt_events_was_heard(node->events) && holt_links_is_leaf(node->links));
   if (node->cluster != NULL) holt_cluster_hand_over(node->cluster);
   holt_journals_close(node->journals);
-  holt_bus_close(node->bus);
+  holt_overlay_close(node->overlay);
+  holt_calls_close(node->calls);
+  if (node->relay != NULL) holt_relay_close(node->relay);
   node->drain_until_ms =
       holt_env_now_ms(node->env) + (most_ms < node->drain_timeout_ms ? most_ms : node->drain_timeout_ms);
   holt_timer_start(&node->drain, 0);
@@ -457,7 +505,7 @@ void holt_node_free(struct holt_node *node) {
   holt_post_cancel(&node->closed);
   holt_journals_free(node->journals);
   if (node->end != NULL) node->end->free(node->end);
-  holt_bus_free(node->bus);
+  free_layers(node);
   holt_links_free(node->links);
   holt_transport_free(node->transport);
   free(node);
@@ -544,8 +592,17 @@ uint64_t holt_node_id(const struct holt_node *node) {
 uint64_t holt_node_boot(const struct holt_node *node) {
   return node->boot;
 }
-struct holt_bus *holt_node_bus(struct holt_node *node) {
-  return node->bus;
+struct holt_overlay *holt_node_overlay(struct holt_node *node) {
+  return node->overlay;
+}
+struct holt_events *holt_node_events(struct holt_node *node) {
+  return node->events;
+}
+struct holt_calls *holt_node_calls(struct holt_node *node) {
+  return node->calls;
+}
+struct holt_broker *holt_node_broker(struct holt_node *node) {
+  return node->broker;
 }
 struct holt_links *holt_node_links(struct holt_node *node) {
   return node->links;

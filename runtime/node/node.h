@@ -1,4 +1,4 @@
-/* node.h - one node assembled: its settings, its links and its bus, from start to a clean end.
+/* node.h - one node assembled: its settings, its links and the layers on them, from start to a clean end.
  *
  * The node tells what happens through `struct holt_node_ops`; those run inside the loop, so a script queues
  * what it hears and deals with it between turns. Call from the loop's thread only. Durations are
@@ -6,10 +6,9 @@
 #ifndef HOLT_NODE_NODE_H
 #define HOLT_NODE_NODE_H
 
-#include "events/events.h"
-#include "clients/clients.h"
 #include "journal/journal.h"
 #include "link/link.h"
+#include "server/server.h"
 #include "transport/tls.h"
 
 struct holt_node;
@@ -36,7 +35,7 @@ bool holt_node_is_member(const struct holt_node_config *config);
 struct holt_node_ops {
   void (*on_peer)(void *arg, struct holt_peer *peer, const struct holt_peer_notice *notice);
   void (*on_gap)(void *arg, const char *origin, uint64_t boot, uint64_t count);
-  void (*on_no_peer)(void *arg, uint64_t count); /* see struct holt_bus_ops */
+  void (*on_no_peer)(void *arg, uint64_t count); /* see struct holt_events_ops */
   void (*on_refused)(void *arg, const char *where, const struct holt_err *err);
   /* See struct holt_cluster_ops. */
   void (*on_cluster)(void *arg, const struct holt_cluster_notice *notice);
@@ -91,12 +90,15 @@ bool holt_address_is_open(const char *address);
 const char *holt_node_name(const struct holt_node *node);
 uint64_t holt_node_id(const struct holt_node *node);
 uint64_t holt_node_boot(const struct holt_node *node);
-struct holt_bus *holt_node_bus(struct holt_node *node);
+struct holt_overlay *holt_node_overlay(struct holt_node *node);
+struct holt_events *holt_node_events(struct holt_node *node);
+struct holt_calls *holt_node_calls(struct holt_node *node);
 struct holt_links *holt_node_links(struct holt_node *node);
 /* NULL when it is member of none. */
 struct holt_cluster *holt_node_cluster(struct holt_node *node);
 /* NULL unless it is a client; a member. */
 struct holt_client *holt_node_client(struct holt_node *node);
+struct holt_broker *holt_node_broker(struct holt_node *node);
 struct holt_server *holt_node_server(struct holt_node *node);
 struct holt_journals *holt_node_journals(struct holt_node *node);
 

@@ -1,249 +1,436 @@
-/* gossip.c - see gossip.h. It also hands each gossip message to the file of its kind. */
-#include "events/events_impl.h"
+/* overlay.c - see overlay.h. */
+#include "overlay/overlay.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/mem.h"
 
 enum {
   PART_HEAD = 16, /* zero boot, length of the message, offset of this part */
   MESSAGE_MAX = 256 * 1024,
-  GROUP_MS = 1000, /* for which buses of a group make up for interest that has not arrived */
+  GROUP_MS = 1000, /* for which overlays of a group make up for interest that has not arrived */
   WRITES_MAX = 16,
 };
 
-_Static_assert(HOLT_SUMMARY_BYTES <= HOLT_GRAPH_FRAME_MIN, "a link with known interest takes every summary");
+static void tell_edge(struct holt_edge *edge, enum holt_edge_change change) {
+  const struct holt_overlay *overlay = edge->overlay;
+  for (size_t n = 0; n < HOLT_LAYERS; n++) {
+    size_t i = change >= HOLT_EDGE_DOWN ? HOLT_LAYERS - 1 - n : n;
+    if (overlay->layers[i].ops != NULL) overlay->layers[i].ops->on_edge(overlay->layers[i].arg, edge, change);
+  }
+}
 
-/* --- Sending -------------------------------------------------------------------------------------- */
+static void tell(const struct holt_overlay *overlay, enum holt_overlay_change change) {
+  for (size_t i = 0; i < HOLT_LAYERS; i++) {
+    const struct holt_layer_ops *ops = overlay->layers[i].ops;
+    if (ops != NULL && ops->on_change != NULL) ops->on_change(overlay->layers[i].arg, change);
+  }
+}
 
-static struct holt_msg *message_new(struct holt_bus *bus, enum holt_graph_message type, struct holt_buf body,
-                                    size_t at, size_t len) {
-  size_t head = type == HOLT_GRAPH_GOSSIP ? PART_HEAD : 0;
-  struct holt_msg *msg =
-      holt__bus_quiet_msg(bus, type == HOLT_GRAPH_KNOWN ? HOLT_WIRE_KNOWN : HOLT_WIRE_ROUTE, head + len);
-  memcpy(msg->data + head, body.data + at, len);
-  if (head == 0) return msg;
+/* --- Sending ----------------------------------------------------------------------------------------- */
+
+/* Never NULL. The caller writes the first `head` bytes. */
+static struct holt_msg *quiet_msg(const struct holt_overlay *overlay, enum holt_wire_type type, size_t head,
+                                  struct holt_buf body) {
+  struct holt_msg *msg = holt_realloc(NULL, sizeof *msg + head + body.len);
+  *msg = (struct holt_msg){.refs = 1,
+                           .type = (uint8_t)type,
+                           .is_quiet = true,
+                           .born_ms = holt_env_now_ms(overlay->env),
+                           .len = (uint32_t)(head + body.len)};
+  memcpy(msg->data + head, body.data, body.len);
+  return msg;
+}
+
+static struct holt_msg *part_msg(const struct holt_overlay *overlay, struct holt_buf body, size_t at,
+                                 size_t len) {
+  struct holt_msg *msg = quiet_msg(overlay, HOLT_WIRE_ROUTE, PART_HEAD, holt_buf(body.data + at, len));
   holt_put_u64(msg->data, 0);
   holt_put_u32(msg->data + 8, (uint32_t)body.len);
   holt_put_u32(msg->data + 12, (uint32_t)at);
   return msg;
 }
 
-void holt__gossip_send(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_buf body) {
-  if (holt_link_frame_max(bl->link) <= PART_HEAD) return;
-  size_t room = holt_link_frame_max(bl->link) - PART_HEAD;
+void holt_edge_send(struct holt_edge *edge, enum holt_lane lane, enum holt_wire_type type,
+                    struct holt_buf body) {
+  struct holt_msg *msg = quiet_msg(edge->overlay, type, 0, body);
+  holt_link_send(edge->link, lane, msg);
+  holt_msg_release(msg);
+}
+
+void holt_edge_gossip(struct holt_edge *edge, struct holt_buf body) {
+  if (holt_link_frame_max(edge->link) <= PART_HEAD) return;
+  size_t room = holt_link_frame_max(edge->link) - PART_HEAD;
   for (size_t at = 0; at < body.len; at += room) {
-    size_t len = body.len - at < room ? body.len - at : room;
-    struct holt_msg *msg = message_new(bus, HOLT_GRAPH_GOSSIP, body, at, len);
-    holt_link_send(bl->link, HOLT_LANE_CALL, msg);
+    struct holt_msg *msg = part_msg(edge->overlay, body, at, body.len - at < room ? body.len - at : room);
+    holt_link_send(edge->link, HOLT_LANE_CALL, msg);
     holt_msg_release(msg);
   }
 }
 
-static void on_send(void *bus, enum holt_graph_message type, struct holt_buf body,
+void holt_edge_say(struct holt_edge *edge, enum holt_gossip_kind kind, uint64_t number) {
+  uint8_t body[9] = {(uint8_t)kind};
+  holt_put_u64(body + 1, number);
+  holt_edge_gossip(edge, holt_buf(body, sizeof body));
+}
+
+static void on_send(void *overlay, enum holt_graph_message type, struct holt_buf body,
                     struct holt_neighbour *const *to, size_t count) {
-  struct holt_msg *whole = message_new(bus, type, body, 0, body.len);
+  struct holt_msg *whole =
+      type == HOLT_GRAPH_GOSSIP
+          ? part_msg(overlay, body, 0, body.len)
+          : quiet_msg(overlay, type == HOLT_GRAPH_KNOWN ? HOLT_WIRE_KNOWN : HOLT_WIRE_ROUTE, 0, body);
   for (size_t i = 0; i < count; i++) {
-    struct holt_bus_link *bl = holt__link_of(to[i]);
-    if (type == HOLT_GRAPH_GOSSIP && whole->len > holt_link_frame_max(bl->link))
-      holt__gossip_send(bus, bl, body);
-    else if (holt_link_is_up(bl->link))
-      holt_link_send(bl->link, HOLT_LANE_CALL, whole);
+    struct holt_edge *edge = holt_edge_of(to[i]);
+    if (type == HOLT_GRAPH_GOSSIP && whole->len > holt_link_frame_max(edge->link))
+      holt_edge_gossip(edge, body);
+    else if (holt_link_is_up(edge->link))
+      holt_link_send(edge->link, HOLT_LANE_CALL, whole);
   }
   holt_msg_release(whole);
 }
 
 /* --- News of this node ---------------------------------------------------------------------------- */
 
-void holt__interest_hurry(struct holt_bus *bus) {
-  if (!bus->gossip.has_news) return;
-  bus->gossip.has_news = false;
-  holt_graph_announce(bus->graph);
-  if (bus->is_client) holt__uplink_tell(bus);
+void holt_overlay_hurry_interest(struct holt_overlay *overlay) {
+  if (!overlay->has_news) return;
+  overlay->has_news = false;
+  holt_graph_announce(overlay->graph);
+  tell(overlay, HOLT_OVERLAY_ANNOUNCED);
 }
 
-void holt__routes_hurry(struct holt_bus *bus) {
-  holt__interest_hurry(bus);
-  holt_graph_hurry(bus->graph, holt_env_now_ms(bus->env));
+void holt_overlay_hurry(struct holt_overlay *overlay) {
+  holt_overlay_hurry_interest(overlay);
+  holt_graph_hurry(overlay->graph, holt_env_now_ms(overlay->env));
 }
 
-static void on_announce(void *bus) {
-  holt__interest_hurry(bus);
+static void on_announce(void *overlay) {
+  holt_overlay_hurry_interest(overlay);
 }
 
 static void on_news(void *arg) {
-  struct holt_bus *bus = arg;
-  struct holt_gossip *gossip = &bus->gossip;
-  gossip->has_news = true;
-  holt_env_post(bus->env, &gossip->announce);
-  if (gossip->group == NULL) return;
-  gossip->widened_ms = holt_env_now_ms(bus->env);
-  if (holt_list_is_empty(&gossip->widened)) holt_list_push(&gossip->group->widened, &gossip->widened);
+  struct holt_overlay *overlay = arg;
+  overlay->has_news = true;
+  holt_env_post(overlay->env, &overlay->announce);
+  if (overlay->group == NULL) return;
+  overlay->widened_ms = holt_env_now_ms(overlay->env);
+  if (holt_list_is_empty(&overlay->widened)) holt_list_push(&overlay->group->widened, &overlay->widened);
 }
 
-void holt_bus_announce(struct holt_bus *bus) {
-  struct holt_gossip *gossip = &bus->gossip;
-  uint64_t now = holt_env_now_ms(bus->env);
-  if (gossip->written_ms != now) gossip->writes = 0;
-  gossip->written_ms = now;
-  if (!gossip->has_news || gossip->writes++ >= WRITES_MAX) return;
-  holt__interest_hurry(bus);
-  holt_links_flush(bus->node_links);
+void holt_overlay_announce(struct holt_overlay *overlay) {
+  uint64_t now = holt_env_now_ms(overlay->env);
+  if (overlay->written_ms != now) overlay->writes = 0;
+  overlay->written_ms = now;
+  if (!overlay->has_news || overlay->writes++ >= WRITES_MAX) return;
+  holt_overlay_hurry_interest(overlay);
+  holt_links_flush(overlay->links);
 }
 
-void holt_bus_join(struct holt_bus *bus, struct holt_bus_group *group) {
+void holt_overlay_join(struct holt_overlay *overlay, struct holt_overlay_group *group) {
   if (group->widened.next == NULL) holt_list_init(&group->widened);
-  bus->gossip.group = group;
+  overlay->group = group;
 }
 
-bool holt__interest_is_behind(struct holt_bus *bus) {
-  if (bus->gossip.group == NULL) return false;
-  HOLT_LIST_EACH(&bus->gossip.group->widened, node, next) {
-    const struct holt_bus *other = HOLT_CONTAINER(node, struct holt_bus, gossip.widened);
-    if (holt_env_now_ms(bus->env) - other->gossip.widened_ms > GROUP_MS)
+bool holt_overlay_is_behind(struct holt_overlay *overlay) {
+  if (overlay->group == NULL) return false;
+  HOLT_LIST_EACH(&overlay->group->widened, node, next) {
+    const struct holt_overlay *other = HOLT_CONTAINER(node, struct holt_overlay, widened);
+    if (holt_env_now_ms(overlay->env) - other->widened_ms > GROUP_MS)
       holt_list_remove(node);
-    else if (holt_graph_lags(bus->graph, other->graph))
+    else if (holt_graph_lags(overlay->graph, other->graph))
       return true;
   }
   return false;
 }
 
-const struct holt_targets *holt__branches_match(struct holt_bus *bus, struct holt_buf subject) {
-  holt__interest_hurry(bus);
-  const struct holt_targets *targets = holt_graph_match(bus->graph, subject);
-  if (targets->count == bus->link_count || !holt__interest_is_behind(bus)) return targets;
-  return &holt_graph_branches(bus->graph)->every;
+const struct holt_targets *holt_overlay_match(struct holt_overlay *overlay, struct holt_buf subject) {
+  holt_overlay_hurry_interest(overlay);
+  const struct holt_targets *targets = holt_graph_match(overlay->graph, subject);
+  if (targets->count == overlay->neighbour_count || !holt_overlay_is_behind(overlay)) return targets;
+  return &holt_graph_branches(overlay->graph)->every;
 }
 
-/* --- Links ---------------------------------------------------------------------------------------- */
+/* --- Edges ------------------------------------------------------------------------------------------- */
 
-void holt__gossip_link_up(struct holt_bus *bus, struct holt_bus_link *bl) {
-  const struct holt_link *link = bl->link;
+struct holt_edge *holt_overlay_edge(struct holt_overlay *overlay, struct holt_link *link) {
+  struct holt_edge *edge = holt_link_data(link);
+  if (edge != NULL) return edge;
+  edge = holt_alloc(sizeof *edge);
+  *edge = (struct holt_edge){
+      .link = link, .overlay = overlay, .refs = 1, .is_neighbour = !holt_link_is_client(link)};
+  for (size_t i = 0; i < HOLT_LAYERS; i++)
+    if (overlay->layers[i].ops != NULL && overlay->layers[i].ops->edge_bytes > 0)
+      edge->data[i] = holt_alloc(overlay->layers[i].ops->edge_bytes);
+  if (edge->is_neighbour) holt_graph_add(overlay->graph, &edge->neighbour, holt_env_now_ms(overlay->env));
+  overlay->neighbour_count += edge->is_neighbour;
+  holt_list_push(&overlay->edges, &edge->node);
+  holt_link_set_data(link, edge);
+  tell_edge(edge, HOLT_EDGE_ADDED);
+  return edge;
+}
+
+struct holt_edge *holt_edge_retain(struct holt_edge *edge) {
+  edge->refs++;
+  return edge;
+}
+
+void holt_edge_release(struct holt_edge *edge) {
+  if (--edge->refs > 0) return;
+  HOLT_ASSERT(edge->link == NULL);
+  holt_writer_free(&edge->parts);
+  free(edge);
+}
+
+void holt_edge_deny(struct holt_edge *edge, enum holt_right right, struct holt_buf subject) {
+  edge->overlay->denied++;
+  holt_link_deny(edge->link, right, (const char *)subject.data, subject.len);
+}
+
+bool holt_edge_may_speak_of(const struct holt_edge *edge, uint64_t boot) {
+  return boot == holt_link_boot(edge->link) ||
+         (edge->is_neighbour && holt_link_may_all(edge->link, HOLT_MAY_EMIT));
+}
+
+struct holt_edge *holt_overlay_client(const struct holt_overlay *overlay, uint64_t boot) {
+  return holt_map_get(&overlay->clients, boot);
+}
+
+static void forget_boot(const struct holt_edge *edge) {
+  if (holt_overlay_client(edge->overlay, edge->boot) == edge)
+    holt_map_remove(&edge->overlay->clients, edge->boot);
+}
+
+void holt_overlay_link_unnamed(struct holt_overlay *overlay, struct holt_link *link) {
+  if (holt_overlay_edge(overlay, link)->is_neighbour)
+    holt_graph_links_changed(overlay->graph, holt_env_now_ms(overlay->env));
+}
+
+void holt_overlay_link_up(struct holt_overlay *overlay, struct holt_link *link) {
+  if (holt_overlay_edge(overlay, link)->is_neighbour == holt_link_is_client(link))
+    holt_overlay_link_gone(link); /* a node of the other kind has taken the name */
+  struct holt_edge *edge = holt_overlay_edge(overlay, link);
+  edge->frame_max = holt_link_frame_max(link);
   struct holt_handshake handshake = {
       .boot = holt_link_boot(link),
-      .frame_max = bl->frame_max,
+      .frame_max = edge->frame_max,
       .is_resumed = holt_link_is_resumed(link),
       .has_certificate = holt_link_identity(link) != NULL,
       .emits_all = holt_link_may_all(link, HOLT_MAY_EMIT),
       .hears_all = holt_link_may_all(link, HOLT_MAY_HEAR),
       .relays_all = holt_link_may_all(link, HOLT_MAY_CALL) && holt_link_may_all(link, HOLT_MAY_SERVE),
       .relays_any = holt_link_may_any(link, HOLT_MAY_CALL) || holt_link_may_any(link, HOLT_MAY_SERVE)};
-  if (bus->is_client) holt__uplink_up(bus, bl);
-  holt_graph_link_up(bus->graph, &bl->neighbour, &handshake, holt_env_now_ms(bus->env));
+  forget_boot(edge);
+  tell_edge(edge, HOLT_EDGE_GREETING);
+  edge->boot = handshake.boot;
+  if (edge->is_neighbour)
+    holt_graph_link_up(overlay->graph, &edge->neighbour, &handshake, holt_env_now_ms(overlay->env));
+  else
+    holt_map_set(&overlay->clients, edge->boot, edge);
+  tell_edge(edge, HOLT_EDGE_UP);
 }
+
+void holt_overlay_link_down(struct holt_overlay *overlay, struct holt_link *link) {
+  struct holt_edge *edge = holt_overlay_edge(overlay, link);
+  if (edge->is_neighbour)
+    holt_graph_link_down(overlay->graph, &edge->neighbour, holt_env_now_ms(overlay->env));
+  tell_edge(edge, HOLT_EDGE_DOWN);
+}
+
+void holt_overlay_link_gone(struct holt_link *link) {
+  struct holt_edge *edge = holt_link_data(link);
+  if (edge == NULL) return;
+  struct holt_overlay *overlay = edge->overlay;
+  forget_boot(edge);
+  tell_edge(edge, HOLT_EDGE_LEAVING);
+  if (edge->is_neighbour) holt_graph_remove(overlay->graph, &edge->neighbour, holt_env_now_ms(overlay->env));
+  overlay->neighbour_count -= edge->is_neighbour;
+  tell_edge(edge, HOLT_EDGE_REMOVED);
+  for (size_t i = 0; i < HOLT_LAYERS; i++) free(edge->data[i]);
+  holt_link_set_data(link, NULL);
+  edge->link = NULL;
+  holt_list_remove(&edge->node);
+  holt_edge_release(edge);
+}
+
+/* --- Hearing ----------------------------------------------------------------------------------------- */
 
 static bool is_gossip(uint8_t type, struct holt_buf body) {
   return type == HOLT_WIRE_ROUTE && body.len > PART_HEAD && holt_get_u64(body.data) == 0;
 }
 
-void holt__gossip_dropped(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_msg *msg) {
-  if (!bl->is_leaf && is_gossip(msg->type, holt_buf(msg->data, msg->len)))
-    holt_graph_dropped(bus->graph, &bl->neighbour, holt_env_now_ms(bus->env));
+void holt_overlay_link_dropped(struct holt_overlay *overlay, struct holt_link *link, struct holt_msg *msg,
+                               bool was_sent) {
+  struct holt_edge *edge = holt_overlay_edge(overlay, link);
+  if (edge->is_neighbour && is_gossip(msg->type, holt_buf(msg->data, msg->len)))
+    holt_graph_dropped(overlay->graph, &edge->neighbour, holt_env_now_ms(overlay->env));
+  for (size_t i = 0; i < HOLT_LAYERS; i++) {
+    const struct holt_layer_ops *ops = overlay->layers[i].ops;
+    if (ops != NULL && ops->on_dropped != NULL) ops->on_dropped(overlay->layers[i].arg, edge, msg, was_sent);
+  }
 }
 
-static void on_message(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_buf body) {
+static void on_gossip(struct holt_overlay *overlay, struct holt_edge *from, struct holt_buf body) {
   struct holt_reader in = holt_reader(body);
   uint8_t kind = holt_read_u8(&in);
-  if (holt__clients_hear(bus, bl, (enum holt_gossip_kind)kind, &in)) return;
-  if (kind == HOLT_GOSSIP_KEEP || kind == HOLT_GOSSIP_CHECKPOINT)
-    holt__checkpoint_hear(bus, bl, (enum holt_gossip_kind)kind, &in);
-  if (kind <= HOLT_GRAPH_GOSSIP_LAST)
-    holt_graph_hear(bus->graph, &bl->neighbour, HOLT_GRAPH_GOSSIP, body, holt_env_now_ms(bus->env));
-  if (bl->neighbour.state < HOLT_SYNC_GREETED) return; /* it was meant for an earlier boot */
-  if (kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT)
-    holt__tree_hear(bus, bl, (enum holt_gossip_kind)kind, body);
-  if (kind == HOLT_GOSSIP_FLUSH || kind == HOLT_GOSSIP_FLUSHED)
-    holt__flush_hear(bus, bl, (enum holt_gossip_kind)kind, &in);
+  if (kind <= HOLT_GRAPH_GOSSIP_LAST && from->is_neighbour)
+    holt_graph_hear(overlay->graph, &from->neighbour, HOLT_GRAPH_GOSSIP, body, holt_env_now_ms(overlay->env));
+  for (size_t i = 0; i < HOLT_LAYERS && kind > HOLT_GRAPH_GOSSIP_LAST; i++) {
+    const struct holt_layer_ops *ops = overlay->layers[i].ops;
+    if (ops != NULL && ops->on_gossip != NULL)
+      ops->on_gossip(overlay->layers[i].arg, from, (enum holt_gossip_kind)kind, in);
+  }
 }
 
-static void on_part(struct holt_bus *bus, struct holt_bus_link *bl, struct holt_buf body) {
-  struct holt_writer *parts = &bl->parts;
+static void on_part(struct holt_overlay *overlay, struct holt_edge *edge, struct holt_buf body) {
+  struct holt_writer *parts = &edge->parts;
   struct holt_buf part = holt_buf(body.data + PART_HEAD, body.len - PART_HEAD);
   size_t len = holt_get_u32(body.data + 8), at = holt_get_u32(body.data + 12);
   if (at == 0) parts->len = 0;
   if (len > MESSAGE_MAX || at != parts->len || at + part.len > len) return;
   holt_write_bytes(parts, part.data, part.len);
   if (parts->len < len) return;
-  on_message(bus, bl, holt_buf(parts->data, len));
+  on_gossip(overlay, edge, holt_buf(parts->data, len));
   holt_writer_free(parts);
 }
 
-bool holt__gossip_hear(struct holt_bus *bus, struct holt_bus_link *bl,
-                       const struct holt_link_message *message) {
+static void on_route(const struct holt_overlay *overlay, struct holt_edge *from, struct holt_buf body) {
+  for (size_t i = 0; i < HOLT_LAYERS; i++) {
+    const struct holt_layer_ops *ops = overlay->layers[i].ops;
+    if (ops != NULL && ops->on_route != NULL) ops->on_route(overlay->layers[i].arg, from, body);
+  }
+}
+
+bool holt_overlay_hear(struct holt_edge *from, const struct holt_link_message *message) {
+  struct holt_overlay *overlay = from->overlay;
   bool is_route = message->type == HOLT_WIRE_ROUTE;
   if (!is_route && message->type != HOLT_WIRE_KNOWN) return false;
-  if (!bus->is_flooding && is_gossip(message->type, message->body))
-    on_part(bus, bl, message->body);
-  else if (!bl->is_leaf)
-    holt_graph_hear(bus->graph, &bl->neighbour, is_route ? HOLT_GRAPH_ROUTE : HOLT_GRAPH_KNOWN, message->body,
-                    holt_env_now_ms(bus->env));
-  else if (is_route && bl->relay != NULL && holt_link_is_up(bl->link))
-    holt__pools_hear(bl->relay, message->body);
+  if (overlay->era != HOLT_ERA_ROUTES && is_gossip(message->type, message->body))
+    on_part(overlay, from, message->body);
+  else if (from->is_neighbour)
+    holt_graph_hear(overlay->graph, &from->neighbour, is_route ? HOLT_GRAPH_ROUTE : HOLT_GRAPH_KNOWN,
+                    message->body, holt_env_now_ms(overlay->env));
+  else if (is_route)
+    on_route(overlay, from, message->body);
+  holt_link_consume(from->link, HOLT_LANE_CALL, message->number);
   return true;
 }
 
-/* --- What the graph tells and asks ---------------------------------------------------------------- */
+/* --- What the graph tells and asks ------------------------------------------------------------------- */
 
 static void on_timer(void *arg) {
-  struct holt_bus *bus = arg;
-  holt_graph_tick(bus->graph, holt_env_now_ms(bus->env));
+  struct holt_overlay *overlay = arg;
+  holt_graph_tick(overlay->graph, holt_env_now_ms(overlay->env));
 }
 
 static void set_timer(void *arg, uint64_t due_ms) {
-  struct holt_bus *bus = arg;
-  uint64_t now = holt_env_now_ms(bus->env);
+  struct holt_overlay *overlay = arg;
+  uint64_t now = holt_env_now_ms(overlay->env);
   if (due_ms == HOLT_GRAPH_NEVER)
-    holt_timer_stop(&bus->gossip.timer);
+    holt_timer_stop(&overlay->timer);
   else
-    holt_timer_start(&bus->gossip.timer, due_ms > now ? due_ms - now : 0);
+    holt_timer_start(&overlay->timer, due_ms > now ? due_ms - now : 0);
 }
 
-static void on_reshape(void *bus) {
-  holt__tree_end(bus);
-  holt__unsent_settle(bus); /* with the audiences that were considered */
+static void on_reshape(void *overlay) {
+  tell(overlay, HOLT_OVERLAY_RESHAPE);
 }
 
-static void on_routes(void *bus) {
-  holt__held_ways_changed(bus);
-  holt__relay_ways_changed(bus);
+static void on_routes(void *overlay) {
+  tell(overlay, HOLT_OVERLAY_ROUTES);
 }
 
-static void on_synced(void *bus, struct holt_neighbour *neighbour) {
-  holt__flush_link_ready(bus, holt__link_of(neighbour));
+static void on_synced(void *overlay, struct holt_neighbour *neighbour) {
+  (void)overlay;
+  tell_edge(holt_edge_of(neighbour), HOLT_EDGE_SYNCED);
 }
 
-static void on_resync(void *bus, struct holt_neighbour *neighbour) {
-  holt__flush_link_lost(bus, holt__link_of(neighbour));
+static void on_resync(void *overlay, struct holt_neighbour *neighbour) {
+  (void)overlay;
+  tell_edge(holt_edge_of(neighbour), HOLT_EDGE_RESYNC);
 }
 
-static bool is_expected(void *bus, const struct holt_neighbour *neighbour) {
-  (void)bus;
-  return holt_link_is_for_us(holt__link_of(neighbour)->link);
+static bool is_expected(void *overlay, const struct holt_neighbour *neighbour) {
+  (void)overlay;
+  return holt_link_is_for_us(holt_edge_of(neighbour)->link);
 }
 
-static bool may(void *bus, const struct holt_neighbour *neighbour, enum holt_graph_right which,
+static bool may(void *overlay, const struct holt_neighbour *neighbour, enum holt_graph_right which,
                 struct holt_buf subject, bool is_claim) {
-  struct holt_link *link = holt__link_of(neighbour)->link;
+  struct holt_link *link = holt_edge_of(neighbour)->link;
   enum holt_right right = which == HOLT_GRAPH_HEAR ? HOLT_MAY_HEAR : HOLT_MAY_SERVE;
   bool is_allowed = holt_link_may(link, right, (const char *)subject.data, subject.len);
-  (void)bus;
+  (void)overlay;
   if (is_claim && !is_allowed) holt_link_deny(link, right, (const char *)subject.data, subject.len);
   return is_allowed;
 }
 
-void holt__gossip_init(struct holt_bus *bus) {
+/* --- Life -------------------------------------------------------------------------------------------- */
+
+struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *links,
+                                      const struct holt_links_config *config) {
   static const struct holt_graph_ops ops = {on_send,   set_timer, on_news,     on_reshape, on_routes,
                                             on_synced, on_resync, is_expected, may};
-  struct holt_graph_config config = {bus->boot, bus->name, bus->frame_max, bus->is_client};
-  bus->graph = holt_graph_new(&config, &ops, bus);
-  holt_list_init(&bus->gossip.widened);
-  holt_post_init(&bus->gossip.announce, on_announce, bus);
-  holt_timer_init(&bus->gossip.timer, bus->env, on_timer, bus);
+  struct holt_overlay *overlay = holt_alloc(sizeof *overlay);
+  *overlay = (struct holt_overlay){.env = env,
+                                   .links = links,
+                                   .boot = config->boot,
+                                   .started_ms = holt_env_now_ms(env),
+                                   .buffer_timeout_ms = config->buffer_timeout_ms,
+                                   .frame_max = holt_links_frame_max(links)};
+  snprintf(overlay->name, sizeof overlay->name, "%s", config->name);
+  holt_list_init(&overlay->edges);
+  holt_list_init(&overlay->widened);
+  holt_post_init(&overlay->announce, on_announce, overlay);
+  holt_timer_init(&overlay->timer, env, on_timer, overlay);
+  struct holt_graph_config own = {overlay->boot, overlay->name, overlay->frame_max, config->is_client};
+  overlay->graph = holt_graph_new(&own, &ops, overlay);
+  return overlay;
 }
 
-void holt__gossip_free(struct holt_bus *bus) {
-  holt_graph_free(bus->graph);
-  holt_list_remove(&bus->gossip.widened);
-  holt_post_cancel(&bus->gossip.announce);
-  holt_timer_stop(&bus->gossip.timer);
+void holt_overlay_attach(struct holt_overlay *overlay, enum holt_layer layer,
+                         const struct holt_layer_ops *ops, void *arg) {
+  HOLT_ASSERT(ops == NULL || holt_list_is_empty(&overlay->edges));
+  overlay->layers[layer].ops = ops;
+  overlay->layers[layer].arg = arg;
 }
 
-struct holt_graph *holt_bus_graph(struct holt_bus *bus) {
-  return bus->graph;
+void holt_overlay_act_as(struct holt_overlay *overlay, enum holt_era era) {
+  overlay->era = era;
+  holt_graph_act_as(overlay->graph, era);
+}
+
+void holt_overlay_withdraw(struct holt_overlay *overlay) {
+  if (overlay->phase == HOLT_PHASE_OPEN) overlay->phase = HOLT_PHASE_WITHDRAWN;
+  tell(overlay, HOLT_OVERLAY_WITHDRAWING);
+  holt_graph_withdraw(overlay->graph);
+}
+
+void holt_overlay_close(struct holt_overlay *overlay) {
+  HOLT_ASSERT(!holt_overlay_is_closed(overlay));
+  overlay->phase = HOLT_PHASE_CLOSED;
+  tell(overlay, HOLT_OVERLAY_CLOSING);
+  holt_graph_close(overlay->graph, holt_env_now_ms(overlay->env));
+}
+
+void holt_overlay_seal(struct holt_overlay *overlay) {
+  HOLT_ASSERT(holt_overlay_is_closed(overlay));
+  if (overlay->edges.next != overlay->edges.prev) overlay->phase = HOLT_PHASE_SEALED;
+}
+
+void holt_overlay_clear(struct holt_overlay *overlay) {
+  overlay->phase = HOLT_PHASE_SEALED;
+  HOLT_LIST_EACH(&overlay->edges, node, next)
+  holt_overlay_link_gone(HOLT_CONTAINER(node, struct holt_edge, node)->link);
+}
+
+void holt_overlay_free(struct holt_overlay *overlay) {
+  for (size_t i = 0; i < HOLT_LAYERS; i++) HOLT_ASSERT(overlay->layers[i].ops == NULL);
+  holt_graph_free(overlay->graph);
+  holt_map_free(&overlay->clients);
+  holt_list_remove(&overlay->widened);
+  holt_post_cancel(&overlay->announce);
+  holt_timer_stop(&overlay->timer);
+  free(overlay);
 }

@@ -6,11 +6,11 @@
  *   proposals.c   sessions, operations and barriers
  *   feeds.c       changes of objects
  *   connection.c  the states of one connection, and what waits to be sent */
-#ifndef HOLT_CLIENTS_SERVER_IMPL_H
-#define HOLT_CLIENTS_SERVER_IMPL_H
+#ifndef HOLT_SERVER_SERVER_IMPL_H
+#define HOLT_SERVER_SERVER_IMPL_H
 
 #include "clients/channel.h"
-#include "clients/clients.h"
+#include "server/server.h"
 
 /*        HELLO             STATE is sent             the member has applied `seen`
  *  NEW ─────────> GREETED ───────────────> INFORMED ───────────────────────────────> WELCOMED
@@ -100,4 +100,4 @@ uint64_t holt__expiry_idle_ms(void *server, uint64_t calm_ms); /* see holt_upkee
 
 void holt__balance(struct holt_server *s); /* once a second */
 
-#endif /* HOLT_CLIENTS_SERVER_IMPL_H */
+#endif /* HOLT_SERVER_SERVER_IMPL_H */

@@ -13,7 +13,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "events/events_impl.h"
+#include "server/broker_impl.h"
 
 /* The window of the client's link bounds them. */
 struct deferred {
@@ -24,91 +24,133 @@ struct deferred {
 };
 
 struct holt_takeover {
-  struct holt_list node; /* in leaves->takeovers */
-  struct holt_bus_link *client;
+  struct holt_list node; /* in broker->takeovers */
+  struct holt_party *client;
   struct holt_map awaited; /* the links of members */
   struct holt_list deferred;
   struct holt_absence absence;
   struct holt_writer positions;
 };
 
-void holt__takeover_cancel(struct holt_bus_link *bl) {
-  struct holt_takeover *takeover = bl->leaf.takeover;
+/* --- The events of a client -------------------------------------------------------------------------- */
+
+/* A client knows no other members of groups: its member chooses, and writes the event anew into `out`. */
+static void choose(struct holt_broker *broker, struct holt_wire_event *wire, struct holt_buf *body,
+                   struct holt_writer *out) {
+  holt_events_choose(broker->events, wire);
+  size_t size = holt_wire_event_size(wire);
+  holt_wire_event_write(holt_writer_grow(out, size), wire);
+  *body = holt_buf(out->data, size);
+  int rc = holt_wire_event_read(*body, wire, NULL);
+  HOLT_ASSERT(rc == 0);
+}
+
+/* Returns as holt_events_accept does. */
+static bool on_event(struct holt_broker *broker, struct holt_party *client,
+                     struct holt_link_message message) {
+  struct holt_wire_event wire;
+  struct holt_writer chosen = {0};
+  struct holt_origin *origin = holt_events_screen(broker->events, client->edge, &message, &wire);
+  if (origin == NULL || wire.sequence <= *holt__accepted(origin) || client->moved) return false;
+  *holt__accepted(origin) = wire.sequence;
+  enum holt_seen seen = holt_events_see(broker->events, origin, wire.sequence);
+  if (wire.sequence <= client->offered &&
+      message.age_ms > holt_env_now_ms(broker->env) - broker->overlay->started_ms)
+    seen = HOLT_SEEN_DUPLICATE; /* an earlier start of this member may have handled it */
+  if (seen != HOLT_SEEN_DUPLICATE) {
+    if (holt_graph_has_groups(broker->overlay->graph)) choose(broker, &wire, &message.body, &chosen);
+    if (wire.sequence <= client->contested && wire.choices.len > 0)
+      holt_events_note_gap(broker->events, wire.boot, wire.origin, 1);
+  }
+  bool is_taken = holt_events_accept(broker->events, client->edge, &message, &wire, origin, seen);
+  holt_writer_free(&chosen);
+  return is_taken;
+}
+
+static void defer(struct holt_broker *broker, struct holt_party *party,
+                  const struct holt_link_message *message) {
+  struct deferred *deferred = holt_realloc(NULL, sizeof *deferred + message->body.len);
+  *deferred = (struct deferred){.message = *message, .since_ms = holt_env_now_ms(broker->env)};
+  if (message->body.len > 0) memcpy(deferred->body, message->body.data, message->body.len);
+  deferred->message.body.data = deferred->body;
+  holt_list_push(&party->takeover->deferred, &deferred->node);
+}
+
+void holt_broker_hear(struct holt_broker *broker, struct holt_edge *from,
+                      const struct holt_link_message *message) {
+  struct holt_party *client = holt__party_of(from);
+  HOLT_ASSERT(client->is_client);
+  if (broker->overlay->phase == HOLT_PHASE_SEALED) return;
+  if (client->takeover != NULL) {
+    defer(broker, client, message);
+  } else if (message->type != HOLT_WIRE_EVENT) {
+    holt_events_hear(broker->events, from, message);
+  } else {
+    if (!on_event(broker, client, *message)) holt_link_consume(from->link, HOLT_LANE_BUS, message->number);
+    holt_events_tell_gap(broker->events);
+  }
+}
+
+/* --- Takeovers --------------------------------------------------------------------------------------- */
+
+void holt__takeover_cancel(struct holt_party *party) {
+  struct holt_takeover *takeover = party->takeover;
   if (takeover == NULL) return;
   for (struct holt_list *node; (node = holt_list_shift(&takeover->deferred)) != NULL;) free(node);
   holt_list_remove(&takeover->node);
   holt_map_free(&takeover->awaited);
   holt_writer_free(&takeover->positions);
   free(takeover);
-  bl->leaf.takeover = NULL;
+  party->takeover = NULL;
 }
 
-static void end_if_answered(struct holt_bus *bus, struct holt_takeover *takeover) {
-  struct holt_bus_link *bl = takeover->client;
+static void end_if_answered(struct holt_broker *broker, struct holt_takeover *takeover) {
+  struct holt_party *party = takeover->client;
   struct holt_list deferred;
-  HOLT_ASSERT(bl->leaf.takeover == takeover);
-  if (takeover->awaited.count > 0 || !bl->leaf.is_live) return;
-  holt__doubt_tell(bus, bl, &takeover->absence,
+  HOLT_ASSERT(party->takeover == takeover);
+  if (takeover->awaited.count > 0 || !party->is_live) return;
+  holt__doubt_tell(broker, party, &takeover->absence,
                    holt_reader(holt_buf(takeover->positions.data, takeover->positions.len)));
-  if (holt__doubt_is_orphan(bus, &takeover->absence)) bl->leaf.contested = takeover->absence.sent;
+  if (holt__doubt_is_orphan(broker, &takeover->absence)) party->contested = takeover->absence.sent;
   holt_list_init(&deferred);
   holt_list_move(&deferred, &takeover->deferred);
-  holt__takeover_cancel(bl);
+  holt__takeover_cancel(party);
   for (struct holt_list *node; (node = holt_list_shift(&deferred)) != NULL; free(node)) {
     struct deferred *next = HOLT_CONTAINER(node, struct deferred, node);
-    next->message.age_ms += holt_env_now_ms(bus->env) - next->since_ms;
-    holt_bus_link_message(bus, bl->link, &next->message);
+    next->message.age_ms += holt_env_now_ms(broker->env) - next->since_ms;
+    holt_broker_hear(broker, party->edge, &next->message);
   }
 }
 
-void holt__takeover_begin(struct holt_bus *bus, struct holt_bus_link *bl, const struct holt_absence *absence,
-                          struct holt_buf positions) {
-  struct holt_takeover *takeover = bl->leaf.takeover;
+void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party,
+                          const struct holt_absence *absence, struct holt_buf positions) {
+  struct holt_takeover *takeover = party->takeover;
   if (takeover == NULL) { /* else the same session goes on after a cut */
-    takeover = bl->leaf.takeover = holt_alloc(sizeof *takeover);
-    takeover->client = bl;
+    takeover = party->takeover = holt_alloc(sizeof *takeover);
+    takeover->client = party;
     holt_list_init(&takeover->deferred);
-    holt_list_push(&bus->leaves.takeovers, &takeover->node);
+    holt_list_push(&broker->takeovers, &takeover->node);
   }
   takeover->absence = *absence;
   takeover->positions.len = 0;
   holt_write_bytes(&takeover->positions, positions.data, positions.len);
-  if (bl->leaf.connection > 1 && holt_graph_has_groups(bus->graph)) {
-    holt__handover_moved(bus, bl);
-    HOLT_LIST_EACH(&bus->links, node, next) {
-      struct holt_bus_link *member = HOLT_CONTAINER(node, struct holt_bus_link, node);
-      if (member->leaf.releases && holt__handover_may_tell(member) && !HOLT_BUS_BUG(ACCEPT_TWICE))
+  if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {
+    holt__tell_moved(broker, party);
+    HOLT_LIST_EACH(&broker->peers, node, next) {
+      struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
+      if (member->releases && holt__may_tell(member) && !HOLT_BUS_BUG(ACCEPT_TWICE))
         holt_map_set(&takeover->awaited, (uintptr_t)member, member);
     }
   }
-  end_if_answered(bus, takeover);
+  end_if_answered(broker, takeover);
 }
 
-void holt__takeover_defer(struct holt_bus *bus, struct holt_bus_link *bl,
-                          const struct holt_link_message *message) {
-  struct deferred *deferred = holt_realloc(NULL, sizeof *deferred + message->body.len);
-  *deferred = (struct deferred){.message = *message, .since_ms = holt_env_now_ms(bus->env)};
-  if (message->body.len > 0) memcpy(deferred->body, message->body.data, message->body.len);
-  deferred->message.body.data = deferred->body;
-  holt_list_push(&bl->leaf.takeover->deferred, &deferred->node);
-}
-
-void holt__takeover_release(struct holt_bus *bus, struct holt_bus_link *member, uint64_t boot,
-                            uint64_t connection) {
-  const struct holt_origin *origin = holt_map_get(&bus->origins.by_boot, boot);
-  uint8_t body[25] = {HOLT_GOSSIP_RELEASED};
-  holt_put_u64(body + 1, boot);
-  holt_put_u64(body + 9, connection);
-  holt_put_u64(body + 17, origin != NULL ? origin->accepted : 0);
-  holt__gossip_send(bus, member, holt_buf(body, sizeof body));
-}
-
-void holt__takeover_answered(struct holt_bus *bus, struct holt_bus_link *member,
-                             struct holt_bus_link *client) {
-  HOLT_LIST_EACH(&bus->leaves.takeovers, node, next) {
+void holt__takeover_answered(struct holt_broker *broker, struct holt_party *member,
+                             struct holt_party *client) {
+  HOLT_LIST_EACH(&broker->takeovers, node, next) {
     struct holt_takeover *takeover = HOLT_CONTAINER(node, struct holt_takeover, node);
     if (client != NULL && takeover->client != client) continue;
     holt_map_remove(&takeover->awaited, (uintptr_t)member);
-    end_if_answered(bus, takeover);
+    end_if_answered(broker, takeover);
   }
 }

@@ -107,8 +107,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   struct holt_stream *stream = NULL;
   struct holt_peer *peer;
   HOLT_ASSERT(holt_node_listen(node, ":7000", NULL, NULL) == 0);
-  holt_bus_subscribe(holt_node_bus(node), ">", 1, on_event, NULL);
-  HOLT_ASSERT(holt_bus_serve(holt_node_bus(node), "price", 5, on_request, NULL) != NULL);
+  holt_events_subscribe(holt_node_events(node), ">", 1, on_event, NULL);
+  HOLT_ASSERT(holt_calls_serve(holt_node_calls(node), "price", 5, on_request, NULL) != NULL);
   holt_env_dial(stranger, "n0:7000", on_dialled, &stream);
   holt_sim_run(room, 10);
   HOLT_ASSERT(stream != NULL);
@@ -122,7 +122,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   struct holt_node *neighbour = start(other, "n1", has_secret);
   HOLT_ASSERT(holt_node_connect(neighbour, "n0:7000", &peer, NULL) == 0);
   handled = 0;
-  HOLT_ASSERT(holt_bus_emit(holt_node_bus(neighbour), "t", 1, 0, holt_buf("p", 1), NULL) == 0);
+  HOLT_ASSERT(holt_events_emit(holt_node_events(neighbour), "t", 1, 0, holt_buf("p", 1), NULL) == 0);
   holt_sim_run(room, 1000);
   HOLT_ASSERT(handled == 1);
   holt_node_free(neighbour);

@@ -132,7 +132,7 @@ static void relay_accept(void *arg, struct holt_stream *stream) {
 /* --- A run ---------------------------------------------------------------------------------------- */
 
 static void emit(struct holt_node *node, uint8_t number) {
-  int rc = holt_bus_emit(holt_node_bus(node), "t", 1, 0, holt_buf(&number, 1), NULL);
+  int rc = holt_events_emit(holt_node_events(node), "t", 1, 0, holt_buf(&number, 1), NULL);
   HOLT_ASSERT(rc == 0);
 }
 
@@ -149,7 +149,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   heard = 0;
   HOLT_ASSERT(holt_node_listen(node, ":7000", NULL, NULL) == 0);
   HOLT_ASSERT(holt_env_listen(relay.env, ":7000", relay_accept, &relay, &listener, NULL, NULL) == 0);
-  holt_bus_subscribe(holt_node_bus(node), ">", 1, on_event, NULL);
+  holt_events_subscribe(holt_node_events(node), ">", 1, on_event, NULL);
   if (data[0] % 2 == 0) {
     send_as_stranger(room, data + 1, size - 1);
   } else {

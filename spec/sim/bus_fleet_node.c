@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "events/events_impl.h"
+#include "server/broker_impl.h"
 #include "sim/bus_fleet.h"
 
 enum { DRAIN_MS = 5000, QUIET_MS = 50, FLUSH_MS = 1000, HOLD_MS = 500, START_MS = 30000 };
@@ -20,9 +20,9 @@ static uint64_t now_of(const struct holt_fleet_node *n) {
 }
 
 /* For calls from outside the loop. */
-static struct holt_bus *bus_of(struct holt_fleet_node *n) {
+static struct holt_events *events_of(struct holt_fleet_node *n) {
   holt_sim_touch(n->env);
-  return holt_node_bus(n->node);
+  return holt_node_events(n->node);
 }
 
 static void run(struct holt_fleet_node *n, uint64_t duration_ms) {
@@ -74,9 +74,9 @@ void holt_fleet_reload(struct holt_fleet_node *n) {
     struct holt_sub *former = handler->sub;
     if (pattern == NULL) continue;
     handler->node = n;
-    handler->sub = holt_bus_subscribe(bus_of(n), pattern, strlen(pattern), on_event, handler);
-    if (groups[i] != NULL) holt_bus_enrol(bus_of(n), handler->sub, groups[i]);
-    if (former != NULL) holt_bus_unsubscribe(bus_of(n), former);
+    handler->sub = holt_events_subscribe(events_of(n), pattern, strlen(pattern), on_event, handler);
+    if (groups[i] != NULL) holt_events_enrol(events_of(n), handler->sub, groups[i]);
+    if (former != NULL) holt_events_unsubscribe(events_of(n), former);
   }
   holt_sim_touch(n->env);
 }
@@ -119,8 +119,8 @@ static void emit(void *arg) {
   unsigned subject = (unsigned)holt_rand_below(&fleet->rand, HOLT_FLEET_SUBJECTS);
   uint8_t id[8];
   holt_put_u64(id, fleet->ledger.event_count);
-  int rc = holt_bus_emit(holt_node_bus(n->node), subjects[subject], strlen(subjects[subject]), 0,
-                         holt_buf(id, sizeof id), NULL);
+  int rc = holt_events_emit(holt_node_events(n->node), subjects[subject], strlen(subjects[subject]), 0,
+                            holt_buf(id, sizeof id), NULL);
   if (rc != 0 && rc != HOLT_ESTALLED) return;
   holt_ledger_emit(&fleet->ledger, &(struct holt_ledger_event){.origin = n->life,
                                                                .sequence = ++n->sequence,
@@ -199,10 +199,10 @@ static void on_flushed(void *is_done, int status) {
 
 static bool flush(struct holt_fleet_node *n, uint64_t deadline_ms) {
   bool is_done = false;
-  struct holt_bus_flush request = {.cb = on_flushed, .arg = &is_done};
-  if (holt_bus_flush(bus_of(n), &request) != 0) return false;
+  struct holt_events_flush request = {.cb = on_flushed, .arg = &is_done};
+  if (holt_events_flush(events_of(n), &request) != 0) return false;
   while (!is_done && now_of(n) < deadline_ms) run(n, 5);
-  holt_bus_flush_cancel(&request);
+  holt_events_flush_cancel(&request);
   return is_done;
 }
 
@@ -232,8 +232,8 @@ static void end(struct holt_fleet_node *n) {
 
 /* A gap that the node was waiting to report dies with it, as the guarantees say. So it counts as reported. */
 void holt_fleet_crash(struct holt_fleet_node *n) {
-  holt__recent_expire(bus_of(n));
-  holt__bus_tell_gap(bus_of(n));
+  holt__recent_expire(events_of(n));
+  holt_events_tell_gap(events_of(n));
   holt_sim_unplug(n->env);
   end(n);
 }
@@ -246,7 +246,7 @@ static void leave_groups(struct holt_fleet_node *n, uint64_t deadline_ms) {
   bool has_any = false;
   for (unsigned i = 1; i < HOLT_FLEET_HANDLERS; i++) {
     if (n->handlers[i].sub == NULL) continue;
-    holt_bus_set_leaving(bus_of(n), n->handlers[i].sub, true);
+    holt_events_set_leaving(events_of(n), n->handlers[i].sub, true);
     has_any = true;
   }
   if (!has_any) return;
@@ -255,7 +255,7 @@ static void leave_groups(struct holt_fleet_node *n, uint64_t deadline_ms) {
   do {
     run(n, QUIET_MS);
     round_trip(n, deadline_ms);
-  } while (now_of(n) - holt_bus_take_oldest_ms(bus_of(n)) <= known_ms + QUIET_MS / 10 &&
+  } while (now_of(n) - holt_events_take_oldest_ms(events_of(n)) <= known_ms + QUIET_MS / 10 &&
            now_of(n) < deadline_ms);
 }
 
@@ -263,7 +263,7 @@ void holt_fleet_stop(struct holt_fleet_node *n) {
   uint64_t began_ms = now_of(n);
   if (n->role == HOLT_FLEET_CLIENT) holt_ledger_excuse(&n->fleet->ledger, n->index, began_ms - UNDER_WAY_MS);
   n->state = HOLT_FLEET_LEAVING;
-  holt_bus_withdraw(bus_of(n));
+  holt_overlay_withdraw(holt_node_overlay(n->node));
   leave_groups(n, began_ms + DRAIN_MS / 2);
   n->state = HOLT_FLEET_HOLDING;
   run(n, holt_rand_below(&n->fleet->rand, 2) * holt_rand_below(&n->fleet->rand, 500)); /* work under way */

@@ -209,12 +209,12 @@ static void emit_next(void *arg) {
   if (m->emitted >= run->emit_limit) return;
   uint8_t payload[8];
   holt_put_u64(payload, m->emitted + 1);
-  struct holt_bus *bus = holt_node_bus(m->node);
+  struct holt_events *bus = holt_node_events(m->node);
   const char *subject = topics[topic_of(m, m->emitted + 1)].subject;
-  int rc = holt_bus_emit(bus, subject, strlen(subject), 0, holt_buf(payload, sizeof payload), NULL);
+  int rc = holt_events_emit(bus, subject, strlen(subject), 0, holt_buf(payload, sizeof payload), NULL);
   if (rc == HOLT_EAGAIN) {
     m->is_waiting = true;
-    holt_bus_wait(bus, &m->waiter, emit_again, m);
+    holt_events_wait(bus, &m->waiter, emit_again, m);
     return;
   }
   m->waiter.is_retry = false;
@@ -287,15 +287,16 @@ void holt__bsim_start(struct run *run, unsigned index) {
   m->boot = holt_node_boot(m->node);
   m->is_probed = false;
   if (is_old(m) && m->run->config->seed % 2 == 0)
-    holt_bus_flood(holt_node_bus(m->node));
+    holt_overlay_act_as(holt_node_overlay(m->node), HOLT_ERA_ROUTES);
   else if (is_old(m))
-    holt_bus_forget_trees(holt_node_bus(m->node));
+    holt_overlay_act_as(holt_node_overlay(m->node), HOLT_ERA_INTEREST);
   for (size_t i = 0; i < TOPICS; i++)
     if (listens(m, i))
-      holt_bus_subscribe(holt_node_bus(m->node), topics[i].pattern, strlen(topics[i].pattern), on_event, m);
+      holt_events_subscribe(holt_node_events(m->node), topics[i].pattern, strlen(topics[i].pattern), on_event,
+                            m);
   holt_timer_init(&m->emit_timer, m->env, emit_next, m);
   holt_timer_init(&m->pace, m->env, handle_next, m);
-  m->waiter = (struct holt_bus_waiter){0};
+  m->waiter = (struct holt_events_waiter){0};
   m->is_waiting = false;
   for (unsigned i = 0; i < run->config->nodes; i++) {
     m->of[i].highest = m->of[i].lost_in_boot = m->of[i].handled_in_boot = 0;

@@ -10,7 +10,7 @@ static void on_probe(void *arg, struct holt_event *event) {
 void holt__bsim_subscribe_probe(struct member *m) {
   if (m->node == NULL || m->is_probed) return;
   m->is_probed = m->has_probed = true;
-  holt_bus_subscribe(holt_node_bus(m->node), "probe.early", 11, on_probe, m);
+  holt_events_subscribe(holt_node_events(m->node), "probe.early", 11, on_probe, m);
 }
 
 static unsigned emitters(const struct run *run) {
@@ -19,19 +19,19 @@ static unsigned emitters(const struct run *run) {
 
 /* Returns how many events came in at all nodes together. */
 static uint64_t emit_probes(struct run *run, const char *subject) {
-  struct holt_bus_stats stats;
+  struct holt_events_stats stats;
   uint64_t received = 0;
   for (unsigned i = 0; i < run->config->nodes; i++) {
-    struct holt_bus *bus = holt_node_bus(run->members[i].node);
+    struct holt_events *bus = holt_node_events(run->members[i].node);
     run->members[i].probes = 0;
-    holt_bus_stats(bus, &stats);
+    holt_events_stats(bus, &stats);
     received -= stats.received;
-    if (i < emitters(run) && holt_bus_emit(bus, subject, strlen(subject), 0, holt_buf("", 0), NULL) != 0)
+    if (i < emitters(run) && holt_events_emit(bus, subject, strlen(subject), 0, holt_buf("", 0), NULL) != 0)
       holt_bus_sim_fail(run->result, "n%u could not emit %s", i, subject);
   }
   holt_sim_run(run->sim, 3000);
   for (unsigned i = 0; i < run->config->nodes; i++) {
-    holt_bus_stats(holt_node_bus(run->members[i].node), &stats);
+    holt_events_stats(holt_node_events(run->members[i].node), &stats);
     received += stats.received;
   }
   return received;
@@ -55,14 +55,14 @@ void holt__bsim_probe(struct run *run) {
   struct member *m = &run->members[holt_rand_below(&run->rand, run->config->nodes)];
   const struct edge *e = &run->edges[holt_rand_below(&run->rand, run->edge_count)];
   bool is_done = false;
-  struct holt_bus_flush flush = {.cb = on_flushed, .arg = &is_done};
-  holt_bus_subscribe(holt_node_bus(m->node), "probe.late", 10, on_probe, m);
-  if (holt_bus_flush(holt_node_bus(m->node), &flush) != 0) return;
+  struct holt_events_flush flush = {.cb = on_flushed, .arg = &is_done};
+  holt_events_subscribe(holt_node_events(m->node), "probe.late", 10, on_probe, m);
+  if (holt_events_flush(holt_node_events(m->node), &flush) != 0) return;
   if (run->config->shape == HOLT_SHAPE_RING)
     holt_sim_break(run->sim, run->members[e->a].name, run->members[e->b].name);
   for (uint64_t end = holt_sim_now_ms(run->sim) + SETTLE_MS; !is_done && holt_sim_now_ms(run->sim) < end;)
     holt_sim_step(run->sim);
-  holt_bus_flush_cancel(&flush);
+  holt_events_flush_cancel(&flush);
   if (!is_done) holt_bus_sim_fail(run->result, "the flush of %s did not end", m->name);
   emit_probes(run, "probe.late");
   check_probes(m, "before a flush");

@@ -70,7 +70,7 @@ static void inject(struct run *run, struct fault *fault) {
 static void check_graphs(struct run *run) {
   for (unsigned i = 0; i < run->config->nodes; i++) {
     const struct member *m = &run->members[i];
-    const char *fault = m->node != NULL ? holt_graph_check(holt_bus_graph(holt_node_bus(m->node))) : NULL;
+    const char *fault = m->node != NULL ? holt_graph_check(holt_node_overlay(m->node)->graph) : NULL;
     if (fault != NULL) holt_bus_sim_fail(run->result, "in the graph of %s, %s", m->name, fault);
   }
 }
@@ -219,8 +219,8 @@ static void start_all(struct run *run) {
 static void stop_all(struct run *run) {
   for (unsigned i = 0; i < run->config->nodes; i++) {
     struct member *m = &run->members[i];
-    struct holt_bus_stats stats;
-    holt_bus_stats(holt_node_bus(m->node), &stats);
+    struct holt_events_stats stats;
+    holt_events_stats(holt_node_events(m->node), &stats);
     run->result->duplicates += stats.duplicates;
     if (stats.duplicates > 0 && !holt__bsim_has_loops(run->config) && !run->config->restarts)
       holt_bus_sim_fail(run->result, "a link brought %llu messages to %s twice in one boot",

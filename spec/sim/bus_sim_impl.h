@@ -44,7 +44,7 @@ struct member {
   bool has_probed; /* in any boot */
   unsigned probes; /* heard */
   struct holt_timer emit_timer;
-  struct holt_bus_waiter waiter;
+  struct holt_events_waiter waiter;
   bool is_waiting;
   struct holt_list owing;
   struct holt_timer pace; /* of a steady one */

@@ -119,7 +119,7 @@ void holt__calls_shut(struct lua_node *node) {
   }
 }
 
-typedef struct holt_call *call_fn(struct holt_bus *bus, const char *subject, size_t len, uint8_t codec,
+typedef struct holt_call *call_fn(struct holt_calls *calls, const char *subject, size_t len, uint8_t codec,
                                   struct holt_buf payload, uint64_t timeout_ms, holt_call_cb cb, void *arg,
                                   struct holt_err *err);
 
@@ -154,7 +154,7 @@ static int call_by(lua_State *L, call_fn *begin, bool is_ours) {
   call->node = holt__node_retain(node);
   holt_list_init(&call->node_list);
   memcpy(call->subject, subject.data, subject.len);
-  call->call = begin(holt_node_bus(node->node), call->subject, subject.len, codec, payload, timeout_ms,
+  call->call = begin(holt_node_calls(node->node), call->subject, subject.len, codec, payload, timeout_ms,
                      on_result, call, &err);
   if (call->call == NULL) {
     call_free(call);
@@ -167,13 +167,13 @@ static int call_by(lua_State *L, call_fn *begin, bool is_ours) {
 
 /* call(node, subject, timeout, request?) -> what the handler returned | nil, err */
 int holt__l_call(lua_State *L) {
-  return call_by(L, holt_bus_call, false);
+  return call_by(L, holt_calls_call, false);
 }
 
 /* call_patiently(node, subject, timeout, request?): the same, but waits for a responder with room. For holt's
  * own modules; always in MessagePack. */
 int holt__l_call_patiently(lua_State *L) {
-  return call_by(L, holt_bus_call_patiently, true);
+  return call_by(L, holt_calls_call_patiently, true);
 }
 
 /* frame_max(node) -> bytes of the largest frame body | nil when closed */

@@ -294,7 +294,7 @@ static void on_request(void *arg, struct holt_request *request) {
 }
 
 static void serve_close(struct lua_serve *serve) {
-  holt_bus_unserve(holt_node_bus(serve->node->node), serve->serve);
+  holt_calls_unserve(holt_node_calls(serve->node->node), serve->serve);
   holt_limit_give(&serve->node->services);
   serve->serve = NULL;
   holt_list_remove(&serve->node_list);
@@ -326,7 +326,7 @@ int holt__l_serve(lua_State *L) {
   lua_pushvalue(L, 3);
   int ref = luaL_ref(L, LUA_REGISTRYINDEX);
   struct lua_serve *serve = holt_alloc(sizeof *serve);
-  serve->serve = holt_bus_serve(holt_node_bus(node->node), subject, len, on_request, serve);
+  serve->serve = holt_calls_serve(holt_node_calls(node->node), subject, len, on_request, serve);
   if (serve->serve == NULL) {
     free(serve);
     luaL_unref(L, LUA_REGISTRYINDEX, ref);
@@ -396,7 +396,7 @@ static void each_subject(const struct lua_node *node, bool only_served,
     snprintf(text, sizeof text, "%.*s", (int)node->known[i].len, node->known[i].text);
     if (text[0] != '\0') cb(arg, text);
   }
-  if (node->node != NULL) holt_bus_served(holt_node_bus(node->node), cb, arg);
+  if (node->node != NULL) holt_calls_served(holt_node_calls(node->node), cb, arg);
 }
 
 /* subjects(node, only_served) -> { pattern or subject … }, some more than once: what this node listens to and

@@ -5,8 +5,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/objects/object_impl.h"
-#include "clients/clients.h"
 #include "link/rights.h"
+#include "server/server.h"
 
 #define BATCH 512 /* told between two turns of the loop */
 

@@ -20,7 +20,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/node/node_impl.h"
-#include "events/groups.h"
 
 /* Handlers run in batches. Quick ones get further batches before the next turn of the loop: if a turn read
  * more events than it handles, a whole window of them would wait, and leave the processor's cache. */
@@ -33,7 +32,7 @@
 static HOLT_COLD void sub_off(struct lua_sub *sub) {
   struct lua_node *node = sub->node;
   if (sub->sub == NULL) return;
-  holt_bus_unsubscribe(holt_node_bus(node->node), sub->sub);
+  holt_events_unsubscribe(holt_node_events(node->node), sub->sub);
   holt_limit_give(&node->subscriptions);
   sub->sub = NULL;
   luaL_unref(holt_script_state(node->script), LUA_REGISTRYINDEX, sub->ref);
@@ -84,7 +83,7 @@ static int subscribe(lua_State *L, bool is_once) {
   luaL_argcheck(L, strlen(group) <= HOLT_NAME_MAX, 6, "the name of the group is too long");
   if (node->node == NULL || holt_node_is_closing(node->node)) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (!holt__subscription_room(node, &err)) return holt_lua_fail(L, &err);
-  if (is_member && holt_bus_memberships(holt_node_bus(node->node)) == HOLT_MEMBERSHIPS_MAX) {
+  if (is_member && holt_events_memberships(holt_node_events(node->node)) == HOLT_MEMBERSHIPS_MAX) {
     holt_err_set(&err, HOLT_ELIMIT,
                  "this node has %d handlers with a group; cover more subjects with one pattern",
                  HOLT_MEMBERSHIPS_MAX);
@@ -105,9 +104,9 @@ static int subscribe(lua_State *L, bool is_once) {
   holt_list_init(&sub->lanes);
   holt_list_push(&node->subs, &sub->node_list);
   node->subscriptions.used++;
-  sub->sub = holt_bus_subscribe(holt_node_bus(node->node), pattern, len, on_event, sub);
-  if (is_member) holt_bus_enrol(holt_node_bus(node->node), sub->sub, group);
-  holt_bus_announce(holt_node_bus(node->node));
+  sub->sub = holt_events_subscribe(holt_node_events(node->node), pattern, len, on_event, sub);
+  if (is_member) holt_events_enrol(holt_node_events(node->node), sub->sub, group);
+  holt_overlay_announce(holt_node_overlay(node->node));
   lua_pushboolean(L, 1);
   return 1;
 }
@@ -126,10 +125,10 @@ int holt__l_off(lua_State *L) {
   const char *pattern = luaL_checklstring(L, 2, &len);
   bool is_all = lua_isnoneornil(L, 3), found = false;
   if (!is_all) luaL_checktype(L, 3, LUA_TFUNCTION);
-  struct holt_bus *bus = holt_list_is_empty(&node->subs) ? NULL : holt_node_bus(node->node);
-  struct lua_sub *sub = bus == NULL ? NULL : holt_bus_subscriber(bus, pattern, len, on_event, NULL);
+  struct holt_events *events = holt_list_is_empty(&node->subs) ? NULL : holt_node_events(node->node);
+  struct lua_sub *sub = events == NULL ? NULL : holt_events_subscriber(events, pattern, len, on_event, NULL);
   for (struct lua_sub *next; sub != NULL; sub = next) {
-    next = holt_bus_subscriber(bus, pattern, len, on_event, sub->sub);
+    next = holt_events_subscriber(events, pattern, len, on_event, sub->sub);
     if (!is_all) {
       lua_rawgeti(L, LUA_REGISTRYINDEX, sub->ref);
       bool is_same = lua_rawequal(L, -1, 3);
@@ -202,7 +201,7 @@ int holt__l_resubscribe(lua_State *L) {
     lua_rawseti(L, LUA_REGISTRYINDEX, sub->ref);
     sub->concurrency = (unsigned)concurrency;
     sub->run = run;
-    if (group[0] != '\0') holt_bus_set_leaving(holt_node_bus(node->node), sub->sub, false);
+    if (group[0] != '\0') holt_events_set_leaving(holt_node_events(node->node), sub->sub, false);
     free(sub->place);
     sub->place = NULL;
     break;

@@ -10,15 +10,14 @@
 #include "base/mem.h"
 #include "binding/events/emit.h"
 #include "binding/node/node_impl.h"
-#include "events/own.h"
 
-/* holt_bus_emit, or holt_bus_emit_to_all */
-typedef int (*send_cb)(struct holt_bus *bus, const char *subject, size_t subject_len, uint8_t codec,
+/* holt_events_emit, or holt_events_emit_to_all */
+typedef int (*send_cb)(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,
                        struct holt_buf payload, struct holt_err *err);
 
 struct emit {
   struct holt_wait wait;
-  struct holt_bus_waiter waiter;
+  struct holt_events_waiter waiter;
   struct holt_list node_list;
   struct lua_node *node;
   send_cb send;
@@ -57,17 +56,17 @@ static int emit_finish(lua_State *L, struct holt_wait *wait) {
 static void emit_cancel(struct holt_wait *wait) {
   struct emit *emit = HOLT_CONTAINER(wait, struct emit, wait);
   if (emit->node->node != NULL && !holt_list_is_empty(&emit->node_list))
-    holt_bus_wait_cancel(holt_node_bus(emit->node->node), &emit->waiter);
+    holt_events_wait_cancel(holt_node_events(emit->node->node), &emit->waiter);
   emit_free(emit);
 }
 
 static void on_turn(void *arg) {
   struct emit *emit = arg;
-  struct holt_bus *bus = holt_node_bus(emit->node->node);
+  struct holt_events *events = holt_node_events(emit->node->node);
   struct holt_buf payload = holt_buf(emit->bytes + emit->subject_len, emit->payload_len);
-  int rc = emit->send(bus, emit->bytes, emit->subject_len, emit->codec, payload, &emit->err);
+  int rc = emit->send(events, emit->bytes, emit->subject_len, emit->codec, payload, &emit->err);
   if (rc == HOLT_EAGAIN) {
-    holt_bus_wait(bus, &emit->waiter, on_turn, emit);
+    holt_events_wait(events, &emit->waiter, on_turn, emit);
     return;
   }
   emit->status = rc;
@@ -78,7 +77,7 @@ static void on_turn(void *arg) {
 void holt__emits_close(struct lua_node *node) {
   HOLT_LIST_EACH(&node->emits, at, next) {
     struct emit *emit = HOLT_CONTAINER(at, struct emit, node_list);
-    if (node->node != NULL) holt_bus_wait_cancel(holt_node_bus(node->node), &emit->waiter);
+    if (node->node != NULL) holt_events_wait_cancel(holt_node_events(node->node), &emit->waiter);
     holt_list_remove(&emit->node_list);
     emit->status =
         holt_err_set(&emit->err, HOLT_ECLOSED, "the node was closed before the event could be sent");
@@ -99,7 +98,7 @@ static int emit_wait(lua_State *L, struct lua_node *node, struct holt_buf subjec
   emit->node = holt__node_retain(node);
   holt_list_push(&node->emits, &emit->node_list);
   holt_wait_init(&emit->wait, L, emit_finish, emit_cancel);
-  holt_bus_wait(holt_node_bus(node->node), &emit->waiter, on_turn, emit);
+  holt_events_wait(holt_node_events(node->node), &emit->waiter, on_turn, emit);
   return holt_wait_park(L, &emit->wait);
 }
 
@@ -173,24 +172,25 @@ static inline int emit_with(lua_State *L, send_cb send) {
   if (rc == 0 && node->node == NULL) /* closed by a codec written in Lua */
     rc = holt_err_set(&err, HOLT_ECLOSED, "the node was closed before the event could be sent");
   if (rc == 0)
-    rc = send(holt_node_bus(node->node), (const char *)subject.data, subject.len, codec, payload, &err);
+    rc = send(holt_node_events(node->node), (const char *)subject.data, subject.len, codec, payload, &err);
   if (rc == HOLT_EAGAIN) return emit_wait(L, node, subject, codec, payload, send);
   return end_emit(L, node, rc, payload.len, &err);
 }
 
 /* emit(node, subject, ...) -> true | nil, err. Scripts call it as node:emit. */
 int holt__l_emit(lua_State *L) {
-  return emit_with(L, holt_bus_emit);
+  return emit_with(L, holt_events_emit);
 }
 
 /* import(node, subject, ...): the same, and the handlers of this node hear it too */
 int holt__l_import(lua_State *L) {
-  return emit_with(L, holt_bus_emit_to_all);
+  return emit_with(L, holt_events_emit_to_all);
 }
 
 /* backlog(node) -> bytes of imported events whose handlers have not begun */
 int holt__l_backlog(lua_State *L) {
   const struct lua_node *node = holt__check_node(L, 1);
-  lua_pushinteger(L, node->node == NULL ? 0 : (lua_Integer)holt_bus_own_backlog(holt_node_bus(node->node)));
+  lua_pushinteger(L, node->node == NULL ? 0
+                                        : (lua_Integer)holt_events_own_backlog(holt_node_events(node->node)));
   return 1;
 }

@@ -6,15 +6,15 @@
 
 struct flush {
   struct holt_wait wait;
-  struct holt_bus_flush request;
+  struct holt_events_flush request;
   struct holt_timer timer; /* stopped before the bus is freed */
-  struct holt_bus *bus;
+  struct holt_events *events;
   struct holt_err err;
 };
 
 static void flush_cancel(struct holt_wait *wait) {
   struct flush *flush = HOLT_CONTAINER(wait, struct flush, wait);
-  holt_bus_flush_cancel(&flush->request);
+  holt_events_flush_cancel(&flush->request);
   holt_timer_stop(&flush->timer);
   free(flush);
 }
@@ -36,7 +36,7 @@ static void on_flushed(void *arg, int status) {
 
 static void on_timeout(void *arg) {
   struct flush *flush = arg;
-  const char *peer = holt_bus_flush_awaited(flush->bus);
+  const char *peer = holt_events_flush_awaited(flush->events);
   if (peer != NULL)
     holt_err_set(
         &flush->err, HOLT_ETIMEOUT,
@@ -45,7 +45,7 @@ static void on_timeout(void *arg) {
   else
     holt_err_set(&flush->err, HOLT_ETIMEOUT,
                  "flush: no round trip was completed in time; give it a longer timeout");
-  holt_bus_flush_cancel(&flush->request);
+  holt_events_flush_cancel(&flush->request);
   holt_wait_wake(&flush->wait);
 }
 
@@ -56,9 +56,9 @@ int holt__l_flush(lua_State *L) {
   if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   holt_wait_check(L);
   struct flush *flush = holt_alloc(sizeof *flush);
-  flush->bus = holt_node_bus(node->node);
-  flush->request = (struct holt_bus_flush){.cb = on_flushed, .arg = flush};
-  int rc = holt_bus_flush(flush->bus, &flush->request);
+  flush->events = holt_node_events(node->node);
+  flush->request = (struct holt_events_flush){.cb = on_flushed, .arg = flush};
+  int rc = holt_events_flush(flush->events, &flush->request);
   if (rc != 0) {
     free(flush);
     return holt_lua_fail_code(L, rc);

@@ -23,9 +23,9 @@ static uint64_t option(lua_State *L, const char *name, uint64_t otherwise) {
 }
 
 void holt__limits_read(lua_State *L, struct lua_node *node) {
-  struct holt_bus_limits *bus = holt_bus_limits(holt_node_bus(node->node));
-  bus->calls.max = option(L, "max_calls", bus->calls.max);
-  bus->requests.max = option(L, "max_requests", bus->requests.max);
+  struct holt_calls_limits *limits = holt_calls_limits(holt_node_calls(node->node));
+  limits->calls.max = option(L, "max_calls", limits->calls.max);
+  limits->requests.max = option(L, "max_requests", limits->requests.max);
   node->subscriptions.max = option(L, "max_subscriptions", SUBSCRIPTIONS_MAX);
   node->services.max = option(L, "max_services", SERVICES_MAX);
   node->handlers.max = option(L, "max_tasks", HOLT_TASKS_MAX);
@@ -137,9 +137,9 @@ static int l_node_limits(lua_State *L) {
   lua_createtable(L, 0, 7);
   add(L, "tasks", holt_script_tasks(node->script), NULL);
   if (node->node == NULL) return 1;
-  const struct holt_bus_limits *bus = holt_bus_limits(holt_node_bus(node->node));
-  add(L, "calls", &bus->calls, NULL);
-  add(L, "requests", &bus->requests, NULL);
+  const struct holt_calls_limits *limits = holt_calls_limits(holt_node_calls(node->node));
+  add(L, "calls", &limits->calls, NULL);
+  add(L, "requests", &limits->requests, NULL);
   add(L, "subscriptions", &node->subscriptions, NULL);
   add(L, "services", &node->services, NULL);
   add(L, "handlers", &node->handlers, "max_tasks");

@@ -232,10 +232,10 @@ static void read_config(lua_State *L, struct holt_node_config *config) {
 }
 
 /* Of all nodes of this state. Lua frees it after their finalizers. */
-static struct holt_bus_group *bus_group(lua_State *L) {
+static struct holt_overlay_group *overlay_group(lua_State *L) {
   static const char key = 0;
   lua_rawgetp(L, LUA_REGISTRYINDEX, &key);
-  struct holt_bus_group *group = lua_touserdata(L, -1);
+  struct holt_overlay_group *group = lua_touserdata(L, -1);
   lua_pop(L, 1);
   if (group != NULL) return group;
   group = memset(lua_newuserdatauv(L, sizeof *group, 0), 0, sizeof *group);
@@ -289,7 +289,7 @@ static int l_node_new(lua_State *L) {
     return holt_lua_fail(L, &err);
   }
   *box = node;
-  holt_bus_join(holt_node_bus(node->node), bus_group(L));
+  holt_overlay_join(holt_node_overlay(node->node), overlay_group(L));
   holt__limits_read(L, node);
   holt__questions_attach(node);
   lua_pushvalue(L, 2);
@@ -588,8 +588,8 @@ static int l_link_limits(lua_State *L) {
 static int l_stats(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
-  struct holt_bus_stats stats;
-  holt_bus_stats(holt_node_bus(node->node), &stats);
+  struct holt_events_stats stats;
+  holt_events_stats(holt_node_events(node->node), &stats);
   lua_createtable(L, 0, 10);
   set_integer(L, "emitted", stats.emitted);
   set_integer(L, "received", stats.received);
@@ -619,7 +619,7 @@ static void add_slow(void *arg, const char *name, uint64_t lag_ms) {
 static int l_slow(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_newtable(L);
-  if (node->node != NULL) holt_bus_slow(holt_node_bus(node->node), add_slow, L);
+  if (node->node != NULL) holt_events_slow(holt_node_events(node->node), add_slow, L);
   return 1;
 }
 

@@ -9,7 +9,6 @@
 #define HOLT_BINDING_NODE_IMPL_H
 
 #include "base/map.h"
-#include "events/trace.h"
 #include "node/node.h"
 #include "script/codec.h"
 #include "script/script.h"

@@ -15,7 +15,7 @@ static int l_start(lua_State *L) {
   if (!lua_toboolean(L, 2) || node->probe->trace != NULL || node->node == NULL) return 0;
   node->probe->trace = holt_realloc(NULL, sizeof(struct holt_trace)); /* pages are paid for as it fills */
   node->probe->trace->count = 0;
-  holt_bus_trace(holt_node_bus(node->node), node->probe->trace);
+  holt_events_trace(holt_node_events(node->node), node->probe->trace);
   return 0;
 }
 
@@ -136,7 +136,7 @@ static int l_graph(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
   lua_newtable(L);
   if (node->node == NULL) return 1;
-  struct holt_graph *graph = holt_bus_graph(holt_node_bus(node->node));
+  struct holt_graph *graph = holt_node_overlay(node->node)->graph;
   for (const struct holt_vertex *vertex = NULL; (vertex = holt_graph_next(graph, vertex)) != NULL;)
     if (!holt_graph_is_annex(vertex)) add_vertex(L, vertex);
   return 1;

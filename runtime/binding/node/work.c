@@ -2,7 +2,6 @@
  *
  * A handler of an event is listed once it has parked; a request from its arrival until its handler ends. */
 #include "binding/node/node_impl.h"
-#include "events/groups.h"
 
 static bool is_meant(const struct lua_work *work, lua_Integer run, bool are_requests) {
   return work->run == run && work->is_request == are_requests;
@@ -70,7 +69,7 @@ int holt__l_leave_groups(lua_State *L) {
   HOLT_LIST_EACH(&node->subs, at, next) {
     const struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
     if (node->node == NULL || !is_member(sub, run)) continue;
-    holt_bus_set_leaving(holt_node_bus(node->node), sub->sub, true);
+    holt_events_set_leaving(holt_node_events(node->node), sub->sub, true);
     has_any = true;
   }
   lua_pushboolean(L, has_any);
@@ -92,7 +91,7 @@ static uint64_t lag_of(const struct delivery_queue *queue, lua_Integer run, uint
 int holt__l_group_lag(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_Integer run = luaL_optinteger(L, 2, -1);
-  uint64_t lag_ms = node->node == NULL ? 0 : holt_bus_take_oldest_ms(holt_node_bus(node->node));
+  uint64_t lag_ms = node->node == NULL ? 0 : holt_events_take_oldest_ms(holt_node_events(node->node));
   lag_ms = lag_of(&node->queue, run, lag_ms);
   HOLT_LIST_EACH(&node->subs, at, next) {
     struct lua_sub *sub = HOLT_CONTAINER(at, struct lua_sub, node_list);
@@ -107,7 +106,7 @@ int holt__l_group_lag(lua_State *L) {
 /* withdraw(node): from now on it serves only its own calls */
 int holt__l_withdraw(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
-  if (node->node != NULL) holt_bus_withdraw(holt_node_bus(node->node));
+  if (node->node != NULL) holt_overlay_withdraw(holt_node_overlay(node->node));
   return 0;
 }
 

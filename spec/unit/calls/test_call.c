@@ -68,7 +68,7 @@ static void on_request(void *arg, struct holt_request *request) {
 }
 
 static void serve(unsigned i) {
-  s[i].serve = holt_bus_serve(holt_node_bus(s[i].node), "price", 5, on_request, &s[i]);
+  s[i].serve = holt_calls_serve(holt_node_calls(s[i].node), "price", 5, on_request, &s[i]);
   assert_non_null(s[i].serve);
 }
 
@@ -87,8 +87,8 @@ static void on_result(void *arg, const struct holt_call_result *result) {
 }
 
 static struct holt_call *call(unsigned i, const char *text, uint64_t timeout_ms) {
-  struct holt_call *c = holt_bus_call(holt_node_bus(s[i].node), "price", 5, 0, holt_buf_text(text),
-                                      timeout_ms, on_result, &s[i], NULL);
+  struct holt_call *c = holt_calls_call(holt_node_calls(s[i].node), "price", 5, 0, holt_buf_text(text),
+                                        timeout_ms, on_result, &s[i], NULL);
   assert_non_null(c);
   return c;
 }
@@ -153,8 +153,8 @@ static void the_nearest_responder_is_asked_and_equally_near_ones_take_turns(void
   assert_int_equal(s[1].ran, 5);
   assert_int_equal(s[2].ran, 5);
   assert_int_equal(s[3].ran, 0);
-  holt_bus_unserve(holt_node_bus(s[1].node), s[1].serve);
-  holt_bus_unserve(holt_node_bus(s[2].node), s[2].serve);
+  holt_calls_unserve(holt_node_calls(s[1].node), s[1].serve);
+  holt_calls_unserve(holt_node_calls(s[2].node), s[2].serve);
   holt_sim_run(room, 100);
   call(0, "x", 1000);
   holt_sim_run(room, 100);
@@ -288,12 +288,12 @@ static void what_does_not_fit_into_the_call_lane_is_refused_and_did_not_run(void
   assert_int_equal(s[0].err.code, HOLT_EFULL);
   assert_false(s[0].may_have_run);
   struct holt_err err = {0};
-  assert_null(holt_bus_call(holt_node_bus(s[0].node), "price", 5, 0, holt_buf_text(text), 1000, on_result,
-                            &s[0], &err));
+  assert_null(holt_calls_call(holt_node_calls(s[0].node), "price", 5, 0, holt_buf_text(text), 1000, on_result,
+                              &s[0], &err));
   assert_int_equal(err.code, HOLT_EFULL);
   holt_sim_run(room, 1500);
-  assert_null(holt_bus_call(holt_node_bus(s[0].node), "price", 5, 0, holt_buf_text(text), 1000, on_result,
-                            &s[0], &err));
+  assert_null(holt_calls_call(holt_node_calls(s[0].node), "price", 5, 0, holt_buf_text(text), 1000, on_result,
+                              &s[0], &err));
   assert_int_equal(err.code, HOLT_ESTALLED); /* nothing was taken for more than a second */
   unsigned refused = s[0].failed;
   for (unsigned i = 0; i < s[1].held_count; i++) holt_request_reply(s[1].held[i], 0, holt_buf_text("ok"));
@@ -565,14 +565,14 @@ static void one_seed(uint64_t seed) {
   for (unsigned i = 1; i < 5; i++) join(i, parent[i] = (unsigned)holt_rand_below(&rand, i));
   join(4, (unsigned)holt_rand_below(&rand, 4));
   for (unsigned i = 3; i < 5; i++)
-    holt_bus_serve(holt_node_bus(s[i].node), "price", 5, on_numbered_request, &s[i]);
+    holt_calls_serve(holt_node_calls(s[i].node), "price", 5, on_numbered_request, &s[i]);
   holt_sim_run(room, 2000);
   for (int step = 0; step < 100; step++) {
     unsigned from = (unsigned)holt_rand_below(&rand, 3), at = 1 + (unsigned)holt_rand_below(&rand, 4);
     uint8_t payload[4];
     holt_put_u32(payload, asked_count);
-    holt_bus_call(holt_node_bus(s[from].node), "price", 5, 0, holt_buf(payload, 4), 3000, on_numbered_result,
-                  &asked[asked_count], NULL);
+    holt_calls_call(holt_node_calls(s[from].node), "price", 5, 0, holt_buf(payload, 4), 3000,
+                    on_numbered_result, &asked[asked_count], NULL);
     asked_count++;
     switch (holt_rand_below(&rand, 12)) {
     case 0:
@@ -587,7 +587,7 @@ static void one_seed(uint64_t seed) {
     case 3:
       stop(4);
       start(4);
-      holt_bus_serve(holt_node_bus(s[4].node), "price", 5, on_numbered_request, &s[4]);
+      holt_calls_serve(holt_node_calls(s[4].node), "price", 5, on_numbered_request, &s[4]);
       join(4, parent[4]);
       break;
     default:

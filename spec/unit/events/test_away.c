@@ -177,8 +177,8 @@ static void so_does_one_that_has_let_go_of_its_subscriptions(void **state) {
   (void)state;
   start_named(&n0, "n0");
   start_client(&n1, "n1");
-  struct holt_bus *bus = holt_node_bus(n1.node);
-  holt_bus_unsubscribe(bus, holt_bus_subscribe(bus, "t", 1, on_event, &n1));
+  struct holt_events *bus = holt_node_events(n1.node);
+  holt_events_unsubscribe(bus, holt_events_subscribe(bus, "t", 1, on_event, &n1));
   holt_sim_run(room, 1000);
   assert_kept_for_next_start();
 }

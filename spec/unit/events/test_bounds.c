@@ -31,16 +31,16 @@ static void on_result(void *arg, const struct holt_call_result *result) {
 }
 
 static struct holt_call *call(struct station *s, const char *subject, struct holt_err *err) {
-  return holt_bus_call(holt_node_bus(s->node), subject, strlen(subject), 0, holt_buf_text("x"), 60000,
-                       on_result, NULL, err);
+  return holt_calls_call(holt_node_calls(s->node), subject, strlen(subject), 0, holt_buf_text("x"), 60000,
+                         on_result, NULL, err);
 }
 
 static void serve(struct station *s, const char *subject, holt_serve_cb cb) {
-  assert_non_null(holt_bus_serve(holt_node_bus(s->node), subject, strlen(subject), cb, NULL));
+  assert_non_null(holt_calls_serve(holt_node_calls(s->node), subject, strlen(subject), cb, NULL));
 }
 
-static struct holt_bus_limits *limits(struct station *s) {
-  return holt_bus_limits(holt_node_bus(s->node));
+static struct holt_calls_limits *limits(struct station *s) {
+  return holt_calls_limits(holt_node_calls(s->node));
 }
 
 static int begin(void **state) {
@@ -71,8 +71,8 @@ static void a_call_too_many_is_refused_at_once(void **state) {
   assert_null(call(&n0, "quick", &err));
   assert_int_equal(err.code, HOLT_ELIMIT);
   assert_int_equal(limits(&n0)->calls.reached, 1);
-  assert_non_null(holt_bus_call_patiently(holt_node_bus(n0.node), "quick", 5, 0, holt_buf_text("x"), 1000,
-                                          on_result, NULL, NULL));
+  assert_non_null(holt_calls_call_patiently(holt_node_calls(n0.node), "quick", 5, 0, holt_buf_text("x"), 1000,
+                                            on_result, NULL, NULL));
   holt_sim_run(room, 100);
   assert_int_equal(answered, 1); /* a patient one: its callers bound these themselves */
   holt_call_cancel(second);
@@ -131,8 +131,8 @@ static void a_patient_call_waits_until_there_is_room(void **state) {
   limits(&n1)->requests.max = 1;
   call(&n0, "slow", NULL);
   holt_sim_run(room, 100);
-  holt_bus_call_patiently(holt_node_bus(n0.node), "quick", 5, 0, holt_buf_text("x"), 60000, on_result, NULL,
-                          NULL);
+  holt_calls_call_patiently(holt_node_calls(n0.node), "quick", 5, 0, holt_buf_text("x"), 60000, on_result,
+                            NULL, NULL);
   holt_sim_run(room, 1000);
   assert_int_equal(quick_count, 0);
   holt_request_reply(held[0], 0, holt_buf_text("y"));
@@ -145,7 +145,7 @@ static void an_exempt_service_goes_on(void **state) {
   (void)state;
   start_all();
   limits(&n1)->requests.max = 1;
-  struct holt_serve *ours = holt_bus_serve(holt_node_bus(n1.node), "ours", 4, reply, NULL);
+  struct holt_serve *ours = holt_calls_serve(holt_node_calls(n1.node), "ours", 4, reply, NULL);
   holt_serve_exempt(ours);
   holt_sim_run(room, 1000);
   call(&n0, "slow", NULL);

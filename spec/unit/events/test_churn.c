@@ -1,7 +1,6 @@
 /* Short-lived clients: what each costs a service must not grow with the number that came before. */
 #include <malloc.h>
 
-#include "events/events_impl.h"
 #include "graph/graph_impl.h"
 #include "link/link_impl.h"
 #include "link/stations.h"
@@ -29,7 +28,7 @@ static void on_answer(void *arg, const struct holt_call_result *result) {
 
 static void call(struct holt_node *node) {
   assert_non_null(
-      holt_bus_call(holt_node_bus(node), "price", 5, 0, holt_buf("", 0), 1000, on_answer, NULL, NULL));
+      holt_calls_call(holt_node_calls(node), "price", 5, 0, holt_buf("", 0), 1000, on_answer, NULL, NULL));
 }
 
 /* n0 serves; with `has_hub` the clients dial n1, which is linked with it. */
@@ -39,7 +38,7 @@ static void start_service(bool has_hub) {
   started = answers = 0;
   memset(clients, 0, sizeof clients);
   start(&n0, "n0", &config);
-  holt_bus_serve(holt_node_bus(n0.node), "price", 5, on_request, NULL);
+  holt_calls_serve(holt_node_calls(n0.node), "price", 5, on_request, NULL);
   if (!has_hub) return;
   config.link.name = "n1";
   start(&n1, "n1", &config);
@@ -75,7 +74,7 @@ static uint64_t come_and_go(unsigned count, bool has_hub, bool is_killed) {
     struct holt_node *done = clients[(started + AT_ONCE - 6) % AT_ONCE].node;
     if (busy != NULL) call(busy);
     if (busy != NULL)
-      assert_int_equal(holt_bus_emit(holt_node_bus(busy), "t", 1, 0, holt_buf("", 0), NULL), 0);
+      assert_int_equal(holt_events_emit(holt_node_events(busy), "t", 1, 0, holt_buf("", 0), NULL), 0);
     if (done != NULL && !is_killed) holt_node_close(done);
     for (int sign = -1; sign <= 1; sign += 2) {
       for (unsigned k = 0; k < AT_ONCE && k <= started; k++) {
@@ -89,8 +88,7 @@ static uint64_t come_and_go(unsigned count, bool has_hub, bool is_killed) {
 }
 
 static size_t remembered(const struct station *s) {
-  const struct holt_bus *bus = holt_node_bus(s->node);
-  return bus->graph->by_boot.count;
+  return holt_node_overlay(s->node)->graph->by_boot.count;
 }
 
 static void check_flat(bool has_hub, bool is_killed) {
@@ -128,7 +126,7 @@ static void a_node_that_was_taken_for_gone_is_called_and_heard_again(void **stat
   (void)state;
   start_service(true);
   start_named(&n2, "n2");
-  holt_bus_serve(holt_node_bus(n2.node), "stock", 5, on_request, NULL);
+  holt_calls_serve(holt_node_calls(n2.node), "stock", 5, on_request, NULL);
   dial(&n2, "n1:7000");
   come_and_go(SAMPLE, true, false);
   holt_sim_pause(room, "n2", true);
@@ -140,8 +138,8 @@ static void a_node_that_was_taken_for_gone_is_called_and_heard_again(void **stat
   holt_sim_run(room, 3000);
   answers = 0;
   call(n2.node);
-  assert_non_null(holt_bus_call(holt_node_bus(clients[0].node), "stock", 5, 0, holt_buf("", 0), 1000,
-                                on_answer, NULL, NULL));
+  assert_non_null(holt_calls_call(holt_node_calls(clients[0].node), "stock", 5, 0, holt_buf("", 0), 1000,
+                                  on_answer, NULL, NULL));
   holt_sim_run(room, 1000);
   assert_int_equal(answers, 2);
   end_client(&clients[0]);
@@ -153,9 +151,9 @@ static void a_new_service_is_announced_at_once_after_many_clients(void **state) 
   come_and_go(300, true, false);
   for (unsigned i = 0; i < AT_ONCE; i++) end_client(&clients[i]);
   holt_sim_run(room, 1000);
-  holt_bus_serve(holt_node_bus(n1.node), "stock", 5, on_request, NULL);
+  holt_calls_serve(holt_node_calls(n1.node), "stock", 5, on_request, NULL);
   holt_sim_run(room, 200);
-  assert_non_null(holt_graph_nearest(holt_node_bus(n0.node)->graph, holt_buf_text("stock"), NULL, 0, 0));
+  assert_non_null(holt_graph_nearest(holt_node_overlay(n0.node)->graph, holt_buf_text("stock"), NULL, 0, 0));
 }
 
 static void the_extras_of_many_absent_peers_are_kept_once(void **state) {

@@ -2,8 +2,8 @@
 #include <malloc.h>
 
 #include "base/rand.h"
-#include "events/events_impl.h"
 #include "env/sim.h"
+#include "events/events_impl.h"
 #include "graph/graph_impl.h"
 #include "link/link_impl.h"
 #include "node/node.h"
@@ -31,7 +31,7 @@ static void start(unsigned count, bool is_mesh, bool is_old) {
     config.link.name = text;
     config.insecure = true;
     assert_int_equal(holt_node_new(holt_sim_host(room, text), &config, &ops, NULL, &nodes[i], NULL), 0);
-    if (is_old) holt_bus_flood(holt_node_bus(nodes[i]));
+    if (is_old) holt_overlay_act_as(holt_node_overlay(nodes[i]), HOLT_ERA_ROUTES);
     assert_int_equal(holt_node_listen(nodes[i], ":7000", NULL, NULL), 0);
     for (unsigned k = 0; k < i; k++) {
       snprintf(text, sizeof text, "n%u:7000", k);
@@ -51,7 +51,7 @@ static void subscribe_thousand_each(void) {
   char subject[64];
   for (unsigned i = 0; i < NODES * 1000; i++) {
     int len = snprintf(subject, sizeof subject, "sensor.%u.temperature", i);
-    holt_bus_subscribe(holt_node_bus(nodes[i % NODES]), subject, (size_t)len, on_event, NULL);
+    holt_events_subscribe(holt_node_events(nodes[i % NODES]), subject, (size_t)len, on_event, NULL);
   }
   holt_sim_run(room, 5000);
 }
@@ -69,7 +69,7 @@ static void fifty_nodes_with_a_thousand_subjects_take_under_5_mb_each(void **sta
     subscribe_thousand_each();
     size_t each = (heap_bytes() - before) / NODES;
     printf("%s: %zu bytes a node\n", is_mesh ? "mesh" : "ring", each);
-    assert_int_equal(holt_node_bus(nodes[7])->graph->keys.count, (NODES - 1) * 1000);
+    assert_int_equal(holt_node_overlay(nodes[7])->graph->keys.count, (NODES - 1) * 1000);
     assert_true(each < 5000000);
     stop(NODES);
   }
@@ -143,11 +143,11 @@ static void damaged_adverts_and_summaries_leave_a_node_working(void **state) {
   (void)state;
   start(3, false, false);
   holt_rand_seed(&dice, 2);
-  struct holt_bus *bus = holt_node_bus(nodes[0]), *other = holt_node_bus(nodes[1]);
-  struct holt_bus_link *bl = HOLT_CONTAINER(bus->links.next, struct holt_bus_link, node);
+  struct holt_events *bus = holt_node_events(nodes[0]), *other = holt_node_events(nodes[1]);
+  struct holt_events_link *bl = HOLT_CONTAINER(bus->links.next, struct holt_events_link, node);
   struct holt_audience *audience = holt_audience_new((struct holt_set){0});
   holt_set_append(&audience->ids, other->graph->self->id);
-  holt_bus_subscribe(other, "x", 1, on_event, NULL);
+  holt_events_subscribe(other, "x", 1, on_event, NULL);
   for (uint64_t i = 1; i < 20000; i++) {
     struct holt_writer bytes = {0};
     struct holt_summaries list = {0};
@@ -159,7 +159,7 @@ static void damaged_adverts_and_summaries_leave_a_node_working(void **state) {
                                                       .links = own->lsa[HOLT_LSA_INTEREST].links,
                                                       .keys = own->keys});
     damage(&bytes);
-    holt__gossip_send(bus, bl, holt_buf(bytes.data, bytes.len));
+    holt_edge_gossip(bl->edge, holt_buf(bytes.data, bytes.len));
     bytes.len = 0;
     struct holt_summary summary = {
         .range = {9, i, i + i % 3, "far"}, .audience = audience, .has_drops = i % 2 == 0, .wanted = &i};
@@ -167,33 +167,26 @@ static void damaged_adverts_and_summaries_leave_a_node_working(void **state) {
     holt_summaries_write(&list, HOLT_SUMMARY_BYTES, &bytes);
     if (i % 3 == 1) holt_summaries_flag_backlog(bytes.data, bytes.len);
     damage(&bytes);
-    struct holt_msg *msg =
-        holt__bus_quiet_msg(bus, i % 4 == 1 ? HOLT_WIRE_ROUTE : HOLT_WIRE_DROPPED, bytes.len);
-    memcpy(msg->data, bytes.data, bytes.len);
-    holt_link_send(bl->link, i % 4 == 1 ? HOLT_LANE_CALL : HOLT_LANE_BUS, msg);
-    holt_msg_release(msg);
+    holt_edge_send(bl->edge, i % 4 == 1 ? HOLT_LANE_CALL : HOLT_LANE_BUS,
+                   i % 4 == 1 ? HOLT_WIRE_ROUTE : HOLT_WIRE_DROPPED, holt_buf(bytes.data, bytes.len));
     holt_summaries_free(&list);
     holt_writer_free(&bytes);
     holt_sim_run(room, 50);
   }
   holt_audience_release(audience);
-  assert_int_equal(holt_bus_emit(bus, "x", 1, 0, holt_buf("", 0), NULL), 0);
+  assert_int_equal(holt_events_emit(bus, "x", 1, 0, holt_buf("", 0), NULL), 0);
   holt_sim_run(room, 80000);
   assert_int_equal(other->stats.delivered, 1);
   assert_int_equal(other->graph->by_boot.count, 2);
   stop(3);
 }
 
-static void send_damaged(struct holt_bus *bus, struct holt_bus_link *bl, enum holt_wire_type type,
-                         struct holt_writer *bytes) {
+static void send_damaged(struct holt_events_link *bl, enum holt_wire_type type, struct holt_writer *bytes) {
   damage(bytes);
   if (type == HOLT_WIRE_ROUTE) {
-    holt__gossip_send(bus, bl, holt_buf(bytes->data, bytes->len));
+    holt_edge_gossip(bl->edge, holt_buf(bytes->data, bytes->len));
   } else {
-    struct holt_msg *msg = holt__bus_quiet_msg(bus, type, bytes->len);
-    memcpy(msg->data, bytes->data, bytes->len);
-    holt_link_send(bl->link, HOLT_LANE_BUS, msg);
-    holt_msg_release(msg);
+    holt_edge_send(bl->edge, HOLT_LANE_BUS, type, holt_buf(bytes->data, bytes->len));
   }
   holt_writer_free(bytes);
 }
@@ -210,31 +203,31 @@ static void damaged_messages_of_trees_leave_a_node_working(void **state) {
   (void)state;
   start(3, true, false);
   holt_rand_seed(&dice, 3);
-  struct holt_bus *bus = holt_node_bus(nodes[0]), *relay = holt_node_bus(nodes[1]),
-                  *far = holt_node_bus(nodes[2]);
-  struct holt_bus_link *bl = HOLT_CONTAINER(bus->links.next, struct holt_bus_link, node);
-  if (bl->neighbour.last.boot != relay->boot)
-    bl = HOLT_CONTAINER(bus->links.prev, struct holt_bus_link, node);
-  holt_bus_subscribe(bus, "real", 4, on_event, NULL);
-  holt_bus_subscribe(far, "x", 1, on_event, NULL);
+  struct holt_events *bus = holt_node_events(nodes[0]), *relay = holt_node_events(nodes[1]),
+                     *far = holt_node_events(nodes[2]);
+  struct holt_events_link *bl = HOLT_CONTAINER(bus->links.next, struct holt_events_link, node);
+  if (bl->edge->neighbour.last.boot != relay->boot)
+    bl = HOLT_CONTAINER(bus->links.prev, struct holt_events_link, node);
+  holt_events_subscribe(bus, "real", 4, on_event, NULL);
+  holt_events_subscribe(far, "x", 1, on_event, NULL);
   holt_sim_run(room, 1000);
   for (uint64_t i = 1; i <= 5000; i++) {
     struct holt_writer bytes = tree_head(0, 9 + i / 8, i / 4 + 1);
     holt_write_u8(&bytes, (uint8_t)(i % 4));
     holt_write_u32(&bytes, 100);
     if (i % 2 == 0) holt_write_u64(&bytes, far->boot);
-    send_damaged(bus, bl, i % 7 == 0 ? HOLT_WIRE_PRUNE : HOLT_WIRE_GRAFT, &bytes);
+    send_damaged(bl, i % 7 == 0 ? HOLT_WIRE_PRUNE : HOLT_WIRE_GRAFT, &bytes);
     struct holt_wire_event event = {
         .boot = 9 + i / 8, .sequence = i + 1, .origin = holt_buf_text("o"), .subject = holt_buf_text("x")};
     holt_wire_event_write(holt_writer_grow(&bytes, holt_wire_event_size(&event)), &event);
     holt_write_u64(&bytes, i % 16);
-    send_damaged(bus, bl, HOLT_WIRE_TREE_EVENT, &bytes);
-    assert_int_equal(holt_bus_emit(relay, "real", 4, 0, holt_buf("", 0), NULL), 0);
+    send_damaged(bl, HOLT_WIRE_TREE_EVENT, &bytes);
+    assert_int_equal(holt_events_emit(relay, "real", 4, 0, holt_buf("", 0), NULL), 0);
     bytes = tree_head(i % 500 == 0 ? HOLT_GOSSIP_CUT : HOLT_GOSSIP_CONFIRM, relay->boot, 1);
     holt_write_u8(&bytes, 0);
     holt_write_u64(&bytes, i);
     holt_write_u64(&bytes, i / 2);
-    send_damaged(bus, bl, HOLT_WIRE_ROUTE, &bytes);
+    send_damaged(bl, HOLT_WIRE_ROUTE, &bytes);
     holt_sim_run(room, 10);
   }
   holt_sim_run(room, 10000);
@@ -245,7 +238,7 @@ static void damaged_messages_of_trees_leave_a_node_working(void **state) {
 
 static uint64_t events_received(unsigned count) {
   uint64_t received = 0;
-  for (unsigned i = 0; i < count; i++) received += holt_node_bus(nodes[i])->stats.received;
+  for (unsigned i = 0; i < count; i++) received += holt_node_events(nodes[i])->stats.received;
   return received;
 }
 
@@ -255,14 +248,14 @@ static void an_event_crosses_each_link_of_the_shortest_ways_once(void **state) {
     static const unsigned listeners[] = {3, 5, 18};
     start(20, is_mesh, false);
     for (size_t i = 0; i < 3; i++)
-      holt_bus_subscribe(holt_node_bus(nodes[listeners[i]]), "x", 1, on_event, NULL);
+      holt_events_subscribe(holt_node_events(nodes[listeners[i]]), "x", 1, on_event, NULL);
     holt_sim_run(room, 1000);
-    assert_int_equal(holt_bus_emit(holt_node_bus(nodes[0]), "x", 1, 0, holt_buf("", 0), NULL), 0);
+    assert_int_equal(holt_events_emit(holt_node_events(nodes[0]), "x", 1, 0, holt_buf("", 0), NULL), 0);
     holt_sim_run(room, 70000); /* the tree ends meanwhile */
-    assert_null(holt_node_bus(nodes[0])->trees.own);
+    assert_null(holt_node_events(nodes[0])->trees.own);
     assert_int_equal(events_received(20), is_mesh ? 3 : 5 + 2);
     for (unsigned i = 0; i < 20; i++) {
-      const struct holt_bus *bus = holt_node_bus(nodes[i]);
+      const struct holt_events *bus = holt_node_events(nodes[i]);
       assert_int_equal(bus->stats.delivered, i == 3 || i == 5 || i == 18);
       assert_int_equal(bus->stats.lost + bus->trees.grafts.count, 0);
     }

@@ -91,7 +91,7 @@ static __attribute__((unused)) void start(struct station *s, const char *host,
   int rc = holt_node_new(s->env, config, &ops, s, &s->node, &err);
   if (rc != 0) fail_msg("%s", err.message);
   assert_int_equal(holt_node_listen(s->node, ":7000", NULL, NULL), 0);
-  holt_bus_subscribe(holt_node_bus(s->node), ">", 1, on_event, s);
+  holt_events_subscribe(holt_node_events(s->node), ">", 1, on_event, s);
 }
 
 static __attribute__((unused)) void start_named(struct station *s, const char *name) {
@@ -109,7 +109,8 @@ static __attribute__((unused)) int emit_sized(struct station *s, uint64_t number
                                               struct holt_err *err) {
   uint8_t *payload = calloc(1, size < 8 ? 8 : size);
   holt_put_u64(payload, number);
-  int rc = holt_bus_emit(holt_node_bus(s->node), "t", 1, 0, holt_buf(payload, size < 8 ? 8 : size), err);
+  int rc =
+      holt_events_emit(holt_node_events(s->node), "t", 1, 0, holt_buf(payload, size < 8 ? 8 : size), err);
   free(payload);
   return rc;
 }

@@ -43,14 +43,14 @@ static void certify(struct station *at, const char *name, const char *text) {
 static void say(struct station *s, const char *subject, uint64_t number) {
   uint8_t payload[8];
   holt_put_u64(payload, number);
-  assert_int_equal(holt_bus_emit(holt_node_bus(s->node), subject, strlen(subject), 0,
-                                 holt_buf(payload, sizeof payload), NULL),
+  assert_int_equal(holt_events_emit(holt_node_events(s->node), subject, strlen(subject), 0,
+                                    holt_buf(payload, sizeof payload), NULL),
                    0);
 }
 
 static uint64_t denied_at(const struct station *s) {
-  struct holt_bus_stats stats;
-  holt_bus_stats(holt_node_bus(s->node), &stats);
+  struct holt_events_stats stats;
+  holt_events_stats(holt_node_events(s->node), &stats);
   return stats.denied;
 }
 
@@ -234,14 +234,14 @@ static void on_result(void *arg, const struct holt_call_result *r) {
 static int call(struct station *s, const char *subject) {
   result = (struct holt_call_result){.err.code = 1};
   ran = 0;
-  assert_non_null(holt_bus_call(holt_node_bus(s->node), subject, strlen(subject), 0, holt_buf_text("x"), 3000,
-                                on_result, NULL, NULL));
+  assert_non_null(holt_calls_call(holt_node_calls(s->node), subject, strlen(subject), 0, holt_buf_text("x"),
+                                  3000, on_result, NULL, NULL));
   holt_sim_run(room, 4000);
   return result.err.code;
 }
 
 static void serve(struct station *s, const char *subject) {
-  assert_non_null(holt_bus_serve(holt_node_bus(s->node), subject, strlen(subject), on_request, NULL));
+  assert_non_null(holt_calls_serve(holt_node_calls(s->node), subject, strlen(subject), on_request, NULL));
   holt_sim_run(room, 1000);
 }
 

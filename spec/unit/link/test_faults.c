@@ -49,7 +49,7 @@ static void a_handler_that_is_slow_but_steady_is_not_stalled(void **state) {
   start_pair();
   holt_sim_run(room, 1000);
   n1.holds = true;
-  struct holt_bus_waiter waiter = {0};
+  struct holt_events_waiter waiter = {0};
   unsigned stalled = 0, sent = 0;
   bool waiting = false;
   woken = 0;
@@ -61,7 +61,7 @@ static void a_handler_that_is_slow_but_steady_is_not_stalled(void **state) {
       int rc = emit_sized(&n0, ++sent, 40000, &err);
       if (rc == HOLT_EAGAIN) {
         sent--;
-        holt_bus_wait(holt_node_bus(n0.node), &waiter, on_woken, NULL);
+        holt_events_wait(holt_node_events(n0.node), &waiter, on_woken, NULL);
         waiting = true;
       } else if (rc == HOLT_ESTALLED) {
         stalled++;
@@ -71,7 +71,7 @@ static void a_handler_that_is_slow_but_steady_is_not_stalled(void **state) {
     if (ms % 100 == 0) finish_one();
     holt_sim_run(room, 10);
   }
-  holt_bus_wait_cancel(holt_node_bus(n0.node), &waiter);
+  holt_events_wait_cancel(holt_node_events(n0.node), &waiter);
   assert_int_equal(stalled, 0);
 }
 
@@ -86,7 +86,7 @@ static void a_slow_node_behind_another_loses_nothing_while_it_takes_events(
   dial(&n1, "n2:7000");
   holt_sim_run(room, 2000);
   n1.holds = true;
-  struct holt_bus_waiter waiter = {0};
+  struct holt_events_waiter waiter = {0};
   unsigned sent = 0;
   bool waiting = false;
   woken = 0;
@@ -98,7 +98,7 @@ static void a_slow_node_behind_another_loses_nothing_while_it_takes_events(
       int rc = emit_sized(&n0, ++sent, 10000, &err);
       if (rc == HOLT_EAGAIN) {
         sent--;
-        holt_bus_wait(holt_node_bus(n0.node), &waiter, on_woken, NULL);
+        holt_events_wait(holt_node_events(n0.node), &waiter, on_woken, NULL);
         waiting = true;
       } else if (rc == HOLT_ESTALLED) {
         break;
@@ -107,7 +107,7 @@ static void a_slow_node_behind_another_loses_nothing_while_it_takes_events(
     finish_one(); /* 10 kB each 10 ms: 1 MB/s, never stops */
     holt_sim_run(room, 10);
   }
-  holt_bus_wait_cancel(holt_node_bus(n0.node), &waiter);
+  holt_events_wait_cancel(holt_node_events(n0.node), &waiter);
   assert_int_equal(n2.notices[HOLT_PEER_DROPPED], 0);
 }
 
@@ -121,13 +121,13 @@ static void an_emitter_that_waited_for_an_absent_peer_does_not_wait_for_one_that
   holt_sim_run(room, 100);
   uint64_t sent = 0;
   while (emit_sized(&n1, sent + 1, 100, NULL) == 0) sent++;
-  struct holt_bus_waiter waiter = {0};
+  struct holt_events_waiter waiter = {0};
   woken = 0;
-  holt_bus_wait(holt_node_bus(n1.node), &waiter, on_woken, NULL);
+  holt_events_wait(holt_node_events(n1.node), &waiter, on_woken, NULL);
   start_named(&n0, "n0");
   n0.holds = true; /* handlers are stuck */
   holt_sim_run(room, 120000);
-  holt_bus_wait_cancel(holt_node_bus(n1.node), &waiter);
+  holt_events_wait_cancel(holt_node_events(n1.node), &waiter);
   assert_true(status_of(&n1).is_up);
   assert_int_equal(woken, 1);
 }
@@ -151,10 +151,10 @@ static void everybody_who_waits_hears_that_a_buffer_is_full(void **state) {
     holt_sim_run(room, 1);
   }
   assert_int_equal(rc, HOLT_EAGAIN); /* n1 has no credit */
-  struct holt_bus_waiter w[9];
+  struct holt_events_waiter w[9];
   memset(w, 0, sizeof w);
   woken = 0;
-  for (int i = 0; i < 9; i++) holt_bus_wait(holt_node_bus(n0.node), &w[i], on_woken, NULL);
+  for (int i = 0; i < 9; i++) holt_events_wait(holt_node_events(n0.node), &w[i], on_woken, NULL);
   n1.holds = false;
   for (unsigned i = 0; i < n1.held_count; i++) holt_event_done(n1.held[i]);
   n1.held_count = 0;
@@ -165,7 +165,7 @@ static void everybody_who_waits_hears_that_a_buffer_is_full(void **state) {
       rc = emit_sized(&n0, ++sent, 1000, NULL);
     }
   }
-  for (int i = 0; i < 9; i++) holt_bus_wait_cancel(holt_node_bus(n0.node), &w[i]);
+  for (int i = 0; i < 9; i++) holt_events_wait_cancel(holt_node_events(n0.node), &w[i]);
   assert_int_equal(woken, 9);
 }
 
@@ -297,11 +297,11 @@ static void answers_for_a_peer_that_reads_nothing_are_bounded(void **state) {
   (void)state;
   start_pair();
   holt_sim_run(room, 1000);
-  holt_bus_serve(holt_node_bus(n0.node), "s", 1, big_answer, NULL);
+  holt_calls_serve(holt_node_calls(n0.node), "s", 1, big_answer, NULL);
   holt_sim_run(room, 200);
   holt_sim_cut(room, "n0", "n1", true); /* n1 reads nothing */
   for (int i = 0; i < 1000; i++)
-    holt_bus_call(holt_node_bus(n1.node), "s", 1, 0, holt_buf("x", 1), 60000, no_result, NULL, NULL);
+    holt_calls_call(holt_node_calls(n1.node), "s", 1, 0, holt_buf("x", 1), 60000, no_result, NULL, NULL);
   holt_sim_run(room, 1000);
   assert_true(status_of(&n0).buffered_bytes < 20000000);
 }
@@ -362,7 +362,7 @@ static void busy_calls_do_not_keep_a_stalled_peer_from_being_noticed(void **stat
   start_named(&n1, "n1");
   dial(&n1, "n0:7000");
   holt_sim_run(room, 1000);
-  holt_bus_serve(holt_node_bus(n1.node), "s", 1, big_answer, NULL);
+  holt_calls_serve(holt_node_calls(n1.node), "s", 1, big_answer, NULL);
   holt_sim_run(room, 200);
   n1.holds = true;
   uint64_t sent = 0;
@@ -370,19 +370,19 @@ static void busy_calls_do_not_keep_a_stalled_peer_from_being_noticed(void **stat
     sent++;
     holt_sim_run(room, 1);
   }
-  struct holt_bus_waiter waiter = {0};
+  struct holt_events_waiter waiter = {0};
   woken = 0;
-  holt_bus_wait(holt_node_bus(n0.node), &waiter, on_woken, NULL);
+  holt_events_wait(holt_node_events(n0.node), &waiter, on_woken, NULL);
   static uint8_t big[6000];
   for (int i = 0; i < 100 && woken == 0; i++) { /* busy calls choke their own lane again and again */
     for (int k = 0; k < 2; k++) {
-      holt_bus_call(holt_node_bus(n0.node), "s", 1, 0, holt_buf(big, sizeof big), 60000, no_result, NULL,
-                    NULL);
+      holt_calls_call(holt_node_calls(n0.node), "s", 1, 0, holt_buf(big, sizeof big), 60000, no_result, NULL,
+                      NULL);
       holt_sim_run(room, 0);
     }
     holt_sim_run(room, 300);
   }
-  holt_bus_wait_cancel(holt_node_bus(n0.node), &waiter);
+  holt_events_wait_cancel(holt_node_events(n0.node), &waiter);
   assert_int_equal(woken, 1);
   assert_true(holt_sim_now_ms(room) < 6000);
 }

@@ -352,9 +352,9 @@ static void an_emitter_waits_for_credit_and_is_woken_by_it(void **state) {
     holt_sim_run(room, 10);
   }
   assert_int_equal(sent, 9);
-  struct holt_bus_waiter waiter = {0};
+  struct holt_events_waiter waiter = {0};
   woken = 0;
-  holt_bus_wait(holt_node_bus(n0.node), &waiter, on_woken, NULL);
+  holt_events_wait(holt_node_events(n0.node), &waiter, on_woken, NULL);
   holt_sim_run(room, 500);
   assert_int_equal(woken, 0);
   assert_true(status_of(&n0).is_up); /* waiting is not silence */
@@ -382,9 +382,9 @@ static void one_message_handled_is_room_enough_to_wake_an_emitter(void **state) 
     sent++;
     holt_sim_run(room, 1);
   }
-  struct holt_bus_waiter waiter = {0};
+  struct holt_events_waiter waiter = {0};
   woken = 0;
-  holt_bus_wait(holt_node_bus(n0.node), &waiter, on_woken, NULL);
+  holt_events_wait(holt_node_events(n0.node), &waiter, on_woken, NULL);
   holt_event_done(n1.held[0]);
   holt_sim_run(room, 50); /* neither an interval nor a stall */
   assert_int_equal(woken, 1);
@@ -409,9 +409,9 @@ static void a_peer_without_credit_for_a_second_is_stalled_until_it_takes_somethi
     sent++;
     holt_sim_run(room, 10);
   }
-  struct holt_bus_waiter waiter = {0};
+  struct holt_events_waiter waiter = {0};
   woken = 0;
-  holt_bus_wait(holt_node_bus(n0.node), &waiter, on_woken, NULL);
+  holt_events_wait(holt_node_events(n0.node), &waiter, on_woken, NULL);
   holt_sim_run(room, 1500);
   assert_int_equal(woken, 1); /* after a second it goes on without n1 */
   for (int i = 0; i < 5; i++) {
@@ -443,9 +443,9 @@ static void an_emitter_may_wait_for_an_absent_peer(void **state) {
   holt_sim_run(room, 100);
   emit(&n1, 1, 3);
   assert_int_equal(emit_sized(&n1, 4, 8, NULL), HOLT_EAGAIN);
-  struct holt_bus_waiter waiter = {0};
+  struct holt_events_waiter waiter = {0};
   woken = 0;
-  holt_bus_wait(holt_node_bus(n1.node), &waiter, on_woken, NULL);
+  holt_events_wait(holt_node_events(n1.node), &waiter, on_woken, NULL);
   start_named(&n0, "n0");
   holt_sim_run(room, 60000);
   assert_int_equal(woken, 1);

@@ -1,9 +1,10 @@
 /* Clients as leaves of the bus: what they leave behind, and arbitrary messages about them. */
 #include "base/rand.h"
-#include "events/events_impl.h"
 #include "env/sim.h"
+#include "events/events_impl.h"
 #include "graph/graph_impl.h"
 #include "node/node.h"
+#include "server/broker_impl.h"
 #include "unit.h"
 
 static struct holt_sim *room;
@@ -59,8 +60,8 @@ static void end(void) {
 }
 
 static void emit(struct holt_node *node, const char *subject) {
-  assert_int_equal(holt_bus_emit(holt_node_bus(node), subject, strlen(subject), 0, holt_buf("p", 1), NULL),
-                   0);
+  assert_int_equal(
+      holt_events_emit(holt_node_events(node), subject, strlen(subject), 0, holt_buf("p", 1), NULL), 0);
 }
 
 static void short_lived_clients_cause_no_gossip_and_leave_nothing(void **state) {
@@ -69,14 +70,14 @@ static void short_lived_clients_cause_no_gossip_and_leave_nothing(void **state) 
   unsigned unused = 0;
   uint64_t changes = 0;
   begin(1);
-  struct holt_bus *buses[] = {holt_node_bus(near), holt_node_bus(far)};
-  holt_bus_subscribe(buses[1], "done", 4, on_event, &heard);
+  struct holt_events *buses[] = {holt_node_events(near), holt_node_events(far)};
+  holt_events_subscribe(buses[1], "done", 4, on_event, &heard);
   for (unsigned i = 0; i < COUNT; i++) {
     struct holt_node *client = start_client(i);
-    holt_bus_subscribe(holt_node_bus(client), "news.*", 6, on_event, &unused);
+    holt_events_subscribe(holt_node_events(client), "news.*", 6, on_event, &unused);
     emit(client, "done");
     holt_sim_run(room, 30);
-    assert_int_equal(holt_node_bus(client)->graph->by_boot.count, 0);
+    assert_int_equal(holt_node_overlay(client)->graph->by_boot.count, 0);
     holt_node_free(client);
     if (i == 0) changes = holt_graph_changes(buses[1]->graph, HOLT_LSA_INTEREST);
   }
@@ -85,8 +86,8 @@ static void short_lived_clients_cause_no_gossip_and_leave_nothing(void **state) 
   holt_sim_run(room, 60000);
   for (size_t i = 0; i < 2; i++) {
     assert_int_equal(buses[i]->origins.by_boot.count, HOLT_ORIGINS_KEPT);
-    assert_int_equal(buses[i]->leaves.topic_count, 0);
-    assert_true(holt_list_is_empty(&buses[i]->leaves.links));
+    assert_int_equal(buses[i]->tap_count, 0);
+    assert_true(holt_list_is_empty(&holt_node_broker(i == 0 ? near : far)->clients));
   }
   assert_int_equal(buses[0]->graph->self->keys.count, 0);
   assert_int_equal(gaps, 0);
@@ -100,8 +101,8 @@ static void a_thousand_clients_of_a_group_get_equal_shares(void **state) {
   static unsigned shares[COUNT];
   begin(2);
   for (unsigned i = 0; i < COUNT; i++) {
-    struct holt_bus *bus = holt_node_bus(clients[i] = start_client(i));
-    holt_bus_enrol(bus, holt_bus_subscribe(bus, "job", 3, on_event, &shares[i]), "workers");
+    struct holt_events *bus = holt_node_events(clients[i] = start_client(i));
+    holt_events_enrol(bus, holt_events_subscribe(bus, "job", 3, on_event, &shares[i]), "workers");
     holt_sim_run(room, 2);
   }
   holt_sim_run(room, 1000);
@@ -109,7 +110,7 @@ static void a_thousand_clients_of_a_group_get_equal_shares(void **state) {
   holt_sim_run(room, 100);
   for (unsigned i = 0; i < COUNT; i++) {
     assert_int_equal(shares[i], EACH);
-    assert_int_equal(holt_node_bus(clients[i])->stats.received, EACH);
+    assert_int_equal(holt_node_events(clients[i])->stats.received, EACH);
     holt_node_free(clients[i]);
   }
   end();
@@ -149,13 +150,13 @@ static void arbitrary_messages_harm_no_node(void **state) {
   begin(3);
   struct holt_node *client = start_client(0), *nodes[] = {client, near, far};
   struct holt_rand *rand = holt_sim_rand(room);
-  holt_bus_subscribe(holt_node_bus(client), "a", 1, on_event, &unused);
+  holt_events_subscribe(holt_node_events(client), "a", 1, on_event, &unused);
   for (unsigned i = 0; i < 10000; i++) {
-    struct holt_bus *bus = holt_node_bus(nodes[holt_rand_below(rand, 3)]);
-    struct holt_list *at = holt_rand_below(rand, 2) == 0 ? bus->all_links.next : bus->all_links.prev;
+    struct holt_overlay *overlay = holt_node_overlay(nodes[holt_rand_below(rand, 3)]);
+    struct holt_list *at = holt_rand_below(rand, 2) == 0 ? overlay->edges.next : overlay->edges.prev;
     struct holt_writer body = {0};
-    draw_message(rand, holt_node_bus(client)->boot, &body);
-    holt__gossip_send(bus, HOLT_CONTAINER(at, struct holt_bus_link, of_all), holt_buf(body.data, body.len));
+    draw_message(rand, holt_node_overlay(client)->boot, &body);
+    holt_edge_gossip(HOLT_CONTAINER(at, struct holt_edge, node), holt_buf(body.data, body.len));
     holt_writer_free(&body);
     emit(nodes[holt_rand_below(rand, 3)], i % 2 == 0 ? "a" : "a.b");
     if (i % 200 == 199) holt_sim_break(room, "c0", "near");
@@ -163,7 +164,7 @@ static void arbitrary_messages_harm_no_node(void **state) {
   }
   holt_node_free(client);
   client = start_client(1);
-  holt_bus_subscribe(holt_node_bus(client), "good", 4, on_event, &heard);
+  holt_events_subscribe(holt_node_events(client), "good", 4, on_event, &heard);
   holt_sim_run(room, 1000);
   emit(far, "good");
   holt_sim_run(room, 100);

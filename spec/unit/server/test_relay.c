@@ -1,5 +1,5 @@
 /* Requests of clients: what a member's neighbours hear of them, and messages that no client would send. */
-#include "events/events_impl.h"
+
 #include "cluster/clusters.h"
 #include "graph/graph_impl.h"
 
@@ -12,8 +12,12 @@ static struct {
 
 static unsigned answers;
 
-static struct holt_bus *bus_of(struct room *room, int i) {
-  return holt_node_bus(room->stations[i].node);
+static struct holt_calls *calls_of(struct room *room, int i) {
+  return holt_node_calls(room->stations[i].node);
+}
+
+static struct holt_overlay *overlay_of(struct room *room, int i) {
+  return holt_node_overlay(room->stations[i].node);
 }
 
 static void on_request(void *arg, struct holt_request *request) {
@@ -28,13 +32,14 @@ static void on_answer(void *arg, const struct holt_call_result *result) {
 }
 
 static void serve(int k, const char *subject) {
-  assert_non_null(holt_bus_serve(holt_node_bus(clients[k].node), subject, strlen(subject), on_request, NULL));
+  assert_non_null(
+      holt_calls_serve(holt_node_calls(clients[k].node), subject, strlen(subject), on_request, NULL));
 }
 
 /* `responder` may be NULL: any. */
-static void call(struct holt_bus *bus, const char *subject, struct holt_node *responder) {
-  assert_non_null(
-      holt_bus_call(bus, subject, strlen(subject), 0, holt_buf_text("x"), 5000, on_answer, responder, NULL));
+static void call(struct holt_calls *calls, const char *subject, struct holt_node *responder) {
+  assert_non_null(holt_calls_call(calls, subject, strlen(subject), 0, holt_buf_text("x"), 5000, on_answer,
+                                  responder, NULL));
 }
 
 static void start_client(struct room *room, int k) {
@@ -78,19 +83,19 @@ static void clients_that_serve_the_same_subject_are_no_news(void **state) {
   start_client(room, 0);
   serve(0, "price");
   holt_sim_run(room->sim, 1000);
-  uint64_t changes = holt_graph_changes(bus_of(room, 1)->graph, HOLT_LSA_ROUTE);
+  uint64_t changes = holt_graph_changes(overlay_of(room, 1)->graph, HOLT_LSA_ROUTE);
   for (int k = 1; k < CLIENTS; k++) {
     start_client(room, k);
     serve(k, "price");
     holt_sim_run(room->sim, 50);
     kill_client(k - 1);
     holt_sim_run(room->sim, 20);
-    call(bus_of(room, 1), "price", clients[k].node);
+    call(calls_of(room, 1), "price", clients[k].node);
     holt_sim_run(room->sim, 20);
   }
   assert_int_equal(answers, CLIENTS - 1);
-  assert_int_equal(holt_graph_changes(bus_of(room, 1)->graph, HOLT_LSA_ROUTE), changes);
-  assert_int_equal(holt_node_bus(clients[CLIENTS - 1].node)->graph->by_boot.count, 0);
+  assert_int_equal(holt_graph_changes(overlay_of(room, 1)->graph, HOLT_LSA_ROUTE), changes);
+  assert_int_equal(holt_node_overlay(clients[CLIENTS - 1].node)->graph->by_boot.count, 0);
   end_all(room);
 }
 
@@ -114,14 +119,14 @@ static void a_client_with_subjects_of_its_own_costs_the_same_among_many(void **s
   assert_true(CLIENTS * SUBJECTS > HOLT_WIRE_SUBJECTS_MAX);
   assert_in_range(bytes[3], bytes[0] / 2, bytes[0] * 5 / 4);
   for (int k = 0; k < CLIENTS; k++) {
-    for (int n = 0; n < SUBJECTS; n++) call(bus_of(room, 1), subject_of(k, n), clients[k].node);
+    for (int n = 0; n < SUBJECTS; n++) call(calls_of(room, 1), subject_of(k, n), clients[k].node);
     holt_sim_run(room->sim, 20);
   }
   assert_int_equal(answers, CLIENTS * SUBJECTS);
   for (int k = 0; k < CLIENTS; k++) kill_client(k);
   holt_sim_run(room->sim, 2000);
-  assert_null(bus_of(room, 0)->relay.pools.root);
-  assert_null(bus_of(room, 1)->graph->services.root);
+  assert_null(overlay_of(room, 0)->graph->services.root);
+  assert_null(overlay_of(room, 1)->graph->services.root);
   end_all(room);
 }
 
@@ -168,26 +173,28 @@ static void damaged_messages_between_a_client_and_its_member_harm_no_other(void 
   for (int k = 0; k < 2; k++) start_client(room, k);
   serve(1, "price");
   holt_sim_run(room->sim, 1000);
-  struct holt_bus *member = bus_of(room, 0), *client = holt_node_bus(clients[0].node);
+  struct holt_overlay *member = overlay_of(room, 0), *client = holt_node_overlay(clients[0].node);
   uint64_t boots[] = {client->boot,
                       client->boot,
                       member->boot,
-                      bus_of(room, 1)->boot,
+                      overlay_of(room, 1)->boot,
                       HOLT_WIRE_ANY,
                       HOLT_WIRE_ANY_LATER,
                       holt__annex_boot(member->boot, 0)};
   for (int i = 0; i < 20000; i++) {
-    struct holt_bus *from = i % 3 == 0 ? member : client;
+    struct holt_overlay *from = i % 3 == 0 ? member : client;
     struct holt_msg *msg = draw_message(&rand, boots, sizeof boots / sizeof *boots);
     msg->born_ms = holt_env_now_ms(from->env);
-    holt_link_send(holt__relay_link_to(from, client->boot), HOLT_LANE_CALL, msg);
+    holt_link_send(from == member ? holt_overlay_client(member, client->boot)->link
+                                  : holt_links_first(client->links),
+                   HOLT_LANE_CALL, msg);
     holt_msg_release(msg);
     if (i % 20 == 0) holt_sim_run(room->sim, 5);
   }
   holt_sim_run(room->sim, 100);
   kill_client(0);
   holt_sim_run(room->sim, 1000);
-  call(bus_of(room, 1), "price", clients[1].node);
+  call(calls_of(room, 1), "price", clients[1].node);
   holt_sim_run(room->sim, 100);
   assert_int_equal(answers, 1);
   end_all(room);

@@ -1,0 +1,155 @@
+/* calls.c - what the links bring and tell; life. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "calls/calls_impl.h"
+
+#define CALLS_MAX    100000 /* 5 KB each, with the task that waits */
+#define REQUESTS_MAX 100000 /* 2 KB each, with the handler's coroutine */
+
+/* A caller further away may be of a release that does not know of the status: it gets an error with a code.
+ */
+static void deny(struct holt_calls *calls, struct holt_edge *from, const struct holt_wire_call *wire) {
+  struct holt_err err;
+  holt_link_denied_err(from->link, HOLT_MAY_CALL, (const char *)wire->subject.data, wire->subject.len, &err);
+  holt_edge_deny(from, HOLT_MAY_CALL, wire->subject);
+  bool is_direct = wire->origin == holt_link_boot(from->link);
+  struct holt_writer payload = holt__error_payload(err.message, is_direct ? "" : "denied");
+  holt__refuse(calls, wire,
+               (struct holt_wire_reply){.status = is_direct ? HOLT_REPLY_DENIED : HOLT_REPLY_RAISED,
+                                        .payload = holt_buf(payload.data, payload.len)});
+  holt_writer_free(&payload);
+}
+
+/* True: serve.c consumes the message. */
+static bool on_request(struct holt_calls *calls, struct holt_edge *from,
+                       const struct holt_link_message *message) {
+  struct holt_wire_call wire;
+  if (holt_wire_call_read(message->body, &wire, NULL) != 0) return false;
+  if (message->age_ms >= wire.left_ms) return false; /* its caller has given up */
+  if (!holt_link_may(from->link, HOLT_MAY_CALL, (const char *)wire.subject.data, wire.subject.len)) {
+    deny(calls, from, &wire);
+    return false;
+  }
+  bool is_for_others = wire.target != calls->overlay->boot;
+  bool is_relayed =
+      calls->gateway.on_request != NULL &&
+      (!from->is_neighbour || (is_for_others && holt_graph_is_own_annex(calls->overlay->graph, wire.target)));
+  if (is_for_others && !is_relayed) {
+    holt__forward_request(calls, message, &wire);
+    return false;
+  }
+  wire.hops += wire.hops < UINT8_MAX;
+  wire.left_ms -= (uint32_t)message->age_ms;
+  if (is_relayed)
+    calls->gateway.on_request(calls->gateway_arg, from, &wire);
+  else
+    holt__serve(calls, from, message->number, &wire, false);
+  return !is_relayed;
+}
+
+void holt_calls_hear(struct holt_calls *calls, struct holt_edge *from,
+                     const struct holt_link_message *message) {
+  struct holt_wire_reply reply;
+  if (message->type == HOLT_WIRE_CALL && on_request(calls, from, message)) return;
+  if (message->type == HOLT_WIRE_REPLY && holt_wire_reply_read(message->body, &reply, NULL) == 0) {
+    if (reply.origin == calls->overlay->boot)
+      holt__caller_hear(calls, &reply);
+    else if (!calls->gateway.is_terminal)
+      holt__forward_reply(calls, &reply, message->age_ms);
+  }
+  holt_link_consume(from->link, HOLT_LANE_CALL, message->number);
+}
+
+void holt_calls_room(struct holt_calls *calls) {
+  holt__held_room(calls);
+  holt__queues_try(&calls->queues);
+}
+
+static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
+  struct holt_calls *calls = arg;
+  struct holt_calls_edge *own = holt__calls_edge(edge);
+  switch (change) {
+  case HOLT_EDGE_ADDED:
+    holt_list_init(&own->held);
+    holt_list_init(&own->bound);
+    holt_timer_init(&own->absence, calls->env, holt__caller_lose_all, &own->bound);
+    break;
+  case HOLT_EDGE_UP:
+    holt__held_room(calls);
+    holt_timer_stop(&own->absence);
+    if (!holt_link_is_resumed(edge->link)) holt__caller_lose_all(&own->bound);
+    break;
+  case HOLT_EDGE_DOWN:
+    holt__held_edge_down(calls, edge);
+    if (!holt_list_is_empty(&own->bound)) holt_timer_start(&own->absence, HOLT_ABSENT_MS);
+    break;
+  case HOLT_EDGE_LEAVING:
+    holt_timer_stop(&own->absence);
+    holt__caller_lose_all(&own->bound);
+    break;
+  case HOLT_EDGE_REMOVED:
+    holt__held_edge_down(calls, edge);
+    break;
+  default:
+    break;
+  }
+}
+
+static void on_change(void *calls, enum holt_overlay_change change) {
+  if (change != HOLT_OVERLAY_ROUTES) return;
+  holt__held_routes_changed(calls);
+  holt__caller_routes_changed(calls);
+}
+
+static void on_dropped(void *calls, struct holt_edge *edge, struct holt_msg *msg, bool was_sent) {
+  (void)edge;
+  holt__give_back(calls, msg, was_sent);
+}
+
+struct holt_calls *holt_calls_new(struct holt_overlay *overlay) {
+  static const struct holt_layer_ops ops = {.edge_bytes = sizeof(struct holt_calls_edge),
+                                            .on_edge = on_edge,
+                                            .on_change = on_change,
+                                            .on_dropped = on_dropped};
+  struct holt_calls *calls = holt_alloc(sizeof *calls);
+  *calls = (struct holt_calls){.overlay = overlay,
+                               .env = overlay->env,
+                               .limits = {.calls.max = CALLS_MAX, .requests.max = REQUESTS_MAX},
+                               .served.is_flat = true,
+                               .loopback = holt__caller_hear};
+  holt_list_init(&calls->serves);
+  holt_list_init(&calls->requests);
+  holt__held_init(calls);
+  holt__caller_init(calls);
+  holt_overlay_attach(overlay, HOLT_LAYER_CALLS, &ops, calls);
+  return calls;
+}
+
+void holt_calls_set_gateway(struct holt_calls *calls, const struct holt_calls_gateway *gateway, void *arg) {
+  calls->gateway = *gateway;
+  calls->gateway_arg = arg;
+}
+
+struct holt_calls_limits *holt_calls_limits(struct holt_calls *calls) {
+  return &calls->limits;
+}
+
+bool holt_calls_need(const struct holt_calls *calls, const struct holt_edge *edge) {
+  return !holt_list_is_empty(&calls->requests) ||
+         (edge != NULL && !holt_list_is_empty(&holt__calls_edge(edge)->bound));
+}
+
+bool holt_calls_are_at_rest(const struct holt_calls *calls) {
+  return holt_list_is_empty(&calls->serves) && holt_list_is_empty(&calls->requests) && calls->open.count == 0;
+}
+
+void holt_calls_free(struct holt_calls *calls) {
+  holt_overlay_attach(calls->overlay, HOLT_LAYER_CALLS, NULL, NULL);
+  HOLT_LIST_EACH(&calls->overlay->edges, node, next)
+  holt_timer_stop(&holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->absence);
+  holt__caller_free(calls);
+  holt__serves_free(calls);
+  holt__held_free(calls);
+  free(calls);
+}

@@ -1,0 +1,161 @@
+/* emit.c - own events.
+ *
+ * - When each link that wants the event has room, it gets the next number of this boot, and goes into their
+ * buffers. In a graph with loops a tree carries it (tree.h).
+ * - A link has no room: the emitter waits at its gate, and is called in turn.
+ * - A link is stalled: the event is dropped for it, and all others get it. */
+#include <stdio.h>
+
+#include "events/events_impl.h"
+#include "link/outage.h"
+
+static int fail_about(struct holt_err *err, int code, const struct holt_link *link, const char *what) {
+  holt_err_set(err, code, "peer '%s' %s", holt_link_label(link), what);
+  if (err != NULL) snprintf(err->node, sizeof err->node, "%s", holt_link_label(link));
+  return code;
+}
+
+/* A node that neither listens nor dials is alone on purpose. */
+static void note_no_peer(struct holt_events *events) {
+  if (events->is_heard_here || !holt_list_is_empty(&events->overlay->edges)) return;
+  events->stats.no_peer++;
+  if (holt_links_is_alone(events->overlay->links)) return;
+  events->no_peer_untold++;
+  holt_env_post(events->env, &events->no_peer);
+}
+
+void holt__tell_no_peer(void *arg) {
+  struct holt_events *events = arg;
+  uint64_t count = events->no_peer_untold;
+  events->no_peer_untold = 0;
+  if (events->ops->on_no_peer != NULL) events->ops->on_no_peer(events->arg, count);
+}
+
+/* Whether an own event may go over this link now: 0, HOLT_EAGAIN or HOLT_EFULL. A stalled link is no reason
+ * to wait. */
+static inline int find_room(struct holt_events *events, struct holt_events_link *el, struct holt_buf subject,
+                            size_t size, bool has_turn, struct holt_link **stalled, struct holt_err *err) {
+  if (!has_turn && holt__gate_holds(events, &el->gate, subject)) return HOLT_EAGAIN;
+  int rc = holt_link_room(el->link, HOLT_LANE_BUS, size);
+  if (rc == 0) return 0;
+  if (rc == HOLT_EFULL)
+    return fail_about(err, HOLT_EFULL, el->link,
+                      "is away and the buffer for it is full; nothing was sent to anybody");
+  if (rc == HOLT_EAGAIN) return holt__wait_for(events, el, subject);
+  holt__note_slow(events, el);
+  *stalled = el->link;
+  return 0;
+}
+
+static int emit_to_graph(struct holt_events *events, const struct holt_wire_event *wire, size_t size,
+                         bool has_turn, struct holt_link **stalled, struct holt_err *err) {
+  if (holt_graph_branches(events->graph)->suits_tree && !events->trees.is_off &&
+      events->overlay->era == HOLT_ERA_TREES) {
+    holt_overlay_hurry_interest(events->overlay);
+    int rc = holt__tree_emit(events, wire, has_turn, err);
+    if (rc != HOLT_ENOTFOUND) return rc;
+  }
+  const struct holt_targets *targets = holt_overlay_match(events->overlay, wire->subject);
+  for (size_t i = 0; i < targets->count; i++) {
+    struct holt_events_link *el = holt__link_of(targets->links[i]);
+    if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len))
+      continue;
+    int rc = find_room(events, el, wire->subject, size, has_turn, stalled, err);
+    if (rc != 0) return rc;
+  }
+  holt__count_emit(events, wire);
+  holt__start_ticking(events);
+  if (events->overlay->neighbour_count == 0) {
+    note_no_peer(events);
+    return 0;
+  }
+  struct holt_msg *msg = holt_event_msg(wire, holt_env_now_ms(events->env));
+  if (msg == NULL) return holt_err_code(err, HOLT_ENOMEM);
+  holt__flood(events, targets, wire, msg, *stalled != NULL);
+  holt_links_log_event(events->overlay->links, msg);
+  if (events->gateway.on_emitted != NULL) events->gateway.on_emitted(events->gateway_arg, msg);
+  holt_msg_release(msg);
+  return 0;
+}
+
+int holt_events_emit(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,
+                     struct holt_buf payload, struct holt_err *err) {
+  struct holt_wire_event wire = {.boot = events->boot,
+                                 .sequence = events->sequence + 1,
+                                 .codec = codec,
+                                 .origin = holt_buf(events->name, events->name_len),
+                                 .subject = holt_buf(subject, subject_len),
+                                 .payload = payload};
+  size_t size = holt_wire_event_size(&wire);
+  if (holt_overlay_is_closed(events->overlay)) return holt_err_set(err, HOLT_ECLOSED, "the node is closed");
+  if (size > events->frame_max) {
+    holt_links_note_too_large(events->overlay->links);
+    return holt_err_set(
+        err, HOLT_ETOOLARGE,
+        "the event '%.*s' has %zu bytes, at most %u fit into a frame; send it in pieces, or send where "
+        "it can be fetched",
+        (int)subject_len, subject, size, events->frame_max);
+  }
+  if (holt_graph_has_groups(events->graph)) {
+    holt_events_choose(events, &wire);
+    size = holt_wire_event_size(&wire);
+  }
+  bool has_turn = !holt__gates_are_busy(&events->gates) || holt__gates_take_turn(events, wire.subject);
+  bool is_tapped = events->tap_count > 0;
+  struct holt_link *stalled = NULL;
+  int rc = 0;
+  size_t takers = is_tapped ? events->gateway.match(events->gateway_arg, &wire) : 0;
+  for (size_t i = 0; i < takers && rc == 0; i++)
+    rc = find_room(events, holt__link_at(events->gateway.taker(events->gateway_arg, i)), wire.subject, size,
+                   has_turn, &stalled, err);
+  if (rc == 0) rc = emit_to_graph(events, &wire, size, has_turn, &stalled, err);
+  if (rc != 0) return rc;
+  if (is_tapped) events->gateway.send(events->gateway_arg, &wire, NULL);
+  if (stalled == NULL) return 0;
+  return fail_about(err, HOLT_ESTALLED, stalled,
+                    "has taken nothing for a second, so the event was dropped for it; all others get it");
+}
+
+uint64_t holt_events_sequence(const struct holt_events *events) {
+  return events->sequence;
+}
+
+/* --- Events that own subscriptions hear too ---------------------------------------------------------- */
+
+static int hand_out(struct holt_events *events, struct holt_wire_event *wire, struct holt_err *err) {
+  struct holt_msg *msg = holt_event_msg(wire, holt_env_now_ms(events->env));
+  if (msg == NULL) return holt_err_code(err, HOLT_ENOMEM);
+  struct holt_link_message message = {.body = holt_buf(msg->data, msg->len)};
+  wire->payload.data = msg->data + msg->len - wire->payload.len; /* the last field */
+  struct holt_delivery *e = holt__delivery_new(events, NULL, &message, wire);
+  holt_msg_release(msg);
+  if (e == NULL) return holt_err_code(err, HOLT_ENOMEM);
+  e->event.hops = 0;
+  events->own_backlog += e->msg->len;
+  holt__hand_out(events, e, holt__subs_match(&events->subs, e->event.subject, e->event.subject_len));
+  holt_event_done(&e->event);
+  return 0;
+}
+
+int holt_events_emit_to_all(struct holt_events *events, const char *subject, size_t subject_len,
+                            uint8_t codec, struct holt_buf payload, struct holt_err *err) {
+  bool is_heard = holt__subs_match(&events->subs, subject, subject_len)->count > 0;
+  events->is_heard_here = is_heard;
+  int rc = holt_events_emit(events, subject, subject_len, codec, payload, err);
+  events->is_heard_here = false;
+  if (!is_heard || (rc != 0 && rc != HOLT_ESTALLED)) return rc;
+  struct holt_wire_event wire = {.boot = events->boot,
+                                 .sequence = events->sequence,
+                                 .codec = codec,
+                                 .origin = holt_buf(events->name, events->name_len),
+                                 .subject = holt_buf(subject, subject_len),
+                                 .payload = payload};
+  if (holt_graph_has_groups(events->graph))
+    wire.choices = holt_buf(events->groups.choices, events->groups.choices_len);
+  int here = hand_out(events, &wire, err);
+  return here != 0 ? here : rc;
+}
+
+size_t holt_events_own_backlog(const struct holt_events *events) {
+  return events->own_backlog;
+}

@@ -1,0 +1,150 @@
+/* report.c - what this node notes and reports about events: their origins, gaps, slow receivers, and steps.
+ *
+ * - The gaps of one origin are joined within a message or a tick.
+ * - A receiver is slow when an event finds no room for it, and it is stalled or has not dealt with an event
+ * of LAG_MS ago. The log says so once a minute. Bounded: the HOLT_SLOW_MAX that were slow last. */
+#include <stdio.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "events/events_impl.h"
+
+/* --- Origins and gaps -------------------------------------------------------------------------------- */
+
+struct holt_origin *holt_events_find_origin(const struct holt_events *events, uint64_t boot) {
+  return holt_map_get(&events->origins.by_boot, boot);
+}
+
+struct holt_origin *holt_events_origin(struct holt_events *events, uint64_t boot, struct holt_buf name) {
+  return holt__origins_get(&events->origins, boot, name, holt_env_now_ms(events->env));
+}
+
+struct holt_origin *holt_events_next_origin(const struct holt_events *events,
+                                            const struct holt_origin *origin) {
+  const struct holt_list *node = origin != NULL ? origin->node.prev : events->origins.used.prev;
+  return node == &events->origins.used ? NULL : HOLT_CONTAINER(node, struct holt_origin, node);
+}
+
+struct holt_origin *holt__origin_over(struct holt_events *events, struct holt_events_link *el, uint64_t boot,
+                                      struct holt_buf name) {
+  struct holt_origin *origin = holt_events_origin(events, boot, name);
+  origin->carriers |= el->slot;
+  holt__start_ticking(events);
+  return origin;
+}
+
+void holt_events_tell_gap(struct holt_events *events) {
+  uint64_t count = events->gap_count;
+  events->gap_count = 0;
+  if (count > 0 && events->ops->on_gap != NULL)
+    events->ops->on_gap(events->arg, events->gap.origin, events->gap.boot, count);
+}
+
+void holt_events_note_gap(struct holt_events *events, uint64_t boot, struct holt_buf origin, uint64_t count) {
+  if (events->gap.boot != boot) holt_events_tell_gap(events);
+  events->gap = holt_range_of(boot, origin, 0);
+  events->gap_count += count;
+  events->stats.lost += count;
+  holt__start_ticking(events);
+}
+
+void holt__on_gap(void *arg, const struct holt_origin *origin, struct holt_span span, uint64_t count) {
+  struct holt_events *events = arg;
+  struct holt_wire_range range = holt_range_of(origin->boot, holt_origin_name(origin), span.from);
+  range.to = span.to;
+  if (events->gateway.on_gap != NULL) events->gateway.on_gap(events->gateway_arg, &range, count);
+  if (events->gateway.on_gap == NULL || !holt_list_is_empty(&events->subs.all))
+    holt_events_note_gap(events, origin->boot, holt_origin_name(origin), count);
+}
+
+/* --- Slow receivers ---------------------------------------------------------------------------------- */
+
+enum { LAG_MS = 2000, RECENT_MS = 5000, LOG_MS = 60000 };
+
+struct holt_slow {
+  char name[HOLT_NAME_MAX + 1];
+  uint64_t boot, lag_ms, noted_ms;
+  uint64_t quiet_until_ms;
+};
+
+static struct holt_slow *entry_of(struct holt_events *events, const char *name) {
+  size_t oldest = 0;
+  for (size_t i = 0; i < events->slow_count; i++) {
+    if (strcmp(events->slow[i].name, name) == 0) return &events->slow[i];
+    if (events->slow[i].noted_ms < events->slow[oldest].noted_ms) oldest = i;
+  }
+  if (events->slow == NULL) events->slow = holt_alloc(HOLT_SLOW_MAX * sizeof *events->slow);
+  struct holt_slow *slow = &events->slow[events->slow_count < HOLT_SLOW_MAX ? events->slow_count++ : oldest];
+  *slow = (struct holt_slow){0};
+  snprintf(slow->name, sizeof slow->name, "%s", name);
+  return slow;
+}
+
+/* 0 when no way leads to a node of this name. */
+static uint64_t boot_of(struct holt_events *events, const char *name) {
+  for (struct holt_link *l = holt_links_first(events->overlay->links); l != NULL;
+       l = holt_links_next(events->overlay->links, l))
+    if (holt_link_is_up(l) && strcmp(holt_link_name(l), name) == 0) return holt_link_boot(l);
+  for (const struct holt_vertex *vertex = NULL; (vertex = holt_graph_next(events->graph, vertex)) != NULL;)
+    if (strcmp(vertex->name, name) == 0 && vertex->way[HOLT_VIEW_ROUTES].hops > 0) return vertex->boot;
+  return 0;
+}
+
+void holt__slow_note(struct holt_events *events, const char *name, uint64_t lag_ms, bool is_stalled) {
+  if (lag_ms < LAG_MS && !is_stalled) return;
+  struct holt_slow *slow = entry_of(events, name);
+  uint64_t now_ms = holt_env_now_ms(events->env);
+  if (slow->noted_ms != now_ms) slow->boot = boot_of(events, name); /* not for each event of a burst */
+  slow->lag_ms = lag_ms;
+  slow->noted_ms = now_ms;
+  if (is_stalled || slow->noted_ms < slow->quiet_until_ms) return; /* `dropped` reports a stalled one */
+  slow->quiet_until_ms = slow->noted_ms + LOG_MS;
+  holt_log(HOLT_LOG_WARN,
+           "node '%s' is slow: it is %.1f s behind, and events for it wait at '%s'; look at its handlers and "
+           "its link",
+           name, (double)lag_ms / 1000, events->name);
+}
+
+void holt_events_slow(struct holt_events *events, void (*each)(void *arg, const char *name, uint64_t lag_ms),
+                      void *arg) {
+  for (size_t i = 0; i < events->slow_count; i++) {
+    const struct holt_slow *slow = &events->slow[i];
+    bool is_recent = holt_env_now_ms(events->env) < slow->noted_ms + RECENT_MS;
+    if (is_recent && slow->boot != 0 && slow->boot == boot_of(events, slow->name))
+      each(arg, slow->name, slow->lag_ms);
+  }
+}
+
+/* --- Steps ------------------------------------------------------------------------------------------- */
+
+struct holt_step *holt_trace_add(struct holt_trace *trace, enum holt_step_kind kind, uint64_t boot,
+                                 uint64_t sequence, uint64_t at_ns, struct holt_buf text) {
+  struct holt_step *step = &trace->steps[trace->count++ % HOLT_TRACE_STEPS];
+  size_t len = text.len < HOLT_TRACE_TEXT ? text.len : HOLT_TRACE_TEXT - 1;
+  step->boot = boot;
+  step->sequence = sequence;
+  step->at_ns = at_ns;
+  step->took_ns = 0;
+  step->kind = (uint8_t)kind;
+  memcpy(step->text, text.data, len);
+  step->text[len] = '\0';
+  return step;
+}
+
+void holt_events_trace(struct holt_events *events, struct holt_trace *trace) {
+  events->trace = trace;
+}
+
+void holt__trace(struct holt_events *events, enum holt_step_kind kind, const struct holt_wire_event *event,
+                 struct holt_buf text) {
+  if (events->trace != NULL)
+    holt_trace_add(events->trace, kind, event->boot, event->sequence, holt_env_clock_ns(events->env), text);
+}
+
+void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint64_t boot, uint64_t sequence,
+                      const struct holt_link *link) {
+  if (events->trace == NULL) return;
+  if (kind == HOLT_STEP_FORWARDED && !holt_link_is_up(link)) kind = HOLT_STEP_KEPT;
+  holt_trace_add(events->trace, kind, boot, sequence, holt_env_clock_ns(events->env),
+                 holt_buf_text(holt_link_label(link)));
+}

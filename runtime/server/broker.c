@@ -1,0 +1,152 @@
+/* broker.c - what happens to the edges of a member; life. broker_impl.h has the whole picture.
+ *
+ * Flushes share a roll call, one round trip to all clients. It waits ROLL_MS for a silent client, and later
+ * roll calls leave that client out until it has answered. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "server/broker_impl.h"
+
+enum { ROLL_MS = 2000 };
+
+static void on_roll_timer(void *arg) {
+  struct holt_broker *broker = arg;
+  broker->silent = 0;
+  if (!holt_events_roll_ended(broker->events, broker->roll)) return;
+  broker->roll++;
+  HOLT_LIST_EACH(&broker->clients, node, next) {
+    struct holt_party *party = HOLT_CONTAINER(node, struct holt_party, node);
+    if (!holt_link_is_up(party->link) || party->roll != 0) continue;
+    party->roll = broker->roll;
+    broker->silent++;
+    uint8_t body[10] = {HOLT_GOSSIP_FLUSH, [9] = true};
+    holt_put_u64(body + 1, broker->roll);
+    holt_edge_gossip(party->edge, holt_buf(body, sizeof body));
+  }
+  holt_timer_start(&broker->roll_timer, broker->silent > 0 ? ROLL_MS : 0);
+}
+
+static uint64_t call_roll(void *arg) {
+  struct holt_broker *broker = arg;
+  if (holt_list_is_empty(&broker->clients) || holt_overlay_is_closed(broker->overlay)) return 0;
+  if (!holt_timer_is_active(&broker->roll_timer)) holt_timer_start(&broker->roll_timer, 0);
+  return broker->roll + 1;
+}
+
+static void on_resume(struct holt_broker *broker, struct holt_party *party, struct holt_reader *in) {
+  party->connection = holt_read_u64(in);
+  holt_read_u64(in); /* for older members */
+  party->offered = holt_read_u64(in);
+  uint64_t now = holt_env_now_ms(broker->env), away_ms = holt_read_u64(in);
+  struct holt_absence absence = {.since_ms = now > away_ms ? now - away_ms : 0, .former = holt_read_u64(in)};
+  if (in->failed) return;
+  struct holt_buf positions = holt_read_bytes(in, holt_reader_left(in) / 16 * 16);
+  absence.sent = holt_reader_left(in) == 8 ? holt_read_u64(in) : party->offered;
+  struct holt_reader replayed = holt_reader(positions);
+  party->is_live = true;
+  holt__recent_replay(broker, party, &replayed);
+  holt__takeover_begin(broker, party, &absence, positions);
+}
+
+static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
+  struct holt_broker *broker = arg;
+  struct holt_party *party = holt__party_of(from);
+  if (kind == HOLT_GOSSIP_RESET || kind == HOLT_GOSSIP_WANT || kind == HOLT_GOSSIP_UNWANT)
+    holt__topics_hear(broker, party, kind, &in);
+  else if (kind == HOLT_GOSSIP_HANDOVER || kind == HOLT_GOSSIP_MOVED || kind == HOLT_GOSSIP_RELEASED)
+    holt__handover_hear(broker, party, kind, &in);
+  else if (kind == HOLT_GOSSIP_RESUME && party->is_client && !party->is_live)
+    on_resume(broker, party, &in);
+  else if (kind == HOLT_GOSSIP_FLUSHED && party->is_client && holt_read_u64(&in) == party->roll)
+    holt__excuse(broker, party);
+  holt_events_tell_gap(broker->events);
+}
+
+static void on_client(struct holt_broker *broker, struct holt_party *client, enum holt_edge_change change) {
+  if (change == HOLT_EDGE_UP) {
+    client->moved = false;
+    client->connection = 0;
+  }
+  if (change == HOLT_EDGE_LEAVING || (change == HOLT_EDGE_UP && !holt_link_is_resumed(client->link)))
+    holt__takeover_cancel(client);
+  holt__handover_client_down(broker, client); /* a new link may hold the events of a peer of that name */
+}
+
+static void on_peer(struct holt_broker *broker, struct holt_party *peer, enum holt_edge_change change) {
+  if (change == HOLT_EDGE_UP) {
+    holt__topics_greet(broker, peer);
+    holt__recent_greet(broker, peer);
+    return;
+  }
+  peer->releases = false;
+  holt__topics_link_lost(broker, peer);
+  holt__handover_peer_down(broker, peer);
+  holt__takeover_answered(broker, peer, NULL);
+}
+
+static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
+  struct holt_broker *broker = arg;
+  struct holt_party *party = holt__party_of(edge);
+  if (change == HOLT_EDGE_ADDED) {
+    *party = (struct holt_party){.edge = edge, .link = edge->link, .is_client = !edge->is_neighbour};
+    holt_list_push(party->is_client ? &broker->clients : &broker->peers, &party->node);
+  } else if (change == HOLT_EDGE_REMOVED) {
+    holt_list_remove(&party->node);
+  } else if (change == HOLT_EDGE_UP || change == HOLT_EDGE_DOWN || change == HOLT_EDGE_LEAVING) {
+    (party->is_client ? on_client : on_peer)(broker, party, change);
+  }
+}
+
+static void on_change(void *arg, enum holt_overlay_change change) {
+  struct holt_broker *broker = arg;
+  if (change != HOLT_OVERLAY_CLOSING) return;
+  broker->closed_ms = holt_env_now_ms(broker->env);
+  holt_timer_stop(&broker->sweep);
+}
+
+static void sweep(void *arg) {
+  struct holt_broker *broker = arg;
+  holt__topics_sweep(broker);
+  holt__recent_trim(broker);
+  if (broker->idle_count > 0 || broker->recent_count > 0) holt__sweep_later(broker);
+}
+
+struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_events *events) {
+  static const struct holt_layer_ops layer = {.edge_bytes = sizeof(struct holt_party),
+                                              .on_edge = on_edge,
+                                              .on_change = on_change,
+                                              .on_gossip = on_gossip,
+                                              .on_dropped = holt__fanout_dropped};
+  static const struct holt_events_gateway gateway = {.match = holt__fanout_match,
+                                                     .taker = holt__fanout_taker,
+                                                     .send = holt__fanout_send,
+                                                     .on_gap = holt__fanout_gap,
+                                                     .call_roll = call_roll};
+  struct holt_broker *broker = holt_alloc(sizeof *broker);
+  *broker = (struct holt_broker){.overlay = overlay, .env = overlay->env, .events = events};
+  holt_list_init(&broker->peers);
+  holt_list_init(&broker->clients);
+  holt_list_init(&broker->takeovers);
+  holt_list_init(&broker->round.node);
+  holt_list_init(&broker->topics);
+  holt_list_init(&broker->idle);
+  holt_list_init(&broker->recent);
+  holt_list_init(&broker->parked);
+  holt_timer_init(&broker->sweep, broker->env, sweep, broker);
+  holt_timer_init(&broker->roll_timer, broker->env, on_roll_timer, broker);
+  holt_overlay_attach(overlay, HOLT_LAYER_BROKER, &layer, broker);
+  holt_events_set_gateway(events, &gateway, broker);
+  return broker;
+}
+
+void holt_broker_free(struct holt_broker *broker) {
+  holt_overlay_attach(broker->overlay, HOLT_LAYER_BROKER, NULL, NULL);
+  holt_events_flush_cancel(&broker->round);
+  holt__topics_free(broker);
+  holt__recent_clear(broker, NULL);
+  holt_timer_stop(&broker->sweep);
+  holt_timer_stop(&broker->roll_timer);
+  free(broker->takers.items);
+  free(broker->matched.items);
+  free(broker);
+}

@@ -1,0 +1,64 @@
+/* server.h - how a member serves its clients (clients/clients.h). See docs/internals/clients.md.
+ *
+ * The *server* is for their shared objects, the *broker* for their events, the *relay* for their calls. Call
+ * from the loop's thread only. */
+#ifndef HOLT_SERVER_SERVER_H
+#define HOLT_SERVER_SERVER_H
+
+#include "clients/clients.h"
+
+/* --- The server -------------------------------------------------------------------------------------- */
+
+struct holt_server;
+
+/* Make a member's cluster, as holt_cluster_new does, together with its server. */
+int holt_server_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
+                    const struct holt_cluster_ops *ops, void *arg, struct holt_server **out,
+                    struct holt_err *err);
+struct holt_clients_end *holt_server_end(struct holt_server *server);
+
+/* The server knows each connection of a client by a number, which it never gives again. */
+struct holt_server_ops {
+  /* The member has applied all that the client has seen. `question` is borrowed. Answer with
+   * holt_server_reply, unless `tag` is 0. */
+  void (*on_question)(void *arg, uint64_t connection, uint64_t tag, struct holt_buf question);
+  /* The client does not wait for that reply any more. */
+  void (*on_withdrawn)(void *arg, uint64_t connection, uint64_t tag);
+  /* The connection has ended. Only for one that has asked something. */
+  void (*on_gone)(void *arg, uint64_t connection);
+};
+/* `ops` are borrowed. The server refuses operations that make more than `objects_max` objects. */
+void holt_server_attach(struct holt_server *server, const struct holt_server_ops *ops, void *arg,
+                        uint64_t objects_max);
+/* `reply` is copied. Without effect when the question was withdrawn, or the connection has ended. */
+void holt_server_reply(struct holt_server *server, uint64_t connection, uint64_t tag, struct holt_buf reply);
+/* Whether the client is behind with taking what it was sent: wait before you answer it more. */
+bool holt_server_is_choked(struct holt_server *server, uint64_t connection);
+/* The link of a client, borrowed until the loop turns; NULL when the connection has ended. */
+struct holt_link *holt_server_link(struct holt_server *server, uint64_t connection);
+
+/* --- The broker -------------------------------------------------------------------------------------- */
+
+/* The gateway of `events` (borrowed). Make it before the first link; free it after holt_overlay_clear. */
+struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_events *events);
+/* In place of holt_events_hear, for the edge of a client. */
+void holt_broker_hear(struct holt_broker *broker, struct holt_edge *from,
+                      const struct holt_link_message *message);
+/* Call it again and again while the member closes. False: no further event comes for the groups of its
+ * clients. */
+bool holt_broker_hand_over(struct holt_broker *broker);
+/* The links are about to close: pass on what clients and handlers have not acknowledged. */
+void holt_broker_part(struct holt_broker *broker);
+void holt_broker_free(struct holt_broker *broker);
+
+/* --- The relay --------------------------------------------------------------------------------------- */
+
+/* The gateway of `calls` (borrowed). Make it before the first link; free it after holt_overlay_clear. */
+struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls);
+/* Each of these three follows the function of calls/ with the same name. */
+void holt_relay_close(struct holt_relay *relay);
+bool holt_relay_owes_answers(const struct holt_relay *relay);
+void holt_relay_give_up_answers(struct holt_relay *relay);
+void holt_relay_free(struct holt_relay *relay);
+
+#endif /* HOLT_SERVER_SERVER_H */
