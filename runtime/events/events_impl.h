@@ -363,8 +363,8 @@ void holt__pass(struct holt_events *events, struct holt_events_link *el, struct 
 /* Pass an event on over the other links that want it. */
 void holt__forward(struct holt_events *events, struct holt_delivery *e, const struct holt_wire_event *wire);
 /* Send an own event. With `may_drop`, a stalled link without room does not get it. */
-void holt__flood(struct holt_events *events, const struct holt_targets *targets,
-                 const struct holt_wire_event *wire, struct holt_msg *msg, bool may_drop);
+void holt__send_own(struct holt_events *events, const struct holt_targets *targets,
+                    const struct holt_wire_event *wire, struct holt_msg *msg, bool may_drop);
 /* Whether an event that has come may concern the gateway; and sending it there. */
 bool holt__is_tapped(const struct holt_events *events, const struct holt_wire_event *wire);
 void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,

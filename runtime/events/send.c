@@ -104,8 +104,8 @@ void holt__forward(struct holt_events *events, struct holt_delivery *e, const st
   trace_unwanted(events, run);
 }
 
-inline void holt__flood(struct holt_events *events, const struct holt_targets *targets,
-                        const struct holt_wire_event *wire, struct holt_msg *msg, bool may_drop) {
+inline void holt__send_own(struct holt_events *events, const struct holt_targets *targets,
+                           const struct holt_wire_event *wire, struct holt_msg *msg, bool may_drop) {
   struct holt_run *run = holt__unsent_begin(events, wire->boot, wire->origin, wire->sequence, wire->sequence);
   for (size_t i = 0; i < targets->count; i++) {
     struct holt_events_link *el = holt__link_of(targets->links[i]);

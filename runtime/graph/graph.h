@@ -225,6 +225,14 @@ void holt_graph_quit(struct holt_graph *graph, struct holt_membership *own);
  */
 void holt_graph_announce(struct holt_graph *graph);
 void holt_graph_hurry(struct holt_graph *graph, uint64_t now_ms);
+
+/* The life of a node. A phase only grows; the graph does not enter the last. */
+enum holt_phase {
+  HOLT_PHASE_OPEN,
+  HOLT_PHASE_WITHDRAWN, /* the node serves only its own calls, and leaves its groups */
+  HOLT_PHASE_CLOSED,    /* emits, calls and requests are refused */
+  HOLT_PHASE_SEALED     /* events are not taken: their senders keep them */
+};
 /* From now on this node offers no service of its own, and leaves all groups. */
 void holt_graph_withdraw(struct holt_graph *graph);
 /* Withdraw the annexes too, and send the last ROUTE. The subscriptions stay, for the node's next start. */

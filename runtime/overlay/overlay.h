@@ -90,14 +90,6 @@ struct holt_layer_ops {
 
 /* --- The overlay ------------------------------------------------------------------------------------- */
 
-/* A phase only grows. */
-enum holt_phase {
-  HOLT_PHASE_OPEN,
-  HOLT_PHASE_WITHDRAWN, /* the node serves only its own calls, and leaves its groups */
-  HOLT_PHASE_CLOSED,    /* emits, calls and requests are refused */
-  HOLT_PHASE_SEALED     /* events are not taken: their senders keep them */
-};
-
 /* Overlays of one loop. Each hears what the others emit from the moment it has subscribed. Zero-initialised.
  */
 struct holt_overlay_group {

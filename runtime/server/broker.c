@@ -76,6 +76,7 @@ static void on_peer(struct holt_broker *broker, struct holt_party *peer, enum ho
   if (change == HOLT_EDGE_UP) {
     holt__topics_greet(broker, peer);
     holt__recent_greet(broker, peer);
+    holt__takeover_greet(broker, peer);
     return;
   }
   peer->releases = false;
@@ -128,6 +129,7 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
   holt_list_init(&broker->clients);
   holt_list_init(&broker->takeovers);
   holt_list_init(&broker->round.node);
+  holt_list_init(&broker->survey.node);
   holt_list_init(&broker->topics);
   holt_list_init(&broker->idle);
   holt_list_init(&broker->recent);
@@ -142,6 +144,7 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
 void holt_broker_free(struct holt_broker *broker) {
   holt_overlay_attach(broker->overlay, HOLT_LAYER_BROKER, NULL, NULL);
   holt_events_flush_cancel(&broker->round);
+  holt_events_flush_cancel(&broker->survey);
   holt__topics_free(broker);
   holt__recent_clear(broker, NULL);
   holt_timer_stop(&broker->sweep);

@@ -81,6 +81,12 @@ struct holt_party {
   uint64_t roll;      /* the roll call that it has not answered; 0: none */
 };
 
+/* What the broker keeps of an origin that is a client. */
+struct holt_intake {
+  uint64_t accepted; /* members have accepted its events up to this number */
+  uint64_t unchosen; /* its events that this member has accepted before it knew the groups */
+};
+
 struct holt_pointers {
   void **items;
   size_t count, cap;
@@ -110,9 +116,11 @@ struct holt_broker {
   struct holt_list parked; /* those of them that were handed over */
   size_t recent_count, recent_bytes;
   uint64_t recent_made;
-  uint64_t closed_ms;             /* of a member that closes: when it began, … */
-  unsigned rounds;                /* … the round trips begun since its last handover, … */
-  struct holt_events_flush round; /* … and the one under way */
+  uint64_t closed_ms;              /* of a member that closes: when it began, … */
+  unsigned rounds;                 /* … the round trips begun since its last handover, … */
+  struct holt_events_flush round;  /* … and the one under way */
+  struct holt_events_flush survey; /* the first round trip that includes another member … */
+  bool knows_groups;               /* … has ended */
   struct holt_timer sweep;
   uint64_t roll; /* number of the last roll call … */
   size_t silent; /* … and the clients that owe their answer to it */
@@ -130,8 +138,7 @@ struct holt_absence {
 
 void holt__pointers_add(struct holt_pointers *list, void *item);
 struct holt_party *holt__party_of(const struct holt_edge *edge); /* NULL for NULL */
-/* Members have accepted the events of this client up to that number. */
-uint64_t *holt__accepted(struct holt_origin *origin);
+struct holt_intake *holt__intake(struct holt_origin *origin);
 /* Something is kept that has to expire. */
 void holt__sweep_later(struct holt_broker *broker);
 /* The client has answered the roll call, or cannot. */
@@ -197,6 +204,8 @@ void holt__doubt_tell(struct holt_broker *broker, struct holt_party *party,
 
 /* --- takeover.c ----------------------------------------------------------------------------------- */
 
+/* The link to a peer is up. */
+void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer);
 /* RESUME; `positions` are copied. */
 void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party,
                           const struct holt_absence *absence, struct holt_buf positions);

@@ -125,8 +125,8 @@ void holt__handover_peer_down(struct holt_broker *broker, const struct holt_part
 
 static void on_released(struct holt_broker *broker, uint64_t boot, uint64_t accepted) {
   if (accepted == 0) return;
-  uint64_t *known = holt__accepted(holt_events_origin(broker->events, boot, holt_buf_text("")));
-  if (accepted > *known) *known = accepted;
+  struct holt_intake *intake = holt__intake(holt_events_origin(broker->events, boot, holt_buf_text("")));
+  if (accepted > intake->accepted) intake->accepted = accepted;
 }
 
 void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, enum holt_gossip_kind kind,

@@ -16,8 +16,8 @@ struct holt_party *holt__party_of(const struct holt_edge *edge) {
   return edge != NULL ? edge->data[HOLT_LAYER_BROKER] : NULL;
 }
 
-uint64_t *holt__accepted(struct holt_origin *origin) {
-  return holt_origin_data(origin, sizeof(uint64_t));
+struct holt_intake *holt__intake(struct holt_origin *origin) {
+  return holt_origin_data(origin, sizeof(struct holt_intake));
 }
 
 void holt__sweep_later(struct holt_broker *broker) {
@@ -95,6 +95,6 @@ void holt__tell_released(struct holt_broker *broker, struct holt_party *member, 
   uint8_t body[25] = {HOLT_GOSSIP_RELEASED};
   holt_put_u64(body + 1, boot);
   holt_put_u64(body + 9, connection);
-  holt_put_u64(body + 17, origin != NULL ? *holt__accepted(origin) : 0);
+  holt_put_u64(body + 17, origin != NULL ? holt__intake(origin)->accepted : 0);
   holt_edge_gossip(member->edge, holt_buf(body, sizeof body));
 }

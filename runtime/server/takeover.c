@@ -8,7 +8,9 @@
  *   accepted. A member that closes says so unasked.
  * - When all have answered, the new member accepts the events above these numbers.
  * - A member is lost before its answer, or is of a release that gives none: the new member accepts the events
- *   that it has not seen. If the lost member was the client's, both may choose for these: they are a gap. */
+ *   that it has not seen. If the lost member was the client's, both may choose for these: they are a gap.
+ * - A member that has just started knows no groups of other nodes until its first round trip through the
+ *   graph, and cannot choose in them. If groups turn up, the events that it has accepted so far are a gap. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -51,13 +53,14 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
   struct holt_wire_event wire;
   struct holt_writer chosen = {0};
   struct holt_origin *origin = holt_events_screen(broker->events, client->edge, &message, &wire);
-  if (origin == NULL || wire.sequence <= *holt__accepted(origin) || client->moved) return false;
-  *holt__accepted(origin) = wire.sequence;
+  if (origin == NULL || wire.sequence <= holt__intake(origin)->accepted || client->moved) return false;
+  holt__intake(origin)->accepted = wire.sequence;
   enum holt_seen seen = holt_events_see(broker->events, origin, wire.sequence);
   if (wire.sequence <= client->offered &&
       message.age_ms > holt_env_now_ms(broker->env) - broker->overlay->started_ms)
     seen = HOLT_SEEN_DUPLICATE; /* an earlier start of this member may have handled it */
   if (seen != HOLT_SEEN_DUPLICATE) {
+    if (client->connection > 1 && !broker->knows_groups) holt__intake(origin)->unchosen++;
     if (holt_graph_has_groups(broker->overlay->graph)) choose(broker, &wire, &message.body, &chosen);
     if (wire.sequence <= client->contested && wire.choices.len > 0)
       holt_events_note_gap(broker->events, wire.boot, wire.origin, 1);
@@ -153,4 +156,28 @@ void holt__takeover_answered(struct holt_broker *broker, struct holt_party *memb
     holt_map_remove(&takeover->awaited, (uintptr_t)member);
     end_if_answered(broker, takeover);
   }
+}
+
+/* --- The first round trip of a member ---------------------------------------------------------------- */
+
+static void on_surveyed(void *arg, int status) {
+  struct holt_broker *broker = arg;
+  (void)status;
+  HOLT_LIST_EACH(&broker->peers, node, next)
+  if (holt_link_joins_members(HOLT_CONTAINER(node, struct holt_party, node)->link))
+    broker->knows_groups = true;
+  if (!broker->knows_groups || !holt_graph_has_groups(broker->overlay->graph)) return;
+  for (struct holt_origin *origin = NULL; (origin = holt_events_next_origin(broker->events, origin)) != NULL;)
+    if (holt__intake(origin)->unchosen > 0)
+      holt_events_note_gap(broker->events, holt_origin_boot(origin), holt_origin_name(origin),
+                           holt__intake(origin)->unchosen);
+}
+
+void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer) {
+  struct holt_events_flush *survey = &broker->survey;
+  if (broker->knows_groups || !holt_link_joins_members(peer->link) || !holt_list_is_empty(&survey->node))
+    return;
+  survey->cb = on_surveyed;
+  survey->arg = broker;
+  holt_events_round_trip(broker->events, survey);
 }

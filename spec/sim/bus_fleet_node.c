@@ -72,7 +72,7 @@ void holt_fleet_reload(struct holt_fleet_node *n) {
     struct holt_fleet_handler *handler = &n->handlers[i];
     const char *pattern = patterns[handler->subjects];
     struct holt_sub *former = handler->sub;
-    if (pattern == NULL) continue;
+    if (pattern == NULL || (former != NULL && !n->fleet->ledger.is_orderly)) continue;
     handler->node = n;
     handler->sub = holt_events_subscribe(events_of(n), pattern, strlen(pattern), on_event, handler);
     if (groups[i] != NULL) holt_events_enrol(events_of(n), handler->sub, groups[i]);
@@ -232,7 +232,7 @@ static void end(struct holt_fleet_node *n) {
 
 /* A gap that the node was waiting to report dies with it, as the guarantees say. So it counts as reported. */
 void holt_fleet_crash(struct holt_fleet_node *n) {
-  holt__recent_expire(events_of(n));
+  if (holt_node_broker(n->node) != NULL) holt__recent_expire(holt_node_broker(n->node));
   holt_events_tell_gap(events_of(n));
   holt_sim_unplug(n->env);
   end(n);
