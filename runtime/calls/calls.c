@@ -15,9 +15,9 @@ static void deny(struct holt_calls *calls, struct holt_edge *from, const struct 
   holt_edge_deny(from, HOLT_MAY_CALL, wire->subject);
   bool is_direct = wire->origin == holt_link_boot(from->link);
   struct holt_writer payload = holt__error_payload(err.message, is_direct ? "" : "denied");
-  holt__refuse(calls, wire,
-               (struct holt_wire_reply){.status = is_direct ? HOLT_REPLY_DENIED : HOLT_REPLY_RAISED,
-                                        .payload = holt_buf(payload.data, payload.len)});
+  holt__turn_down(calls, wire,
+                  (struct holt_wire_reply){.status = is_direct ? HOLT_REPLY_DENIED : HOLT_REPLY_RAISED,
+                                           .payload = holt_buf(payload.data, payload.len)});
   holt_writer_free(&payload);
 }
 

@@ -103,7 +103,8 @@ void holt__held_free(struct holt_calls *calls);
 /* Send a reply towards its caller, which waits until `until_ms`. */
 void holt__reply(struct holt_calls *calls, const struct holt_wire_reply *reply, uint64_t until_ms);
 /* Answer a request that no handler gets; `responder` is the boot that its caller expects. */
-void holt__refuse(struct holt_calls *calls, const struct holt_wire_call *wire, struct holt_wire_reply reply);
+void holt__turn_down(struct holt_calls *calls, const struct holt_wire_call *wire,
+                     struct holt_wire_reply reply);
 /* A message cannot be sent. A request is answered with "unreachable". */
 void holt__give_back(struct holt_calls *calls, const struct holt_msg *msg, bool was_sent);
 void holt__forward_reply(struct holt_calls *calls, const struct holt_wire_reply *reply, uint64_t age_ms);

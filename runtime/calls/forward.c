@@ -203,7 +203,8 @@ void holt__reply(struct holt_calls *calls, const struct holt_wire_reply *reply, 
   if (msg != NULL) holt__held_send(calls, reply->origin, msg, until_ms);
 }
 
-void holt__refuse(struct holt_calls *calls, const struct holt_wire_call *wire, struct holt_wire_reply reply) {
+void holt__turn_down(struct holt_calls *calls, const struct holt_wire_call *wire,
+                     struct holt_wire_reply reply) {
   reply.origin = wire->origin;
   reply.id = wire->id;
   reply.responder = wire->target;
@@ -214,8 +215,8 @@ void holt__refuse(struct holt_calls *calls, const struct holt_wire_call *wire, s
 void holt__give_back(struct holt_calls *calls, const struct holt_msg *msg, bool was_sent) {
   struct holt_wire_call wire;
   if (msg->type == HOLT_WIRE_CALL && holt_wire_call_read(holt_buf(msg->data, msg->len), &wire, NULL) == 0)
-    holt__refuse(calls, &wire,
-                 (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE, .may_have_run = was_sent});
+    holt__turn_down(calls, &wire,
+                    (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE, .may_have_run = was_sent});
 }
 
 /* Nodes that do not know of the code read the text up to the NUL. */
@@ -245,7 +246,7 @@ void holt__forward_request(struct holt_calls *calls, const struct holt_link_mess
   struct holt_msg *msg = NULL;
   if (to != NULL) msg = holt_msg_new(HOLT_WIRE_CALL, message->body.len);
   if (msg == NULL) {
-    holt__refuse(calls, wire, (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE});
+    holt__turn_down(calls, wire, (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE});
     return;
   }
   memcpy(msg->data, message->body.data, message->body.len);

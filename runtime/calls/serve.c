@@ -139,7 +139,7 @@ void holt_request_raise(struct holt_request *request, const char *message, const
 static void refuse(struct holt_calls *calls, struct holt_edge *from, uint64_t number,
                    const struct holt_wire_call *wire, struct holt_buf why) {
   if (from != NULL) holt_link_consume(from->link, HOLT_LANE_CALL, number);
-  holt__refuse(calls, wire, (struct holt_wire_reply){.status = HOLT_REPLY_NO_RESPONDER, .payload = why});
+  holt__turn_down(calls, wire, (struct holt_wire_reply){.status = HOLT_REPLY_NO_RESPONDER, .payload = why});
 }
 
 /* This node has all the requests of others that it may have. */

@@ -2,7 +2,7 @@
 -- A folder uses what it includes, and the folders whose functions it calls: a header may bring those in for it.
 -- Inside the folders of ONE_WAY, the files use each other's functions without a cycle.
 
-local ONE_WAY = { graph = true, events = true, calls = true, clients = true }
+local ONE_WAY = { graph = true, events = true, calls = true, clients = true, server = true }
 
 local LIBRARIES = { -- header: the word that stands for it in the table
   ["uv.h"] = "libuv", ["lua.h"] = "Lua", ["lauxlib.h"] = "Lua", ["lualib.h"] = "Lua",
@@ -59,6 +59,7 @@ local function uses_of(sources)
         files[#files + 1], uses[file] = file, {}
       end
       local seen = { [file] = true }
+      code = code:gsub("struct holt_[%w_]+", "struct") -- a struct may have the name of a function
       for name in ((source.path:find("%.h$") and code:gsub("\n%a[^;{}]*;", "") or code)):gmatch("holt_[%w_]+") do -- no declarations
         local other = homes[name] == folder and paths[name]:match("^(.*)%.")
         if other and not seen[other] then
