@@ -36,7 +36,6 @@ static inline void *holt__item(const struct holt_list *head, struct holt_list *a
 }
 
 enum holt__due { HOLT_DUE_ROUTE, HOLT_DUE_LINKS, HOLT_DUE_SWEEP, HOLT_DUE_REVIEW, HOLT_DUES };
-enum holt__phase { HOLT_PHASE_OPEN, HOLT_PHASE_WITHDRAWN, HOLT_PHASE_CLOSED }; /* in this order only */
 
 struct holt__annex {
   struct holt_vertex *vertex;
@@ -50,7 +49,7 @@ struct holt_graph {
   uint32_t frame_max;
   bool is_client;
   enum holt_era era;
-  enum holt__phase phase;
+  enum holt_phase phase;
   uint64_t now_ms; /* as it was told last */
   uint64_t due_ms[HOLT_DUES], timer_ms;
   struct holt_list neighbours;

@@ -1,0 +1,247 @@
+/* events.c - what happens to the edges and the graph; life. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "events/events_impl.h"
+
+/* --- Edges ------------------------------------------------------------------------------------------- */
+
+static void add_link(struct holt_events *events, struct holt_events_link *el, struct holt_edge *edge) {
+  el->edge = edge;
+  el->link = edge->link;
+  el->made_ms = holt_env_now_ms(events->env);
+  el->slot = ~events->slots & (events->slots + 1); /* the lowest bit that is free */
+  if (el->slot == 0 || !edge->is_neighbour) el->slot = HOLT_SLOT_SHARED;
+  events->slots |= el->slot & ~HOLT_SLOT_SHARED;
+  holt_list_init(&el->node);
+  holt_list_init(&el->blocked);
+  holt__gate_init(&el->gate);
+  if (edge->is_neighbour) holt_list_push(&events->links, &el->node);
+}
+
+static void unblock(struct holt_events_link *el) {
+  for (struct holt_list *node = holt_list_shift(&el->blocked); node != NULL;
+       node = holt_list_shift(&el->blocked))
+    holt_event_done(&HOLT_CONTAINER(node, struct holt_delivery, blocked)->event);
+}
+
+static void remove_link(struct holt_events *events, struct holt_events_link *el) {
+  HOLT_ASSERT(holt_list_is_empty(&el->blocked));
+  holt__gate_close(events, &el->gate);
+  holt__backlog_link_gone(events, el);
+  holt__origins_forget_slot(&events->origins, el->slot, el->made_ms);
+  events->slots &= ~el->slot;
+  holt_list_remove(&el->node);
+  holt_summaries_free(&el->drops);
+  holt_summaries_free(&el->passed);
+  holt_writer_free(&el->checkpoint);
+  free(el->withheld);
+}
+
+static void on_down(struct holt_events *events, struct holt_events_link *el) {
+  if (el->edge->is_neighbour) {
+    holt__tree_link_down(events, el);
+    if (!events->origins.is_sparse) holt__backlog_link_down(events, el);
+  } else {
+    unblock(el);
+    /* The remote sends its events again through another node. An older node learns so which were here. */
+    if (holt_overlay_is_closed(events->overlay)) holt__unsent_tell_all(events);
+  }
+  holt__flush_link_lost(events, el);
+}
+
+static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
+  struct holt_events *events = arg;
+  struct holt_events_link *el = holt__link_at(edge);
+  switch (change) {
+  case HOLT_EDGE_ADDED:
+    add_link(events, el, edge);
+    break;
+  case HOLT_EDGE_GREETING:
+    if (!edge->is_neighbour) break;
+    holt__tree_end(events);
+    if (!holt_link_is_resumed(el->link)) el->told_changes = el->told_sequence = 0;
+    holt__checkpoint_greet(el);
+    break;
+  case HOLT_EDGE_UP:
+    if (!edge->is_neighbour) break;
+    holt__backlog_link_up(events, el);
+    holt__border_open(el);
+    holt__start_ticking(events);
+    break;
+  case HOLT_EDGE_SYNCED:
+    holt__flush_link_ready(events, el);
+    break;
+  case HOLT_EDGE_RESYNC:
+    holt__flush_link_lost(events, el);
+    break;
+  case HOLT_EDGE_DOWN:
+    on_down(events, el);
+    break;
+  case HOLT_EDGE_LEAVING:
+    if (edge->is_neighbour) holt__tree_link_down(events, el);
+    holt__flush_link_lost(events, el);
+    unblock(el);
+    break;
+  case HOLT_EDGE_REMOVED:
+    remove_link(events, el);
+    break;
+  }
+}
+
+static void on_change(void *arg, enum holt_overlay_change change) {
+  struct holt_events *events = arg;
+  if (change == HOLT_OVERLAY_RESHAPE) {
+    holt__tree_end(events);
+    holt__unsent_settle(events); /* with the audiences that were considered */
+  } else if (change == HOLT_OVERLAY_CLOSING) {
+    holt__tree_end(events);
+    holt__flush_close(events);
+    holt_timer_stop(&events->prune);
+    holt__gates_wake_all(events);
+  }
+}
+
+static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
+  struct holt_events *events = arg;
+  struct holt_events_link *el = holt__link_at(from);
+  bool is_greeted = from->neighbour.state >= HOLT_SYNC_GREETED; /* else it was meant for an earlier boot */
+  if ((kind == HOLT_GOSSIP_KEEP || kind == HOLT_GOSSIP_CHECKPOINT) && from->is_neighbour)
+    holt__checkpoint_hear(events, el, kind, &in);
+  if ((kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT) && is_greeted)
+    holt__tree_hear(events, el, kind, in);
+  if ((kind == HOLT_GOSSIP_FLUSH && (is_greeted || !from->is_neighbour)) ||
+      (kind == HOLT_GOSSIP_FLUSHED && is_greeted))
+    holt__flush_hear(events, el, kind, &in);
+}
+
+static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, bool was_sent) {
+  struct holt_events *events = arg;
+  struct holt_events_link *el = holt__link_at(edge);
+  (void)was_sent;
+  if (msg->type == HOLT_WIRE_EVENT)
+    holt__trace_link(events, HOLT_STEP_DROPPED, msg->tag[0], msg->tag[1], el->link);
+  if (edge->is_neighbour) holt__unsent_dropped(events, el, msg);
+  if (msg->type == HOLT_WIRE_LAST) { /* tell it all again */
+    el->told_changes = el->told_sequence = 0;
+    holt__start_ticking(events);
+  }
+}
+
+struct holt_summaries *holt_events_drops(struct holt_edge *edge) {
+  return &holt__link_at(edge)->drops;
+}
+
+void holt_events_merged(struct holt_edge *edge) {
+  holt__border_open(holt__link_at(edge));
+}
+
+bool holt_events_notice(struct holt_edge *edge, size_t len_max, struct holt_writer *out) {
+  struct holt_events_link *el = holt__link_at(edge);
+  holt_summaries_write(&el->drops, len_max, out);
+  if (el->backlog.has_drops) holt_summaries_flag_backlog(out->data, out->len);
+  if (el->drops.count == 0) el->backlog.has_drops = false;
+  return el->drops.count > 0;
+}
+
+/* A choked link has taken something: as much of what waits for it may be acknowledged. */
+void holt_events_credit(struct holt_edge *edge, uint64_t bytes) {
+  struct holt_events_link *el = holt__link_at(edge);
+  while (bytes > 0 && !holt_list_is_empty(&el->blocked)) {
+    struct holt_delivery *e = HOLT_CONTAINER(holt_list_shift(&el->blocked), struct holt_delivery, blocked);
+    bytes -= e->msg->len < bytes ? e->msg->len : bytes;
+    holt_event_done(&e->event);
+  }
+}
+
+void holt_events_room(struct holt_events *events) {
+  HOLT_LIST_EACH(&events->overlay->edges, node, next) {
+    struct holt_events_link *el = holt__link_at(HOLT_CONTAINER(node, struct holt_edge, node));
+    if (!holt_link_is_choked(el->link, HOLT_LANE_BUS) || holt_link_is_stalled(el->link, HOLT_LANE_BUS))
+      unblock(el);
+  }
+  holt__gates_open_all(events);
+}
+
+/* --- Life -------------------------------------------------------------------------------------------- */
+
+struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct holt_events_ops *ops,
+                                    void *arg) {
+  static const struct holt_layer_ops layer = {.edge_bytes = sizeof(struct holt_events_link),
+                                              .on_edge = on_edge,
+                                              .on_change = on_change,
+                                              .on_gossip = on_gossip,
+                                              .on_dropped = on_dropped};
+  struct holt_events *events = holt_alloc(sizeof *events);
+  *events = (struct holt_events){.overlay = overlay,
+                                 .env = overlay->env,
+                                 .graph = overlay->graph,
+                                 .name = overlay->name,
+                                 .name_len = strlen(overlay->name),
+                                 .boot = overlay->boot,
+                                 .buffer_timeout_ms = overlay->buffer_timeout_ms,
+                                 .frame_max = overlay->frame_max,
+                                 .ops = ops,
+                                 .arg = arg,
+                                 .groups.oldest_ms = UINT64_MAX};
+  holt__subs_init(&events->subs);
+  holt__origins_init(&events->origins, 2 * events->buffer_timeout_ms, holt__on_gap, events);
+  holt_list_init(&events->links);
+  holt_list_init(&events->deliveries);
+  holt_list_init(&events->spares);
+  holt_list_init(&events->missed);
+  holt_list_init(&events->runs.all);
+  holt_post_init(&events->no_peer, holt__tell_no_peer, events);
+  holt__gates_init(events);
+  holt__flush_init(events);
+  holt__tree_init(events);
+  holt__tick_init(events);
+  holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &layer, events);
+  return events;
+}
+
+void holt_events_set_gateway(struct holt_events *events, const struct holt_events_gateway *gateway,
+                             void *arg) {
+  events->gateway = *gateway;
+  events->gateway_arg = arg;
+  events->origins.is_sparse = gateway->is_sparse;
+}
+
+void holt_events_without_tree(struct holt_events *events) {
+  events->trees.is_off = true;
+}
+
+void holt_events_stats(const struct holt_events *events, struct holt_events_stats *out) {
+  *out = events->stats;
+  out->denied = events->overlay->denied;
+}
+
+void holt_events_part(struct holt_events *events) {
+  holt__grafts_confirm(events);
+  holt__unsent_tell_all(events);
+  holt__checkpoint_leave(events);
+  holt_events_tell_gap(events);
+}
+
+void holt_events_free(struct holt_events *events) {
+  HOLT_ASSERT(holt_list_is_empty(&events->overlay->edges));
+  HOLT_ASSERT(events->tap_count == 0);
+  holt__tree_end(events);
+  holt__unsent_settle(events);
+  holt_overlay_attach(events->overlay, HOLT_LAYER_EVENTS, NULL, NULL);
+  holt__flush_close(events);
+  holt__deliveries_free(events);
+  holt__backlog_free(events);
+  holt__subs_free(&events->subs);
+  holt__origins_free(&events->origins);
+  holt_timer_stop(&events->tick);
+  holt_timer_stop(&events->prune);
+  holt_timer_stop(&events->trees.confirm);
+  holt_post_cancel(&events->gates.wake);
+  holt_post_cancel(&events->no_peer);
+  holt_map_free(&events->trees.grafts);
+  holt_writer_free(&events->scratch);
+  free(events->slow);
+  free(events);
+}

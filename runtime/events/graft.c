@@ -1,0 +1,239 @@
+/* graft.c - this node as a relay or a listener in the tree of another node.
+ *
+ * - GRAFT names the way to one listener. A relay notes the next link for that bit, and passes the rest on.
+ *   Without a bit it only says that the origin begins to emit: whatever is missing from now on is a gap.
+ * - An event goes over the links of its bits, and to the handlers if it has the bit of this node.
+ * - PRUNE: the tree has ended.
+ * - Whatever keeps an event from its way cuts the graft: a link that falls, is stalled or has rules, an event
+ *   that is too old or too large. CUT goes to the origin, PRUNE to the nodes behind, and later events of that
+ *   tree are ignored. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "events/events_impl.h"
+
+enum { GRAFTS_MAX = 4096 };
+
+struct holt_graft_child {
+  struct holt_events_link *el;
+  uint64_t mask;
+};
+
+static struct holt_graft *find(const struct holt_events *events, struct holt_tree_name tree) {
+  struct holt_graft *graft = holt_map_get(&events->trees.grafts, tree.boot);
+  return graft != NULL && graft->tree.first == tree.first ? graft : NULL;
+}
+
+static struct holt_graft_child *child_of(const struct holt_graft *graft, const struct holt_events_link *el) {
+  for (size_t i = 0; i < graft->child_count; i++)
+    if (graft->children[i].el == el) return &graft->children[i];
+  return NULL;
+}
+
+/* --- Sending -------------------------------------------------------------------------------------- */
+
+void holt__graft_send(struct holt_events_link *el, const struct holt_graft_order *order) {
+  uint8_t body[HOLT_TREE_NAME_BYTES + 5 + 8 * HOLT_TREE_HOPS_MAX];
+  HOLT_ASSERT(order->rest.len / 8 <= HOLT_TREE_HOPS_MAX);
+  holt__tree_name_put(body, order->tree);
+  body[HOLT_TREE_NAME_BYTES] = order->index;
+  holt_put_u32(body + HOLT_TREE_NAME_BYTES + 1, order->batch_bytes);
+  if (order->rest.len > 0) memcpy(body + HOLT_TREE_NAME_BYTES + 5, order->rest.data, order->rest.len);
+  holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_GRAFT,
+                 holt_buf(body, HOLT_TREE_NAME_BYTES + 5 + order->rest.len));
+}
+
+void holt__graft_prune(struct holt_events_link *el, struct holt_tree_name tree) {
+  uint8_t body[HOLT_TREE_NAME_BYTES];
+  holt__tree_name_put(body, tree);
+  if (holt_link_is_up(el->link))
+    holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_PRUNE, holt_buf(body, sizeof body));
+}
+
+static void send_cut(struct holt_events_link *parent, struct holt_tree_name tree) {
+  uint8_t body[1 + HOLT_TREE_NAME_BYTES] = {HOLT_GOSSIP_CUT};
+  holt__tree_name_put(body + 1, tree);
+  holt_edge_gossip(parent->edge, holt_buf(body, sizeof body));
+}
+
+/* --- Ending --------------------------------------------------------------------------------------- */
+
+static void prune(struct holt_events *events, struct holt_graft *graft) {
+  for (size_t i = 0; i < graft->child_count; i++) holt__graft_prune(graft->children[i].el, graft->tree);
+  for (struct holt_list *node; (node = holt_list_shift(&graft->open)) != NULL;)
+    HOLT_CONTAINER(node, struct holt_delivery, open)->graft = NULL;
+  holt_map_remove(&events->trees.grafts, graft->tree.boot);
+  holt_list_remove(&graft->node);
+  free(graft->children);
+  free(graft);
+}
+
+/* Returns false. */
+static bool cut(struct holt_events *events, struct holt_graft *graft) {
+  send_cut(graft->parent, graft->tree);
+  prune(events, graft);
+  return false;
+}
+
+void holt__grafts_link_down(struct holt_events *events, struct holt_events_link *el) {
+  HOLT_LIST_EACH(&events->trees.all, node, next) {
+    struct holt_graft *graft = HOLT_CONTAINER(node, struct holt_graft, node);
+    if (graft->parent == el)
+      prune(events, graft);
+    else if (child_of(graft, el) != NULL)
+      cut(events, graft);
+  }
+}
+
+void holt__graft_pass_up(struct holt_events *events, struct holt_events_link *from,
+                         struct holt_tree_name tree, bool is_cut, struct holt_buf body) {
+  struct holt_graft *graft = find(events, tree);
+  if (graft == NULL || child_of(graft, from) == NULL) return;
+  if (is_cut)
+    cut(events, graft);
+  else
+    holt_edge_gossip(graft->parent->edge, body);
+}
+
+/* --- Growing -------------------------------------------------------------------------------------- */
+
+static struct holt_graft *graft_new(struct holt_events *events, struct holt_events_link *from,
+                                    struct holt_tree_name tree) {
+  struct holt_graft *older = holt_map_get(&events->trees.grafts, tree.boot);
+  if (older != NULL && older->tree.first > tree.first) return NULL;
+  if (older != NULL) prune(events, older);
+  if (events->trees.grafts.count == GRAFTS_MAX) return NULL;
+  struct holt_graft *graft = holt_alloc(sizeof *graft);
+  graft->tree = tree;
+  graft->parent = from;
+  holt_list_init(&graft->open);
+  holt_list_push(&events->trees.all, &graft->node);
+  holt_map_set(&events->trees.grafts, tree.boot, graft);
+  return graft;
+}
+
+static struct holt_events_link *link_to(const struct holt_events *events, uint64_t boot) {
+  HOLT_LIST_EACH(&events->links, node, next) {
+    struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
+    if (el->edge->neighbour.last.boot == boot && holt_graph_carries_trees(&el->edge->neighbour)) return el;
+  }
+  return NULL;
+}
+
+static bool grow(struct holt_events *events, struct holt_graft *graft, struct holt_graft_order order) {
+  uint64_t bit = order.index == HOLT_TREE_NO_BIT ? 0 : (uint64_t)1 << order.index;
+  if ((graft->bits & bit) != 0) return false;
+  graft->bits |= bit;
+  if (order.rest.len == 0 && bit == 0) {
+    holt__origins_expect(&events->origins, graft->tree.boot, holt_env_now_ms(events->env));
+    return true;
+  }
+  if (order.rest.len == 0) {
+    if (graft->own != 0) return false;
+    graft->own = bit;
+    graft->batch_bytes = order.batch_bytes;
+    return true;
+  }
+  struct holt_events_link *next = link_to(events, holt_get_u64(order.rest.data));
+  if (next == NULL || next == graft->parent) return false;
+  struct holt_graft_child *child = child_of(graft, next);
+  if (child == NULL) {
+    graft->children = holt_realloc(graft->children, (graft->child_count + 1) * sizeof *graft->children);
+    child = &graft->children[graft->child_count++];
+    *child = (struct holt_graft_child){.el = next};
+  }
+  child->mask |= bit;
+  order.rest = holt_buf(order.rest.data + 8, order.rest.len - 8);
+  holt__graft_send(next, &order);
+  return true;
+}
+
+static void on_graft(struct holt_events *events, struct holt_events_link *from, struct holt_tree_name tree,
+                     struct holt_reader *in) {
+  struct holt_graft_order order = {.tree = tree, .index = holt_read_u8(in)};
+  order.batch_bytes = holt_read_u32(in);
+  order.rest = holt_read_bytes(in, holt_reader_left(in));
+  if (in->failed || order.index > HOLT_TREE_NO_BIT || order.rest.len % 8 != 0 ||
+      order.rest.len / 8 > HOLT_TREE_HOPS_MAX || tree.boot == events->boot || tree.first == 0)
+    return;
+  struct holt_graft *graft = find(events, tree);
+  if (graft == NULL && holt_graph_carries_trees(&from->edge->neighbour))
+    graft = graft_new(events, from, tree);
+  if (graft == NULL || graft->parent != from)
+    send_cut(from, tree);
+  else if (!grow(events, graft, order))
+    cut(events, graft);
+}
+
+/* --- Events --------------------------------------------------------------------------------------- */
+
+static bool can_pass_on(const struct holt_graft *graft, uint64_t mask, size_t len) {
+  for (size_t i = 0; i < graft->child_count; i++) {
+    const struct holt_events_link *el = graft->children[i].el;
+    if ((graft->children[i].mask & mask) == 0) continue;
+    if (len > el->edge->frame_max || holt_link_is_stalled(el->link, HOLT_LANE_BUS)) return false;
+  }
+  return true;
+}
+
+/* False: flooding has come this far, so the tree has ended. */
+static bool take(struct holt_events *events, struct holt_graft *graft, const struct holt_wire_event *wire) {
+  struct holt_origin *origin = holt__origin_over(events, graft->parent, wire->boot, wire->origin);
+  if (graft->from == 0) graft->from = wire->sequence;
+  struct holt_span span = {graft->from, wire->sequence};
+  if (!holt__origin_take(&events->origins, origin, graft->tree.first - 1, span, holt_env_now_ms(events->env)))
+    return false;
+  graft->received = wire->sequence;
+  holt__graft_confirm_soon(events, graft);
+  return true;
+}
+
+static bool on_event(struct holt_events *events, struct holt_events_link *from,
+                     const struct holt_link_message *message) {
+  struct holt_wire_event wire;
+  events->stats.received++;
+  if (message->body.len < HOLT_TREE_MASK_BYTES) return false;
+  struct holt_buf body = holt_buf(message->body.data, message->body.len - HOLT_TREE_MASK_BYTES);
+  uint64_t mask = holt_get_u64(body.data + body.len);
+  if (!holt_events_parse(events, body, &wire)) return false;
+  struct holt_graft *graft = holt_map_get(&events->trees.grafts, wire.boot);
+  if (graft == NULL || graft->parent != from || wire.sequence < graft->tree.first) return false;
+  if (message->age_ms > events->buffer_timeout_ms || wire.hops == UINT8_MAX ||
+      !can_pass_on(graft, mask, message->body.len))
+    return cut(events, graft);
+  struct holt_delivery *e = holt__delivery_new(events, from->edge, message, &wire);
+  if (e == NULL) return cut(events, graft);
+  e->msg->type = HOLT_WIRE_TREE_EVENT;
+  bool is_for_us = (mask & graft->own) != 0;
+  if (is_for_us && !take(events, graft, &wire)) {
+    cut(events, graft);
+  } else {
+    holt__trace(events, HOLT_STEP_RECEIVED, &wire, wire.subject);
+    if (graft->child_count > 0) holt_overlay_hurry_interest(events->overlay);
+    for (size_t i = 0; i < graft->child_count; i++)
+      if ((graft->children[i].mask & mask) != 0) holt__pass(events, graft->children[i].el, e, e->msg);
+    if (is_for_us) {
+      e->graft = graft;
+      holt_list_push(&graft->open, &e->open);
+      if (holt__is_tapped(events, &wire)) holt__send_to_taps(events, e, &wire);
+      holt__hand_out(events, e, holt__subs_match(&events->subs, e->event.subject, e->event.subject_len));
+    }
+  }
+  holt_event_done(&e->event);
+  return true;
+}
+
+bool holt__graft_hear(struct holt_events *events, struct holt_events_link *from,
+                      const struct holt_link_message *message) {
+  if (message->type == HOLT_WIRE_TREE_EVENT) return on_event(events, from, message);
+  struct holt_reader in = holt_reader(message->body);
+  struct holt_tree_name tree = {.boot = holt_read_u64(&in)};
+  tree.first = holt_read_u64(&in);
+  struct holt_graft *graft = find(events, tree);
+  if (message->type == HOLT_WIRE_GRAFT)
+    on_graft(events, from, tree, &in);
+  else if (graft != NULL && graft->parent == from)
+    prune(events, graft);
+  return false;
+}

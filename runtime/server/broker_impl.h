@@ -1,0 +1,238 @@
+/* broker_impl.h - a member listens for its clients. Each file uses only those below it:
+ *
+ *   broker.c    what happens to the edges; the roll call of a flush; life
+ *   fanout.c    which clients get an event
+ *   handover.c  events of a group follow their client to the next member
+ *   takeover.c  the events of clients: only one member accepts each
+ *   doubt.c     a client returns, and may lack events that no member has counted
+ *   topics.c    the subscriptions of clients, counted by pattern
+ *   recent.c    the latest events of each topic, for clients that return
+ *   party.c     what the broker tells clients and other members
+ *
+ * To the graph the member is one listener, which hands each event to its clients as it does to its handlers.
+ *
+ * - A member keeps nothing for one absent client. It keeps the latest events of each topic instead, and other
+ * members stand by: they listen to its topics, too. So any member can continue where another has stopped.
+ * - A client keeps its latest own events, and sends them again to its next member (clients/uplink.c).
+ * - The clients of one member in one group are a pool, which the member announces with its size. */
+#ifndef HOLT_SERVER_BROKER_IMPL_H
+#define HOLT_SERVER_BROKER_IMPL_H
+
+#include "graph/bug.h"
+#include "link/role.h"
+#include "server/server.h"
+
+#define HOLT_HANDOVER_MAX (256 * 1024 - 17) /* bytes of an event that fits into a HANDOVER */
+
+enum { HOLT_HEIRS = 2 }; /* one of them may be the origin of an event */
+
+/* A client that a pool has lost, and that gets the events for which the pool has no other client. */
+struct holt_heir {
+  uint64_t boot, id; /* 0: none */
+  uint64_t member;   /* the boot of a linked member that serves it; 0: none is known */
+};
+
+/* One pattern, in one group or in none, that clients listen to. */
+struct holt_topic {
+  struct holt_trie_item item; /* in broker->index */
+  struct holt_list node;      /* in broker->topics */
+  struct holt_list idle;      /* in broker->idle, or alone */
+  struct holt_list wants;     /* of clients; in a group, the one chosen last is at the end */
+  size_t standbys, staying;   /* wants of other members; wants of clients that do not leave */
+  uint64_t number, made_ms;
+  uint64_t until_ms; /* it outlives its wants until then */
+  uint64_t replay;   /* the last one that has taken its events */
+  bool is_told;      /* other members stand by for it */
+  struct holt_subscription subscription;
+  struct holt_membership *pool;       /* NULL: it is in no group */
+  struct holt_list recent;            /* oldest first */
+  struct holt_heir heirs[HOLT_HEIRS]; /* the one lost last is first */
+  struct holt_evicted *evicted;
+  size_t evicted_count;
+};
+
+/* One subscription of a client, or one topic of another member. */
+struct holt_want {
+  struct holt_list node; /* in topic->wants; alone for a member */
+  struct holt_topic *topic;
+  struct holt_party *party;
+  uint64_t since_ms; /* events that were emitted later are for it */
+  uint64_t turn;     /* when its group chose it last */
+  bool is_leaving;
+};
+
+/* What the broker keeps of an edge: a client, or a peer, which may be another member. */
+struct holt_party {
+  struct holt_list node; /* in broker->clients or broker->peers */
+  struct holt_edge *edge;
+  struct holt_link *link;
+  bool is_client;
+  struct holt_map wants;          /* by the number that the remote gave each */
+  uint64_t match;                 /* the last one that chose it … */
+  bool is_picked;                 /* … also for a group */
+  bool is_live;                   /* it has said RESUME on this connection */
+  uint64_t connection;            /* how many the client has had, this one included */
+  bool moved;                     /* another member has taken over: events that still come are not accepted */
+  bool has_greeted;               /* of a member: it has said RESET on this connection, … */
+  bool releases;                  /* … and that it answers MOVED with RELEASED */
+  uint64_t offered;               /* another member may have had its events up to this number */
+  uint64_t contested;             /* a member that is lost may have accepted its events up to this number */
+  struct holt_takeover *takeover; /* NULL: its events are accepted as they come */
+  uint64_t handed_by; /* the boot of the member that last handed events over to it, on this connection */
+  uint64_t roll;      /* the roll call that it has not answered; 0: none */
+};
+
+/* What the broker keeps of an origin that is a client. */
+struct holt_intake {
+  uint64_t accepted; /* members have accepted its events up to this number */
+  uint64_t unchosen; /* its events that this member has accepted before it knew the groups */
+};
+
+struct holt_pointers {
+  void **items;
+  size_t count, cap;
+};
+
+/* The client of a pool for one event. */
+struct holt_pick {
+  struct holt_topic *topic;
+  struct holt_want *want; /* NULL: an heir */
+};
+
+struct holt_broker {
+  struct holt_overlay *overlay;
+  struct holt_env *env;
+  struct holt_events *events;
+  struct holt_list clients, peers, takeovers;
+  struct holt_trie index;
+  struct holt_list topics, idle;
+  size_t topic_count, idle_count, pool_count;
+  uint64_t made, matches, turns, replays;
+  /* Of the event that was matched last. */
+  struct holt_pointers takers, matched; /* parties; topics without a group */
+  struct holt_pick picks[HOLT_WIRE_CHOICES_MAX];
+  size_t pick_count;
+  bool is_inherited;       /* an earlier start of this member has served the pools */
+  struct holt_list recent; /* of all topics; oldest first */
+  struct holt_list parked; /* those of them that were handed over */
+  size_t recent_count, recent_bytes;
+  uint64_t recent_made;
+  uint64_t closed_ms;              /* of a member that closes: when it began, … */
+  unsigned rounds;                 /* … the round trips begun since its last handover, … */
+  struct holt_events_flush round;  /* … and the one under way */
+  struct holt_events_flush survey; /* the first round trip that includes another member … */
+  bool knows_groups;               /* … has ended */
+  struct holt_timer sweep;
+  uint64_t roll; /* number of the last roll call … */
+  size_t silent; /* … and the clients that owe their answer to it */
+  struct holt_timer roll_timer;
+};
+
+/* Of a client, before its present connection. */
+struct holt_absence {
+  uint64_t since_ms; /* by the clock of the member */
+  uint64_t former;   /* the boot of its member; 0: it had none, or that one has closed in order */
+  uint64_t sent;     /* its last event that a member may have had */
+};
+
+/* --- party.c ----------------------------------------------------------------------------------------- */
+
+void holt__pointers_add(struct holt_pointers *list, void *item);
+struct holt_party *holt__party_of(const struct holt_edge *edge); /* NULL for NULL */
+struct holt_intake *holt__intake(struct holt_origin *origin);
+/* Something is kept that has to expire. */
+void holt__sweep_later(struct holt_broker *broker);
+/* The client has answered the roll call, or cannot. */
+void holt__excuse(struct holt_broker *broker, struct holt_party *client);
+/* Whether the rules let the party hear an event of another node; the same for a live client. */
+bool holt__may_pass(const struct holt_party *party, const struct holt_wire_event *wire);
+bool holt__may_hear(const struct holt_party *party, const struct holt_msg *event);
+/* Add a range, of which a client wanted `count` events, to a list for it. */
+void holt__add_loss(struct holt_summaries *list, const struct holt_wire_range *range, uint64_t count);
+/* An event was chosen for a group here, and no handler gets it: a gap of this node. */
+void holt__lose(struct holt_broker *broker, const struct holt_msg *msg);
+/* Whether it is a member that may hear all. Only these are told the next two. */
+bool holt__may_tell(const struct holt_party *party);
+/* HANDOVER of an event (borrowed) for the client of this boot, to one member or with NULL to all. */
+void holt__tell_handover(struct holt_broker *broker, const struct holt_party *only, uint64_t boot,
+                         const struct holt_msg *msg);
+/* MOVED: the client has come here from another connection. */
+void holt__tell_moved(struct holt_broker *broker, const struct holt_party *client);
+/* RELEASED; `connection` is that of the MOVED, or 0. */
+void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
+                         uint64_t connection);
+
+/* --- recent.c ------------------------------------------------------------------------------------- */
+
+/* Keep an event (retained) for a topic. */
+void holt__recent_add(struct holt_broker *broker, struct holt_topic *topic, struct holt_msg *msg);
+/* Keep an event (retained) for the client of this boot alone. If it `is_owed`, its expiry is a gap here. */
+void holt__recent_park(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool is_owed);
+/* The link is up: hand over what is owed. */
+void holt__recent_greet(struct holt_broker *broker, struct holt_party *party);
+/* Another member serves this client: nothing is owed to it here. */
+void holt__recent_acquit(struct holt_broker *broker, uint64_t boot);
+/* Whether an event is owed; and making all of these a gap. */
+bool holt__recent_owes(const struct holt_broker *broker);
+void holt__recent_expire(struct holt_broker *broker);
+void holt__recent_trim(struct holt_broker *broker);
+/* Forget the events of one topic, or with NULL all. */
+void holt__recent_clear(struct holt_broker *broker, struct holt_topic *topic);
+/* RESUME: send a client what it lacks. */
+void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader *in);
+
+/* --- topics.c ---------------------------------------------------------------------------------------- */
+
+/* RESET, WANT or UNWANT of a client or of another member. */
+void holt__topics_hear(struct holt_broker *broker, struct holt_party *party, enum holt_gossip_kind kind,
+                       struct holt_reader *in);
+/* The link is up: a member at its other end is to stand by. */
+void holt__topics_greet(struct holt_broker *broker, struct holt_party *party);
+/* The link is down: its wants end, and their topics wait for clients that return. */
+void holt__topics_link_lost(struct holt_broker *broker, struct holt_party *party);
+/* End the topics that have waited long enough. */
+void holt__topics_sweep(struct holt_broker *broker);
+void holt__topics_end_pools(struct holt_broker *broker); /* when no client has a want */
+void holt__topics_free(struct holt_broker *broker);      /* when all links are gone */
+
+/* --- doubt.c ----------------------------------------------------------------------------------------- */
+
+/* Behind the events that the client is sent again. `positions` are those of its RESUME. */
+void holt__doubt_tell(struct holt_broker *broker, struct holt_party *party,
+                      const struct holt_absence *absence, struct holt_reader positions);
+
+/* --- takeover.c ----------------------------------------------------------------------------------- */
+
+/* The link to a peer is up. */
+void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer);
+/* RESUME; `positions` are copied. */
+void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party,
+                          const struct holt_absence *absence, struct holt_buf positions);
+/* The session of the client has ended: it sends the deferred events elsewhere. */
+void holt__takeover_cancel(struct holt_party *party);
+/* The member has answered for this client. NULL: it is lost, and answers for none. */
+void holt__takeover_answered(struct holt_broker *broker, struct holt_party *member,
+                             struct holt_party *client);
+
+/* --- handover.c ----------------------------------------------------------------------------------- */
+
+/* An event (borrowed) whose choices name the client of this boot goes to that client, wherever it is. */
+void holt__handover_send(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool has_moved);
+/* The link of a client is down, or begins anew. */
+void holt__handover_client_down(struct holt_broker *broker, struct holt_party *party);
+void holt__handover_peer_down(struct holt_broker *broker, const struct holt_party *party);
+/* HANDOVER, MOVED or RELEASED. */
+void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, enum holt_gossip_kind kind,
+                         struct holt_reader *in);
+
+/* --- fanout.c ---------------------------------------------------------------------------------------- */
+
+/* See struct holt_events_gateway. */
+size_t holt__fanout_match(void *broker, const struct holt_wire_event *wire);
+struct holt_edge *holt__fanout_taker(void *broker, size_t index);
+void holt__fanout_send(void *broker, const struct holt_wire_event *wire, struct holt_event *event);
+void holt__fanout_gap(void *broker, const struct holt_wire_range *range, uint64_t count);
+/* Count an event that a client does not get, for its next notice. */
+void holt__fanout_dropped(void *broker, struct holt_edge *edge, struct holt_msg *msg, bool was_sent);
+
+#endif /* HOLT_SERVER_BROKER_IMPL_H */
