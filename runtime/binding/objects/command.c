@@ -748,13 +748,14 @@ static int l_command(lua_State *L) {
     lua_pop(L, 1);
     if (holt__object_room(node, object, &err) != 0) return refuse(L, node, &err);
   }
-  for (lua_Integer i = 1, n = (lua_Integer)lua_rawlen(L, 5); i <= n; i += 5)
-    holt_command_condition(&command, (uint8_t)(list_integer(L, 5, i) - 1), (uint8_t)list_integer(L, 5, i + 1),
-                           list_bytes(L, 5, i + 2), list_bytes(L, 5, i + 3),
-                           (uint64_t)list_integer(L, 5, i + 4));
   uint8_t version = 1;
   for (lua_Integer i = 1, n = (lua_Integer)lua_rawlen(L, 5); i <= n; i += 5) {
-    uint8_t needed = holt_condition_version((uint8_t)list_integer(L, 5, i + 1));
+    lua_Integer type = list_integer(L, 5, i + 1);
+    luaL_argcheck(L, type > 0 && type < HOLT_CONDITIONS, 5, "no such condition");
+    holt_command_condition(&command, (uint8_t)(list_integer(L, 5, i) - 1), (uint8_t)type,
+                           list_bytes(L, 5, i + 2), list_bytes(L, 5, i + 3),
+                           (uint64_t)list_integer(L, 5, i + 4));
+    uint8_t needed = holt_condition_version((uint8_t)type);
     if (needed > version) version = needed;
   }
   if (write_ops(L, &command, &version, &err) != 0) return holt_lua_fail(L, &err);

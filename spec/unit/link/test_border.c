@@ -1,6 +1,7 @@
 /* What the rules of a neighbour's certificate keep out, and what they keep from it. */
 #include "base/log.h"
 #include "link/link_impl.h"
+#include "link/rights.h"
 #include "stations.h"
 
 static char lines[32][400];
@@ -38,6 +39,14 @@ static void certify(struct station *at, const char *name, const char *text) {
   struct holt_link *link = link_to(at, name);
   holt_identity_release(link->identity);
   link->identity = identity_of(name, text);
+  struct holt_overlay *overlay = holt_node_overlay(at->node);
+  struct holt_handshake *last = &holt_overlay_edge(overlay, link)->neighbour.last; /* as a handshake would */
+  last->has_certificate = true;
+  last->emits_all = holt_link_may_all(link, HOLT_MAY_EMIT);
+  last->hears_all = holt_link_may_all(link, HOLT_MAY_HEAR);
+  last->relays_all = holt_link_may_all(link, HOLT_MAY_CALL) && holt_link_may_all(link, HOLT_MAY_SERVE);
+  last->relays_any = holt_link_may_any(link, HOLT_MAY_CALL) || holt_link_may_any(link, HOLT_MAY_SERVE);
+  holt_graph_links_changed(overlay->graph, holt_env_now_ms(overlay->env));
 }
 
 static void say(struct station *s, const char *subject, uint64_t number) {
