@@ -140,10 +140,16 @@ uint64_t holt_origin_latest(const struct holt_origin *origin) {
   return taken > origin->highest ? taken : origin->highest;
 }
 
+/* An earlier start had the numbers up to this one. Of those that it has not handled, only dropped ones are
+ * lost. */
+static uint64_t inherited(const struct holt_origin *origin, const struct holt_hole *hole) {
+  return hole->told & HOLT_REPORT_DROPPED ? origin->before.handled : origin->before.arrived;
+}
+
 uint64_t holt__origin_settled(const struct holt_origin *origin) {
   for (size_t at = 0; at < origin->hole_count; at++) {
     const struct holt_hole *hole = &origin->holes[at];
-    if (hole->lost_max == 0 || hole->is_silent) continue;
+    if (hole->lost_max == 0 || hole->is_silent || hole->to <= inherited(origin, hole)) continue;
     uint64_t settled = hole->from - 1;
     for (size_t i = 0; i < origin->taken_count; i++)
       if (origin->taken[i].from <= settled + 1 && origin->taken[i].to > settled)
@@ -191,8 +197,7 @@ static void remove_hole(struct holt_origins *origins, struct holt_origin *origin
 static void close_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at) {
   struct holt_hole hole = origin->holes[at];
   remove_hole(origins, origin, at);
-  /* An earlier start had these numbers. Of those that it has not handled, only dropped ones are lost. */
-  uint64_t before = hole.told & HOLT_REPORT_DROPPED ? origin->before.handled : origin->before.arrived;
+  uint64_t before = inherited(origin, &hole);
   if (hole.to <= before) return;
   if (hole.from <= before) hole.from = before + 1;
   uint64_t missing = hole.to - hole.from + 1 - count_taken(origin, hole.from, hole.to);

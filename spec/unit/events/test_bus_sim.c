@@ -99,16 +99,20 @@ static void rare_seeds_keep_them_too(void **state) {
 
 static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
   (void)state;
-  static const uint64_t rare[] = {
-      139,  /* the chosen pool of a closing member has had only the origin */
-      5101, /* a client dies at its next member before its events are handed over */
-      5215, /* the former member of a client returns during the takeover */
-      525,  /* the same, and its greeting is still on the way */
+  static const struct {
+    uint64_t seed;
+    bool has_faults;
+  } rare[] = {
+      {139, true},  /* the chosen pool of a closing member has had only the origin */
+      {5101, true}, /* a client dies at its next member before its events are handed over */
+      {5215, true}, /* the former member of a client returns during the takeover */
+      {525, true},  /* the same, and its greeting is still on the way */
+      {386, false}, /* a member stops again while a hole below its last checkpoint is open */
   };
   for (size_t i = 0; i < sizeof rare / sizeof rare[0]; i++) {
     struct holt_bus_sim_result result;
-    holt_bus_sim_run_fleet(rare[i], true, &result);
-    if (!result.is_ok) fail_msg("seed %llu: %s", (unsigned long long)rare[i], result.what);
+    holt_bus_sim_run_fleet(rare[i].seed, rare[i].has_faults, &result);
+    if (!result.is_ok) fail_msg("seed %llu: %s", (unsigned long long)rare[i].seed, result.what);
   }
 }
 
