@@ -216,6 +216,7 @@ static uint64_t ended(void *arg, const struct holt_err *err, bool has_others) {
       has_others || (has_lasted && d->is_proven && address && strcmp(address->text, d->advertised) != 0);
   bool is_full = err->code == HOLT_ELIMIT || err->code == HOLT_ENAMEINUSE;
   if (has_lasted) begin_round(d, 0);
+  /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): `address` may be NULL, an entry of the list not */
   EACH_ADDRESS(d, other) { /* the member's own address is no better */
     if (d->up_ms != 0 && other != address && strcmp(other->text, d->advertised) == 0)
       other->failed_ms = now_ms(d);

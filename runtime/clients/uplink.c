@@ -146,6 +146,7 @@ static void forget_oldest(struct holt_uplink *uplink) {
 static void sweep(void *arg) {
   struct holt_uplink *uplink = arg;
   while (uplink->recent_count > 0) {
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): what was freed is out of the ring */
     const struct holt_msg *oldest = HOLT_CONTAINER(uplink->recent.next, struct recent, node)->msg;
     bool is_old = holt_env_now_ms(uplink->env) >= oldest->born_ms + HOLT_RECENT_MS;
     if (!is_old && uplink->recent_count <= RECENT_MAX && uplink->recent_bytes <= RECENT_BYTES) break;

@@ -146,7 +146,7 @@ static void keep_missed(struct holt_events *events, struct holt_events_link *el)
   holt_summaries_shrink(&el->drops, MISSED_RANGES);
   holt_summaries_move(&missed->summaries, &el->drops);
   holt_list_push(&events->missed, &missed->node);
-  if (++events->missed_count > HOLT_MISSED_MAX)
+  if (++events->missed_count > HOLT_MISSED_MAX) /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): not `old` */
     let_go(events, HOLT_CONTAINER(events->missed.next, struct missed, node));
 }
 

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 
 #include "base/names.h"
-#include "server/server_impl.h"
 #include "link/rights.h"
+#include "server/server_impl.h"
 
 enum { FEEDS_MAX = 1 << 20 };   /* of one client */
 enum { HELD_BYTES = 16 << 20 }; /* for a client, before it misses changes that the machine does not retain */

@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "server/server_impl.h"
 #include "cluster/quota.h"
+#include "server/server_impl.h"
 
 enum { RELAYS_MAX = 65536 }; /* of one client */
 enum {

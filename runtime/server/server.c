@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "server/server_impl.h"
 #include "link/rights.h"
 #include "link/roam.h"
+#include "server/server_impl.h"
 
 enum { BATCH_MAX = HOLT_CLUSTER_ENTRY_MAX + (2 << 20) };
 

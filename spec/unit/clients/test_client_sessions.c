@@ -1,8 +1,8 @@
 /* Clients of three members: their sessions, what they have seen, and their records. */
 #include "../cluster/clusters.h"
 #include "clients/client_impl.h"
-#include "server/server_impl.h"
 #include "cluster/cluster_impl.h"
+#include "server/server_impl.h"
 
 enum { MEMBERS = 3, CLIENTS = 3, FIRST = MEMBERS }; /* the clients are the stations after the members */
 
