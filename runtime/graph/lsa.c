@@ -68,7 +68,7 @@ static bool read_membership(struct holt__entry *entry) {
   entry->group = 0;
   if (!entry->is_pool && sign != STAYS && sign != LEAVES) return false;
   for (size_t i = 2; i < PREFIX; i++) {
-    const char *digit = memchr(HEX, entry->room[i], 16);
+    const char *digit = entry->room[i] == 0 ? NULL : strchr(HEX, entry->room[i]);
     if (digit == NULL) return false;
     entry->group = entry->group << 4 | (uint64_t)(digit - HEX);
   }
