@@ -10,7 +10,6 @@
  * The links of clients have rules of their own: clients.c. */
 #include <stdio.h>
 
-#include "base/assert.h"
 #include "link/link_impl.h"
 #include "link/outage.h"
 
@@ -26,7 +25,7 @@ uint32_t holt__links_live(const struct holt_links *links) {
   uint32_t count = 0;
   HOLT_LIST_EACH(&links->links, node, next) {
     const struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
-    count += link->conn != NULL && !link->is_doomed;
+    count += link->conn != NULL && !holt__link_is_ending(link);
   }
   return count;
 }
@@ -49,17 +48,19 @@ static void return_calls(struct holt_link *link) {
     if (links->ops->on_dropped != NULL) links->ops->on_dropped(links->arg, link, msg, false);
 }
 
-void holt__link_doom(struct holt_link *link) {
-  HOLT_ASSERT(!link->is_doomed);
-  link->is_doomed = true;
+static void end(struct holt_link *link, enum holt_link_state state) {
+  holt__link_enter(link, state);
   holt_list_push(&link->links->doomed, &link->of_doomed);
   holt_env_post(link->links->env, &link->links->doom);
 }
 
+void holt__link_doom(struct holt_link *link) {
+  end(link, HOLT_LINK_DOOMED);
+}
+
 void holt__link_part(struct holt_link *link) {
-  if (link->conn != NULL || link->is_doomed || holt__link_is_dialled(link)) return;
-  link->is_left = true;
-  holt__link_doom(link);
+  if (link->conn != NULL || holt__link_is_ending(link) || holt__link_is_dialled(link)) return;
+  end(link, HOLT_LINK_LEFT);
   return_calls(link);
 }
 
@@ -76,7 +77,7 @@ void holt__links_bound_away(void *arg) {
     uint32_t count = 0;
     HOLT_LIST_EACH(&links->links, node, next) {
       struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
-      if (link->conn != NULL || link->is_doomed || holt__link_is_dialled(link)) continue;
+      if (link->conn != NULL || holt__link_is_ending(link) || holt__link_is_dialled(link)) continue;
       count++;
       if (first == NULL || goes_first(link, first)) first = link;
     }
@@ -116,8 +117,7 @@ bool holt_link_is_for_us(const struct holt_link *link) {
 }
 
 static bool is_awaited(const struct holt_link *link, uint64_t patience_ms) {
-  if (link->is_doomed || link->has_parted || holt_link_is_up(link) || !holt_link_is_for_us(link))
-    return false;
+  if (link->state != HOLT_LINK_AWAY || !holt_link_is_for_us(link)) return false;
   uint64_t absent_ms = holt_env_now_ms(link->links->env) - link->absent_since_ms;
   return absent_ms < patience_ms && events_left(link, 1) > 0;
 }
@@ -150,7 +150,8 @@ uint64_t holt_links_give_up(struct holt_links *links, char whom[HOLT_WHOM_MAX]) 
   const char *first = NULL;
   HOLT_LIST_EACH(&links->links, node, next) {
     struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
-    uint64_t count = link->is_doomed || !holt_link_is_for_us(link) ? 0 : events_left(link, UINT64_MAX);
+    uint64_t count =
+        holt__link_is_ending(link) || !holt_link_is_for_us(link) ? 0 : events_left(link, UINT64_MAX);
     if (count == 0) continue;
     if (first == NULL)
       first = holt_link_label(link);

@@ -323,7 +323,8 @@ static void on_bye(struct holt_conn *conn, struct holt_buf body) {
     holt_err_set(&err, code == 0 ? HOLT_ECLOSED : code, "the other side ended the link: %s", reason.text);
   }
   struct holt_link *link = conn->link;
-  link->has_parted = !conn->links->config.is_client; /* another member takes the events of a client */
+  /* Another member takes the events of a client. */
+  if (link->state == HOLT_LINK_UP && !conn->links->config.is_client) holt__link_enter(link, HOLT_LINK_PARTED);
   holt__conn_close(conn, &err, false);
   if (link->is_client || strcmp(reason.word, HOLT_WORD_LEFT) == 0) holt__link_part(link);
 }

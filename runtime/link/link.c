@@ -14,6 +14,7 @@
 #include "base/assert.h"
 #include "base/cold.h"
 #include "base/mem.h"
+#include "base/state.h"
 #include "link/link_impl.h"
 
 static const enum holt_lane numbered[] = {HOLT_LANE_CALL, HOLT_LANE_BUS, HOLT_LANE_JOURNAL};
@@ -21,6 +22,25 @@ static const enum holt_lane numbered[] = {HOLT_LANE_CALL, HOLT_LANE_BUS, HOLT_LA
 
 /* Messages acknowledged at once after so many, or after so many bytes of the window. */
 #define ACK_EVERY 256
+
+#define TO(state) HOLT_TO(HOLT_LINK_##state)
+static const unsigned MOVES[] = {
+    [HOLT_LINK_AWAY] = TO(UP) | TO(LEFT) | TO(DOOMED),
+    [HOLT_LINK_UP] = TO(AWAY) | TO(PARTED) | TO(DOOMED),
+    [HOLT_LINK_PARTED] = TO(UP) | TO(LEFT) | TO(DOOMED),
+    [HOLT_LINK_LEFT] = 0,
+    [HOLT_LINK_DOOMED] = 0,
+};
+
+void holt__link_enter(struct holt_link *link, enum holt_link_state state) {
+  HOLT_MOVE(MOVES, link->state, state);
+}
+
+static void lose_connection(struct holt_link *link) {
+  link->conn = NULL;
+  link->links->client_count -= link->is_client;
+  if (link->state == HOLT_LINK_UP) holt__link_enter(link, HOLT_LINK_AWAY);
+}
 
 void holt__link_tell(struct holt_link *link, const struct holt_peer_notice *notice) {
   HOLT_LIST_EACH(&link->peers, node, next)
@@ -247,9 +267,8 @@ void holt__link_free(struct holt_link *link) {
   struct holt_links *links = link->links;
   if (link->conn != NULL) {
     struct holt_conn *conn = link->conn;
-    link->conn = NULL;
+    lose_connection(link);
     conn->link = NULL;
-    links->client_count -= link->is_client;
     holt__conn_close(conn, NULL, true);
   }
   if (links->ops->on_link_gone != NULL) links->ops->on_link_gone(links->arg, link);
@@ -366,7 +385,7 @@ void holt__link_up(struct holt_link *link) {
   link->connects++;
   links->roam.has_moved = false;
   note_joined(link);
-  link->has_parted = link->is_left = false;
+  if (link->state != HOLT_LINK_DOOMED) holt__link_enter(link, HOLT_LINK_UP);
   link->refused_why = 0;
   link->earlier_count = link->earlier_bytes = 0;
   if (link->in_session == 0 || conn->resume.own != link->in_session)
@@ -428,8 +447,7 @@ static void keep_accepted(struct holt_link *link, enum holt_lane lane) {
 void holt__link_down(struct holt_link *link, const struct holt_err *err) {
   struct holt_links *links = link->links;
   bool was_up = link->conn->state == HOLT_CONN_UP;
-  link->conn = NULL;
-  links->client_count -= link->is_client;
+  lose_connection(link);
   links->has_away_events = true;
   note_newcomer(link);
   if (was_up) keep_accepted(link, HOLT_LANE_BUS);
@@ -721,7 +739,7 @@ void holt_link_consume(struct holt_link *link, enum holt_lane lane, uint64_t num
 /* --- For the owner -------------------------------------------------------------------------------- */
 
 bool holt_link_is_left(const struct holt_link *link) {
-  return link->is_left;
+  return link->state == HOLT_LINK_LEFT;
 }
 void holt_link_notice(struct holt_link *link) {
   holt__lane_out_note_drop(&link->out[HOLT_LANE_BUS], false);

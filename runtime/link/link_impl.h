@@ -100,6 +100,14 @@ struct holt_conn {
   uint64_t probe_ms;  /* when the present connection was pinged for a newcomer, 0: not */
 };
 
+/*  AWAY <──handshake, loss──> UP <──handshake, goodbye──> PARTED
+ *
+ *  AWAY, PARTED ──no events need to be kept──> LEFT
+ *  AWAY, UP, PARTED ──closed by its owner, or its name is taken──> DOOMED
+ *
+ * A link that is LEFT or DOOMED is freed on a later turn; a DOOMED link keeps its connection until then. */
+enum holt_link_state { HOLT_LINK_AWAY, HOLT_LINK_UP, HOLT_LINK_PARTED, HOLT_LINK_LEFT, HOLT_LINK_DOOMED };
+
 struct holt_link {
   struct holt_links *links;
   struct holt_list node;                   /* in links->links or links->clients */
@@ -110,14 +118,12 @@ struct holt_link {
   struct holt_conn *conn;                  /* RESUME or UP */
   struct holt_identity *identity;          /* what the remote has proved with its last connection, or NULL */
   struct holt_rights *rights;              /* what that lets it do, as it was asked; NULL: never */
-  uint64_t window;          /* bytes of frames that may be unacknowledged in a lane, in either direction */
-  uint64_t out_session;     /* of our numbers; 0: none that the remote could know */
-  uint64_t in_session;      /* of the remote's numbers, as it told us with START */
-  bool is_resumed;          /* the present connection went on in out_session */
-  bool is_client;           /* the remote is one */
-  bool is_doomed;           /* closed by its owner; freed on a later turn */
-  bool has_parted;          /* the remote said goodbye, and has not reconnected … */
-  bool is_left;             /* … and needs no events kept */
+  uint64_t window;      /* bytes of frames that may be unacknowledged in a lane, in either direction */
+  uint64_t out_session; /* of our numbers; 0: none that the remote could know */
+  uint64_t in_session;  /* of the remote's numbers, as it told us with START */
+  bool is_resumed;      /* the present connection went on in out_session */
+  bool is_client;       /* the remote is one */
+  enum holt_link_state state;
   int refused_why;          /* why the last attempt to dial it failed; 0: it has been up since */
   uint64_t last_connection; /* number of the last connection that finished its handshake */
   struct holt_list peers;
@@ -141,6 +147,10 @@ struct holt_link {
   int dropped_why;
   void *data;
 };
+
+static inline bool holt__link_is_ending(const struct holt_link *link) {
+  return link->state == HOLT_LINK_LEFT || link->state == HOLT_LINK_DOOMED;
+}
 
 enum holt_peer_state {
   HOLT_PEER_DIALLING,
@@ -318,6 +328,7 @@ void holt__conn_end_proving(struct holt_conn *conn); /* harmless when there is n
 
 /* link.c */
 struct holt_link *holt__link_new(struct holt_links *links, bool is_client);
+void holt__link_enter(struct holt_link *link, enum holt_link_state state);
 void holt__link_free(struct holt_link *link);
 void holt__rights_free(struct holt_rights *rights); /* harmless for NULL */
 /* The remote numbers its messages anew. */

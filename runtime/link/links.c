@@ -241,7 +241,7 @@ int holt_links_listen(struct holt_links *links, const char *address, char actual
 struct holt_peer *holt__links_find_address(struct holt_links *links, const char *address) {
   HOLT_LIST_EACH(&links->peers, node, next) {
     struct holt_peer *peer = HOLT_CONTAINER(node, struct holt_peer, node);
-    if (peer->link->is_doomed) continue;
+    if (holt__link_is_ending(peer->link)) continue;
     if (links->config.is_client || strcmp(peer->address, address) == 0) return peer;
   }
   return NULL;
@@ -305,7 +305,7 @@ static struct holt_link *living_from(struct holt_links *links, struct holt_list 
     if (node == &links->links) node = links->clients.next;
     if (node == &links->clients) return NULL;
     struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
-    if (!link->is_doomed) return link;
+    if (!holt__link_is_ending(link)) return link;
   }
 }
 

@@ -11,7 +11,8 @@ static uint64_t hash_of(const struct holt_links *links, const char *name) {
 
 struct holt_link *holt__links_find(const struct holt_links *links, const char *name) {
   struct holt_link *link = holt_map_get(&links->by_name, hash_of(links, name));
-  while (link != NULL && (link->is_doomed || strcmp(link->name, name) != 0)) link = link->same_hash;
+  while (link != NULL && (holt__link_is_ending(link) || strcmp(link->name, name) != 0))
+    link = link->same_hash;
   return link;
 }
 

@@ -83,7 +83,8 @@ static void on_timer(void *arg) {
     return;
   }
   bool is_client = peer->links->config.is_client;
-  if (is_client && (peer->link->is_doomed || !holt__roam_dial(peer) || peer->attempts == 0)) return;
+  if (is_client && (holt__link_is_ending(peer->link) || !holt__roam_dial(peer) || peer->attempts == 0))
+    return;
   holt__links_tell(peer, &(struct holt_peer_notice){.event = HOLT_PEER_RECONNECT,
                                                     .attempt = peer->attempts,
                                                     .delay_ms = peer->delay_ms});
@@ -284,12 +285,12 @@ const char *holt_peer_place(const struct holt_peer *peer) {
   return link != NULL && link->conn != NULL ? link->conn->stream->peer : "";
 }
 struct holt_link *holt_peer_link(const struct holt_peer *peer) {
-  return peer->link != NULL && !peer->link->is_doomed ? peer->link : NULL;
+  return peer->link != NULL && !holt__link_is_ending(peer->link) ? peer->link : NULL;
 }
 
 void holt_peer_close(struct holt_peer *peer) {
   struct holt_link *link = peer->link;
-  if (peer->state == HOLT_PEER_ENDED || link->is_doomed) return;
+  if (peer->state == HOLT_PEER_ENDED || holt__link_is_ending(link)) return;
   if (link->conn != NULL && link->conn->state == HOLT_CONN_UP) {
     struct holt_reason reason = {.word = "closed", .text = "the peer was closed"};
     struct holt_writer body = {0};

@@ -41,7 +41,7 @@ void holt_links_dialled(struct holt_links *links, const char *address, struct ho
 
 uint64_t holt__roam_ended(struct holt_peer *peer, const struct holt_err *err) {
   const struct holt_roam *roam = &peer->links->roam;
-  if (peer->link->is_doomed) return 0;
+  if (holt__link_is_ending(peer->link)) return 0;
   return roam->dialer->ended(roam->arg, err != NULL ? err : &(struct holt_err){0}, roam->has_others);
 }
 
