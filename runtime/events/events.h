@@ -268,8 +268,7 @@ void holt_events_unhandled(struct holt_events *events,
                            void *arg);
 uint64_t holt_events_sequence(const struct holt_events *events); /* of the last own event */
 
-/* The steps by which holt_events_hear takes an EVENT: screen, see, accept, and at last holt_events_tell_gap.
- */
+/* The steps by which holt_events_hear takes an EVENT: screen, see, accept, then holt_events_tell_gap. */
 enum holt_seen { HOLT_SEEN_NEW, HOLT_SEEN_LATE, HOLT_SEEN_DUPLICATE };
 /* NULL: the event is malformed, forbidden, expired or this node's own. */
 struct holt_origin *holt_events_screen(struct holt_events *events, struct holt_edge *from,
@@ -300,10 +299,9 @@ struct holt_origin *holt_events_next_origin(const struct holt_events *events,
 void holt_events_hear_last(struct holt_events *events, struct holt_origin *origin, uint64_t number);
 uint64_t holt_origin_boot(const struct holt_origin *origin);
 struct holt_buf holt_origin_name(const struct holt_origin *origin);
-uint64_t holt_origin_highest(const struct holt_origin *origin); /* that flooding has brought … */
-uint64_t holt_origin_latest(const struct holt_origin *origin);  /* … or a tree */
-uint64_t
-holt_origin_inherited(const struct holt_origin *origin); /* an earlier start of this node had these */
+uint64_t holt_origin_highest(const struct holt_origin *origin);   /* that flooding has brought … */
+uint64_t holt_origin_latest(const struct holt_origin *origin);    /* … or a tree */
+uint64_t holt_origin_inherited(const struct holt_origin *origin); /* an earlier start had these */
 /* Memory of the gateway, zeroed at first and freed with the origin. `size` is the same in each call. */
 void *holt_origin_data(struct holt_origin *origin, size_t size);
 

@@ -21,6 +21,7 @@
 #ifndef HOLT_EVENTS_EVENTS_IMPL_H
 #define HOLT_EVENTS_EVENTS_IMPL_H
 
+#include "base/state.h"
 #include "events/events.h"
 #include "events/gate.h"
 #include "events/tree.h"
@@ -80,6 +81,10 @@ struct holt_span {
   uint64_t from, to;
 };
 
+/*  UNHEARD ──it announces its first event──> EXPECTED ──a number, flooded or by a tree──> HEARD
+ *     └──a number; those below it are a silent hole─────────────────────────────────────────^ */
+enum holt_origin_state { HOLT_ORIGIN_UNHEARD, HOLT_ORIGIN_EXPECTED, HOLT_ORIGIN_HEARD };
+
 struct holt_origin {
   struct holt_list node;    /* by last use, in origins->used */
   struct holt_list changed; /* in origins->changed */
@@ -87,6 +92,7 @@ struct holt_origin {
   uint64_t change;          /* number of its last change */
   uint64_t boot;
   char *name; /* owned; "" while unknown */
+  enum holt_origin_state state;
   uint64_t highest;
   void *data; /* see holt_origin_data */
   struct {
@@ -95,12 +101,10 @@ struct holt_origin {
 
   uint64_t first_ms, last_ms;
   bool knows_us;           /* a summary of its events had this node in its audience */
-  bool is_expected;        /* this node was there at its first event */
   uint64_t carriers;       /* links (by slot) over which something of this origin came */
   struct holt_hole *holes; /* ascending */
   size_t hole_count, hole_cap;
-  struct holt_span
-      *taken; /* ascending: a tree has brought all events of these numbers that were for this node */
+  struct holt_span *taken; /* ascending: numbers of which a tree has brought all events for this node */
   size_t taken_count;
 };
 
@@ -134,8 +138,7 @@ struct holt_backlog {
 struct holt_run {
   struct holt_list node;
   struct holt_wire_range range;
-  uint64_t
-      accounted[]; /* by the index of a link: the last number that it got or that is in a summary for it */
+  uint64_t accounted[]; /* by the index of a link: the last number sent to it, or in a summary for it */
 };
 
 struct holt_runs {
@@ -252,8 +255,7 @@ void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_g
 void holt__origins_free(struct holt_origins *origins);
 struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boot, struct holt_buf name,
                                       uint64_t now_ms);
-/* Forget those that have been silent for `forget_ms`. Returns whether more than HOLT_ORIGINS_KEPT are left.
- */
+/* Forget those that have been silent for `forget_ms`. True: more than HOLT_ORIGINS_KEPT are left. */
 bool holt__origins_prune(struct holt_origins *origins, uint64_t now_ms);
 /* The origin emits its first event: no hole of it is silent. Its name comes with its first number. */
 void holt__origins_expect(struct holt_origins *origins, uint64_t boot, uint64_t now_ms);
@@ -277,8 +279,7 @@ void holt__origin_report(struct holt_origins *origins, struct holt_origin *origi
 /* Numbers above the highest that neither this node nor one behind it needs. */
 void holt__origin_pass(struct holt_origins *origins, struct holt_origin *origin, uint64_t from, uint64_t to,
                        uint64_t now_ms);
-/* A neighbour says that `number` was the last one: what is missing up to it may still come, for five seconds.
- */
+/* A neighbour says that `number` was the last: what is missing up to it may come for five more seconds. */
 void holt__origin_last(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
                        uint64_t now_ms);
 /* The link of `slot`, made at `since_ms`, is gone: it carries nothing any more. */

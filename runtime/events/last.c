@@ -27,8 +27,7 @@ static void add_last(struct telling *t, uint64_t boot, const char *name, uint64_
   if (++t->count == HOLT_WIRE_RANGE_MAX) send_last(t);
 }
 
-/* Of the origins that have not changed since `change`, a newcomer hears only of those that are still there.
- */
+/* Of the origins that have not changed since `change`, a newcomer hears only of those still there. */
 static void add_reachable(struct telling *t, uint64_t change) {
   for (const struct holt_vertex *vertex = NULL;
        (vertex = holt_graph_next(t->events->graph, vertex)) != NULL;) {

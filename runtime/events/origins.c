@@ -8,10 +8,13 @@
  * All this is about flooding. What a tree has brought ahead of it is kept beside, and is never a gap. */
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/cold.h"
 #include "base/mem.h"
 #include "events/events_impl.h"
+
+static const unsigned MOVES[HOLT_ORIGIN_HEARD + 1] = {[HOLT_ORIGIN_UNHEARD] = HOLT_TO(HOLT_ORIGIN_EXPECTED) |
+                                                                              HOLT_TO(HOLT_ORIGIN_HEARD),
+                                                      [HOLT_ORIGIN_EXPECTED] = HOLT_TO(HOLT_ORIGIN_HEARD)};
 
 void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_gap_cb on_gap, void *arg) {
   *origins = (struct holt_origins){.forget_ms = forget_ms, .on_gap = on_gap, .arg = arg};
@@ -40,26 +43,24 @@ void holt__origins_free(struct holt_origins *origins) {
   holt_map_free(&origins->by_boot);
 }
 
-static void forget_old(struct holt_origins *origins, uint64_t now_ms) {
+/* Forget the longest silent: down to `least` those silent for `forget_ms`, and any until below `limit`. */
+static void forget_old(struct holt_origins *origins, size_t least, size_t limit, uint64_t now_ms) {
   HOLT_LIST_EACH(&origins->used, node, next) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
-    if (origins->by_boot.count < HOLT_ORIGINS_MAX && now_ms - origin->last_ms < origins->forget_ms) return;
+    bool is_recent = now_ms - origin->last_ms < origins->forget_ms;
+    if (origins->by_boot.count <= least || (origins->by_boot.count < limit && is_recent)) return;
     free_origin(origins, origin);
   }
 }
 
 bool holt__origins_prune(struct holt_origins *origins, uint64_t now_ms) {
-  HOLT_LIST_EACH(&origins->used, node, next) {
-    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
-    if (origins->by_boot.count <= HOLT_ORIGINS_KEPT || now_ms - origin->last_ms < origins->forget_ms) break;
-    free_origin(origins, origin);
-  }
+  forget_old(origins, HOLT_ORIGINS_KEPT, SIZE_MAX, now_ms);
   return origins->by_boot.count > HOLT_ORIGINS_KEPT;
 }
 
 static HOLT_COLD struct holt_origin *add_origin(struct holt_origins *origins, uint64_t boot,
                                                 uint64_t now_ms) {
-  forget_old(origins, now_ms);
+  forget_old(origins, 0, HOLT_ORIGINS_MAX, now_ms);
   struct holt_origin *origin = holt_alloc(sizeof *origin);
   origin->boot = boot;
   origin->first_ms = now_ms;
@@ -116,7 +117,8 @@ void *holt_origin_data(struct holt_origin *origin, size_t size) {
 /* --- What trees have brought ---------------------------------------------------------------------- */
 
 void holt__origins_expect(struct holt_origins *origins, uint64_t boot, uint64_t now_ms) {
-  holt__origins_get(origins, boot, holt_buf_text(""), now_ms)->is_expected = true;
+  struct holt_origin *origin = holt__origins_get(origins, boot, holt_buf_text(""), now_ms);
+  if (origin->state == HOLT_ORIGIN_UNHEARD) HOLT_MOVE(MOVES, origin->state, HOLT_ORIGIN_EXPECTED);
 }
 
 static uint64_t count_taken(const struct holt_origin *origin, uint64_t from, uint64_t to) {
@@ -176,6 +178,7 @@ bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin,
   forget_taken(origin);
   if (origin->taken_count == HOLT_TAKEN_MAX) return false;
   origin->taken[origin->taken_count++] = span;
+  if (origin->state != HOLT_ORIGIN_HEARD) HOLT_MOVE(MOVES, origin->state, HOLT_ORIGIN_HEARD);
   return true;
 }
 
@@ -250,6 +253,7 @@ static size_t hole_at(const struct holt_origin *origin, uint64_t number) {
 }
 
 static void raise_highest(struct holt_origins *origins, struct holt_origin *origin, uint64_t number) {
+  if (origin->state != HOLT_ORIGIN_HEARD) HOLT_MOVE(MOVES, origin->state, HOLT_ORIGIN_HEARD);
   origin->highest = number;
   origin->change = ++origins->changes;
   holt_list_remove(&origin->changed);
@@ -265,8 +269,18 @@ static void miss_below(struct holt_origins *origins, struct holt_origin *origin,
                                  .to = number - 1,
                                  .since_ms = now_ms,
                                  .lost_max = origins->is_sparse ? 0 : UINT64_MAX,
-                                 .is_silent = origin->highest == 0 && origin->taken_count == 0 &&
-                                              !origin->is_expected});
+                                 .is_silent = origin->state == HOLT_ORIGIN_UNHEARD});
+}
+
+/* Cut the hole at `at` so that a hole begins at `number`, and return the index of that one. */
+static size_t split_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at,
+                         uint64_t number) {
+  if (origin->holes[at].from >= number) return at;
+  struct holt_hole upper = origin->holes[at];
+  upper.from = number;
+  origin->holes[at].to = number - 1;
+  insert_hole(origins, origin, at + 1, upper);
+  return at + 1;
 }
 
 enum holt_seen holt__origin_see(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
@@ -287,24 +301,11 @@ enum holt_seen holt__origin_see(struct holt_origins *origins, struct holt_origin
   } else if (hole->to == number) {
     hole->to--;
   } else {
-    struct holt_hole upper = *hole;
-    upper.from = number + 1;
-    hole->to = number - 1;
-    insert_hole(origins, origin, at + 1, upper);
+    split_hole(origins, origin, at, number + 1);
+    origin->holes[at].to = number - 1;
     bound_holes(origins, origin);
   }
   return HOLT_SEEN_LATE;
-}
-
-/* Cut the hole at `at` so that a hole begins at `number`, and return the index of that one. */
-static size_t split_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at,
-                         uint64_t number) {
-  if (origin->holes[at].from >= number) return at;
-  struct holt_hole upper = origin->holes[at];
-  upper.from = number;
-  origin->holes[at].to = number - 1;
-  insert_hole(origins, origin, at + 1, upper);
-  return at + 1;
 }
 
 void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin,

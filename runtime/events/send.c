@@ -2,8 +2,7 @@
  *
  * - A link that does not want the event, or drops it, gets a summary (unsent.c).
  * - A neighbour whose rules forbid the subject gets only the number (border.c).
- * - A link without credit for a second gets nothing passed on, so that it cannot hold up a graph with loops.
- */
+ * - A link without credit for a second gets nothing passed on, so it cannot hold up a graph with loops. */
 #include "events/events_impl.h"
 #include "link/lag.h"
 #include "link/outage.h"

@@ -177,8 +177,7 @@ static void pass_on(void *arg, uint64_t from, uint64_t to) {
       pass_over(events, holt__link_of(every->links[i]), p->summary, from, to);
 }
 
-/* A node that has just come within reach of an origin does not miss what was passed over before it was known.
- */
+/* A node that has just come within reach of an origin does not miss what was passed over before. */
 static bool is_newcomer(const struct holt_events *events, const struct holt_origin *origin) {
   const struct holt_vertex *vertex = holt_graph_find(events->graph, origin->boot);
   const struct holt_lsa *interest = vertex != NULL ? &vertex->lsa[HOLT_LSA_INTEREST] : NULL;
