@@ -49,7 +49,7 @@ static inline int find_room(struct holt_events *events, struct holt_events_link 
 
 static int emit_to_graph(struct holt_events *events, const struct holt_wire_event *wire, size_t size,
                          bool has_turn, struct holt_link **stalled, struct holt_err *err) {
-  if (holt_graph_branches(events->graph)->suits_tree && !events->trees.is_off &&
+  if (holt_graph_branches(events->graph)->suits_tree && events->trees.state != HOLT_TREE_OFF &&
       events->overlay->era == HOLT_ERA_TREES) {
     holt_overlay_hurry_interest(events->overlay);
     int rc = holt__tree_emit(events, wire, has_turn, err);

@@ -1,7 +1,6 @@
 /* events.c - what happens to the edges and the graph; life. */
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "events/events_impl.h"
 
@@ -21,8 +20,7 @@ static void add_link(struct holt_events *events, struct holt_events_link *el, st
 }
 
 static void unblock(struct holt_events_link *el) {
-  for (struct holt_list *node = holt_list_shift(&el->blocked); node != NULL;
-       node = holt_list_shift(&el->blocked))
+  for (struct holt_list *node; (node = holt_list_shift(&el->blocked)) != NULL;)
     holt_event_done(&HOLT_CONTAINER(node, struct holt_delivery, blocked)->event);
 }
 
@@ -206,10 +204,6 @@ void holt_events_set_gateway(struct holt_events *events, const struct holt_event
   events->gateway = *gateway;
   events->gateway_arg = arg;
   events->origins.is_sparse = gateway->is_sparse;
-}
-
-void holt_events_without_tree(struct holt_events *events) {
-  events->trees.is_off = true;
 }
 
 void holt_events_stats(const struct holt_events *events, struct holt_events_stats *out) {

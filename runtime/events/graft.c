@@ -9,7 +9,6 @@
  *   tree are ignored. */
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "events/events_impl.h"
 

@@ -3,8 +3,7 @@
  * - The first event for a listener is preceded by a GRAFT along the shortest way to it.
  * - A node reports no gap before the first number that it hears of. So the first event of a boot is announced
  *   to all nodes, by GRAFTs without a bit: in a mesh that costs far less than a summary.
- * - An event names its listeners by their bits, and stays in the queue of each until that one has confirmed
- * it.
+ * - An event names its listeners by their bits, and stays in the queue of each until it is confirmed.
  * - A listener's queue or its first link is full: emits for this listener wait, others go on.
  * - While a link is down, each event is also logged as an EVENT (link/outage.h). The queues then keep that
  * one.
@@ -17,7 +16,6 @@
  * - unconfirmed events have held up, for a second, a summary that another node needs to report gaps. */
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/mem.h"
 #include "events/events_impl.h"
 #include "link/lag.h"
@@ -32,49 +30,10 @@ enum {
   CROWD = 16,           /* listeners whose confirmations cost more than a few links do */
 };
 
-/* Events in the order of their numbers, a reference each. */
-struct queue {
-  struct holt_msg **slots;
-  size_t head, count, cap; /* cap: a power of two, or 0 */
-};
-
-/* A link of this node that leads to listeners. */
-struct limb {
-  struct holt_events_link *el;
-  uint64_t mask;
-};
-
-struct holt_listener {
-  const struct holt_vertex *vertex;
-  struct holt_events_link *first;
-  uint64_t bit;
-  struct queue unconfirmed;
-  uint64_t bytes, bytes_max; /* of these, as frames */
-  uint64_t sent, received;   /* last numbers; `sent` is 0 until it is grafted */
-  uint64_t silent_ms;        /* since when it owes the receipt of an event */
-  uint64_t full_ms;          /* since when its queue has been full and has not moved; 0: it is not */
-  struct holt_gate gate;
-};
-
-struct holt_tree {
-  uint64_t first, used_ms;
-  uint64_t flooded;                     /* the last number that flooding has */
-  uint64_t flooded_ms, flooded_changes; /* the time and the changes of interest when `due` was set */
-  uint64_t due, due_ms;                 /* flooding is to reach this number soon; since when it owes one */
-  uint64_t route_changes;               /* the changes of routes at its begin */
-  bool is_announced;                    /* to all nodes that were there at its first event */
-  bool has_absent;                      /* a link is down */
-  struct holt_reach reach;
-  struct holt_map by_boot; /* the listeners */
-  struct holt_listener *listeners[HOLT_TREE_LISTENERS_MAX];
-  struct limb limbs[HOLT_TREE_LISTENERS_MAX];
-  size_t listener_count, limb_count;
-  /* The listeners of the subject that was asked for last. */
-  uint64_t mask, changes;
-  bool is_whole;
-  size_t len;
-  char subject[HOLT_SUBJECT_MAX];
-};
+static const unsigned MOVES[HOLT_TREE_OFF + 1] = {
+    [HOLT_TREE_NONE] = HOLT_TO(HOLT_TREE_BEGUN) | HOLT_TO(HOLT_TREE_OFF),
+    [HOLT_TREE_BEGUN] = HOLT_TO(HOLT_TREE_ANNOUNCED) | HOLT_TO(HOLT_TREE_NONE),
+    [HOLT_TREE_ANNOUNCED] = HOLT_TO(HOLT_TREE_NONE)};
 
 static const struct holt_way *way_to(const struct holt_vertex *vertex) {
   return &vertex->way[HOLT_VIEW_TREE];
@@ -84,12 +43,12 @@ static uint64_t cost_of(size_t len) {
   return len + HOLT_WIRE_HEADER;
 }
 
-static struct holt_msg *oldest(const struct queue *queue) {
+static struct holt_msg *oldest(const struct holt_tree_queue *queue) {
   return queue->count == 0 ? NULL : queue->slots[queue->head];
 }
 
 static void push(struct holt_listener *listener, struct holt_msg *msg) {
-  struct queue *queue = &listener->unconfirmed;
+  struct holt_tree_queue *queue = &listener->unconfirmed;
   if (queue->count == queue->cap) {
     queue->cap = queue->cap == 0 ? 16 : 2 * queue->cap;
     queue->slots = holt_realloc(queue->slots, queue->cap * sizeof(struct holt_msg *));
@@ -100,7 +59,7 @@ static void push(struct holt_listener *listener, struct holt_msg *msg) {
 }
 
 static void release_up_to(struct holt_listener *listener, uint64_t number) {
-  struct queue *queue = &listener->unconfirmed;
+  struct holt_tree_queue *queue = &listener->unconfirmed;
   for (struct holt_msg *msg; (msg = oldest(queue)) != NULL && msg->tag[1] <= number;) {
     queue->head = (queue->head + 1) & (queue->cap - 1);
     queue->count--;
@@ -111,7 +70,7 @@ static void release_up_to(struct holt_listener *listener, uint64_t number) {
 
 /* --- Ending --------------------------------------------------------------------------------------- */
 
-static struct holt_msg *oldest_of_all(const struct holt_tree *tree) {
+static struct holt_msg *oldest_of_all(const struct holt_own_tree *tree) {
   struct holt_msg *found = NULL;
   for (size_t i = 0; i < tree->listener_count; i++) {
     struct holt_msg *msg = oldest(&tree->listeners[i]->unconfirmed);
@@ -138,9 +97,9 @@ static void pass_over(struct holt_events *events, uint64_t from, uint64_t to) {
     holt__unsent_begin(events, events->boot, holt_buf(events->name, events->name_len), from, to);
 }
 
-static void prune(struct holt_events *events, const struct holt_tree *tree) {
+static void prune(struct holt_events *events, const struct holt_own_tree *tree, bool is_announced) {
   struct holt_tree_name name = {events->boot, tree->first};
-  if (tree->is_announced) {
+  if (is_announced) {
     for (size_t i = 0; i < tree->reach.count && way_to(tree->reach.all[i])->hops == 1; i++)
       holt__graft_prune(holt__link_of(way_to(tree->reach.all[i])->first), name);
   } else {
@@ -149,11 +108,13 @@ static void prune(struct holt_events *events, const struct holt_tree *tree) {
 }
 
 void holt__tree_end(struct holt_events *events) {
-  struct holt_tree *tree = events->trees.own;
+  struct holt_own_tree *tree = events->trees.own;
   if (tree == NULL) return;
+  bool is_announced = events->trees.state == HOLT_TREE_ANNOUNCED;
+  HOLT_MOVE(MOVES, events->trees.state, HOLT_TREE_NONE);
   events->trees.own = NULL;
   holt_timer_stop(&events->trees.watch);
-  prune(events, tree);
+  prune(events, tree, is_announced);
   uint64_t next = tree->flooded + 1;
   for (struct holt_msg *msg; (msg = oldest_of_all(tree)) != NULL; next++) {
     pass_over(events, next, msg->tag[1] - 1);
@@ -192,20 +153,20 @@ void holt__tree_link_down(struct holt_events *events, struct holt_events_link *e
   holt__tree_end(events);
 }
 
-static bool may_have_returned(const struct holt_events *events, const struct holt_tree *tree) {
+static bool may_have_returned(const struct holt_events *events, const struct holt_own_tree *tree) {
   return tree->route_changes != holt_graph_changes(events->graph, HOLT_LSA_ROUTE);
 }
 
 /* Some node may not know that this one has begun to emit. */
-static bool is_unheard_of(const struct holt_events *events, const struct holt_tree *tree) {
-  return tree->flooded == 0 && (!tree->is_announced || may_have_returned(events, tree));
+static bool is_unheard_of(const struct holt_events *events, const struct holt_own_tree *tree) {
+  return tree->flooded == 0 && (events->trees.state == HOLT_TREE_BEGUN || may_have_returned(events, tree));
 }
 
 /* Flooding follows as far as events are confirmed. That is due soon:
  * - while a node has not heard of this origin;
  * - after subscriptions have changed: a summary rests on those of its time;
  * - before other nodes forget this origin. */
-static void let_flooding_follow(struct holt_events *events, struct holt_tree *tree) {
+static void let_flooding_follow(struct holt_events *events, struct holt_own_tree *tree) {
   uint64_t now = holt_env_now_ms(events->env);
   uint64_t lag_max_ms = events->buffer_timeout_ms / 2 < FOLLOW_MS ? events->buffer_timeout_ms / 2 : FOLLOW_MS;
   if (is_unheard_of(events, tree) ||
@@ -227,14 +188,14 @@ static void let_flooding_follow(struct holt_events *events, struct holt_tree *tr
 /* A node that has not heard of this origin cannot wait for a slow listener. Nor can one that may have
  * returned with a new subscription: it takes only the summaries of the next seconds for its outage
  * (backlog.c). */
-static bool is_flooding_overdue(const struct holt_events *events, const struct holt_tree *tree) {
+static bool is_flooding_overdue(const struct holt_events *events, const struct holt_own_tree *tree) {
   return tree->flooded < tree->due && holt_env_now_ms(events->env) >= tree->due_ms + HOLT_STALLED_MS &&
          (is_unheard_of(events, tree) || may_have_returned(events, tree));
 }
 
 static void on_watch(void *arg) {
   struct holt_events *events = arg;
-  struct holt_tree *tree = events->trees.own;
+  struct holt_own_tree *tree = events->trees.own;
   uint64_t now = holt_env_now_ms(events->env);
   bool has_failed = false;
   for (size_t i = 0; i < tree->listener_count; i++) {
@@ -259,13 +220,17 @@ void holt__tree_init(struct holt_events *events) {
   holt_timer_init(&events->trees.confirm, events->env, holt__grafts_confirm, events);
 }
 
+void holt_events_without_tree(struct holt_events *events) {
+  HOLT_MOVE(MOVES, events->trees.state, HOLT_TREE_OFF);
+}
+
 uint64_t holt__tree_flooded(const struct holt_events *events) {
   return events->trees.own != NULL ? events->trees.own->flooded : events->sequence;
 }
 
 /* --- Choosing listeners --------------------------------------------------------------------------- */
 
-static struct holt_listener *add_listener(struct holt_tree *tree, const struct holt_vertex *vertex) {
+static struct holt_listener *add_listener(struct holt_own_tree *tree, const struct holt_vertex *vertex) {
   struct holt_listener *listener = holt_alloc(sizeof *listener);
   holt_map_set(&tree->by_boot, vertex->boot, listener);
   listener->vertex = vertex;
@@ -283,7 +248,7 @@ static struct holt_listener *add_listener(struct holt_tree *tree, const struct h
 }
 
 static void choose(void *arg, void *owner) {
-  struct holt_tree *tree = arg;
+  struct holt_own_tree *tree = arg;
   const struct holt_vertex *vertex = owner;
   if (vertex->way[HOLT_VIEW_BRANCHES].hops == 0) return; /* it has left the graph */
   struct holt_listener *listener = holt_map_get(&tree->by_boot, vertex->boot);
@@ -297,13 +262,13 @@ static void choose(void *arg, void *owner) {
 
 /* Where a crowd listens in a sparse graph, such as a large ring, a tree saves few links, and each
  * confirmation crosses many. */
-static bool is_worthwhile(const struct holt_tree *tree) {
+static bool is_worthwhile(const struct holt_own_tree *tree) {
   size_t listeners = (size_t)__builtin_popcountll(tree->mask);
   return listeners < CROWD || 4 * listeners < 3 * (tree->reach.link_ends / 2);
 }
 
 /* Sets `mask`. False: the tree cannot reach every listener, or flooding costs less. */
-static bool match(struct holt_events *events, struct holt_tree *tree, struct holt_buf subject) {
+static bool match(struct holt_events *events, struct holt_own_tree *tree, struct holt_buf subject) {
   if (tree->changes != holt_graph_changes(events->graph, HOLT_LSA_INTEREST) || tree->len != subject.len ||
       memcmp(tree->subject, subject.data, subject.len) != 0) {
     memcpy(tree->subject, subject.data, tree->len = subject.len);
@@ -318,8 +283,9 @@ static bool match(struct holt_events *events, struct holt_tree *tree, struct hol
 
 /* --- Emitting ------------------------------------------------------------------------------------- */
 
-static struct holt_tree *begin(struct holt_events *events) {
-  struct holt_tree *tree = events->trees.own = holt_alloc(sizeof *tree);
+static struct holt_own_tree *begin(struct holt_events *events) {
+  struct holt_own_tree *tree = events->trees.own = holt_alloc(sizeof *tree);
+  HOLT_MOVE(MOVES, events->trees.state, HOLT_TREE_BEGUN);
   tree->first = events->sequence + 1;
   tree->flooded = events->sequence;
   tree->flooded_changes = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
@@ -332,7 +298,7 @@ static struct holt_tree *begin(struct holt_events *events) {
   return tree;
 }
 
-static struct holt_listener *lowest_of(const struct holt_tree *tree, uint64_t mask) {
+static struct holt_listener *lowest_of(const struct holt_own_tree *tree, uint64_t mask) {
   return tree->listeners[__builtin_ctzll(mask)];
 }
 
@@ -345,8 +311,8 @@ static int wait_for(struct holt_events *events, struct holt_listener *listener, 
 }
 
 /* 0, HOLT_EAGAIN, or HOLT_ENOTFOUND when the tree has ended. */
-static int find_room(struct holt_events *events, struct holt_tree *tree, struct holt_buf subject, size_t size,
-                     bool has_turn) {
+static int find_room(struct holt_events *events, struct holt_own_tree *tree, struct holt_buf subject,
+                     size_t size, bool has_turn) {
   for (size_t i = 0; i < tree->limb_count; i++) {
     struct holt_events_link *el = tree->limbs[i].el;
     if ((tree->limbs[i].mask & tree->mask) == 0) continue;
@@ -365,7 +331,7 @@ static int find_room(struct holt_events *events, struct holt_tree *tree, struct 
   return 0;
 }
 
-static void graft(struct holt_events *events, const struct holt_tree *tree, const struct holt_vertex *to,
+static void graft(struct holt_events *events, const struct holt_own_tree *tree, const struct holt_vertex *to,
                   uint8_t index, uint64_t batch_bytes) {
   uint8_t rest[HOLT_TREE_HOPS_MAX * 8];
   for (const struct holt_vertex *at = to; way_to(at)->before != NULL; at = way_to(at)->before)
@@ -377,16 +343,16 @@ static void graft(struct holt_events *events, const struct holt_tree *tree, cons
   holt__graft_send(holt__link_of(way_to(to)->first), &order);
 }
 
-static void announce(struct holt_events *events, struct holt_tree *tree) {
+static void announce(struct holt_events *events, struct holt_own_tree *tree) {
   struct holt_vertex *const *all = tree->reach.all;
   size_t count = tree->reach.count;
   for (size_t i = 0; i < count; i++)
     if (way_to(all[i])->first == NULL || way_to(all[i])->hops == HOLT_TREE_HOPS_MAX) return;
   for (size_t i = 0; i < count; i++) graft(events, tree, all[i], HOLT_TREE_NO_BIT, 0);
-  tree->is_announced = true;
+  HOLT_MOVE(MOVES, events->trees.state, HOLT_TREE_ANNOUNCED);
 }
 
-static void send_along(struct holt_events *events, struct holt_tree *tree, struct holt_msg *msg,
+static void send_along(struct holt_events *events, struct holt_own_tree *tree, struct holt_msg *msg,
                        struct holt_msg *kept) {
   for (uint64_t mask = tree->mask; mask != 0; mask &= mask - 1) {
     struct holt_listener *listener = lowest_of(tree, mask);
@@ -402,7 +368,7 @@ static void send_along(struct holt_events *events, struct holt_tree *tree, struc
 
 int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wire, bool has_turn,
                     struct holt_err *err) {
-  struct holt_tree *tree = events->trees.own;
+  struct holt_own_tree *tree = events->trees.own;
   uint64_t now = holt_env_now_ms(events->env);
   size_t size = holt_wire_event_size(wire) + HOLT_TREE_MASK_BYTES;
   if (size > events->frame_max || holt_overlay_is_behind(events->overlay)) {
@@ -437,7 +403,7 @@ int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wi
 
 static void on_confirm(struct holt_events *events, const struct holt_events_link *from,
                        struct holt_reader *in) {
-  const struct holt_tree *tree = events->trees.own;
+  const struct holt_own_tree *tree = events->trees.own;
   uint8_t index = holt_read_u8(in);
   uint64_t received = holt_read_u64(in), done = holt_read_u64(in);
   if (in->failed || index >= tree->listener_count) return;

@@ -20,20 +20,67 @@
 #define HOLT_EVENTS_TREE_H
 
 #include "events/events.h"
+#include "events/gate.h"
 
 #define HOLT_TREE_LISTENERS_MAX 64 /* one bit each, in the last bytes of a TREE_EVENT */
 #define HOLT_TREE_NO_BIT        64 /* index in a GRAFT that only announces the first event of a boot */
 #define HOLT_TREE_MASK_BYTES    8
-
-#define HOLT_TREE_NAME_BYTES 16
+#define HOLT_TREE_NAME_BYTES    16
 
 struct holt_delivery;
 struct holt_events_link;
 
+/* Events in the order of their numbers, a reference each. */
+struct holt_tree_queue {
+  struct holt_msg **slots;
+  size_t head, count, cap; /* cap: a power of two, or 0 */
+};
+
+/* A link of this node that leads to listeners. */
+struct holt_limb {
+  struct holt_events_link *el;
+  uint64_t mask;
+};
+
+struct holt_listener {
+  const struct holt_vertex *vertex;
+  struct holt_events_link *first;
+  uint64_t bit;
+  struct holt_tree_queue unconfirmed;
+  uint64_t bytes, bytes_max; /* of these, as frames */
+  uint64_t sent, received;   /* last numbers; `sent` is 0 until it is grafted */
+  uint64_t silent_ms;        /* since when it owes the receipt of an event */
+  uint64_t full_ms;          /* since when its queue has been full and has not moved; 0: it is not */
+  struct holt_gate gate;
+};
+
+struct holt_own_tree {
+  uint64_t first, used_ms;
+  uint64_t flooded;                     /* the last number that flooding has */
+  uint64_t flooded_ms, flooded_changes; /* the time and the changes of interest when `due` was set */
+  uint64_t due, due_ms;                 /* flooding is to reach this number soon; since when it owes one */
+  uint64_t route_changes;               /* the changes of routes at its begin */
+  bool has_absent;                      /* a link is down */
+  struct holt_reach reach;
+  struct holt_map by_boot; /* the listeners */
+  struct holt_listener *listeners[HOLT_TREE_LISTENERS_MAX];
+  struct holt_limb limbs[HOLT_TREE_LISTENERS_MAX];
+  size_t listener_count, limb_count;
+  /* The listeners of the subject that was asked for last. */
+  uint64_t mask, changes;
+  bool is_whole;
+  size_t len;
+  char subject[HOLT_SUBJECT_MAX];
+};
+
+/*  OFF <──without_tree── NONE ──an emit──> BEGUN ──the first event of a boot, told to all──> ANNOUNCED
+ *                         ^──────────────────┴──────────────────the tree ends────────────────────┘ */
+enum holt_tree_state { HOLT_TREE_NONE, HOLT_TREE_BEGUN, HOLT_TREE_ANNOUNCED, HOLT_TREE_OFF };
+
 struct holt_trees {
-  struct holt_tree *own;  /* NULL: own events are flooded */
-  uint64_t rest_until_ms; /* no tree begins before */
-  bool is_off;            /* see holt_events_without_tree */
+  enum holt_tree_state state;
+  struct holt_own_tree *own; /* NULL: own events are flooded */
+  uint64_t rest_until_ms;    /* no tree begins before */
   struct holt_timer watch;
   struct holt_map grafts; /* by the boot of their origin */
   struct holt_list all;   /* of these */
