@@ -75,6 +75,12 @@ static void run_on_host(struct holt_sim *sim, struct sim_event *event) {
   /* `event` may be gone; the host is not: a process does not free its own env from inside. */
   holt__env_run_posts(&host->env);
   schedule_wake(host);
+  if (host->watch != NULL) host->watch(host->watch_arg);
+}
+
+void holt_sim_watch(struct holt_env *host, void (*cb)(void *arg), void *arg) {
+  ((struct sim_host *)host)->watch = cb;
+  ((struct sim_host *)host)->watch_arg = arg;
 }
 
 bool holt_sim_step(struct holt_sim *sim) {

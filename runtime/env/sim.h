@@ -30,6 +30,9 @@ void holt_sim_free(struct holt_sim *sim);
  * not synced (or part of it); the name can be used again. `name` is copied. */
 struct holt_env *holt_sim_host(struct holt_sim *sim, const char *name);
 
+/* Call `cb` after each event of the host, when its posts have run. `cb` only looks. */
+void holt_sim_watch(struct holt_env *host, void (*cb)(void *arg), void *arg);
+
 /* Run one event; false when there is none. */
 bool holt_sim_step(struct holt_sim *sim);
 /* Run everything that happens in the next `duration_ms`, and let that much time pass. */

@@ -69,6 +69,8 @@ struct sim_host {
   struct holt_list streams, listeners, dials, accepts, works;
   struct holt_list udps; /* sim_udp.c */
   uint16_t next_port;
+  void (*watch)(void *arg); /* see holt_sim_watch */
+  void *watch_arg;
 };
 
 void holt__sim_event_init(struct sim_event *event, struct sim_host *host, const char *kind,

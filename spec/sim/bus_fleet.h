@@ -35,7 +35,7 @@ struct holt_fleet_handler {
 
 struct holt_fleet_node {
   struct holt_fleet *fleet;
-  unsigned index, life;
+  unsigned index, life, steps;
   char name[8];
   enum holt_fleet_role role;
   enum holt_fleet_state state;

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "server/broker_impl.h"
 #include "sim/bus_fleet.h"
+#include "sim/bus_invariants.h"
 
 enum { DRAIN_MS = 5000, QUIET_MS = 50, FLUSH_MS = 1000, HOLD_MS = 500, START_MS = 30000 };
 enum { UNDER_WAY_MS = 2000 }; /* a client that stops is owed no younger event: nothing is kept for it */
@@ -142,6 +143,13 @@ static unsigned count_neighbours(const struct holt_fleet_node *n) {
   return n->role == HOLT_FLEET_MEMBER ? n->fleet->members - 1 : n->role == HOLT_FLEET_PEER ? 2 : 1;
 }
 
+static void check_step(void *arg) {
+  struct holt_fleet_node *n = arg;
+  const char *broken = n->node != NULL ? holt_bus_sim_check(n->node, n->steps++) : NULL;
+  if (broken != NULL)
+    holt_bus_sim_fail(n->fleet->ledger.result, "at %s, this does not hold: %s", n->name, broken);
+}
+
 void holt_fleet_start(struct holt_fleet_node *n) {
   static const struct holt_node_ops ops = {.on_gap = on_gap, .on_closed = on_closed};
   struct holt_fleet *fleet = n->fleet;
@@ -158,6 +166,7 @@ void holt_fleet_start(struct holt_fleet_node *n) {
   config.cluster.members = n->role == HOLT_FLEET_MEMBER ? fleet->members : 0;
   config.cluster.directory = n->role == HOLT_FLEET_MEMBER && fleet->has_folders ? "data" : NULL;
   n->env = holt_sim_host(fleet->sim, n->name);
+  holt_sim_watch(n->env, check_step, n);
   int rc = holt_node_new(n->env, &config, &ops, n, &n->node, NULL);
   if (rc == 0 && n->role == HOLT_FLEET_MEMBER) rc = holt_node_listen(n->node, ":7000", NULL, NULL);
   HOLT_ASSERT(rc == 0);

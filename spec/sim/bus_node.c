@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "sim/bus_invariants.h"
 #include "sim/bus_sim_impl.h"
 
 /* Each pattern covers its own subject only. */
@@ -271,10 +272,17 @@ static bool is_old(const struct member *m) {
   return m->run->config->old_nodes && draw(m, m->boot) % 3 == 0;
 }
 
+static void check_step(void *arg) {
+  struct member *m = arg;
+  const char *broken = m->node != NULL ? holt_bus_sim_check(m->node, m->steps++) : NULL;
+  if (broken != NULL) holt_bus_sim_fail(m->run->result, "at %s, this does not hold: %s", m->name, broken);
+}
+
 void holt__bsim_start(struct run *run, unsigned index) {
   struct member *m = &run->members[index];
   struct holt_err err;
   m->env = holt_sim_host(run->sim, m->name);
+  holt_sim_watch(m->env, check_step, m);
   struct holt_node_config config = settings(m);
   if (holt_node_new(m->env, &config, &ops, m, &m->node, &err) != 0)
     holt_bus_sim_fail(run->result, "%s: %s", m->name, err.message);

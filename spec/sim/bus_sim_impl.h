@@ -39,7 +39,7 @@ struct member {
   struct holt_env *env;
   struct holt_node *node;
   uint64_t boot;
-  unsigned emitted;
+  unsigned emitted, steps;
   bool is_probed;  /* it has subscribed during the faults */
   bool has_probed; /* in any boot */
   unsigned probes; /* heard */
