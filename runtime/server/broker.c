@@ -79,7 +79,7 @@ static void on_peer(struct holt_broker *broker, struct holt_party *peer, enum ho
     holt__takeover_greet(broker, peer);
     return;
   }
-  peer->releases = false;
+  peer->has_greeted = peer->releases = false;
   holt__topics_link_lost(broker, peer);
   holt__handover_peer_down(broker, peer);
   holt__takeover_answered(broker, peer, NULL);

@@ -9,7 +9,8 @@
  * last numbers, since an origin may stay silent. clients/uplink.c has the other half. */
 #include "server/broker_impl.h"
 
-bool holt__doubt_is_orphan(const struct holt_broker *broker, const struct holt_absence *absence) {
+/* Whether its former member is gone, and has not closed in order. */
+static bool is_orphan(const struct holt_broker *broker, const struct holt_absence *absence) {
   HOLT_LIST_EACH(&broker->peers, node, next) {
     const struct holt_link *link = HOLT_CONTAINER(node, struct holt_party, node)->link;
     if (holt_link_is_up(link) && holt_link_boot(link) == absence->former) return false;
@@ -20,8 +21,7 @@ bool holt__doubt_is_orphan(const struct holt_broker *broker, const struct holt_a
 static bool is_doubtful(const struct holt_broker *broker, const struct holt_party *party,
                         const struct holt_absence *absence) {
   uint64_t number;
-  bool is_unhanded =
-      broker->overlay->started_ms >= absence->since_ms || holt__doubt_is_orphan(broker, absence);
+  bool is_unhanded = broker->overlay->started_ms >= absence->since_ms || is_orphan(broker, absence);
   void *value;
   for (size_t cursor = 0; holt_map_next(&party->wants, &cursor, &number, &value);) {
     const struct holt_want *want = value;

@@ -75,6 +75,17 @@ void holt__handover_client_down(struct holt_broker *broker, struct holt_party *p
 
 /* --- Hearing -------------------------------------------------------------------------------------- */
 
+/* Whether this member has lost the client, and knows no member that serves it. Its own MOVED may still be on
+ * the way, and acquit the member that hands events over. */
+static bool was_last_here(const struct holt_broker *broker, uint64_t boot) {
+  HOLT_LIST_EACH(&broker->topics, node, next) {
+    const struct holt_heir *heirs = HOLT_CONTAINER(node, struct holt_topic, node)->heirs;
+    for (size_t i = 0; i < HOLT_HEIRS; i++)
+      if (heirs[i].boot == boot && heirs[i].member == 0) return true;
+  }
+  return false;
+}
+
 static void on_event(struct holt_broker *broker, struct holt_party *from, uint64_t boot, uint64_t age_ms,
                      struct holt_buf body) {
   struct holt_wire_event wire;
@@ -83,7 +94,7 @@ static void on_event(struct holt_broker *broker, struct holt_party *from, uint64
   struct holt_msg *msg = holt_event_msg(&wire, now > age_ms ? now - age_ms : 0);
   if (msg == NULL) return;
   if (boot != holt_link_boot(from->link))
-    deliver(broker, boot, msg, false);
+    deliver(broker, boot, msg, was_last_here(broker, boot));
   else if (holt__may_pass(from, &wire))
     holt_events_send(broker->events, from->edge, msg); /* for its next start */
   holt_msg_release(msg);

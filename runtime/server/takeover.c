@@ -107,14 +107,24 @@ void holt__takeover_cancel(struct holt_party *party) {
   party->takeover = NULL;
 }
 
+/* Whether the former member of a client is lost, or has not yet said whether it answers MOVED. */
+static bool is_out_of_touch(const struct holt_broker *broker, uint64_t former) {
+  HOLT_LIST_EACH(&broker->peers, node, next) {
+    const struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
+    if (member->has_greeted && holt_link_boot(member->link) == former) return false;
+  }
+  return former != 0 && former != broker->overlay->boot;
+}
+
 static void end_if_answered(struct holt_broker *broker, struct holt_takeover *takeover) {
   struct holt_party *party = takeover->client;
   struct holt_list deferred;
   HOLT_ASSERT(party->takeover == takeover);
+  /* Also before the end: a former member that returns meanwhile has not been asked. */
+  if (is_out_of_touch(broker, takeover->absence.former)) party->contested = takeover->absence.sent;
   if (takeover->awaited.count > 0 || !party->is_live) return;
   holt__doubt_tell(broker, party, &takeover->absence,
                    holt_reader(holt_buf(takeover->positions.data, takeover->positions.len)));
-  if (holt__doubt_is_orphan(broker, &takeover->absence)) party->contested = takeover->absence.sent;
   holt_list_init(&deferred);
   holt_list_move(&deferred, &takeover->deferred);
   holt__takeover_cancel(party);

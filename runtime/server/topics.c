@@ -236,6 +236,7 @@ void holt__topics_hear(struct holt_broker *broker, struct holt_party *party, enu
   uint64_t linger_ms = party->is_client ? ENDED_MS : 0;
   if (kind == HOLT_GOSSIP_RESET) {
     end_wants(broker, party, ENDED_MS);
+    party->has_greeted = true;
     party->releases = (holt_read_u64(in) & RESET_RELEASES) != 0;
   }
   if (kind == HOLT_GOSSIP_WANT) on_want(broker, party, in);
