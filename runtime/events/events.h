@@ -256,8 +256,7 @@ bool holt_events_roll_ended(struct holt_events *events, uint64_t roll);
 struct holt_msg *holt_event_msg(const struct holt_wire_event *wire, uint64_t born_ms);
 /* Send an EVENT (retained) whether there is room or not. */
 void holt_events_send(struct holt_events *events, struct holt_edge *to, struct holt_msg *msg);
-/* The same, but a stalled link drops it, and a choked link holds up the acknowledgement of `event` (may be
- * NULL). */
+/* The same, but a stalled link drops it, and a choked link delays acknowledging `event` (may be NULL). */
 void holt_events_pass(struct holt_events *events, struct holt_edge *to, struct holt_event *event,
                       struct holt_msg *msg);
 /* What the next notice of the link tells. For an edge that is no neighbour, the gateway keeps the list. */
@@ -280,12 +279,10 @@ bool holt_events_accept(struct holt_events *events, struct holt_edge *from,
                         const struct holt_origin *origin, enum holt_seen seen);
 /* False: the event is malformed, or its subject is. */
 bool holt_events_parse(struct holt_events *events, struct holt_buf body, struct holt_wire_event *wire);
-/* Give an event the choices of groups that it lacks, if they fit into a frame. They are valid until the next
- * call. */
+/* Give an event the choices of groups that it lacks, if they fit into a frame; valid until the next call. */
 void holt_events_choose(struct holt_events *events, struct holt_wire_event *wire);
 
-/* Lost events of this node's own subscriptions. They are reported by holt_events_tell_gap, or at the next
- * tick. */
+/* Lost events of this node's own subscriptions, reported by holt_events_tell_gap or at the next tick. */
 void holt_events_note_gap(struct holt_events *events, uint64_t boot, struct holt_buf origin, uint64_t count);
 void holt_events_tell_gap(struct holt_events *events);
 
