@@ -20,9 +20,14 @@ static void run_or_fail(const struct holt_bus_sim_config *config, struct holt_bu
   fail_msg("%s: %s", line, result->what);
 }
 
+static uint64_t first_seed(void) {
+  const char *text = getenv("HOLT_SEED");
+  return text == NULL ? 1 : strtoull(text, NULL, 10);
+}
+
 static void every_seed_keeps_the_promises_of_the_bus(void **state) {
   (void)state;
-  uint64_t first = getenv("HOLT_SEED") == NULL ? 1 : strtoull(getenv("HOLT_SEED"), NULL, 10);
+  uint64_t first = first_seed();
   struct holt_bus_sim_result sum = {0};
   for (uint64_t seed = first; seed < first + seeds(); seed++) {
     struct holt_bus_sim_config config = holt_bus_sim_draw(seed);
@@ -52,7 +57,7 @@ static void every_seed_keeps_the_promises_of_the_bus(void **state) {
 /* The two kinds share HOLT_SEEDS. A seed takes a tenth of a second, so a usual run has few. */
 static void run_fleets(bool has_faults) {
   unsigned count = getenv("HOLT_SEEDS") == NULL ? 40 : (seeds() + 1) / 2;
-  uint64_t first = getenv("HOLT_SEED") == NULL ? 1 : strtoull(getenv("HOLT_SEED"), NULL, 10);
+  uint64_t first = first_seed();
   unsigned long long handled = 0, lost = 0, failed = 0;
   for (uint64_t seed = first; seed < first + count; seed++) {
     struct holt_bus_sim_result result;
