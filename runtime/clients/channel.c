@@ -11,10 +11,10 @@ enum {
   KEPT_BYTES = 4 << 10,     /* of an empty buffer */
 };
 
-void holt__channel_free(struct holt__channel *channel) {
+void holt_channel_free(struct holt_channel *channel) {
   holt_writer_free(&channel->out);
   holt_writer_free(&channel->in);
-  *channel = (struct holt__channel){0};
+  *channel = (struct holt_channel){0};
 }
 
 /* Drop the first `len` bytes. */
@@ -26,12 +26,12 @@ static void consume(struct holt_writer *buffer, size_t len) {
 
 /* --- Writing ------------------------------------------------------------------------------------------- */
 
-static void end_record(struct holt__channel *channel) {
+static void end_record(struct holt_channel *channel) {
   size_t len = channel->out.len - channel->record_at - RECORD_HEAD;
   holt_put_u32(channel->out.data + channel->record_at + 1, (uint32_t)len);
 }
 
-struct holt_writer *holt__channel_record(struct holt__channel *channel, uint8_t kind) {
+struct holt_writer *holt_channel_record(struct holt_channel *channel, uint8_t kind) {
   if (channel->out.len == channel->sealed)
     holt_writer_grow(&channel->out, BATCH_HEAD);
   else
@@ -41,12 +41,12 @@ struct holt_writer *holt__channel_record(struct holt__channel *channel, uint8_t 
   return &channel->out;
 }
 
-void holt__write_sized(struct holt_writer *out, struct holt_buf bytes) {
+void holt_write_sized(struct holt_writer *out, struct holt_buf bytes) {
   holt_write_u32(out, (uint32_t)bytes.len);
   holt_write_bytes(out, bytes.data, bytes.len);
 }
 
-void holt__channel_seal(struct holt__channel *channel, uint64_t index) {
+void holt_channel_seal(struct holt_channel *channel, uint64_t index) {
   if (channel->out.len == channel->sealed) return;
   end_record(channel);
   uint8_t *head = channel->out.data + channel->sealed;
@@ -55,12 +55,12 @@ void holt__channel_seal(struct holt__channel *channel, uint64_t index) {
   channel->sealed = channel->out.len;
 }
 
-size_t holt__channel_backlog(const struct holt__channel *channel) {
+size_t holt_channel_backlog(const struct holt_channel *channel) {
   return channel->out.len - channel->sent;
 }
 
-enum holt__flow holt__channel_flush(struct holt__channel *channel, uint64_t index) {
-  holt__channel_seal(channel, index);
+enum holt_flow holt_channel_flush(struct holt_channel *channel, uint64_t index) {
+  holt_channel_seal(channel, index);
   size_t most = holt_link_post_max(channel->link), before = channel->sent;
   if (most > FRAME_BYTES) most = FRAME_BYTES;
   while (channel->sent < channel->sealed && most > 0 && holt_link_posted(channel->link) < POSTED_BYTES) {
@@ -82,26 +82,26 @@ enum holt__flow holt__channel_flush(struct holt__channel *channel, uint64_t inde
 
 /* --- Reading ------------------------------------------------------------------------------------------- */
 
-struct holt_buf holt__read_sized(struct holt_reader *in) {
+struct holt_buf holt_read_sized(struct holt_reader *in) {
   return holt_read_bytes(in, holt_read_u32(in));
 }
 
-struct holt_buf holt__read_rest(struct holt_reader *in) {
+struct holt_buf holt_read_rest(struct holt_reader *in) {
   return holt_read_bytes(in, holt_reader_left(in));
 }
 
-static bool read_records(struct holt_buf records, const struct holt__channel_ops *ops, void *arg) {
+static bool read_records(struct holt_buf records, const struct holt_channel_ops *ops, void *arg) {
   struct holt_reader in = holt_reader(records);
   while (holt_reader_left(&in) > 0) {
     uint8_t kind = holt_read_u8(&in);
-    struct holt_reader body = holt_reader(holt__read_sized(&in));
+    struct holt_reader body = holt_reader(holt_read_sized(&in));
     if (in.failed || !ops->record(arg, kind, &body)) return false;
   }
   return true;
 }
 
-int holt__channel_feed(struct holt__channel *channel, struct holt_buf bytes, size_t batch_max,
-                       const struct holt__channel_ops *ops, void *arg) {
+int holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size_t batch_max,
+                      const struct holt_channel_ops *ops, void *arg) {
   struct holt_writer *in = &channel->in;
   holt_write_bytes(in, bytes.data, bytes.len);
   size_t at = 0;
@@ -119,7 +119,7 @@ int holt__channel_feed(struct holt__channel *channel, struct holt_buf bytes, siz
 
 /* --- STATE --------------------------------------------------------------------------------------------- */
 
-void holt__view_write(struct holt_writer *out, const struct holt_cluster_view *view) {
+void holt_channel_write_view(struct holt_writer *out, const struct holt_cluster_view *view) {
   holt_write_u64(out, view->cluster_id);
   holt_write_u64(out, view->member);
   holt_write_u64(out, view->term);
@@ -141,7 +141,7 @@ void holt__view_write(struct holt_writer *out, const struct holt_cluster_view *v
   holt_write_u32(out, view->loyalty_ms);
 }
 
-bool holt__view_read(struct holt_cluster_view *view, struct holt_reader *in) {
+bool holt_channel_read_view(struct holt_cluster_view *view, struct holt_reader *in) {
   *view = (struct holt_cluster_view){.cluster_id = holt_read_u64(in)};
   view->member = holt_read_u64(in);
   view->term = holt_read_u64(in);

@@ -2,7 +2,8 @@
  *
  * A stream of batches: length u32, index u64, records; each record: kind u8, length u32, body. The stream is
  * cut into frames of type HOLT_WIRE_CLIENT at any place, and a batch is read only when it is whole. A member
- * ends a batch between two entries of the log, and writes the index that it has applied. */
+ * ends a batch between two entries of the log, and writes the index that it has applied. server/ uses it too.
+ */
 #ifndef HOLT_CLIENTS_CHANNEL_H
 #define HOLT_CLIENTS_CHANNEL_H
 
@@ -43,46 +44,46 @@ enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED }; /* of FOLLOWING */
 enum { HOLT__BACKLOG_MAX = 256 << 20 };              /* bytes for one client, or its connection is cut */
 
 /* For holt_links_set_tag; `cluster_id` 0: the node is in no cluster yet. */
-static inline uint32_t holt__tag_of(uint64_t cluster_id) {
+static inline uint32_t holt_tag_of(uint64_t cluster_id) {
   return cluster_id == 0 ? 1 : 2 + (uint32_t)(cluster_id % 0xfffffd);
 }
 
 /* Zero-initialised but for `link`. */
-struct holt__channel {
+struct holt_channel {
   struct holt_link *link;
   struct holt_writer out, in;
   size_t sent, sealed; /* of `out`: so much the link has, and so much is whole batches */
   size_t record_at;
 };
 
-enum holt__flow { HOLT__FLOW_DONE, HOLT__FLOW_MOVING, HOLT__FLOW_STUCK };
+enum holt_flow { HOLT__FLOW_DONE, HOLT__FLOW_MOVING, HOLT__FLOW_STUCK };
 
-void holt__channel_free(struct holt__channel *channel);
+void holt_channel_free(struct holt_channel *channel);
 /* Write the body of a record to the returned writer. The next record or the seal ends it. */
-struct holt_writer *holt__channel_record(struct holt__channel *channel, uint8_t kind);
+struct holt_writer *holt_channel_record(struct holt_channel *channel, uint8_t kind);
 /* The body of STATE. False: malformed. */
-void holt__view_write(struct holt_writer *out, const struct holt_cluster_view *view);
-bool holt__view_read(struct holt_cluster_view *view, struct holt_reader *in);
+void holt_channel_write_view(struct holt_writer *out, const struct holt_cluster_view *view);
+bool holt_channel_read_view(struct holt_cluster_view *view, struct holt_reader *in);
 /* Bytes with their length u32 in front. */
-void holt__write_sized(struct holt_writer *out, struct holt_buf bytes);
-struct holt_buf holt__read_sized(struct holt_reader *in);
-struct holt_buf holt__read_rest(struct holt_reader *in);
+void holt_write_sized(struct holt_writer *out, struct holt_buf bytes);
+struct holt_buf holt_read_sized(struct holt_reader *in);
+struct holt_buf holt_read_rest(struct holt_reader *in);
 
 /* End the open batch, if there is one. */
-void holt__channel_seal(struct holt__channel *channel, uint64_t index);
+void holt_channel_seal(struct holt_channel *channel, uint64_t index);
 /* Seal, and give the link as much as it should hold. Unless all is gone, call again: soon while it moves. */
-enum holt__flow holt__channel_flush(struct holt__channel *channel, uint64_t index);
+enum holt_flow holt_channel_flush(struct holt_channel *channel, uint64_t index);
 /* Bytes that the link does not have yet. The owner bounds them. */
-size_t holt__channel_backlog(const struct holt__channel *channel);
+size_t holt_channel_backlog(const struct holt_channel *channel);
 
 /* Neither may free the channel. `record` returns false for a malformed one; `batch` follows the records. */
-struct holt__channel_ops {
+struct holt_channel_ops {
   bool (*record)(void *arg, uint8_t kind, struct holt_reader *body);
   void (*batch)(void *arg, uint64_t index);
 };
 /* Take the body of a frame. HOLT_EPROTOCOL: something is malformed, or a batch has more than `batch_max`
  * bytes; the channel is good for nothing then. */
-int holt__channel_feed(struct holt__channel *channel, struct holt_buf bytes, size_t batch_max,
-                       const struct holt__channel_ops *ops, void *arg);
+int holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size_t batch_max,
+                      const struct holt_channel_ops *ops, void *arg);
 
 #endif /* HOLT_CLIENTS_CHANNEL_H */

@@ -125,7 +125,7 @@ static void tell_members(struct holt_client *c, enum holt_cluster_event event,
 
 static bool on_state(struct holt_client *c, struct holt_reader *in) {
   struct holt_cluster_view told, before = c->view;
-  if (!holt__view_read(&told, in) || c->state == HOLT__REJECTED) return false;
+  if (!holt_channel_read_view(&told, in) || c->state == HOLT__REJECTED) return false;
   if (holt__is_served(c) && told.cluster_id != c->cluster_id) return false;
   if (!accepts(c, told.cluster_id)) {
     holt_err_set(&c->why, HOLT_EFOREIGN,
@@ -211,10 +211,10 @@ static void on_batch(void *arg, uint64_t index) {
 
 static void message(struct holt_clients_end *end, struct holt_link *link,
                     const struct holt_link_message *frame) {
-  static const struct holt__channel_ops ops = {.record = on_record, .batch = on_batch};
+  static const struct holt_channel_ops ops = {.record = on_record, .batch = on_batch};
   struct holt_client *c = (struct holt_client *)end;
   if (frame->type != HOLT_WIRE_CLIENT || link != c->channel.link || c->state == HOLT__LEAVING) return;
-  int rc = holt__channel_feed(&c->channel, frame->body, 2 * (size_t)HOLT__BACKLOG_MAX, &ops, c);
+  int rc = holt_channel_feed(&c->channel, frame->body, 2 * (size_t)HOLT__BACKLOG_MAX, &ops, c);
   if (rc == 0 || c->state == HOLT__LEAVING) return;
   holt_err_set(&c->why, HOLT_ERESET, "member '%s' has sent a malformed record", holt_link_name(link));
   enter(c, HOLT__LEAVING);
@@ -227,7 +227,7 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
   c->dialer.up_ms = now_ms(c);
   c->unwell_ms = 0;
   uint32_t tag = holt_link_tag(link);
-  holt_link_hold(link, c->cluster_id != 0 && tag != 0 && tag != holt__tag_of(c->cluster_id));
+  holt_link_hold(link, c->cluster_id != 0 && tag != 0 && tag != holt_tag_of(c->cluster_id));
   enter(c, HOLT__GREETING);
   struct holt_writer *out = holt__to_member(c, HOLT__C_HELLO);
   holt_write_text8(out, c->name);
@@ -240,7 +240,7 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
 static void link_down(struct holt_clients_end *end, struct holt_link *link) {
   struct holt_client *c = (struct holt_client *)end;
   if (link != c->channel.link) return;
-  holt__channel_free(&c->channel);
+  holt_channel_free(&c->channel);
   enter(c, HOLT__DIALLING);
 }
 
@@ -278,7 +278,7 @@ static void look_at_moving(struct holt_client *c) {
 
 static void flush(void *arg) {
   struct holt_client *c = arg;
-  if (c->channel.link && holt__channel_flush(&c->channel, 0) == HOLT__FLOW_MOVING)
+  if (c->channel.link && holt_channel_flush(&c->channel, 0) == HOLT__FLOW_MOVING)
     holt_timer_start(&c->pump, 1);
 }
 
@@ -313,7 +313,7 @@ static bool hand_over(struct holt_cluster *cluster) {
     enter(c, HOLT__PARTING);
   }
   flush(c);
-  return c->state == HOLT__PARTING && holt__channel_backlog(&c->channel) > 0;
+  return c->state == HOLT__PARTING && holt_channel_backlog(&c->channel) > 0;
 }
 
 static void close_client(struct holt_cluster *cluster) {
@@ -390,7 +390,7 @@ static void free_client(struct holt_clients_end *end) {
   struct holt_client *c = (struct holt_client *)end;
   holt_cluster_free(end->cluster);
   holt__follows_free(c);
-  holt__channel_free(&c->channel);
+  holt_channel_free(&c->channel);
   holt_map_free(&c->question_by_tag);
   free((void *)(uintptr_t)c->about.options.data);
   free(c);

@@ -37,7 +37,7 @@ struct holt_client {
   enum holt__client_state state;
   enum { HOLT__RUNNING, HOLT__CLOSING, HOLT__CLOSED } life;
   struct holt__dialer dialer;
-  struct holt__channel channel; /* has a link unless the client is DIALLING */
+  struct holt_channel channel; /* has a link unless the client is DIALLING */
   struct holt_timer pump;
   struct holt_upkeep upkeep;
   struct holt_cluster_view view; /* what a member that the client accepts has said last */
@@ -75,9 +75,9 @@ static inline bool holt__is_served(const struct holt_client *c) {
 
 /* The writer of a record for the member, which is sent at the end of the turn. */
 static inline struct holt_writer *holt__to_member(struct holt_client *c, uint8_t kind) {
-  if (c->channel.out.len - c->channel.sealed >= 1 << 20) holt__channel_seal(&c->channel, 0);
+  if (c->channel.out.len - c->channel.sealed >= 1 << 20) holt_channel_seal(&c->channel, 0);
   holt_cluster_stir(c->end.cluster);
-  return holt__channel_record(&c->channel, kind);
+  return holt_channel_record(&c->channel, kind);
 }
 
 /* Each `record` returns false for a malformed one. `welcome`: a member serves from now on. */

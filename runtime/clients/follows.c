@@ -111,8 +111,8 @@ static bool on_change(struct holt_client *c, struct follow *follow, struct holt_
   uint64_t revision = holt_read_u64(in);
   object.tree.count = (size_t)holt_read_u64(in);
   object.numbers[0] = holt_read_u64(in);
-  object.options = holt__read_sized(in);
-  struct holt_buf key = holt__read_sized(in), before = holt__read_sized(in), after = holt__read_sized(in);
+  object.options = holt_read_sized(in);
+  struct holt_buf key = holt_read_sized(in), before = holt_read_sized(in), after = holt_read_sized(in);
   if (in->failed || type == 0 || type >= HOLT_CHANGES || !fits(object.kind, key, has)) return false;
   if (!follow) return true;
   follow->has_object = type != HOLT_CHANGE_DESTROY;

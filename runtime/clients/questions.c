@@ -42,7 +42,7 @@ static void send(struct holt_client *c, uint64_t tag, struct holt_buf bytes) {
 }
 
 void holt__questions_turn(struct holt_client *c) {
-  while (!holt_list_is_empty(&c->unasked) && holt__channel_backlog(&c->channel) < BACKLOG_BYTES) {
+  while (!holt_list_is_empty(&c->unasked) && holt_channel_backlog(&c->channel) < BACKLOG_BYTES) {
     struct question *question = HOLT_CONTAINER(holt_list_shift(&c->unasked), struct question, queue);
     send(c, question->tag, holt_buf(question->bytes, question->len));
   }
@@ -88,7 +88,7 @@ void holt__questions_cancel(struct holt_cluster *cluster, struct holt_cluster_re
 bool holt__questions_record(struct holt_client *c, struct holt_reader *in) {
   struct question *question = holt_map_get(&c->question_by_tag, holt_read_u64(in));
   int code = -(int)holt_read_u8(in);
-  if (question && !in->failed) holt_cluster_request_end(forget(c, question), code, holt__read_rest(in), 0);
+  if (question && !in->failed) holt_cluster_request_end(forget(c, question), code, holt_read_rest(in), 0);
   return !in->failed;
 }
 

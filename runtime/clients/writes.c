@@ -56,7 +56,7 @@ static bool on_session(struct holt_client *c, struct holt_reader *in) {
   c->is_opening = false;
   if (code == 0) c->session = session;
   if (code == HOLT_EAGAIN) pause_sending(c);
-  if (code != 0 && code != HOLT_EAGAIN) refuse_all(c, code, holt__read_rest(in));
+  if (code != 0 && code != HOLT_EAGAIN) refuse_all(c, code, holt_read_rest(in));
   holt_cluster_stir(c->end.cluster);
   return true;
 }
@@ -101,7 +101,7 @@ static bool on_answer(struct holt_client *c, struct holt_reader *in) {
   uint64_t seq = holt_read_u64(in);
   int code = -(int)holt_read_u8(in);
   bool is_decided = holt_read_u8(in) != 0;
-  if (!in->failed && holt_cluster_answer_op(c->end.cluster, seq, code, is_decided, holt__read_rest(in)))
+  if (!in->failed && holt_cluster_answer_op(c->end.cluster, seq, code, is_decided, holt_read_rest(in)))
     c->pauses = 0;
   return !in->failed;
 }
@@ -117,7 +117,7 @@ static bool on_about(struct holt_client *c, struct holt_reader *in) {
   struct holt_object *about = &c->about;
   holt_read_text8(in, about->name);
   about->kind = holt_read_u8(in);
-  struct holt_buf options = holt__read_rest(in);
+  struct holt_buf options = holt_read_rest(in);
   free((void *)(uintptr_t)about->options.data);
   uint8_t *copy = holt_alloc(options.len + 1);
   if (options.len > 0) memcpy(copy, options.data, options.len);

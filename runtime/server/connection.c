@@ -37,15 +37,15 @@ void holt__connection_cut(struct holt__connection *conn) {
 }
 
 struct holt_writer *holt__to_client(struct holt__connection *conn, uint8_t kind) {
-  if (conn->state == HOLT__CUT || holt__channel_backlog(&conn->channel) > HOLT__BACKLOG_MAX)
+  if (conn->state == HOLT__CUT || holt_channel_backlog(&conn->channel) > HOLT__BACKLOG_MAX)
     holt__connection_cut(conn);
   mark_dirty(conn);
-  return holt__channel_record(&conn->channel, kind);
+  return holt_channel_record(&conn->channel, kind);
 }
 
 bool holt__connection_is_behind(const struct holt__connection *conn, size_t bytes) {
   bool is_crowded = conn->is_held_up && conn->server->backlog_bytes > BACKLOGS_BYTES;
-  return holt__channel_backlog(&conn->channel) > (is_crowded ? CROWDED_BYTES : bytes);
+  return holt_channel_backlog(&conn->channel) > (is_crowded ? CROWDED_BYTES : bytes);
 }
 
 bool holt__connection_is_choked(const struct holt__connection *conn) {
@@ -65,8 +65,8 @@ void holt__connections_flush(void *server) {
       continue;
     }
     conn->told_index = conn->state == HOLT__WELCOMED ? holt_cluster_applied_index(s->end.cluster) : 0;
-    enum holt__flow flow = holt__channel_flush(&conn->channel, conn->told_index);
-    s->backlog_bytes += holt__channel_backlog(&conn->channel);
+    enum holt_flow flow = holt_channel_flush(&conn->channel, conn->told_index);
+    s->backlog_bytes += holt_channel_backlog(&conn->channel);
     conn->is_held_up = flow != HOLT__FLOW_DONE;
     if (conn->is_held_up) holt_list_push(&s->dirty, at);
     if (flow == HOLT__FLOW_MOVING) holt_timer_start(&s->pump, 1);

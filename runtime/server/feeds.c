@@ -102,10 +102,10 @@ static void send_change(void *arg, struct holt_object *object, enum holt_change_
   holt_write_u64(out, revision);
   holt_write_u64(out, object->tree.count);
   holt_write_u64(out, object->numbers[0]);
-  holt__write_sized(out, object->options);
-  holt__write_sized(out, item ? holt_item_key(item) : none);
-  holt__write_sized(out, old ? holt_item_value(old) : none);
-  holt__write_sized(out, now ? holt_item_value(now) : none);
+  holt_write_sized(out, object->options);
+  holt_write_sized(out, item ? holt_item_key(item) : none);
+  holt_write_sized(out, old ? holt_item_value(old) : none);
+  holt_write_sized(out, now ? holt_item_value(now) : none);
   feed->told = revision;
   feed->had_object = type != HOLT_CHANGE_DESTROY;
 }

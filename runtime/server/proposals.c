@@ -201,7 +201,7 @@ static bool on_operation(struct holt__connection *conn, struct holt_reader *in) 
   op.low = holt_read_u64(in);
   op.timeout_ms = holt_read_u32(in);
   op.is_claim = holt_read_u8(in) != 0;
-  op.command = holt__read_rest(in);
+  op.command = holt_read_rest(in);
   if (in->failed) return false;
   struct holt_err err;
   struct check check = {.conn = conn, .err = &err};

@@ -37,7 +37,7 @@ static void welcome(struct holt_server *s, struct holt__connection *conn) {
 static void review(struct holt_server *s) {
   struct holt_writer state = {0};
   holt_cluster_view(s->end.cluster, &s->view);
-  holt__view_write(&state, &s->view);
+  holt_channel_write_view(&state, &s->view);
   bool is_news = state.len != s->state.len || memcmp(state.data, s->state.data, state.len) != 0;
   holt_writer_free(&s->state);
   s->state = state;
@@ -79,7 +79,7 @@ static bool on_ask(struct holt__connection *conn, struct holt_reader *in) {
   }
   if (tag != 0) holt_map_set(&conn->questions, tag, conn);
   conn->has_asked = true;
-  s->ops->on_question(s->arg, conn->number, tag, holt__read_rest(in));
+  s->ops->on_question(s->arg, conn->number, tag, holt_read_rest(in));
   return true;
 }
 
@@ -157,10 +157,10 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
 
 static void message(struct holt_clients_end *end, struct holt_link *link,
                     const struct holt_link_message *frame) {
-  static const struct holt__channel_ops ops = {.record = on_record};
+  static const struct holt_channel_ops ops = {.record = on_record};
   struct holt__connection *conn = holt_map_get(&((struct holt_server *)end)->by_link, (uintptr_t)link);
   if (frame->type != HOLT_WIRE_CLIENT || !conn || conn->state == HOLT__CUT) return;
-  if (holt__channel_feed(&conn->channel, frame->body, BATCH_MAX, &ops, conn) != 0) holt__connection_cut(conn);
+  if (holt_channel_feed(&conn->channel, frame->body, BATCH_MAX, &ops, conn) != 0) holt__connection_cut(conn);
 }
 
 static void link_up(struct holt_clients_end *end, struct holt_link *link) {
@@ -182,7 +182,7 @@ static void connection_free(struct holt__connection *conn) {
   holt_list_remove(&conn->node);
   holt_list_remove(&conn->dirty);
   holt_map_free(&conn->questions);
-  holt__channel_free(&conn->channel);
+  holt_channel_free(&conn->channel);
   free(conn);
 }
 
@@ -199,7 +199,7 @@ static void link_down(struct holt_clients_end *end, struct holt_link *link) {
 
 static void tick(void *server) {
   struct holt_server *s = server;
-  holt_links_set_tag(s->links, holt__tag_of(holt_cluster_id(s->end.cluster)));
+  holt_links_set_tag(s->links, holt_tag_of(holt_cluster_id(s->end.cluster)));
   holt__expiry_tick(s);
   review_soon(s);
   if (s->by_link.count == 0 || holt_env_now_ms(s->env) < s->second_ms) return;

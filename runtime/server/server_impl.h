@@ -29,7 +29,7 @@ struct holt__connection {
   struct holt_list node;  /* in `waiting` or `served` */
   struct holt_list dirty; /* it has something to send, or is cut */
   struct holt_server *server;
-  struct holt__channel channel;
+  struct holt_channel channel;
   uint64_t number;
   enum holt__connection_state state;
   uint64_t cluster_id, seen; /* as its hello says */

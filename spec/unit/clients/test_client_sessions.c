@@ -229,7 +229,7 @@ static void a_client_that_was_stalled_gets_all_changes_or_is_told(void **state) 
     const struct holt_server *server = holt_node_server(room->stations[0].node);
     const struct holt__connection *conn = HOLT_CONTAINER(server->served.next, struct holt__connection, node);
     assert_false(holt_list_is_empty(&server->behind));
-    assert_true(holt__channel_backlog(&conn->channel) < 2 << 20);
+    assert_true(holt_channel_backlog(&conn->channel) < 2 << 20);
     pause_one(room, FIRST, false);
     holt_sim_run(room->sim, 10000);
     assert_int_equal(told.missed, !cases[i].is_retained);
@@ -317,7 +317,7 @@ static void what_waits_for_stalled_clients_is_bounded_for_all_together(void **st
   struct holt__connection *stalled = HOLT_CONTAINER(server->served.next, struct holt__connection, node);
   struct holt__connection *hoarder = HOLT_CONTAINER(server->served.prev, struct holt__connection, node);
   for (int i = 0; i < 2; i++) pause_one(room, FIRST + i, true);
-  while (holt__channel_backlog(&stalled->channel) == 0) {
+  while (holt_channel_backlog(&stalled->channel) == 0) {
     memset(holt_writer_grow(holt__to_client(stalled, 255), 200000), 0, 200000);
     holt_sim_run(room->sim, 30);
   }
@@ -368,19 +368,19 @@ static void damaged_records_do_no_harm_at_either_end(void **state) {
   holt_cluster_watch(client->end.cluster, "m", true);
   assert_int_equal(set(room, FIRST, "k", "first", 3000), 0);
   for (int round = 0; round < 6000; round++) {
-    struct holt__channel forged = {0};
+    struct holt_channel forged = {0};
     bool is_to_member = round < 3000;
     int at = member_of(room, FIRST);
     uint8_t kind = (uint8_t)(holt_rand_below(&rand, 13) + (is_to_member ? HOLT__C_HELLO : HOLT__M_STATE));
-    write_noise(holt__channel_record(&forged, kind), &rand, client->session);
-    holt__channel_seal(&forged, 0);
+    write_noise(holt_channel_record(&forged, kind), &rand, client->session);
+    holt_channel_seal(&forged, 0);
     if (draw_percent(&rand, 5)) forged.out.data[holt_rand_below(&rand, forged.out.len)] ^= 4;
     struct holt_buf bytes = holt_buf(forged.out.data, forged.out.len);
     if (is_to_member && at >= 0) (void)holt_link_post(client->channel.link, HOLT_WIRE_CLIENT, bytes);
     struct holt_link_message frame = {.type = HOLT_WIRE_CLIENT, .body = bytes};
     if (!is_to_member && client->channel.link)
       client->end.message(&client->end, client->channel.link, &frame);
-    holt__channel_free(&forged);
+    holt_channel_free(&forged);
     holt_sim_run(room->sim, 30);
   }
   assert_int_equal(set(room, FIRST + 1, "k", "last", 3000), 0);
