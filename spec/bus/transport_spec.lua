@@ -265,11 +265,13 @@ describe("a transport written in Lua", function()
   end)
 
   it("turns what its functions raise into errors of the connection", function()
-    local _, b = pair()
+    local a, b = pair()
     local told
-    b:peers()[1]:on("disconnect", function(err)
-      told = told or err
-    end)
+    for _, node in ipairs({ a, b }) do -- either end may write first; the other end sees a reset
+      node:peers()[1]:on("disconnect", function(err)
+        told = told or err.code ~= "connection_reset" and err
+      end)
+    end
     world.write_problem = "the pen is dry"
     b:emit("x")
     test.wait_until("the loss", function()
