@@ -118,6 +118,7 @@ describe("the kit", function()
     assert.is_nil((nodes["w#1"]:eval "stock:get('apple', { timeout = 0.5 })"))
     nodes["w#1"]:heal()
     test.settle()
+    nodes["w#1"]:wait_for "heard[1]" -- its listeners catch up a round trip after it is served again
     assert.same({ "apple" }, nodes["w#1"]:eval "heard")
   end)
 

@@ -119,7 +119,7 @@ describe("the rate of a queue", function()
     local most, first = 0, 1
     table.sort(times)
     for last, time in ipairs(times) do
-      while time - times[first] >= 0.98 do -- less what the way to a worker may differ
+      while time - times[first] >= 0.96 do -- less what the way to a worker may differ: a write of a client takes up to 30 ms here
         first = first + 1
       end
       most = math.max(most, last - first + 1)
