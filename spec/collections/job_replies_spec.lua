@@ -142,9 +142,9 @@ describe("t:progress", function()
   local function third_attempt()
     assert(queue:put("x", { id = "x" }))
     for _ = 1, 2 do
-      assert(queue:reserve():nack({ error = "busy", delay = 0 }))
+      assert(queue:reserve(WAIT):nack({ error = "busy", delay = 0 }))
     end
-    return assert(queue:reserve())
+    return assert(queue:reserve(WAIT))
   end
 
   it("forgets the failed attempts, and keeps the lease and the history", function()
