@@ -147,6 +147,36 @@ describe("msgpack", function()
     end)
   end
 
+  for text, value in pairs({
+    ["cc ff"] = 255,
+    ["cd ffff"] = 65535,
+    ["ce ffffffff"] = (1 << 32) - 1,
+    ["cf 7fffffffffffffff"] = math.maxinteger,
+    ["d0 7f"] = 127,
+    ["d1 8000"] = -32768,
+    ["d2 fffffffe"] = -2,
+    ["d3 0000000000000102"] = 258,
+    ["cb 3fe0000000000000"] = 0.5,
+    ["d9 01 61"] = "a",
+    ["da 0001 61"] = "a",
+    ["db 00000001 61"] = "a",
+    ["c4 00"] = "",
+    ["c5 0001 ff"] = "\xff",
+    ["c6 00000001 ff"] = "\xff",
+    ["dc 0001 07"] = { 7 },
+    ["dd 00000001 07"] = { 7 },
+    ["de 0001 d90161 07"] = { a = 7 },
+    ["df 00000001 c2 07"] = { [false] = 7 },
+  }) do
+    it("reads the long form " .. text .. ", and refuses each part of it", function()
+      local message = bytes(text)
+      assert.same({ true, value }, { decode(message) })
+      for length = 1, #message - 1 do
+        assert.equal("codec", select(2, decode(message:sub(1, length))).code)
+      end
+    end)
+  end
+
   it("keeps nil among the values, wherever it stands, and none at all", function()
     assert.same({ true, 1, nil, "x", nil, n = 5 }, table.pack(decode(encode(1, nil, "x", nil))))
     assert.same({ true, n = 1 }, table.pack(decode(encode())))
