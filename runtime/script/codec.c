@@ -35,14 +35,13 @@ int holt_codec_fail(const struct holt_codec_path *path, struct holt_err *err, co
   return holt_err_set(err, HOLT_ECODEC, "argument %d: %s", (int)root->index, what);
 }
 
-static bool is_within(const struct holt_codec_path *path, const void *table) {
+static bool is_within(const struct holt_codec_path *path, int table) {
   for (; path != NULL; path = path->outer)
-    if (path->table == table) return true;
+    if (lua_rawequal(path->L, path->table, table)) return true;
   return false;
 }
 
-int holt_codec_enter(struct holt_codec_path *path, const void *table, const char *cycle,
-                     struct holt_err *err) {
+int holt_codec_enter(struct holt_codec_path *path, int table, const char *cycle, struct holt_err *err) {
   path->table = table;
   path->depth = path->outer == NULL ? 1 : path->outer->depth + 1;
   if (path->depth <= HOLT_CODEC_DEPTH_MAX) return 0;

@@ -51,15 +51,14 @@ struct holt_codec_path {
   lua_State *L;
   int key;           /* stack place of the key within `outer`; 0: the argument itself */
   lua_Integer index; /* argument number, or place in an array when `key` is 0 and `outer` is set */
-  const void *table; /* the table that is being walked */
+  int table;         /* stack place of the table that is being walked */
   int depth;         /* of that table; set by holt_codec_enter */
 };
 
 /* Fill `err` with "argument 1, field 'a.b[3]': what". Returns HOLT_ECODEC. */
 int holt_codec_fail(const struct holt_codec_path *path, struct holt_err *err, const char *what);
-/* `path` leads to this table, whose values come next. HOLT_ECODEC if tables are nested too deeply. This also
- * detects a table that contains itself: the error then says `cycle`. */
-int holt_codec_enter(struct holt_codec_path *path, const void *table, const char *cycle,
-                     struct holt_err *err);
+/* `path` leads to the table at this stack place, whose values come next. HOLT_ECODEC if tables are nested too
+ * deeply. This also detects a table that contains itself: the error then says `cycle`. */
+int holt_codec_enter(struct holt_codec_path *path, int table, const char *cycle, struct holt_err *err);
 
 #endif /* HOLT_SCRIPT_CODEC_H */

@@ -105,7 +105,7 @@ static int inspect_key(lua_State *L, const struct holt_codec_path *path, struct 
 
 static int inspect_table(lua_State *L, int at, struct holt_codec_path *path, struct walk *walk) {
   static const char cycle[] = "this table contains itself; JSON has no form for a cycle";
-  int entered = holt_codec_enter(path, lua_topointer(L, at), cycle, walk->err);
+  int entered = holt_codec_enter(path, at, cycle, walk->err);
   if (entered != 0) return entered;
   if (!lua_checkstack(L, 5)) return holt_err_code(walk->err, HOLT_ENOMEM);
   walk->bytes += TABLE_BYTES;

@@ -16,9 +16,8 @@
 #include "script/script_impl.h"
 #include "script/shapes.h"
 
-#define ALWAYS_INLINE inline __attribute__((always_inline)) /* only a table within a table costs a call */
-
-#define TABLES_MAX (16u << 20)
+#define TABLES_MAX  (16u << 20)
+#define TABLE_SLOTS 16 /* on the stack for each table: enough for all entries of a small map */
 
 struct encoder {
   lua_State *L;
@@ -28,12 +27,21 @@ struct encoder {
   unsigned tables; /* number written so far: limits a table that is referenced 2^50 times */
 };
 
-/* As holt_writer_grow, without a call while there is room. */
-static inline uint8_t *room(struct holt_writer *out, size_t len) {
-  if (out->cap - out->len < len) return holt_writer_grow(out, len);
+static HOLT_COLD void enlarge(struct holt_writer *out, size_t len) {
+  holt_writer_grow(out, len);
+  out->len -= len;
+}
+
+/* As holt_writer_grow, without a call while there is room; `writable` bytes may be written, `len` count. */
+static inline uint8_t *wide_room(struct holt_writer *out, size_t len, size_t writable) {
+  if (out->cap - out->len < writable) enlarge(out, writable);
   uint8_t *at = out->data + out->len;
   out->len += len;
   return at;
+}
+
+static inline uint8_t *room(struct holt_writer *out, size_t len) {
+  return wide_room(out, len, len);
 }
 
 static inline int append(struct holt_writer *out, const void *data, size_t len) {
@@ -67,26 +75,24 @@ static inline bool is_short_ascii(const unsigned char *at, size_t len) {
 }
 
 /* Text or bytes: other languages tell them apart, and the same string must always give the same form. */
-static ALWAYS_INLINE void put_text(struct holt_writer *out, const char *text, size_t len) {
-  const uint8_t *at = (const uint8_t *)text;
-  bool is_text = (len <= 16 && is_short_ascii(at, len)) || holt_utf8_is_valid(at, len);
-  if (is_text && len < 32) {
-    uint8_t *to = room(out, len + 1);
-    *to = (uint8_t)(0xa0 | len);
-    holt_copy_short(to + 1, text, len);
-    return;
-  }
-  if (is_text)
+static HOLT_NOINLINE void put_any_string(struct holt_writer *out, const uint8_t *text, size_t len) {
+  if (holt_utf8_is_valid(text, len))
     pack_str(out, len);
   else
     pack_bin(out, len);
   append(out, text, len);
 }
 
-static inline void put_string(struct encoder *e, int at) {
+static HOLT_INLINE void put_string(struct encoder *e, int at) {
   size_t len;
-  const char *text = lua_tolstring(e->L, at, &len);
-  put_text(e->out, text, len);
+  const uint8_t *text = (const uint8_t *)lua_tolstring(e->L, at, &len);
+  if (len > 16 || !is_short_ascii(text, len)) {
+    put_any_string(e->out, text, len);
+    return;
+  }
+  uint8_t *to = room(e->out, len + 1);
+  holt_copy_short(to + 1, text, len);
+  *to = (uint8_t)(0xa0 | len);
 }
 
 static inline void put_integer(struct holt_writer *out, lua_Integer v) {
@@ -97,15 +103,19 @@ static inline void put_integer(struct holt_writer *out, lua_Integer v) {
 }
 
 static inline void put_float(struct holt_writer *out, double v) {
-  if (isnan(v)) { /* one form for all of them */
-    holt_write_bytes(out, "\xca\x7f\xc0\x00\x00", 5);
-    return;
-  }
-  bool fits = isinf(v) || (fabs(v) <= FLT_MAX && (double)(float)v == v);
-  if (fits)
+  if (fabs(v) <= FLT_MAX ? (double)(float)v == v : isinf(v))
     pack_float(out, (float)v);
+  else if (isnan(v)) /* one form for all of them */
+    append(out, "\xca\x7f\xc0\x00\x00", 5);
   else
     pack_double(out, v);
+}
+
+static HOLT_INLINE void put_number(struct encoder *e, int at) {
+  if (lua_isinteger(e->L, at))
+    put_integer(e->out, lua_tointeger(e->L, at));
+  else
+    put_float(e->out, lua_tonumber(e->L, at));
 }
 
 /* See holt_json_is_kept_list. */
@@ -133,7 +143,7 @@ static bool is_array(lua_State *L, int table, size_t *count) {
   return found == length;
 }
 
-static ALWAYS_INLINE int encode(struct encoder *e, int at, struct holt_codec_path *path);
+static HOLT_INLINE int encode(struct encoder *e, int at, struct holt_codec_path *path);
 
 static int encode_array(struct encoder *e, int table, size_t count, struct holt_codec_path *path) {
   pack_array(e->out, count);
@@ -297,12 +307,15 @@ struct map {
 
 /* Whether the table has the keys of the shape, in that order. Key and value of its first entry lie on the
  * stack, at `key`; that key has the address `id`. True: all other entries follow them there. */
-static bool push_entries(lua_State *L, int table, int key, const void *id, const struct holt_shape *shape) {
-  if (!lua_checkstack(L, 2 * shape->count + 2)) return false;
-  for (size_t i = 0; i < shape->count && id == shape->ids[i]; i++, id = lua_topointer(L, -2)) {
-    lua_pushvalue(L, -2);
+static HOLT_INLINE bool push_entries(lua_State *L, int table, int key, const void *id,
+                                     const struct holt_shape *shape) {
+  int slots = 2 * shape->count + 2;
+  if (slots > TABLE_SLOTS && !lua_checkstack(L, slots)) return false;
+  const void *const *expected = shape->ids, *const *end = expected + shape->count;
+  for (int at = key; expected != end && id == *expected++; id = lua_topointer(L, at += 2)) {
+    lua_pushvalue(L, at);
     if (lua_next(L, table) != 0) continue;
-    if (i + 1 == shape->count) return true;
+    if (expected == end) return true;
     break;
   }
   lua_settop(L, key + 1);
@@ -310,16 +323,16 @@ static bool push_entries(lua_State *L, int table, int key, const void *id, const
 }
 
 /* The entries lie on the stack, from `key` on. */
-static int encode_shaped(struct encoder *e, int key, struct holt_shape *shape, struct holt_codec_path *path) {
+static HOLT_INLINE int encode_shaped(struct encoder *e, int key, struct holt_shape *shape,
+                                     struct holt_codec_path *path) {
   struct holt_codec_path inner = {.outer = path, .L = e->L};
-  int rc = pack_map(e->out, shape->count);
+  struct holt_writer *out = e->out;
+  int rc = pack_map(out, shape->count);
   shape->misses = 0;
   shape->users++;
-  for (size_t i = 0; i < shape->count && rc == 0; i++) {
-    const uint8_t *bytes = shape->keys[shape->order[i]];
-    memcpy(room(e->out, HOLT_SHAPE_KEY_BYTES), bytes, HOLT_SHAPE_KEY_BYTES); /* a fixed size is quickest */
-    e->out->len -= HOLT_SHAPE_KEY_BYTES - 1 - (bytes[0] & 0x1fu);
-    inner.key = key + 2 * shape->order[i];
+  for (const struct holt_shape_key *k = shape->keys, *end = k + shape->count; k != end && rc == 0; k++) {
+    memcpy(wide_room(out, k->len, sizeof k->bytes), k->bytes, sizeof k->bytes); /* a fixed size is quickest */
+    inner.key = key + 2 * k->entry;
     rc = encode(e, inner.key + 1, &inner);
   }
   shape->users--;
@@ -387,11 +400,11 @@ static HOLT_NOINLINE int encode_unshaped(struct encoder *e, int table, int key, 
   return rc;
 }
 
-/* Key and value of the first entry lie on the stack; afterwards neither. */
-static int encode_map(struct encoder *e, int table, struct holt_codec_path *path) {
+/* Key and value of the first entry lie on the stack; afterwards neither. That key has the address `id`. */
+static HOLT_INLINE int encode_map(struct encoder *e, int table, const void *id,
+                                  struct holt_codec_path *path) {
   lua_State *L = e->L;
   int key = lua_gettop(L) - 1;
-  const void *id = lua_topointer(L, key);
   struct holt_shape *shape = holt_shape_of(e->shapes, id);
   int rc = push_entries(L, table, key, id, shape) ? encode_shaped(e, key, shape, path)
                                                   : encode_unshaped(e, table, key, shape, path);
@@ -399,66 +412,57 @@ static int encode_map(struct encoder *e, int table, struct holt_codec_path *path
   return rc;
 }
 
-/* A table that begins with a number. */
-static int encode_numbered(struct encoder *e, int table, struct holt_codec_path *path) {
+/* A table whose first key has no address, such as a number. Its first entry lies on the stack. */
+static HOLT_NOINLINE int encode_numbered(struct encoder *e, int table, struct holt_codec_path *path) {
+  int rc;
+  if (encode_list(e, table, path, &rc)) return rc;
   size_t count;
   if (is_array(e->L, table, &count)) return encode_array(e, table, count, path);
   lua_pushnil(e->L);
   lua_next(e->L, table); /* it is not empty */
-  return encode_map(e, table, path);
+  return encode_map(e, table, NULL, path);
 }
 
 static HOLT_NOINLINE int encode_table(struct encoder *e, int at, struct holt_codec_path *path) {
   lua_State *L = e->L;
   static const char cycle[] = "this table contains itself; break the cycle before sending it";
-  int rc = holt_codec_enter(path, lua_topointer(L, at), cycle, e->err);
+  int rc = holt_codec_enter(path, at, cycle, e->err);
   if (rc != 0) return rc;
   if (++e->tables > TABLES_MAX)
     return holt_err_set(e->err, HOLT_ETOOLARGE,
                         "the message has more than 16 million tables; send it in pieces");
-  if (!lua_checkstack(L, 4)) return holt_err_code(e->err, HOLT_ENOMEM);
+  if (!lua_checkstack(L, TABLE_SLOTS)) return holt_err_code(e->err, HOLT_ENOMEM);
   lua_pushnil(L);
   if (lua_next(L, at) == 0)
     return holt_json_is_kept_list(L, at) ? pack_kept_list(e->out) : pack_array(e->out, 0);
-  if (lua_type(L, -2) != LUA_TNUMBER)
-    rc = encode_map(e, at, path);
-  else if (!encode_list(e, at, path, &rc))
-    rc = encode_numbered(e, at, path);
-  return rc;
+  const void *id = lua_topointer(L, -2);
+  return id != NULL ? encode_map(e, at, id, path) : encode_numbered(e, at, path);
 }
 
-static HOLT_NOINLINE int refuse(struct encoder *e, int at, const struct holt_codec_path *path) {
+static HOLT_COLD int refuse(struct encoder *e, int at, const struct holt_codec_path *path) {
   char what[80];
   const char *type = lua_typename(e->L, lua_type(e->L, at));
   snprintf(what, sizeof what, "a %s cannot be sent; send a table, string or number that describes it", type);
   return holt_codec_fail(path, e->err, what);
 }
 
-static ALWAYS_INLINE int encode(struct encoder *e, int at, struct holt_codec_path *path) {
+static HOLT_INLINE int encode(struct encoder *e, int at, struct holt_codec_path *path) {
   if (e->out->len > HOLT_CODEC_BYTES_MAX)
     return holt_err_set(e->err, HOLT_ETOOLARGE, "the message is larger than 64 MiB; send it in pieces");
-  switch (lua_type(e->L, at)) {
-  case LUA_TNIL:
-    return pack_nil(e->out);
-  case LUA_TBOOLEAN:
-    return lua_toboolean(e->L, at) ? pack_true(e->out) : pack_false(e->out);
-  case LUA_TNUMBER:
-    if (lua_isinteger(e->L, at))
-      put_integer(e->out, lua_tointeger(e->L, at));
-    else
-      put_float(e->out, lua_tonumber(e->L, at));
-    return 0;
-  case LUA_TSTRING:
+  int type = lua_type(e->L, at); /* the common types first */
+  if (type == LUA_TSTRING)
     put_string(e, at);
-    return 0;
-  case LUA_TTABLE:
+  else if (type == LUA_TNUMBER)
+    put_number(e, at);
+  else if (type == LUA_TTABLE)
     return encode_table(e, at, path);
-  case LUA_TLIGHTUSERDATA:
-    if (lua_touserdata(e->L, at) == NULL) return pack_nil(e->out); /* holt.null */
+  else if (type == LUA_TBOOLEAN)
+    return lua_toboolean(e->L, at) ? pack_true(e->out) : pack_false(e->out);
+  else if (type == LUA_TNIL || (type == LUA_TLIGHTUSERDATA && lua_touserdata(e->L, at) == NULL))
+    return pack_nil(e->out); /* or holt.null */
+  else
     return refuse(e, at, path);
-  default:
-    return refuse(e, at, path);
-  }
+  return 0;
 }
 
 int holt_msgpack_encode(lua_State *L, int first, int last, struct holt_writer *out, struct holt_err *err) {

@@ -50,11 +50,11 @@ void holt_shape_missed(lua_State *L, struct holt_shapes *shapes, struct holt_sha
   if (shape->users > 0 || !fits(keys, count) || !is_worth_it(shape)) return;
   shape->count = (uint8_t)count;
   for (size_t i = 0; i < count; i++) {
-    memcpy(shape->keys[i], keys[i].data, keys[i].len);
-    size_t at = i;
-    for (; at > 0 && is_before(keys[i], keys[shape->order[at - 1]]); at--)
-      shape->order[at] = shape->order[at - 1];
-    shape->order[at] = (uint8_t)i;
+    struct holt_shape_key *key = &shape->keys[i];
+    for (; key > shape->keys && is_before(keys[i], keys[key[-1].entry]); key--) *key = key[-1];
+    memcpy(key->bytes, keys[i].data, keys[i].len);
+    key->len = (uint8_t)keys[i].len;
+    key->entry = (uint8_t)i;
   }
   take_keys(L, shapes, shape, table);
 }

@@ -15,13 +15,18 @@
 #define HOLT_SHAPE_KEYS_MAX  15
 #define HOLT_SHAPE_KEY_BYTES 32 /* of the longest key, encoded */
 
+struct holt_shape_key {
+  uint8_t bytes[HOLT_SHAPE_KEY_BYTES]; /* encoded */
+  uint8_t len;
+  uint8_t entry; /* its place in `ids` */
+};
+
 struct holt_shape {
   uint8_t count;                        /* 0: none yet */
   uint8_t misses;                       /* since it fitted last */
   unsigned users;                       /* maps that are being encoded by it: it must stay as it is */
   const void *ids[HOLT_SHAPE_KEYS_MAX]; /* addresses of the keys, as the table gives them */
-  uint8_t order[HOLT_SHAPE_KEYS_MAX];   /* order[i]: which key comes in place i */
-  uint8_t keys[HOLT_SHAPE_KEYS_MAX][HOLT_SHAPE_KEY_BYTES]; /* of each: one byte with its length, its text */
+  struct holt_shape_key keys[HOLT_SHAPE_KEYS_MAX]; /* in canonical order */
 };
 
 struct holt_shapes {
