@@ -125,7 +125,8 @@ static HOLT_COLD void fail(struct holt_conn *conn, const struct holt_err *err) {
   holt__conn_close(conn, err, true);
 }
 
-static void on_numbered(struct holt_conn *conn, const struct holt_frame *frame, struct holt_buf body) {
+static HOLT_INLINE void on_numbered(struct holt_conn *conn, const struct holt_frame *frame,
+                                    struct holt_buf body) {
   struct holt_links *links = conn->links;
   struct holt_link *link = conn->link;
   enum holt_lane lane = (enum holt_lane)frame->lane;
@@ -143,7 +144,8 @@ static void on_numbered(struct holt_conn *conn, const struct holt_frame *frame, 
     links->ops->on_message(links->arg, link, &message);
 }
 
-static void on_frame(struct holt_conn *conn, const struct holt_frame *frame, struct holt_buf body) {
+static HOLT_INLINE void on_frame(struct holt_conn *conn, const struct holt_frame *frame,
+                                 struct holt_buf body) {
   if (frame->lane == HOLT_LANE_CONTROL) {
     conn->throttle.idle++;
     holt__conn_on_control(conn, frame, body);
@@ -162,7 +164,7 @@ static void on_frame(struct holt_conn *conn, const struct holt_frame *frame, str
   }
 }
 
-static void on_piece(struct holt_conn *conn, struct holt_frame frame, struct holt_buf piece) {
+static HOLT_NOINLINE void on_piece(struct holt_conn *conn, struct holt_frame frame, struct holt_buf piece) {
   struct holt_writer whole = {0};
   struct holt_err err;
   if (piece.len < CRUMB_BYTES)
@@ -182,7 +184,7 @@ static uint32_t body_max(const struct holt_conn *conn) {
 
 /* Handle the first frame of `bytes`. Returns its size, or 0 when it is not whole or the connection has ended.
  */
-static size_t take_frame(struct holt_conn *conn, const uint8_t *data, size_t len) {
+static HOLT_INLINE size_t take_frame(struct holt_conn *conn, const uint8_t *data, size_t len) {
   struct holt_frame frame;
   struct holt_err err;
   if (len < HOLT_WIRE_HEADER) return 0;
@@ -212,7 +214,7 @@ void holt__reserve_frame(struct holt_writer *in, size_t whole) {
 }
 
 /* Add to the frame that has come in part, as much as it still lacks. Returns how much was taken. */
-static size_t complete_partial(struct holt_conn *conn, const uint8_t *data, size_t len) {
+static HOLT_NOINLINE size_t complete_partial(struct holt_conn *conn, const uint8_t *data, size_t len) {
   struct holt_writer *in = &conn->in;
   size_t whole = in->len < HOLT_WIRE_HEADER ? HOLT_WIRE_HEADER : HOLT_WIRE_HEADER + holt_get_u32(in->data);
   size_t taken = whole - in->len < len ? whole - in->len : len;

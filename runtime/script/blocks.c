@@ -17,14 +17,20 @@ static inline size_t list_bytes(size_t list) {
   return (list + 1) * HOLT_BLOCK_STEP;
 }
 
-void *holt_block_take(struct holt_blocks *blocks, size_t size_bytes) {
+void *holt_block_reuse(struct holt_blocks *blocks, size_t size_bytes) {
   size_t list = list_of(size_bytes);
-  if (list >= HOLT_BLOCK_SIZES) return malloc(size_bytes);
+  if (list >= HOLT_BLOCK_SIZES || blocks->kept[list] == NULL) return NULL;
   struct holt_block *block = blocks->kept[list];
-  if (block == NULL) return malloc(list_bytes(list));
   blocks->kept[list] = block->next;
   blocks->count[list]--;
   return block;
+}
+
+void *holt_block_take(struct holt_blocks *blocks, size_t size_bytes) {
+  void *block = holt_block_reuse(blocks, size_bytes);
+  if (block != NULL) return block;
+  size_t list = list_of(size_bytes);
+  return malloc(list < HOLT_BLOCK_SIZES ? list_bytes(list) : size_bytes);
 }
 
 void holt_block_give(struct holt_blocks *blocks, void *block, size_t size_bytes) {

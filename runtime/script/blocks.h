@@ -22,6 +22,8 @@ struct holt_blocks {
   unsigned count[HOLT_BLOCK_SIZES];
 };
 
+/* A kept block for this size, or NULL. Calls nothing. */
+void *holt_block_reuse(struct holt_blocks *blocks, size_t size_bytes);
 /* At least one byte, not zeroed, aligned as by malloc; NULL when memory is out. */
 void *holt_block_take(struct holt_blocks *blocks, size_t size_bytes);
 /* `size_bytes` as it was asked for. */

@@ -154,33 +154,35 @@ struct holt_script *holt_script_attach(lua_State *L, struct holt_env *env) {
 
 /* --- A state of our own --------------------------------------------------------------------------- */
 
-static inline void *obtain(struct holt_script *script, void *block, size_t old_size, size_t new_size) {
-  struct holt_memory *memory = &script->memory;
-  if (memory->limit_bytes != 0 && new_size > old_size &&
-      memory->bytes + (new_size - old_size) > memory->limit_bytes)
-    return NULL;
-  void *fresh = block == NULL ? holt_block_take(&script->blocks, new_size)
-                              : holt_block_resize(&script->blocks, block, old_size, new_size);
-  if (fresh == NULL) return NULL;
+static inline bool may_grow(const struct holt_memory *memory, size_t more_bytes) {
+  return memory->limit_bytes == 0 || memory->bytes + more_bytes <= memory->limit_bytes;
+}
+
+static inline void count_change(struct holt_memory *memory, size_t old_size, size_t new_size) {
   memory->bytes += new_size - old_size;
   if (memory->bytes > memory->peak_bytes) memory->peak_bytes = memory->bytes;
+}
+
+/* Not inlined, or reusing a block and giving one back would pay for its registers. */
+static HOLT_NOINLINE void *obtain(struct holt_script *script, void *block, size_t old_size, size_t new_size) {
+  if (new_size > old_size && !may_grow(&script->memory, new_size - old_size)) return NULL;
+  void *fresh = block == NULL ? holt_block_take(&script->blocks, new_size)
+                              : holt_block_resize(&script->blocks, block, old_size, new_size);
+  if (fresh != NULL) count_change(&script->memory, old_size, new_size);
   return fresh;
 }
 
-/* These two are not inlined, or giving a block back would pay for their registers. */
-
-static HOLT_NOINLINE void *take(struct holt_script *script, size_t size) {
-  return obtain(script, NULL, 0, size);
-}
-
-static HOLT_NOINLINE void *resize(struct holt_script *script, void *block, size_t old_size, size_t new_size) {
-  return obtain(script, block, old_size, new_size);
+static inline void *take(struct holt_script *script, size_t size) {
+  void *kept = may_grow(&script->memory, size) ? holt_block_reuse(&script->blocks, size) : NULL;
+  if (kept == NULL) return obtain(script, NULL, 0, size);
+  count_change(&script->memory, 0, size);
+  return kept;
 }
 
 static void *count_alloc(void *arg, void *block, size_t old_size, size_t new_size) {
   struct holt_script *script = arg;
   if (block == NULL) return new_size == 0 ? NULL : take(script, new_size); /* `old_size` tells a type */
-  if (new_size > 0) return resize(script, block, old_size, new_size);
+  if (new_size > 0) return obtain(script, block, old_size, new_size);
   script->memory.bytes -= old_size;
   holt_block_give(&script->blocks, block, old_size);
   return NULL;

@@ -241,7 +241,7 @@ static bool is_over(const struct slice *slice) {
 }
 
 /* The next delivery whose handler may begin. False: the slice has none. */
-static bool take_next(struct slice *slice, struct delivery *out) {
+static HOLT_INLINE bool take_next(struct slice *slice, struct delivery *out) {
   struct lua_node *node = slice->node;
   while (!is_over(slice) && node->queue.count > 0 && holt__handler_has_room(node)) {
     if (node->has_gap && node->before_gap == 0) break;
