@@ -4,7 +4,7 @@
  * - The member gets every event and call of the client, which knows nothing of other nodes. A member may die
  * with events that it has not passed on, so the next member gets the latest events again.
  * - The client gets only events that it wants, so a missing number means nothing. It reports as a gap what
- * its member says was lost, or doubtful (server/doubt.c).
+ * its member says was lost, or doubtful (server/takeover.c).
  * - An event of a group may come twice after a move, or behind a copy for a plain listener. So the client
  * remembers separately what it was chosen for. */
 #include <stdlib.h>
@@ -17,9 +17,8 @@
 #include "link/roam.h"
 
 enum {
-  FLIGHT_MS = 500, /* that a message may take between a client and a member */
-  SETTLE_MS = 200, /* for the last acknowledgement of a member that closes */
-  SWEEP_MS = 1000,
+  FLIGHT_MS = 500,    /* that a message may take between a client and a member */
+  SETTLE_MS = 200,    /* for the last acknowledgement of a member that closes */
   CHOSEN_MAX = 32768, /* in each generation */
   RECENT_MAX = 32768,
   RECENT_BYTES = 2 * 1024 * 1024,
@@ -35,7 +34,6 @@ struct holt_uplink {
   uint64_t alone_ms;       /* … else since when */
   struct holt_list recent; /* its latest own events, oldest first */
   size_t recent_count, recent_bytes;
-  struct holt_timer sweep;
   uint64_t told; /* the member knows the subscriptions up to this number */
   uint64_t connections;
   uint64_t left;                /* its last number when it last moved away from a member that closes */
@@ -143,8 +141,7 @@ static void forget_oldest(struct holt_uplink *uplink) {
   free(recent);
 }
 
-static void sweep(void *arg) {
-  struct holt_uplink *uplink = arg;
+static void trim(struct holt_uplink *uplink) {
   while (uplink->recent_count > 0) {
     /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): what was freed is out of the ring */
     const struct holt_msg *oldest = HOLT_CONTAINER(uplink->recent.next, struct recent, node)->msg;
@@ -152,10 +149,6 @@ static void sweep(void *arg) {
     if (!is_old && uplink->recent_count <= RECENT_MAX && uplink->recent_bytes <= RECENT_BYTES) break;
     forget_oldest(uplink);
   }
-  /* A timer would keep a program alive that has no link. */
-  bool is_active = uplink->overlay->neighbour_count > 0 && !holt_overlay_is_closed(uplink->overlay);
-  if (uplink->recent_count > 0 && is_active && !holt_timer_is_active(&uplink->sweep))
-    holt_timer_start(&uplink->sweep, SWEEP_MS);
 }
 
 static void on_emitted(void *arg, struct holt_msg *msg) {
@@ -165,7 +158,7 @@ static void on_emitted(void *arg, struct holt_msg *msg) {
   holt_list_push(&uplink->recent, &recent->node);
   uplink->recent_count++;
   uplink->recent_bytes += msg->len;
-  sweep(uplink);
+  trim(uplink);
 }
 
 static bool take_out(void *list, const struct holt_msg *msg) {
@@ -180,6 +173,7 @@ static bool take_out(void *list, const struct holt_msg *msg) {
 static uint64_t resend(struct holt_uplink *uplink, struct holt_link *link) {
   struct holt_list buffered;
   holt_list_init(&buffered);
+  trim(uplink);
   holt_link_withhold(link, take_out, &buffered);
   uint64_t first = holt_list_is_empty(&buffered)
                        ? holt_events_sequence(uplink->events) + 1
@@ -360,15 +354,14 @@ static uint64_t find_lost_ms(const struct holt_uplink *uplink, uint64_t now, boo
   return lost_ms < now ? lost_ms : now;
 }
 
-static void on_down(struct holt_uplink *uplink) {
-
+static void on_down(struct holt_uplink *uplink, bool is_closing) {
   bool has_moved = holt_links_has_moved(uplink->overlay->links);
-  bool is_closing = !uplink->takes_calls; /* the member has said so */
   uplink->edge = NULL;
   uplink->lost_ms = find_lost_ms(uplink, holt_env_now_ms(uplink->env), has_moved || is_closing);
   uplink->sent = holt_events_sequence(uplink->events);
   if (is_closing) uplink->former = 0;
-  if (is_closing && has_moved) uplink->left = holt_events_sequence(uplink->events);
+  if (is_closing && has_moved) uplink->left = uplink->sent;
+  stop_calling(uplink);
 }
 
 static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
@@ -376,16 +369,13 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
   if (change == HOLT_EDGE_GREETING) greet(uplink, edge);
   if (edge != uplink->edge) return;
   if (change == HOLT_EDGE_UP) uplink->takes_calls = true;
-  if (change == HOLT_EDGE_LEAVING) stop_calling(uplink); /* so the end counts as orderly */
-  if (change != HOLT_EDGE_DOWN && change != HOLT_EDGE_LEAVING) return;
-  on_down(uplink);
-  stop_calling(uplink);
+  if (change == HOLT_EDGE_DOWN) on_down(uplink, !uplink->takes_calls);
+  if (change == HOLT_EDGE_LEAVING) on_down(uplink, true);
 }
 
 static void on_change(void *arg, enum holt_overlay_change change) {
   struct holt_uplink *uplink = arg;
   if (change == HOLT_OVERLAY_ANNOUNCED) tell_new(uplink);
-  if (change == HOLT_OVERLAY_CLOSING) holt_timer_stop(&uplink->sweep);
   if (change == HOLT_OVERLAY_CLOSING || change == HOLT_OVERLAY_WITHDRAWING)
     holt_events_subs(uplink->events, 0, leave_group, uplink);
 }
@@ -412,7 +402,6 @@ struct holt_uplink *holt_uplink_new(struct holt_overlay *overlay, struct holt_ev
                                  .calls = calls,
                                  .alone_ms = overlay->started_ms};
   holt_list_init(&uplink->recent);
-  holt_timer_init(&uplink->sweep, uplink->env, sweep, uplink);
   holt_overlay_attach(overlay, HOLT_LAYER_UPLINK, &layer, uplink);
   holt_events_set_gateway(events, &for_events, uplink);
   holt_calls_set_gateway(calls, &for_calls, uplink);
@@ -426,7 +415,6 @@ void holt_uplink_part(struct holt_uplink *uplink) {
 void holt_uplink_free(struct holt_uplink *uplink) {
   holt_overlay_attach(uplink->overlay, HOLT_LAYER_UPLINK, NULL, NULL);
   while (uplink->recent_count > 0) forget_oldest(uplink);
-  holt_timer_stop(&uplink->sweep);
   holt_map_free(&uplink->chosen[0]);
   holt_map_free(&uplink->chosen[1]);
   free(uplink);

@@ -26,26 +26,18 @@ static void on_roll_timer(void *arg) {
   holt_timer_start(&broker->roll_timer, broker->silent > 0 ? ROLL_MS : 0);
 }
 
+/* The client has answered the roll call, or cannot. */
+static void excuse(struct holt_broker *broker, struct holt_party *client) {
+  if (client->roll == broker->roll && broker->silent > 0 && --broker->silent == 0)
+    holt_timer_start(&broker->roll_timer, 0);
+  client->roll = 0;
+}
+
 static uint64_t call_roll(void *arg) {
   struct holt_broker *broker = arg;
   if (holt_list_is_empty(&broker->clients) || holt_overlay_is_closed(broker->overlay)) return 0;
   if (!holt_timer_is_active(&broker->roll_timer)) holt_timer_start(&broker->roll_timer, 0);
   return broker->roll + 1;
-}
-
-static void on_resume(struct holt_broker *broker, struct holt_party *party, struct holt_reader *in) {
-  party->connection = holt_read_u64(in);
-  holt_read_u64(in); /* for older members */
-  party->offered = holt_read_u64(in);
-  uint64_t now = holt_env_now_ms(broker->env), away_ms = holt_read_u64(in);
-  struct holt_absence absence = {.since_ms = now > away_ms ? now - away_ms : 0, .former = holt_read_u64(in)};
-  if (in->failed) return;
-  struct holt_buf positions = holt_read_bytes(in, holt_reader_left(in) / 16 * 16);
-  absence.sent = holt_reader_left(in) == 8 ? holt_read_u64(in) : party->offered;
-  struct holt_reader replayed = holt_reader(positions);
-  party->is_live = true;
-  holt__recent_replay(broker, party, &replayed);
-  holt__takeover_begin(broker, party, &absence, positions);
 }
 
 static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
@@ -56,9 +48,9 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
   else if (kind == HOLT_GOSSIP_HANDOVER || kind == HOLT_GOSSIP_MOVED || kind == HOLT_GOSSIP_RELEASED)
     holt__handover_hear(broker, party, kind, &in);
   else if (kind == HOLT_GOSSIP_RESUME && party->is_client && !party->is_live)
-    on_resume(broker, party, &in);
+    holt__takeover_begin(broker, party, in);
   else if (kind == HOLT_GOSSIP_FLUSHED && party->is_client && holt_read_u64(&in) == party->roll)
-    holt__excuse(broker, party);
+    excuse(broker, party);
   holt_events_tell_gap(broker->events);
 }
 
@@ -69,20 +61,22 @@ static void on_client(struct holt_broker *broker, struct holt_party *client, enu
   }
   if (change == HOLT_EDGE_LEAVING || (change == HOLT_EDGE_UP && !holt_link_is_resumed(client->link)))
     holt__takeover_cancel(client);
+  excuse(broker, client);
   holt__handover_client_down(broker, client); /* a new link may hold the events of a peer of that name */
 }
 
 static void on_peer(struct holt_broker *broker, struct holt_party *peer, enum holt_edge_change change) {
   if (change == HOLT_EDGE_UP) {
     holt__topics_greet(broker, peer);
-    holt__recent_greet(broker, peer);
+    holt__handover_greet(broker, peer);
     holt__takeover_greet(broker, peer);
     return;
   }
   peer->has_greeted = peer->releases = false;
-  holt__topics_link_lost(broker, peer);
+  holt__topics_drop(broker, peer, true);
   holt__handover_peer_down(broker, peer);
-  holt__takeover_answered(broker, peer, NULL);
+  HOLT_LIST_EACH(&broker->clients, node, next)
+  holt__takeover_answered(broker, peer, HOLT_CONTAINER(node, struct holt_party, node));
 }
 
 static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
@@ -127,7 +121,6 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
   *broker = (struct holt_broker){.overlay = overlay, .env = overlay->env, .events = events};
   holt_list_init(&broker->peers);
   holt_list_init(&broker->clients);
-  holt_list_init(&broker->takeovers);
   holt_list_init(&broker->round.node);
   holt_list_init(&broker->survey.node);
   holt_list_init(&broker->topics);
@@ -145,11 +138,10 @@ void holt_broker_free(struct holt_broker *broker) {
   holt_overlay_attach(broker->overlay, HOLT_LAYER_BROKER, NULL, NULL);
   holt_events_flush_cancel(&broker->round);
   holt_events_flush_cancel(&broker->survey);
-  holt__topics_free(broker);
-  holt__recent_clear(broker, NULL);
+  holt__topics_end(broker, false);
+  holt__recent_clear(broker, &broker->parked);
   holt_timer_stop(&broker->sweep);
   holt_timer_stop(&broker->roll_timer);
-  free(broker->takers.items);
-  free(broker->matched.items);
+  free(broker->takers);
   free(broker);
 }

@@ -3,11 +3,10 @@
  *   broker.c    what happens to the edges; the roll call of a flush; life
  *   fanout.c    which clients get an event
  *   handover.c  events of a group follow their client to the next member
- *   takeover.c  the events of clients: only one member accepts each
- *   doubt.c     a client returns, and may lack events that no member has counted
+ *   takeover.c  a client connects: what it has missed, and which member accepts its events
  *   topics.c    the subscriptions of clients, counted by pattern
  *   recent.c    the latest events of each topic, for clients that return
- *   party.c     what the broker tells clients and other members
+ *   party.c     what a client or another member may hear; losses
  *
  * To the graph the member is one listener, which hands each event to its clients as it does to its handlers.
  *
@@ -21,8 +20,6 @@
 #include "graph/bug.h"
 #include "link/role.h"
 #include "server/server.h"
-
-#define HOLT_HANDOVER_MAX (256 * 1024 - 17) /* bytes of an event that fits into a HANDOVER */
 
 enum { HOLT_HEIRS = 2 }; /* one of them may be the origin of an event */
 
@@ -41,9 +38,9 @@ struct holt_topic {
   size_t standbys, staying;   /* wants of other members; wants of clients that do not leave */
   uint64_t number, made_ms;
   uint64_t until_ms; /* it outlives its wants until then */
-  uint64_t replay;   /* the last one that has taken its events */
   bool is_told;      /* other members stand by for it */
   struct holt_subscription subscription;
+  struct holt_topic *next_matched;    /* see broker->matched */
   struct holt_membership *pool;       /* NULL: it is in no group */
   struct holt_list recent;            /* oldest first */
   struct holt_heir heirs[HOLT_HEIRS]; /* the one lost last is first */
@@ -68,8 +65,7 @@ struct holt_party {
   struct holt_link *link;
   bool is_client;
   struct holt_map wants;          /* by the number that the remote gave each */
-  uint64_t match;                 /* the last one that chose it … */
-  bool is_picked;                 /* … also for a group */
+  uint64_t match;                 /* the last one that chose it */
   bool is_live;                   /* it has said RESUME on this connection */
   uint64_t connection;            /* how many the client has had, this one included */
   bool moved;                     /* another member has taken over: events that still come are not accepted */
@@ -82,15 +78,15 @@ struct holt_party {
   uint64_t roll;      /* the roll call that it has not answered; 0: none */
 };
 
-/* What the broker keeps of an origin that is a client. */
-struct holt_intake {
-  uint64_t accepted; /* members have accepted its events up to this number */
-  uint64_t unchosen; /* its events that this member has accepted before it knew the groups */
-};
-
-struct holt_pointers {
-  void **items;
-  size_t count, cap;
+/* An event that is kept for a topic, or *parked* for one client. */
+struct holt_recent {
+  struct holt_list node;     /* in broker->recent */
+  struct holt_list of_owner; /* in topic->recent or broker->parked */
+  struct holt_topic *topic;  /* NULL: it is parked … */
+  uint64_t client;           /* … for the client of this boot */
+  bool is_owed;              /* its expiry is a gap of this member */
+  struct holt_msg *msg;
+  uint64_t match, kept_ms;
 };
 
 /* The client of a pool for one event. */
@@ -103,20 +99,21 @@ struct holt_broker {
   struct holt_overlay *overlay;
   struct holt_env *env;
   struct holt_events *events;
-  struct holt_list clients, peers, takeovers;
+  struct holt_list clients, peers;
   struct holt_trie index;
   struct holt_list topics, idle;
-  size_t topic_count, idle_count, pool_count;
-  uint64_t made, matches, turns, replays;
+  size_t idle_count;
+  uint64_t made, matches, turns;
   /* Of the event that was matched last. */
-  struct holt_pointers takers, matched; /* parties; topics without a group */
+  struct holt_party **takers;
+  size_t taker_count, taker_cap;
+  struct holt_topic *matched; /* the first of the topics without a group */
   struct holt_pick picks[HOLT_WIRE_CHOICES_MAX];
   size_t pick_count;
   bool is_inherited;       /* an earlier start of this member has served the pools */
   struct holt_list recent; /* of all topics; oldest first */
   struct holt_list parked; /* those of them that were handed over */
   size_t recent_count, recent_bytes;
-  uint64_t recent_made;
   uint64_t closed_ms;              /* of a member that closes: when it began, … */
   unsigned rounds;                 /* … the round trips begun since its last handover, … */
   struct holt_events_flush round;  /* … and the one under way */
@@ -128,58 +125,35 @@ struct holt_broker {
   struct holt_timer roll_timer;
 };
 
-/* Of a client, before its present connection. */
-struct holt_absence {
-  uint64_t since_ms; /* by the clock of the member */
-  uint64_t former;   /* the boot of its member; 0: it had none, or that one has closed in order */
-  uint64_t sent;     /* its last event that a member may have had */
-};
-
 /* --- party.c ----------------------------------------------------------------------------------------- */
 
-void holt__pointers_add(struct holt_pointers *list, void *item);
 struct holt_party *holt__party_of(const struct holt_edge *edge); /* NULL for NULL */
-struct holt_intake *holt__intake(struct holt_origin *origin);
-/* Something is kept that has to expire. */
-void holt__sweep_later(struct holt_broker *broker);
-/* The client has answered the roll call, or cannot. */
-void holt__excuse(struct holt_broker *broker, struct holt_party *client);
-/* Whether the rules let the party hear an event of another node; the same for a live client. */
+/* Whether the rules let the party hear an event of another node. */
 bool holt__may_pass(const struct holt_party *party, const struct holt_wire_event *wire);
 bool holt__may_hear(const struct holt_party *party, const struct holt_msg *event);
 /* Add a range, of which a client wanted `count` events, to a list for it. */
 void holt__add_loss(struct holt_summaries *list, const struct holt_wire_range *range, uint64_t count);
 /* An event was chosen for a group here, and no handler gets it: a gap of this node. */
 void holt__lose(struct holt_broker *broker, const struct holt_msg *msg);
-/* Whether it is a member that may hear all. Only these are told the next two. */
+/* Whether it is a member that may hear all. */
 bool holt__may_tell(const struct holt_party *party);
-/* HANDOVER of an event (borrowed) for the client of this boot, to one member or with NULL to all. */
-void holt__tell_handover(struct holt_broker *broker, const struct holt_party *only, uint64_t boot,
-                         const struct holt_msg *msg);
-/* MOVED: the client has come here from another connection. */
-void holt__tell_moved(struct holt_broker *broker, const struct holt_party *client);
-/* RELEASED; `connection` is that of the MOVED, or 0. */
-void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
-                         uint64_t connection);
+/* Gossip about the client of this boot, to one such member or with NULL to all. `rest` is copied. */
+void holt__tell(struct holt_broker *broker, const struct holt_party *only, enum holt_gossip_kind kind,
+                uint64_t boot, uint64_t number, struct holt_buf rest);
 
 /* --- recent.c ------------------------------------------------------------------------------------- */
 
-/* Keep an event (retained) for a topic. */
-void holt__recent_add(struct holt_broker *broker, struct holt_topic *topic, struct holt_msg *msg);
-/* Keep an event (retained) for the client of this boot alone. If it `is_owed`, its expiry is a gap here. */
-void holt__recent_park(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool is_owed);
-/* The link is up: hand over what is owed. */
-void holt__recent_greet(struct holt_broker *broker, struct holt_party *party);
-/* Another member serves this client: nothing is owed to it here. */
-void holt__recent_acquit(struct holt_broker *broker, uint64_t boot);
-/* Whether an event is owed; and making all of these a gap. */
-bool holt__recent_owes(const struct holt_broker *broker);
-void holt__recent_expire(struct holt_broker *broker);
+/* Something is kept that has to expire. */
+void holt__sweep_later(struct holt_broker *broker);
+/* Give `msg` (retained), and `topic` or `client`. */
+void holt__recent_keep(struct holt_broker *broker, struct holt_recent event);
 void holt__recent_trim(struct holt_broker *broker);
-/* Forget the events of one topic, or with NULL all. */
-void holt__recent_clear(struct holt_broker *broker, struct holt_topic *topic);
-/* RESUME: send a client what it lacks. */
-void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader *in);
+/* The parked events expire now. */
+void holt__recent_expire(struct holt_broker *broker);
+/* Forget the events of topic->recent or broker->parked. */
+void holt__recent_clear(struct holt_broker *broker, struct holt_list *list);
+/* Send a client what it lacks. `in` has the positions of its RESUME. */
+void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader in);
 
 /* --- topics.c ---------------------------------------------------------------------------------------- */
 
@@ -188,31 +162,31 @@ void holt__topics_hear(struct holt_broker *broker, struct holt_party *party, enu
                        struct holt_reader *in);
 /* The link is up: a member at its other end is to stand by. */
 void holt__topics_greet(struct holt_broker *broker, struct holt_party *party);
-/* The link is down: its wants end, and their topics wait for clients that return. */
-void holt__topics_link_lost(struct holt_broker *broker, struct holt_party *party);
+/* End all wants of the party. If its link `is_lost`, their topics wait for clients that return. */
+void holt__topics_drop(struct holt_broker *broker, struct holt_party *party, bool is_lost);
 /* End the topics that have waited long enough. */
 void holt__topics_sweep(struct holt_broker *broker);
-void holt__topics_end_pools(struct holt_broker *broker); /* when no client has a want */
-void holt__topics_free(struct holt_broker *broker);      /* when all links are gone */
-
-/* --- doubt.c ----------------------------------------------------------------------------------------- */
-
-/* Behind the events that the client is sent again. `positions` are those of its RESUME. */
-void holt__doubt_tell(struct holt_broker *broker, struct holt_party *party,
-                      const struct holt_absence *absence, struct holt_reader positions);
+/* End all topics, or those of groups. They have no wants. */
+void holt__topics_end(struct holt_broker *broker, bool only_pools);
 
 /* --- takeover.c ----------------------------------------------------------------------------------- */
 
 /* The link to a peer is up. */
 void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer);
-/* RESUME; `positions` are copied. */
-void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party,
-                          const struct holt_absence *absence, struct holt_buf positions);
+/* `in` is the body of a RESUME. */
+void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in);
 /* The session of the client has ended: it sends the deferred events elsewhere. */
 void holt__takeover_cancel(struct holt_party *party);
-/* The member has answered for this client. NULL: it is lost, and answers for none. */
-void holt__takeover_answered(struct holt_broker *broker, struct holt_party *member,
+/* The member has answered for this client, or is lost. */
+void holt__takeover_answered(struct holt_broker *broker, const struct holt_party *member,
                              struct holt_party *client);
+/* MOVED: the client has come here from another connection. */
+void holt__tell_moved(struct holt_broker *broker, const struct holt_party *client);
+/* RELEASED, if the member knows it; `connection` is that of the MOVED, or 0. */
+void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
+                         uint64_t connection);
+/* Another member has accepted the events of the client of this boot up to this number. */
+void holt__takeover_released(struct holt_broker *broker, uint64_t boot, uint64_t accepted);
 
 /* --- handover.c ----------------------------------------------------------------------------------- */
 
@@ -220,6 +194,8 @@ void holt__takeover_answered(struct holt_broker *broker, struct holt_party *memb
 void holt__handover_send(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool has_moved);
 /* The link of a client is down, or begins anew. */
 void holt__handover_client_down(struct holt_broker *broker, struct holt_party *party);
+/* The link to a peer is up: hand over what is owed. */
+void holt__handover_greet(struct holt_broker *broker, const struct holt_party *party);
 void holt__handover_peer_down(struct holt_broker *broker, const struct holt_party *party);
 /* HANDOVER, MOVED or RELEASED. */
 void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, enum holt_gossip_kind kind,

@@ -6,6 +6,7 @@
  * - A client without credit holds events up as a peer does. Once it is stalled they are dropped, and counted.
  * - Events that have not reached the member: its clients are told, and report them if they know the origin.
  */
+#include "base/mem.h"
 #include "server/broker_impl.h"
 
 /* --- Matching ------------------------------------------------------------------------------------- */
@@ -22,8 +23,11 @@ static bool may_take(const struct holt_party *party, const struct holt_wire_even
 static void add_taker(struct holt_broker *broker, struct holt_party *party) {
   if (party->match == broker->matches) return;
   party->match = broker->matches;
-  party->is_picked = false;
-  holt__pointers_add(&broker->takers, party);
+  if (broker->taker_count == broker->taker_cap) {
+    broker->taker_cap = 2 * broker->taker_cap + 16;
+    broker->takers = holt_realloc(broker->takers, broker->taker_cap * sizeof(struct holt_party *));
+  }
+  broker->takers[broker->taker_count++] = party;
 }
 
 /* 0 is best. */
@@ -69,11 +73,12 @@ static void consider(void *arg, struct holt_trie_item *item) {
   struct holt_broker *broker = m->broker;
   struct holt_topic *topic = HOLT_CONTAINER(item, struct holt_topic, item);
   if (topic->pool != NULL) {
-    if (!broker->is_inherited && holt_graph_is_chosen(m->broker->overlay->graph, m->wire, topic->pool))
-      pick(m->broker, topic, m->wire);
+    if (!broker->is_inherited && holt_graph_is_chosen(broker->overlay->graph, m->wire, topic->pool))
+      pick(broker, topic, m->wire);
     return;
   }
-  holt__pointers_add(&broker->matched, topic);
+  topic->next_matched = broker->matched;
+  broker->matched = topic;
   HOLT_LIST_EACH(&topic->wants, node, next) {
     struct holt_party *party = HOLT_CONTAINER(node, struct holt_want, node)->party;
     if (may_take(party, m->wire)) add_taker(broker, party);
@@ -83,42 +88,43 @@ static void consider(void *arg, struct holt_trie_item *item) {
 size_t holt__fanout_match(void *arg, const struct holt_wire_event *wire) {
   struct holt_broker *broker = arg;
   broker->matches++;
-  broker->takers.count = broker->matched.count = broker->pick_count = 0;
+  broker->matched = NULL;
+  broker->taker_count = broker->pick_count = 0;
   const struct holt_origin *origin = holt_events_find_origin(broker->events, wire->boot);
   broker->is_inherited = origin != NULL && wire->sequence <= holt_origin_inherited(origin);
   holt_trie_match(&broker->index, (const char *)wire->subject.data, wire->subject.len, consider,
                   &(struct matching){broker, wire});
-  for (size_t i = 0; i < broker->pick_count; i++) {
-    if (broker->picks[i].want == NULL) continue;
-    add_taker(broker, broker->picks[i].want->party);
-    broker->picks[i].want->party->is_picked = true;
-  }
-  return broker->takers.count;
+  for (size_t i = 0; i < broker->pick_count; i++)
+    if (broker->picks[i].want != NULL) add_taker(broker, broker->picks[i].want->party);
+  return broker->taker_count;
 }
 
 struct holt_edge *holt__fanout_taker(void *arg, size_t index) {
   const struct holt_broker *broker = arg;
-  return ((struct holt_party *)broker->takers.items[index])->edge;
+  return broker->takers[index]->edge;
 }
 
 /* --- Sending -------------------------------------------------------------------------------------- */
 
-/* The event with the choices that name this client. NULL when memory is out. */
+/* A reference to `shared`, or a copy with the choices that name this client. NULL when memory is out. */
 static struct holt_msg *copy_for(struct holt_broker *broker, const struct holt_party *party,
-                                 struct holt_wire_event wire, uint64_t born_ms) {
+                                 const struct holt_wire_event *plain, struct holt_msg *shared) {
   uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
-  wire.choices = holt_buf(choices, 0);
+  size_t len = 0;
   for (size_t i = 0; i < broker->pick_count; i++) {
     struct holt_want *want = broker->picks[i].want;
     if (want == NULL || want->party != party) continue;
-    holt_put_u64(choices + wire.choices.len, want->topic->pool->group);
-    holt_put_u64(choices + wire.choices.len + 8, holt_graph_id(holt_link_name(party->link)));
-    wire.choices.len += HOLT_WIRE_CHOICE_BYTES;
+    holt_put_u64(choices + len, want->topic->pool->group);
+    holt_put_u64(choices + len + 8, holt_graph_id(holt_link_name(party->link)));
+    len += HOLT_WIRE_CHOICE_BYTES;
     want->turn = ++broker->turns;
     holt_list_remove(&want->node);
     holt_list_push(&want->topic->wants, &want->node);
   }
-  return holt_event_msg(&wire, born_ms);
+  if (len == 0) return holt_msg_retain(shared);
+  struct holt_wire_event wire = *plain;
+  wire.choices = holt_buf(choices, len);
+  return holt_event_msg(&wire, shared->born_ms);
 }
 
 static void send_to_heir(struct holt_broker *broker, const struct holt_topic *topic,
@@ -145,7 +151,7 @@ static bool is_stranded(struct holt_broker *broker, const struct holt_wire_event
 void holt__fanout_send(void *arg, const struct holt_wire_event *wire, struct holt_event *event) {
   struct holt_broker *broker = arg;
   bool is_lost = is_stranded(broker, wire);
-  if (!is_lost && broker->matched.count == 0 && broker->pick_count == 0) return;
+  if (!is_lost && broker->matched == NULL && broker->pick_count == 0) return;
   uint64_t born_ms = holt_env_now_ms(broker->env) - (event != NULL ? holt_event_age_ms(event) : 0);
   struct holt_wire_event plain = *wire;
   plain.choices.len = 0;
@@ -155,12 +161,11 @@ void holt__fanout_send(void *arg, const struct holt_wire_event *wire, struct hol
   if (is_lost) holt__lose(broker, shared);
   for (size_t i = 0; i < broker->pick_count; i++)
     if (broker->picks[i].want == NULL) send_to_heir(broker, broker->picks[i].topic, plain, born_ms);
-  for (size_t i = 0; i < broker->matched.count; i++)
-    holt__recent_add(broker, broker->matched.items[i], shared);
-  for (size_t i = 0; i < broker->takers.count; i++) {
-    struct holt_party *party = broker->takers.items[i];
-    struct holt_msg *msg =
-        party->is_picked ? copy_for(broker, party, plain, born_ms) : holt_msg_retain(shared);
+  for (struct holt_topic *topic = broker->matched; topic != NULL; topic = topic->next_matched)
+    holt__recent_keep(broker, (struct holt_recent){.topic = topic, .msg = shared});
+  for (size_t i = 0; i < broker->taker_count; i++) {
+    struct holt_party *party = broker->takers[i];
+    struct holt_msg *msg = copy_for(broker, party, &plain, shared);
     if (msg != NULL) holt_events_pass(broker->events, party->edge, event, msg);
     holt_msg_release(msg);
   }
@@ -189,7 +194,6 @@ void holt__fanout_dropped(void *broker, struct holt_edge *edge, struct holt_msg 
 
 void holt__fanout_gap(void *arg, const struct holt_wire_range *range, uint64_t count) {
   struct holt_broker *broker = arg;
-  if (broker->topic_count == 0) return;
   struct holt_writer body = {0};
   holt_write_u8(&body, HOLT_GOSSIP_GAP);
   holt_write_u64(&body, count);

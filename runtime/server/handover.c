@@ -10,66 +10,76 @@
  * - No MOVED comes before the events expire, or before the member closes: they are a gap of that member.
  * - Origins choose the pool of a member that closes until they know a better one. So the member stays until
  *   its clients have moved, and then until round trips through the graph bring no further event.
- * - A member that dies hands nothing over (doubt.c). */
-#include <stdlib.h>
-
+ * - A member that dies hands nothing over (takeover.c). */
 #include "server/broker_impl.h"
 
-enum { LINGER_MS = 3000 }; /* for clients that do not move */
+enum { EVENT_BYTES_MAX = 256 * 1024 - 17 }; /* what fits into a HANDOVER */
+enum { LINGER_MS = 3000 };                  /* for clients that do not move */
 enum { QUIET_ROUNDS = 2 }; /* the first takes the news to the origins, the second follows their last events */
 
 static struct holt_party *find_client(const struct holt_broker *broker, uint64_t boot) {
   return holt__party_of(holt_overlay_client(broker->overlay, boot));
 }
 
+static void tell_handover(struct holt_broker *broker, const struct holt_party *only, uint64_t boot,
+                          const struct holt_msg *msg) {
+  uint64_t age_ms = holt_env_now_ms(broker->env) - msg->born_ms;
+  holt__tell(broker, only, HOLT_GOSSIP_HANDOVER, boot, age_ms, holt_buf(msg->data, msg->len));
+}
+
 static void deliver(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool is_owed) {
   struct holt_party *party = find_client(broker, boot);
   if (party == NULL || !party->is_live)
-    holt__recent_park(broker, boot, msg, is_owed);
+    holt__recent_keep(broker, (struct holt_recent){.client = boot, .is_owed = is_owed, .msg = msg});
   else if (holt__may_hear(party, msg))
     holt_events_send(broker->events, party->edge, msg);
 }
 
 void holt__handover_send(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool has_moved) {
-  if (msg->len > HOLT_HANDOVER_MAX) {
+  if (msg->len > EVENT_BYTES_MAX) {
     holt__lose(broker, msg);
     has_moved = true;
   } else if (!HOLT_BUS_BUG(NO_HANDOVER)) {
-    holt__tell_handover(broker, NULL, boot, msg);
+    tell_handover(broker, NULL, boot, msg);
   }
   deliver(broker, boot, msg, !has_moved);
   broker->rounds = 0;
 }
 
-static bool take_out(void *chosen, const struct holt_msg *msg) {
+struct departure {
+  struct holt_broker *broker;
+  uint64_t boot; /* of the client; 0: it was not live, so the events in its link are for an earlier node */
+};
+
+static bool take_out(void *arg, const struct holt_msg *msg) {
+  const struct departure *departure = arg;
   struct holt_wire_event wire;
-  if (msg->type == HOLT_WIRE_EVENT && holt_wire_event_read(holt_buf(msg->data, msg->len), &wire, NULL) == 0 &&
-      wire.choices.len > 0)
-    holt__pointers_add(chosen, holt_msg_retain((struct holt_msg *)msg));
-  return msg->type == HOLT_WIRE_EVENT || msg->type == HOLT_WIRE_DROPPED || msg->type == HOLT_WIRE_LAST;
+  if (msg->type != HOLT_WIRE_EVENT) return msg->type == HOLT_WIRE_DROPPED || msg->type == HOLT_WIRE_LAST;
+  if (holt_wire_event_read(holt_buf(msg->data, msg->len), &wire, NULL) != 0 || wire.choices.len == 0)
+    return true;
+  if (departure->boot != 0)
+    holt__handover_send(departure->broker, departure->boot, (struct holt_msg *)msg, false);
+  else
+    holt__lose(departure->broker, msg);
+  return true;
 }
 
 void holt__handover_client_down(struct holt_broker *broker, struct holt_party *party) {
-  struct holt_pointers chosen = {0};
-  bool was_live = party->is_live;
+  uint64_t boot = party->is_live ? holt_link_boot(party->link) : 0;
   party->offered = party->contested = party->handed_by = 0;
-  holt__topics_link_lost(broker, party);
-  holt__excuse(broker, party);
-  holt_link_withhold(party->link, take_out, &chosen);
+  holt__topics_drop(broker, party, true);
+  holt_link_withhold(party->link, take_out, &(struct departure){broker, boot});
   holt_summaries_free(holt_events_drops(party->edge));
-  for (size_t i = 0; i < chosen.count; i++) {
-    if (was_live)
-      holt__handover_send(broker, holt_link_boot(party->link), chosen.items[i], false);
-    else
-      holt__lose(broker, chosen.items[i]);
-    holt_msg_release(chosen.items[i]);
-  }
-  free(chosen.items);
-  if (!holt_overlay_is_closed(broker->overlay) || !was_live || !holt_graph_has_groups(broker->overlay->graph))
+  if (!holt_overlay_is_closed(broker->overlay) || boot == 0 || !holt_graph_has_groups(broker->overlay->graph))
     return;
-  HOLT_LIST_EACH(&broker->peers, node, next) {
-    struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
-    if (member->releases) holt__tell_released(broker, member, holt_link_boot(party->link), 0);
+  HOLT_LIST_EACH(&broker->peers, node, next)
+  holt__tell_released(broker, HOLT_CONTAINER(node, struct holt_party, node), boot, 0);
+}
+
+void holt__handover_greet(struct holt_broker *broker, const struct holt_party *party) {
+  HOLT_LIST_EACH(&broker->parked, node, next) {
+    const struct holt_recent *parked = HOLT_CONTAINER(node, struct holt_recent, of_owner);
+    if (parked->is_owed) tell_handover(broker, party, parked->client, parked->msg);
   }
 }
 
@@ -111,10 +121,12 @@ static void on_moved(struct holt_broker *broker, const struct holt_party *from, 
     holt__takeover_cancel(party);
     if (party->is_live) holt__handover_client_down(broker, party);
     party->moved = true;
-    holt_overlay_hurry(
-        broker->overlay); /* the next member is not to choose the pool that the client has left */
+    holt_overlay_hurry(broker->overlay); /* the next member must not choose the pool that was left */
   }
-  holt__recent_acquit(broker, boot);
+  HOLT_LIST_EACH(&broker->parked, node, next) {
+    struct holt_recent *parked = HOLT_CONTAINER(node, struct holt_recent, of_owner);
+    if (parked->client == boot) parked->is_owed = false;
+  }
   HOLT_LIST_EACH(&broker->topics, node, next) {
     struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
     bool is_empty = topic->pool != NULL && holt_list_is_empty(&topic->wants);
@@ -134,12 +146,6 @@ void holt__handover_peer_down(struct holt_broker *broker, const struct holt_part
   }
 }
 
-static void on_released(struct holt_broker *broker, uint64_t boot, uint64_t accepted) {
-  if (accepted == 0) return;
-  struct holt_intake *intake = holt__intake(holt_events_origin(broker->events, boot, holt_buf_text("")));
-  if (accepted > intake->accepted) intake->accepted = accepted;
-}
-
 void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, enum holt_gossip_kind kind,
                          struct holt_reader *in) {
   uint64_t boot = holt_read_u64(in), number = holt_read_u64(in);
@@ -148,22 +154,19 @@ void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, en
     if (kind == HOLT_GOSSIP_HANDOVER)
       on_event(broker, from, boot, number, holt_read_bytes(in, holt_reader_left(in)));
     if (kind == HOLT_GOSSIP_MOVED) on_moved(broker, from, boot, number);
-    if (kind == HOLT_GOSSIP_RELEASED) on_released(broker, boot, holt_read_u64(in));
+    if (kind == HOLT_GOSSIP_RELEASED) holt__takeover_released(broker, boot, holt_read_u64(in));
   }
-  if (kind == HOLT_GOSSIP_MOVED && from->releases) holt__tell_released(broker, from, boot, number);
+  if (kind == HOLT_GOSSIP_MOVED) holt__tell_released(broker, from, boot, number);
   struct holt_party *party = kind == HOLT_GOSSIP_RELEASED ? find_client(broker, boot) : NULL;
   if (party != NULL && party->connection == number) holt__takeover_answered(broker, from, party);
 }
 
 /* --- A member closes ------------------------------------------------------------------------------ */
 
-static bool awaits_clients(const struct holt_broker *broker) {
-  HOLT_LIST_EACH(&broker->topics, node, next) {
-    const struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
-    if (topic->pool != NULL && !(holt_list_is_empty(&topic->wants) && topic->heirs[0].member != 0))
-      return true;
-  }
-  return holt__recent_owes(broker);
+static bool owes_events(const struct holt_broker *broker) {
+  HOLT_LIST_EACH(&broker->parked, node, next)
+  if (HOLT_CONTAINER(node, struct holt_recent, of_owner)->is_owed) return true;
+  return false;
 }
 
 static void on_round_trip(void *arg, int status) {
@@ -171,8 +174,15 @@ static void on_round_trip(void *arg, int status) {
 }
 
 bool holt_broker_hand_over(struct holt_broker *broker) {
-  if (broker->pool_count == 0) return false;
-  if (holt_env_now_ms(broker->env) < broker->closed_ms + LINGER_MS && awaits_clients(broker)) return true;
+  bool has_pools = false, awaits_clients = owes_events(broker);
+  HOLT_LIST_EACH(&broker->topics, node, next) {
+    const struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
+    if (topic->pool == NULL) continue;
+    has_pools = true;
+    if (!holt_list_is_empty(&topic->wants) || topic->heirs[0].member == 0) awaits_clients = true;
+  }
+  if (!has_pools) return false;
+  if (awaits_clients && holt_env_now_ms(broker->env) < broker->closed_ms + LINGER_MS) return true;
   if (!holt_list_is_empty(&broker->round.node)) return true;
   if (broker->rounds == QUIET_ROUNDS || HOLT_BUS_BUG(CLOSE_EARLY)) return false;
   broker->rounds++;
@@ -185,7 +195,7 @@ bool holt_broker_hand_over(struct holt_broker *broker) {
 static void keep_for_next_start(void *arg, const struct holt_edge *from, const struct holt_msg *msg) {
   struct holt_broker *broker = arg;
   if (!from->is_neighbour && !HOLT_BUS_BUG(FORGET_HELD))
-    holt__tell_handover(broker, NULL, broker->overlay->boot, msg);
+    tell_handover(broker, NULL, broker->overlay->boot, msg);
 }
 
 void holt_broker_part(struct holt_broker *broker) {
@@ -193,7 +203,7 @@ void holt_broker_part(struct holt_broker *broker) {
   holt__handover_client_down(broker, HOLT_CONTAINER(node, struct holt_party, node));
   holt__recent_expire(broker);
   if (broker->rounds == QUIET_ROUNDS) { /* else origins keep events for the pools of its next start */
-    holt__topics_end_pools(broker);
+    holt__topics_end(broker, true);
     holt_graph_close(broker->overlay->graph, holt_env_now_ms(broker->env));
   }
   holt_events_unhandled(broker->events, keep_for_next_start, broker);

@@ -3,29 +3,19 @@
  * - A client that connects names the last number that it has of each origin. It gets the later events of its
  *   topics that were emitted after it subscribed, in the order in which they reached this member.
  * - An event goes after HOLT_RECENT_MS, or when there are too many. Its topic remembers the numbers of
- *   EVICTED_MAX origins; a client that lacks them reports a gap.
- * - A member may die with events of a client that it has acknowledged and not passed on. So the next member
- *   gets them again, and drops those that it has seen or that are older than its own start. */
+ *   EVICTED_MAX origins; a client that lacks them reports a gap. */
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/set.h"
 #include "server/broker_impl.h"
 
 enum {
   COUNT_MAX = 32768,
   MEMBER_BYTES = 16 * 1024 * 1024,
-
+  SWEEP_MS = 1000,
   EVICTED_MAX = 16,
   LOSSES_BYTES = 16 * 1024, /* of one message */
-};
-
-struct recent {
-  struct holt_list node, of_topic;
-  struct holt_topic *topic;
-  struct holt_msg *msg;
-  uint64_t order, kept_ms;
-  uint64_t client; /* the boot that a parked one is for */
-  bool is_owed;
 };
 
 /* Events of one origin that a topic has let go. */
@@ -36,11 +26,16 @@ struct holt_evicted {
 
 /* --- Keeping -------------------------------------------------------------------------------------- */
 
-static void let_go(struct holt_broker *broker, struct recent *recent) {
+void holt__sweep_later(struct holt_broker *broker) {
+  if (!holt_overlay_is_closed(broker->overlay) && !holt_timer_is_active(&broker->sweep))
+    holt_timer_start(&broker->sweep, SWEEP_MS);
+}
+
+static void let_go(struct holt_broker *broker, struct holt_recent *recent) {
   broker->recent_count--;
   broker->recent_bytes -= recent->msg->len;
   holt_list_remove(&recent->node);
-  holt_list_remove(&recent->of_topic);
+  holt_list_remove(&recent->of_owner);
   holt_msg_release(recent->msg);
   free(recent);
 }
@@ -62,7 +57,7 @@ static struct holt_evicted *evicted_of(struct holt_topic *topic, const struct ho
   return &topic->evicted[at];
 }
 
-static void evict(struct holt_broker *broker, struct recent *recent) {
+static void evict(struct holt_broker *broker, struct holt_recent *recent) {
   if (recent->is_owed) holt__lose(broker, recent->msg);
   struct holt_evicted *evicted = recent->topic != NULL ? evicted_of(recent->topic, recent->msg) : NULL;
   if (evicted != NULL && recent->msg->tag[1] >= evicted->range.to) {
@@ -74,74 +69,34 @@ static void evict(struct holt_broker *broker, struct recent *recent) {
 }
 
 void holt__recent_trim(struct holt_broker *broker) {
-
   HOLT_LIST_EACH(&broker->recent, node, next) {
-    struct recent *recent = HOLT_CONTAINER(node, struct recent, node);
+    struct holt_recent *recent = HOLT_CONTAINER(node, struct holt_recent, node);
     bool is_old = holt_env_now_ms(broker->env) >= recent->kept_ms + HOLT_RECENT_MS;
     if (!is_old && broker->recent_count <= COUNT_MAX && broker->recent_bytes <= MEMBER_BYTES) return;
     evict(broker, recent);
   }
 }
 
-static struct recent *keep(struct holt_broker *broker, struct holt_topic *topic, struct holt_msg *msg) {
-  struct recent *recent = holt_alloc(sizeof *recent);
-  *recent = (struct recent){.topic = topic,
-                            .msg = holt_msg_retain(msg),
-                            .order = ++broker->recent_made,
-                            .kept_ms = holt_env_now_ms(broker->env)};
-  holt_list_init(&recent->of_topic);
-  if (topic != NULL) holt_list_push(&topic->recent, &recent->of_topic);
+void holt__recent_keep(struct holt_broker *broker, struct holt_recent event) {
+  struct holt_recent *recent = holt_alloc(sizeof *recent);
+  *recent = event;
+  recent->match = broker->matches;
+  recent->kept_ms = holt_env_now_ms(broker->env);
   holt_list_push(&broker->recent, &recent->node);
+  holt_list_push(event.topic != NULL ? &event.topic->recent : &broker->parked, &recent->of_owner);
   broker->recent_count++;
-  broker->recent_bytes += msg->len;
+  broker->recent_bytes += holt_msg_retain(event.msg)->len;
   holt__sweep_later(broker);
-  return recent;
-}
-
-void holt__recent_add(struct holt_broker *broker, struct holt_topic *topic, struct holt_msg *msg) {
-  keep(broker, topic, msg);
   holt__recent_trim(broker);
-}
-
-void holt__recent_park(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool is_owed) {
-  struct recent *recent = keep(broker, NULL, msg);
-  recent->client = boot;
-  recent->is_owed = is_owed;
-  holt_list_push(&broker->parked, &recent->of_topic);
-  holt__recent_trim(broker);
-}
-
-void holt__recent_greet(struct holt_broker *broker, struct holt_party *party) {
-  HOLT_LIST_EACH(&broker->parked, node, next) {
-    const struct recent *recent = HOLT_CONTAINER(node, struct recent, of_topic);
-    if (recent->is_owed) holt__tell_handover(broker, party, recent->client, recent->msg);
-  }
-}
-
-void holt__recent_acquit(struct holt_broker *broker, uint64_t boot) {
-  HOLT_LIST_EACH(&broker->parked, node, next) {
-    struct recent *recent = HOLT_CONTAINER(node, struct recent, of_topic);
-    if (recent->client == boot) recent->is_owed = false;
-  }
-}
-
-bool holt__recent_owes(const struct holt_broker *broker) {
-  HOLT_LIST_EACH(&broker->parked, node, next)
-  if (HOLT_CONTAINER(node, struct recent, of_topic)->is_owed) return true;
-  return false;
 }
 
 void holt__recent_expire(struct holt_broker *broker) {
   HOLT_LIST_EACH(&broker->parked, node, next)
-  evict(broker, HOLT_CONTAINER(node, struct recent, of_topic));
+  evict(broker, HOLT_CONTAINER(node, struct holt_recent, of_owner));
 }
 
-void holt__recent_clear(struct holt_broker *broker, struct holt_topic *topic) {
-  if (topic != NULL) {
-    HOLT_LIST_EACH(&topic->recent, node, next) let_go(broker, HOLT_CONTAINER(node, struct recent, of_topic));
-  } else {
-    HOLT_LIST_EACH(&broker->recent, node, next) let_go(broker, HOLT_CONTAINER(node, struct recent, node));
-  }
+void holt__recent_clear(struct holt_broker *broker, struct holt_list *list) {
+  HOLT_LIST_EACH(list, node, next) let_go(broker, HOLT_CONTAINER(node, struct holt_recent, of_owner));
 }
 
 /* --- A client returns ----------------------------------------------------------------------------- */
@@ -149,7 +104,8 @@ void holt__recent_clear(struct holt_broker *broker, struct holt_topic *topic) {
 struct replay {
   struct holt_party *party;
   struct holt_map positions; /* boot -> where its last number lies in the RESUME */
-  struct holt_pointers events;
+  struct holt_set matches;   /* an event is kept once for each of its topics, with one match */
+  struct holt_map events;    /* by their match */
   struct holt_summaries losses;
 };
 
@@ -170,45 +126,31 @@ static void gather(struct replay *replay, const struct holt_want *want) {
       holt__add_loss(&replay->losses, &evicted->range, evicted->count);
   }
   for (struct holt_list *at = topic->recent.prev; at != &topic->recent; at = at->prev) {
-    struct recent *recent = HOLT_CONTAINER(at, struct recent, of_topic);
-    const struct holt_msg *msg = recent->msg;
+    const struct holt_recent *recent = HOLT_CONTAINER(at, struct holt_recent, of_owner);
+    struct holt_msg *msg = recent->msg;
     if (recent->kept_ms <= want->since_ms) break;
     if (msg->born_ms > want->since_ms && lacks(replay, msg->tag[0], msg->tag[1]) &&
-        holt__may_hear(replay->party, msg))
-      holt__pointers_add(&replay->events, recent);
+        holt__may_hear(replay->party, msg) && holt_map_set(&replay->events, recent->match, msg) == NULL)
+      holt_set_append(&replay->matches, recent->match);
   }
-}
-
-static int compare_orders(const void *a, const void *b) {
-  const struct recent *left = *(void *const *)a, *right = *(void *const *)b;
-  return left->order < right->order ? -1 : left->order > right->order;
-}
-
-static int compare_ages(const void *a, const void *b) {
-  const struct holt_want *left = *(void *const *)a, *right = *(void *const *)b;
-  return left->since_ms < right->since_ms ? -1 : left->since_ms > right->since_ms;
 }
 
 /* Of several subscriptions with one pattern the oldest counts. */
-static void gather_all(struct holt_broker *broker, struct replay *replay) {
-  struct holt_pointers wants = {0};
+static void gather_all(struct replay *replay) {
+  struct holt_map oldest = {0}; /* by the number of the topic */
   uint64_t number;
   void *value;
-  for (size_t cursor = 0; holt_map_next(&replay->party->wants, &cursor, &number, &value);)
-    holt__pointers_add(&wants, value);
-  if (wants.count > 0) qsort(wants.items, wants.count, sizeof *wants.items, compare_ages);
-  broker->replays++;
-  for (size_t i = 0; i < wants.count; i++) {
-    const struct holt_want *want = wants.items[i];
-    if (want->topic->replay != broker->replays) gather(replay, want);
-    want->topic->replay = broker->replays;
+  for (size_t cursor = 0; holt_map_next(&replay->party->wants, &cursor, &number, &value);) {
+    const struct holt_want *want = value, *other = holt_map_get(&oldest, want->topic->number);
+    if (other == NULL || want->since_ms < other->since_ms) holt_map_set(&oldest, want->topic->number, value);
   }
-  free(wants.items);
+  for (size_t cursor = 0; holt_map_next(&oldest, &cursor, &number, &value);) gather(replay, value);
+  holt_map_free(&oldest);
 }
 
 static void send_parked(struct holt_broker *broker, struct holt_party *party) {
   HOLT_LIST_EACH(&broker->parked, node, next) {
-    struct recent *recent = HOLT_CONTAINER(node, struct recent, of_topic);
+    struct holt_recent *recent = HOLT_CONTAINER(node, struct holt_recent, of_owner);
     if (recent->client != holt_link_boot(party->link)) continue;
     if (holt__may_hear(party, recent->msg)) holt_events_send(broker->events, party->edge, recent->msg);
     let_go(broker, recent);
@@ -229,24 +171,19 @@ static void tell_losses(const struct holt_party *client, struct holt_summaries *
   holt_summaries_free(losses);
 }
 
-void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader *in) {
+void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {
   struct replay replay = {.party = party};
-  while (holt_reader_left(in) >= 16) {
-    uint64_t boot = holt_read_u64(in);
-    holt_map_set(&replay.positions, boot, (void *)holt_read_bytes(in, 8).data);
+  while (holt_reader_left(&in) >= 16) {
+    uint64_t boot = holt_read_u64(&in);
+    holt_map_set(&replay.positions, boot, (void *)holt_read_bytes(&in, 8).data);
   }
-  send_parked(broker,
-              party); /* first: to an older client a copy without choices would make them duplicates */
-  gather_all(broker, &replay);
+  send_parked(broker, party); /* first: to an older client a copy without choices makes them duplicates */
+  gather_all(&replay);
   tell_losses(party, &replay.losses);
-  struct holt_pointers *events = &replay.events;
-  if (events->count > 0) qsort(events->items, events->count, sizeof *events->items, compare_orders);
-  const struct holt_msg *last = NULL; /* an event is kept once for each of its topics */
-  for (size_t i = 0; i < events->count; i++) {
-    struct holt_msg *msg = ((struct recent *)events->items[i])->msg;
-    if (msg != last) holt_events_send(broker->events, party->edge, msg);
-    last = msg;
-  }
-  free(events->items);
+  holt_set_sort(&replay.matches);
+  for (size_t i = 0; i < replay.matches.count; i++)
+    holt_events_send(broker->events, party->edge, holt_map_get(&replay.events, replay.matches.items[i]));
+  holt_set_free(&replay.matches);
+  holt_map_free(&replay.events);
   holt_map_free(&replay.positions);
 }

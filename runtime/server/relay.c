@@ -119,47 +119,39 @@ static void leave_all(struct holt_relay *relay, struct holt_list *seats) {
   }
 }
 
-static void pools_leave(struct client *client) {
-  leave_all(client->relay, &client->seats);
-}
-
 /* From now on the client serves the subjects of its ROUTE. The new seats come first, so that a subject which
  * stays is no news. */
-static void pools_hear(struct client *client, struct holt_buf route) {
+static void on_route(void *relay, struct holt_edge *from, struct holt_buf route) {
+  struct client *client = from->data[HOLT_LAYER_RELAY];
   struct holt_list old;
+  if (!holt_link_is_up(from->link)) return;
   holt_list_init(&old);
   holt_list_move(&old, &client->seats);
-  if (holt_graph_read_services(route, client->edge->boot, take_seat, client))
-    leave_all(client->relay, &old);
+  if (holt_graph_read_services(route, from->boot, take_seat, client))
+    leave_all(relay, &old);
   else
     holt_list_move(&client->seats, &old);
 }
 
-static bool is_tried(uint64_t boot, const uint64_t *tried, size_t count) {
-  for (size_t i = 0; i < count; i++)
-    if (tried[i] == boot) return true;
+static bool is_tried(const struct holt_attempt *attempt, uint64_t boot) {
+  for (size_t i = 0; i < attempt->tried_count; i++)
+    if (attempt->tried[i] == boot) return true;
   return false;
 }
 
-/* The client whose turn it is, but none of `tried`; if possible one with room for `size` bytes. NULL: none.
- */
-static struct client *next_client(struct pool *pool, size_t size, const uint64_t *tried, size_t tried_count) {
+/* The client whose turn it is, but none that was tried; if possible one with room. NULL: none. */
+static struct client *next_client(struct pool *pool, const struct holt_attempt *attempt) {
   struct client *busy = NULL;
   for (size_t i = 0; i < pool->count && i < LOOKS_MAX; i++) {
     struct holt_list *first = holt_list_shift(&pool->seats);
     holt_list_push(&pool->seats, first);
     struct client *client = HOLT_CONTAINER(first, struct seat, node)->client;
-    if (is_tried(client->edge->boot, tried, tried_count)) continue;
-    int rc = holt_link_room(client->edge->link, HOLT_LANE_CALL, size);
+    if (is_tried(attempt, client->edge->boot)) continue;
+    int rc = holt_link_room(client->edge->link, HOLT_LANE_CALL, holt_wire_call_size(attempt->wire));
     if (rc == 0) return client;
     if (busy == NULL || rc != HOLT_ESTALLED) busy = client;
   }
   return busy;
-}
-
-static void on_route(void *relay, struct holt_edge *from, struct holt_buf route) {
-  (void)relay;
-  if (holt_link_is_up(from->link)) pools_hear(from->data[HOLT_LAYER_RELAY], route);
 }
 
 /* The clients of this node take turns with its neighbours. */
@@ -171,8 +163,7 @@ static void choose(void *relay, const struct holt_attempt *attempt, struct holt_
     return;
   }
   if (way->hops == 1 && ++pool->turn % (pool->count + 1) == 0) return;
-  struct client *client =
-      next_client(pool, holt_wire_call_size(attempt->wire), attempt->tried, attempt->tried_count);
+  struct client *client = next_client(pool, attempt);
   if (client != NULL)
     *way = (struct holt_call_way){
         .edge = client->edge, .boot = client->edge->boot, .name = holt_link_name(client->edge->link)};
@@ -255,7 +246,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
   }
   bool has_ended = change == HOLT_EDGE_LEAVING ||
                    (change == HOLT_EDGE_GREETING && edge->boot != holt_link_boot(edge->link));
-  if (has_ended || change == HOLT_EDGE_DOWN) pools_leave(client);
+  if (has_ended || change == HOLT_EDGE_DOWN) leave_all(arg, &client->seats);
   for (struct holt_list *node; has_ended && (node = holt_list_shift(&client->relayed)) != NULL;)
     holt_call_cancel(HOLT_CONTAINER(node, struct relayed, of_client)->call);
   if (change == HOLT_EDGE_UP && holt_overlay_is_closed(edge->overlay)) holt_calls_tell_closing(edge);

@@ -1,4 +1,4 @@
-/* takeover.c - a client comes to a member, and sends its latest own events again.
+/* takeover.c - a client comes to a member: it gets the events that it lacks, and sends its latest own again.
  *
  * A member chooses the handlers of groups for the events of its clients. If two members chose for one event,
  * the copies would drop each other as duplicates. So only one member accepts each event:
@@ -10,7 +10,14 @@
  * - A member is lost before its answer, or is of a release that gives none: the new member accepts the events
  *   that it has not seen. If the lost member was the client's, both may choose for these: they are a gap.
  * - A member that has just started knows no groups of other nodes until its first round trip through the
- *   graph, and cannot choose in them. If groups turn up, the events that it has accepted so far are a gap. */
+ *   graph, and cannot choose in them. If groups turn up, the events that it has accepted so far are a gap.
+ *
+ * The client may lack events that no member has kept or counted. Then the member says DOUBT
+ * (clients/uplink.c):
+ *
+ * - It has not listened to one of the client's patterns for all of the absence.
+ * - The client is in a group, and its former member is gone without a handover, or this one has started
+ *   meanwhile. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -26,13 +33,24 @@ struct deferred {
 };
 
 struct holt_takeover {
-  struct holt_list node; /* in broker->takeovers */
-  struct holt_party *client;
-  struct holt_map awaited; /* the links of members */
+  struct holt_map awaited; /* the parties of members */
   struct holt_list deferred;
-  struct holt_absence absence;
+  /* Of the RESUME. */
+  uint64_t absent_ms; /* since when, by the clock of the member */
+  uint64_t former;    /* the boot of the client's member; 0: it had none, or that one has closed in order */
+  uint64_t sent;      /* its last event that a member may have had */
   struct holt_writer positions;
 };
+
+/* What the broker keeps of an origin that is a client. */
+struct intake {
+  uint64_t accepted; /* members have accepted its events up to this number */
+  uint64_t unchosen; /* its events that this member has accepted before it knew the groups */
+};
+
+static struct intake *intake_of(struct holt_origin *origin) {
+  return holt_origin_data(origin, sizeof(struct intake));
+}
 
 /* --- The events of a client -------------------------------------------------------------------------- */
 
@@ -53,14 +71,14 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
   struct holt_wire_event wire;
   struct holt_writer chosen = {0};
   struct holt_origin *origin = holt_events_screen(broker->events, client->edge, &message, &wire);
-  if (origin == NULL || wire.sequence <= holt__intake(origin)->accepted || client->moved) return false;
-  holt__intake(origin)->accepted = wire.sequence;
+  if (origin == NULL || wire.sequence <= intake_of(origin)->accepted || client->moved) return false;
+  intake_of(origin)->accepted = wire.sequence;
   enum holt_seen seen = holt_events_see(broker->events, origin, wire.sequence);
   if (wire.sequence <= client->offered &&
       message.age_ms > holt_env_now_ms(broker->env) - broker->overlay->started_ms)
     seen = HOLT_SEEN_DUPLICATE; /* an earlier start of this member may have handled it */
   if (seen != HOLT_SEEN_DUPLICATE) {
-    if (client->connection > 1 && !broker->knows_groups) holt__intake(origin)->unchosen++;
+    if (client->connection > 1 && !broker->knows_groups) intake_of(origin)->unchosen++;
     if (holt_graph_has_groups(broker->overlay->graph)) choose(broker, &wire, &message.body, &chosen);
     if (wire.sequence <= client->contested && wire.choices.len > 0)
       holt_events_note_gap(broker->events, wire.boot, wire.origin, 1);
@@ -94,13 +112,70 @@ void holt_broker_hear(struct holt_broker *broker, struct holt_edge *from,
   }
 }
 
+/* --- Doubt ------------------------------------------------------------------------------------------- */
+
+static bool is_doubtful(const struct holt_broker *broker, const struct holt_party *party, bool is_orphan) {
+  uint64_t number, absent_ms = party->takeover->absent_ms;
+  bool is_unhanded = broker->overlay->started_ms >= absent_ms || is_orphan;
+  void *value;
+  for (size_t cursor = 0; holt_map_next(&party->wants, &cursor, &number, &value);) {
+    const struct holt_want *want = value;
+    if (want->since_ms > absent_ms) continue; /* it was made meanwhile */
+    if (want->topic->pool != NULL ? is_unhanded : want->topic->made_ms >= absent_ms) return true;
+  }
+  return false;
+}
+
+/* The client reports as a gap, for each origin that it knows, all numbers up to the first event that was
+ * emitted after its return. An origin may stay silent, so the member adds its own last numbers. */
+static void tell_doubt(struct holt_broker *broker, struct holt_party *party) {
+  const struct holt_writer *positions = &party->takeover->positions;
+  if (positions->len == 0 || HOLT_BUS_BUG(NO_DOUBT)) return;
+  holt_edge_say(party->edge, HOLT_GOSSIP_DOUBT, 0);
+  for (size_t i = 0; i < HOLT_POSITIONS_MAX && i < positions->len / 16; i++) {
+    uint64_t boot = holt_get_u64(positions->data + 16 * i);
+    const struct holt_origin *origin = holt_events_find_origin(broker->events, boot);
+    struct holt_wire_range range = {0};
+    if (origin != NULL) range = holt_range_of(boot, holt_origin_name(origin), holt_origin_latest(origin));
+    if (boot == broker->overlay->boot)
+      range = holt_range_of(boot, holt_buf_text(broker->overlay->name), holt_events_sequence(broker->events));
+    if (range.to <= holt_get_u64(positions->data + 16 * i + 8)) continue;
+    struct holt_writer body = {0};
+    holt_wire_range_write(&body, &range);
+    holt_edge_send(party->edge, HOLT_LANE_BUS, HOLT_WIRE_LAST, holt_buf(body.data, body.len));
+    holt_writer_free(&body);
+  }
+}
+
 /* --- Takeovers --------------------------------------------------------------------------------------- */
+
+void holt__tell_moved(struct holt_broker *broker, const struct holt_party *client) {
+  holt_overlay_hurry(broker->overlay); /* the new pools are known before the old ones retire */
+  holt__tell(broker, NULL, HOLT_GOSSIP_MOVED, holt_link_boot(client->link), client->connection,
+             holt_buf("", 0));
+}
+
+void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
+                         uint64_t connection) {
+  if (!member->releases) return;
+  struct holt_origin *origin = holt_events_find_origin(broker->events, boot);
+  uint8_t body[25] = {HOLT_GOSSIP_RELEASED};
+  holt_put_u64(body + 1, boot);
+  holt_put_u64(body + 9, connection);
+  holt_put_u64(body + 17, origin != NULL ? intake_of(origin)->accepted : 0);
+  holt_edge_gossip(member->edge, holt_buf(body, sizeof body));
+}
+
+void holt__takeover_released(struct holt_broker *broker, uint64_t boot, uint64_t accepted) {
+  if (accepted == 0) return;
+  struct intake *intake = intake_of(holt_events_origin(broker->events, boot, holt_buf_text("")));
+  if (accepted > intake->accepted) intake->accepted = accepted;
+}
 
 void holt__takeover_cancel(struct holt_party *party) {
   struct holt_takeover *takeover = party->takeover;
   if (takeover == NULL) return;
   for (struct holt_list *node; (node = holt_list_shift(&takeover->deferred)) != NULL;) free(node);
-  holt_list_remove(&takeover->node);
   holt_map_free(&takeover->awaited);
   holt_writer_free(&takeover->positions);
   free(takeover);
@@ -116,15 +191,15 @@ static bool is_out_of_touch(const struct holt_broker *broker, uint64_t former) {
   return former != 0 && former != broker->overlay->boot;
 }
 
-static void end_if_answered(struct holt_broker *broker, struct holt_takeover *takeover) {
-  struct holt_party *party = takeover->client;
+static void end_if_answered(struct holt_broker *broker, struct holt_party *party) {
+  struct holt_takeover *takeover = party->takeover;
   struct holt_list deferred;
-  HOLT_ASSERT(party->takeover == takeover);
+  HOLT_ASSERT(party->is_client);
   /* Also before the end: a former member that returns meanwhile has not been asked. */
-  if (is_out_of_touch(broker, takeover->absence.former)) party->contested = takeover->absence.sent;
+  bool is_orphan = is_out_of_touch(broker, takeover->former);
+  if (is_orphan) party->contested = takeover->sent;
   if (takeover->awaited.count > 0 || !party->is_live) return;
-  holt__doubt_tell(broker, party, &takeover->absence,
-                   holt_reader(holt_buf(takeover->positions.data, takeover->positions.len)));
+  if (is_doubtful(broker, party, is_orphan)) tell_doubt(broker, party); /* behind the replay */
   holt_list_init(&deferred);
   holt_list_move(&deferred, &takeover->deferred);
   holt__takeover_cancel(party);
@@ -135,18 +210,25 @@ static void end_if_answered(struct holt_broker *broker, struct holt_takeover *ta
   }
 }
 
-void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party,
-                          const struct holt_absence *absence, struct holt_buf positions) {
+void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {
+  party->connection = holt_read_u64(&in);
+  holt_read_u64(&in); /* for older members */
+  party->offered = holt_read_u64(&in);
+  uint64_t now = holt_env_now_ms(broker->env), away_ms = holt_read_u64(&in), former = holt_read_u64(&in);
+  if (in.failed) return;
+  struct holt_buf positions = holt_read_bytes(&in, holt_reader_left(&in) / 16 * 16);
   struct holt_takeover *takeover = party->takeover;
   if (takeover == NULL) { /* else the same session goes on after a cut */
     takeover = party->takeover = holt_alloc(sizeof *takeover);
-    takeover->client = party;
     holt_list_init(&takeover->deferred);
-    holt_list_push(&broker->takeovers, &takeover->node);
   }
-  takeover->absence = *absence;
+  takeover->absent_ms = now > away_ms ? now - away_ms : 0;
+  takeover->former = former;
+  takeover->sent = holt_reader_left(&in) == 8 ? holt_read_u64(&in) : party->offered;
   takeover->positions.len = 0;
   holt_write_bytes(&takeover->positions, positions.data, positions.len);
+  party->is_live = true;
+  holt__recent_replay(broker, party, holt_reader(positions));
   if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {
     holt__tell_moved(broker, party);
     HOLT_LIST_EACH(&broker->peers, node, next) {
@@ -155,17 +237,14 @@ void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party,
         holt_map_set(&takeover->awaited, (uintptr_t)member, member);
     }
   }
-  end_if_answered(broker, takeover);
+  end_if_answered(broker, party);
 }
 
-void holt__takeover_answered(struct holt_broker *broker, struct holt_party *member,
+void holt__takeover_answered(struct holt_broker *broker, const struct holt_party *member,
                              struct holt_party *client) {
-  HOLT_LIST_EACH(&broker->takeovers, node, next) {
-    struct holt_takeover *takeover = HOLT_CONTAINER(node, struct holt_takeover, node);
-    if (client != NULL && takeover->client != client) continue;
-    holt_map_remove(&takeover->awaited, (uintptr_t)member);
-    end_if_answered(broker, takeover);
-  }
+  if (client->takeover == NULL) return;
+  holt_map_remove(&client->takeover->awaited, (uintptr_t)member);
+  end_if_answered(broker, client);
 }
 
 /* --- The first round trip of a member ---------------------------------------------------------------- */
@@ -178,9 +257,9 @@ static void on_surveyed(void *arg, int status) {
     broker->knows_groups = true;
   if (!broker->knows_groups || !holt_graph_has_groups(broker->overlay->graph)) return;
   for (struct holt_origin *origin = NULL; (origin = holt_events_next_origin(broker->events, origin)) != NULL;)
-    if (holt__intake(origin)->unchosen > 0)
+    if (intake_of(origin)->unchosen > 0)
       holt_events_note_gap(broker->events, holt_origin_boot(origin), holt_origin_name(origin),
-                           holt__intake(origin)->unchosen);
+                           intake_of(origin)->unchosen);
 }
 
 void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer) {

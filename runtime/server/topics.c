@@ -64,10 +64,8 @@ static struct holt_topic *topic_for(struct holt_broker *broker, const struct hol
   holt_list_init(&topic->recent);
   holt_list_push(&broker->topics, &topic->node);
   holt_trie_add(&broker->index, pattern, order->pattern.len, &topic->item);
-  broker->topic_count++;
   holt_events_tap(broker->events, &topic->subscription, &topic->item);
   if (is_group) topic->pool = holt_graph_join(broker->overlay->graph, order->group, order->pattern, true);
-  broker->pool_count += is_group;
   return topic;
 }
 
@@ -86,12 +84,10 @@ static void set_idle(struct holt_broker *broker, struct holt_topic *topic, bool 
 static void end_topic(struct holt_broker *broker, struct holt_topic *topic) {
   set_idle(broker, topic, false);
   if (topic->pool != NULL) holt_graph_quit(broker->overlay->graph, topic->pool);
-  broker->pool_count -= topic->pool != NULL;
-  holt__recent_clear(broker, topic);
+  holt__recent_clear(broker, &topic->recent);
   holt_events_untap(broker->events, &topic->subscription);
   holt_trie_remove(&broker->index, &topic->item);
   holt_list_remove(&topic->node);
-  broker->topic_count--;
   free(topic->evicted);
   free(topic);
 }
@@ -106,16 +102,11 @@ void holt__topics_sweep(struct holt_broker *broker) {
   }
 }
 
-void holt__topics_end_pools(struct holt_broker *broker) {
+void holt__topics_end(struct holt_broker *broker, bool only_pools) {
   HOLT_LIST_EACH(&broker->topics, node, next) {
     struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
-    if (topic->pool != NULL) end_topic(broker, topic);
+    if (topic->pool != NULL || !only_pools) end_topic(broker, topic);
   }
-}
-
-void holt__topics_free(struct holt_broker *broker) {
-  HOLT_LIST_EACH(&broker->topics, node, next)
-  end_topic(broker, HOLT_CONTAINER(node, struct holt_topic, node));
 }
 
 /* --- Wants ---------------------------------------------------------------------------------------- */
@@ -133,6 +124,17 @@ static uint64_t sole_of(const struct holt_broker *broker, const struct holt_topi
   return 0;
 }
 
+/* The wants of the topic have changed. */
+static void review(struct holt_broker *broker, struct holt_topic *topic) {
+  bool is_empty = holt_list_is_empty(&topic->wants);
+  set_idle(broker, topic, is_empty);
+  if (topic->pool == NULL) return;
+  if (is_empty && topic->until_ms <= holt_env_now_ms(broker->env))
+    end_topic(broker, topic);
+  else
+    holt_graph_weigh(broker->overlay->graph, topic->pool, topic->staying, sole_of(broker, topic));
+}
+
 static void end_want(struct holt_broker *broker, struct holt_want *want, uint64_t linger_ms) {
   if (want == NULL) return;
   struct holt_topic *topic = want->topic;
@@ -144,40 +146,28 @@ static void end_want(struct holt_broker *broker, struct holt_want *want, uint64_
   holt_list_remove(&want->node);
   free(want);
   if (until_ms > topic->until_ms && topic->pool == NULL) topic->until_ms = until_ms;
-  bool is_empty = holt_list_is_empty(&topic->wants);
-  if (topic->pool != NULL && is_empty && topic->until_ms <= holt_env_now_ms(broker->env)) {
-    end_topic(broker, topic);
-    return;
-  }
-  set_idle(broker, topic, is_empty);
-  if (topic->pool != NULL)
-    holt_graph_weigh(broker->overlay->graph, topic->pool, topic->staying, sole_of(broker, topic));
+  review(broker, topic);
 }
 
-static void end_wants(struct holt_broker *broker, struct holt_party *party, uint64_t linger_ms) {
-  uint64_t number;
-  void *want;
-  for (size_t cursor = 0; holt_map_next(&party->wants, &cursor, &number, &want);)
-    end_want(broker, want, linger_ms);
+static void add_heir(struct holt_broker *broker, struct holt_topic *topic, const struct holt_link *client) {
+  uint64_t now = holt_env_now_ms(broker->env), boot = holt_link_boot(client);
+  if (topic->heirs[0].boot != boot)
+    topic->heirs[1] = now < topic->until_ms ? topic->heirs[0] : (struct holt_heir){0};
+  topic->heirs[0] = (struct holt_heir){.boot = boot, .id = holt_graph_id(holt_link_name(client))};
+  topic->until_ms = now + ORPHAN_MS;
+}
+
+void holt__topics_drop(struct holt_broker *broker, struct holt_party *party, bool is_lost) {
+  uint64_t number, timeout_ms = broker->overlay->buffer_timeout_ms;
+  uint64_t lost_ms = timeout_ms < LOST_MS ? timeout_ms : LOST_MS;
+  void *value;
+  for (size_t cursor = 0; holt_map_next(&party->wants, &cursor, &number, &value);) {
+    struct holt_want *want = value;
+    if (is_lost && want->topic->pool != NULL) add_heir(broker, want->topic, party->link);
+    end_want(broker, want, is_lost ? lost_ms : ENDED_MS);
+  }
   holt_map_free(&party->wants);
   party->is_live = false;
-}
-
-void holt__topics_link_lost(struct holt_broker *broker, struct holt_party *party) {
-  uint64_t number;
-  void *want;
-  for (size_t cursor = 0; holt_map_next(&party->wants, &cursor, &number, &want);) {
-    struct holt_topic *topic = ((struct holt_want *)want)->topic;
-    if (topic->pool == NULL) continue;
-    if (topic->heirs[0].boot != holt_link_boot(party->link))
-      topic->heirs[1] =
-          holt_env_now_ms(broker->env) < topic->until_ms ? topic->heirs[0] : (struct holt_heir){0};
-    topic->heirs[0] = (struct holt_heir){.boot = holt_link_boot(party->link),
-                                         .id = holt_graph_id(holt_link_name(party->link))};
-    topic->until_ms = holt_env_now_ms(broker->env) + ORPHAN_MS;
-  }
-  end_wants(broker, party,
-            broker->overlay->buffer_timeout_ms < LOST_MS ? broker->overlay->buffer_timeout_ms : LOST_MS);
 }
 
 static bool may_want(struct holt_party *party, const struct holt_want_order *order) {
@@ -208,10 +198,8 @@ static struct holt_want *want_new(struct holt_broker *broker, struct holt_party 
   }
   holt_list_push(&topic->wants, &want->node);
   topic->staying += !want->is_leaving;
-  set_idle(broker, topic, false);
   set_told(broker, topic, true);
-  if (topic->pool != NULL)
-    holt_graph_weigh(broker->overlay->graph, topic->pool, topic->staying, sole_of(broker, topic));
+  review(broker, topic);
   return want;
 }
 
@@ -222,9 +210,9 @@ static void on_want(struct holt_broker *broker, struct holt_party *party, struct
   order.group = holt_read_u64(in);
   order.pattern = holt_read_bytes(in, holt_reader_left(in));
   if (in->failed || !may_want(party, &order)) return;
-  bool is_new = holt_map_get(&party->wants, order.number) == NULL;
-  if (is_new && party->is_client && party->wants.count >= WANTS_MAX) return;
-  if (is_new && party->is_client && party->wants.count == WANTS_MAX - 1)
+  bool is_counted = party->is_client && holt_map_get(&party->wants, order.number) == NULL;
+  if (is_counted && party->wants.count >= WANTS_MAX) return;
+  if (is_counted && party->wants.count == WANTS_MAX - 1)
     holt_log(HOLT_LOG_WARN, "client '%s' has %d subscriptions, and further ones get no events; use wildcards",
              holt_link_name(party->link), WANTS_MAX);
   end_want(broker, holt_map_set(&party->wants, order.number, want_new(broker, party, &order)), 0);
@@ -235,7 +223,7 @@ void holt__topics_hear(struct holt_broker *broker, struct holt_party *party, enu
   if (!party->is_client && !holt_link_joins_members(party->link)) return;
   uint64_t linger_ms = party->is_client ? ENDED_MS : 0;
   if (kind == HOLT_GOSSIP_RESET) {
-    end_wants(broker, party, ENDED_MS);
+    holt__topics_drop(broker, party, false);
     party->has_greeted = true;
     party->releases = (holt_read_u64(in) & RESET_RELEASES) != 0;
   }
