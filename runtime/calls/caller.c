@@ -309,8 +309,10 @@ static void enqueue(struct holt_call *call) {
   holt__queues_add(&call->calls->queues, subject_of(call), &call->waiter);
 }
 
-static const char *outage_of(const struct holt_calls *calls, uint64_t *since_ms) {
-  return calls->gateway.outage != NULL ? calls->gateway.outage(calls->gateway_arg, since_ms) : NULL;
+static const char *outage_of(const struct holt_call *call, uint64_t *since_ms) {
+  const struct holt_calls *calls = call->calls;
+  return calls->gateway.outage != NULL ? calls->gateway.outage(calls->gateway_arg, subject_of(call), since_ms)
+                                       : NULL;
 }
 
 /* Whether a call without a way waits for a responder or a caller that moves. `is_turned_away`: by a relay
@@ -319,7 +321,7 @@ static bool awaits_move(struct holt_call *call, bool is_turned_away) {
   struct holt_calls *calls = call->calls;
   uint64_t now = holt_env_now_ms(calls->env);
   uint64_t lost_ms = holt_graph_annex_lost_ms(calls->overlay->graph, subject_of(call));
-  bool is_moving = (outage_of(calls, &lost_ms) != NULL || lost_ms != 0) && now < lost_ms + HOLT_MOVE_MS;
+  bool is_moving = (outage_of(call, &lost_ms) != NULL || lost_ms != 0) && now < lost_ms + HOLT_MOVE_MS;
   if (call->tried_count > 0)
     is_moving = is_moving && call->is_indirect &&
                 holt_graph_route(calls->overlay->graph, call->tried[call->tried_count - 1]) == NULL;
@@ -330,7 +332,7 @@ static bool awaits_move(struct holt_call *call, bool is_turned_away) {
 
 static void fail_without_way(struct holt_call *call) {
   if (call->tried_count == 0) {
-    const char *outage = outage_of(call->calls, &(uint64_t){0});
+    const char *outage = outage_of(call, &(uint64_t){0});
     fail(call, HOLT_ENORESPONDER, false,
          outage != NULL ? outage : "no node that can be reached serves it with node:serve");
   } else if (call->refusal != NULL) {

@@ -135,13 +135,16 @@ struct holt_calls_limits *holt_calls_limits(struct holt_calls *calls) {
   return &calls->limits;
 }
 
+bool holt_calls_are_bound(const struct holt_edge *edge) {
+  return !holt_list_is_empty(&holt__calls_edge(edge)->bound);
+}
+
 bool holt_calls_need(const struct holt_calls *calls, const struct holt_edge *edge) {
-  return !holt_list_is_empty(&calls->requests) ||
-         (edge != NULL && !holt_list_is_empty(&holt__calls_edge(edge)->bound));
+  return !holt_list_is_empty(&calls->requests) || (edge != NULL && holt_calls_are_bound(edge));
 }
 
 bool holt_calls_are_at_rest(const struct holt_calls *calls) {
-  return holt_list_is_empty(&calls->serves) && holt_list_is_empty(&calls->requests) && calls->open.count == 0;
+  return calls->open.count == 0;
 }
 
 void holt_calls_free(struct holt_calls *calls) {

@@ -115,8 +115,8 @@ struct holt_calls_gateway {
   void (*choose)(void *arg, const struct holt_attempt *attempt, struct holt_call_way *way);
   /* The link towards a boot to which no route leads, or NULL. */
   struct holt_link *(*link_to)(void *arg, uint64_t boot);
-  /* NULL, or why `choose` has no way at all, and since when. */
-  const char *(*outage)(void *arg, uint64_t *since_ms);
+  /* NULL, or why `choose` has no way for the subject, and since when. */
+  const char *(*outage)(void *arg, struct holt_buf subject, uint64_t *since_ms);
   /* A request (borrowed) for an annex of this node, or from an edge that is no neighbour. */
   void (*on_request)(void *arg, struct holt_edge *from, const struct holt_wire_call *wire);
   /* A relay has said that it closes. */
@@ -150,7 +150,9 @@ void holt_calls_tell_closing(struct holt_edge *edge);
 bool holt_calls_serves(const struct holt_calls *calls, struct holt_buf subject);
 /* Whether handlers are at work on requests, or calls wait for replies that only this edge can bring. */
 bool holt_calls_need(const struct holt_calls *calls, const struct holt_edge *edge);
-/* Whether this node serves no subject, and has no request or call under way. */
+/* Whether calls wait for replies that only this edge can bring. */
+bool holt_calls_are_bound(const struct holt_edge *edge);
+/* Whether this node has no call of its own under way. */
 bool holt_calls_are_at_rest(const struct holt_calls *calls);
 
 /* --- Life -------------------------------------------------------------------------------------------- */

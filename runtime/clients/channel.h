@@ -21,7 +21,8 @@ enum {
   HOLT__C_WITHDRAW,
   HOLT__C_FOLLOW,
   HOLT__C_UNFOLLOW,
-  HOLT__C_BYE
+  HOLT__C_BYE,
+  HOLT__C_MOVING
 };
 enum {
   HOLT__M_STATE = 64,
@@ -36,7 +37,8 @@ enum {
   HOLT__M_REPLY,
   HOLT__M_FOLLOWING,
   HOLT__M_CHANGE,
-  HOLT__M_MOVE
+  HOLT__M_MOVE,
+  HOLT__M_RELEASED
 };
 enum { HOLT__CAN_MOVE = 1 };                         /* features of HELLO */
 enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */

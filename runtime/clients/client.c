@@ -4,8 +4,9 @@
  *   applied that, so no read goes back, and whatever is open is sent to it.
  * - The link falls, or is silent for two election time-outs: the dialer finds the next member.
  * - The member is closing, or it refuses, has no state, no leader or applies nothing: the client moves on.
- * - The member has too many clients, or the home cluster is back: the client moves once a probe has reached
- *   the new address.
+ * - The home cluster is back: the client moves once a probe has reached it.
+ * - The member has too many clients: a probe reaches the new address, then the client says MOVING until the
+ *   member has released it from its calls. If that takes too long, the client stays.
  * - The client accepts a cluster with another id: the session and all revisions are void. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -196,6 +197,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__M_WELCOME) return on_welcome(c, in);
   if (kind == HOLT__M_REPLY) return holt__questions_record(c, in);
   if (kind == HOLT__M_FOLLOWING || kind == HOLT__M_CHANGE) return holt__follows_record(c, kind, in);
+  if (kind == HOLT__M_RELEASED) c->released = holt_read_u64(in);
   if (kind != HOLT__M_MOVE) return holt__writes_record(c, kind, in);
   const struct holt_cluster_member *target = find(&c->view, holt_read_u64(in));
   if (target && c->state == HOLT__SERVED) holt__dialer_probe(&c->dialer, target->address);
@@ -225,7 +227,7 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
   struct holt_client *c = (struct holt_client *)end;
   c->channel.link = link;
   c->dialer.up_ms = now_ms(c);
-  c->unwell_ms = 0;
+  c->unwell_ms = c->attempt = 0;
   uint32_t tag = holt_link_tag(link);
   holt_link_hold(link, c->cluster_id != 0 && tag != 0 && tag != holt_tag_of(c->cluster_id));
   enter(c, HOLT__GREETING);
@@ -258,14 +260,22 @@ static bool is_tired(const struct holt_client *c) {
   return now_ms(c) + 1 >= c->unwell_ms + patience_ms;
 }
 
+/* Tell the member whether the client wants to move. True: the move cuts off no call. */
+static bool is_released(struct holt_client *c) {
+  bool wants_to_move = c->dialer.reached && c->unwell_ms == 0 && c->pins == 0;
+  if (!wants_to_move && c->attempt == 0) return false;
+  c->attempt = !wants_to_move ? 0 : c->attempt != 0 ? c->attempt : now_ms(c) | 1;
+  if (wants_to_move && c->released == c->attempt) return c->ops->is_at_rest(c->arg);
+  holt_write_u64(holt__to_member(c, HOLT__C_MOVING), c->attempt);
+  return false;
+}
+
 static void look_at_moving(struct holt_client *c) {
-  const struct holt__address *reached = c->dialer.reached;
-  bool is_well = c->state == HOLT__SERVED && c->unwell_ms == 0;
-  if (reached && c->state == HOLT__SERVED &&
-      (reached->is_home || (is_well && c->pins == 0 && c->ops->is_at_rest(c->arg)))) {
+  bool is_home = c->dialer.reached && c->dialer.reached->is_home;
+  if (c->state == HOLT__SERVED && (is_home || is_released(c))) {
     holt_err_set(&c->why, HOLT_ECLOSED,
-                 reached->is_home ? "the cluster that it has lost may be back"
-                                  : "its member had more than its share of clients");
+                 is_home ? "the cluster that it has lost may be back"
+                         : "its member had more than its share of clients");
     enter(c, HOLT__LEAVING);
   } else if (c->state != HOLT__DIALLING && c->state != HOLT__LEAVING && is_tired(c)) {
     c->moves++;

@@ -47,6 +47,8 @@ struct holt_client {
   uint64_t unwell_ms;            /* since when this member is of no use; 0: it is of use */
   uint32_t moves;                /* since a member was of use */
   uint32_t pins;
+  uint64_t attempt,
+      released; /* to move, named by its start; 0: none. The last one that the member has released */
   /* Its cluster. */
   uint64_t cluster_id, home_id; /* home_id: the cluster that it has left for a foreign one; 0: none */
   uint64_t answered_ms, led_ms; /* when it last had a member of its cluster; one with a leader */

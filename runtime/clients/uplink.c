@@ -283,8 +283,9 @@ static struct holt_link *link_to(void *arg, uint64_t boot) {
   return holt_links_first(((struct holt_uplink *)arg)->overlay->links);
 }
 
-static const char *outage(void *arg, uint64_t *since_ms) {
+static const char *outage(void *arg, struct holt_buf subject, uint64_t *since_ms) {
   const struct holt_uplink *uplink = arg;
+  (void)subject;
   if (uplink->takes_calls) return NULL;
   *since_ms = uplink->alone_ms;
   return "this client reaches no member of its cluster";

@@ -6,6 +6,8 @@
  * - A request for an annex is relayed in the same way, to one of the member's clients.
  * - The member closes: it tells its clients, and stops naming its annexes, so that no further calls come.
  * Calls under way may end. It turns the others away, and their callers wait for the client to move.
+ * - A client wants to move: it gets only the calls that no other client can take, and is released once no
+ * call is under way. Its pools stay for HOLT_MOVE_MS; one without a client turns calls away in the same way.
  * - Relayed calls take too much memory: a further one is refused with `limit`. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,7 +27,9 @@ struct holt_relay {
   struct holt_list relayed; /* all calls on behalf of others … */
   uint64_t bytes;           /* … and their memory */
   struct holt_trie pools;
-  bool has_warned; /* that the annexes are full */
+  struct holt_list vacated;  /* the seats of clients that have moved … */
+  struct holt_timer vacancy; /* … until their next members offer the subjects */
+  bool has_warned;           /* that the annexes are full */
 };
 
 /* What the relay keeps of an edge. */
@@ -35,6 +39,7 @@ struct client {
   struct holt_list relayed; /* the calls of the client … */
   uint64_t bytes;           /* … and their memory */
   struct holt_list seats;   /* one for each subject that it serves */
+  enum { STAYING, DRAINING, RELEASED } state;
 };
 
 struct relayed {
@@ -48,16 +53,16 @@ struct relayed {
 
 /* One client in one pool. */
 struct seat {
-  struct holt_list node, of_client; /* in pool->seats, in client->seats */
+  struct holt_list node, of_client; /* in pool->seats until the client is released, in client->seats */
   struct pool *pool;
   struct client *client;
 };
 
-/* The connected clients that serve one subject: one at least. */
+/* The clients that serve one subject. */
 struct pool {
   struct holt_trie_item item; /* in relay->pools */
   struct holt_list seats;     /* the first one is asked next */
-  size_t count;
+  size_t count;               /* with the seats of released clients: one at least */
   uint64_t turn;
   struct holt_service *service;
 };
@@ -101,7 +106,8 @@ static void take_seat(void *arg, const char *subject) {
   if (pool == NULL) return;
   struct seat *seat = holt_alloc(sizeof *seat);
   *seat = (struct seat){.pool = pool, .client = client};
-  holt_list_push(&pool->seats, &seat->node);
+  holt_list_init(&seat->node);
+  if (client->state != RELEASED) holt_list_push(&pool->seats, &seat->node);
   holt_list_push(&client->seats, &seat->of_client);
   pool->count++;
 }
@@ -119,8 +125,40 @@ static void leave_all(struct holt_relay *relay, struct holt_list *seats) {
   }
 }
 
+static void end_vacancy(void *arg) {
+  struct holt_relay *relay = arg;
+  holt_timer_stop(&relay->vacancy);
+  leave_all(relay, &relay->vacated);
+}
+
 static void pools_leave(struct client *client) {
+  if (client->state == RELEASED && !holt_overlay_is_closed(client->relay->overlay)) {
+    holt_list_move(&client->relay->vacated, &client->seats);
+    holt_timer_start(&client->relay->vacancy, HOLT_MOVE_MS);
+  }
   leave_all(client->relay, &client->seats);
+  client->state = STAYING;
+}
+
+bool holt_relay_release(struct holt_edge *edge, bool wants_to_move) {
+  struct client *client = edge->data[HOLT_LAYER_RELAY];
+  bool is_idle = holt_list_is_empty(&client->relayed) && !holt_calls_are_bound(edge);
+  client->state = !wants_to_move ? STAYING : is_idle || client->state == RELEASED ? RELEASED : DRAINING;
+  HOLT_LIST_EACH(&client->seats, node, next) {
+    struct seat *seat = HOLT_CONTAINER(node, struct seat, of_client);
+    if (client->state == RELEASED)
+      holt_list_remove(&seat->node);
+    else if (holt_list_is_empty(&seat->node))
+      holt_list_push(&seat->pool->seats, &seat->node);
+  }
+  return client->state == RELEASED;
+}
+
+static const char *outage(void *relay, struct holt_buf subject, uint64_t *since_ms) {
+  const struct pool *pool = find_pool(relay, subject);
+  if (pool == NULL || !holt_list_is_empty(&pool->seats)) return NULL;
+  *since_ms = holt_env_now_ms(((struct holt_relay *)relay)->overlay->env);
+  return "the client that serves it moves to another member";
 }
 
 /* From now on the client serves the subjects of its ROUTE. The new seats come first, so that a subject which
@@ -141,7 +179,8 @@ static bool is_tried(uint64_t boot, const uint64_t *tried, size_t count) {
   return false;
 }
 
-/* The client whose turn it is, but none of `tried`; if possible one with room for `size` bytes. NULL: none.
+/* The client whose turn it is, but none of `tried`; if possible one that stays, with room for `size` bytes.
+ * NULL: none.
  */
 static struct client *next_client(struct pool *pool, size_t size, const uint64_t *tried, size_t tried_count) {
   struct client *busy = NULL;
@@ -151,7 +190,7 @@ static struct client *next_client(struct pool *pool, size_t size, const uint64_t
     struct client *client = HOLT_CONTAINER(first, struct seat, node)->client;
     if (is_tried(client->edge->boot, tried, tried_count)) continue;
     int rc = holt_link_room(client->edge->link, HOLT_LANE_CALL, size);
-    if (rc == 0) return client;
+    if (rc == 0 && client->state == STAYING) return client;
     if (busy == NULL || rc != HOLT_ESTALLED) busy = client;
   }
   return busy;
@@ -165,7 +204,7 @@ static void on_route(void *relay, struct holt_edge *from, struct holt_buf route)
 /* The clients of this node take turns with its neighbours. */
 static void choose(void *relay, const struct holt_attempt *attempt, struct holt_call_way *way) {
   struct pool *pool = find_pool(relay, attempt->wire->subject);
-  if (pool == NULL) return;
+  if (pool == NULL || holt_list_is_empty(&pool->seats)) return;
   if (attempt->is_probe) {
     way->edge = NULL;
     return;
@@ -220,7 +259,8 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
     holt_list_push(&client->relayed, &relayed->of_client);
     client->bytes += relayed->bytes;
   }
-  if (holt_overlay_is_closed(relay->overlay))
+  if (holt_overlay_is_closed(relay->overlay) ||
+      (client == NULL && outage(relay, wire->subject, &(uint64_t){0}) != NULL))
     holt_call_abandon(relayed->call);
   else if (is_full)
     holt_call_refuse(relayed->call, HOLT_ELIMIT, false,
@@ -265,16 +305,19 @@ struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_call
   static const struct holt_layer_ops layer = {
       .edge_bytes = sizeof(struct client), .on_edge = on_edge, .on_route = on_route};
   static const struct holt_calls_gateway gateway = {
-      .choose = choose, .link_to = link_to, .on_request = on_request};
+      .choose = choose, .link_to = link_to, .outage = outage, .on_request = on_request};
   struct holt_relay *relay = holt_alloc(sizeof *relay);
   *relay = (struct holt_relay){.overlay = overlay, .calls = calls, .pools.is_flat = true};
   holt_list_init(&relay->relayed);
+  holt_list_init(&relay->vacated);
+  holt_timer_init(&relay->vacancy, overlay->env, end_vacancy, relay);
   holt_overlay_attach(overlay, HOLT_LAYER_RELAY, &layer, relay);
   holt_calls_set_gateway(calls, &gateway, relay);
   return relay;
 }
 
 void holt_relay_close(struct holt_relay *relay) {
+  end_vacancy(relay);
   HOLT_LIST_EACH(&relay->overlay->edges, node, next) {
     struct holt_edge *edge = HOLT_CONTAINER(node, struct holt_edge, node);
     if (!edge->is_neighbour) holt_calls_tell_closing(edge);
@@ -282,6 +325,7 @@ void holt_relay_close(struct holt_relay *relay) {
 }
 
 void holt_relay_free(struct holt_relay *relay) {
+  end_vacancy(relay);
   HOLT_ASSERT(relay->bytes == 0);
   HOLT_ASSERT(relay->pools.root == NULL);
   holt_overlay_attach(relay->overlay, HOLT_LAYER_RELAY, NULL, NULL);

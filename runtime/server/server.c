@@ -145,10 +145,18 @@ static bool on_hello(struct holt__connection *conn, struct holt_reader *in) {
   return true;
 }
 
+static bool on_moving(struct holt__connection *conn, struct holt_reader *in) {
+  uint64_t attempt = holt_read_u64(in);
+  if (holt_relay_release(holt_link_data(conn->channel.link), attempt != 0))
+    holt_write_u64(holt__to_client(conn, HOLT__M_RELEASED), attempt);
+  return !in->failed;
+}
+
 static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   struct holt__connection *conn = arg;
   if (kind == HOLT__C_HELLO) return conn->state == HOLT__NEW && on_hello(conn, in);
   if (conn->state != HOLT__WELCOMED) return false;
+  if (kind == HOLT__C_MOVING) return on_moving(conn, in);
   if (kind == HOLT__C_ASK) return on_ask(conn, in);
   if (kind == HOLT__C_WITHDRAW) return on_withdraw(conn, in);
   if (kind == HOLT__C_FOLLOW || kind == HOLT__C_UNFOLLOW) return holt__feeds_record(conn, kind, in);

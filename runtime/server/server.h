@@ -55,6 +55,9 @@ void holt_broker_free(struct holt_broker *broker);
 
 /* The gateway of `calls` (borrowed). Make it before the first link; free it after holt_overlay_clear. */
 struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls);
+/* The client at `edge` wants to move, or stays after all. True: it has no call under way, and gets no further
+ * one. */
+bool holt_relay_release(struct holt_edge *edge, bool wants_to_move);
 /* Each of these three follows the function of calls/ with the same name. */
 void holt_relay_close(struct holt_relay *relay);
 bool holt_relay_owes_answers(const struct holt_relay *relay);

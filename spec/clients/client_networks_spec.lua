@@ -282,8 +282,62 @@ describe("a member with far more than its share of clients #slow", function()
     assert.equal(moved, fleet.at("n2"))
   end)
 
+  -- Each client serves 'work', which keeps it busy all the time, and is the only one to serve a subject of its own.
+  for _, delay in ipairs({ 0, 0.04 }) do
+    it_simulates(("moves clients that serve, and each call runs once (delay %g s)"):format(delay), { size = 3 }, function(s, fleet)
+      fleet.add(16, { "n1" })
+      fleet.ready()
+      fleet.each([[
+        ran = 0
+        node:serve("work", function() ran = ran + 1 holt.sleep(0.2) return node:call("inner") end)
+        node:serve("only." .. node.name, function() ran = ran + 1 return true end)]])
+      s:eval("n3", "node:serve('inner', function() return true end)")
+      fleet.add(1, { "n2" })
+      fleet.ready()
+      s:delay(delay)
+      s:run(1)
+      local callers, sent, ran = { "n1", "n2", "c17" }, 0, 0
+      for _, caller in ipairs(callers) do
+        s:go(caller, [[
+          sent, answered, errors = 0, 0, {}
+          local function call(subject)
+            sent = sent + 1
+            local ok, err = node:call(subject)
+            answered, errors[#errors + 1] = answered + (ok and 1 or 0), err and tostring(err)
+          end
+          for i = 1, 600 do
+            holt.go(call, "work")
+            holt.go(call, "only.c" .. i % 16 + 1)
+            holt.sleep(0.015)
+          end]])
+      end
+      s:run(12)
+      for _, caller in ipairs(callers) do
+        assert.same({ {}, 1200 }, { s:eval(caller, "errors"), s:eval(caller, "answered") })
+        sent = sent + s:eval(caller, "sent")
+      end
+      for _, count in ipairs(fleet.each("ran or 0")) do
+        ran = ran + count
+      end
+      assert.equal(sent, ran)
+      assert.is_true(fleet.at("n1") <= 12)
+    end)
+  end
+
+  it_simulates("keeps clients whose handlers are at work, and goes on calling them", { size = 2 }, function(s, fleet)
+    fleet.add(9, { "n1" })
+    fleet.ready()
+    fleet.each("node:serve('work', function(seconds) holt.sleep(seconds) return node.name end)")
+    s:run(0.5)
+    s:eval("n1", "done = 0 for _ = 1, 9 do holt.go(function() assert(node:call('work', 12, { timeout = 20 })) done = done + 1 end) end")
+    s:go("n2", "for _ = 1, 90 do assert(node:call('work', 0, { timeout = 0.1 })) holt.sleep(0.1) end done = true")
+    s:run(11)
+    assert.same({ 0, true }, { fleet.most("moves"), s:eval("n2", "done") })
+    s:run(5)
+    assert.same({ 9, 1 }, { s:eval("n1", "done"), fleet.most("moves") })
+  end)
+
   for what, code in pairs({
-    ["serve a subject"] = "node:serve('work', function() end)",
     ["wait for a reply"] = "holt.go(function() node:call('slow', 1, { timeout = 100 }) end)",
     ["are in a loop"] = "holt.go(function() for _ in node:map('large'):pairs() do holt.sleep(100) end end)",
     ["listen to a queue"] = "node:queue('mail'):on('add', function() end)",
