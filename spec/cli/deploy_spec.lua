@@ -72,6 +72,25 @@ describe("holt config", function()
     assert.equal(2, (holt({}, "config", write_topology("base_port = 1, nodes = { 'a' }", "if then"))))
   end)
 
+  it("warns of what the nodes of one machine could not start with", function()
+    for fields, words in pairs({
+      ["nodes = { 'a', { name = 'b', options = { http = 'localhost:4000' } } }"] = "'b' has http = [^\n]* listen of 'a'",
+      ["nodes = { { name = 'a', options = { data = 'd/a' } }, { name = 'b', options = { data = './d//a/' } } }"] = "both have data",
+      ["nodes = { 'a', 'b', { name = 'c', client = true } }"] = "the members a, b dial no node",
+      ["nodes = { 'a' }, host = '0.0.0.0'"] = "only with 'keys', or with insecure",
+      ["nodes = { { name = 'a', options = { data = '/d/a' } }, { name = 'b', options = { data = 'd/a' } } }"] = "^$",
+    }) do
+      local code, _, said = holt({}, "config", write_topology("base_port = 4000, " .. fields))
+      assert.equal(0, code, said)
+      assert.matches(words, said)
+    end
+  end)
+
+  it("names the option whose prefix was forgotten", function()
+    local file = write_topology("base_port = 1, nodes = { 'a' }, options = { reuse_port = true }")
+    assert.matches("did you mean 'http_reuse_port'", (select(3, holt({}, "config", file))))
+  end)
+
   it("warns of nodes with one HTTP port, unless they share it", function()
     local fields = "base_port = 1, nodes = { 'a', 'b' }, options = { http = ':8080', http_reuse_port = %s }"
     assert.matches("'a' and 'b' both have http", (select(3, holt({}, "config", write_topology(fields:format(false))))))

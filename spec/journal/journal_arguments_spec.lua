@@ -14,6 +14,15 @@ describe("holt journal, used roughly,", function()
     end
   end)
 
+  it("begins no second journal in a folder for a mistyped name without a schema", function()
+    assert.same(0, (select(2, shell("</dev/null", "import", "-", "--db", "kept", "--codec", "json"))))
+    for _ = 1, 2 do
+      local text, code = shell("</dev/null", "import", "-", "--db", "kept", "--name", "typo")
+      assert.same(2, code)
+      assert.matches("holds no journal 'typo'; there are: journal; Missing schema", text, 1, true)
+    end
+  end)
+
   it("refuses a folder without a name, which would be one at the root of the disk", function()
     for _, words in ipairs({ { schema(), "--db", "" }, { "stats", "--db=" }, { "import", "-", "--db", "" } }) do
       local text, code = shell("</dev/null", table.unpack(words))

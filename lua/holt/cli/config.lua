@@ -101,28 +101,86 @@ local function shown_node(node, file, values)
   return { name = node.name, script = node.script, restart = values.restart or node.restart, settings = settings }
 end
 
--- Warn of what a script's own options, or another machine, can still put right.
+---@param node holt.ShownNode
+---@param name string
+---@return any
+local function value_of(node, name)
+  return (node.settings[name] or {}).value
+end
+
+---@param node holt.ShownNode
+---@param name string
+---@return string[]
+local function list_of(node, name)
+  local value = value_of(node, name)
+  return type(value) == "table" and value or { value }
+end
+
+local CLAIMS = { -- what two nodes of one machine cannot both have, and what to do then
+  data = 'each needs its own, such as "data/{name}"', listen = "each needs its own port", http = "both need http_reuse_port = true",
+}
+
+-- One spelling for a folder or a port.
+---@param name string
+---@param value string
+---@return string
+local function claim_of(name, value)
+  if name == "data" then
+    return (("/" .. value .. "/"):gsub("/%.%f[/]", ""):gsub("/+", "/")) .. (value:find("^/") or "")
+  end
+  return (value:gsub("^localhost:", ":"):gsub("^127%.0%.0%.1:", ":"))
+end
+
 ---@param list holt.ShownNode[]
-local function warn(list)
-  local owners = { data = {}, http = {} }
+local function warn_of_clashes(list)
+  local owners = {}
   for _, node in ipairs(list) do
-    local function value_of(name)
-      return (node.settings[name] or {}).value
-    end
-    for _, name in ipairs({ "data", "http" }) do
-      local value, is_shared = value_of(name), name == "http" and value_of("http_reuse_port")
-      local owner = value and not value:find(":0$") and owners[name][value]
-      if owner and not (is_shared and owner.is_shared) then
-        term.say("warning: '%s' and '%s' both have %s = %q; on one machine %s", owner.name, node.name, name, value,
-          name == "http" and "both need http_reuse_port = true" or 'each needs its own, such as "data/{name}"')
-      elseif value then
-        owners[name][value] = { name = node.name, is_shared = is_shared }
+    for _, name in ipairs(lists.keys(CLAIMS)) do
+      for _, value in ipairs(list_of(node, name)) do
+        local claim, is_shared = claim_of(name, value), name == "http" and value_of(node, "http_reuse_port")
+        local owner = not value:find(":0$") and owners[claim]
+        if not owner then
+          owners[claim] = { node = node.name, name = name, is_shared = is_shared }
+        elseif owner.name ~= name then
+          term.say("warning: '%s' has %s = %q, which is %s of '%s'; choose another port", node.name, name, value, owner.name, owner.node)
+        elseif not (is_shared and owner.is_shared) then
+          term.say("warning: '%s' and '%s' both have %s = %q; on one machine %s", owner.node, node.name, name, value, CLAIMS[name])
+        end
       end
     end
-    local unreadable = value_of("keys") and select(2, tls.read(value_of("keys")))
-    if unreadable then
-      term.say("warning: node '%s': %s", node.name, unreadable.message)
+  end
+end
+
+---@param node holt.ShownNode
+local function warn_of_keys(node)
+  local keys = value_of(node, "keys")
+  local unreadable = keys and select(2, tls.read(keys))
+  if unreadable then
+    term.say("warning: node '%s': %s", node.name, unreadable.message)
+  end
+  for _, address in ipairs(value_of(node, "transport") == "tcp" and not value_of(node, "insecure") and list_of(node, "listen") or {}) do
+    if not address:find("^unix:") and not core.address_is_local(address) then
+      term.say("warning: node '%s' listens at %s, outside its machine; it starts only with 'keys', or with insecure = true",
+        node.name, address)
     end
+  end
+end
+
+-- Warn of what a script's own options, or another machine, can still put right.
+---@param list holt.ShownNode[]
+---@param is_whole boolean These are all nodes of the file.
+local function warn(list, is_whole)
+  local members, has_links = {}, false
+  warn_of_clashes(list)
+  for _, node in ipairs(list) do
+    warn_of_keys(node)
+    if not value_of(node, "client") then
+      members[#members + 1], has_links = node.name, has_links or list_of(node, "connect")[1] ~= nil
+    end
+  end
+  if is_whole and members[2] and #members < #list and not has_links then
+    term.say("warning: the members %s dial no node; write nodes = require('holt.topology').mesh { … }, or give them 'connect'",
+      table.concat(members, ", "))
   end
 end
 
@@ -165,7 +223,7 @@ function verb.run(values, arguments)
     end
     list[i], is_checked[node.script] = shown_node(node, file, values), true
   end
-  warn(list)
+  warn(list, not values.only)
   if values.json then
     term.print(assert(json.encode(jsonable.value(list))))
   else

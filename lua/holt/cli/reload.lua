@@ -137,7 +137,7 @@ end
 function verb.run(values, arguments)
   values.node = arguments[1] or values.node
   if values.all and (values.node or values.control) then
-    term.stop(2, "reload: give either --all or one node")
+    term.stop(2, "reload: give either --all or one node; for the nodes of a file: holt reload --all --topology FILE")
   elseif values.all then
     return reload_all(values)
   end

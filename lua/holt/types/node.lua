@@ -213,7 +213,7 @@ function Node:settings() end
 ---| "joined" # () This node is a member.
 ---| "left" # () This node has left by `node:leave`.
 ---| "rejoining" # () This node was removed, and joins again.
----| "follower" # () This node is a follower, as each member is at its start.
+---| "follower" # () This node is a follower, as each member is at its start: listen before the script first waits.
 ---| "candidate" # () This node stands for election.
 ---| "leader" # () This node leads.
 ---| "state_changed" # (new, old) The result of `node:role` has changed.

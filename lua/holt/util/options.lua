@@ -57,7 +57,8 @@ end
 ---@param known string[]
 ---@return string
 function M.suggest(word, known)
-  local near = M.nearest(word, known)
+  local longer = lists.filter(known, function(name) return name:sub(-#word - 1) == "_" .. word end) -- a forgotten prefix
+  local near = M.nearest(word, known) or not longer[2] and longer[1]
   return near and (", did you mean '%s'?"):format(near) or "; there are: " .. table.concat(known, ", ")
 end
 

@@ -21,7 +21,7 @@ local verb = {
     .. "it writes only the lines that are missing.",
   examples = {
     { "holt journal import shop.ndjson --db copy --schema shop.proto", "from a file" },
-    { "holt journal export --db data | holt journal import - --db copy", "from standard input" },
+    { "holt journal export --db data | holt journal import - --db copy --codec json", "from standard input" },
     { "holt journal import shop.ndjson --db copy --continue", "the file has grown: write its new lines" },
   },
   flags = lists.joined(open.kept, {

@@ -159,10 +159,11 @@ end
 ---@return holt.Log
 function M.typed(values, verb)
   local place = values.is_live and "" or " (--schema)"
-  if not values.schema and not values.codec and not (values.db and exists(values.db .. "/journal")) then
+  values.needs_stored = not values.schema and not values.codec
+  if values.needs_stored and not (values.db and exists(values.db .. "/journal")) then
     M.misuse(verb, "%s" .. MISSING, values.db and values.db ~= "" and values.db .. " holds no journal yet. " or "", place)
   end
-  local log = M.open(values)
+  local log = M.open(values, values.needs_stored, values.needs_stored and { not_found = MISSING:format(place) } or nil)
   if not log.codecs.is_typed then
     M.leave(log, 2)
     M.misuse(verb, MISSING, place)
@@ -191,7 +192,8 @@ function M.open(values, is_old, hints)
     if hints and errors.is(log) then
       log.hint = hints[log.code] or log.hint
     end
-    error({ exit = M.fail(log) }, 0)
+    local exit = M.fail(log)
+    error({ exit = values.needs_stored and log.code == "not_found" and 2 or exit }, 0)
   end
   for _, address in ipairs(log.node:status().listen) do
     term.note("listening on %s", address)
