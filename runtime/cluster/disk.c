@@ -117,7 +117,7 @@ static int check_owner(struct holt_cluster *c, struct holt_reader *in, struct ho
   snprintf(c->owner, sizeof c->owner, "%.64s", owner);
   if (!c->config.is_node_named || owner[0] == '\0' || strcmp(owner, c->node_name) == 0) return 0;
   return holt_err_set(err, HOLT_EFOREIGN,
-                      "the data directory %s is that of the node '%s', this one is '%s'; give this node "
+                      "the data directory %s is that of the node '%s', but this node is '%s'; give this node "
                       "another directory, or start it as --name=%s",
                       holt_dir_path(c->dir), owner, c->node_name, owner);
 }
@@ -134,8 +134,8 @@ int holt__disk_parse_identity(struct holt_cluster *c, struct holt_buf bytes, str
   if (version > VERSION)
     return holt_err_set(
         err, HOLT_EVERSION,
-        "the data directory %s was written by a newer holt (layout %u, this one knows up to %d); "
-        "start it with that one, or give this node another directory",
+        "the data directory %s was written by a newer holt (layout %u, this program knows up to %d); "
+        "start it with the newer holt, or give this node another directory",
         path, version, VERSION);
   holt_read_text8(&in, name);
   if (strcmp(name, c->name) != 0)

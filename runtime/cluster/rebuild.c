@@ -104,7 +104,7 @@ static int take_head(struct holt_cluster_state *s) {
 
 static int refuse_copy(int code, struct holt_err *err) {
   if (code == HOLT_EVERSION)
-    return holt_err_set(err, code, "a newer holt wrote this backup; take that one to restore it");
+    return holt_err_set(err, code, "a newer holt wrote this backup; restore it with that release");
   if (code == HOLT_EPROTOCOL) return holt_err_set(err, code, "this is no backup of a cluster");
   return holt_err_set(err, HOLT_ECORRUPT, "the backup is damaged");
 }

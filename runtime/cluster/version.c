@@ -136,5 +136,6 @@ int holt__version_knows(struct holt_cluster *c, uint8_t version, struct holt_err
     return holt_err_set(err, HOLT_EVERSION,
                         "not all members are there to tell whether they know it; start them");
   return holt_err_set(err, HOLT_EVERSION,
-                      "member '%s' runs an older holt that does not know it; update that one", oldest->name);
+                      "member '%s' runs an older holt that does not know it; update that member",
+                      oldest->name);
 }

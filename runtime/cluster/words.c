@@ -23,8 +23,8 @@ int holt__words_between(const struct holt_cluster *c, const struct holt__neighbo
   if (!next->has_hello) return 0;
   if (is_astray(c, next))
     return holt_err_set(err, HOLT_EFOREIGN,
-                        "node '%s' is of the cluster '%s', this one of '%s'; they stay apart: where they "
-                        "shall be one, give both the same cluster.name, else do not connect them",
+                        "node '%s' is of the cluster '%s', this node of '%s'; they stay apart: to make "
+                        "one cluster, give both the same cluster.name; else do not connect them",
                         next->name, next->cluster, c->name);
   if (strcmp(next->cluster, c->name) != 0) return 0;
   if (c->cluster_id == 0 && next->cluster_id && holt__set_is_voided(c, next->cluster_id))
@@ -40,7 +40,7 @@ int holt__words_between(const struct holt_cluster *c, const struct holt__neighbo
                         next->name, c->name);
   if (wants_another_count(c, next))
     return holt_err_set(err, HOLT_EINVAL,
-                        "node '%s' begins the cluster '%s' with members = %u, this one with members = %u: "
+                        "node '%s' begins the cluster '%s' with members = %u, this node with members = %u: "
                         "give both the same number",
                         next->name, c->name, next->wanted, c->config.members);
   return 0;

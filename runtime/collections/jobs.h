@@ -123,7 +123,7 @@ bool holt_queue_has_results(const struct holt_object *queue);
 /* --- Figures: their cost does not depend on the number of jobs ----------------------------------------- */
 
 struct holt_queue_summary {
-  uint64_t failing;  /* jobs whose last attempt failed, and that get another one */
+  uint64_t failing;  /* jobs whose last attempt failed, and that get another attempt */
   uint64_t failures; /* failed attempts that this member has applied since it loaded or cleared the queue */
   uint64_t age_ms;   /* of the oldest job, at most a second too high; 0: no job has an age */
   uint64_t pause_ms; /* what is left of a pause that ends by itself; 0: there is no such pause */

@@ -379,7 +379,7 @@ int holt__uv_dir_open(struct holt_env *env, const char *path, struct holt_dir **
   if (error == 0 && fd < 0) error = errno;
   int code = code_of(error);
   if (code == HOLT_EINVAL || code == HOLT_ENOTFOUND)
-    return holt_err_set(err, code, "cannot open the folder '%s': %s; make way for it, or give another one",
+    return holt_err_set(err, code, "cannot open the folder '%s': %s; make way for it, or give another folder",
                         path, strerror(error));
   if (code != 0) return holt__dir_fail(err, code, "open the folder", path, NULL, words_of(error));
   if (flock(fd, LOCK_EX | LOCK_NB) != 0) {

@@ -192,7 +192,7 @@ static size_t take_frame(struct holt_conn *conn, const uint8_t *data, size_t len
     bool is_tls = conn->state == HOLT_CONN_HELLO && data[0] == 0x16 && data[1] == 3; /* its first record */
     if (is_tls)
       holt_err_set(&err, HOLT_ENOTLS,
-                   "the other side speaks TLS, this node does not; start this one with --keys FILE");
+                   "the other side speaks TLS, this node does not; start this node with --keys FILE");
     fail(conn, &err);
     return 0;
   }

@@ -80,7 +80,7 @@ void holt__link_tell_drops(struct holt_link *link) {
     holt_err_set(&notice.err, why, "the buffer for this peer is full (buffer_max, buffer_bytes)");
   else if (why == HOLT_EMAXPEERS)
     holt_err_set(&notice.err, HOLT_EFULL,
-                 "more than %u peers are away, and this one has been for longest (max_away)",
+                 "more than %u peers are away, and this peer has been away longest (max_away)",
                  link->links->config.max_away);
   else if (why == HOLT_ELIMIT)
     holt_err_set(

@@ -142,7 +142,7 @@ void holt__links_shed(void *arg) {
          cut_first(links, bytes_if_stalled, "this peer has taken nothing for a second"));
   while (links->buffers > half(links) &&
          (cut_first(links, silence_in_frame,
-                    "this one has sent a part of a frame and then nothing for a second") ||
+                    "this peer has sent a part of a frame and then nothing for a second") ||
           cut_first(links, buffers_of, "this connection takes most")))
     continue;
   if (links->load <= eighths(links, 7)) tell_room(links);

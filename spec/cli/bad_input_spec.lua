@@ -280,7 +280,7 @@ describe("bad input to a cluster of processes", function()
       assert.matches(call .. ": no member is named 'nobody'; there are: n[12], n[12]$", words)
     end
     local code, words = b:eval("return refusal(node:queue('m'):push(1))")
-    assert.same({ "wrong_kind", "queue 'm': there is a map of this name; give the queue another one" }, { code, words })
+    assert.same({ "wrong_kind", "queue 'm': there is a map of this name; give the queue another name" }, { code, words })
     code, words = a:eval("return refusal(map:set('k', ('x'):rep(5 << 20)))")
     assert.equal("too_large", code)
     assert.matches("split it, or raise the option cluster.max_entry_bytes (at most 7 MiB) on all members", words, 1, true)
@@ -371,7 +371,7 @@ describe("bad input to a cluster of processes", function()
       assert_turned_away(
         "n2",
         "spec",
-        "the data directory %S+/n1 is that of the node 'n1', this one is 'n2'; "
+        "the data directory %S+/n1 is that of the node 'n1', but this node is 'n2'; "
           .. "give this node another directory, or start it as %-%-name=n1$"
       )
       assert_whole()
@@ -395,7 +395,7 @@ describe("bad input to a cluster of processes", function()
       assert_turned_away(
         "n1",
         "spec",
-        "the data directory %S+/n1 was written by a newer holt %(layout 7, this one knows up to 2%); start it with that one, "
+        "the data directory %S+/n1 was written by a newer holt %(layout 7, this program knows up to 2%); start it with the newer holt, "
           .. "or give this node another directory$"
       )
       files.write(path, old)

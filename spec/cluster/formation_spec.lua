@@ -109,7 +109,7 @@ describe("nodes that begin a cluster", function()
   it("wait in words where they were told different numbers of members", function()
     local a = start(1, { 1, 2 }, { members = 2 })
     local b = start(2, { 1, 2 }, { members = 3 })
-    local words = "begins the cluster 'formation' with members = %d, this one with members = %d: give both the same number"
+    local words = "begins the cluster 'formation' with members = %d, this node with members = %d: give both the same number"
     a:wait_for(("told[1] and told[1].message:find(%q, 1, true)"):format(words:format(3, 2)))
     b:wait_for(("told[1] and told[1].message:find(%q, 1, true)"):format(words:format(2, 3)))
     assert.matches(words:format(3, 2), a:eval("return tostring(select(2, node:ready(0.1)))"), 1, true)
@@ -192,11 +192,11 @@ describe("two clusters that meet", function()
     local lost = start(2, { 1 }, { members = 3, cluster = "elsewhere" })
     lost:wait_for("told[1] and told[1].code == 'foreign'")
     a:wait_for("told[1] and told[1].code == 'foreign'")
-    local words = "node 'n1' is of the cluster 'formation', this one of 'elsewhere'; they stay apart: where they shall be one"
+    local words = "node 'n1' is of the cluster 'formation', this node of 'elsewhere'; they stay apart: to make one cluster"
     assert.matches(words, lost:eval("return told[1].message"), 1, true)
     assert.matches(words, lost:eval("return tostring(select(2, node:ready(0.1)))"), 1, true)
     assert.matches(words, cluster_of(lost).problem, 1, true)
-    assert.matches("node 'n2' is of the cluster 'elsewhere', this one of 'formation'", a:eval("return told[1].message"), 1, true)
+    assert.matches("node 'n2' is of the cluster 'elsewhere', this node of 'formation'", a:eval("return told[1].message"), 1, true)
     assert.equal(1, a:eval("return #node:members()"))
   end)
 end)

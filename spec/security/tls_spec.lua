@@ -115,7 +115,7 @@ describe("nodes with keys", function()
   it("tell that the other side has no TLS, and so does that", function()
     local a = start("a", {})
     local b = start("b", { keys = authority:issue("b"), connect = { a } })
-    assert_refused(a, b, "the other side speaks TLS, this node does not; start this one with %-%-keys.*%[no_tls%]",
+    assert_refused(a, b, "the other side speaks TLS, this node does not; start this node with %-%-keys.*%[no_tls%]",
       "does not speak TLS; start it with %-%-keys.*%[no_tls%]")
   end)
 

@@ -203,7 +203,7 @@ describe("a simulated run that is not repeatable fails at the first seed", funct
     ["the clock before a wait"] = { "local at = os.time() w:sleep('s', 1) return os.time() - at", "the variable 'at'" },
     ["a variable that outlives a wait"] = { "local x w:step('a', function() x = 1 end) w:sleep('s', 1) return x", "the variable 'x'" },
     ["a step that sets a variable"] = { "local x w:step('a', function() x = 1 end) w:step('b', function() return x end)", "variable 'x'" },
-    ["a step that changes the input"] = { "w:step('a', function() input.x = 1 end) return input", "its result is another one" },
+    ["a step that changes the input"] = { "w:step('a', function() input.x = 1 end) return input", "its result differs" },
     ["a branch on shared state"] = { "if not m:get('x') then w:step('a', function() m:set('x', 1) end) end w:sleep('b', 1)",
       "reaches sleep 'b' before the recorded step 'a'" },
   }) do

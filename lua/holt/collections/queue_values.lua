@@ -72,7 +72,7 @@ function M.problem(name, given, is_change)
   end
   local dead = given.dead or (given.attempts and name .. ".dead")
   if dead == name then
-    return "option 'dead' names the queue itself; dead letters need another one"
+    return "option 'dead' names the queue itself; dead letters need another queue"
   elseif dead and (dead == "" or #dead > NAME_MAX or dead:find("\0", 1, true)) then
     return ("the queue of dead letters needs a name of 1 to %d bytes without a zero byte; give option 'dead'"):format(NAME_MAX)
   end

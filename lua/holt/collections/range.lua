@@ -21,7 +21,7 @@ M.RULES = { prefix = { "string" }, after = { "any" }, limit = { "integer", min =
 function M.new(handle, what, opts)
   local key_codec, after = handle.spec.key, opts.after
   if opts.prefix and key_codec ~= codecs.raw and key_codec ~= codecs.msgpack then
-    local text = "%s: option 'prefix' needs the key codec msgpack or raw; with another one, compare the keys in the loop"
+    local text = "%s: option 'prefix' needs the key codec msgpack or raw; with another codec, compare the keys in the loop"
     error(text:format(what), options.script_level())
   elseif after ~= after then
     error(("%s: option 'after' is not a number (NaN); give the last key of the page before"):format(what), options.script_level())

@@ -325,7 +325,7 @@ local function words_of_holders(door, names)
       names[i] = ("this node (%s)"):format(name)
     end
   end
-  return #names > 0 and table.concat(names, ", ") or "another one"
+  return #names > 0 and table.concat(names, ", ") or "another holder"
 end
 
 local function fail_late(door, holders, opts)

@@ -68,7 +68,7 @@ local MEMBERS = {
   { "member_lag_entries", "lag", "Entries that the member lacks; known at the leader." },
 }
 local QUEUES = {
-  { "queue_failing_jobs", "failing", "Jobs whose last attempt failed, and that get another one." },
+  { "queue_failing_jobs", "failing", "Jobs whose last attempt failed, and that get another attempt." },
   { "queue_failures_total", "failures", "Failed attempts of jobs." },
   { "queue_oldest_job_age_seconds", "oldest", "Since the oldest job of the queue was first ready." },
   { "queue_finished_jobs_total", "finished", "Jobs of the whole queue that were acknowledged or popped." },

@@ -125,7 +125,7 @@ function Job:detach() end
 ---@field delayed integer
 ---@field waiting integer
 ---@field dead integer Its dead letters, in any queue.
----@field failing integer Jobs whose last attempt failed, and that get another one. Each also counts in its state.
+---@field failing integer Jobs whose last attempt failed, and that get another attempt. Each also counts in its state.
 ---@field failures integer Failed attempts. This member counts them from when it loaded or cleared the queue.
 ---@field finished? integer Jobs that were acknowledged or popped, since this member started or got a snapshot.
 ---@field waits? { count: integer, seconds: number } Since the same moment: jobs taken, and their total time in the state ready.

@@ -227,5 +227,5 @@ function Reader:close() end
 ---@field fence? integer In a handler with `group`: the fence of the group's lock.
 local Entry = {}
 
----Report that all entries up to this one are dealt with: the cursor moves behind it.
+---Report that all entries up to this entry are dealt with: the cursor moves behind it.
 function Entry:ack() end

@@ -120,7 +120,7 @@ function M.check_repeatable(live, call)
   elseif variable then
     problem = ("%s sees another value in the variable '%s'"):format(replays.words(call), variable)
   elseif not is_alike(call.input, again.input, {}) then
-    problem = call.kind == "end" and "its result is another one" or ("%s gets another input"):format(replays.words(call))
+    problem = call.kind == "end" and "its result differs" or ("%s gets another input"):format(replays.words(call))
   end
   if problem then
     error(("%s: workflow '%s' is not repeatable: in a replay of run '%s' %s. Read clocks, chance and shared objects inside steps, and use "

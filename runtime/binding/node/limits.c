@@ -46,7 +46,7 @@ bool holt__subscription_room(struct lua_node *node, struct holt_err *err) {
   if (limit->used < limit->max) return true;
   limit->reached++;
   holt_err_set(err, HOLT_ELIMIT,
-               "this node has %llu subscriptions, the most there may be; end those that are not needed (off, "
+               "this node has %llu subscriptions, the most there may be; end unneeded subscriptions (off, "
                "close), or raise the option max_subscriptions",
                (unsigned long long)limit->used);
   return false;
@@ -102,12 +102,11 @@ int holt__object_room(struct lua_node *node, const struct lua_object *object, st
   size_t count = holt_collections_count(collections);
   if (count < node->objects_max || holt_collections_find(collections, object->name) != NULL) return 0;
   node->objects_reached++;
-  return holt_err_set(
-      err, HOLT_ELIMIT,
-      "%s '%s' is not made: the cluster has %zu shared objects, the most there may be; "
-      "destroy those that are not needed, use keys of one map in place of many objects, or raise the "
-      "option max_objects",
-      holt_kind_name(object->kind), object->name, count);
+  return holt_err_set(err, HOLT_ELIMIT,
+                      "%s '%s' is not made: the cluster has %zu shared objects, the most there may be; "
+                      "destroy unneeded objects, use keys of one map in place of many objects, or raise the "
+                      "option max_objects",
+                      holt_kind_name(object->kind), object->name, count);
 }
 
 /* --- Figures ------------------------------------------------------------------------------------------- */

@@ -178,7 +178,7 @@ int holt__object_blame(const struct lua_object *object, int code, struct holt_er
   const struct holt_object *there = holt_cluster_describe(cluster, object->name);
   const char *kind = holt_kind_name(object->kind);
   if (there != NULL && code == HOLT_EWRONGKIND)
-    return holt_err_set(err, code, "%s '%s': there is a %s of this name; give the %s another one", kind,
+    return holt_err_set(err, code, "%s '%s': there is a %s of this name; give the %s another name", kind,
                         object->name, holt_kind_name(there->kind), kind);
   if (there != NULL && code == HOLT_EOPTIONS) {
     char theirs[120], ours[120];

@@ -107,7 +107,7 @@ static int l_send(lua_State *L) {
   struct holt_err err = {0};
   if (s->udp == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (len > HOLT_UDP_BYTES_MAX) {
-    holt_err_set(&err, HOLT_ETOOLARGE, "a datagram has %d bytes at most, this one has %zu",
+    holt_err_set(&err, HOLT_ETOOLARGE, "a datagram has %d bytes at most, but this datagram has %zu",
                  HOLT_UDP_BYTES_MAX, len);
     return holt_lua_fail(L, &err);
   }

@@ -9,7 +9,7 @@ return {
     .. "machine: its authority.key makes certificates for any node.",
   examples = {
     { "holt keys init", "in the folder keys" },
-    { "holt keys init --dir ~/shop-keys", "in another one" },
+    { "holt keys init --dir ~/shop-keys", "in another folder" },
   },
   flags = { folder.FLAG },
   run = function(values)

@@ -121,7 +121,7 @@ M.jobs = {
   summary = "Print the jobs of a queue in the order in which they were put. Exit code 1 when there is none.",
   examples = {
     { "holt queue jobs mail --state delayed --node n1", "jobs that wait for their time or their next attempt" },
-    { "holt queue jobs mail --state failing --node n1", "jobs whose last attempt failed, and that get another one" },
+    { "holt queue jobs mail --state failing --node n1", "jobs whose last attempt failed, and that get another attempt" },
     { "holt queue jobs mail --state dead --json --node n1 | jq -r .error", "for programs: one object a job" },
   },
   flags = {

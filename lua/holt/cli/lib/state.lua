@@ -47,7 +47,7 @@ function M.members(about)
   local names = {}
   for i, member in ipairs(about.members) do
     local name = member.name ~= "" and member.name or "one of no name"
-    names[i] = name .. (member.self and " (this one)" or member.address ~= "" and " at " .. member.address or "")
+    names[i] = name .. (member.self and " (this node)" or member.address ~= "" and " at " .. member.address or "")
   end
   return #names > 0 and table.concat(names, ", ") or "none"
 end
