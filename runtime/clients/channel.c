@@ -90,31 +90,31 @@ struct holt_buf holt_read_rest(struct holt_reader *in) {
   return holt_read_bytes(in, holt_reader_left(in));
 }
 
-static bool read_records(struct holt_buf records, const struct holt_channel_ops *ops, void *arg) {
+static bool read_records(struct holt_buf records, void *arg, holt_record_cb cb) {
   struct holt_reader in = holt_reader(records);
   while (holt_reader_left(&in) > 0) {
     uint8_t kind = holt_read_u8(&in);
     struct holt_reader body = holt_reader(holt_read_sized(&in));
-    if (in.failed || !ops->record(arg, kind, &body)) return false;
+    if (in.failed || !cb(arg, kind, &body)) return false;
   }
   return true;
 }
 
-int holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size_t batch_max,
-                      const struct holt_channel_ops *ops, void *arg) {
+bool holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size_t batch_max, void *arg,
+                       holt_record_cb record_cb, void (*batch_cb)(void *arg, uint64_t index)) {
   struct holt_writer *in = &channel->in;
   holt_write_bytes(in, bytes.data, bytes.len);
   size_t at = 0;
   while (in->len - at >= BATCH_HEAD) {
     size_t len = holt_get_u32(in->data + at);
-    if (len > batch_max) return HOLT_EPROTOCOL;
+    if (len > batch_max) return false;
     if (in->len - at - BATCH_HEAD < len) break;
-    if (!read_records(holt_buf(in->data + at + BATCH_HEAD, len), ops, arg)) return HOLT_EPROTOCOL;
-    if (ops->batch != NULL) ops->batch(arg, holt_get_u64(in->data + at + 4));
+    if (!read_records(holt_buf(in->data + at + BATCH_HEAD, len), arg, record_cb)) return false;
+    if (batch_cb != NULL) batch_cb(arg, holt_get_u64(in->data + at + 4));
     at += BATCH_HEAD + len;
   }
   consume(in, at);
-  return 0;
+  return true;
 }
 
 /* --- STATE --------------------------------------------------------------------------------------------- */

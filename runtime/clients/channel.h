@@ -7,8 +7,8 @@
 #ifndef HOLT_CLIENTS_CHANNEL_H
 #define HOLT_CLIENTS_CHANNEL_H
 
-#include "base/assert.h"
 #include "base/mem.h"
+#include "base/state.h"
 #include "cluster/proxy.h"
 
 /* Kinds of records: docs/internals/clients.md has their bodies. A kind that is not known is passed over. */
@@ -78,14 +78,11 @@ enum holt_flow holt_channel_flush(struct holt_channel *channel, uint64_t index);
 /* Bytes that the link does not have yet. The owner bounds them. */
 size_t holt_channel_backlog(const struct holt_channel *channel);
 
-/* Neither may free the channel. `record` returns false for a malformed one; `batch` follows the records. */
-struct holt_channel_ops {
-  bool (*record)(void *arg, uint8_t kind, struct holt_reader *body);
-  void (*batch)(void *arg, uint64_t index);
-};
-/* Take the body of a frame. HOLT_EPROTOCOL: something is malformed, or a batch has more than `batch_max`
- * bytes; the channel is good for nothing then. */
-int holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size_t batch_max,
-                      const struct holt_channel_ops *ops, void *arg);
+/* Returns false for a malformed record, and may not free the channel. */
+typedef bool (*holt_record_cb)(void *arg, uint8_t kind, struct holt_reader *body);
+/* Take the body of a frame. `batch_cb` (may be NULL) follows the records of each batch. False: something is
+ * malformed, or a batch has more than `batch_max` bytes; the channel is good for nothing then. */
+bool holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size_t batch_max, void *arg,
+                       holt_record_cb record_cb, void (*batch_cb)(void *arg, uint64_t index));
 
 #endif /* HOLT_CLIENTS_CHANNEL_H */

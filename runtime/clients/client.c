@@ -24,11 +24,10 @@ static uint64_t now_ms(const struct holt_client *c) {
 
 /* --- States -------------------------------------------------------------------------------------------- */
 
-#define TO(state) (1u << HOLT__##state)
+#define TO(state) HOLT_TO(HOLT__##state)
 static const unsigned MOVES[] = {
     [HOLT__DIALLING] = TO(GREETING),
-    [HOLT__GREETING] = TO(DIALLING) | TO(LEAVING) | TO(REJECTED) | TO(WAITING),
-    [HOLT__REJECTED] = TO(DIALLING) | TO(LEAVING),
+    [HOLT__GREETING] = TO(DIALLING) | TO(LEAVING) | TO(WAITING),
     [HOLT__WAITING] = TO(DIALLING) | TO(LEAVING) | TO(SERVED),
     [HOLT__SERVED] = TO(DIALLING) | TO(LEAVING) | TO(PARTING),
     [HOLT__PARTING] = TO(DIALLING) | TO(LEAVING),
@@ -61,10 +60,9 @@ static void note_answer(struct holt_client *c) {
 }
 
 static void enter(struct holt_client *c, enum holt__client_state state) {
-  HOLT_ASSERT(MOVES[c->state] & 1u << state);
   note_answer(c);
   if (holt__is_served(c) && state != HOLT__PARTING) holt__follows_lost(c);
-  c->state = state;
+  HOLT_MOVE(MOVES, c->state, state);
   look_at_leader(c);
   check(c);
 }
@@ -126,7 +124,7 @@ static void tell_members(struct holt_client *c, enum holt_cluster_event event,
 
 static bool on_state(struct holt_client *c, struct holt_reader *in) {
   struct holt_cluster_view told, before = c->view;
-  if (!holt_channel_read_view(&told, in) || c->state == HOLT__REJECTED) return false;
+  if (!holt_channel_read_view(&told, in)) return false;
   if (holt__is_served(c) && told.cluster_id != c->cluster_id) return false;
   if (!accepts(c, told.cluster_id)) {
     holt_err_set(&c->why, HOLT_EFOREIGN,
@@ -174,6 +172,7 @@ static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   return true;
 }
 
+/* The client goes on GREETING until it is tired of this node. */
 static bool on_refused(struct holt_client *c, struct holt_reader *in) {
   char word[256], text[256];
   struct holt_err err;
@@ -185,7 +184,6 @@ static bool on_refused(struct holt_client *c, struct holt_reader *in) {
                holt_link_name(c->channel.link), text);
   if (c->dialer.problem[0] == '\0') holt_cluster_tell_error(c->end.cluster, HOLT_CLUSTER_ERROR, &err);
   snprintf(c->dialer.problem, sizeof c->dialer.problem, "%.379s", err.message);
-  enter(c, HOLT__REJECTED);
   return true;
 }
 
@@ -213,18 +211,18 @@ static void on_batch(void *arg, uint64_t index) {
 
 static void message(struct holt_clients_end *end, struct holt_link *link,
                     const struct holt_link_message *frame) {
-  static const struct holt_channel_ops ops = {.record = on_record, .batch = on_batch};
-  struct holt_client *c = (struct holt_client *)end;
+  struct holt_client *c = end->client;
   if (frame->type != HOLT_WIRE_CLIENT || link != c->channel.link || c->state == HOLT__LEAVING) return;
-  int rc = holt_channel_feed(&c->channel, frame->body, 2 * (size_t)HOLT__BACKLOG_MAX, &ops, c);
-  if (rc == 0 || c->state == HOLT__LEAVING) return;
+  bool is_sound =
+      holt_channel_feed(&c->channel, frame->body, 2 * (size_t)HOLT__BACKLOG_MAX, c, on_record, on_batch);
+  if (is_sound || c->state == HOLT__LEAVING) return;
   holt_err_set(&c->why, HOLT_ERESET, "member '%s' has sent a malformed record", holt_link_name(link));
   enter(c, HOLT__LEAVING);
 }
 
 /* At a node of another cluster, or of none, events, calls and journals wait until the client accepts it. */
 static void link_up(struct holt_clients_end *end, struct holt_link *link) {
-  struct holt_client *c = (struct holt_client *)end;
+  struct holt_client *c = end->client;
   c->channel.link = link;
   c->dialer.up_ms = now_ms(c);
   c->unwell_ms = c->attempt = 0;
@@ -240,7 +238,7 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
 }
 
 static void link_down(struct holt_clients_end *end, struct holt_link *link) {
-  struct holt_client *c = (struct holt_client *)end;
+  struct holt_client *c = end->client;
   if (link != c->channel.link) return;
   holt_channel_free(&c->channel);
   enter(c, HOLT__DIALLING);
@@ -397,7 +395,7 @@ static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
 }
 
 static void free_client(struct holt_clients_end *end) {
-  struct holt_client *c = (struct holt_client *)end;
+  struct holt_client *c = end->client;
   holt_cluster_free(end->cluster);
   holt__follows_free(c);
   holt_channel_free(&c->channel);
@@ -407,7 +405,7 @@ static void free_client(struct holt_clients_end *end) {
 }
 
 int holt_client_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
-                    const struct holt_client_ops *ops, void *arg, struct holt_client **out,
+                    const struct holt_client_ops *ops, void *arg, struct holt_clients_end **out,
                     struct holt_err *err) {
   static const struct holt_cluster_backend backend = {.tick = tick,
                                                       .turn = turn,
@@ -427,7 +425,7 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
                                                       .status = status};
   struct holt_client *c = holt_alloc(sizeof *c);
   c->end = (struct holt_clients_end){
-      .link_up = link_up, .link_down = link_down, .message = message, .free = free_client};
+      .client = c, .link_up = link_up, .link_down = link_down, .message = message, .free = free_client};
   int rc = holt_cluster_new_with(&backend, c, env, config, &ops->cluster, arg, &c->end.cluster, err);
   if (rc != 0) {
     free(c);
@@ -448,12 +446,8 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
   holt_list_init(&c->unasked);
   holt_list_init(&c->follows);
   holt__writes_renew(c);
-  *out = c;
+  *out = &c->end;
   return 0;
-}
-
-struct holt_clients_end *holt_client_end(struct holt_client *c) {
-  return &c->end;
 }
 
 void holt_client_pin(struct holt_client *c, bool is_pinned) {

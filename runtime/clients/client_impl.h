@@ -15,12 +15,11 @@
 
 /*            link up              STATE             WELCOME            the node closes
  *  DIALLING ─────────> GREETING ─────────> WAITING ─────────> SERVED ─────────────────> PARTING
- *      ^                  └──REFUSED──> REJECTED
+ *      ^
  *      └── link down, from any state; LEAVING, which follows any state with a link, ends the link at once */
 enum holt__client_state {
   HOLT__DIALLING,
   HOLT__GREETING,
-  HOLT__REJECTED,
   HOLT__WAITING,
   HOLT__SERVED,
   HOLT__PARTING,
@@ -47,8 +46,8 @@ struct holt_client {
   uint64_t unwell_ms;            /* since when this member is of no use; 0: it is of use */
   uint32_t moves;                /* since a member was of use */
   uint32_t pins;
-  uint64_t attempt,
-      released; /* to move, named by its start; 0: none. The last one that the member has released */
+  uint64_t attempt;  /* when it began to say MOVING; 0: it stays */
+  uint64_t released; /* the last attempt that a member has answered */
   /* Its cluster. */
   uint64_t cluster_id, home_id; /* home_id: the cluster that it has left for a foreign one; 0: none */
   uint64_t answered_ms, led_ms; /* when it last had a member of its cluster; one with a leader */
@@ -91,8 +90,8 @@ void holt__writes_turn(struct holt_client *c);
 bool holt__questions_record(struct holt_client *c, struct holt_reader *in);
 void holt__questions_welcome(struct holt_client *c);
 void holt__questions_turn(struct holt_client *c);
-void holt__questions_end(struct holt_client *c, uint64_t due_ms,
-                         int code);                              /* those with a deadline up to then */
+/* End those with a deadline up to `due_ms`. */
+void holt__questions_end(struct holt_client *c, uint64_t due_ms, int code);
 uint64_t holt__questions_latest_ms(const struct holt_client *c); /* the first deadline, with its slack */
 void holt__questions_cancel(struct holt_cluster *cluster, struct holt_cluster_request *request);
 

@@ -17,6 +17,8 @@ enum {
 
 /* What a client and a server both have. The node passes on what the links between the two tell. */
 struct holt_clients_end {
+  struct holt_client *client; /* one of these two is NULL */
+  struct holt_server *server;
   struct holt_cluster *cluster; /* owned; holt_cluster_close closes the end, too */
   void (*link_up)(struct holt_clients_end *end, struct holt_link *link);
   void (*link_down)(struct holt_clients_end *end, struct holt_link *link); /* harmless if it was not up */
@@ -27,8 +29,6 @@ struct holt_clients_end {
 
 /* --- A client ------------------------------------------------------------------------------------------ */
 
-struct holt_client;
-
 struct holt_client_ops {
   struct holt_cluster_ops cluster;
   bool (*needs_member)(void *arg); /* other work is under way through a member that closes */
@@ -36,9 +36,8 @@ struct holt_client_ops {
 };
 /* Arguments and errors as for holt_cluster_new. The client becomes the dialer of `links`. */
 int holt_client_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
-                    const struct holt_client_ops *ops, void *arg, struct holt_client **out,
+                    const struct holt_client_ops *ops, void *arg, struct holt_clients_end **out,
                     struct holt_err *err);
-struct holt_clients_end *holt_client_end(struct holt_client *client);
 /* `on_missed`: changes of the watched object of this name cannot be told one by one. */
 void holt_client_attach(struct holt_client *client, void (*on_missed)(void *arg, const char *name),
                         void *arg);

@@ -24,15 +24,15 @@ static void ask(struct holt_client *c, const struct follow *follow, uint64_t sin
   holt_write_u8(out, follow->has_object);
 }
 
-static void begin(struct holt_client *c, const char *name) {
+static struct follow *begin(struct holt_client *c, const char *name) {
   size_t size = strlen(name) + 1;
   struct follow *follow = holt_alloc(sizeof *follow + size);
   memcpy(follow->name, name, size);
-  follow->watchers = 1;
   follow->since = c->seen;
   holt_names_add(&c->follow_by_name, &follow->key, follow->name);
   holt_list_push(&c->follows, &follow->node);
   if (holt__is_served(c)) ask(c, follow, 0);
+  return follow;
 }
 
 static void end(struct holt_client *c, struct follow *follow) {
@@ -50,10 +50,8 @@ void holt_client_attach(struct holt_client *c, void (*on_missed)(void *arg, cons
 void holt__follows_watch(struct holt_cluster *cluster, const char *name, bool is_wanted) {
   struct holt_client *c = holt_cluster_owner(cluster);
   struct follow *follow = holt_names_get(&c->follow_by_name, name);
-  if (is_wanted && follow)
-    follow->watchers++;
-  else if (is_wanted)
-    begin(c, name);
+  if (is_wanted)
+    (follow ? follow : begin(c, name))->watchers++;
   else if (follow && --follow->watchers == 0)
     end(c, follow);
 }

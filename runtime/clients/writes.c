@@ -38,16 +38,7 @@ static void pause_sending(struct holt_client *c) {
   c->paused_ms = holt_env_now_ms(c->env) + ((uint64_t)PAUSE_MS << c->pauses) / 2;
 }
 
-/* The cluster gives no session: nothing that waits for one can be done. */
-static void refuse_all(struct holt_client *c, int code, struct holt_buf words) {
-  holt_cluster_refuse_unsent(c->end.cluster, code, words);
-  holt_cluster_requests_end(&c->opening, code);
-}
-
-static bool on_session(struct holt_client *c, struct holt_reader *in) {
-  uint64_t session = holt_read_u64(in);
-  int code = -(int)holt_read_u8(in);
-  if (in->failed) return false;
+static bool on_session(struct holt_client *c, uint64_t session, int code, struct holt_buf words) {
   if (code == HOLT_EEXPIRED) {
     if (c->session != 0) holt__writes_renew(c);
     return true;
@@ -56,7 +47,10 @@ static bool on_session(struct holt_client *c, struct holt_reader *in) {
   c->is_opening = false;
   if (code == 0) c->session = session;
   if (code == HOLT_EAGAIN) pause_sending(c);
-  if (code != 0 && code != HOLT_EAGAIN) refuse_all(c, code, holt_read_rest(in));
+  if (code != 0 && code != HOLT_EAGAIN) { /* nothing that waits for a session can be done */
+    holt_cluster_refuse_unsent(c->end.cluster, code, words);
+    holt_cluster_requests_end(&c->opening, code);
+  }
   holt_cluster_stir(c->end.cluster);
   return true;
 }
@@ -97,22 +91,6 @@ void holt__writes_turn(struct holt_client *c) {
 
 /* --- Answers ------------------------------------------------------------------------------------------- */
 
-static bool on_answer(struct holt_client *c, struct holt_reader *in) {
-  uint64_t seq = holt_read_u64(in);
-  int code = -(int)holt_read_u8(in);
-  bool is_decided = holt_read_u8(in) != 0;
-  if (!in->failed && holt_cluster_answer_op(c->end.cluster, seq, code, is_decided, holt_read_rest(in)))
-    c->pauses = 0;
-  return !in->failed;
-}
-
-static bool on_again(struct holt_client *c, struct holt_reader *in) {
-  uint64_t seq = holt_read_u64(in);
-  bool was_tried = holt_read_u8(in) != 0;
-  if (!in->failed && holt_cluster_return_op(c->end.cluster, seq, was_tried)) pause_sending(c);
-  return !in->failed;
-}
-
 static bool on_about(struct holt_client *c, struct holt_reader *in) {
   struct holt_object *about = &c->about;
   holt_read_text8(in, about->name);
@@ -127,17 +105,19 @@ static bool on_about(struct holt_client *c, struct holt_reader *in) {
   return false;
 }
 
-static bool on_read(struct holt_client *c, struct holt_reader *in) {
-  uint64_t tag = holt_read_u64(in);
-  int code = -(int)holt_read_u8(in);
-  if (!in->failed) holt_cluster_answer_barrier(c->end.cluster, tag, code);
-  return !in->failed;
-}
-
+/* All other answers begin with a number and one byte. */
 bool holt__writes_record(struct holt_client *c, uint8_t kind, struct holt_reader *in) {
-  if (kind == HOLT__M_SESSION) return on_session(c, in);
-  if (kind == HOLT__M_ANSWER) return on_answer(c, in);
-  if (kind == HOLT__M_AGAIN) return on_again(c, in);
+  struct holt_cluster *cluster = c->end.cluster;
+  if (kind < HOLT__M_SESSION || kind > HOLT__M_READ) return true;
   if (kind == HOLT__M_ABOUT) return on_about(c, in);
-  return kind != HOLT__M_READ || on_read(c, in);
+  uint64_t number = holt_read_u64(in);
+  int byte = holt_read_u8(in);
+  bool is_decided = kind == HOLT__M_ANSWER && holt_read_u8(in) != 0;
+  struct holt_buf rest = holt_read_rest(in);
+  if (in->failed) return false;
+  if (kind == HOLT__M_ANSWER && holt_cluster_answer_op(cluster, number, -byte, is_decided, rest))
+    c->pauses = 0;
+  if (kind == HOLT__M_AGAIN && holt_cluster_return_op(cluster, number, byte != 0)) pause_sending(c);
+  if (kind == HOLT__M_READ) holt_cluster_answer_barrier(cluster, number, -byte);
+  return kind != HOLT__M_SESSION || on_session(c, number, -byte, rest);
 }

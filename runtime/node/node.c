@@ -386,10 +386,11 @@ static int join_cluster(struct holt_node *node, const struct holt_node_config *c
   node->has_address = *config->advertise != '\0';
   int rc =
       cluster.is_client
-          ? holt_client_new(node->env, node->links, &cluster, &client_ops, node, &node->client, err)
-          : holt_server_new(node->env, node->links, &cluster, &client_ops.cluster, node, &node->server, err);
+          ? holt_client_new(node->env, node->links, &cluster, &client_ops, node, &node->end, err)
+          : holt_server_new(node->env, node->links, &cluster, &client_ops.cluster, node, &node->end, err);
   if (rc != 0) return rc;
-  node->end = node->client != NULL ? holt_client_end(node->client) : holt_server_end(node->server);
+  node->client = node->end->client;
+  node->server = node->end->server;
   node->cluster = node->end->cluster;
   return 0;
 }

@@ -4,22 +4,20 @@
 enum { BACKLOGS_BYTES = 64 << 20, CROWDED_BYTES = 64 << 10 }; /* of all clients; beyond that, of one */
 enum { CHOKED_BYTES = 1 << 20 };
 
-#define TO(state) (1u << HOLT__##state)
+#define TO(state) HOLT_TO(HOLT__##state)
 static const unsigned MOVES[] = {
     [HOLT__NEW] = TO(CUT) | TO(DENIED) | TO(GREETED),
     [HOLT__DENIED] = TO(CUT),
-    [HOLT__GREETED] = TO(CUT) | TO(INFORMED),
-    [HOLT__INFORMED] = TO(CUT) | TO(WELCOMED),
+    [HOLT__GREETED] = TO(CUT) | TO(WELCOMED),
     [HOLT__WELCOMED] = TO(CUT),
     [HOLT__CUT] = TO(CUT),
 };
 
 void holt__connection_enter(struct holt__connection *conn, enum holt__connection_state state) {
-  HOLT_ASSERT(MOVES[conn->state] & 1u << state);
   HOLT_ASSERT(conn->state >= HOLT__WELCOMED ||
-              conn->relay_count + conn->questions.count + conn->feeds.count == 0);
-  conn->state = state;
-  if (state != HOLT__INFORMED) holt_list_remove(&conn->node);
+              conn->relayed_bytes + conn->questions.count + conn->feeds.count == 0);
+  HOLT_MOVE(MOVES, conn->state, state);
+  holt_list_remove(&conn->node);
   if (state == HOLT__GREETED) holt_list_push(&conn->server->waiting, &conn->node);
   if (state == HOLT__WELCOMED) holt_list_push(&conn->server->served, &conn->node);
 }
@@ -41,6 +39,13 @@ struct holt_writer *holt__to_client(struct holt__connection *conn, uint8_t kind)
     holt__connection_cut(conn);
   mark_dirty(conn);
   return holt_channel_record(&conn->channel, kind);
+}
+
+struct holt_writer *holt__answer(struct holt__connection *conn, uint8_t kind, uint64_t number, int byte) {
+  struct holt_writer *out = holt__to_client(conn, kind);
+  holt_write_u64(out, number);
+  holt_write_u8(out, (uint8_t)byte);
+  return out;
 }
 
 bool holt__connection_is_behind(const struct holt__connection *conn, size_t bytes) {

@@ -62,7 +62,7 @@ static void list_present(struct holt_server *s, struct holt_writer *present) {
       holt_write_u64(present, conn->session);
     } else if (conn->session != 0) {
       conn->session = 0;
-      holt__proposals_tell_session(conn, HOLT_EEXPIRED, "");
+      holt__answer(conn, HOLT__M_SESSION, 0, -HOLT_EEXPIRED);
     }
   }
 }

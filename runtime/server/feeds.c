@@ -24,10 +24,10 @@ struct topic {
 
 struct feed {
   struct holt_list of_topic;
-  struct holt_list of_state; /* in `live` or `behind` */
+  struct holt_list of_state; /* in the server's `behind`, or alone while the feed is live */
   struct topic *topic;
   struct holt__connection *conn;
-  bool is_live, had_object;
+  bool had_object;
   uint64_t told; /* live: the revision of its last change; behind: all up to this revision were told */
 };
 
@@ -77,11 +77,11 @@ void holt__feeds_cancel(struct holt__connection *conn) {
 
 static void set_state(struct feed *feed, uint8_t how) {
   struct holt_server *s = feed->conn->server;
-  feed->is_live = how != HOLT__BEHIND;
-  if (feed->is_live)
-    feed->had_object = holt_collections_find(holt_cluster_collections(s->end.cluster), feed->topic->name);
   holt_list_remove(&feed->of_state);
-  holt_list_push(feed->is_live ? &s->live : &s->behind, &feed->of_state);
+  if (how == HOLT__BEHIND)
+    holt_list_push(&s->behind, &feed->of_state);
+  else
+    feed->had_object = holt_collections_find(holt_cluster_collections(s->end.cluster), feed->topic->name);
   struct holt_writer *out = holt__to_client(feed->conn, HOLT__M_FOLLOWING);
   holt_write_text8(out, feed->topic->name);
   holt_write_u8(out, how);
@@ -123,7 +123,7 @@ void holt__feeds_on_change(void *arg, struct holt_object *object, enum holt_chan
   if (!topic) return;
   HOLT_LIST_EACH(&topic->feeds, at, next) {
     struct feed *feed = HOLT_CONTAINER(at, struct feed, of_topic);
-    if (!feed->is_live) continue;
+    if (!holt_list_is_empty(&feed->of_state)) continue;
     if (feed->told == revision || has_room(feed, object)) {
       send_change(feed, object, type, old, now, revision);
       continue;
@@ -164,16 +164,18 @@ void holt__feeds_catch_up(struct holt_server *s) {
 
 void holt__feeds_on_snapshot(void *arg, uint64_t applied_before) {
   struct holt_server *s = arg;
-  size_t cursor = 0;
   uint64_t hash;
   void *first;
-  while (holt_map_next(&s->topics, &cursor, &hash, &first))
-    for (const struct holt_name *key = first; key; key = key->same_hash)
-      holt_collections_watch(holt_cluster_collections(s->end.cluster), key->text, true);
-  HOLT_LIST_EACH(&s->live, at, next) {
-    struct feed *feed = HOLT_CONTAINER(at, struct feed, of_state);
-    feed->told = applied_before;
-    set_state(feed, HOLT__BEHIND);
+  for (size_t cursor = 0; holt_map_next(&s->topics, &cursor, &hash, &first);) {
+    for (struct topic *topic = first; topic; topic = (struct topic *)topic->key.same_hash) {
+      holt_collections_watch(holt_cluster_collections(s->end.cluster), topic->name, true);
+      HOLT_LIST_EACH(&topic->feeds, at, next) {
+        struct feed *feed = HOLT_CONTAINER(at, struct feed, of_topic);
+        if (!holt_list_is_empty(&feed->of_state)) continue;
+        feed->told = applied_before;
+        set_state(feed, HOLT__BEHIND);
+      }
+    }
   }
 }
 

@@ -13,7 +13,6 @@
 #include "cluster/quota.h"
 #include "server/server_impl.h"
 
-enum { RELAYS_MAX = 65536 }; /* of one client */
 enum {
   RELAYED_BYTES_MAX = 64 << 20, /* of all clients; the member's own operations wait behind them */
   SHARE_BYTES = 8 << 10,        /* that one client may always have under way */
@@ -40,18 +39,21 @@ static struct relay *relay_new(struct holt__connection *conn, holt_cluster_reque
   relay->bytes = RELAY_BYTES + bytes;
   if (name.len > 0) memcpy(relay->name, name.data, name.len);
   holt_list_push(&conn->relays, &relay->node);
-  conn->relay_count++;
   conn->relayed_bytes += relay->bytes;
   conn->server->relayed_bytes += relay->bytes;
   return relay;
 }
 
 static void relay_free(struct relay *relay) {
-  relay->conn->relay_count--;
   relay->conn->relayed_bytes -= relay->bytes;
   relay->conn->server->relayed_bytes -= relay->bytes;
   holt_list_remove(&relay->node);
   free(relay);
+}
+
+/* Sessions and barriers cannot be put off with AGAIN: a client that asks for too many is cut. */
+static bool is_within_bounds(const struct holt__connection *conn) {
+  return conn->relayed_bytes < 2 * (size_t)RELAYED_BYTES_MAX;
 }
 
 void holt__proposals_cancel(struct holt__connection *conn) {
@@ -65,13 +67,6 @@ void holt__proposals_cancel(struct holt__connection *conn) {
 
 /* --- Sessions ------------------------------------------------------------------------------------------ */
 
-void holt__proposals_tell_session(struct holt__connection *conn, int code, const char *words) {
-  struct holt_writer *out = holt__to_client(conn, HOLT__M_SESSION);
-  holt_write_u64(out, conn->session);
-  holt_write_u8(out, (uint8_t)-code);
-  holt_write_bytes(out, words, strlen(words));
-}
-
 static void on_opened(void *arg, int code, struct holt_buf answer, uint64_t number) {
   (void)number;
   struct holt__connection *conn = ((struct relay *)arg)->conn;
@@ -82,12 +77,13 @@ static void on_opened(void *arg, int code, struct holt_buf answer, uint64_t numb
     holt_err_set(&err, code, "the cluster has %d sessions of clients, the most there may be",
                  HOLT_CLUSTER_SESSIONS_MAX);
   if (code == HOLT_EINVAL) holt_err_set(&err, code, "another client has the id of this one");
-  holt__proposals_tell_session(conn, err.code, err.message);
+  holt_write_bytes(holt__answer(conn, HOLT__M_SESSION, conn->session, -err.code), err.message,
+                   strlen(err.message));
 }
 
 static bool on_open(struct holt__connection *conn, struct holt_reader *in) {
   uint64_t id = holt_read_u64(in);
-  if (in->failed || conn->session != 0 || conn->relay_count >= RELAYS_MAX) return false;
+  if (in->failed || conn->session != 0 || !is_within_bounds(conn)) return false;
   struct relay *relay = relay_new(conn, on_opened, 0, holt_buf(NULL, 0), 0);
   holt_cluster_open_session(conn->server->end.cluster, &relay->request, id,
                             holt_link_name(conn->channel.link), PATIENCE_MS);
@@ -107,17 +103,9 @@ static void on_bye(struct holt__connection *conn) {
 
 static void send_answer(struct holt__connection *conn, uint64_t seq, int code, bool is_applied,
                         struct holt_buf answer) {
-  struct holt_writer *out = holt__to_client(conn, HOLT__M_ANSWER);
-  holt_write_u64(out, seq);
-  holt_write_u8(out, (uint8_t)-code);
+  struct holt_writer *out = holt__answer(conn, HOLT__M_ANSWER, seq, -code);
   holt_write_u8(out, is_applied);
   holt_write_bytes(out, answer.data, answer.len);
-}
-
-static void send_again(struct holt__connection *conn, uint64_t seq, bool was_tried) {
-  struct holt_writer *out = holt__to_client(conn, HOLT__M_AGAIN);
-  holt_write_u64(out, seq);
-  holt_write_u8(out, was_tried);
 }
 
 static void describe(struct holt__connection *conn, const char *name) {
@@ -151,47 +139,44 @@ static void on_applied(void *arg, int code, struct holt_buf answer, uint64_t num
   else if (code == HOLT_ETOOLARGE) /* an earlier try was applied, and its answer was too long to keep */
     send_answer(relay->conn, relay->number, HOLT_EUNKNOWN, true, answer);
   else
-    send_again(relay->conn, relay->number, code != HOLT_EBUSY && code != HOLT_ENOLEADER);
+    holt__answer(relay->conn, HOLT__M_AGAIN, relay->number, code != HOLT_EBUSY && code != HOLT_ENOLEADER);
   relay_free(relay);
 }
 
 struct check {
   struct holt__connection *conn;
   struct holt_buf first;
-  struct holt_err *err;
-  int code;
+  struct holt_err err;
 };
 
 static bool check_name(void *arg, struct holt_buf name) {
   struct check *check = arg;
   struct holt_server *s = check->conn->server;
-  const char *text = (const char *)name.data;
-  size_t count = holt_collections_count(holt_cluster_collections(s->end.cluster));
+  struct holt_collections *collections = holt_cluster_collections(s->end.cluster);
+  size_t count = holt_collections_count(collections);
+  char text[256];
   if (check->first.len == 0) check->first = name;
-  if (count >= s->objects_max) {
-    char whole[256];
-    snprintf(whole, sizeof whole, "%.*s", (int)name.len, text);
-    if (holt_collections_find(holt_cluster_collections(s->end.cluster), whole)) return true;
-    check->code = holt_err_set(check->err, HOLT_ELIMIT,
-                               "'%s' is not made: the cluster has %zu shared objects, the most there may be; "
-                               "destroy those that are not needed, or raise the members' option max_objects",
-                               whole, count);
-  }
-  return check->code == 0;
+  if (count < s->objects_max) return true;
+  snprintf(text, sizeof text, "%.*s", (int)name.len, (const char *)name.data);
+  if (holt_collections_find(collections, text)) return true;
+  holt_err_set(&check->err, HOLT_ELIMIT,
+               "'%s' is not made: the cluster has %zu shared objects, the most there may be; "
+               "destroy those that are not needed, or raise the members' option max_objects",
+               text, count);
+  return false;
 }
 
 static int check_command(struct check *check, struct holt_buf command) {
   struct holt__connection *conn = check->conn;
-  int rc = holt_cluster_check_command(conn->server->end.cluster, conn->channel.link, command, check->err);
+  int rc = holt_cluster_check_command(conn->server->end.cluster, conn->channel.link, command, &check->err);
   if (rc != 0) return rc;
   if (holt_command_names(command, check_name, check) != 0)
-    return holt_err_set(check->err, HOLT_EINVAL, "the member does not know this operation; update its holt");
-  return check->code;
+    return holt_err_set(&check->err, HOLT_EINVAL, "the member does not know this operation; update its holt");
+  return check->err.code;
 }
 
 static bool has_room(const struct holt__connection *conn, size_t bytes) {
-  if (conn->relayed_bytes + bytes <= SHARE_BYTES) return true;
-  return conn->relay_count < RELAYS_MAX && conn->server->relayed_bytes < RELAYED_BYTES_MAX;
+  return conn->relayed_bytes + bytes <= SHARE_BYTES || conn->server->relayed_bytes < RELAYED_BYTES_MAX;
 }
 
 /* Whether a session is the client's own was checked when the connection got it. */
@@ -203,12 +188,11 @@ static bool on_operation(struct holt__connection *conn, struct holt_reader *in) 
   op.is_claim = holt_read_u8(in) != 0;
   op.command = holt_read_rest(in);
   if (in->failed) return false;
-  struct holt_err err;
-  struct check check = {.conn = conn, .err = &err};
+  struct check check = {.conn = conn};
   if (op.session == 0 || op.session != conn->session || !has_room(conn, op.command.len))
-    send_again(conn, op.seq, false);
+    holt__answer(conn, HOLT__M_AGAIN, op.seq, false);
   else if (check_command(&check, op.command) != 0)
-    send_answer(conn, op.seq, err.code, false, holt_buf_text(err.message));
+    send_answer(conn, op.seq, check.err.code, false, holt_buf_text(check.err.message));
   else
     holt_cluster_relay(conn->server->end.cluster,
                        &relay_new(conn, on_applied, op.seq, check.first, op.command.len)->request, &op);
@@ -221,15 +205,13 @@ static void on_passed(void *arg, int code, struct holt_buf answer, uint64_t numb
   (void)answer;
   (void)number;
   struct relay *relay = arg;
-  struct holt_writer *out = holt__to_client(relay->conn, HOLT__M_READ);
-  holt_write_u64(out, relay->number);
-  holt_write_u8(out, (uint8_t)-code);
+  holt__answer(relay->conn, HOLT__M_READ, relay->number, -code);
   relay_free(relay);
 }
 
 static bool on_barrier(struct holt__connection *conn, struct holt_reader *in) {
   uint64_t tag = holt_read_u64(in);
-  if (in->failed || conn->relay_count >= 2 * RELAYS_MAX) return false;
+  if (in->failed || !is_within_bounds(conn)) return false;
   holt_cluster_barrier(conn->server->end.cluster,
                        &relay_new(conn, on_passed, tag, holt_buf(NULL, 0), 0)->request, PATIENCE_MS);
   return true;

@@ -16,6 +16,10 @@ enum { BATCH_MAX = HOLT_CLUSTER_ENTRY_MAX + (2 << 20) };
 
 /* --- The state of the cluster -------------------------------------------------------------------------- */
 
+static struct holt__connection *connection_at(struct holt_list *node) {
+  return HOLT_CONTAINER(node, struct holt__connection, node);
+}
+
 static void tell_state(struct holt__connection *conn) {
   holt_write_bytes(holt__to_client(conn, HOLT__M_STATE), conn->server->state.data, conn->server->state.len);
 }
@@ -33,25 +37,24 @@ static void welcome(struct holt_server *s, struct holt__connection *conn) {
   holt_write_u8(holt__to_client(conn, HOLT__M_WELCOME), conn->session != 0);
 }
 
-/* Bring all clients up to date. */
-static void review(struct holt_server *s) {
+/* Tell all clients what has changed in the cluster. */
+static void look_at_cluster(struct holt_server *s) {
   struct holt_writer state = {0};
   holt_cluster_view(s->end.cluster, &s->view);
   holt_channel_write_view(&state, &s->view);
   bool is_news = state.len != s->state.len || memcmp(state.data, s->state.data, state.len) != 0;
   holt_writer_free(&s->state);
   s->state = state;
-  HOLT_LIST_EACH(&s->served, at, next) {
-    if (!is_news && s->view.can_serve) break;
-    (s->view.can_serve ? tell_state
-                       : holt__connection_cut)(HOLT_CONTAINER(at, struct holt__connection, node));
-  }
-  HOLT_LIST_EACH(&s->waiting, at, next) {
-    struct holt__connection *conn = HOLT_CONTAINER(at, struct holt__connection, node);
-    if (is_news || conn->state == HOLT__GREETED) tell_state(conn);
-    if (conn->state == HOLT__GREETED) holt__connection_enter(conn, HOLT__INFORMED);
-    if (conn->state == HOLT__INFORMED && s->view.can_serve) welcome(s, conn);
-  }
+  if (!s->view.can_serve) HOLT_LIST_EACH(&s->served, at, next) holt__connection_cut(connection_at(at));
+  if (!is_news) return;
+  HOLT_LIST_EACH(&s->served, at, next) tell_state(connection_at(at));
+  HOLT_LIST_EACH(&s->waiting, at, next) tell_state(connection_at(at));
+}
+
+static void review(struct holt_server *s) {
+  look_at_cluster(s);
+  if (!s->view.can_serve) return;
+  HOLT_LIST_EACH(&s->waiting, at, next) welcome(s, connection_at(at));
 }
 
 static void review_soon(void *server) {
@@ -62,19 +65,12 @@ static void review_soon(void *server) {
 
 /* --- Questions ----------------------------------------------------------------------------------------- */
 
-static void send_reply(struct holt__connection *conn, uint64_t tag, int code, struct holt_buf reply) {
-  struct holt_writer *out = holt__to_client(conn, HOLT__M_REPLY);
-  holt_write_u64(out, tag);
-  holt_write_u8(out, (uint8_t)-code);
-  holt_write_bytes(out, reply.data, reply.len);
-}
-
 static bool on_ask(struct holt__connection *conn, struct holt_reader *in) {
   struct holt_server *s = conn->server;
   uint64_t tag = holt_read_u64(in);
   if (in->failed || holt_map_get(&conn->questions, tag)) return false;
   if (!s->ops || conn->questions.count >= HOLT_QUESTIONS_MAX) {
-    if (tag != 0) send_reply(conn, tag, s->ops ? HOLT_EBUSY : HOLT_EUNSUPPORTED, holt_buf(NULL, 0));
+    if (tag != 0) holt__answer(conn, HOLT__M_REPLY, tag, s->ops ? -HOLT_EBUSY : -HOLT_EUNSUPPORTED);
     return true;
   }
   if (tag != 0) holt_map_set(&conn->questions, tag, conn);
@@ -94,7 +90,7 @@ static bool on_withdraw(struct holt__connection *conn, struct holt_reader *in) {
 void holt_server_reply(struct holt_server *s, uint64_t connection, uint64_t tag, struct holt_buf reply) {
   struct holt__connection *conn = holt_map_get(&s->by_number, connection);
   if (conn && conn->state != HOLT__CUT && holt_map_remove(&conn->questions, tag))
-    send_reply(conn, tag, 0, reply);
+    holt_write_bytes(holt__answer(conn, HOLT__M_REPLY, tag, 0), reply.data, reply.len);
 }
 
 bool holt_server_is_choked(struct holt_server *s, uint64_t connection) {
@@ -134,7 +130,9 @@ static bool on_hello(struct holt__connection *conn, struct holt_reader *in) {
   if (holt_reader_left(in) > 0) conn->features = holt_read_u8(in);
   if (in->failed) return false;
   if (check_hello(conn, cluster[0] ? cluster : conn->server->name, &err) == 0) {
+    look_at_cluster(conn->server);
     holt__connection_enter(conn, HOLT__GREETED);
+    tell_state(conn);
     review_soon(conn->server);
     return true;
   }
@@ -165,14 +163,14 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
 
 static void message(struct holt_clients_end *end, struct holt_link *link,
                     const struct holt_link_message *frame) {
-  static const struct holt_channel_ops ops = {.record = on_record};
-  struct holt__connection *conn = holt_map_get(&((struct holt_server *)end)->by_link, (uintptr_t)link);
+  struct holt__connection *conn = holt_map_get(&end->server->by_link, (uintptr_t)link);
   if (frame->type != HOLT_WIRE_CLIENT || !conn || conn->state == HOLT__CUT) return;
-  if (holt_channel_feed(&conn->channel, frame->body, BATCH_MAX, &ops, conn) != 0) holt__connection_cut(conn);
+  if (!holt_channel_feed(&conn->channel, frame->body, BATCH_MAX, conn, on_record, NULL))
+    holt__connection_cut(conn);
 }
 
 static void link_up(struct holt_clients_end *end, struct holt_link *link) {
-  struct holt_server *s = (struct holt_server *)end;
+  struct holt_server *s = end->server;
   struct holt__connection *conn = holt_alloc(sizeof *conn);
   conn->server = s;
   conn->channel.link = link;
@@ -195,7 +193,7 @@ static void connection_free(struct holt__connection *conn) {
 }
 
 static void link_down(struct holt_clients_end *end, struct holt_link *link) {
-  struct holt_server *s = (struct holt_server *)end;
+  struct holt_server *s = end->server;
   struct holt__connection *conn = holt_map_remove(&s->by_link, (uintptr_t)link);
   if (!conn) return;
   holt_map_remove(&s->by_number, conn->number);
@@ -264,7 +262,7 @@ static void free_server(struct holt_clients_end *end) {
 }
 
 int holt_server_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
-                    const struct holt_cluster_ops *ops, void *arg, struct holt_server **out,
+                    const struct holt_cluster_ops *ops, void *arg, struct holt_clients_end **out,
                     struct holt_err *err) {
   static const struct holt_cluster_proxy proxy = {.tick = tick,
                                                   .turn = turn,
@@ -278,7 +276,7 @@ int holt_server_new(struct holt_env *env, struct holt_links *links, const struct
       .link_up = link_up, .link_down = link_down, .message = message, .free = free_server};
   int rc = holt_cluster_new(env, links, config, ops, arg, &end.cluster, err);
   if (rc != 0) return rc;
-  struct holt_server *s = *out = holt_alloc(sizeof *s);
+  struct holt_server *s = end.server = holt_alloc(sizeof *s);
   *s = (struct holt_server){.end = end,
                             .env = env,
                             .links = links,
@@ -288,17 +286,13 @@ int holt_server_new(struct holt_env *env, struct holt_links *links, const struct
   holt_list_init(&s->waiting);
   holt_list_init(&s->served);
   holt_list_init(&s->dirty);
-  holt_list_init(&s->live);
   holt_list_init(&s->behind);
   holt_timer_init(&s->pump, env, holt__connections_flush, s);
   s->upkeep = (struct holt_upkeep){.idle_ms = holt__expiry_idle_ms, .arg = s};
   holt_upkeep_start(&s->upkeep, env);
   holt_cluster_set_proxy(end.cluster, &proxy, s);
+  *out = &s->end;
   return 0;
-}
-
-struct holt_clients_end *holt_server_end(struct holt_server *s) {
-  return &s->end;
 }
 
 void holt_server_attach(struct holt_server *s, const struct holt_server_ops *ops, void *arg,

@@ -9,13 +9,10 @@
 
 /* --- The server -------------------------------------------------------------------------------------- */
 
-struct holt_server;
-
 /* Make a member's cluster, as holt_cluster_new does, together with its server. */
 int holt_server_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
-                    const struct holt_cluster_ops *ops, void *arg, struct holt_server **out,
+                    const struct holt_cluster_ops *ops, void *arg, struct holt_clients_end **out,
                     struct holt_err *err);
-struct holt_clients_end *holt_server_end(struct holt_server *server);
 
 /* The server knows each connection of a client by a number, which it never gives again. */
 struct holt_server_ops {

@@ -12,18 +12,10 @@
 #include "clients/channel.h"
 #include "server/server.h"
 
-/*        HELLO             STATE is sent             the member has applied `seen`
- *  NEW ─────────> GREETED ───────────────> INFORMED ───────────────────────────────> WELCOMED
- *   └──> DENIED                                 any state ──> CUT: the link is reset at the end of the turn
- */
-enum holt__connection_state {
-  HOLT__NEW,
-  HOLT__DENIED,
-  HOLT__GREETED,
-  HOLT__INFORMED,
-  HOLT__WELCOMED,
-  HOLT__CUT
-};
+/*        HELLO             the member has applied `seen`
+ *  NEW ─────────> GREETED ───────────────────────────────> WELCOMED
+ *   └──> DENIED          any state ──> CUT: the link is reset at the end of the turn */
+enum holt__connection_state { HOLT__NEW, HOLT__DENIED, HOLT__GREETED, HOLT__WELCOMED, HOLT__CUT };
 
 struct holt__connection {
   struct holt_list node;  /* in `waiting` or `served` */
@@ -39,7 +31,7 @@ struct holt__connection {
   uint64_t told_index;
   uint64_t session; /* 0: none */
   struct holt_list relays;
-  size_t relay_count, relayed_bytes;
+  size_t relayed_bytes;
   struct holt_map questions; /* the tags without a reply */
   struct holt_map feeds;     /* by their topic */
 };
@@ -60,11 +52,11 @@ struct holt_server {
   struct holt_upkeep upkeep;
   bool is_review_due;
   uint64_t connections, second_ms;
-  uint64_t relayed_bytes;        /* of the operations under way */
-  uint64_t backlog_bytes;        /* that the last flush has left, for all clients */
-  struct holt_map topics;        /* see feeds.c */
-  struct holt_list live, behind; /* feeds */
-  uint32_t crowded_periods;      /* see balance.c */
+  uint64_t relayed_bytes;   /* of the operations under way */
+  uint64_t backlog_bytes;   /* that the last flush has left, for all clients */
+  struct holt_map topics;   /* see feeds.c */
+  struct holt_list behind;  /* feeds */
+  uint32_t crowded_periods; /* see balance.c */
   /* expiry.c */
   uint64_t timeout_ms, closes_seen, period_ms;
   struct holt_map silences; /* at the leader: a session -> periods without word of it */
@@ -74,6 +66,8 @@ void holt__connection_enter(struct holt__connection *conn, enum holt__connection
 void holt__connection_cut(struct holt__connection *conn); /* harmless if it is cut */
 /* The writer of a record for the client, which is sent at the end of the turn. */
 struct holt_writer *holt__to_client(struct holt__connection *conn, uint8_t kind);
+/* The same for an answer, which begins with the number of what it answers and one byte. */
+struct holt_writer *holt__answer(struct holt__connection *conn, uint8_t kind, uint64_t number, int byte);
 /* Whether more than `bytes` wait for the client. While much waits for all clients together, less suffices. */
 bool holt__connection_is_behind(const struct holt__connection *conn, size_t bytes);
 bool holt__connection_is_choked(const struct holt__connection *conn);
@@ -90,8 +84,6 @@ void holt__feeds_on_change(void *server, struct holt_object *object, enum holt_c
 void holt__feeds_on_snapshot(void *server, uint64_t applied_before);
 
 bool holt__proposals_record(struct holt__connection *conn, uint8_t kind, struct holt_reader *in);
-/* SESSION: code 0 with the connection's session; HOLT_EEXPIRED: it has ended; else why there is none. */
-void holt__proposals_tell_session(struct holt__connection *conn, int code, const char *words);
 void holt__proposals_cancel(struct holt__connection *conn);
 
 void holt__expiry_tick(struct holt_server *s);
