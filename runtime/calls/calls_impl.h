@@ -31,7 +31,7 @@ struct holt_serve {
   struct holt_list node; /* in calls->serves */
   struct holt_trie_item item;
   char subject[HOLT_SUBJECT_MAX + 1];
-  struct holt_service *service;
+  struct holt_offer *service;
   holt_serve_cb cb;
   void *arg;
   bool is_exempt;

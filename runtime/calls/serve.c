@@ -61,7 +61,7 @@ static void free_serve(struct holt_calls *calls, struct holt_serve *serve) {
 }
 
 void holt_calls_unserve(struct holt_calls *calls, struct holt_serve *serve) {
-  holt_graph_unserve(calls->overlay->graph, serve->service);
+  holt_graph_revoke(calls->overlay->graph, serve->service);
   free_serve(calls, serve);
 }
 

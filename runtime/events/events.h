@@ -46,7 +46,7 @@ struct holt_sub {
   struct holt_subscription subscription;
   uint64_t number, made_ms;
   bool is_dead;
-  struct holt_membership *membership; /* NULL: it is in no group */
+  struct holt_offer *membership; /* NULL: it is in no group */
   holt_event_cb cb;
   void *arg;
 };

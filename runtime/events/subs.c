@@ -107,7 +107,7 @@ struct holt_sub *holt_events_subscribe(struct holt_events *events, const char *p
 }
 
 void holt_events_unsubscribe(struct holt_events *events, struct holt_sub *sub) {
-  if (sub->membership != NULL) holt_graph_quit(events->graph, sub->membership);
+  if (sub->membership != NULL) holt_graph_revoke(events->graph, sub->membership);
   events->groups.count -= sub->membership != NULL;
   sub->membership = NULL;
   tell_gateway(events, sub, true);
@@ -188,7 +188,7 @@ static const struct holt_sub *first_of(const struct holt_match *match, uint64_t 
 /* One subscription of a group and node gets the event at most. */
 static bool is_chosen(struct holt_events *events, const struct holt_delivery *e,
                       const struct holt_match *match, const struct holt_sub *sub) {
-  const struct holt_membership *own = sub->membership;
+  const struct holt_offer *own = sub->membership;
   if (e->msg->born_ms < events->groups.oldest_ms) events->groups.oldest_ms = e->msg->born_ms;
   if (first_of(match, own->group) != sub) return false;
   struct holt_wire_event wire;

@@ -37,15 +37,8 @@ void holt__reshape(struct holt_graph *graph) {
   note_news(graph);
 }
 
-/* Empties the map. */
-static struct holt_set take_keys(struct holt_map *map) {
-  struct holt_set set = {0};
-  uint64_t key;
-  void *value;
-  for (size_t cursor = 0; holt_map_next(map, &cursor, &key, &value);) holt_set_append(&set, key);
-  holt_map_free(map);
-  holt_set_sort(&set);
-  return set;
+static void add_key(struct holt_set *keys, uint64_t key) {
+  if (holt_set_find(keys, key) < 0) holt_set_toggle(keys, &(struct holt_set){&key, 1, 1});
 }
 
 static struct holt_set link_changes(const struct holt_graph *graph) {
@@ -81,7 +74,8 @@ void holt__announce_interest(struct holt_graph *graph, bool may_wait) {
   struct holt__update delta = {
       .boot = self->boot, .version = own->version + 1, .id = self->id, .is_delta = true};
   HOLT_ASSERT(!graph->is_client);
-  delta.keys = take_keys(&graph->own.toggled);
+  delta.keys = graph->own.toggled;
+  graph->own.toggled = (struct holt_set){0};
   if (graph->own.has_new_links || !may_wait) delta.links = link_changes(graph);
   graph->own.has_news = graph->own.has_new_links = false;
   if (is_urgent(own, &delta) || (delta.links.count > 0 && !may_wait)) {
@@ -114,28 +108,25 @@ static uint64_t key_of(const struct holt_graph *graph, const struct holt_subscri
 
 /* The keys of all subscriptions, with as many words as fit. */
 static struct holt_set live_keys(struct holt_graph *graph) {
-  struct holt_map keys = {0};
-  for (graph->own.depth = HOLT_KEY_WORDS;; graph->own.depth--) {
+  struct holt_set keys = {0};
+  for (graph->own.depth = HOLT_KEY_WORDS;; graph->own.depth--, keys.count = 0) {
     HOLT_EACH(struct holt_subscription, subscription, &graph->own.subscriptions) {
-      holt_map_set(&keys, key_of(graph, subscription), graph);
+      add_key(&keys, key_of(graph, subscription));
       if (keys.count > KEYS_MAX) break;
     }
-    if (keys.count <= KEYS_MAX) return take_keys(&keys);
-    holt_map_free(&keys);
+    if (keys.count <= KEYS_MAX) return keys;
   }
 }
 
 static void sweep(struct holt_graph *graph, bool may_linger) {
-  struct holt_set keys = live_keys(graph), lingering = take_keys(&graph->own.lingering);
-  graph->own.ended = may_linger && lingering.count <= KEYS_MAX ? lingering.count : 0;
-  for (size_t i = 0; i < graph->own.ended; i++) holt_set_append(&keys, lingering.items[i]);
+  struct holt_set keys = live_keys(graph), *lingering = &graph->own.lingering;
+  graph->own.ended = may_linger && lingering->count <= KEYS_MAX ? lingering->count : 0;
+  for (size_t i = 0; i < graph->own.ended; i++) add_key(&keys, lingering->items[i]);
   if (graph->own.ended > 0) holt__due_by(graph, HOLT_DUE_SWEEP, graph->now_ms + SWEEP_MS);
-  holt_set_sort(&keys);
+  holt_set_free(lingering);
   holt_set_toggle(&keys, &graph->self->keys);
-  holt_map_free(&graph->own.toggled);
-  for (size_t i = 0; i < keys.count; i++) holt_map_set(&graph->own.toggled, keys.items[i], graph);
-  holt_set_free(&lingering);
-  holt_set_free(&keys);
+  holt_set_free(&graph->own.toggled);
+  graph->own.toggled = keys;
   holt__announce_interest(graph, true);
 }
 
@@ -158,7 +149,7 @@ void holt_graph_subscribe(struct holt_graph *graph, struct holt_subscription *su
   if (!graph->is_client) { /* a client's owner tells the patterns to the member */
     uint64_t key = key_of(graph, subscription);
     if (holt_set_find(&graph->self->keys, key) >= 0) return;
-    holt_map_set(&graph->own.toggled, key, graph);
+    add_key(&graph->own.toggled, key);
   }
   note_news(graph);
   if (graph->self->keys.count + graph->own.toggled.count > HOLT_KEYS_MAX) sweep(graph, false);
@@ -172,7 +163,7 @@ void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *
   graph->own.count--;
   if (graph->is_client) return;
   graph->own.ended++;
-  holt_map_set(&graph->own.lingering, key_of(graph, subscription), graph);
+  add_key(&graph->own.lingering, key_of(graph, subscription));
   holt__due_by(graph, HOLT_DUE_SWEEP, now_ms + SWEEP_MS);
 }
 
@@ -185,15 +176,16 @@ void holt__announce_route_in(struct holt_graph *graph, uint64_t wait_ms) {
 }
 
 /* False: the ROUTE is the one that was sent last. */
-static bool send_if_changed(struct holt_graph *graph, struct holt_vertex *vertex, unsigned flags) {
+static bool send_if_changed(struct holt_graph *graph, struct holt_vertex *vertex, enum holt_phase phase) {
   struct holt_writer now = {0}, *last = &vertex->route;
-  holt__route_write(&now, vertex, flags);
+  vertex->has_changed = false;
+  holt__route_write(&now, vertex, phase, !graph->is_client);
   bool is_same = last->len == now.len && memcmp(last->data, now.data, now.len) == 0;
   holt_writer_free(&now);
   if (is_same) return false;
   vertex->lsa[HOLT_LSA_ROUTE].version++;
   last->len = 0;
-  holt__route_write(last, vertex, flags);
+  holt__route_write(last, vertex, phase, !graph->is_client);
   holt__lsa_send(graph, vertex, HOLT_LSA_ROUTE, NULL);
   return true;
 }
@@ -203,21 +195,19 @@ static void list_links(struct holt_graph *graph, struct holt_set *links) {
   links->count = 0;
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours)
   if (neighbour->is_up) holt_set_append(links, neighbour->last.boot);
-  for (size_t i = 0; i < annexes; i++) holt_set_append(links, graph->own.annexes[i].vertex->boot);
+  for (size_t i = 0; i < annexes; i++) holt_set_append(links, graph->own.annexes[i]->boot);
   if (links->count > HOLT_WIRE_NEIGHBOURS_MAX) links->count = HOLT_WIRE_NEIGHBOURS_MAX;
   holt_set_sort(links);
 }
 
 void holt__announce_route(struct holt_graph *graph) {
-  unsigned flags = graph->phase == HOLT_PHASE_OPEN ? HOLT_WITH_SERVICES : HOLT_ALL_LEAVING;
   holt_graph_announce(graph); /* a member of a group is chosen only once events reach it */
   holt__due_set(graph, HOLT_DUE_ROUTE, HOLT_GRAPH_NEVER);
   list_links(graph, &graph->self->lsa[HOLT_LSA_ROUTE].links);
-  bool has_sent = send_if_changed(graph, graph->self, graph->is_client ? flags : flags | HOLT_WITH_GROUPS);
+  bool has_sent = send_if_changed(graph, graph->self, graph->phase);
   for (size_t i = 0; i < graph->own.annex_count; i++) {
-    struct holt__annex *annex = &graph->own.annexes[i];
-    if (annex->has_changed && send_if_changed(graph, annex->vertex, HOLT_WITH_SERVICES)) has_sent = true;
-    annex->has_changed = false;
+    struct holt_vertex *annex = graph->own.annexes[i];
+    if (annex->has_changed && send_if_changed(graph, annex, HOLT_PHASE_OPEN)) has_sent = true;
   }
   if (!has_sent) return;
   uint64_t paid_ms = (graph->own.paid_ms > graph->now_ms ? graph->own.paid_ms : graph->now_ms) + SPACING_MS;
@@ -242,12 +232,28 @@ void holt_graph_close(struct holt_graph *graph, uint64_t now_ms) {
   holt__announce_route(graph);
 }
 
-/* --- Services ------------------------------------------------------------------------------------- */
+/* --- Offers --------------------------------------------------------------------------------------- */
 
-struct holt_service *holt_graph_serve(struct holt_graph *graph, struct holt_buf subject) {
-  HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
+static struct holt_offer *offer(struct holt_graph *graph, struct holt_vertex *vertex, struct holt_buf text,
+                                struct holt_offer fields) {
+  HOLT_ASSERT(text.len <= (fields.kind == HOLT_OFFER_SERVICE ? HOLT_SUBJECT_MAX : HOLT_GROUP_PATTERN_MAX));
+  vertex->offered_bytes += 1 + text.len;
+  vertex->has_changed = true;
   holt__announce_route_in(graph, 0);
-  return holt__service_add(graph, graph->self, subject);
+  return holt__offer_add(graph, vertex, text, fields);
+}
+
+void holt_graph_revoke(struct holt_graph *graph, struct holt_offer *own) {
+  char room[256];
+  HOLT_ASSERT(own->vertex->is_local);
+  own->vertex->offered_bytes -= 1 + holt_trie_pattern(&own->item, room).len;
+  own->vertex->has_changed = true;
+  holt__offer_remove(graph, own);
+  holt__announce_route_in(graph, 0);
+}
+
+struct holt_offer *holt_graph_serve(struct holt_graph *graph, struct holt_buf subject) {
+  return offer(graph, graph->self, subject, (struct holt_offer){.kind = HOLT_OFFER_SERVICE});
 }
 
 static void add_annex(struct holt_graph *graph) {
@@ -257,51 +263,28 @@ static void add_annex(struct holt_graph *graph) {
   memcpy(vertex->name, graph->self->name, len);
   memcpy(vertex->name + len, ANNEX_SUFFIX, sizeof ANNEX_SUFFIX);
   holt_set_append(&vertex->lsa[HOLT_LSA_ROUTE].links, graph->self->boot);
-  graph->own.annexes = holt_realloc(graph->own.annexes, (index + 1) * sizeof *graph->own.annexes);
-  graph->own.annexes[index] = (struct holt__annex){.vertex = vertex};
+  graph->own.annexes = holt_realloc(graph->own.annexes, (index + 1) * sizeof(struct holt_vertex *));
+  graph->own.annexes[index] = vertex;
 }
 
-struct holt_service *holt_graph_serve_for_clients(struct holt_graph *graph, struct holt_buf subject) {
-  size_t most = graph->frame_max < ANNEX_BYTES_MAX ? graph->frame_max : ANNEX_BYTES_MAX;
-  size_t *at = &graph->own.full_annexes;
-  HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
-  while (*at < graph->own.annex_count &&
-         ANNEX_HEAD + graph->own.annexes[*at].bytes + 1 + HOLT_SUBJECT_MAX > most)
-    ++*at;
-  if (*at == HOLT_ANNEXES_MAX) return NULL;
-  if (*at == graph->own.annex_count) add_annex(graph);
-  struct holt__annex *annex = &graph->own.annexes[*at];
-  annex->bytes += 1 + subject.len;
-  annex->has_changed = true;
-  holt__announce_route_in(graph, 0);
-  return holt__service_add(graph, annex->vertex, subject);
+struct holt_offer *holt_graph_serve_for_clients(struct holt_graph *graph, struct holt_buf subject) {
+  size_t most = graph->frame_max < ANNEX_BYTES_MAX ? graph->frame_max : ANNEX_BYTES_MAX, at = 0;
+  while (at < graph->own.annex_count &&
+         ANNEX_HEAD + graph->own.annexes[at]->offered_bytes + 1 + HOLT_SUBJECT_MAX > most)
+    at++;
+  if (at == HOLT_ANNEXES_MAX) return NULL;
+  if (at == graph->own.annex_count) add_annex(graph);
+  return offer(graph, graph->own.annexes[at], subject, (struct holt_offer){.kind = HOLT_OFFER_SERVICE});
 }
 
-void holt_graph_unserve(struct holt_graph *graph, struct holt_service *service) {
-  HOLT_ASSERT(service->vertex->is_local);
-  if (service->vertex != graph->self) {
-    char room[256];
-    size_t index = (size_t)(service->vertex->boot ^ holt__annex_boot(graph->self->boot, 0));
-    graph->own.annexes[index].bytes -= 1 + holt_trie_pattern(&service->item, room).len;
-    graph->own.annexes[index].has_changed = true;
-    if (index < graph->own.full_annexes) graph->own.full_annexes = index;
-  }
-  holt__service_remove(graph, service);
-  holt__announce_route_in(graph, 0);
+struct holt_offer *holt_graph_join(struct holt_graph *graph, uint64_t group, struct holt_buf pattern,
+                                   bool is_pool) {
+  struct holt_offer fields = {
+      .kind = HOLT_OFFER_MEMBERSHIP, .is_pool = is_pool, .is_leaving = is_pool, .group = group, .weight = 1};
+  return offer(graph, graph->self, pattern, fields);
 }
 
-/* --- Groups --------------------------------------------------------------------------------------- */
-
-struct holt_membership *holt_graph_join(struct holt_graph *graph, uint64_t group, struct holt_buf pattern,
-                                        bool is_pool) {
-  struct holt__entry entry = {
-      .text = pattern, .group = group, .weight = 1, .is_pool = is_pool, .is_leaving = is_pool};
-  HOLT_ASSERT(pattern.len <= HOLT_GROUP_PATTERN_MAX);
-  holt__announce_route_in(graph, 0);
-  return holt__membership_add(graph, graph->self, &entry);
-}
-
-void holt_graph_weigh(struct holt_graph *graph, struct holt_membership *own, size_t staying, uint64_t sole) {
+void holt_graph_weigh(struct holt_graph *graph, struct holt_offer *own, size_t staying, uint64_t sole) {
   uint64_t weight = holt__weight_round(staying);
   HOLT_ASSERT(own->vertex == graph->self);
   HOLT_ASSERT(own->is_pool || staying <= 1);
@@ -313,14 +296,8 @@ void holt_graph_weigh(struct holt_graph *graph, struct holt_membership *own, siz
   own->is_retired = false;
 }
 
-void holt_graph_retire(struct holt_graph *graph, struct holt_membership *own) {
+void holt_graph_retire(struct holt_graph *graph, struct holt_offer *own) {
   HOLT_ASSERT(own->vertex == graph->self);
   if (!own->is_retired) holt__announce_route_in(graph, 0);
   own->is_retired = true;
-}
-
-void holt_graph_quit(struct holt_graph *graph, struct holt_membership *own) {
-  HOLT_ASSERT(own->vertex == graph->self);
-  holt__membership_remove(graph, own);
-  holt__announce_route_in(graph, 0);
 }

@@ -2,8 +2,7 @@
  *
  * - An LSA that has been lost for FORGET_MS is forgotten.
  * - A *stray* is a lost LSA that is linked with no other lost one, or the interest of an idle neighbour. The
- *   exchange at a link's start leaves strays out. Beyond STRAYS_MAX, lost strays are forgotten after
- * STRAY_MS.
+ *   exchange at a link's start leaves strays out. Beyond STRAYS_MAX, a lost stray lasts only STRAY_MS.
  * - An LSA is *withheld* if some node may lack it: the exchange has left it out, or that node may have
  *   forgotten it. A withheld LSA is flooded again when its node is back. */
 #include "graph/graph_impl.h"

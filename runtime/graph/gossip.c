@@ -9,7 +9,7 @@
  * - A message was dropped, or a delta does not fit the version here: the exchange begins again.
  * - KNOWN comes without a HELLO before it: the neighbour is an older holt, which knows no interest.
  * - An LSA exceeds the bound: it is refused, and the exchange begins again when a quarter of the room is
- * free. While interest is missing, this node sends and attracts every event.
+ *   free. While interest is missing, this node sends and attracts every event.
  * - A neighbour's certificate limits its rights: the neighbour speaks only for itself, and the services and
  *   groups that it may not have are cut from its ROUTE. */
 #include "graph/graph_impl.h"
@@ -20,7 +20,12 @@ enum {
   FORMER_MS = 10000,
   LSA_COST = 1024, /* besides the bytes of a ROUTE, or … */
   ITEM_COST = 80,  /* … so much for each key and link of an interest */
+  PAIR = 16,       /* boot and version */
+  HELLO_MAX = 2 + 16000 * PAIR,
+  KNOWN_MAX = 64 * 1024,
 };
+
+enum hello { HELLO_FIRST, HELLO_AGAIN, HELLO_ANSWER };
 
 static void move(struct holt_graph *graph, struct holt_neighbour *neighbour, enum holt_sync to) {
   static const bool allowed[4][4] = {
@@ -33,53 +38,64 @@ static void move(struct holt_graph *graph, struct holt_neighbour *neighbour, enu
   HOLT_ASSERT(allowed[neighbour->state][to] || graph->is_client); /* a client exchanges nothing */
   holt__reshape(graph);
   neighbour->state = to;
-  if (to == HOLT_SYNC_OLD || to == HOLT_SYNC_SYNCED) graph->ops->on_synced(graph->arg, neighbour);
+  if (to == HOLT_SYNC_OLD || to == HOLT_SYNC_SYNCED) graph->ops->on_sync(graph->arg, neighbour, true);
 }
 
 /* --- The exchange --------------------------------------------------------------------------------- */
 
-static int by_boot(const void *a, const void *b) {
-  uint64_t left = ((const struct holt__version *)a)->boot, right = ((const struct holt__version *)b)->boot;
-  return (left > right) - (left < right);
-}
-
+/* A KNOWN or a HELLO. The versions that do not fit are left out, so their LSAs come again. */
 static void send_versions(struct holt_graph *graph, struct holt_neighbour *to, enum holt_lsa_kind kind,
-                          enum holt__hello hello) {
-  struct holt__version *all = holt_alloc((graph->by_boot.count + graph->own.annex_count + 1) * sizeof *all);
+                          enum hello hello) {
+  struct holt_map versions = {0};
+  struct holt_set boots = {0};
   struct holt_writer out = {0};
-  size_t count = 0;
+  size_t len_max = HELLO_MAX;
+  if (kind == HOLT_LSA_ROUTE) {
+    len_max = to->last.frame_max < KNOWN_MAX ? to->last.frame_max : KNOWN_MAX;
+    holt_write_u64(&out, 0); /* the range of boots */
+    holt_write_u64(&out, UINT64_MAX);
+  } else {
+    holt_write_bytes(&out, (uint8_t[]){HOLT_LSA_HELLO, (uint8_t)hello}, 2);
+  }
   holt__strays_mark(graph, kind);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
-    const struct holt_lsa *lsa = &vertex->lsa[kind];
-    if (vertex == graph->self || (lsa->version != 0 && !lsa->is_stray))
-      all[count++] = (struct holt__version){vertex->boot, lsa->version};
+    if (vertex != graph->self && (vertex->lsa[kind].version == 0 || vertex->lsa[kind].is_stray)) continue;
+    holt_map_set(&versions, vertex->boot, &vertex->lsa[kind].version);
+    holt_set_append(&boots, vertex->boot);
   }
-  qsort(all, count, sizeof *all, by_boot);
-  for (size_t at = 0; at < count; out.len = 0) {
-    at = holt__versions_write(&out, kind, hello, all, count, at, to->last.frame_max);
-    enum holt_graph_message type = kind == HOLT_LSA_ROUTE ? HOLT_GRAPH_KNOWN : HOLT_GRAPH_GOSSIP;
-    if (out.len > 0) graph->ops->send(graph->arg, type, holt_buf(out.data, out.len), &to, 1);
+  holt_set_sort(&boots);
+  for (size_t i = 0; i < boots.count && out.len + PAIR <= len_max; i++) {
+    holt_write_u64(&out, boots.items[i]);
+    holt_write_u64(&out, *(uint64_t *)holt_map_get(&versions, boots.items[i]));
   }
+  enum holt_graph_message type = kind == HOLT_LSA_ROUTE ? HOLT_GRAPH_KNOWN : HOLT_GRAPH_GOSSIP;
+  if (out.len <= len_max) graph->ops->send(graph->arg, type, holt_buf(out.data, out.len), &to, 1);
   holt_writer_free(&out);
-  free(all);
+  holt_set_free(&boots);
+  holt_map_free(&versions);
 }
 
+/* Earlier releases send a long KNOWN in parts, each for a range of boots. */
 static void send_newer(struct holt_graph *graph, struct holt_neighbour *to, enum holt_lsa_kind kind,
                        struct holt_reader *in) {
-  struct holt__versions versions;
-  if (!holt__versions_read(kind, in, &versions)) return;
+  uint64_t lowest = kind == HOLT_LSA_ROUTE ? holt_read_u64(in) : 0;
+  uint64_t highest = kind == HOLT_LSA_ROUTE ? holt_read_u64(in) : UINT64_MAX;
+  struct holt_map pairs = {0};
+  if (in->failed) return;
+  for (; holt_reader_left(in) >= PAIR; in->at += PAIR)
+    holt_map_set(&pairs, holt_get_u64(in->at), (void *)in->at);
   holt__strays_mark(graph, kind);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     struct holt_lsa *lsa = &vertex->lsa[kind];
-    uint64_t version = holt__versions_get(&versions, vertex->boot);
-    if (vertex->boot < versions.lowest || vertex->boot > versions.highest || version >= lsa->version)
-      continue;
+    const uint8_t *pair = holt_map_get(&pairs, vertex->boot);
+    uint64_t version = pair != NULL ? holt_get_u64(pair + 8) : 0;
+    if (vertex->boot < lowest || vertex->boot > highest || version >= lsa->version) continue;
     if (version == 0 && lsa->is_stray)
       lsa->is_withheld = graph->has_withheld = true;
     else
       holt__lsa_send(graph, vertex, kind, to);
   }
-  holt_map_free(&versions.by_boot);
+  holt_map_free(&pairs);
 }
 
 static void greet(struct holt_graph *graph, struct holt_neighbour *neighbour) {
@@ -87,18 +103,18 @@ static void greet(struct holt_graph *graph, struct holt_neighbour *neighbour) {
   neighbour->needs_hello = !neighbour->is_up;
   if (is_again) {
     move(graph, neighbour, HOLT_SYNC_GREETED);
-    graph->ops->on_resync(graph->arg, neighbour);
+    graph->ops->on_sync(graph->arg, neighbour, false);
   }
   if (neighbour->is_up)
-    send_versions(graph, neighbour, HOLT_LSA_INTEREST, is_again ? HOLT_HELLO_AGAIN : HOLT_HELLO_FIRST);
+    send_versions(graph, neighbour, HOLT_LSA_INTEREST, is_again ? HELLO_AGAIN : HELLO_FIRST);
 }
 
 static void on_hello(struct holt_graph *graph, struct holt_neighbour *from, struct holt_reader *in) {
   uint8_t hello = holt_read_u8(in), synced[] = {HOLT_LSA_SYNCED, graph->era == HOLT_ERA_TREES};
   if (in->failed) return;
-  if (hello == HOLT_HELLO_AGAIN || (hello == HOLT_HELLO_FIRST && from->state >= HOLT_SYNC_GREETED)) {
-    graph->ops->on_resync(graph->arg, from);
-    send_versions(graph, from, HOLT_LSA_INTEREST, HOLT_HELLO_ANSWER);
+  if (hello == HELLO_AGAIN || (hello == HELLO_FIRST && from->state >= HOLT_SYNC_GREETED)) {
+    graph->ops->on_sync(graph->arg, from, false);
+    send_versions(graph, from, HOLT_LSA_INTEREST, HELLO_ANSWER);
   }
   holt_graph_announce(graph);
   move(graph, from, HOLT_SYNC_GREETED);
@@ -175,7 +191,7 @@ void holt_graph_link_up(struct holt_graph *graph, struct holt_neighbour *neighbo
     return;
   }
   if (graph->era != HOLT_ERA_ROUTES) exchange_interest(graph, neighbour, is_new);
-  send_versions(graph, neighbour, HOLT_LSA_ROUTE, HOLT_HELLO_FIRST);
+  send_versions(graph, neighbour, HOLT_LSA_ROUTE, HELLO_FIRST);
   holt__announce_route_in(graph, UP_MS);
 }
 
@@ -211,7 +227,7 @@ void holt__neighbours_review(struct holt_graph *graph) {
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
     if (lacks_interest || (neighbour->is_up && neighbour->needs_hello)) greet(graph, neighbour);
     if (!neighbour->is_up) continue;
-    if (lacks_routes) send_versions(graph, neighbour, HOLT_LSA_ROUTE, HOLT_HELLO_FIRST);
+    if (lacks_routes) send_versions(graph, neighbour, HOLT_LSA_ROUTE, HELLO_FIRST);
     if (neighbour->former == 0) continue;
     if (graph->now_ms < neighbour->up_ms + FORMER_MS) {
       holt__due_by(graph, HOLT_DUE_REVIEW, neighbour->up_ms + FORMER_MS);
@@ -228,41 +244,39 @@ void holt__neighbours_review(struct holt_graph *graph) {
 static struct holt_vertex *admit(struct holt_graph *graph, uint64_t boot, enum holt_lsa_kind kind,
                                  size_t cost) {
   struct holt_vertex *vertex = holt_map_get(&graph->by_boot, boot);
-  if (holt__lsa_fits(graph, vertex, kind, cost))
+  if (graph->kind[kind].cost - (vertex != NULL ? vertex->lsa[kind].cost : 0) + cost <= HOLT_LSA_COST_MAX)
     return vertex != NULL ? vertex : holt__vertex_new(graph, boot, false);
   if (!graph->kind[kind].is_full) holt__reshape(graph);
   graph->kind[kind].is_full = true;
   return NULL;
 }
 
-/* The two functions that store an LSA return the bytes to flood: none if they have refused it. */
-static struct holt_buf store_route(struct holt_graph *graph, const struct holt_neighbour *from,
-                                   struct holt__update *update, struct holt_buf body) {
+static void store_route(struct holt_graph *graph, const struct holt_neighbour *from,
+                        struct holt__update *update, struct holt_buf body) {
   struct holt_vertex *vertex = admit(graph, update->boot, HOLT_LSA_ROUTE, LSA_COST + body.len);
-  if (vertex == NULL) return holt_buf(NULL, 0);
+  if (vertex == NULL) return;
   struct holt_lsa *lsa = &vertex->lsa[HOLT_LSA_ROUTE];
   bool is_cut = false;
-  holt__entries_clear(graph, vertex);
+  holt__route_clear(graph, vertex);
   holt__lsa_stamp(graph, vertex, HOLT_LSA_ROUTE, update->version, LSA_COST + body.len);
   holt_set_free(&lsa->links);
   holt_set_toggle(&lsa->links, &update->links);
   lsa->is_withheld = false;
   memcpy(vertex->name, update->name, sizeof vertex->name);
-  for (struct holt__entry entry; holt__entry_read(update, &entry);) {
-    enum holt_graph_right right = entry.is_membership ? HOLT_GRAPH_HEAR : HOLT_GRAPH_SERVE;
-    if (vertex->boot == from->last.boot && !graph->ops->may(graph->arg, from, right, entry.text, true))
+  for (char room[256]; holt_reader_left(&update->offers) > 0;) {
+    struct holt_offer offer;
+    struct holt_buf text = holt__offer_read(update, &offer, room);
+    if (vertex->boot == from->last.boot && !graph->ops->may(graph->arg, from, offer.kind, text, true))
       is_cut = true;
-    else if (entry.is_membership)
-      holt__membership_add(graph, vertex, &entry);
     else
-      holt__service_add(graph, vertex, entry.text);
+      holt__offer_add(graph, vertex, text, offer);
   }
   if (is_cut)
-    holt__route_write(&vertex->route, vertex, HOLT_WITH_SERVICES | HOLT_WITH_GROUPS);
+    holt__route_write(&vertex->route, vertex, HOLT_PHASE_OPEN, true);
   else
     holt_write_bytes(&vertex->route, body.data, body.len);
   holt__routes_outdate(graph);
-  return holt_buf(vertex->route.data, vertex->route.len);
+  holt__flood(graph, HOLT_LSA_ROUTE, from, holt_buf(vertex->route.data, vertex->route.len));
 }
 
 static size_t count_after(const struct holt_set *set, const struct holt_set *changes) {
@@ -272,8 +286,8 @@ static size_t count_after(const struct holt_set *set, const struct holt_set *cha
   return count;
 }
 
-static struct holt_buf store_interest(struct holt_graph *graph, struct holt__update *update,
-                                      struct holt_buf body) {
+static void store_interest(struct holt_graph *graph, const struct holt_neighbour *from,
+                           struct holt__update *update, struct holt_buf body) {
   static const struct holt_vertex none;
   const struct holt_vertex *old = holt__vertex_with(graph, update->boot, HOLT_LSA_INTEREST);
   if (old == NULL) old = &none;
@@ -283,12 +297,12 @@ static struct holt_buf store_interest(struct holt_graph *graph, struct holt__upd
   }
   size_t links = count_after(&old->lsa[HOLT_LSA_INTEREST].links, &update->links);
   size_t keys = count_after(&old->keys, &update->keys), cost = LSA_COST + ITEM_COST * (links + keys);
-  if (keys > HOLT_KEYS_MAX || links > HOLT_WIRE_NEIGHBOURS_MAX) return holt_buf(NULL, 0);
+  if (keys > HOLT_KEYS_MAX || links > HOLT_WIRE_NEIGHBOURS_MAX) return;
   struct holt_vertex *vertex = admit(graph, update->boot, HOLT_LSA_INTEREST, cost);
-  if (vertex == NULL) return holt_buf(NULL, 0);
+  if (vertex == NULL) return;
   if (old == &none || update->links.count > 0) holt__reshape(graph);
   holt__interest_apply(graph, vertex, update, cost);
-  return body;
+  holt__flood(graph, HOLT_LSA_INTEREST, from, body);
 }
 
 /* A false LSA would keep events or calls from other nodes. */
@@ -300,19 +314,19 @@ static bool may_speak_of(const struct holt_graph *graph, const struct holt_neigh
 
 static void on_lsa(struct holt_graph *graph, struct holt_neighbour *from, enum holt_lsa_kind kind,
                    struct holt_reader *in, struct holt_buf body) {
-  struct holt__update update;
-  if (!holt__update_read_head(kind, in, &update) || !may_speak_of(graph, from, kind, update.boot)) return;
-  const struct holt_vertex *vertex = holt_map_get(&graph->by_boot, update.boot);
+  struct holt_reader head = *in; /* a duplicate costs no more than its head */
+  uint64_t boot = holt_read_u64(&head);
+  const struct holt_vertex *vertex = holt_map_get(&graph->by_boot, boot);
   uint64_t version = vertex != NULL ? vertex->lsa[kind].version : 0;
-  if (update.version <= version) return;
-  if (update.is_delta && update.version != version + 1) {
-    if (from->state == HOLT_SYNC_SYNCED && !graph->kind[kind].is_full) greet(graph, from);
-    return;
-  }
-  if (holt__update_read_rest(kind, in, &update)) {
-    body = kind == HOLT_LSA_ROUTE ? store_route(graph, from, &update, body)
-                                  : store_interest(graph, &update, body);
-    if (body.len > 0) holt__flood(graph, kind, from, body);
+  if (holt_read_u64(&head) <= version || !may_speak_of(graph, from, kind, boot)) return;
+  struct holt__update update;
+  if (holt__update_read(kind, *in, &update)) {
+    if (kind == HOLT_LSA_ROUTE)
+      store_route(graph, from, &update, body);
+    else if (!update.is_delta || update.version == version + 1)
+      store_interest(graph, from, &update, body);
+    else if (from->state == HOLT_SYNC_SYNCED && !graph->kind[kind].is_full)
+      greet(graph, from);
   }
   holt_set_free(&update.links);
   holt_set_free(&update.keys);

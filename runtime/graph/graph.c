@@ -1,24 +1,21 @@
 /* graph.c - the life of a graph, its deadlines, and its invariant. */
 #include "graph/graph_impl.h"
 
-struct holt_graph *holt_graph_new(const struct holt_graph_config *config, const struct holt_graph_ops *ops,
-                                  void *arg) {
+struct holt_graph *holt_graph_new(uint64_t boot, const char *name, uint32_t frame_max, bool is_client,
+                                  const struct holt_graph_ops *ops, void *arg) {
   struct holt_graph *graph = holt_alloc(sizeof *graph);
-  HOLT_ASSERT(config->boot != 0);
-  HOLT_ASSERT(strlen(config->name) <= HOLT_NAME_MAX);
-  graph->ops = ops;
-  graph->arg = arg;
-  graph->frame_max = config->frame_max;
-  graph->is_client = config->is_client;
-  graph->services.is_flat = true;
+  HOLT_ASSERT(boot != 0);
+  HOLT_ASSERT(strlen(name) <= HOLT_NAME_MAX);
+  *graph = (struct holt_graph){.ops = ops, .arg = arg, .frame_max = frame_max, .is_client = is_client};
+  graph->offers[HOLT_OFFER_SERVICE].is_flat = true;
   graph->own.depth = HOLT_KEY_WORDS;
   for (int due = 0; due < HOLT_DUES; due++) graph->due_ms[due] = graph->timer_ms = HOLT_GRAPH_NEVER;
   holt_list_init(&graph->neighbours);
   holt_list_init(&graph->vertices);
   holt_list_init(&graph->own.subscriptions);
-  graph->self = holt__vertex_new(graph, config->boot, true);
-  graph->self->id = (uint32_t)holt_graph_id(config->name);
-  memcpy(graph->self->name, config->name, strlen(config->name) + 1);
+  graph->self = holt__vertex_new(graph, boot, true);
+  graph->self->id = (uint32_t)holt_graph_id(name);
+  memcpy(graph->self->name, name, strlen(name) + 1);
   return graph;
 }
 
@@ -30,8 +27,8 @@ void holt_graph_free(struct holt_graph *graph) {
   HOLT_ASSERT(graph->neighbour_count == 0);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) holt__vertex_free(graph, vertex);
   holt_map_free(&graph->by_boot);
-  holt_map_free(&graph->own.toggled);
-  holt_map_free(&graph->own.lingering);
+  holt_set_free(&graph->own.toggled);
+  holt_set_free(&graph->own.lingering);
   free(graph->own.annexes);
   free(graph->branches.every.links);
   free(graph);
@@ -82,12 +79,13 @@ static const char *check_way(const struct holt_vertex *vertex, enum holt_lsa_kin
 static const char *check_vertex(const struct holt_graph *graph, const struct holt_vertex *vertex) {
   bool has_route = vertex->lsa[HOLT_LSA_ROUTE].version != 0;
   bool has_interest = vertex->lsa[HOLT_LSA_INTEREST].version != 0;
-  bool has_entries = !holt_list_is_empty(&vertex->services) || !holt_list_is_empty(&vertex->memberships);
+  bool has_offers = !holt_list_is_empty(&vertex->offers[HOLT_OFFER_SERVICE]) ||
+                    !holt_list_is_empty(&vertex->offers[HOLT_OFFER_MEMBERSHIP]);
   if (vertex->keys.count > (has_interest ? HOLT_KEYS_MAX : 0)) return "a vertex has too many keys";
   if (has_route != (vertex->route.len > 0)) return "a ROUTE has no encoding, or an encoding no ROUTE";
   if (vertex->is_local) return NULL;
   if (holt_map_get(&graph->by_boot, vertex->boot) != vertex) return "a vertex is not in the map";
-  if (!has_route && (has_entries || !has_interest)) return "a vertex has outlived its LSAs";
+  if (!has_route && (has_offers || !has_interest)) return "a vertex has outlived its LSAs";
   const char *fault = graph->has_routes ? check_way(vertex, HOLT_LSA_ROUTE) : NULL;
   return fault == NULL && graph->branches.every.links != NULL ? check_way(vertex, HOLT_LSA_INTEREST) : fault;
 }

@@ -58,6 +58,22 @@ struct holt_way {
   const struct holt_vertex *before; /* NULL for a neighbour */
 };
 
+enum holt_offer_kind { HOLT_OFFER_SERVICE, HOLT_OFFER_MEMBERSHIP, HOLT_OFFER_KINDS };
+
+/* A subject that a node serves, or one of its patterns in a group. */
+struct holt_offer {
+  struct holt_trie_item item;
+  struct holt_list node;
+  struct holt_vertex *vertex;
+  enum holt_offer_kind kind;
+  /* Of a membership: */
+  bool is_pool;                /* it stands for the node's clients in that group */
+  bool is_leaving, is_retired; /* see holt_graph_weigh and holt_graph_retire */
+  uint64_t group, member;      /* see holt_graph_id */
+  uint64_t weight;
+  uint64_t sole; /* of an own pool with one client to choose: the boot of that client */
+};
+
 /* One boot of one node. */
 struct holt_vertex {
   struct holt_list node;
@@ -69,8 +85,10 @@ struct holt_vertex {
   struct holt_way way[HOLT_VIEWS];
   struct holt_set keys; /* of its subscriptions */
   uint64_t widened;     /* holt_graph_changes when it last added a key; 0: it never did */
-  struct holt_list services, memberships;
+  struct holt_list offers[HOLT_OFFER_KINDS];
   struct holt_writer route; /* the encoding of its last ROUTE */
+  size_t offered_bytes;     /* of a local vertex: the texts of its offers */
+  bool has_changed;         /* of an annex: since its last ROUTE */
 };
 
 /* The nodes whose interest was considered, by their ids. Counted, immutable. */
@@ -122,7 +140,6 @@ struct holt_neighbour {
 /* HOLT_GRAPH_GOSSIP: a HELLO, SYNCED or ADVERT, whose first byte is at most HOLT_GRAPH_GOSSIP_LAST. */
 #define HOLT_GRAPH_GOSSIP_LAST 3
 enum holt_graph_message { HOLT_GRAPH_ROUTE, HOLT_GRAPH_KNOWN, HOLT_GRAPH_GOSSIP };
-enum holt_graph_right { HOLT_GRAPH_SERVE, HOLT_GRAPH_HEAR };
 
 /* None may be NULL. They may query the graph, and must not add or remove neighbours. */
 struct holt_graph_ops {
@@ -136,26 +153,20 @@ struct holt_graph_ops {
   /* The branches and the ways of a tree are about to change; they are valid until this returns. */
   void (*on_reshape)(void *arg);
   void (*on_routes)(void *arg); /* routes may have changed */
-  /* The exchange of interest has ended, in state OLD or SYNCED; it begins again, as messages were lost. */
-  void (*on_synced)(void *arg, struct holt_neighbour *neighbour);
-  void (*on_resync)(void *arg, struct holt_neighbour *neighbour);
+  /* The exchange of interest has ended, in state OLD or SYNCED; else it begins again, as messages were lost.
+   */
+  void (*on_sync)(void *arg, struct holt_neighbour *neighbour, bool has_ended);
   /* Whether a node of this graph may yet answer on a link that has not been up. */
   bool (*is_expected)(void *arg, const struct holt_neighbour *neighbour);
-  /* Whether the neighbour's certificate allows it. With `is_claim` the neighbour has announced it. */
-  bool (*may)(void *arg, const struct holt_neighbour *neighbour, enum holt_graph_right right,
+  /* Whether the neighbour's certificate allows such an offer. With `is_claim` it has announced one. */
+  bool (*may)(void *arg, const struct holt_neighbour *neighbour, enum holt_offer_kind kind,
               struct holt_buf subject, bool is_claim);
 };
 
-struct holt_graph_config {
-  uint64_t boot;
-  const char *name; /* copied */
-  uint32_t frame_max;
-  bool is_client; /* it keeps no vertices, and tells only its services, to its member */
-};
-
-/* `ops` is borrowed until holt_graph_free, which expects that all neighbours are removed. */
-struct holt_graph *holt_graph_new(const struct holt_graph_config *config, const struct holt_graph_ops *ops,
-                                  void *arg);
+/* `name` is copied; `ops` is borrowed until holt_graph_free, which expects that all neighbours are removed. A
+ * client keeps no vertices, and tells only its services, to its member. */
+struct holt_graph *holt_graph_new(uint64_t boot, const char *name, uint32_t frame_max, bool is_client,
+                                  const struct holt_graph_ops *ops, void *arg);
 void holt_graph_free(struct holt_graph *graph);
 void holt_graph_tick(struct holt_graph *graph, uint64_t now_ms);
 /* NULL, or the invariant that is broken. It changes nothing, and takes time by the size of the graph. */
@@ -192,37 +203,23 @@ void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *
 /* Stop attracting the events of ended subscriptions now. */
 void holt_graph_narrow(struct holt_graph *graph, uint64_t now_ms);
 
-/* Offer a subject (copied). Returned: valid until holt_graph_unserve. */
-struct holt_service *holt_graph_serve(struct holt_graph *graph, struct holt_buf subject);
+/* Offer a subject (copied). A returned offer is valid until holt_graph_revoke. */
+struct holt_offer *holt_graph_serve(struct holt_graph *graph, struct holt_buf subject);
 /* The same for this node's clients: the subject is one hop further away, in an *annex*. NULL: no room. */
-struct holt_service *holt_graph_serve_for_clients(struct holt_graph *graph, struct holt_buf subject);
-void holt_graph_unserve(struct holt_graph *graph, struct holt_service *service);
+struct holt_offer *holt_graph_serve_for_clients(struct holt_graph *graph, struct holt_buf subject);
+void holt_graph_revoke(struct holt_graph *graph, struct holt_offer *own);
 
-/* One pattern of one node in one group. A *pool* stands for the node's clients in that group. */
-struct holt_membership {
-  struct holt_trie_item item;
-  struct holt_list node;
-  const struct holt_vertex *vertex;
-  uint64_t group, member; /* see holt_graph_id */
-  uint64_t weight;
-  uint64_t sole; /* of an own pool with one client to choose: the boot of that client */
-  bool is_pool, is_leaving;
-  bool is_retired; /* see holt_graph_retire */
-};
 /* The id of a group or a member. A node's pool has the node's id plus 1. */
 uint64_t holt_graph_id(const char *name);
-/* `pattern` (copied) has at most HOLT_GROUP_PATTERN_MAX bytes. A new pool has no clients, and so leaves.
- * Returned: valid until holt_graph_quit. */
-struct holt_membership *holt_graph_join(struct holt_graph *graph, uint64_t group, struct holt_buf pattern,
-                                        bool is_pool);
+/* `pattern` (copied) has at most HOLT_GROUP_PATTERN_MAX bytes. A new pool has no clients, and so leaves. */
+struct holt_offer *holt_graph_join(struct holt_graph *graph, uint64_t group, struct holt_buf pattern,
+                                   bool is_pool);
 /* So many handlers or clients stay. With none the member leaves: it is chosen only where no other stays. */
-void holt_graph_weigh(struct holt_graph *graph, struct holt_membership *own, size_t staying, uint64_t sole);
+void holt_graph_weigh(struct holt_graph *graph, struct holt_offer *own, size_t staying, uint64_t sole);
 /* Until it is weighed again, a pool is neither announced nor chosen. Earlier choices still name it. */
-void holt_graph_retire(struct holt_graph *graph, struct holt_membership *own);
-void holt_graph_quit(struct holt_graph *graph, struct holt_membership *own);
+void holt_graph_retire(struct holt_graph *graph, struct holt_offer *own);
 
-/* Send pending changes of subscriptions now; with holt_graph_hurry those of services, groups and links too.
- */
+/* Send pending changes of subscriptions now; with holt_graph_hurry those of offers and links too. */
 void holt_graph_announce(struct holt_graph *graph);
 void holt_graph_hurry(struct holt_graph *graph, uint64_t now_ms);
 
@@ -257,8 +254,7 @@ struct holt_targets {
   size_t count;
 };
 
-/* Without this node the graph falls into branches. An event goes over every link into a branch that wants it.
- */
+/* Without this node the graph falls into branches. An event takes every link into a branch that wants it. */
 struct holt_branches {
   struct holt_targets every;
   bool suits_tree; /* the graph has a loop, and the interest of every branch is known */
@@ -302,7 +298,7 @@ struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wi
                                   uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]);
 /* Whether an own membership handles the event for its group. */
 bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event *event,
-                          const struct holt_membership *own);
+                          const struct holt_offer *own);
 
 /* --- Calls ---------------------------------------------------------------------------------------- */
 

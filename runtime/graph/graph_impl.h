@@ -1,7 +1,7 @@
 /* graph_impl.h - the state of a graph. Each file uses only the files above it:
  *
  *   keys.c      patterns as 64 bits, and their index
- *   lsa.c       the encodings
+ *   lsa.c       the encodings of a vertex
  *   vertices.c  the vertices, their indexes and their bound; deadlines; sending and flooding
  *   paths.c     the search, and the questions of calls
  *   branches.c  which nodes are behind which links, and the links of a subject
@@ -19,11 +19,16 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "graph/bug.h"
+#include "graph/graph.h"
 #include "graph/keys.h"
-#include "graph/lsa.h"
 
 #define HOLT_LSA_COST_MAX (64 * 1024 * 1024) /* for the LSAs of one kind */
 #define HOLT_TIDY_MS      5000
+#define HOLT_KEYS_MAX     8192 /* of one vertex */
+#define HOLT_ANNEXES_MAX  2048
+#define HOLT_ANY_NODE     0 /* among the links of an interest: a neighbour that wants everything */
+
+enum { HOLT_LSA_HELLO = 1, HOLT_LSA_SYNCED, HOLT_LSA_ADVERT }; /* first byte of HOLT_GRAPH_GOSSIP */
 
 /* The present one may be removed. */
 #define HOLT_EACH(type, name, head)                                                                          \
@@ -36,12 +41,6 @@ static inline void *holt__item(const struct holt_list *head, struct holt_list *a
 }
 
 enum holt__due { HOLT_DUE_ROUTE, HOLT_DUE_LINKS, HOLT_DUE_SWEEP, HOLT_DUE_REVIEW, HOLT_DUES };
-
-struct holt__annex {
-  struct holt_vertex *vertex;
-  size_t bytes; /* of its subjects */
-  bool has_changed;
-};
 
 struct holt_graph {
   const struct holt_graph_ops *ops;
@@ -59,7 +58,7 @@ struct holt_graph {
   struct holt_list vertices; /* the local ones too */
   struct holt_map by_boot;   /* without the local ones */
   struct holt_key_index keys;
-  struct holt_trie services, memberships;
+  struct holt_trie offers[HOLT_OFFER_KINDS];
   struct {
     uint64_t changes;
     size_t cost;
@@ -80,13 +79,13 @@ struct holt_graph {
   struct {
     struct holt_list subscriptions;
     size_t count, ended;       /* subscriptions now; ended ones whose keys may be left */
-    struct holt_map toggled;   /* keys that the next version adds or removes */
-    struct holt_map lingering; /* keys of subscriptions that have ended since the last sweep */
+    struct holt_set toggled;   /* keys that the next version adds or removes */
+    struct holt_set lingering; /* keys of subscriptions that have ended since the last sweep */
     unsigned depth;            /* words that a key has at most */
     bool has_news, has_new_links;
     uint64_t paid_ms; /* ROUTEs are paced up to this time */
-    struct holt__annex *annexes;
-    size_t annex_count, full_annexes; /* so many at the front have no room */
+    struct holt_vertex **annexes;
+    size_t annex_count;
   } own;
 };
 
@@ -94,14 +93,38 @@ static inline bool holt__lsa_lists(const struct holt_vertex *vertex, enum holt_l
   return holt_set_find(&vertex->lsa[kind].links, boot) >= 0;
 }
 
+/* --- lsa.c ---------------------------------------------------------------------------------------- */
+
+/* An LSA as it travels. */
+struct holt__update {
+  uint64_t boot, version; /* both encodings begin with these */
+  struct holt_set links;
+  /* Of a ROUTE: */
+  char name[HOLT_NAME_MAX + 1];
+  struct holt_reader offers; /* for holt__offer_read */
+  /* Of an ADVERT: */
+  uint32_t id;
+  bool is_delta; /* the sets have what was added or removed since the version before */
+  struct holt_set keys;
+};
+
+/* False: the bytes are malformed. The caller frees the sets, also then. */
+bool holt__update_read(enum holt_lsa_kind kind, struct holt_reader in, struct holt__update *update);
+/* Returns the subject or pattern of the next offer. It lies in `room`, and a NUL follows. */
+struct holt_buf holt__offer_read(struct holt__update *update, struct holt_offer *offer, char room[256]);
+/* With the offers that a node has in this phase. */
+void holt__route_write(struct holt_writer *out, const struct holt_vertex *vertex, enum holt_phase phase,
+                       bool with_groups);
+void holt__advert_write(struct holt_writer *out, const struct holt__update *update);
+/* The nearest weight that a ROUTE can express. */
+uint64_t holt__weight_round(size_t count);
+uint64_t holt__annex_boot(uint64_t member, size_t index);
+
 /* --- vertices.c ----------------------------------------------------------------------------------- */
 
 struct holt_vertex *holt__vertex_new(struct holt_graph *graph, uint64_t boot, bool is_local);
 /* NULL unless it has an LSA of this kind. */
 struct holt_vertex *holt__vertex_with(const struct holt_graph *graph, uint64_t boot, enum holt_lsa_kind kind);
-/* Whether an LSA of this cost may replace the one of `vertex`, which may be NULL. */
-bool holt__lsa_fits(const struct holt_graph *graph, const struct holt_vertex *vertex, enum holt_lsa_kind kind,
-                    size_t cost);
 /* The LSA has got this version. */
 void holt__lsa_stamp(struct holt_graph *graph, struct holt_vertex *vertex, enum holt_lsa_kind kind,
                      uint64_t version, size_t cost);
@@ -110,13 +133,11 @@ void holt__lsa_forget(struct holt_graph *graph, struct holt_vertex *vertex, enum
 void holt__vertex_free(struct holt_graph *graph, struct holt_vertex *vertex);
 void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex,
                           const struct holt__update *delta, size_t cost);
-void holt__entries_clear(struct holt_graph *graph, struct holt_vertex *vertex);
-struct holt_service *holt__service_add(struct holt_graph *graph, struct holt_vertex *vertex,
-                                       struct holt_buf subject);
-void holt__service_remove(struct holt_graph *graph, struct holt_service *service);
-struct holt_membership *holt__membership_add(struct holt_graph *graph, struct holt_vertex *vertex,
-                                             const struct holt__entry *entry);
-void holt__membership_remove(struct holt_graph *graph, struct holt_membership *membership);
+/* `text` is copied. Of `offer`, the kind and the fields of a membership count. */
+struct holt_offer *holt__offer_add(struct holt_graph *graph, struct holt_vertex *vertex, struct holt_buf text,
+                                   struct holt_offer offer);
+void holt__offer_remove(struct holt_graph *graph, struct holt_offer *offer);
+void holt__route_clear(struct holt_graph *graph, struct holt_vertex *vertex);
 
 /* Set a deadline unless it is earlier already. Without neighbours only a ROUTE has one: a timer would keep
  * such a program alive. */

@@ -19,7 +19,7 @@ struct candidate {
 struct election {
   struct holt_graph *graph;
   const struct holt_wire_event *event;
-  const struct holt_membership *voter; /* the member that chooses for its group; NULL: the origin chooses */
+  const struct holt_offer *voter; /* the member that chooses for its group; NULL: the origin chooses */
   bool is_heard_here;
   uint64_t origin; /* as a member */
   struct candidate *best;
@@ -27,7 +27,7 @@ struct election {
 };
 
 /* 0: the member cannot get the event. */
-static uint64_t rank_of(const struct election *election, const struct holt_membership *membership) {
+static uint64_t rank_of(const struct election *election, const struct holt_offer *membership) {
   const struct holt_graph *graph = election->graph;
   const struct holt_vertex *vertex = membership->vertex;
   const struct holt_neighbour *first = vertex->way[HOLT_VIEW_ROUTES].first;
@@ -39,7 +39,7 @@ static uint64_t rank_of(const struct election *election, const struct holt_membe
   } else if (membership->member == election->origin) {
     if (!vertex->is_local || !election->is_heard_here) return 0;
   } else if (first != NULL && !first->last.hears_all &&
-             !graph->ops->may(graph->arg, first, HOLT_GRAPH_HEAR, election->event->subject, false)) {
+             !graph->ops->may(graph->arg, first, HOLT_OFFER_MEMBERSHIP, election->event->subject, false)) {
     return 0;
   }
   if (!vertex->is_local && first == NULL) return vertex->lsa[HOLT_LSA_ROUTE].lost_ms;
@@ -70,7 +70,7 @@ static bool beats(const struct candidate *a, const struct candidate *b) {
 
 static void consider(void *arg, struct holt_trie_item *item) {
   struct election *election = arg;
-  const struct holt_membership *membership = HOLT_CONTAINER(item, struct holt_membership, item);
+  const struct holt_offer *membership = HOLT_CONTAINER(item, struct holt_offer, item);
   struct candidate candidate = {membership->group, membership->member, rank_of(election, membership), 0,
                                 membership->weight};
   if (candidate.rank == 0) return;
@@ -88,8 +88,8 @@ static void elect(struct election *election) {
   const struct holt_wire_event *event = election->event;
   election->origin = holt_hash_bytes(0, event->origin.data, event->origin.len);
   holt__routes_refresh(election->graph);
-  holt_trie_match(&election->graph->memberships, (const char *)event->subject.data, event->subject.len,
-                  consider, election);
+  holt_trie_match(&election->graph->offers[HOLT_OFFER_MEMBERSHIP], (const char *)event->subject.data,
+                  event->subject.len, consider, election);
 }
 
 struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wire_event *event,
@@ -115,7 +115,7 @@ struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wi
 }
 
 bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event *event,
-                          const struct holt_membership *own) {
+                          const struct holt_offer *own) {
   HOLT_ASSERT(own->vertex == graph->self);
   for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
     if (holt_get_u64(event->choices.data + at) == own->group)

@@ -10,11 +10,6 @@
 /* A shape, from its lowest bit: '>' follows; for each word whether it is '*'; a 1. */
 enum { SHAPE_BITS = HOLT_KEY_WORDS + 2, HASH_BITS = 64 - SHAPE_BITS };
 
-struct holt_key_shape {
-  unsigned shape;
-  size_t keys;
-};
-
 struct owner {
   void *owner;
   struct owner *next;
@@ -53,36 +48,27 @@ uint64_t holt_key_of(struct holt_buf pattern, unsigned depth) {
 
 /* --- The index ------------------------------------------------------------------------------------ */
 
-static struct holt_key_shape *shape_of(struct holt_key_index *index, uint64_t key) {
-  unsigned shape = (unsigned)(key >> HASH_BITS);
-  for (size_t i = 0; i < index->shape_count; i++)
-    if (index->shapes[i].shape == shape) return &index->shapes[i];
-  index->shapes = holt_realloc(index->shapes, (index->shape_count + 1) * sizeof *index->shapes);
-  index->shapes[index->shape_count] = (struct holt_key_shape){.shape = shape};
-  return &index->shapes[index->shape_count++];
-}
-
 void holt_key_index_toggle(struct holt_key_index *index, uint64_t key, void *owner) {
-  struct holt_key_shape *shape = shape_of(index, key);
+  uint64_t shape = key >> HASH_BITS;
   struct owner *chain = holt_map_remove(&index->owners, key), **place = &chain;
   while (*place != NULL && (*place)->owner != owner) place = &(*place)->next;
   struct owner *found = *place;
-  if (found == NULL) {
+  bool is_new = found == NULL;
+  if (is_new) {
     *place = holt_alloc(sizeof **place);
     (*place)->owner = owner;
-    shape->keys++;
     index->count++;
   } else {
     *place = found->next;
     free(found);
-    if (--shape->keys == 0) *shape = index->shapes[--index->shape_count];
     index->count--;
   }
+  if (is_new ? index->in_shape[shape]++ == 0 : --index->in_shape[shape] == 0)
+    holt_set_toggle(&index->shapes, &(struct holt_set){&shape, 1, 1});
   if (chain != NULL) holt_map_set(&index->owners, key, chain);
   if (index->count > 0) return;
   holt_map_free(&index->owners);
-  free(index->shapes);
-  index->shapes = NULL;
+  holt_set_free(&index->shapes);
 }
 
 static bool fits(const struct words *subject, unsigned shape) {
@@ -93,8 +79,8 @@ static bool fits(const struct words *subject, unsigned shape) {
 void holt_key_index_match(const struct holt_key_index *index, struct holt_buf subject,
                           void (*each)(void *arg, void *owner), void *arg) {
   struct words words = split(subject, HOLT_KEY_WORDS);
-  for (size_t i = 0; i < index->shape_count; i++) {
-    unsigned shape = index->shapes[i].shape;
+  for (size_t i = 0; i < index->shapes.count; i++) {
+    unsigned shape = (unsigned)index->shapes.items[i];
     if (!fits(&words, shape)) continue;
     for (struct owner *o = holt_map_get(&index->owners, key_in_shape(&words, shape)); o != NULL; o = o->next)
       each(arg, o->owner);

@@ -5,8 +5,8 @@
 #ifndef HOLT_GRAPH_KEYS_H
 #define HOLT_GRAPH_KEYS_H
 
-#include "base/buf.h"
 #include "base/map.h"
+#include "base/set.h"
 
 #define HOLT_KEY_WORDS 8
 
@@ -16,9 +16,10 @@ uint64_t holt_key_of(struct holt_buf pattern, unsigned depth);
 
 /* Zero-initialised it is empty, and an empty one holds no memory. */
 struct holt_key_index {
-  struct holt_map owners; /* key -> chain */
-  struct holt_key_shape *shapes;
-  size_t shape_count, count;
+  struct holt_map owners;                 /* key -> chain */
+  struct holt_set shapes;                 /* those in use */
+  uint32_t in_shape[4 << HOLT_KEY_WORDS]; /* how many pairs each shape has */
+  size_t count;
 };
 
 /* Add the pair, or remove it if it is there. */

@@ -112,13 +112,17 @@ const struct holt_vertex *holt_graph_next(struct holt_graph *graph, const struct
   return NULL;
 }
 
+static bool is_annex_of(uint64_t member, uint64_t boot) {
+  return (holt__annex_boot(member, 0) ^ boot) < HOLT_ANNEXES_MAX;
+}
+
 bool holt_graph_is_annex(const struct holt_vertex *vertex) {
   const struct holt_set *links = &vertex->lsa[HOLT_LSA_ROUTE].links;
-  return links->count == 1 && holt__annex_is_of(links->items[0], vertex->boot);
+  return links->count == 1 && is_annex_of(links->items[0], vertex->boot);
 }
 
 bool holt_graph_is_own_annex(const struct holt_graph *graph, uint64_t boot) {
-  return holt__annex_is_of(graph->self->boot, boot);
+  return is_annex_of(graph->self->boot, boot);
 }
 
 uint64_t holt_graph_lost_ms(struct holt_graph *graph, uint64_t boot) {
@@ -133,11 +137,11 @@ uint64_t holt_graph_lost_ms(struct holt_graph *graph, uint64_t boot) {
 
 static struct holt_trie_item *first_service(struct holt_graph *graph, struct holt_buf subject) {
   holt__routes_refresh(graph);
-  return holt_trie_exact(&graph->services, (const char *)subject.data, subject.len);
+  return holt_trie_exact(&graph->offers[HOLT_OFFER_SERVICE], (const char *)subject.data, subject.len);
 }
 
 static const struct holt_vertex *server_of(const struct holt_trie_item *item) {
-  return HOLT_CONTAINER(item, struct holt_service, item)->vertex;
+  return HOLT_CONTAINER(item, struct holt_offer, item)->vertex;
 }
 
 /* The hops to a server that a call may try; else 0. */
@@ -147,7 +151,7 @@ static unsigned hops_to(const struct holt_graph *graph, const struct holt_vertex
   for (size_t i = 0; i < tried_count; i++)
     if (tried[i] == server->boot) return 0;
   if (way->hops == 0 || way->first->last.relays_all) return way->hops;
-  return graph->ops->may(graph->arg, way->first, HOLT_GRAPH_SERVE, subject, false) ? way->hops : 0;
+  return graph->ops->may(graph->arg, way->first, HOLT_OFFER_SERVICE, subject, false) ? way->hops : 0;
 }
 
 const struct holt_vertex *holt_graph_nearest(struct holt_graph *graph, struct holt_buf subject,
@@ -184,7 +188,7 @@ void holt_graph_services(const struct holt_graph *graph, void (*each)(void *arg,
   char room[257] = {0}; /* a pattern ends at room[256] */
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     if (vertex == graph->self) continue;
-    HOLT_EACH(struct holt_service, service, &vertex->services)
+    HOLT_EACH(struct holt_offer, service, &vertex->offers[HOLT_OFFER_SERVICE])
     each(arg, (const char *)holt_trie_pattern(&service->item, room).data);
   }
 }

@@ -7,8 +7,7 @@ struct holt_vertex *holt__vertex_new(struct holt_graph *graph, uint64_t boot, bo
   struct holt_vertex *vertex = holt_alloc(sizeof *vertex);
   vertex->boot = boot;
   vertex->is_local = is_local;
-  holt_list_init(&vertex->services);
-  holt_list_init(&vertex->memberships);
+  for (int kind = 0; kind < HOLT_OFFER_KINDS; kind++) holt_list_init(&vertex->offers[kind]);
   holt_list_push(&graph->vertices, &vertex->node);
   void *replaced = is_local ? NULL : holt_map_set(&graph->by_boot, boot, vertex);
   HOLT_ASSERT(replaced == NULL);
@@ -29,51 +28,31 @@ struct holt_vertex *holt__vertex_with(const struct holt_graph *graph, uint64_t b
   return vertex != NULL && vertex->lsa[kind].version != 0 ? vertex : NULL;
 }
 
-/* --- Services and memberships --------------------------------------------------------------------- */
-
-struct holt_service *holt__service_add(struct holt_graph *graph, struct holt_vertex *vertex,
-                                       struct holt_buf subject) {
-  struct holt_service *service = holt_alloc(sizeof *service);
-  service->vertex = vertex;
-  holt_list_push(&vertex->services, &service->node);
-  holt_trie_add(&graph->services, (const char *)subject.data, subject.len, &service->item);
-  return service;
-}
-
-void holt__service_remove(struct holt_graph *graph, struct holt_service *service) {
-  holt_trie_remove(&graph->services, &service->item);
-  holt_list_remove(&service->node);
-  free(service);
-}
+/* --- Offers --------------------------------------------------------------------------------------- */
 
 uint64_t holt_graph_id(const char *name) {
   return holt_hash_bytes(0, name, strlen(name));
 }
 
-struct holt_membership *holt__membership_add(struct holt_graph *graph, struct holt_vertex *vertex,
-                                             const struct holt__entry *entry) {
-  struct holt_membership *membership = holt_alloc(sizeof *membership);
-  *membership = (struct holt_membership){.vertex = vertex,
-                                         .group = entry->group,
-                                         .member = holt_graph_id(vertex->name) + entry->is_pool,
-                                         .weight = entry->weight,
-                                         .is_pool = entry->is_pool,
-                                         .is_leaving = entry->is_leaving};
-  holt_list_push(&vertex->memberships, &membership->node);
-  holt_trie_add(&graph->memberships, (const char *)entry->text.data, entry->text.len, &membership->item);
-  return membership;
+struct holt_offer *holt__offer_add(struct holt_graph *graph, struct holt_vertex *vertex, struct holt_buf text,
+                                   struct holt_offer offer) {
+  struct holt_offer *added = memcpy(holt_alloc(sizeof offer), &offer, sizeof offer);
+  added->vertex = vertex;
+  added->member = holt_graph_id(vertex->name) + offer.is_pool;
+  holt_list_push(&vertex->offers[offer.kind], &added->node);
+  holt_trie_add(&graph->offers[offer.kind], (const char *)text.data, text.len, &added->item);
+  return added;
 }
 
-void holt__membership_remove(struct holt_graph *graph, struct holt_membership *membership) {
-  holt_trie_remove(&graph->memberships, &membership->item);
-  holt_list_remove(&membership->node);
-  free(membership);
+void holt__offer_remove(struct holt_graph *graph, struct holt_offer *offer) {
+  holt_trie_remove(&graph->offers[offer->kind], &offer->item);
+  holt_list_remove(&offer->node);
+  free(offer);
 }
 
-void holt__entries_clear(struct holt_graph *graph, struct holt_vertex *vertex) {
-  HOLT_EACH(struct holt_service, service, &vertex->services) holt__service_remove(graph, service);
-  HOLT_EACH(struct holt_membership, membership, &vertex->memberships)
-  holt__membership_remove(graph, membership);
+void holt__route_clear(struct holt_graph *graph, struct holt_vertex *vertex) {
+  for (int kind = 0; kind < HOLT_OFFER_KINDS; kind++)
+    HOLT_EACH(struct holt_offer, offer, &vertex->offers[kind]) holt__offer_remove(graph, offer);
   holt_writer_free(&vertex->route);
 }
 
@@ -83,22 +62,17 @@ uint64_t holt_graph_changes(const struct holt_graph *graph, enum holt_lsa_kind k
   return graph->kind[kind].changes;
 }
 
-bool holt__lsa_fits(const struct holt_graph *graph, const struct holt_vertex *vertex, enum holt_lsa_kind kind,
-                    size_t cost) {
-  return graph->kind[kind].cost - (vertex != NULL ? vertex->lsa[kind].cost : 0) + cost <= HOLT_LSA_COST_MAX;
-}
-
 void holt__lsa_stamp(struct holt_graph *graph, struct holt_vertex *vertex, enum holt_lsa_kind kind,
                      uint64_t version, size_t cost) {
   struct holt_lsa *lsa = &vertex->lsa[kind];
   HOLT_ASSERT(version > lsa->version);
-  HOLT_ASSERT(holt__lsa_fits(graph, vertex, kind, cost));
   lsa->change = ++graph->kind[kind].changes;
   if (lsa->version == 0 && !vertex->is_local) {
     lsa->first_change = lsa->change;
     lsa->first_ms = graph->now_ms;
   }
   graph->kind[kind].cost += cost - lsa->cost;
+  HOLT_ASSERT(graph->kind[kind].cost <= HOLT_LSA_COST_MAX);
   lsa->cost = cost;
   lsa->version = version;
 }
@@ -122,7 +96,7 @@ void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex,
 
 static void clear(struct holt_graph *graph, struct holt_vertex *vertex, enum holt_lsa_kind kind) {
   if (kind == HOLT_LSA_ROUTE) {
-    holt__entries_clear(graph, vertex);
+    holt__route_clear(graph, vertex);
   } else {
     toggle_keys(graph, vertex, &vertex->keys);
     holt_set_free(&vertex->keys);
@@ -164,7 +138,7 @@ void holt__due_by(struct holt_graph *graph, enum holt__due which, uint64_t due_m
 }
 
 bool holt_graph_has_groups(const struct holt_graph *graph) {
-  return graph->memberships.root != NULL;
+  return graph->offers[HOLT_OFFER_MEMBERSHIP].root != NULL;
 }
 
 /* A withheld LSA may be needed again, and members of groups rank by the time at which they were lost. */

@@ -116,7 +116,7 @@ static void on_news(void *arg) {
   holt_env_post(overlay->env, &overlay->announce);
   if (overlay->group == NULL) return;
   overlay->widened_ms = holt_env_now_ms(overlay->env);
-  if (holt_list_is_empty(&overlay->widened)) holt_list_push(&overlay->group->widened, &overlay->widened);
+  if (holt_list_is_empty(&overlay->widened)) holt_list_push(overlay->group, &overlay->widened);
 }
 
 void holt_overlay_announce(struct holt_overlay *overlay) {
@@ -128,14 +128,13 @@ void holt_overlay_announce(struct holt_overlay *overlay) {
   holt_links_flush(overlay->links);
 }
 
-void holt_overlay_join(struct holt_overlay *overlay, struct holt_overlay_group *group) {
-  if (group->widened.next == NULL) holt_list_init(&group->widened);
+void holt_overlay_join(struct holt_overlay *overlay, struct holt_list *group) {
   overlay->group = group;
 }
 
 bool holt_overlay_is_behind(struct holt_overlay *overlay) {
   if (overlay->group == NULL) return false;
-  HOLT_LIST_EACH(&overlay->group->widened, node, next) {
+  HOLT_LIST_EACH(overlay->group, node, next) {
     const struct holt_overlay *other = HOLT_CONTAINER(node, struct holt_overlay, widened);
     if (holt_env_now_ms(overlay->env) - other->widened_ms > GROUP_MS)
       holt_list_remove(node);
@@ -271,15 +270,11 @@ void holt_overlay_link_dropped(struct holt_overlay *overlay, struct holt_link *l
   }
 }
 
-static void on_gossip(struct holt_overlay *overlay, struct holt_edge *from, struct holt_buf body) {
-  struct holt_reader in = holt_reader(body);
-  uint8_t kind = holt_read_u8(&in);
-  if (kind <= HOLT_GRAPH_GOSSIP_LAST && from->is_neighbour)
-    holt_graph_hear(overlay->graph, &from->neighbour, HOLT_GRAPH_GOSSIP, body, holt_env_now_ms(overlay->env));
-  for (size_t i = 0; i < HOLT_LAYERS && kind > HOLT_GRAPH_GOSSIP_LAST; i++) {
-    const struct holt_layer_ops *ops = overlay->layers[i].ops;
+static void tell_gossip(struct holt_edge *from, enum holt_gossip_kind kind, struct holt_buf rest) {
+  for (size_t i = 0; i < HOLT_LAYERS; i++) {
+    const struct holt_layer_ops *ops = from->overlay->layers[i].ops;
     if (ops != NULL && ops->on_gossip != NULL)
-      ops->on_gossip(overlay->layers[i].arg, from, (enum holt_gossip_kind)kind, in);
+      ops->on_gossip(from->overlay->layers[i].arg, from, kind, holt_reader(rest));
   }
 }
 
@@ -291,15 +286,12 @@ static void on_part(struct holt_overlay *overlay, struct holt_edge *edge, struct
   if (len > MESSAGE_MAX || at != parts->len || at + part.len > len) return;
   holt_write_bytes(parts, part.data, part.len);
   if (parts->len < len) return;
-  on_gossip(overlay, edge, holt_buf(parts->data, len));
+  if (parts->data[0] > HOLT_GRAPH_GOSSIP_LAST)
+    tell_gossip(edge, (enum holt_gossip_kind)parts->data[0], holt_buf(parts->data + 1, len - 1));
+  else if (edge->is_neighbour)
+    holt_graph_hear(overlay->graph, &edge->neighbour, HOLT_GRAPH_GOSSIP, holt_buf(parts->data, len),
+                    holt_env_now_ms(overlay->env));
   holt_writer_free(parts);
-}
-
-static void on_route(const struct holt_overlay *overlay, struct holt_edge *from, struct holt_buf body) {
-  for (size_t i = 0; i < HOLT_LAYERS; i++) {
-    const struct holt_layer_ops *ops = overlay->layers[i].ops;
-    if (ops != NULL && ops->on_route != NULL) ops->on_route(overlay->layers[i].arg, from, body);
-  }
 }
 
 bool holt_overlay_hear(struct holt_edge *from, const struct holt_link_message *message) {
@@ -312,7 +304,7 @@ bool holt_overlay_hear(struct holt_edge *from, const struct holt_link_message *m
     holt_graph_hear(overlay->graph, &from->neighbour, is_route ? HOLT_GRAPH_ROUTE : HOLT_GRAPH_KNOWN,
                     message->body, holt_env_now_ms(overlay->env));
   else if (is_route)
-    on_route(overlay, from, message->body);
+    tell_gossip(from, HOLT_GOSSIP_SERVICES, message->body);
   holt_link_consume(from->link, HOLT_LANE_CALL, message->number);
   return true;
 }
@@ -341,14 +333,9 @@ static void on_routes(void *overlay) {
   tell(overlay, HOLT_OVERLAY_ROUTES);
 }
 
-static void on_synced(void *overlay, struct holt_neighbour *neighbour) {
+static void on_sync(void *overlay, struct holt_neighbour *neighbour, bool has_ended) {
   (void)overlay;
-  tell_edge(holt_edge_of(neighbour), HOLT_EDGE_SYNCED);
-}
-
-static void on_resync(void *overlay, struct holt_neighbour *neighbour) {
-  (void)overlay;
-  tell_edge(holt_edge_of(neighbour), HOLT_EDGE_RESYNC);
+  tell_edge(holt_edge_of(neighbour), has_ended ? HOLT_EDGE_SYNCED : HOLT_EDGE_RESYNC);
 }
 
 static bool is_expected(void *overlay, const struct holt_neighbour *neighbour) {
@@ -356,10 +343,10 @@ static bool is_expected(void *overlay, const struct holt_neighbour *neighbour) {
   return holt_link_is_for_us(holt_edge_of(neighbour)->link);
 }
 
-static bool may(void *overlay, const struct holt_neighbour *neighbour, enum holt_graph_right which,
+static bool may(void *overlay, const struct holt_neighbour *neighbour, enum holt_offer_kind kind,
                 struct holt_buf subject, bool is_claim) {
   struct holt_link *link = holt_edge_of(neighbour)->link;
-  enum holt_right right = which == HOLT_GRAPH_HEAR ? HOLT_MAY_HEAR : HOLT_MAY_SERVE;
+  enum holt_right right = kind == HOLT_OFFER_MEMBERSHIP ? HOLT_MAY_HEAR : HOLT_MAY_SERVE;
   bool is_allowed = holt_link_may(link, right, (const char *)subject.data, subject.len);
   (void)overlay;
   if (is_claim && !is_allowed) holt_link_deny(link, right, (const char *)subject.data, subject.len);
@@ -370,8 +357,8 @@ static bool may(void *overlay, const struct holt_neighbour *neighbour, enum holt
 
 struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *links,
                                       const struct holt_links_config *config) {
-  static const struct holt_graph_ops ops = {on_send,   set_timer, on_news,     on_reshape, on_routes,
-                                            on_synced, on_resync, is_expected, may};
+  static const struct holt_graph_ops ops = {on_send,   set_timer, on_news,     on_reshape,
+                                            on_routes, on_sync,   is_expected, may};
   struct holt_overlay *overlay = holt_alloc(sizeof *overlay);
   *overlay = (struct holt_overlay){.env = env,
                                    .links = links,
@@ -384,8 +371,8 @@ struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *l
   holt_list_init(&overlay->widened);
   holt_post_init(&overlay->announce, on_announce, overlay);
   holt_timer_init(&overlay->timer, env, on_timer, overlay);
-  struct holt_graph_config own = {overlay->boot, overlay->name, overlay->frame_max, config->is_client};
-  overlay->graph = holt_graph_new(&own, &ops, overlay);
+  overlay->graph =
+      holt_graph_new(config->boot, overlay->name, overlay->frame_max, config->is_client, &ops, overlay);
   return overlay;
 }
 

@@ -13,6 +13,7 @@
 
 /* The first byte of a gossip message. Such messages travel in parts, as ROUTEs of boot 0. */
 enum holt_gossip_kind {
+  HOLT_GOSSIP_SERVICES,                           /* no first byte: the plain ROUTE of a client */
   HOLT_GOSSIP_FLUSH = HOLT_GRAPH_GOSSIP_LAST + 1, /* events/flush.c */
   HOLT_GOSSIP_FLUSHED,
   HOLT_GOSSIP_CONFIRM, /* events/tree.h */
@@ -83,18 +84,11 @@ struct holt_layer_ops {
   void (*on_change)(void *arg, enum holt_overlay_change change);
   /* A whole message that is not for the graph; `in` stands behind its kind. */
   void (*on_gossip)(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in);
-  void (*on_route)(void *arg, struct holt_edge *from, struct holt_buf body); /* not from a neighbour */
   /* See struct holt_links_ops. */
   void (*on_dropped)(void *arg, struct holt_edge *edge, struct holt_msg *msg, bool was_sent);
 };
 
 /* --- The overlay ------------------------------------------------------------------------------------- */
-
-/* Overlays of one loop. Each hears what the others emit from the moment it has subscribed. Zero-initialised.
- */
-struct holt_overlay_group {
-  struct holt_list widened;
-};
 
 struct holt_overlay {
   struct holt_env *env;
@@ -119,8 +113,8 @@ struct holt_overlay {
   bool has_news;       /* `announce` is posted */
   uint64_t written_ms; /* see holt_overlay_announce */
   unsigned writes;
-  struct holt_overlay_group *group;
-  struct holt_list widened; /* in group->widened … */
+  struct holt_list *group;
+  struct holt_list widened; /* in `group` … */
   uint64_t widened_ms;      /* … since its last news */
 };
 
@@ -130,8 +124,9 @@ struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *l
 /* Before the first link. `ops` is borrowed; NULL detaches the layer, at any time. */
 void holt_overlay_attach(struct holt_overlay *overlay, enum holt_layer layer,
                          const struct holt_layer_ops *ops, void *arg);
-/* `group` is borrowed until the overlay is freed. */
-void holt_overlay_join(struct holt_overlay *overlay, struct holt_overlay_group *group);
+/* Overlays of one loop share a list, borrowed until they are freed. Each then hears what the others emit from
+ * the moment it has subscribed. */
+void holt_overlay_join(struct holt_overlay *overlay, struct holt_list *group);
 /* See holt_graph_act_as. */
 void holt_overlay_act_as(struct holt_overlay *overlay, enum holt_era era);
 /* These three enter a phase. A node with fewer than two links passes nothing on, and is not sealed. */
@@ -159,9 +154,8 @@ const struct holt_targets *holt_overlay_match(struct holt_overlay *overlay, stru
 /* The edge, up or not, to the client of this boot, or NULL. */
 struct holt_edge *holt_overlay_client(const struct holt_overlay *overlay, uint64_t boot);
 
-/* What the links tell: see struct holt_links_ops. */
-void holt_overlay_link_unnamed(struct holt_overlay *overlay,
-                               struct holt_link *link); /* new, or dialled in vain */
+/* What the links tell: see struct holt_links_ops. A link is unnamed if it is new, or was dialled in vain. */
+void holt_overlay_link_unnamed(struct holt_overlay *overlay, struct holt_link *link);
 void holt_overlay_link_up(struct holt_overlay *overlay, struct holt_link *link);
 void holt_overlay_link_down(struct holt_overlay *overlay, struct holt_link *link);
 void holt_overlay_link_gone(struct holt_link *link);

@@ -41,7 +41,7 @@ struct holt_topic {
   bool is_told;      /* other members stand by for it */
   struct holt_subscription subscription;
   struct holt_topic *next_matched;    /* see broker->matched */
-  struct holt_membership *pool;       /* NULL: it is in no group */
+  struct holt_offer *pool;            /* NULL: it is in no group */
   struct holt_list recent;            /* oldest first */
   struct holt_heir heirs[HOLT_HEIRS]; /* the one lost last is first */
   struct holt_evicted *evicted;

@@ -64,7 +64,7 @@ struct pool {
   struct holt_list seats;     /* the first one is asked next */
   size_t count;               /* with the seats of released clients: one at least */
   uint64_t turn;
-  struct holt_service *service;
+  struct holt_offer *service;
 };
 
 /* --- Pools ------------------------------------------------------------------------------------------- */
@@ -81,7 +81,7 @@ static struct pool *pool_of(struct holt_relay *relay, const char *subject) {
   struct holt_err err;
   if (pool != NULL) return pool;
   if (holt_subject_check(subject, len, false, &err) != 0) return NULL;
-  struct holt_service *service = holt_graph_serve_for_clients(relay->overlay->graph, holt_buf(subject, len));
+  struct holt_offer *service = holt_graph_serve_for_clients(relay->overlay->graph, holt_buf(subject, len));
   if (service == NULL) {
     if (!relay->has_warned)
       holt_log(HOLT_LOG_WARN,
@@ -119,7 +119,7 @@ static void leave_all(struct holt_relay *relay, struct holt_list *seats) {
     holt_list_remove(&seat->node);
     free(seat);
     if (--pool->count > 0) continue;
-    holt_graph_unserve(relay->overlay->graph, pool->service);
+    holt_graph_revoke(relay->overlay->graph, pool->service);
     holt_trie_remove(&relay->pools, &pool->item);
     free(pool);
   }
@@ -163,13 +163,14 @@ static const char *outage(void *relay, struct holt_buf subject, uint64_t *since_
 
 /* From now on the client serves the subjects of its ROUTE. The new seats come first, so that a subject which
  * stays is no news. */
-static void on_route(void *relay, struct holt_edge *from, struct holt_buf route) {
+static void on_gossip(void *relay, struct holt_edge *from, enum holt_gossip_kind kind,
+                      struct holt_reader in) {
   struct client *client = from->data[HOLT_LAYER_RELAY];
   struct holt_list old;
-  if (!holt_link_is_up(from->link)) return;
+  if (kind != HOLT_GOSSIP_SERVICES || !holt_link_is_up(from->link)) return;
   holt_list_init(&old);
   holt_list_move(&old, &client->seats);
-  if (holt_graph_read_services(route, from->boot, take_seat, client))
+  if (holt_graph_read_services(holt_buf(in.at, holt_reader_left(&in)), from->boot, take_seat, client))
     leave_all(relay, &old);
   else
     holt_list_move(&client->seats, &old);
@@ -297,7 +298,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
 
 struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls) {
   static const struct holt_layer_ops layer = {
-      .edge_bytes = sizeof(struct client), .on_edge = on_edge, .on_route = on_route};
+      .edge_bytes = sizeof(struct client), .on_edge = on_edge, .on_gossip = on_gossip};
   static const struct holt_calls_gateway gateway = {
       .choose = choose, .link_to = link_to, .outage = outage, .on_request = on_request};
   struct holt_relay *relay = holt_alloc(sizeof *relay);

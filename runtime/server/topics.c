@@ -83,7 +83,7 @@ static void set_idle(struct holt_broker *broker, struct holt_topic *topic, bool 
 
 static void end_topic(struct holt_broker *broker, struct holt_topic *topic) {
   set_idle(broker, topic, false);
-  if (topic->pool != NULL) holt_graph_quit(broker->overlay->graph, topic->pool);
+  if (topic->pool != NULL) holt_graph_revoke(broker->overlay->graph, topic->pool);
   holt__recent_clear(broker, &topic->recent);
   holt_events_untap(broker->events, &topic->subscription);
   holt_trie_remove(&broker->index, &topic->item);

@@ -232,13 +232,14 @@ static void read_config(lua_State *L, struct holt_node_config *config) {
 }
 
 /* Of all nodes of this state. Lua frees it after their finalizers. */
-static struct holt_overlay_group *overlay_group(lua_State *L) {
+static struct holt_list *overlay_group(lua_State *L) {
   static const char key = 0;
   lua_rawgetp(L, LUA_REGISTRYINDEX, &key);
-  struct holt_overlay_group *group = lua_touserdata(L, -1);
+  struct holt_list *group = lua_touserdata(L, -1);
   lua_pop(L, 1);
   if (group != NULL) return group;
-  group = memset(lua_newuserdatauv(L, sizeof *group, 0), 0, sizeof *group);
+  group = lua_newuserdatauv(L, sizeof *group, 0);
+  holt_list_init(group);
   lua_rawsetp(L, LUA_REGISTRYINDEX, &key);
   return group;
 }

@@ -54,8 +54,8 @@ static void ignore(void *arg) {
   (void)arg;
 }
 
-static void ignore_link(void *arg, struct holt_neighbour *neighbour) {
-  (void)arg, (void)neighbour;
+static void ignore_link(void *arg, struct holt_neighbour *neighbour, bool has_ended) {
+  (void)arg, (void)neighbour, (void)has_ended;
 }
 
 static bool is_expected(void *arg, const struct holt_neighbour *neighbour) {
@@ -63,10 +63,10 @@ static bool is_expected(void *arg, const struct holt_neighbour *neighbour) {
   return true;
 }
 
-static bool may(void *arg, const struct holt_neighbour *neighbour, enum holt_graph_right right,
+static bool may(void *arg, const struct holt_neighbour *neighbour, enum holt_offer_kind kind,
                 struct holt_buf subject, bool is_claim) {
   const char *forbidden = ((struct host *)arg)->forbidden;
-  (void)neighbour, (void)right, (void)is_claim;
+  (void)neighbour, (void)kind, (void)is_claim;
   return forbidden == NULL || subject.len != strlen(forbidden) ||
          memcmp(subject.data, forbidden, subject.len) != 0;
 }
@@ -155,8 +155,8 @@ static uint64_t nearest(const char *subject, uint64_t tried, uint64_t turn) {
 }
 
 static int setup(void **state) {
-  static const struct holt_graph_ops ops = {on_send,     set_timer,   ignore,      ignore, ignore,
-                                            ignore_link, ignore_link, is_expected, may};
+  static const struct holt_graph_ops ops = {on_send, set_timer,   ignore,      ignore,
+                                            ignore,  ignore_link, is_expected, may};
   (void)state;
   now_ms = 1000;
   holt_list_init(&mail);
@@ -164,8 +164,7 @@ static int setup(void **state) {
   for (size_t i = 0; i < NODES; i++) {
     char name[] = {'n', (char)('0' + i), 0};
     hosts[i] = (struct host){.timer_ms = HOLT_GRAPH_NEVER};
-    hosts[i].graph =
-        holt_graph_new(&(struct holt_graph_config){boot_of(i), name, 1 << 20, false}, &ops, &hosts[i]);
+    hosts[i].graph = holt_graph_new(boot_of(i), name, 1 << 20, false, &ops, &hosts[i]);
   }
   return 0;
 }
@@ -309,7 +308,7 @@ static void the_services_of_clients_are_a_hop_behind_their_member_until_it_close
 
 static void origin_and_members_choose_the_same_member_by_weight(void **state) {
   (void)state;
-  struct holt_membership *members[3];
+  struct holt_offer *members[3];
   unsigned counts[3] = {0};
   uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
   for (size_t i = 0; i < 3; i++)

@@ -125,8 +125,8 @@ static void a_client_with_subjects_of_its_own_costs_the_same_among_many(void **s
   assert_int_equal(answers, CLIENTS * SUBJECTS);
   for (int k = 0; k < CLIENTS; k++) kill_client(k);
   holt_sim_run(room->sim, 2000);
-  assert_null(overlay_of(room, 0)->graph->services.root);
-  assert_null(overlay_of(room, 1)->graph->services.root);
+  assert_null(overlay_of(room, 0)->graph->offers[HOLT_OFFER_SERVICE].root);
+  assert_null(overlay_of(room, 1)->graph->offers[HOLT_OFFER_SERVICE].root);
   end_all(room);
 }
 
