@@ -247,6 +247,23 @@ static void a_newcomer_hears_of_a_stray_only_when_the_stray_is_back(void **state
   assert_non_null(holt_graph_route(hosts[0].graph, boot_of(3)));
 }
 
+static void a_route_that_does_not_fit_into_known_still_arrives(void **state) {
+  (void)state;
+  link_up("01 23 34 45");
+  holt_graph_add(hosts[2].graph, &hosts[2].links[1], now_ms);
+  struct holt_handshake narrow = {
+      .boot = boot_of(1), .frame_max = 48, .relays_all = true, .relays_any = true};
+  holt_graph_link_up(hosts[2].graph, &hosts[2].links[1], &narrow, now_ms);
+  HOLT_LIST_EACH(&mail, node, next) {
+    const struct letter *letter = HOLT_CONTAINER(node, struct letter, node);
+    if (letter->type == HOLT_GRAPH_KNOWN) assert_int_equal(letter->len, 48);
+  }
+  open_end(1, 2, true);
+  run(1000);
+  assert_non_null(holt_graph_route(hosts[5].graph, boot_of(0)));
+  assert_non_null(holt_graph_route(hosts[0].graph, boot_of(5)));
+}
+
 static void calls_take_turns_among_the_nearest_servers(void **state) {
   (void)state;
   for (size_t i = 0; i < 4; i++) holt_graph_serve(hosts[i].graph, holt_buf_text("s"));
@@ -416,6 +433,7 @@ int main(void) {
       T(an_absent_node_keeps_its_events_and_loses_its_calls),
       T(a_node_that_no_link_leads_to_is_forgotten_after_a_minute),
       T(a_newcomer_hears_of_a_stray_only_when_the_stray_is_back),
+      T(a_route_that_does_not_fit_into_known_still_arrives),
       T(calls_take_turns_among_the_nearest_servers),
       T(a_limited_neighbour_relays_calls_only_as_a_last_resort_and_serves_no_more_than_it_may),
       T(a_tree_avoids_links_that_are_down_and_nodes_that_know_no_trees),
