@@ -7,18 +7,30 @@
 #define CALLS_MAX    100000 /* 5 KB each, with the task that waits */
 #define REQUESTS_MAX 100000 /* 2 KB each, with the handler's coroutine */
 
-/* A caller further away may be of a release that does not know of the status: it gets an error with a code.
- */
+/* A caller further away may be too old to know of the status: it gets an error with a code. */
 static void deny(struct holt_calls *calls, struct holt_edge *from, const struct holt_wire_call *wire) {
   struct holt_err err;
   holt_link_denied_err(from->link, HOLT_MAY_CALL, (const char *)wire->subject.data, wire->subject.len, &err);
   holt_edge_deny(from, HOLT_MAY_CALL, wire->subject);
   bool is_direct = wire->origin == holt_link_boot(from->link);
-  struct holt_writer payload = holt__error_payload(err.message, is_direct ? "" : "denied");
-  holt__turn_down(calls, wire,
-                  (struct holt_wire_reply){.status = is_direct ? HOLT_REPLY_DENIED : HOLT_REPLY_RAISED,
-                                           .payload = holt_buf(payload.data, payload.len)});
-  holt_writer_free(&payload);
+  struct holt_wire_reply reply = {.status = is_direct ? HOLT_REPLY_DENIED : HOLT_REPLY_RAISED,
+                                  .payload = holt_buf_text(err.message)};
+  holt__turn_down(calls, wire, reply, is_direct ? "" : "denied");
+}
+
+/* Pass a request or a reply on towards the boot `to`. Its hop count lies at `hops_at`. False: it cannot go
+ * on. */
+static bool forward(struct holt_calls *calls, const struct holt_link_message *message, uint64_t to,
+                    size_t hops_at, uint64_t left_ms) {
+  if (message->body.data[hops_at] == UINT8_MAX) return false;
+  struct holt_msg *msg = holt_msg_new(message->type, message->body.len);
+  if (msg == NULL) return false;
+  memcpy(msg->data, message->body.data, message->body.len);
+  msg->data[hops_at]++;
+  uint64_t now = holt_env_now_ms(calls->env);
+  msg->born_ms = now > message->age_ms ? now - message->age_ms : 0;
+  holt__held_send(calls, to, msg, now + left_ms);
+  return true;
 }
 
 /* True: serve.c consumes the message. */
@@ -31,21 +43,22 @@ static bool on_request(struct holt_calls *calls, struct holt_edge *from,
     deny(calls, from, &wire);
     return false;
   }
+  wire.left_ms -= (uint32_t)message->age_ms;
   bool is_for_others = wire.target != calls->overlay->boot;
   bool is_relayed =
       calls->gateway.on_request != NULL &&
       (!from->is_neighbour || (is_for_others && holt_graph_is_own_annex(calls->overlay->graph, wire.target)));
   if (is_for_others && !is_relayed) {
-    holt__forward_request(calls, message, &wire);
+    holt_overlay_hurry(calls->overlay); /* should it go back, then behind the ROUTE that tells why */
+    if (holt_graph_route(calls->overlay->graph, wire.target) == NULL ||
+        !forward(calls, message, wire.target, HOLT_WIRE_CALL_HOPS, wire.left_ms))
+      holt__turn_down(calls, &wire, (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE}, "");
     return false;
   }
   wire.hops += wire.hops < UINT8_MAX;
-  wire.left_ms -= (uint32_t)message->age_ms;
-  if (is_relayed)
-    calls->gateway.on_request(calls->gateway_arg, from, &wire);
-  else
-    holt__serve(calls, from, message->number, &wire, false);
-  return !is_relayed;
+  if (!is_relayed) return holt__serve(calls, from, message->number, &wire, false);
+  calls->gateway.on_request(calls->gateway_arg, from, &wire);
+  return false;
 }
 
 void holt_calls_hear(struct holt_calls *calls, struct holt_edge *from,
@@ -53,17 +66,19 @@ void holt_calls_hear(struct holt_calls *calls, struct holt_edge *from,
   struct holt_wire_reply reply;
   if (message->type == HOLT_WIRE_CALL && on_request(calls, from, message)) return;
   if (message->type == HOLT_WIRE_REPLY && holt_wire_reply_read(message->body, &reply, NULL) == 0) {
-    if (reply.origin == calls->overlay->boot)
+    if (reply.origin == calls->overlay->boot) {
       holt__caller_hear(calls, &reply);
-    else if (!calls->gateway.is_terminal)
-      holt__forward_reply(calls, &reply, message->age_ms);
+    } else if (!calls->gateway.is_terminal) {
+      holt_overlay_hurry(calls->overlay);
+      forward(calls, message, reply.origin, HOLT_WIRE_REPLY_HOPS, HOLT_REPLY_WAIT_MS);
+    }
   }
   holt_link_consume(from->link, HOLT_LANE_CALL, message->number);
 }
 
 void holt_calls_room(struct holt_calls *calls) {
   holt__held_room(calls);
-  holt__queues_try(&calls->queues);
+  holt__caller_retry(calls);
 }
 
 static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
@@ -81,25 +96,27 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     if (!holt_link_is_resumed(edge->link)) holt__caller_lose_all(&own->bound);
     break;
   case HOLT_EDGE_DOWN:
-    holt__held_edge_down(calls, edge);
-    if (!holt_list_is_empty(&own->bound)) holt_timer_start(&own->absence, HOLT_ABSENT_MS);
+  case HOLT_EDGE_REMOVED:
+    holt_list_move(&calls->held.unrouted, &own->held);
+    holt_env_post(calls->env, &calls->held.look_again);
+    if (change == HOLT_EDGE_DOWN && !holt_list_is_empty(&own->bound))
+      holt_timer_start(&own->absence, HOLT_ABSENT_MS);
     break;
   case HOLT_EDGE_LEAVING:
     holt_timer_stop(&own->absence);
     holt__caller_lose_all(&own->bound);
-    break;
-  case HOLT_EDGE_REMOVED:
-    holt__held_edge_down(calls, edge);
     break;
   default:
     break;
   }
 }
 
-static void on_change(void *calls, enum holt_overlay_change change) {
+static void on_change(void *arg, enum holt_overlay_change change) {
+  struct holt_calls *calls = arg;
   if (change != HOLT_OVERLAY_ROUTES) return;
-  holt__held_routes_changed(calls);
-  holt__caller_routes_changed(calls);
+  holt_env_post(calls->env, &calls->held.look_again);
+  if (!holt_list_is_empty(&calls->watched) && !holt_timer_is_active(&calls->watch))
+    holt_timer_start(&calls->watch, HOLT_WATCH_MS);
 }
 
 static void on_dropped(void *calls, struct holt_edge *edge, struct holt_msg *msg, bool was_sent) {
@@ -116,12 +133,17 @@ struct holt_calls *holt_calls_new(struct holt_overlay *overlay) {
   *calls = (struct holt_calls){.overlay = overlay,
                                .env = overlay->env,
                                .limits = {.calls.max = CALLS_MAX, .requests.max = REQUESTS_MAX},
+                               .queue_by_subject.is_flat = true,
                                .served.is_flat = true,
                                .loopback = holt__caller_hear};
+  holt_list_init(&calls->queues);
+  holt_list_init(&calls->watched);
   holt_list_init(&calls->serves);
   holt_list_init(&calls->requests);
-  holt__held_init(calls);
-  holt__caller_init(calls);
+  holt_list_init(&calls->held.unrouted);
+  holt_post_init(&calls->held.look_again, holt__held_look_again, calls);
+  holt_timer_init(&calls->retry, calls->env, holt__caller_retry, calls);
+  holt_timer_init(&calls->watch, calls->env, holt__caller_watch, calls);
   holt_overlay_attach(overlay, HOLT_LAYER_CALLS, &ops, calls);
   return calls;
 }

@@ -32,13 +32,10 @@ typedef void (*holt_serve_cb)(void *arg, struct holt_request *request);
  * already. */
 struct holt_serve *holt_calls_serve(struct holt_calls *calls, const char *subject, size_t len,
                                     holt_serve_cb cb, void *arg);
-/* The limit of requests does not apply to it: for a service whose callers are patient and bound themselves.
- */
+/* Exempt from the limit of requests: for a service whose callers are patient and bound themselves. */
 void holt_serve_exempt(struct holt_serve *serve);
 /* No further request; those handed out before are still owed their answer. */
 void holt_calls_unserve(struct holt_calls *calls, struct holt_serve *serve);
-/* Every subject that other nodes serve, as far as this one knows; `subject` is borrowed until return. */
-void holt_calls_served(const struct holt_calls *calls, void (*cb)(void *arg, const char *subject), void *arg);
 
 /* Milliseconds until the caller gives up; 0: it has, so running the handler is in vain. */
 uint64_t holt_request_left_ms(const struct holt_request *request);
@@ -46,10 +43,8 @@ uint64_t holt_request_left_ms(const struct holt_request *request);
 void holt_request_begun(struct holt_request *request);
 /* Answer, and let go of the request. */
 void holt_request_reply(struct holt_request *request, uint8_t codec, struct holt_buf payload);
-/* The handler raised; the caller gets remote_error with this text. */
-void holt_request_fail(struct holt_request *request, const char *message);
-/* The same for a handler that raised an error with a code, which the caller gets too; "": no code. */
-void holt_request_raise(struct holt_request *request, const char *message, const char *code);
+/* The handler raised: the caller gets remote_error with this text, and with `code` unless that is "". */
+void holt_request_fail(struct holt_request *request, const char *message, const char *code);
 
 /* How a call ended. 0; or HOLT_ENORESPONDER (nobody serves it), HOLT_EREMOTE (the handler raised),
  * HOLT_ETIMEOUT, HOLT_EUNREACHABLE, HOLT_ECLOSED, HOLT_EFULL, HOLT_ESTALLED. `err.node` names the responder
@@ -59,8 +54,7 @@ struct holt_call_result {
   bool may_have_run;   /* on failure: whether the handler may have run (or may yet) */
   const char *node;    /* who answered, borrowed until return */
   uint8_t codec;
-  struct holt_buf
-      payload; /* borrowed until return; of HOLT_EREMOTE: message, NUL, code, or the message alone */
+  struct holt_buf payload; /* borrowed until return; of HOLT_EREMOTE: message, perhaps NUL and code */
 };
 typedef void (*holt_call_cb)(void *arg, const struct holt_call_result *result);
 
@@ -69,16 +63,14 @@ typedef void (*holt_call_cb)(void *arg, const struct holt_call_result *result);
  * tried with another responder only when it surely did not reach the first. NULL with `err`: HOLT_ETOOLARGE,
  * HOLT_ECLOSED, HOLT_EFULL (too much under way already), HOLT_ESTALLED (and none of it was taken for a
  * second); both may also come to `cb`, when many calls were made at once. HOLT_ELIMIT: see struct
- * holt_calls_limits; to `cb` it comes when every responder is at its limit. */
+ * holt_calls_limits; to `cb` it comes when every responder is at its limit.
+ *
+ * A *patient* call rather waits until its deadline than end in want of a responder, of a way or of room, as
+ * long as it surely did not run. Those of one subject are sent in the order they were made in. How many wait
+ * is for the caller to bound. */
 struct holt_call *holt_calls_call(struct holt_calls *calls, const char *subject, size_t len, uint8_t codec,
-                                  struct holt_buf payload, uint64_t timeout_ms, holt_call_cb cb, void *arg,
-                                  struct holt_err *err);
-/* The same for a call that rather waits until its deadline than end in want of a responder, of a way or of
- * room, as long as it surely did not run. Those of one subject are sent in the order they were made in. How
- * many wait is for the caller to bound. NULL with `err`: HOLT_ETOOLARGE, HOLT_ECLOSED. */
-struct holt_call *holt_calls_call_patiently(struct holt_calls *calls, const char *subject, size_t len,
-                                            uint8_t codec, struct holt_buf payload, uint64_t timeout_ms,
-                                            holt_call_cb cb, void *arg, struct holt_err *err);
+                                  struct holt_buf payload, uint64_t timeout_ms, bool is_patient,
+                                  holt_call_cb cb, void *arg, struct holt_err *err);
 /* Give up; `cb` does not run. The handler may run all the same. */
 void holt_call_cancel(struct holt_call *call);
 
@@ -129,8 +121,8 @@ void holt_calls_set_gateway(struct holt_calls *calls, const struct holt_calls_ga
 /* On whose behalf this node makes a call. The end of the call is the reply to that request. */
 struct holt_relayed {
   uint64_t origin, id, target; /* of the request as it came */
-  uint8_t hops;
   char name[HOLT_NAME_MAX + 1];
+  size_t bytes;      /* its memory; holt_calls_relay adds that of the call */
   bool is_for_annex; /* only the ways of the gateway count */
   void (*on_end)(struct holt_relayed *relayed);
 };
@@ -138,12 +130,9 @@ struct holt_relayed {
 struct holt_call *holt_calls_relay(struct holt_calls *calls, struct holt_relayed *relayed,
                                    const struct holt_wire_call *wire, bool is_patient);
 void holt_call_begin(struct holt_call *call);
-void holt_call_refuse(struct holt_call *call, int code, bool may_have_run, const char *why);
-/* This node closes. The call ends as "may have run" if it was sent; else its caller looks for another relay.
- */
+void holt_call_fail(struct holt_call *call, int code, bool may_have_run, const char *why);
+/* This node closes. A call that was sent ends as "may have run"; else its caller looks for another relay. */
 void holt_call_abandon(struct holt_call *call);
-/* The memory of a relayed call. */
-size_t holt_call_bytes(const struct holt_call *call);
 /* Tell the remote that this relay closes, behind the last request to it. */
 void holt_calls_tell_closing(struct holt_edge *edge);
 

@@ -1,10 +1,9 @@
 /* calls_impl.h - what the files of calls/ share. Each file uses only those below it:
  *
- *   calls.c       what the links bring; life
- *   caller.c      own and relayed calls, from the choice of a way to their end
- *   serve.c       services, and the requests that handlers work on
- *   forward.c     replies and forwarded requests, which may wait for a route or for room
- *   wait_queue.c  calls that wait for a way with room */
+ *   calls.c    what the links bring; life
+ *   caller.c   own and relayed calls, from the choice of a way to their end
+ *   serve.c    services, and the requests that handlers work on
+ *   forward.c  replies and forwarded requests, which may wait for a route or for room */
 #ifndef HOLT_CALLS_CALLS_IMPL_H
 #define HOLT_CALLS_CALLS_IMPL_H
 
@@ -12,9 +11,7 @@
 
 #define HOLT_REPLY_WAIT_MS 60000 /* for a route or for room, if the deadline of the caller is unknown */
 #define HOLT_ABSENT_MS     500   /* a call ends when its relay or its bound edge is away for so long */
-/* The most bytes of waiting replies and forwarded requests. Beyond that, requests go back to their callers,
- * and replies are replaced by a short error. */
-#define HOLT_HELD_MAX (64 * 1024 * 1024)
+#define HOLT_WATCH_MS      250   /* between two looks at the targets of watched calls */
 
 /* What calls/ keeps of an edge. */
 struct holt_calls_edge {
@@ -27,29 +24,6 @@ static inline struct holt_calls_edge *holt__calls_edge(const struct holt_edge *e
   return edge->data[HOLT_LAYER_CALLS];
 }
 
-struct holt_serve {
-  struct holt_list node; /* in calls->serves */
-  struct holt_trie_item item;
-  char subject[HOLT_SUBJECT_MAX + 1];
-  struct holt_service *service;
-  holt_serve_cb cb;
-  void *arg;
-  bool is_exempt;
-};
-
-struct holt_waiter {
-  struct holt_list node; /* in its wait queue, or alone */
-  uint64_t id;           /* a queue is in the order of the ids */
-};
-
-struct holt_wait_queues {
-  struct holt_list all;
-  struct holt_trie by_subject;
-  struct holt_timer timer; /* runs while there is a queue */
-  /* Send the call of `waiter`, which has left its queue, if there is room now. False: it goes back. */
-  bool (*try_one)(struct holt_waiter *waiter);
-};
-
 struct holt_calls {
   struct holt_overlay *overlay;
   struct holt_env *env;
@@ -59,7 +33,9 @@ struct holt_calls {
   /* caller.c */
   struct holt_map open; /* by id */
   uint64_t next_id, turn;
-  struct holt_wait_queues queues;
+  struct holt_list queues; /* of the calls that wait for a way with room */
+  struct holt_trie queue_by_subject;
+  struct holt_timer retry;  /* runs while there is a queue */
   struct holt_list watched; /* calls that end when their target is out of reach */
   struct holt_timer watch;
   /* serve.c */
@@ -76,60 +52,48 @@ struct holt_calls {
   } held;
 };
 
-/* --- wait_queue.c ------------------------------------------------------------------------------------ */
-
-void holt__queues_init(struct holt_wait_queues *queues, struct holt_env *env,
-                       bool (*try_one)(struct holt_waiter *waiter));
-bool holt__queues_has(const struct holt_wait_queues *queues, struct holt_buf subject);
-void holt__queues_add(struct holt_wait_queues *queues, struct holt_buf subject, struct holt_waiter *waiter);
-/* There may be room: try the waiters of each queue, up to the first that has to stay. */
-void holt__queues_try(struct holt_wait_queues *queues);
-void holt__queues_free(struct holt_wait_queues *queues); /* when no call waits */
-
 /* --- forward.c --------------------------------------------------------------------------------------- */
 
-void holt__held_init(struct holt_calls *calls);
 /* Send a request or a reply (taken) towards the node of boot `to`: at once, or as soon as there is a route
  * with room, at the latest at `until_ms`. */
 void holt__held_send(struct holt_calls *calls, uint64_t to, struct holt_msg *msg, uint64_t until_ms);
 void holt__held_room(struct holt_calls *calls);
-void holt__held_routes_changed(struct holt_calls *calls);
-void holt__held_edge_down(struct holt_calls *calls, struct holt_edge *edge);
+/* The messages in held.unrouted look for a route. */
+void holt__held_look_again(void *calls);
 /* Whether replies wait that can still be sent. */
 bool holt__held_are_owed(const struct holt_calls *calls);
 /* The node closes: requests go back, and callers get a short error instead of the large replies that wait. */
 void holt__held_give_up(struct holt_calls *calls);
 void holt__held_free(struct holt_calls *calls);
-/* Send a reply towards its caller, which waits until `until_ms`. */
-void holt__reply(struct holt_calls *calls, const struct holt_wire_reply *reply, uint64_t until_ms);
-/* Answer a request that no handler gets; `responder` is the boot that its caller expects. */
+/* Send a reply towards its caller, which waits until `until_ms`. Unless `code` is "", a NUL and the code
+ * follow the payload; nodes that do not know of codes read up to the NUL. */
+void holt__reply(struct holt_calls *calls, struct holt_wire_reply reply, const char *code, uint64_t until_ms);
+/* Answer a request that no handler gets. */
 void holt__turn_down(struct holt_calls *calls, const struct holt_wire_call *wire,
-                     struct holt_wire_reply reply);
+                     struct holt_wire_reply reply, const char *code);
 /* A message cannot be sent. A request is answered with "unreachable". */
 void holt__give_back(struct holt_calls *calls, const struct holt_msg *msg, bool was_sent);
-void holt__forward_reply(struct holt_calls *calls, const struct holt_wire_reply *reply, uint64_t age_ms);
-void holt__forward_request(struct holt_calls *calls, const struct holt_link_message *message,
-                           const struct holt_wire_call *wire);
-/* The payload of an error: the message, and unless `code` is "", a NUL and the code. The caller frees it. */
-struct holt_writer holt__error_payload(const char *message, const char *code);
 
 /* --- serve.c ----------------------------------------------------------------------------------------- */
 
-struct holt_serve *holt__find_serve(const struct holt_calls *calls, struct holt_buf subject);
-/* Hand a request to its handler, or refuse it. `from` is NULL for a call of this node, else it brought the
- * message `number`. With `is_own` no other node waits for the answer. */
-void holt__serve(struct holt_calls *calls, struct holt_edge *from, uint64_t number,
+/* Whether this node serves the subject, and its limit allows a further request of another node. */
+bool holt__has_place_for(const struct holt_calls *calls, struct holt_buf subject);
+/* Hand a request to its handler. `from` is NULL for a call of this node, else it brought the message
+ * `number`. With `is_own` no other node waits for the answer. False: it is turned down, and the message is
+ * not consumed. */
+bool holt__serve(struct holt_calls *calls, struct holt_edge *from, uint64_t number,
                  const struct holt_wire_call *wire, bool is_own);
 void holt__serves_free(struct holt_calls *calls);
 
 /* --- caller.c ---------------------------------------------------------------------------------------- */
 
-void holt__caller_init(struct holt_calls *calls);
 void holt__caller_hear(struct holt_calls *calls, const struct holt_wire_reply *reply);
+/* There may be room: try the calls of each wait queue, up to the first that has to stay. */
+void holt__caller_retry(void *calls);
 /* The calls in the list `bound` end as "unreachable, may have run". */
 void holt__caller_lose_all(void *bound);
-/* The target of a watched call may have gone out of reach. */
-void holt__caller_routes_changed(struct holt_calls *calls);
+/* The same for the watched calls whose target has been out of reach for HOLT_ABSENT_MS. */
+void holt__caller_watch(void *calls);
 void holt__caller_free(struct holt_calls *calls);
 
 #endif /* HOLT_CALLS_CALLS_IMPL_H */

@@ -15,20 +15,22 @@
 #include "base/mem.h"
 #include "calls/calls_impl.h"
 
-#define HOPE_MS 5000 /* how long a closing node waits for a route to open */
-#define EXTRA   128  /* overhead of an entry besides its bytes */
-#define SMALL   512  /* a reply of at most that many bytes is sent unchanged */
-#define LOOK_MS 1000 /* interval of the search for expired messages */
+#define HOLT_HELD_MAX (64 * 1024 * 1024)
+#define HOPE_MS       5000 /* how long a closing node waits for a route to open */
+#define EXTRA         128  /* overhead of an entry besides its bytes */
+#define SMALL         512  /* a reply of at most that many bytes is sent unchanged */
+#define LOOK_MS       1000 /* interval of the search for expired messages */
 
 struct held {
   struct holt_list node; /* in the queue of an edge, or in unrouted */
   uint64_t to;           /* boot */
   uint64_t until_ms;
+  size_t size; /* its part of held.bytes */
   struct holt_msg *msg;
 };
 
 static void let_go(struct holt_calls *calls, struct held *h) {
-  calls->held.bytes -= h->msg->len + EXTRA;
+  calls->held.bytes -= h->size;
   holt_list_remove(&h->node);
   holt_msg_release(h->msg);
   free(h);
@@ -90,14 +92,13 @@ static void give_requests_back(struct holt_calls *calls, struct holt_edge *edge)
 /* Send from the queue of a link. */
 static void advance(struct holt_calls *calls, struct holt_edge *edge) {
   uint64_t now = holt_env_now_ms(calls->env);
-  int rc = 0;
-  for (struct held *h; rc == 0 && (h = first_of(&holt__calls_edge(edge)->held)) != NULL;) {
-    if (now < h->until_ms) rc = holt_link_room(edge->link, HOLT_LANE_CALL, h->msg->len);
-    if (rc != 0) break;
-    if (now < h->until_ms) holt_link_send(edge->link, HOLT_LANE_CALL, h->msg);
-    let_go(calls, h);
+  for (struct held *h; (h = first_of(&holt__calls_edge(edge)->held)) != NULL; let_go(calls, h)) {
+    if (now >= h->until_ms) continue;
+    int rc = holt_link_room(edge->link, HOLT_LANE_CALL, h->msg->len);
+    if (rc == HOLT_ESTALLED) give_requests_back(calls, edge);
+    if (rc != 0) return;
+    holt_link_send(edge->link, HOLT_LANE_CALL, h->msg);
   }
-  if (rc == HOLT_ESTALLED) give_requests_back(calls, edge);
 }
 
 static void route(struct holt_calls *calls, struct held *h) {
@@ -113,19 +114,20 @@ static void route(struct holt_calls *calls, struct held *h) {
   if (is_first && edge != NULL) advance(calls, edge);
 }
 
-/* The routes have changed: messages without a route, or whose link went down, look for one. */
-static void look_again(void *arg) {
+static void drop_old(struct holt_calls *calls, struct holt_list *list) {
+  HOLT_LIST_EACH(list, node, next) {
+    struct held *h = HOLT_CONTAINER(node, struct held, node);
+    if (holt_env_now_ms(calls->env) >= h->until_ms) let_go(calls, h);
+  }
+}
+
+void holt__held_look_again(void *arg) {
   struct holt_calls *calls = arg;
-  uint64_t now = holt_env_now_ms(calls->env);
   struct holt_list all;
   holt_list_init(&all);
   holt_list_move(&all, &calls->held.unrouted);
-  for (struct held *h; (h = first_of(&all)) != NULL;) {
-    if (now >= h->until_ms)
-      let_go(calls, h);
-    else
-      route(calls, h);
-  }
+  drop_old(calls, &all);
+  for (struct held *h; (h = first_of(&all)) != NULL;) route(calls, h);
 }
 
 /* NULL when memory is out. */
@@ -137,20 +139,17 @@ static struct holt_msg *reply_msg(const struct holt_wire_reply *reply, uint64_t 
   return msg;
 }
 
-/* The same reply with a short error as its payload. NULL when memory is out. */
-static struct holt_msg *shorten(const struct holt_msg *msg, const char *why) {
+/* Replace a large reply by one with a short error. When memory is out, the large one stays. */
+static void shorten(struct holt_msg **msg, const char *why) {
   struct holt_wire_reply reply;
-  if (holt_wire_reply_read(holt_buf(msg->data, msg->len), &reply, NULL) != 0) return NULL;
+  if ((*msg)->type != HOLT_WIRE_REPLY || (*msg)->len <= SMALL) return;
+  if (holt_wire_reply_read(holt_buf((*msg)->data, (*msg)->len), &reply, NULL) != 0) return;
   reply.status = HOLT_REPLY_RAISED;
   reply.payload = holt_buf_text(why);
-  return reply_msg(&reply, msg->born_ms);
-}
-
-static void drop_old(struct holt_calls *calls, struct holt_list *list) {
-  HOLT_LIST_EACH(list, node, next) {
-    struct held *h = HOLT_CONTAINER(node, struct held, node);
-    if (holt_env_now_ms(calls->env) >= h->until_ms) let_go(calls, h);
-  }
+  struct holt_msg *small = reply_msg(&reply, (*msg)->born_ms);
+  if (small == NULL) return;
+  holt_msg_release(*msg);
+  *msg = small;
 }
 
 /* Whether `len` more bytes exceed the limit, after messages past their deadline are dropped. */
@@ -174,16 +173,11 @@ void holt__held_send(struct holt_calls *calls, uint64_t to, struct holt_msg *msg
     return;
   }
   bool is_full = is_full_for(calls, msg->len);
-  if (is_full && msg->type == HOLT_WIRE_REPLY && msg->len > SMALL) {
-    struct holt_msg *small = shorten(msg, "it ran, but too many answers wait for room on the way back");
-    holt_msg_release(msg);
-    if (small == NULL) return; /* its caller runs into the deadline */
-    msg = small;
-  }
+  if (is_full) shorten(&msg, "it ran, but too many answers wait for room on the way back");
   struct held *h = holt_alloc(sizeof *h);
-  *h = (struct held){.to = to, .until_ms = until_ms, .msg = msg};
+  *h = (struct held){.to = to, .until_ms = until_ms, .size = msg->len + EXTRA, .msg = msg};
   holt_list_init(&h->node);
-  calls->held.bytes += msg->len + EXTRA;
+  calls->held.bytes += h->size;
   if (is_full && msg->type == HOLT_WIRE_CALL)
     give_back(calls, h);
   else if (calls->held.bytes > 2 * (uint64_t)HOLT_HELD_MAX)
@@ -192,99 +186,55 @@ void holt__held_send(struct holt_calls *calls, uint64_t to, struct holt_msg *msg
     route(calls, h);
 }
 
-/* --- Replies and forwarded requests ------------------------------------------------------------------ */
+void holt__held_room(struct holt_calls *calls) {
+  if (calls->held.bytes == 0) return;
+  HOLT_LIST_EACH(&calls->overlay->edges, node, next)
+  advance(calls, HOLT_CONTAINER(node, struct holt_edge, node));
+}
 
-void holt__reply(struct holt_calls *calls, const struct holt_wire_reply *reply, uint64_t until_ms) {
-  if (reply->origin == calls->overlay->boot) {
-    calls->loopback(calls, reply);
-    return;
+/* --- Replies ----------------------------------------------------------------------------------------- */
+
+void holt__reply(struct holt_calls *calls, struct holt_wire_reply reply, const char *code,
+                 uint64_t until_ms) {
+  struct holt_writer coded = {0};
+  if (code[0] != '\0') {
+    holt_write_bytes(&coded, reply.payload.data, reply.payload.len);
+    holt_write_u8(&coded, 0);
+    holt_write_bytes(&coded, code, strlen(code));
+    reply.payload = holt_buf(coded.data, coded.len);
   }
-  struct holt_msg *msg = reply_msg(reply, holt_env_now_ms(calls->env));
-  if (msg != NULL) holt__held_send(calls, reply->origin, msg, until_ms);
+  if (holt_wire_reply_size(&reply) > calls->overlay->frame_max) {
+    reply.status = HOLT_REPLY_RAISED;
+    reply.payload = holt_buf_text("the answer is larger than a frame");
+  }
+  if (reply.origin == calls->overlay->boot) {
+    calls->loopback(calls, &reply);
+  } else {
+    struct holt_msg *msg = reply_msg(&reply, holt_env_now_ms(calls->env));
+    if (msg != NULL) holt__held_send(calls, reply.origin, msg, until_ms);
+  }
+  holt_writer_free(&coded);
 }
 
 void holt__turn_down(struct holt_calls *calls, const struct holt_wire_call *wire,
-                     struct holt_wire_reply reply) {
+                     struct holt_wire_reply reply, const char *code) {
   reply.origin = wire->origin;
   reply.id = wire->id;
   reply.responder = wire->target;
   reply.name = holt_buf_text(calls->overlay->name);
-  holt__reply(calls, &reply, holt_env_now_ms(calls->env) + HOLT_REPLY_WAIT_MS);
+  holt__reply(calls, reply, code, holt_env_now_ms(calls->env) + HOLT_REPLY_WAIT_MS);
 }
 
 void holt__give_back(struct holt_calls *calls, const struct holt_msg *msg, bool was_sent) {
   struct holt_wire_call wire;
+  struct holt_wire_reply reply = {.status = HOLT_REPLY_UNREACHABLE, .may_have_run = was_sent};
   if (msg->type == HOLT_WIRE_CALL && holt_wire_call_read(holt_buf(msg->data, msg->len), &wire, NULL) == 0)
-    holt__turn_down(calls, &wire,
-                    (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE, .may_have_run = was_sent});
+    holt__turn_down(calls, &wire, reply, "");
 }
 
-/* Nodes that do not know of the code read the text up to the NUL. */
-struct holt_writer holt__error_payload(const char *message, const char *code) {
-  struct holt_writer payload = {0};
-  holt_write_bytes(&payload, message, strlen(message) + (code[0] != '\0'));
-  holt_write_bytes(&payload, code, strlen(code));
-  return payload;
-}
-
-void holt__forward_reply(struct holt_calls *calls, const struct holt_wire_reply *reply, uint64_t age_ms) {
-  struct holt_wire_reply copy = *reply;
-  uint64_t now = holt_env_now_ms(calls->env);
-  if (copy.hops++ == UINT8_MAX) return;
-  holt_overlay_hurry(calls->overlay);
-  struct holt_msg *msg = reply_msg(&copy, now > age_ms ? now - age_ms : 0);
-  if (msg != NULL) holt__held_send(calls, copy.origin, msg, now + HOLT_REPLY_WAIT_MS);
-}
-
-/* For another node: forward it on the route to the target, as soon as there is room. A request that cannot be
- * forwarded has not arrived. */
-void holt__forward_request(struct holt_calls *calls, const struct holt_link_message *message,
-                           const struct holt_wire_call *wire) {
-  holt_overlay_hurry(calls->overlay); /* should it go back, then behind the ROUTE that tells why */
-  const struct holt_vertex *to =
-      wire->hops == UINT8_MAX ? NULL : holt_graph_route(calls->overlay->graph, wire->target);
-  struct holt_msg *msg = NULL;
-  if (to != NULL) msg = holt_msg_new(HOLT_WIRE_CALL, message->body.len);
-  if (msg == NULL) {
-    holt__turn_down(calls, wire, (struct holt_wire_reply){.status = HOLT_REPLY_UNREACHABLE});
-    return;
-  }
-  memcpy(msg->data, message->body.data, message->body.len);
-  msg->data[HOLT_WIRE_CALL_HOPS]++;
-  uint64_t now = holt_env_now_ms(calls->env);
-  msg->born_ms = now > message->age_ms ? now - message->age_ms : 0;
-  holt__held_send(calls, wire->target, msg, now + wire->left_ms - message->age_ms);
-}
-
-/* --- What happens to links ------------------------------------------------------------------------ */
-
-void holt__held_room(struct holt_calls *calls) {
-  if (calls->held.bytes == 0) return;
-  HOLT_LIST_EACH(&calls->overlay->edges, node, next) {
-    struct holt_edge *edge = HOLT_CONTAINER(node, struct holt_edge, node);
-    if (!holt_list_is_empty(&holt__calls_edge(edge)->held)) advance(calls, edge);
-  }
-}
-
-void holt__held_routes_changed(struct holt_calls *calls) {
-  if (!holt_list_is_empty(&calls->held.unrouted)) holt_env_post(calls->env, &calls->held.look_again);
-}
-
-void holt__held_edge_down(struct holt_calls *calls, struct holt_edge *edge) {
-  holt_list_move(&calls->held.unrouted, &holt__calls_edge(edge)->held);
-
-  holt__held_routes_changed(calls);
-}
-
-/* --- Life ----------------------------------------------------------------------------------------- */
-
-void holt__held_init(struct holt_calls *calls) {
-  holt_list_init(&calls->held.unrouted);
-  holt_post_init(&calls->held.look_again, look_again, calls);
-}
+/* --- Life -------------------------------------------------------------------------------------------- */
 
 bool holt__held_are_owed(const struct holt_calls *calls) {
-  if (calls->held.bytes == 0) return false;
   HOLT_LIST_EACH(&calls->overlay->edges, node, next)
   if (!holt_list_is_empty(&holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held)) return true;
   HOLT_LIST_EACH(&calls->held.unrouted, other, after)
@@ -294,25 +244,22 @@ bool holt__held_are_owed(const struct holt_calls *calls) {
 }
 
 void holt__held_give_up(struct holt_calls *calls) {
-  look_again(calls); /* a route may have changed on this turn */
+  holt__held_look_again(calls); /* a route may have changed on this turn */
   HOLT_LIST_EACH(&calls->overlay->edges, node, next)
   give_requests_back(calls, HOLT_CONTAINER(node, struct holt_edge, node));
   HOLT_LIST_EACH(&calls->overlay->edges, other, after) {
     struct holt_edge *edge = HOLT_CONTAINER(other, struct holt_edge, node);
     for (struct held *h; (h = first_of(&holt__calls_edge(edge)->held)) != NULL; let_go(calls, h)) {
-      struct holt_msg *msg =
-          h->msg->len <= SMALL
-              ? holt_msg_retain(h->msg)
-              : shorten(h->msg, "it ran, but the node was closed before there was room for its answer");
-      if (msg != NULL) holt_link_send(edge->link, HOLT_LANE_CALL, msg);
-      holt_msg_release(msg);
+      shorten(&h->msg, "it ran, but the node was closed before there was room for its answer");
+      holt_link_send(edge->link, HOLT_LANE_CALL, h->msg);
     }
   }
 }
 
 void holt__held_free(struct holt_calls *calls) {
   HOLT_LIST_EACH(&calls->overlay->edges, node, next)
-  holt__held_edge_down(calls, HOLT_CONTAINER(node, struct holt_edge, node));
+  holt_list_move(&calls->held.unrouted,
+                 &holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held);
   for (struct held *h; (h = first_of(&calls->held.unrouted)) != NULL;) let_go(calls, h);
   HOLT_ASSERT(calls->held.bytes == 0);
   holt_post_cancel(&calls->held.look_again);

@@ -12,14 +12,22 @@
 
 #define REFUSED_TELL_MS 60000 /* between two log lines about refused requests */
 
+struct holt_serve {
+  struct holt_list node; /* in calls->serves */
+  struct holt_trie_item item;
+  struct holt_service *service;
+  holt_serve_cb cb;
+  void *arg;
+  bool is_exempt;
+};
+
 struct request {
   struct holt_request request; /* first */
   struct holt_list node;       /* in calls->requests */
   struct holt_calls *calls;    /* NULL once it is gone */
-  struct holt_edge *from;      /* NULL: a call from this very node */
+  struct holt_edge *from;      /* NULL: it takes no credit of a link */
   uint64_t number;             /* at its link */
   uint64_t id, deadline_ms;
-  bool is_begun;
   bool is_own;     /* no other node waits for it */
   bool is_counted; /* in limits.requests */
   char subject[HOLT_SUBJECT_MAX + 1];
@@ -27,21 +35,24 @@ struct request {
   uint8_t payload[];
 };
 
-struct holt_serve *holt__find_serve(const struct holt_calls *calls, struct holt_buf subject) {
+static struct holt_serve *find_serve(const struct holt_calls *calls, struct holt_buf subject) {
   struct holt_trie_item *item = holt_trie_exact(&calls->served, (const char *)subject.data, subject.len);
   return item == NULL ? NULL : HOLT_CONTAINER(item, struct holt_serve, item);
 }
 
 bool holt_calls_serves(const struct holt_calls *calls, struct holt_buf subject) {
-  return holt__find_serve(calls, subject) != NULL;
+  return find_serve(calls, subject) != NULL;
+}
+
+bool holt__has_place_for(const struct holt_calls *calls, struct holt_buf subject) {
+  const struct holt_serve *serve = find_serve(calls, subject);
+  return serve != NULL && (serve->is_exempt || calls->limits.requests.used < calls->limits.requests.max);
 }
 
 struct holt_serve *holt_calls_serve(struct holt_calls *calls, const char *subject, size_t len,
                                     holt_serve_cb cb, void *arg) {
   if (holt_calls_serves(calls, holt_buf(subject, len))) return NULL;
   struct holt_serve *serve = holt_alloc(sizeof *serve);
-  memcpy(serve->subject, subject, len);
-
   serve->cb = cb;
   serve->arg = arg;
   holt_list_push(&calls->serves, &serve->node);
@@ -54,20 +65,11 @@ void holt_serve_exempt(struct holt_serve *serve) {
   serve->is_exempt = true;
 }
 
-static void free_serve(struct holt_calls *calls, struct holt_serve *serve) {
+void holt_calls_unserve(struct holt_calls *calls, struct holt_serve *serve) {
+  holt_graph_unserve(calls->overlay->graph, serve->service);
   holt_trie_remove(&calls->served, &serve->item);
   holt_list_remove(&serve->node);
   free(serve);
-}
-
-void holt_calls_unserve(struct holt_calls *calls, struct holt_serve *serve) {
-  holt_graph_unserve(calls->overlay->graph, serve->service);
-  free_serve(calls, serve);
-}
-
-void holt_calls_served(const struct holt_calls *calls, void (*cb)(void *arg, const char *subject),
-                       void *arg) {
-  holt_graph_services(calls->overlay->graph, cb, arg);
 }
 
 /* --- Requests ---------------------------------------------------------------------------------------- */
@@ -81,99 +83,80 @@ uint64_t holt_request_left_ms(const struct holt_request *request) {
 
 void holt_request_begun(struct holt_request *request) {
   struct request *r = (struct request *)request;
-  if (r->is_begun) return;
-  r->is_begun = true;
   if (r->from == NULL) return;
-  if (r->calls != NULL && r->from->link != NULL) holt_link_consume(r->from->link, HOLT_LANE_CALL, r->number);
+  if (r->from->link != NULL) holt_link_consume(r->from->link, HOLT_LANE_CALL, r->number);
   holt_edge_release(r->from);
   r->from = NULL;
 }
 
-static void send_answer(const struct request *r, enum holt_reply_status status, uint8_t codec,
-                        struct holt_buf payload) {
-  struct holt_wire_reply reply = {.origin = r->request.boot,
-                                  .id = r->id,
-                                  .responder = r->calls->overlay->boot,
-                                  .codec = codec,
-                                  .status = (uint8_t)status,
-                                  .name = holt_buf_text(r->calls->overlay->name),
-                                  .payload = payload};
-  if (holt_wire_reply_size(&reply) > r->calls->overlay->frame_max) {
-    reply.status = HOLT_REPLY_RAISED;
-    reply.payload = holt_buf_text("the answer is larger than a frame");
-  }
-  holt__reply(r->calls, &reply, r->deadline_ms);
-}
-
-/* Its answer will be thrown away. */
-static void leave(struct request *r) {
+/* The handler may go on, but its answer will be thrown away. */
+static void disown(struct request *r) {
+  holt_request_begun(&r->request);
   holt_list_remove(&r->node);
-  if (r->is_counted) holt_limit_give(&r->calls->limits.requests);
+  if (r->calls != NULL && r->is_counted) holt_limit_give(&r->calls->limits.requests);
   r->calls = NULL;
 }
 
-static void answer(struct holt_request *request, enum holt_reply_status status, uint8_t codec,
-                   struct holt_buf payload) {
-  struct request *r = (struct request *)request;
-  holt_request_begun(request);
-  if (r->calls != NULL && holt_request_left_ms(request) > 0) send_answer(r, status, codec, payload);
-  if (r->calls != NULL) leave(r);
-  free(r);
+static void answer(struct request *r, struct holt_wire_reply reply, const char *code) {
+  holt_request_begun(&r->request);
+  if (holt_request_left_ms(&r->request) > 0) {
+    reply.origin = r->request.boot;
+    reply.id = r->id;
+    reply.responder = r->calls->overlay->boot;
+    reply.name = holt_buf_text(r->calls->overlay->name);
+    holt__reply(r->calls, reply, code, r->deadline_ms);
+  }
+  disown(r);
+}
+
+static struct holt_wire_reply raised(const char *message) {
+  return (struct holt_wire_reply){.status = HOLT_REPLY_RAISED, .payload = holt_buf_text(message)};
 }
 
 void holt_request_reply(struct holt_request *request, uint8_t codec, struct holt_buf payload) {
-  answer(request, HOLT_REPLY_OK, codec, payload);
+  answer((struct request *)request, (struct holt_wire_reply){.codec = codec, .payload = payload}, "");
+  free(request);
 }
 
-void holt_request_fail(struct holt_request *request, const char *message) {
-  answer(request, HOLT_REPLY_RAISED, 0, holt_buf_text(message));
-}
-
-void holt_request_raise(struct holt_request *request, const char *message, const char *code) {
-  struct holt_writer payload = holt__error_payload(message, code);
-  answer(request, HOLT_REPLY_RAISED, 0, holt_buf(payload.data, payload.len));
-  holt_writer_free(&payload);
-}
-
-/* Nodes that do not know of `why` do not read it. */
-static void refuse(struct holt_calls *calls, struct holt_edge *from, uint64_t number,
-                   const struct holt_wire_call *wire, struct holt_buf why) {
-  if (from != NULL) holt_link_consume(from->link, HOLT_LANE_CALL, number);
-  holt__turn_down(calls, wire, (struct holt_wire_reply){.status = HOLT_REPLY_NO_RESPONDER, .payload = why});
+void holt_request_fail(struct holt_request *request, const char *message, const char *code) {
+  answer((struct request *)request, raised(message), code);
+  free(request);
 }
 
 /* This node has all the requests of others that it may have. */
-static void refuse_full(struct holt_calls *calls, struct holt_edge *from, uint64_t number,
-                        const struct holt_wire_call *wire) {
-  char why[200];
-  int len = snprintf(why, sizeof why,
-                     "it works on %llu requests of other nodes, the most there may be (its option "
-                     "max_requests); it did not run, try again later",
-                     (unsigned long long)calls->limits.requests.used);
-  snprintf(why + len + 1, sizeof why - (size_t)len - 1, "%s", holt_err_word(HOLT_ELIMIT));
-  refuse(calls, from, number, wire, holt_buf(why, (size_t)len + 1 + strlen(why + len + 1)));
+static void refuse_full(struct holt_calls *calls, const struct holt_wire_call *wire) {
+  unsigned long long used = calls->limits.requests.used;
   uint64_t now = holt_env_now_ms(calls->env);
-  if (calls->refused_told_ms != 0 && now < calls->refused_told_ms + REFUSED_TELL_MS) return;
-  calls->refused_told_ms = now;
-  holt_log(HOLT_LOG_WARN,
-           "%s: refuses requests: its handlers work on %llu of them, the most there may be; let another node "
-           "serve '%.*s' too, or raise the option max_requests",
-           calls->overlay->name, (unsigned long long)calls->limits.requests.used, (int)wire->subject.len,
-           (const char *)wire->subject.data);
+  if (calls->refused_told_ms == 0 || now >= calls->refused_told_ms + REFUSED_TELL_MS) {
+    calls->refused_told_ms = now;
+    holt_log(
+        HOLT_LOG_WARN,
+        "%s: refuses requests: its handlers work on %llu of them, the most there may be; let another node "
+        "serve '%.*s' too, or raise the option max_requests",
+        calls->overlay->name, used, (int)wire->subject.len, (const char *)wire->subject.data);
+  }
+  char why[200];
+  snprintf(why, sizeof why,
+           "it works on %llu requests of other nodes, the most there may be (its option "
+           "max_requests); it did not run, try again later",
+           used);
+  struct holt_wire_reply reply = {.status = HOLT_REPLY_NO_RESPONDER, .payload = holt_buf_text(why)};
+  holt__turn_down(calls, wire, reply, holt_err_word(HOLT_ELIMIT));
 }
 
-void holt__serve(struct holt_calls *calls, struct holt_edge *from, uint64_t number,
+bool holt__serve(struct holt_calls *calls, struct holt_edge *from, uint64_t number,
                  const struct holt_wire_call *wire, bool is_own) {
-  struct holt_serve *serve = holt__find_serve(calls, wire->subject);
+  struct holt_serve *serve = find_serve(calls, wire->subject);
   if (serve == NULL || calls->overlay->phase >= (is_own ? HOLT_PHASE_CLOSED : HOLT_PHASE_WITHDRAWN)) {
-    refuse(calls, from, number, wire, (struct holt_buf){0});
-    return;
+    holt__turn_down(calls, wire, (struct holt_wire_reply){.status = HOLT_REPLY_NO_RESPONDER}, "");
+    return false;
   }
   bool is_counted = !is_own && !serve->is_exempt;
   if (is_counted && !holt_limit_take(&calls->limits.requests)) {
-    refuse_full(calls, from, number, wire);
-    return;
+    refuse_full(calls, wire);
+    return false;
   }
+  HOLT_ASSERT(wire->name.len <= HOLT_NAME_MAX);
   struct request *r = holt_alloc(sizeof *r + wire->payload.len);
   r->calls = calls;
   r->is_own = is_own;
@@ -182,8 +165,8 @@ void holt__serve(struct holt_calls *calls, struct holt_edge *from, uint64_t numb
   r->number = number;
   r->deadline_ms = holt_env_now_ms(calls->env) + wire->left_ms;
   r->from = from != NULL ? holt_edge_retain(from) : NULL;
-  snprintf(r->subject, sizeof r->subject, "%s", serve->subject);
-  snprintf(r->origin, sizeof r->origin, "%.*s", (int)wire->name.len, (const char *)wire->name.data);
+  memcpy(r->subject, wire->subject.data, wire->subject.len);
+  memcpy(r->origin, wire->name.data, wire->name.len);
   if (wire->payload.len > 0) memcpy(r->payload, wire->payload.data, wire->payload.len);
   r->request = (struct holt_request){.subject = r->subject,
                                      .origin = r->origin,
@@ -193,6 +176,7 @@ void holt__serve(struct holt_calls *calls, struct holt_edge *from, uint64_t numb
                                      .hops = wire->hops};
   holt_list_push(&calls->requests, &r->node);
   serve->cb(serve->arg, &r->request);
+  return true;
 }
 
 /* --- Life -------------------------------------------------------------------------------------------- */
@@ -208,24 +192,19 @@ bool holt_calls_owes_answers(const struct holt_calls *calls) {
   return holt__held_are_owed(calls);
 }
 
-/* The handler goes on, but its answer comes too late. */
-static void disown(struct request *r) {
-  holt_request_begun(&r->request);
-  leave(r);
-}
-
 void holt_calls_give_up_answers(struct holt_calls *calls) {
   holt__held_give_up(calls);
   HOLT_LIST_EACH(&calls->requests, node, next) {
     struct request *r = HOLT_CONTAINER(node, struct request, node);
     if (is_awaited(r))
-      send_answer(r, HOLT_REPLY_RAISED, 0,
-                  holt_buf_text("the node was closed before the handler had finished; it may have run"));
-    disown(r);
+      answer(r, raised("the node was closed before the handler had finished; it may have run"), "");
+    else
+      disown(r);
   }
 }
 
 void holt__serves_free(struct holt_calls *calls) {
-  HOLT_LIST_EACH(&calls->serves, node, next) free_serve(calls, HOLT_CONTAINER(node, struct holt_serve, node));
+  HOLT_LIST_EACH(&calls->serves, node, next)
+  holt_calls_unserve(calls, HOLT_CONTAINER(node, struct holt_serve, node));
   HOLT_LIST_EACH(&calls->requests, node, next) disown(HOLT_CONTAINER(node, struct request, node));
 }

@@ -7,7 +7,6 @@
  * - The member closes: it tells its clients, and stops naming its annexes, so that no further calls come.
  * Calls under way may end. It turns the others away, and their callers wait for the client to move.
  * - Relayed calls take too much memory: a further one is refused with `limit`. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -43,7 +42,6 @@ struct relayed {
   struct holt_relay *relay;
   struct holt_call *call;
   struct client *client; /* NULL: another node has called an annex */
-  uint64_t bytes;
 };
 
 /* One client in one pool. */
@@ -187,8 +185,8 @@ static struct holt_link *link_to(void *arg, uint64_t boot) {
 
 static void on_end(struct holt_relayed *base) {
   struct relayed *relayed = HOLT_CONTAINER(base, struct relayed, base);
-  relayed->relay->bytes -= relayed->bytes;
-  if (relayed->client != NULL) relayed->client->bytes -= relayed->bytes;
+  relayed->relay->bytes -= relayed->base.bytes;
+  if (relayed->client != NULL) relayed->client->bytes -= relayed->base.bytes;
   holt_list_remove(&relayed->node);
   holt_list_remove(&relayed->of_client);
   free(relayed);
@@ -203,29 +201,28 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
   *relayed = (struct relayed){.base = {.origin = wire->origin,
                                        .id = wire->id,
                                        .target = wire->target,
-                                       .hops = wire->hops,
+                                       .bytes = sizeof *relayed,
                                        .is_for_annex = client == NULL,
                                        .on_end = on_end},
                               .relay = relay,
                               .client = client};
   struct holt_buf name = client != NULL ? holt_buf_text(holt_link_name(from->link)) : wire->name;
-  snprintf(relayed->base.name, sizeof relayed->base.name, "%.*s", (int)name.len, (const char *)name.data);
+  memcpy(relayed->base.name, name.data, name.len);
   relayed->call = holt_calls_relay(relay->calls, &relayed->base, wire,
                                    client != NULL && wire->target == HOLT_WIRE_ANY_LATER);
-  relayed->bytes = sizeof *relayed + holt_call_bytes(relayed->call);
   holt_list_push(&relay->relayed, &relayed->node);
-  relay->bytes += relayed->bytes;
+  relay->bytes += relayed->base.bytes;
   holt_list_init(&relayed->of_client);
   if (client != NULL) {
     holt_list_push(&client->relayed, &relayed->of_client);
-    client->bytes += relayed->bytes;
+    client->bytes += relayed->base.bytes;
   }
   if (holt_overlay_is_closed(relay->overlay))
     holt_call_abandon(relayed->call);
   else if (is_full)
-    holt_call_refuse(relayed->call, HOLT_ELIMIT, false,
-                     "the requests of clients that wait for their answers there take the most memory there "
-                     "may be; it did not run, try again later");
+    holt_call_fail(relayed->call, HOLT_ELIMIT, false,
+                   "the requests of clients that wait for their answers there take the most memory there "
+                   "may be; it did not run, try again later");
   else
     holt_call_begin(relayed->call);
 }

@@ -100,7 +100,7 @@ static void on_result(void *arg, const struct holt_call_result *result) {
   call->err = result->err;
   call->may_have_run = result->may_have_run;
   call->codec = result->codec;
-  snprintf(call->responder, sizeof call->responder, "%s", result->node != NULL ? result->node : "");
+  memcpy(call->responder, result->node, strlen(result->node) + 1);
   if (result->payload.len > 0) holt_write_bytes(&call->payload, result->payload.data, result->payload.len);
   holt_list_remove(&call->node_list);
   holt_wait_wake(&call->wait);
@@ -119,12 +119,8 @@ void holt__calls_shut(struct lua_node *node) {
   }
 }
 
-typedef struct holt_call *call_fn(struct holt_calls *calls, const char *subject, size_t len, uint8_t codec,
-                                  struct holt_buf payload, uint64_t timeout_ms, holt_call_cb cb, void *arg,
-                                  struct holt_err *err);
-
-/* With `is_ours` the request comes from holt's own modules, which always use MessagePack. */
-static int call_by(lua_State *L, call_fn *begin, bool is_ours) {
+/* With `is_ours` the request comes from holt's own modules, which are patient and always use MessagePack. */
+static int call_by(lua_State *L, bool is_ours) {
   struct lua_node *node = holt__check_node(L, 1);
   struct holt_buf subject = {0}, payload = {0};
   subject.data = (const uint8_t *)luaL_checklstring(L, 2, &subject.len);
@@ -154,8 +150,8 @@ static int call_by(lua_State *L, call_fn *begin, bool is_ours) {
   call->node = holt__node_retain(node);
   holt_list_init(&call->node_list);
   memcpy(call->subject, subject.data, subject.len);
-  call->call = begin(holt_node_calls(node->node), call->subject, subject.len, codec, payload, timeout_ms,
-                     on_result, call, &err);
+  call->call = holt_calls_call(holt_node_calls(node->node), call->subject, subject.len, codec, payload,
+                               timeout_ms, is_ours, on_result, call, &err);
   if (call->call == NULL) {
     call_free(call);
     return push_failure(L, &err, false);
@@ -167,13 +163,13 @@ static int call_by(lua_State *L, call_fn *begin, bool is_ours) {
 
 /* call(node, subject, timeout, request?) -> what the handler returned | nil, err */
 int holt__l_call(lua_State *L) {
-  return call_by(L, holt_calls_call, false);
+  return call_by(L, false);
 }
 
 /* call_patiently(node, subject, timeout, request?): the same, but waits for a responder with room. For holt's
  * own modules; always in MessagePack. */
 int holt__l_call_patiently(lua_State *L) {
-  return call_by(L, holt_calls_call_patiently, true);
+  return call_by(L, true);
 }
 
 /* frame_max(node) -> bytes of the largest frame body | nil when closed */

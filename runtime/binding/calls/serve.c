@@ -59,7 +59,7 @@ static void serving_free(struct serving *serving) {
 static void fail(struct serving *serving, const char *message) {
   struct holt_request *request = serving->request;
   serving->request = NULL;
-  if (request != NULL) holt_request_fail(request, message);
+  if (request != NULL) holt_request_fail(request, message, "");
 }
 
 /* --- One handler ---------------------------------------------------------------------------------- */
@@ -194,7 +194,7 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
       snprintf(reason.text, sizeof reason.text, "an error that has no text");
     struct holt_request *request = serving->request;
     serving->request = NULL;
-    if (request != NULL) holt_request_raise(request, reason.text, reason.code);
+    if (request != NULL) holt_request_fail(request, reason.text, reason.code);
     holt_script_report(node->script, co, what, node->self_ref);
   }
   serve->active--;
@@ -396,7 +396,7 @@ static void each_subject(const struct lua_node *node, bool only_served,
     snprintf(text, sizeof text, "%.*s", (int)node->known[i].len, node->known[i].text);
     if (text[0] != '\0') cb(arg, text);
   }
-  if (node->node != NULL) holt_calls_served(holt_node_calls(node->node), cb, arg);
+  if (node->node != NULL) holt_graph_services(holt_node_overlay(node->node)->graph, cb, arg);
 }
 
 /* subjects(node, only_served) -> { pattern or subject … }, some more than once: what this node listens to and

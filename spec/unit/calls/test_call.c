@@ -44,7 +44,7 @@ static void start(unsigned i) {
 static void stop(unsigned i) {
   if (s[i].node == NULL) return;
   holt_node_free(s[i].node);
-  for (unsigned k = 0; k < s[i].held_count; k++) holt_request_fail(s[i].held[k], "gone");
+  for (unsigned k = 0; k < s[i].held_count; k++) holt_request_fail(s[i].held[k], "gone", "");
   holt_env_free(s[i].env);
   memset(&s[i], 0, sizeof s[i]);
 }
@@ -62,7 +62,7 @@ static void on_request(void *arg, struct holt_request *request) {
   if (here->holds)
     here->held[here->held_count++] = request;
   else if (request->payload.len == 4 && memcmp(request->payload.data, "fail", 4) == 0)
-    holt_request_fail(request, "it went wrong");
+    holt_request_fail(request, "it went wrong", "");
   else
     holt_request_reply(request, 0, request->payload);
 }
@@ -88,7 +88,7 @@ static void on_result(void *arg, const struct holt_call_result *result) {
 
 static struct holt_call *call(unsigned i, const char *text, uint64_t timeout_ms) {
   struct holt_call *c = holt_calls_call(holt_node_calls(s[i].node), "price", 5, 0, holt_buf_text(text),
-                                        timeout_ms, on_result, &s[i], NULL);
+                                        timeout_ms, false, on_result, &s[i], NULL);
   assert_non_null(c);
   return c;
 }
@@ -288,12 +288,12 @@ static void what_does_not_fit_into_the_call_lane_is_refused_and_did_not_run(void
   assert_int_equal(s[0].err.code, HOLT_EFULL);
   assert_false(s[0].may_have_run);
   struct holt_err err = {0};
-  assert_null(holt_calls_call(holt_node_calls(s[0].node), "price", 5, 0, holt_buf_text(text), 1000, on_result,
-                              &s[0], &err));
+  assert_null(holt_calls_call(holt_node_calls(s[0].node), "price", 5, 0, holt_buf_text(text), 1000, false,
+                              on_result, &s[0], &err));
   assert_int_equal(err.code, HOLT_EFULL);
   holt_sim_run(room, 1500);
-  assert_null(holt_calls_call(holt_node_calls(s[0].node), "price", 5, 0, holt_buf_text(text), 1000, on_result,
-                              &s[0], &err));
+  assert_null(holt_calls_call(holt_node_calls(s[0].node), "price", 5, 0, holt_buf_text(text), 1000, false,
+                              on_result, &s[0], &err));
   assert_int_equal(err.code, HOLT_ESTALLED); /* nothing was taken for more than a second */
   unsigned refused = s[0].failed;
   for (unsigned i = 0; i < s[1].held_count; i++) holt_request_reply(s[1].held[i], 0, holt_buf_text("ok"));
@@ -320,7 +320,7 @@ static void ask_for_large_answers(unsigned count) {
   assert_int_equal(s[count - 1].held_count, 8);
   for (unsigned i = 0; i < 7; i++) holt_request_reply(s[count - 1].held[i], 0, holt_buf(text, sizeof text));
   memset(text, 'y', sizeof text - 1);
-  holt_request_fail(s[count - 1].held[7], text);
+  holt_request_fail(s[count - 1].held[7], text, "");
   s[count - 1].held_count = 0;
 }
 
@@ -571,7 +571,7 @@ static void one_seed(uint64_t seed) {
     unsigned from = (unsigned)holt_rand_below(&rand, 3), at = 1 + (unsigned)holt_rand_below(&rand, 4);
     uint8_t payload[4];
     holt_put_u32(payload, asked_count);
-    holt_calls_call(holt_node_calls(s[from].node), "price", 5, 0, holt_buf(payload, 4), 3000,
+    holt_calls_call(holt_node_calls(s[from].node), "price", 5, 0, holt_buf(payload, 4), 3000, false,
                     on_numbered_result, &asked[asked_count], NULL);
     asked_count++;
     switch (holt_rand_below(&rand, 12)) {

@@ -32,7 +32,7 @@ static void on_result(void *arg, const struct holt_call_result *result) {
 
 static struct holt_call *call(struct station *s, const char *subject, struct holt_err *err) {
   return holt_calls_call(holt_node_calls(s->node), subject, strlen(subject), 0, holt_buf_text("x"), 60000,
-                         on_result, NULL, err);
+                         false, on_result, NULL, err);
 }
 
 static void serve(struct station *s, const char *subject, holt_serve_cb cb) {
@@ -71,8 +71,8 @@ static void a_call_too_many_is_refused_at_once(void **state) {
   assert_null(call(&n0, "quick", &err));
   assert_int_equal(err.code, HOLT_ELIMIT);
   assert_int_equal(limits(&n0)->calls.reached, 1);
-  assert_non_null(holt_calls_call_patiently(holt_node_calls(n0.node), "quick", 5, 0, holt_buf_text("x"), 1000,
-                                            on_result, NULL, NULL));
+  assert_non_null(holt_calls_call(holt_node_calls(n0.node), "quick", 5, 0, holt_buf_text("x"), 1000, true,
+                                  on_result, NULL, NULL));
   holt_sim_run(room, 100);
   assert_int_equal(answered, 1); /* a patient one: its callers bound these themselves */
   holt_call_cancel(second);
@@ -131,8 +131,8 @@ static void a_patient_call_waits_until_there_is_room(void **state) {
   limits(&n1)->requests.max = 1;
   call(&n0, "slow", NULL);
   holt_sim_run(room, 100);
-  holt_calls_call_patiently(holt_node_calls(n0.node), "quick", 5, 0, holt_buf_text("x"), 60000, on_result,
-                            NULL, NULL);
+  holt_calls_call(holt_node_calls(n0.node), "quick", 5, 0, holt_buf_text("x"), 60000, true, on_result, NULL,
+                  NULL);
   holt_sim_run(room, 1000);
   assert_int_equal(quick_count, 0);
   holt_request_reply(held[0], 0, holt_buf_text("y"));

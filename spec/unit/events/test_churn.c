@@ -27,8 +27,8 @@ static void on_answer(void *arg, const struct holt_call_result *result) {
 }
 
 static void call(struct holt_node *node) {
-  assert_non_null(
-      holt_calls_call(holt_node_calls(node), "price", 5, 0, holt_buf("", 0), 1000, on_answer, NULL, NULL));
+  assert_non_null(holt_calls_call(holt_node_calls(node), "price", 5, 0, holt_buf("", 0), 1000, false,
+                                  on_answer, NULL, NULL));
 }
 
 /* n0 serves; with `has_hub` the clients dial n1, which is linked with it. */
@@ -139,7 +139,7 @@ static void a_node_that_was_taken_for_gone_is_called_and_heard_again(void **stat
   answers = 0;
   call(n2.node);
   assert_non_null(holt_calls_call(holt_node_calls(clients[0].node), "stock", 5, 0, holt_buf("", 0), 1000,
-                                  on_answer, NULL, NULL));
+                                  false, on_answer, NULL, NULL));
   holt_sim_run(room, 1000);
   assert_int_equal(answers, 2);
   end_client(&clients[0]);

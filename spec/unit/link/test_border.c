@@ -244,7 +244,7 @@ static int call(struct station *s, const char *subject) {
   result = (struct holt_call_result){.err.code = 1};
   ran = 0;
   assert_non_null(holt_calls_call(holt_node_calls(s->node), subject, strlen(subject), 0, holt_buf_text("x"),
-                                  3000, on_result, NULL, NULL));
+                                  3000, false, on_result, NULL, NULL));
   holt_sim_run(room, 4000);
   return result.err.code;
 }

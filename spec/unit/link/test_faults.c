@@ -301,7 +301,8 @@ static void answers_for_a_peer_that_reads_nothing_are_bounded(void **state) {
   holt_sim_run(room, 200);
   holt_sim_cut(room, "n0", "n1", true); /* n1 reads nothing */
   for (int i = 0; i < 1000; i++)
-    holt_calls_call(holt_node_calls(n1.node), "s", 1, 0, holt_buf("x", 1), 60000, no_result, NULL, NULL);
+    holt_calls_call(holt_node_calls(n1.node), "s", 1, 0, holt_buf("x", 1), 60000, false, no_result, NULL,
+                    NULL);
   holt_sim_run(room, 1000);
   assert_true(status_of(&n0).buffered_bytes < 20000000);
 }
@@ -376,8 +377,8 @@ static void busy_calls_do_not_keep_a_stalled_peer_from_being_noticed(void **stat
   static uint8_t big[6000];
   for (int i = 0; i < 100 && woken == 0; i++) { /* busy calls choke their own lane again and again */
     for (int k = 0; k < 2; k++) {
-      holt_calls_call(holt_node_calls(n0.node), "s", 1, 0, holt_buf(big, sizeof big), 60000, no_result, NULL,
-                      NULL);
+      holt_calls_call(holt_node_calls(n0.node), "s", 1, 0, holt_buf(big, sizeof big), 60000, false, no_result,
+                      NULL, NULL);
       holt_sim_run(room, 0);
     }
     holt_sim_run(room, 300);

@@ -38,8 +38,8 @@ static void serve(int k, const char *subject) {
 
 /* `responder` may be NULL: any. */
 static void call(struct holt_calls *calls, const char *subject, struct holt_node *responder) {
-  assert_non_null(holt_calls_call(calls, subject, strlen(subject), 0, holt_buf_text("x"), 5000, on_answer,
-                                  responder, NULL));
+  assert_non_null(holt_calls_call(calls, subject, strlen(subject), 0, holt_buf_text("x"), 5000, false,
+                                  on_answer, responder, NULL));
 }
 
 static void start_client(struct room *room, int k) {
