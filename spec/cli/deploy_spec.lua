@@ -72,6 +72,33 @@ describe("holt config", function()
     assert.equal(2, (holt({}, "config", write_topology("base_port = 1, nodes = { 'a' }", "if then"))))
   end)
 
+  it("only warns of TLS without keys, which the script may give", function()
+    local dir = test.folder() .. "/keys"
+    assert.equal(0, (holt({}, "keys", "init", "--dir", dir)))
+    local script = ('node = require("holt").node { keys = %q }'):format((select(2, holt({}, "keys", "issue", "a", "--dir", dir))))
+    local fields, file = "base_port = %d, nodes = { 'a' }, options = { %s, secret = %q }", nil
+    for _, option in ipairs({ "accept_plain = true", "transport = 'tls'" }) do
+      assert.matches("at least 16 bytes", (select(3, holt({}, "config", write_topology(fields:format(1, option, "short"))))))
+      file = write_topology(fields:format(test.free_port(), option, SECRET), script)
+      local code, out, said = holt({}, "config", file)
+      assert.equal(0, code, said)
+      assert.matches("node 'a' starts only if its script gives 'keys'", said)
+      assert.is_nil(out:find(SECRET, 1, true) or out:find("keys"))
+    end
+    test.holt("up", file):wait_output("ready")
+  end)
+
+  it("only warns of settings that fit a client, or another transport than TCP", function()
+    for option, fields in pairs({
+      client = "nodes = { { name = 'a', listen = {} } }, options = { cluster = { name = 'shop' } }",
+      transport = "nodes = { 'a' }, options = { advertise = 'a' }",
+    }) do
+      local code, _, said = holt({}, "config", write_topology("base_port = 1, " .. fields))
+      assert.equal(0, code, said)
+      assert.matches(("starts only if its script gives '%s'"):format(option), said)
+    end
+  end)
+
   it("warns of nodes with one HTTP port, unless they share it", function()
     local fields = "base_port = 1, nodes = { 'a', 'b' }, options = { http = ':8080', http_reuse_port = %s }"
     assert.matches("'a' and 'b' both have http", (select(3, holt({}, "config", write_topology(fields:format(false))))))

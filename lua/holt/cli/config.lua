@@ -11,6 +11,7 @@ local nodes = require("holt.node")
 local run = require("holt.cli.run")
 local secret = require("holt.util.secret")
 local show = require("holt.util.show")
+local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")
 local text = require("holt.util.text")
 local tls = require("holt.link.tls")
@@ -56,15 +57,37 @@ local function opening_problem(settings, shared_secret)
   end
 end
 
--- The settings of a node and their origins. Raises what is wrong with them.
+---@param given table The options of the script.
+---@return string|nil problem
+---@return table values
+---@return table<string, string> origins
+local function problem_with(given)
+  local values, origins, problem = nodes.settle(given)
+  local shared_secret = secret.take(values, origins)
+  return problem or opening_problem(values, shared_secret), values, origins
+end
+
+-- The settings of a node and their origins. Raises what is wrong with them, and only warns if an option of the script can put it right.
+---@param name string
 ---@param command table From `holt up`.
 ---@return { values: table, origins: table<string, string> }
-local function settle(command)
+local function settle(name, command)
   local flags, launcher = run.layers((assert(args.parse(run, table.move(command, 3, #command, 1, {})))))
   config.set_layer("flags", flags)
   config.set_layer("file", launcher)
-  local values, origins, problem = nodes.settle({})
-  problem = problem or opening_problem(values, secret.take(values, origins))
+  local problem, values, origins = problem_with({})
+  local given, lacks_keys = {}, not values.keys and tls.problem(values)
+  if lacks_keys then
+    term.say("warning: node '%s' starts only if its script gives 'keys': %s", name, lacks_keys)
+    given.keys = "script.pem"
+    problem = problem_with(given)
+  end
+  for option, value in pairs({ transport = "memory", client = true }) do
+    if problem and not problem_with(tables.merged(given, { [option] = value })) then
+      term.say("warning: node '%s' starts only if its script gives '%s': %s", name, option, problem)
+      problem = nil
+    end
+  end
   return problem and error(problem, 0) or { values = values, origins = origins }
 end
 
@@ -81,7 +104,7 @@ end
 ---@return holt.ShownNode
 local function shown_node(node, file, values)
   local command = up.command_of({ node = node, count = 0 }, file, values)
-  local ok, found = (topology --[[@as table]]).call_with(command.env, function() return settle(command) end)
+  local ok, found = (topology --[[@as table]]).call_with(command.env, function() return settle(node.name, command) end)
   if not ok and type(found) == "table" and found.exit then
     error(found, 0)
   elseif not ok then
