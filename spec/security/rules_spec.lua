@@ -149,6 +149,34 @@ describe("a node whose certificate has rules", function()
     assert.same({ 2, 1, "prices" }, clerk:eval([[return { node:map("prices"):get("fig"), #node:objects(), node:objects()[1].name }]]))
   end)
 
+  it("fills a queue with `initial` once if it may write it, and else says why not", function()
+    local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
+    local function client(name, right)
+      local rules = { "--allow", "use shop", "--allow", right }
+      local started = start(name, { connect = { hub }, listen = false, cluster = "cluster = { name = 'shop', client = true }", rules = rules })
+      started:eval([[assert(node:ready(60))]])
+      return started
+    end
+    local OPEN = [[if q then q:close() end q = node:queue("mail", { initial = { "a", "b" }, attempts = 3 }) return fails(q:ready(60))]]
+    local reader, stranger, writer = client("reader", "read mail"), client("stranger", "write other"), client("writer", "write mail")
+    for _, refused in ipairs({ reader, stranger }) do
+      local code, message = refused:eval(OPEN)
+      assert.equal("denied", code)
+      assert.matches("may not %a+ 'mail'", message)
+      refused:wait_output("queue 'mail': its option 'initial' has no effect: [^\n]*may not")
+      assert.equal("denied", (refused:eval([[return fails(q:push("c"))]])))
+    end
+    assert.equal(0, reader:eval("q:size()"))
+    for _ = 1, 2 do
+      assert.is_false((writer:eval(OPEN)))
+    end
+    assert.is_false((reader:eval([[return fails(node:queue("mail"):ready(60))]])))
+    assert.is_false((reader:eval(OPEN)))
+    assert.same({ "a", "b" }, writer:eval([[return { (q:pop()), (q:pop()) }]]))
+    assert.is_false((writer:eval(OPEN)))
+    assert.equal(0, writer:eval("q:size()"))
+  end)
+
   it("is a client that emits and hears only what it may", function()
     local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
     local clerk = start("clerk", {

@@ -75,6 +75,10 @@ local function start(self, attempt)
   core.go_quiet(function()
     self.not_begun = persist(self, attempt or self.initial.set)
     self.initial.is_under_way = false
+    if self.not_begun then -- the script may never call `ready`
+      core.log("warn", ("%s: %s '%s': its option 'initial' has no effect: %s"):format(self.node.name, self.kind, self.name,
+        tostring(self.not_begun)))
+    end
     release()
   end)
 end
