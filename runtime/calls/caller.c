@@ -244,8 +244,9 @@ static void send_by(struct holt_call *call, const struct holt_call_way *way) {
   holt_msg_release(msg);
 }
 
-static const char *outage_of(const struct holt_calls *calls, uint64_t *since_ms) {
-  return calls->gateway.outage != NULL ? calls->gateway.outage(calls->gateway_arg, since_ms) : NULL;
+static const char *outage_of(const struct holt_call *call, uint64_t *since_ms) {
+  if (call->calls->gateway.outage == NULL) return NULL;
+  return call->calls->gateway.outage(call->calls->gateway_arg, call->wire.subject, since_ms);
 }
 
 static bool is_closing(const struct holt_wire_reply *reply) {
@@ -258,7 +259,7 @@ static bool awaits_move(struct holt_call *call, const struct holt_wire_reply *re
   struct holt_calls *calls = call->calls;
   uint64_t now = holt_env_now_ms(calls->env);
   uint64_t lost_ms = holt_graph_annex_lost_ms(calls->overlay->graph, call->wire.subject);
-  bool is_moving = (outage_of(calls, &lost_ms) != NULL || lost_ms != 0) && now < lost_ms + HOLT_MOVE_MS;
+  bool is_moving = (outage_of(call, &lost_ms) != NULL || lost_ms != 0) && now < lost_ms + HOLT_MOVE_MS;
   if (call->tried_count > 0)
     is_moving =
         is_moving && call->is_indirect && holt_graph_route(calls->overlay->graph, call->wire.target) == NULL;
@@ -280,7 +281,7 @@ static int code_of(const struct holt_wire_reply *refusal) {
 
 static void fail_without_way(struct holt_call *call, const struct holt_wire_reply *refusal) {
   if (refusal == NULL) {
-    const char *outage = outage_of(call->calls, &(uint64_t){0});
+    const char *outage = outage_of(call, &(uint64_t){0});
     holt_call_fail(call, HOLT_ENORESPONDER, false,
                    outage != NULL ? outage : "no node that can be reached serves it with node:serve");
     return;

@@ -4,8 +4,9 @@
  *   applied that, so no read goes back, and whatever is open is sent to it.
  * - The link falls, or is silent for two election time-outs: the dialer finds the next member.
  * - The member is closing, or it refuses, has no state, no leader or applies nothing: the client moves on.
- * - The member has too many clients, or the home cluster is back: the client moves once a probe has reached
- *   the new address.
+ * - The home cluster is back: the client moves once a probe has reached it.
+ * - The member has too many clients: a probe reaches the new address, then the client says MOVING until the
+ *   member has released it from its calls. If that takes too long, the client stays.
  * - The client accepts a cluster with another id: the session and all revisions are void. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,11 +24,10 @@ static uint64_t now_ms(const struct holt_client *c) {
 
 /* --- States -------------------------------------------------------------------------------------------- */
 
-#define TO(state) (1u << HOLT__##state)
+#define TO(state) HOLT_TO(HOLT__##state)
 static const unsigned MOVES[] = {
     [HOLT__DIALLING] = TO(GREETING),
-    [HOLT__GREETING] = TO(DIALLING) | TO(LEAVING) | TO(REJECTED) | TO(WAITING),
-    [HOLT__REJECTED] = TO(DIALLING) | TO(LEAVING),
+    [HOLT__GREETING] = TO(DIALLING) | TO(LEAVING) | TO(WAITING),
     [HOLT__WAITING] = TO(DIALLING) | TO(LEAVING) | TO(SERVED),
     [HOLT__SERVED] = TO(DIALLING) | TO(LEAVING) | TO(PARTING),
     [HOLT__PARTING] = TO(DIALLING) | TO(LEAVING),
@@ -60,10 +60,9 @@ static void note_answer(struct holt_client *c) {
 }
 
 static void enter(struct holt_client *c, enum holt__client_state state) {
-  HOLT_ASSERT(MOVES[c->state] & 1u << state);
   note_answer(c);
   if (holt__is_served(c) && state != HOLT__PARTING) holt__follows_lost(c);
-  c->state = state;
+  HOLT_MOVE(MOVES, c->state, state);
   look_at_leader(c);
   check(c);
 }
@@ -125,7 +124,7 @@ static void tell_members(struct holt_client *c, enum holt_cluster_event event,
 
 static bool on_state(struct holt_client *c, struct holt_reader *in) {
   struct holt_cluster_view told, before = c->view;
-  if (!holt_channel_read_view(&told, in) || c->state == HOLT__REJECTED) return false;
+  if (!holt_channel_read_view(&told, in)) return false;
   if (holt__is_served(c) && told.cluster_id != c->cluster_id) return false;
   if (!accepts(c, told.cluster_id)) {
     holt_err_set(&c->why, HOLT_EFOREIGN,
@@ -173,6 +172,7 @@ static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   return true;
 }
 
+/* The client goes on GREETING until it is tired of this node. */
 static bool on_refused(struct holt_client *c, struct holt_reader *in) {
   char word[256], text[256];
   struct holt_err err;
@@ -184,7 +184,6 @@ static bool on_refused(struct holt_client *c, struct holt_reader *in) {
                holt_link_name(c->channel.link), text);
   if (c->dialer.problem[0] == '\0') holt_cluster_tell_error(c->end.cluster, HOLT_CLUSTER_ERROR, &err);
   snprintf(c->dialer.problem, sizeof c->dialer.problem, "%.379s", err.message);
-  enter(c, HOLT__REJECTED);
   return true;
 }
 
@@ -196,6 +195,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__M_WELCOME) return on_welcome(c, in);
   if (kind == HOLT__M_REPLY) return holt__questions_record(c, in);
   if (kind == HOLT__M_FOLLOWING || kind == HOLT__M_CHANGE) return holt__follows_record(c, kind, in);
+  if (kind == HOLT__M_RELEASED) c->released = holt_read_u64(in);
   if (kind != HOLT__M_MOVE) return holt__writes_record(c, kind, in);
   const struct holt_cluster_member *target = find(&c->view, holt_read_u64(in));
   if (target && c->state == HOLT__SERVED) holt__dialer_probe(&c->dialer, target->address);
@@ -211,21 +211,21 @@ static void on_batch(void *arg, uint64_t index) {
 
 static void message(struct holt_clients_end *end, struct holt_link *link,
                     const struct holt_link_message *frame) {
-  static const struct holt_channel_ops ops = {.record = on_record, .batch = on_batch};
-  struct holt_client *c = (struct holt_client *)end;
+  struct holt_client *c = end->client;
   if (frame->type != HOLT_WIRE_CLIENT || link != c->channel.link || c->state == HOLT__LEAVING) return;
-  int rc = holt_channel_feed(&c->channel, frame->body, 2 * (size_t)HOLT__BACKLOG_MAX, &ops, c);
-  if (rc == 0 || c->state == HOLT__LEAVING) return;
+  bool is_sound =
+      holt_channel_feed(&c->channel, frame->body, 2 * (size_t)HOLT__BACKLOG_MAX, c, on_record, on_batch);
+  if (is_sound || c->state == HOLT__LEAVING) return;
   holt_err_set(&c->why, HOLT_ERESET, "member '%s' has sent a malformed record", holt_link_name(link));
   enter(c, HOLT__LEAVING);
 }
 
 /* At a node of another cluster, or of none, events, calls and journals wait until the client accepts it. */
 static void link_up(struct holt_clients_end *end, struct holt_link *link) {
-  struct holt_client *c = (struct holt_client *)end;
+  struct holt_client *c = end->client;
   c->channel.link = link;
   c->dialer.up_ms = now_ms(c);
-  c->unwell_ms = 0;
+  c->unwell_ms = c->attempt = 0;
   uint32_t tag = holt_link_tag(link);
   holt_link_hold(link, c->cluster_id != 0 && tag != 0 && tag != holt_tag_of(c->cluster_id));
   enter(c, HOLT__GREETING);
@@ -238,7 +238,7 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
 }
 
 static void link_down(struct holt_clients_end *end, struct holt_link *link) {
-  struct holt_client *c = (struct holt_client *)end;
+  struct holt_client *c = end->client;
   if (link != c->channel.link) return;
   holt_channel_free(&c->channel);
   enter(c, HOLT__DIALLING);
@@ -258,14 +258,22 @@ static bool is_tired(const struct holt_client *c) {
   return now_ms(c) + 1 >= c->unwell_ms + patience_ms;
 }
 
+/* Tell the member whether the client wants to move. True: the move cuts off no call. */
+static bool is_released(struct holt_client *c) {
+  bool wants_to_move = c->dialer.reached && c->unwell_ms == 0 && c->pins == 0;
+  if (!wants_to_move && c->attempt == 0) return false;
+  c->attempt = !wants_to_move ? 0 : c->attempt != 0 ? c->attempt : now_ms(c) | 1;
+  if (wants_to_move && c->released == c->attempt) return c->ops->is_at_rest(c->arg);
+  holt_write_u64(holt__to_member(c, HOLT__C_MOVING), c->attempt);
+  return false;
+}
+
 static void look_at_moving(struct holt_client *c) {
-  const struct holt__address *reached = c->dialer.reached;
-  bool is_well = c->state == HOLT__SERVED && c->unwell_ms == 0;
-  if (reached && c->state == HOLT__SERVED &&
-      (reached->is_home || (is_well && c->pins == 0 && c->ops->is_at_rest(c->arg)))) {
+  bool is_home = c->dialer.reached && c->dialer.reached->is_home;
+  if (c->state == HOLT__SERVED && (is_home || is_released(c))) {
     holt_err_set(&c->why, HOLT_ECLOSED,
-                 reached->is_home ? "the cluster that it has lost may be back"
-                                  : "its member had more than its share of clients");
+                 is_home ? "the cluster that it has lost may be back"
+                         : "its member had more than its share of clients");
     enter(c, HOLT__LEAVING);
   } else if (c->state != HOLT__DIALLING && c->state != HOLT__LEAVING && is_tired(c)) {
     c->moves++;
@@ -387,7 +395,7 @@ static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
 }
 
 static void free_client(struct holt_clients_end *end) {
-  struct holt_client *c = (struct holt_client *)end;
+  struct holt_client *c = end->client;
   holt_cluster_free(end->cluster);
   holt__follows_free(c);
   holt_channel_free(&c->channel);
@@ -397,7 +405,7 @@ static void free_client(struct holt_clients_end *end) {
 }
 
 int holt_client_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
-                    const struct holt_client_ops *ops, void *arg, struct holt_client **out,
+                    const struct holt_client_ops *ops, void *arg, struct holt_clients_end **out,
                     struct holt_err *err) {
   static const struct holt_cluster_backend backend = {.tick = tick,
                                                       .turn = turn,
@@ -417,7 +425,7 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
                                                       .status = status};
   struct holt_client *c = holt_alloc(sizeof *c);
   c->end = (struct holt_clients_end){
-      .link_up = link_up, .link_down = link_down, .message = message, .free = free_client};
+      .client = c, .link_up = link_up, .link_down = link_down, .message = message, .free = free_client};
   int rc = holt_cluster_new_with(&backend, c, env, config, &ops->cluster, arg, &c->end.cluster, err);
   if (rc != 0) {
     free(c);
@@ -438,12 +446,8 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
   holt_list_init(&c->unasked);
   holt_list_init(&c->follows);
   holt__writes_renew(c);
-  *out = c;
+  *out = &c->end;
   return 0;
-}
-
-struct holt_clients_end *holt_client_end(struct holt_client *c) {
-  return &c->end;
 }
 
 void holt_client_pin(struct holt_client *c, bool is_pinned) {

@@ -9,13 +9,10 @@
 
 /* --- The server -------------------------------------------------------------------------------------- */
 
-struct holt_server;
-
 /* Make a member's cluster, as holt_cluster_new does, together with its server. */
 int holt_server_new(struct holt_env *env, struct holt_links *links, const struct holt_cluster_config *config,
-                    const struct holt_cluster_ops *ops, void *arg, struct holt_server **out,
+                    const struct holt_cluster_ops *ops, void *arg, struct holt_clients_end **out,
                     struct holt_err *err);
-struct holt_clients_end *holt_server_end(struct holt_server *server);
 
 /* The server knows each connection of a client by a number, which it never gives again. */
 struct holt_server_ops {
@@ -55,6 +52,9 @@ void holt_broker_free(struct holt_broker *broker);
 
 /* The gateway of `calls` (borrowed). Make it before the first link; free it after holt_overlay_clear. */
 struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls);
+/* The client at `edge` wants to move, or stays after all. True: it has no call under way, and gets no further
+ * one. */
+bool holt_relay_release(struct holt_edge *edge, bool wants_to_move);
 /* Each of these three follows the function of calls/ with the same name. */
 void holt_relay_close(struct holt_relay *relay);
 bool holt_relay_owes_answers(const struct holt_relay *relay);
