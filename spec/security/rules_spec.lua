@@ -152,8 +152,8 @@ describe("a node whose certificate has rules", function()
   it("fills a queue with `initial` once if it may write it, and else says why not", function()
     local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
     local function client(name, right)
-      local rules = { "--allow", "use shop", "--allow", right }
-      local started = start(name, { connect = { hub }, listen = false, cluster = "cluster = { name = 'shop', client = true }", rules = rules })
+      local started = start(name, { connect = { hub }, listen = false, cluster = "cluster = { name = 'shop', client = true }",
+        rules = { "--allow", "use shop", "--allow", right } })
       started:eval([[assert(node:ready(60))]])
       return started
     end
@@ -170,7 +170,7 @@ describe("a node whose certificate has rules", function()
     for _ = 1, 2 do
       assert.is_false((writer:eval(OPEN)))
     end
-    assert.is_false((reader:eval([[return fails(node:queue("mail"):ready(60))]])))
+    assert.is_false((reader:eval((OPEN:gsub("q:close%(%)", ""))))) -- the handle that was refused finds nothing left to do
     assert.is_false((reader:eval(OPEN)))
     assert.same({ "a", "b" }, writer:eval([[return { (q:pop()), (q:pop()) }]]))
     assert.is_false((writer:eval(OPEN)))
