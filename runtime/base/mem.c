@@ -28,6 +28,12 @@ void *holt_realloc(void *old, size_t size_bytes) {
   return checked(realloc(old, size_bytes), size_bytes);
 }
 
+void *holt_grow(void *items, size_t count, size_t *cap, size_t item_bytes) {
+  if (count < *cap) return items;
+  *cap = *cap == 0 ? 2 : *cap * 2;
+  return holt_realloc(items, *cap * item_bytes);
+}
+
 char *holt_strdup(const char *text) {
   return text == NULL ? NULL : holt_strndup(text, strlen(text));
 }

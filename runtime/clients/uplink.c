@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "clients/clients.h"
+#include "events/summary.h"
 #include "graph/bug.h"
 #include "link/outage.h"
 #include "link/roam.h"
@@ -200,7 +201,7 @@ static uint64_t resend(struct holt_uplink *uplink, struct holt_link *link) {
 /* --- Losses ------------------------------------------------------------------------------------------ */
 
 static void note_gap(struct holt_uplink *uplink, const struct holt_origin *origin, uint64_t count) {
-  holt_events_note_gap(uplink->events, holt_origin_boot(origin), holt_origin_name(origin), count);
+  holt_events_note_gap(uplink->events, origin->boot, holt_buf_text(origin->name), count);
 }
 
 /* The numbers up to this one may have passed during the absence, too. */
@@ -233,12 +234,11 @@ static uint64_t count_above(const struct holt_wire_range *range, uint64_t count,
 }
 
 /* Of a backlog the client may have had the events from another member. */
-static void on_summary(void *arg, enum holt_wire_type type, const struct holt_summary *summary,
-                       bool is_backlog) {
+static void on_summary(void *arg, enum holt_wire_type type, const struct holt_summary *summary) {
   struct holt_uplink *uplink = arg;
   const struct holt_wire_range *range = &summary->range;
   struct holt_origin *origin = holt_events_origin(uplink->events, range->boot, holt_buf_text(range->origin));
-  uint64_t seen = is_backlog ? holt_origin_highest(origin) : position_of(origin)->resumed;
+  uint64_t seen = summary->is_backlog ? origin->highest : position_of(origin)->resumed;
   if (type == HOLT_WIRE_LAST)
     extend_doubt(uplink, origin, range->to);
   else
@@ -323,11 +323,11 @@ static void resume(struct holt_uplink *uplink) {
        (origin = holt_events_next_origin(uplink->events, origin)) != NULL;) {
     struct position *position = position_of(origin);
     if (position->is_bounded) *position = (struct position){0}; /* else the last absence goes on */
-    position->resumed = holt_origin_highest(origin);
+    position->resumed = origin->highest;
     if (position->to == 0) position->from = position->to = position->resumed;
     if (count++ >= HOLT_POSITIONS_MAX) continue;
-    holt_write_u64(&body, holt_origin_boot(origin));
-    holt_write_u64(&body, holt_origin_highest(origin));
+    holt_write_u64(&body, origin->boot);
+    holt_write_u64(&body, origin->highest);
   }
   holt_write_u64(&body, uplink->sent);
   holt_edge_gossip(uplink->edge, holt_buf(body.data, body.len));

@@ -7,7 +7,7 @@
  *   events of such a summary as lost. For all other nodes the summary holds.
  * - A summary of a far origin is slow, and may be flagged by no link: for a while those count as old, too.
  * - A neighbour that was forgotten meanwhile is told by its name which events were dropped for it. Bounded:
- * the last MISSED_RANGES ranges of the HOLT_MISSED_MAX neighbours that were forgotten last. */
+ * the last MISSED_RANGES ranges of the MISSED_MAX neighbours that were forgotten last. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -16,98 +16,59 @@
 #include "link/outage.h"
 #include "link/role.h"
 
-enum { BATCH = 32, MISSED_RANGES = 16 };
+enum { BATCH = 32, MISSED_MAX = 1000, MISSED_RANGES = 16 };
 
 /* --- Sending -------------------------------------------------------------------------------------- */
 
-struct lifted {
-  struct holt_summary summary; /* owns its audience and `wanted` */
-  size_t order;
-};
+static void lift(void *list, const struct holt_summary *summary) {
+  holt_summaries_append(list, summary);
+}
 
-/* The summaries of a backlog, by origin and first number. */
-struct resending {
-  struct holt_events *events;
-  struct holt_events_link *el;
-  struct lifted *items;
-  size_t count, cap;
-  struct holt_map next; /* boot -> its first item that is not sent whole */
-};
+static void put(struct holt_events_link *el, const struct holt_summary *summary) {
+  if (summary->range.from <= summary->range.to) holt_summaries_add(&el->passed, summary);
+  if (el->passed.count >= BATCH) holt__unsent_tell(el);
+}
 
-static void lift(void *arg, const struct holt_summary *summary) {
-  struct resending *r = arg;
-  if (r->count == r->cap) {
-    r->cap = r->cap == 0 ? 16 : r->cap * 2;
-    r->items = holt_realloc(r->items, r->cap * sizeof *r->items);
+/* What the summaries from `item` on say of the numbers below this event. One with drops cannot be cut: it has
+ * only counts. Returns the first that is not sent whole. */
+static struct holt_summary *put_before(struct holt_events_link *el, struct holt_summary *item,
+                                       const struct holt_summary *end, const struct holt_msg *event) {
+  uint64_t boot = event->tag[0], number = event->tag[1];
+  for (; item < end && item->range.boot == boot && item->range.from <= number; item++) {
+    struct holt_summary part = *item;
+    if (!part.has_drops && part.range.to >= number) part.range.to = number - 1;
+    put(el, &part);
+    item->range.from = (part.range.to > number ? part.range.to : number) + 1;
+    if (item->range.from <= item->range.to) break;
   }
-  struct lifted *item = &r->items[r->count];
-  *item = (struct lifted){.summary = *summary, .order = r->count++};
-  holt_audience_retain(summary->audience);
-  if (summary->wanted == NULL) return;
-  size_t bytes = summary->audience->ids.count * sizeof *summary->wanted;
-  item->summary.wanted = memcpy(holt_alloc(bytes), summary->wanted, bytes);
+  return item;
 }
 
-static int compare_summaries(const void *a, const void *b) {
-  const struct holt_summary *left = a, *right = b;
-  if (left->range.boot != right->range.boot) return left->range.boot < right->range.boot ? -1 : 1;
-  return left->range.from < right->range.from ? -1 : left->range.from > right->range.from;
-}
-
-static int compare_lifted(const void *a, const void *b) {
-  const struct lifted *left = a, *right = b;
-  int order = compare_summaries(&left->summary, &right->summary);
-  return order != 0 ? order : left->order < right->order ? -1 : 1;
-}
-
-static void put(struct resending *r, const struct holt_summary *summary) {
-  if (summary->range.from <= summary->range.to) holt_summaries_add(&r->el->passed, summary);
-  if (r->el->passed.count >= BATCH) holt__unsent_tell(r->events, r->el);
-}
-
-/* What the summaries say of the numbers below this one. One with drops cannot be cut: it has only counts. */
-static void put_before(struct resending *r, uint64_t boot, uint64_t number) {
-  struct lifted *item = holt_map_get(&r->next, boot);
-  if (item == NULL) return;
-  for (; item < r->items + r->count; item++) {
-    struct holt_wire_range *range = &item->summary.range;
-    if (range->boot != boot || range->from > number) break;
-    struct holt_summary part = item->summary;
-    if (!part.has_drops && range->to >= number) part.range.to = number - 1;
-    put(r, &part);
-    range->from = (part.range.to > number ? part.range.to : number) + 1;
-    if (range->from <= range->to) break;
-  }
-  holt_map_set(&r->next, boot, item);
-}
-
-static void resend(struct holt_events *events, struct holt_events_link *el, struct holt_msg **msgs,
-                   size_t count) {
-  struct resending r = {.events = events, .el = el};
+static void resend(struct holt_events_link *el, struct holt_msg **msgs, size_t count) {
+  struct holt_summaries all = el->drops;
+  struct holt_map next = {0}; /* boot -> its first summary that is not sent whole */
+  el->drops = (struct holt_summaries){0};
   for (size_t i = 0; i < count; i++)
     if (msgs[i]->type == HOLT_WIRE_DROPPED)
-      holt_summaries_read(holt_buf(msgs[i]->data, msgs[i]->len), lift, &r);
-  for (size_t i = 0; i < el->drops.count; i++) lift(&r, &el->drops.items[i]);
-  holt_summaries_free(&el->drops);
-  if (r.count > 0) qsort(r.items, r.count, sizeof *r.items, compare_lifted);
-  for (size_t i = r.count; i-- > 0;) holt_map_set(&r.next, r.items[i].summary.range.boot, &r.items[i]);
+      holt_summaries_read(holt_buf(msgs[i]->data, msgs[i]->len), lift, &all);
+  holt_summaries_sort(&all);
+  for (size_t i = all.count; i-- > 0;) holt_map_set(&next, all.items[i].range.boot, &all.items[i]);
   for (size_t i = 0; i < count; i++) {
-    if (msgs[i]->type == HOLT_WIRE_EVENT) put_before(&r, msgs[i]->tag[0], msgs[i]->tag[1]);
-    holt__unsent_tell(events, el);
+    struct holt_summary *item =
+        msgs[i]->type == HOLT_WIRE_EVENT ? holt_map_get(&next, msgs[i]->tag[0]) : NULL;
+    if (item != NULL)
+      holt_map_set(&next, msgs[i]->tag[0], put_before(el, item, all.items + all.count, msgs[i]));
+    holt__unsent_tell(el);
     if (msgs[i]->type == HOLT_WIRE_LAST)
       el->told_changes = el->told_sequence = 0; /* it would pass the summaries: the next one tells all */
     else if (msgs[i]->type != HOLT_WIRE_DROPPED)
       holt_link_send(el->link, HOLT_LANE_BUS, msgs[i]);
     holt_msg_release(msgs[i]);
   }
-  for (size_t i = 0; i < r.count; i++) {
-    put(&r, &r.items[i].summary);
-    holt_audience_release(r.items[i].summary.audience);
-    free(r.items[i].summary.wanted);
-  }
-  holt__unsent_tell(events, el);
-  holt_map_free(&r.next);
-  free(r.items);
+  for (size_t i = 0; i < all.count; i++) put(el, &all.items[i]);
+  holt__unsent_tell(el);
+  holt_summaries_free(&all);
+  holt_map_free(&next);
 }
 
 /* --- Forgotten neighbours ---------------------------------------------------------------------------- */
@@ -133,7 +94,8 @@ static struct missed *find(const struct holt_events *events, const char *name) {
   return NULL;
 }
 
-static void keep_missed(struct holt_events *events, struct holt_events_link *el) {
+static void keep_missed(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
   const char *name = holt_link_name(el->link);
   holt_summaries_move(&el->drops, &el->passed);
   if (el->drops.count == 0 || *name == '\0' || holt_overlay_is_closed(events->overlay) ||
@@ -146,15 +108,15 @@ static void keep_missed(struct holt_events *events, struct holt_events_link *el)
   holt_summaries_shrink(&el->drops, MISSED_RANGES);
   holt_summaries_move(&missed->summaries, &el->drops);
   holt_list_push(&events->missed, &missed->node);
-  if (++events->missed_count > HOLT_MISSED_MAX) /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): not `old` */
+  if (++events->missed_count > MISSED_MAX) /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): not `old` */
     let_go(events, HOLT_CONTAINER(events->missed.next, struct missed, node));
 }
 
-static void tell_missed(struct holt_events *events, struct holt_events_link *el) {
-  struct missed *missed = events->missed_count == 0 ? NULL : find(events, holt_link_name(el->link));
+static void tell_missed(struct holt_events_link *el) {
+  struct missed *missed = find(el->events, holt_link_name(el->link));
   if (missed == NULL) return;
   holt_summaries_move(&el->drops, &missed->summaries);
-  let_go(events, missed);
+  let_go(el->events, missed);
   holt_link_notice(el->link);
 }
 
@@ -164,7 +126,8 @@ void holt__backlog_free(struct holt_events *events) {
 
 /* --- Links ---------------------------------------------------------------------------------------- */
 
-void holt__backlog_link_down(struct holt_events *events, struct holt_events_link *el) {
+void holt__backlog_link_down(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
   holt_overlay_hurry_interest(events->overlay);
   el->backlog.was_down = true;
   el->backlog.down_ms = holt_env_now_ms(events->env);
@@ -172,27 +135,27 @@ void holt__backlog_link_down(struct holt_events *events, struct holt_events_link
   holt_link_begin_outage(el->link);
 }
 
-void holt__backlog_link_up(struct holt_events *events, struct holt_events_link *el) {
+void holt__backlog_link_up(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
   size_t count;
-  tell_missed(events, el);
+  tell_missed(el);
   holt_set_free(&el->backlog.widened);
   holt_overlay_hurry_interest(events->overlay);
   if (el->backlog.was_down)
     el->backlog.widened = holt_graph_widened_since(events->graph, el->backlog.down_change);
   if (el->backlog.was_down) holt__unsent_settle(events);
-  holt__unsent_tell(events, el);
+  holt__unsent_tell(el);
   struct holt_msg **msgs = holt_link_take_backlog(el->link, &count);
-  if (msgs != NULL) resend(events, el, msgs, count);
+  if (msgs != NULL) resend(el, msgs, count);
   free(msgs);
   holt_link_each_notice(el->link, holt_summaries_flag_backlog);
   el->backlog.has_drops = el->drops.count > 0;
-  if (el->backlog.has_drops) /* a stalled link drops its newest events, an absent one its oldest */
-    qsort(el->drops.items, el->drops.count, sizeof *el->drops.items, compare_summaries);
+  holt_summaries_sort(&el->drops); /* a stalled link drops its newest events, an absent one its oldest */
   holt_link_end_outage(el->link);
 }
 
-void holt__backlog_link_gone(struct holt_events *events, struct holt_events_link *el) {
-  keep_missed(events, el);
+void holt__backlog_link_gone(struct holt_events_link *el) {
+  keep_missed(el);
   holt_link_end_outage(el->link);
   holt_set_free(&el->backlog.widened);
 }
@@ -200,31 +163,31 @@ void holt__backlog_link_gone(struct holt_events *events, struct holt_events_link
 /* --- Hearing -------------------------------------------------------------------------------------- */
 
 /* A sender that names this node in a backlog, and has no advert of an earlier start, has forgotten it. */
-static bool misses_all(struct holt_events *events, const struct holt_events_link *from,
-                       const struct holt_summary *summary, bool is_flagged) {
+static bool misses_all(const struct holt_events_link *from, const struct holt_summary *summary) {
+  struct holt_events *events = from->events;
   const struct holt_vertex *own = holt_graph_self(events->graph);
   if (from->backlog.was_down) return holt_set_find(&from->backlog.widened, own->id) >= 0;
   holt_overlay_hurry_interest(events->overlay);
   if (own->keys.count == 0) return false;
   enum holt_restart start = holt_graph_compare_boots(events->graph, own);
-  return start == HOLT_RESTART_WIDER || (start == HOLT_RESTART_UNKNOWN && is_flagged &&
+  return start == HOLT_RESTART_WIDER || (start == HOLT_RESTART_UNKNOWN && summary->is_backlog &&
                                          holt_set_find(&summary->audience->ids, own->id) >= 0);
 }
 
-void holt__backlog_hear(struct holt_events *events, struct holt_events_link *from,
-                        const struct holt_summary *summary, bool is_flagged) {
+void holt__backlog_hear(struct holt_events_link *from, const struct holt_summary *summary) {
+  struct holt_events *events = from->events;
   bool is_far = summary->range.boot != holt_link_boot(from->link);
   bool is_slow = is_far && !holt_link_joins_members(from->link); /* members have links of their own */
-  bool is_old =
-      is_flagged || (is_slow && holt_env_now_ms(events->env) < from->edge->neighbour.up_ms + HOLT_HOLE_MS);
+  bool is_old = summary->is_backlog ||
+                (is_slow && holt_env_now_ms(events->env) < from->edge->neighbour.up_ms + HOLT_HOLE_MS);
   if (!is_old || summary->audience == NULL) {
-    holt__unsent_hear(events, from, summary);
+    holt__unsent_hear(from, summary);
     return;
   }
   const struct holt_set *ids = &summary->audience->ids;
   struct holt_summary revised = *summary;
   uint64_t wanted[HOLT_AUDIENCE_MAX];
-  revised.is_outdated = misses_all(events, from, summary, is_flagged);
+  revised.is_outdated = misses_all(from, summary);
   revised.may_follow = is_far && !summary->has_drops && events->overlay->neighbour_count > 1;
   for (size_t i = 0; i < ids->count; i++) {
     wanted[i] = summary->has_drops ? summary->wanted[i] : 0;
@@ -236,5 +199,5 @@ void holt__backlog_hear(struct holt_events *events, struct holt_events_link *fro
     revised.wanted = wanted;
     revised.has_drops = true;
   }
-  holt__unsent_hear(events, from, &revised);
+  holt__unsent_hear(from, &revised);
 }

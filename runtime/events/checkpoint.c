@@ -31,8 +31,8 @@ void holt__checkpoint_leave(struct holt_events *events) {
     const struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
     uint64_t arrived = holt__origin_settled(origin);
     holt_put_u64(entry, origin->boot);
-    holt_put_u64(entry + 8, arrived > origin->before.arrived ? arrived : origin->before.arrived);
-    holt_put_u64(entry + 16, arrived > origin->before.handled ? arrived : origin->before.handled);
+    holt_put_u64(entry + 8, arrived > origin->arrived_before ? arrived : origin->arrived_before);
+    holt_put_u64(entry + 16, arrived > origin->handled_before ? arrived : origin->handled_before);
     holt_map_set(&entries, origin->boot, entry);
   }
   holt_events_unhandled(events, note_unhandled, &entries);
@@ -49,8 +49,8 @@ void holt__checkpoint_greet(struct holt_events_link *el) {
     holt_edge_gossip(el->edge, holt_buf(el->checkpoint.data, el->checkpoint.len));
 }
 
-void holt__checkpoint_hear(struct holt_events *events, struct holt_events_link *from,
-                           enum holt_gossip_kind kind, struct holt_reader *in) {
+void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind,
+                           struct holt_reader *in) {
   if (kind == HOLT_GOSSIP_KEEP) {
     struct holt_buf entries = holt_read_bytes(in, holt_reader_left(in));
     from->checkpoint.len = 0;
@@ -59,9 +59,9 @@ void holt__checkpoint_hear(struct holt_events *events, struct holt_events_link *
   }
   while (holt_reader_left(in) >= ENTRY_BYTES) {
     uint64_t boot = holt_read_u64(in), arrived = holt_read_u64(in), handled = holt_read_u64(in);
-    if (boot == events->boot || !holt_edge_may_speak_of(from->edge, boot)) continue;
-    struct holt_origin *origin = holt_events_origin(events, boot, holt_buf_text(""));
-    if (arrived > origin->before.arrived) origin->before.arrived = arrived;
-    if (handled > origin->before.handled) origin->before.handled = handled;
+    if (boot == from->events->boot || !holt_edge_may_speak_of(from->edge, boot)) continue;
+    struct holt_origin *origin = holt_events_origin(from->events, boot, holt_buf_text(""));
+    if (arrived > origin->arrived_before) origin->arrived_before = arrived;
+    if (handled > origin->handled_before) origin->handled_before = handled;
   }
 }

@@ -17,7 +17,7 @@ static int fail_about(struct holt_err *err, int code, const struct holt_link *li
 
 /* A node that neither listens nor dials is alone on purpose. */
 static void note_no_peer(struct holt_events *events) {
-  if (events->is_heard_here || !holt_list_is_empty(&events->overlay->edges)) return;
+  if (!holt_list_is_empty(&events->overlay->edges)) return;
   events->stats.no_peer++;
   if (holt_links_is_alone(events->overlay->links)) return;
   events->no_peer_untold++;
@@ -33,16 +33,13 @@ void holt__tell_no_peer(void *arg) {
 
 /* Whether an own event may go over this link now: 0, HOLT_EAGAIN or HOLT_EFULL. A stalled link is no reason
  * to wait. */
-static inline int find_room(struct holt_events *events, struct holt_events_link *el, struct holt_buf subject,
-                            size_t size, bool has_turn, struct holt_link **stalled, struct holt_err *err) {
-  if (!has_turn && holt__gate_holds(events, &el->gate, subject)) return HOLT_EAGAIN;
-  int rc = holt_link_room(el->link, HOLT_LANE_BUS, size);
-  if (rc == 0) return 0;
+static inline int find_room(struct holt_events_link *el, struct holt_buf subject, size_t size, bool has_turn,
+                            struct holt_link **stalled, struct holt_err *err) {
+  int rc = holt__find_room(el, subject, size, has_turn);
   if (rc == HOLT_EFULL)
     return fail_about(err, HOLT_EFULL, el->link,
                       "is away and the buffer for it is full; nothing was sent to anybody");
-  if (rc == HOLT_EAGAIN) return holt__wait_for(events, el, subject);
-  holt__note_slow(events, el);
+  if (rc != HOLT_ESTALLED) return rc;
   *stalled = el->link;
   return 0;
 }
@@ -60,67 +57,21 @@ static int emit_to_graph(struct holt_events *events, const struct holt_wire_even
     struct holt_events_link *el = holt__link_of(targets->links[i]);
     if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len))
       continue;
-    int rc = find_room(events, el, wire->subject, size, has_turn, stalled, err);
+    int rc = find_room(el, wire->subject, size, has_turn, stalled, err);
     if (rc != 0) return rc;
   }
-  holt__count_emit(events, wire);
+  events->sequence++;
+  holt__trace(events, HOLT_STEP_EMITTED, wire);
   holt__start_ticking(events);
-  if (events->overlay->neighbour_count == 0) {
-    note_no_peer(events);
-    return 0;
-  }
+  if (events->overlay->neighbour_count == 0) return 0;
   struct holt_msg *msg = holt_event_msg(wire, holt_env_now_ms(events->env));
   if (msg == NULL) return holt_err_code(err, HOLT_ENOMEM);
-  holt__send_own(events, targets, wire, msg, *stalled != NULL);
+  holt__flood(events, targets, wire, msg, NULL, *stalled != NULL);
   holt_links_log_event(events->overlay->links, msg);
   if (events->gateway.on_emitted != NULL) events->gateway.on_emitted(events->gateway_arg, msg);
   holt_msg_release(msg);
   return 0;
 }
-
-int holt_events_emit(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,
-                     struct holt_buf payload, struct holt_err *err) {
-  struct holt_wire_event wire = {.boot = events->boot,
-                                 .sequence = events->sequence + 1,
-                                 .codec = codec,
-                                 .origin = holt_buf(events->name, events->name_len),
-                                 .subject = holt_buf(subject, subject_len),
-                                 .payload = payload};
-  size_t size = holt_wire_event_size(&wire);
-  if (holt_overlay_is_closed(events->overlay)) return holt_err_set(err, HOLT_ECLOSED, "the node is closed");
-  if (size > events->frame_max) {
-    holt_links_note_too_large(events->overlay->links);
-    return holt_err_set(
-        err, HOLT_ETOOLARGE,
-        "the event '%.*s' has %zu bytes, at most %u fit into a frame; send it in pieces, or send where "
-        "it can be fetched",
-        (int)subject_len, subject, size, events->frame_max);
-  }
-  if (holt_graph_has_groups(events->graph)) {
-    holt_events_choose(events, &wire);
-    size = holt_wire_event_size(&wire);
-  }
-  bool has_turn = !holt__gates_are_busy(&events->gates) || holt__gates_take_turn(events, wire.subject);
-  bool is_tapped = events->tap_count > 0;
-  struct holt_link *stalled = NULL;
-  int rc = 0;
-  size_t takers = is_tapped ? events->gateway.match(events->gateway_arg, &wire) : 0;
-  for (size_t i = 0; i < takers && rc == 0; i++)
-    rc = find_room(events, holt__link_at(events->gateway.taker(events->gateway_arg, i)), wire.subject, size,
-                   has_turn, &stalled, err);
-  if (rc == 0) rc = emit_to_graph(events, &wire, size, has_turn, &stalled, err);
-  if (rc != 0) return rc;
-  if (is_tapped) events->gateway.send(events->gateway_arg, &wire, NULL);
-  if (stalled == NULL) return 0;
-  return fail_about(err, HOLT_ESTALLED, stalled,
-                    "has taken nothing for a second, so the event was dropped for it; all others get it");
-}
-
-uint64_t holt_events_sequence(const struct holt_events *events) {
-  return events->sequence;
-}
-
-/* --- Events that own subscriptions hear too ---------------------------------------------------------- */
 
 static int hand_out(struct holt_events *events, struct holt_wire_event *wire, struct holt_err *err) {
   struct holt_msg *msg = holt_event_msg(wire, holt_env_now_ms(events->env));
@@ -137,23 +88,66 @@ static int hand_out(struct holt_events *events, struct holt_wire_event *wire, st
   return 0;
 }
 
+static int emit(struct holt_events *events, struct holt_wire_event *wire, bool is_heard_here,
+                struct holt_err *err) {
+  size_t size = holt_wire_event_size(wire);
+  if (holt_overlay_is_closed(events->overlay)) return holt_err_set(err, HOLT_ECLOSED, "the node is closed");
+  if (size > events->frame_max) {
+    holt_links_note_too_large(events->overlay->links);
+    return holt_err_set(
+        err, HOLT_ETOOLARGE,
+        "the event '%.*s' has %zu bytes, at most %u fit into a frame; send it in pieces, or send where "
+        "it can be fetched",
+        (int)wire->subject.len, (const char *)wire->subject.data, size, events->frame_max);
+  }
+  if (holt_graph_has_groups(events->graph)) {
+    holt_events_choose(events, wire, is_heard_here);
+    size = holt_wire_event_size(wire);
+  }
+  bool has_turn = !holt__gates_are_busy(&events->gates) || holt__gates_take_turn(events, wire->subject);
+  bool is_tapped = events->tap_count > 0;
+  struct holt_link *stalled = NULL;
+  int rc = 0;
+  size_t takers = is_tapped ? events->gateway.match(events->gateway_arg, wire) : 0;
+  for (size_t i = 0; i < takers && rc == 0; i++)
+    rc = find_room(holt__link_at(events->gateway.taker(events->gateway_arg, i)), wire->subject, size,
+                   has_turn, &stalled, err);
+  if (rc == 0) rc = emit_to_graph(events, wire, size, has_turn, &stalled, err);
+  if (rc != 0) return rc;
+  if (is_tapped) events->gateway.send(events->gateway_arg, wire, NULL);
+  if (!is_heard_here)
+    note_no_peer(events);
+  else
+    rc = hand_out(events, wire, err);
+  if (rc != 0 || stalled == NULL) return rc;
+  return fail_about(err, HOLT_ESTALLED, stalled,
+                    "has taken nothing for a second, so the event was dropped for it; all others get it");
+}
+
+static struct holt_wire_event next_event(const struct holt_events *events, struct holt_buf subject,
+                                         uint8_t codec, struct holt_buf payload) {
+  return (struct holt_wire_event){.boot = events->boot,
+                                  .sequence = events->sequence + 1,
+                                  .codec = codec,
+                                  .origin = events->name,
+                                  .subject = subject,
+                                  .payload = payload};
+}
+
+int holt_events_emit(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,
+                     struct holt_buf payload, struct holt_err *err) {
+  struct holt_wire_event wire = next_event(events, holt_buf(subject, subject_len), codec, payload);
+  return emit(events, &wire, false, err);
+}
+
 int holt_events_emit_to_all(struct holt_events *events, const char *subject, size_t subject_len,
                             uint8_t codec, struct holt_buf payload, struct holt_err *err) {
-  bool is_heard = holt__subs_match(&events->subs, subject, subject_len)->count > 0;
-  events->is_heard_here = is_heard;
-  int rc = holt_events_emit(events, subject, subject_len, codec, payload, err);
-  events->is_heard_here = false;
-  if (!is_heard || (rc != 0 && rc != HOLT_ESTALLED)) return rc;
-  struct holt_wire_event wire = {.boot = events->boot,
-                                 .sequence = events->sequence,
-                                 .codec = codec,
-                                 .origin = holt_buf(events->name, events->name_len),
-                                 .subject = holt_buf(subject, subject_len),
-                                 .payload = payload};
-  if (holt_graph_has_groups(events->graph))
-    wire.choices = holt_buf(events->groups.choices, events->groups.choices_len);
-  int here = hand_out(events, &wire, err);
-  return here != 0 ? here : rc;
+  struct holt_wire_event wire = next_event(events, holt_buf(subject, subject_len), codec, payload);
+  return emit(events, &wire, holt__subs_match(&events->subs, subject, subject_len)->count > 0, err);
+}
+
+uint64_t holt_events_sequence(const struct holt_events *events) {
+  return events->sequence;
 }
 
 size_t holt_events_own_backlog(const struct holt_events *events) {

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "events/events_impl.h"
 
-#define SPARE_BYTES_MAX 256
+enum { SPARES_MAX = 4096, SPARE_BYTES_MAX = 256 };
 
 /* The names, NUL-terminated, lie behind the body of the event's own copy: one allocation holds everything. */
 static char *put_name(uint8_t **at, struct holt_buf name) {
@@ -88,7 +88,7 @@ void holt_event_release(struct holt_event *event) {
   holt_list_remove(&e->node);
   holt_list_remove(&e->blocked);
   if (e->from != NULL) holt_edge_release(e->from);
-  if (e->events == NULL || e->events->spare_count == HOLT_SPARES_MAX) {
+  if (e->events == NULL || e->events->spare_count == SPARES_MAX) {
     delivery_free(e);
     return;
   }
@@ -101,7 +101,7 @@ void holt_event_release(struct holt_event *event) {
 }
 
 static HOLT_NOINLINE void settle(struct holt_delivery *e) {
-  if (e->graft != NULL) holt__graft_done(e);
+  if (e->graft != NULL) e->confirm(e);
   if (e->events != NULL && e->from == NULL)
     e->events->own_backlog -= e->msg->len;
   else if (e->events != NULL && e->from->link != NULL)

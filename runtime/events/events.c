@@ -7,6 +7,7 @@
 /* --- Edges ------------------------------------------------------------------------------------------- */
 
 static void add_link(struct holt_events *events, struct holt_events_link *el, struct holt_edge *edge) {
+  el->events = events;
   el->edge = edge;
   el->link = edge->link;
   el->made_ms = holt_env_now_ms(events->env);
@@ -19,34 +20,48 @@ static void add_link(struct holt_events *events, struct holt_events_link *el, st
   if (edge->is_neighbour) holt_list_push(&events->links, &el->node);
 }
 
-static void unblock(struct holt_events_link *el) {
-  for (struct holt_list *node; (node = holt_list_shift(&el->blocked)) != NULL;)
-    holt_event_done(&HOLT_CONTAINER(node, struct holt_delivery, blocked)->event);
-}
-
-static void remove_link(struct holt_events *events, struct holt_events_link *el) {
+static void remove_link(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
   HOLT_ASSERT(holt_list_is_empty(&el->blocked));
   holt__gate_close(events, &el->gate);
-  holt__backlog_link_gone(events, el);
+  holt__backlog_link_gone(el);
   holt__origins_forget_slot(&events->origins, el->slot, el->made_ms);
   events->slots &= ~el->slot;
   holt_list_remove(&el->node);
   holt_summaries_free(&el->drops);
   holt_summaries_free(&el->passed);
+  holt_summaries_free(&el->withheld);
   holt_writer_free(&el->checkpoint);
-  free(el->withheld);
 }
 
-static void on_down(struct holt_events *events, struct holt_events_link *el) {
+static bool is_withheld(void *arg, const struct holt_msg *msg) {
+  struct holt_events_link *el = arg;
+  struct holt_wire_event event;
+  if (msg->type != HOLT_WIRE_EVENT ||
+      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0 ||
+      holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)event.subject.data, event.subject.len))
+    return false;
+  holt__unsent_withhold(el, holt_range_of(event.boot, event.origin, event.sequence));
+  return true;
+}
+
+/* The events in the buffer have waited for an address, before it was known who is there. */
+void holt_events_merged(struct holt_edge *edge) {
+  if (!holt_link_may_all(edge->link, HOLT_MAY_HEAR))
+    holt_link_withhold(edge->link, is_withheld, holt__link_at(edge));
+}
+
+static void on_down(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
   if (el->edge->is_neighbour) {
-    holt__tree_link_down(events, el);
-    if (!events->origins.is_sparse) holt__backlog_link_down(events, el);
+    holt__tree_link_down(el);
+    if (!events->origins.is_sparse) holt__backlog_link_down(el);
   } else {
-    unblock(el);
+    holt_events_credit(el->edge, UINT64_MAX);
     /* The remote sends its events again through another node. An older node learns so which were here. */
     if (holt_overlay_is_closed(events->overlay)) holt__unsent_tell_all(events);
   }
-  holt__flush_link_lost(events, el);
+  holt__flush_link_lost(el);
 }
 
 static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
@@ -64,26 +79,26 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     break;
   case HOLT_EDGE_UP:
     if (!edge->is_neighbour) break;
-    holt__backlog_link_up(events, el);
-    holt__border_open(el);
+    holt__backlog_link_up(el);
+    holt_events_merged(edge);
     holt__start_ticking(events);
     break;
   case HOLT_EDGE_SYNCED:
-    holt__flush_link_ready(events, el);
+    holt__flush_link_ready(el);
     break;
   case HOLT_EDGE_RESYNC:
-    holt__flush_link_lost(events, el);
+    holt__flush_link_lost(el);
     break;
   case HOLT_EDGE_DOWN:
-    on_down(events, el);
+    on_down(el);
     break;
   case HOLT_EDGE_LEAVING:
-    if (edge->is_neighbour) holt__tree_link_down(events, el);
-    holt__flush_link_lost(events, el);
-    unblock(el);
+    if (edge->is_neighbour) holt__tree_link_down(el);
+    holt__flush_link_lost(el);
+    holt_events_credit(el->edge, UINT64_MAX);
     break;
   case HOLT_EDGE_REMOVED:
-    remove_link(events, el);
+    remove_link(el);
     break;
   }
 }
@@ -96,22 +111,20 @@ static void on_change(void *arg, enum holt_overlay_change change) {
   } else if (change == HOLT_OVERLAY_CLOSING) {
     holt__tree_end(events);
     holt__flush_close(events);
-    holt_timer_stop(&events->prune);
     holt__gates_wake_all(events);
   }
 }
 
 static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
-  struct holt_events *events = arg;
   struct holt_events_link *el = holt__link_at(from);
+  (void)arg;
   bool is_greeted = from->neighbour.state >= HOLT_SYNC_GREETED; /* else it was meant for an earlier boot */
   if ((kind == HOLT_GOSSIP_KEEP || kind == HOLT_GOSSIP_CHECKPOINT) && from->is_neighbour)
-    holt__checkpoint_hear(events, el, kind, &in);
-  if ((kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT) && is_greeted)
-    holt__tree_hear(events, el, kind, in);
+    holt__checkpoint_hear(el, kind, &in);
+  if ((kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT) && is_greeted) holt__tree_hear(el, kind, in);
   if ((kind == HOLT_GOSSIP_FLUSH && (is_greeted || !from->is_neighbour)) ||
       (kind == HOLT_GOSSIP_FLUSHED && is_greeted))
-    holt__flush_hear(events, el, kind, &in);
+    holt__flush_hear(el, kind, &in);
 }
 
 static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, bool was_sent) {
@@ -120,7 +133,7 @@ static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, 
   (void)was_sent;
   if (msg->type == HOLT_WIRE_EVENT)
     holt__trace_link(events, HOLT_STEP_DROPPED, msg->tag[0], msg->tag[1], el->link);
-  if (edge->is_neighbour) holt__unsent_dropped(events, el, msg);
+  if (edge->is_neighbour) holt__unsent_dropped(el, msg);
   if (msg->type == HOLT_WIRE_LAST) { /* tell it all again */
     el->told_changes = el->told_sequence = 0;
     holt__start_ticking(events);
@@ -129,10 +142,6 @@ static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, 
 
 struct holt_summaries *holt_events_drops(struct holt_edge *edge) {
   return &holt__link_at(edge)->drops;
-}
-
-void holt_events_merged(struct holt_edge *edge) {
-  holt__border_open(holt__link_at(edge));
 }
 
 bool holt_events_notice(struct holt_edge *edge, size_t len_max, struct holt_writer *out) {
@@ -157,7 +166,7 @@ void holt_events_room(struct holt_events *events) {
   HOLT_LIST_EACH(&events->overlay->edges, node, next) {
     struct holt_events_link *el = holt__link_at(HOLT_CONTAINER(node, struct holt_edge, node));
     if (!holt_link_is_choked(el->link, HOLT_LANE_BUS) || holt_link_is_stalled(el->link, HOLT_LANE_BUS))
-      unblock(el);
+      holt_events_credit(el->edge, UINT64_MAX);
   }
   holt__gates_open_all(events);
 }
@@ -175,8 +184,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
   *events = (struct holt_events){.overlay = overlay,
                                  .env = overlay->env,
                                  .graph = overlay->graph,
-                                 .name = overlay->name,
-                                 .name_len = strlen(overlay->name),
+                                 .name = holt_buf_text(overlay->name),
                                  .boot = overlay->boot,
                                  .buffer_timeout_ms = overlay->buffer_timeout_ms,
                                  .frame_max = overlay->frame_max,
@@ -194,7 +202,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
   holt__gates_init(events);
   holt__flush_init(events);
   holt__tree_init(events);
-  holt__tick_init(events);
+  holt_timer_init(&events->tick, events->env, holt__tick, events);
   holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &layer, events);
   return events;
 }
@@ -208,6 +216,7 @@ void holt_events_set_gateway(struct holt_events *events, const struct holt_event
 
 void holt_events_stats(const struct holt_events *events, struct holt_events_stats *out) {
   *out = events->stats;
+  out->emitted = events->sequence;
   out->denied = events->overlay->denied;
 }
 
@@ -230,7 +239,6 @@ void holt_events_free(struct holt_events *events) {
   holt__subs_free(&events->subs);
   holt__origins_free(&events->origins);
   holt_timer_stop(&events->tick);
-  holt_timer_stop(&events->prune);
   holt_timer_stop(&events->trees.confirm);
   holt_post_cancel(&events->gates.wake);
   holt_post_cancel(&events->no_peer);

@@ -7,7 +7,6 @@
 #ifndef HOLT_EVENTS_EVENTS_H
 #define HOLT_EVENTS_EVENTS_H
 
-#include "events/summary.h"
 #include "overlay/overlay.h"
 
 struct holt_events;
@@ -111,7 +110,6 @@ struct holt_events_waiter {
   void *arg;
   uint64_t subject; /* its hash */
   bool is_retry;    /* it had its turn before: queues up in front */
-  bool is_woken;    /* `cb` ran and no emit of its subject has been tried since */
 };
 /* Queue up right after HOLT_EAGAIN; again with the same waiter when the retry finds no room either. */
 void holt_events_wait(struct holt_events *events, struct holt_events_waiter *waiter, void (*cb)(void *arg),
@@ -213,6 +211,7 @@ void holt_events_room(struct holt_events *events);
 
 /* A gateway carries events over edges that the graph does not serve. Each function may be NULL. */
 struct holt_origin;
+struct holt_summary; /* see summary.h */
 struct holt_events_gateway {
   /* For the listeners of holt_events_tap. `match` finds the edges for an event, and returns their number;
    * `taker` and `send` are about the last match. `event` is NULL for an own event. */
@@ -231,8 +230,7 @@ struct holt_events_gateway {
   void (*on_emitted)(void *arg, struct holt_msg *msg);
   void (*on_arrival)(void *arg, struct holt_origin *origin, uint64_t number, uint64_t age_ms);
   /* Hears each range of a LAST, DROPPED or WITHHELD, and each expired event, in place of this folder. */
-  void (*on_summary)(void *arg, enum holt_wire_type type, const struct holt_summary *summary,
-                     bool is_backlog);
+  void (*on_summary)(void *arg, enum holt_wire_type type, const struct holt_summary *summary);
   /* Whether a chosen member handles the event. With this function, groups are offered duplicates too. */
   bool (*takes)(void *arg, const struct holt_event *event, uint64_t group);
 };
@@ -252,13 +250,14 @@ void holt_events_round_trip(struct holt_events *events, struct holt_events_flush
 /* Returns whether a flush waits for the next roll call. */
 bool holt_events_roll_ended(struct holt_events *events, uint64_t roll);
 
+/* A range of one number. */
+struct holt_wire_range holt_range_of(uint64_t boot, struct holt_buf origin, uint64_t number);
 /* An EVENT message; NULL when memory is out. */
 struct holt_msg *holt_event_msg(const struct holt_wire_event *wire, uint64_t born_ms);
 /* Send an EVENT (retained) whether there is room or not. */
-void holt_events_send(struct holt_events *events, struct holt_edge *to, struct holt_msg *msg);
+void holt_events_send(struct holt_edge *to, struct holt_msg *msg);
 /* The same, but a stalled link drops it, and a choked link delays acknowledging `event` (may be NULL). */
-void holt_events_pass(struct holt_events *events, struct holt_edge *to, struct holt_event *event,
-                      struct holt_msg *msg);
+void holt_events_pass(struct holt_edge *to, struct holt_event *event, struct holt_msg *msg);
 /* What the next notice of the link tells. For an edge that is no neighbour, the gateway keeps the list. */
 struct holt_summaries *holt_events_drops(struct holt_edge *edge);
 /* The events (borrowed) that came over a link, and from which a handler has neither returned nor parked. */
@@ -280,13 +279,39 @@ bool holt_events_accept(struct holt_events *events, struct holt_edge *from,
 /* False: the event is malformed, or its subject is. */
 bool holt_events_parse(struct holt_events *events, struct holt_buf body, struct holt_wire_event *wire);
 /* Give an event the choices of groups that it lacks, if they fit into a frame; valid until the next call. */
-void holt_events_choose(struct holt_events *events, struct holt_wire_event *wire);
+void holt_events_choose(struct holt_events *events, struct holt_wire_event *wire, bool is_heard_here);
 
 /* Lost events of this node's own subscriptions, reported by holt_events_tell_gap or at the next tick. */
 void holt_events_note_gap(struct holt_events *events, uint64_t boot, struct holt_buf origin, uint64_t count);
 void holt_events_tell_gap(struct holt_events *events);
 
-/* What has been seen of one origin. Returned: valid until the next origin is added, or the loop turns. */
+/*  UNHEARD ──it announces its first event──> EXPECTED ──a number, flooded or by a tree──> HEARD
+ *     └──a number; those below it are a silent hole─────────────────────────────────────────^ */
+enum holt_origin_state { HOLT_ORIGIN_UNHEARD, HOLT_ORIGIN_EXPECTED, HOLT_ORIGIN_HEARD };
+
+/* What has been seen of one origin. Fields are read-only. */
+struct holt_origin {
+  uint64_t boot;
+  char name[HOLT_NAME_MAX + 1];            /* "" while unknown */
+  uint64_t highest;                        /* that flooding has brought */
+  uint64_t arrived_before, handled_before; /* how far an earlier start of this node has come (checkpoint.c) */
+  /* Private. */
+  struct holt_list node;    /* by last use, in origins->used */
+  struct holt_list changed; /* in origins->changed */
+  struct holt_list holed;   /* in origins->holed, or alone */
+  uint64_t change;          /* number of its last change */
+  enum holt_origin_state state;
+  void *data; /* see holt_origin_data */
+  uint64_t first_ms, last_ms;
+  bool knows_us;           /* a summary of its events had this node in its audience */
+  uint64_t carriers;       /* links (by slot) over which something of this origin came */
+  struct holt_hole *holes; /* ascending */
+  size_t hole_count, hole_cap;
+  struct holt_span *taken; /* ascending: numbers of which a tree has brought all events for this node */
+  size_t taken_count;
+};
+
+/* Returned: valid until the next origin is added, or the loop turns. */
 struct holt_origin *holt_events_find_origin(const struct holt_events *events, uint64_t boot); /* or NULL */
 struct holt_origin *holt_events_origin(struct holt_events *events, uint64_t boot, struct holt_buf name);
 /* Walk all, the one used last first. Begin with NULL; NULL ends. */
@@ -294,11 +319,7 @@ struct holt_origin *holt_events_next_origin(const struct holt_events *events,
                                             const struct holt_origin *origin);
 /* `number` was the last one: what is missing up to it may still come, for some seconds. */
 void holt_events_hear_last(struct holt_events *events, struct holt_origin *origin, uint64_t number);
-uint64_t holt_origin_boot(const struct holt_origin *origin);
-struct holt_buf holt_origin_name(const struct holt_origin *origin);
-uint64_t holt_origin_highest(const struct holt_origin *origin);   /* that flooding has brought … */
-uint64_t holt_origin_latest(const struct holt_origin *origin);    /* … or a tree */
-uint64_t holt_origin_inherited(const struct holt_origin *origin); /* an earlier start had these */
+uint64_t holt_origin_latest(const struct holt_origin *origin); /* that flooding or a tree has brought */
 /* Memory of the gateway, zeroed at first and freed with the origin. `size` is the same in each call. */
 void *holt_origin_data(struct holt_origin *origin, size_t size);
 

@@ -21,8 +21,8 @@ struct holt_wave {
   bool is_whole;
 };
 
-static void send_wave(struct holt_events *events, struct holt_events_link *el, enum holt_gossip_kind kind,
-                      uint64_t id, bool is_whole) {
+static void send_wave(struct holt_events_link *el, enum holt_gossip_kind kind, uint64_t id, bool is_whole) {
+  struct holt_events *events = el->events;
   uint8_t body[10] = {(uint8_t)kind, [9] = is_whole};
   holt_put_u64(body + 1, id);
   holt_overlay_hurry_interest(events->overlay);
@@ -43,7 +43,7 @@ static void end_if_answered(struct holt_events *events, struct holt_wave *wave) 
   if (wave->awaited.count > 0 || wave->roll != 0) return;
   holt_list_remove(&wave->node);
   flushes->wave_count--;
-  if (wave->parent != NULL) send_wave(events, wave->parent, HOLT_GOSSIP_FLUSHED, wave->id, wave->is_whole);
+  if (wave->parent != NULL) send_wave(wave->parent, HOLT_GOSSIP_FLUSHED, wave->id, wave->is_whole);
   if (wave == flushes->own) {
     if (wave->is_whole) end_callers(&flushes->riding, 0);
     flushes->own = NULL;
@@ -56,9 +56,9 @@ static void end_if_answered(struct holt_events *events, struct holt_wave *wave) 
   free(wave);
 }
 
-static void ask(struct holt_events *events, struct holt_wave *wave, struct holt_events_link *el) {
+static void ask(struct holt_wave *wave, struct holt_events_link *el) {
   if (el->edge->neighbour.state == HOLT_SYNC_SYNCED)
-    send_wave(events, el, HOLT_GOSSIP_FLUSH, wave->id, true);
+    send_wave(el, HOLT_GOSSIP_FLUSH, wave->id, true);
   else if (el->edge->neighbour.state == HOLT_SYNC_OLD)
     holt_map_remove(&wave->awaited, (uintptr_t)el);
   else
@@ -77,35 +77,35 @@ static void begin_wave(struct holt_events *events, uint64_t id, struct holt_even
     bool is_absent = !holt_link_is_up(el->link) && !events->origins.is_sparse;
     if (el == parent || is_absent || (HOLT_BUS_BUG(FLUSH_ONE_HOP) && parent != NULL)) continue;
     holt_map_set(&wave->awaited, (uintptr_t)el, el);
-    ask(events, wave, el);
+    ask(wave, el);
   }
   end_if_answered(events, wave);
 }
 
-void holt__flush_hear(struct holt_events *events, struct holt_events_link *el, enum holt_gossip_kind kind,
-                      struct holt_reader *in) {
+void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, struct holt_reader *in) {
+  struct holt_events *events = el->events;
   uint64_t id = holt_read_u64(in);
   bool is_whole = holt_read_u8(in) != 0;
   struct holt_wave *wave = NULL;
   if (in->failed) return;
-
   HOLT_LIST_EACH(&events->flushes.waves, node, next)
   if (HOLT_CONTAINER(node, struct holt_wave, node)->id == id)
     wave = HOLT_CONTAINER(node, struct holt_wave, node);
   if (kind == HOLT_GOSSIP_FLUSH && wave == NULL && events->flushes.wave_count < WAVES_MAX) {
     begin_wave(events, id, el);
   } else if (kind == HOLT_GOSSIP_FLUSH) {
-    send_wave(events, el, HOLT_GOSSIP_FLUSHED, id, wave != NULL);
+    send_wave(el, HOLT_GOSSIP_FLUSHED, id, wave != NULL);
   } else if (wave != NULL && holt_map_remove(&wave->awaited, (uintptr_t)el) != NULL) {
     wave->is_whole = wave->is_whole && is_whole;
     end_if_answered(events, wave);
   }
 }
 
-void holt__flush_link_ready(struct holt_events *events, struct holt_events_link *el) {
+void holt__flush_link_ready(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
   HOLT_LIST_EACH(&events->flushes.waves, node, next) {
     struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
-    if (holt_map_remove(&wave->unasked, (uintptr_t)el) != NULL) ask(events, wave, el);
+    if (holt_map_remove(&wave->unasked, (uintptr_t)el) != NULL) ask(wave, el);
     end_if_answered(events, wave);
   }
 }
@@ -122,14 +122,15 @@ bool holt_events_roll_ended(struct holt_events *events, uint64_t roll) {
   return needs_next;
 }
 
-void holt__flush_link_lost(struct holt_events *events, struct holt_events_link *el) {
+void holt__flush_link_lost(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
   const struct holt_vertex *vertex = holt_graph_find(events->graph, el->edge->neighbour.last.boot);
   const struct holt_lsa *interest = vertex != NULL ? &vertex->lsa[HOLT_LSA_INTEREST] : NULL;
   bool is_dead_end = interest != NULL && interest->version != 0 && interest->links.count <= 1;
   HOLT_LIST_EACH(&events->flushes.waves, node, next) {
     struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
     if (wave->parent == el) {
-      send_wave(events, el, HOLT_GOSSIP_FLUSHED, wave->id, false);
+      send_wave(el, HOLT_GOSSIP_FLUSHED, wave->id, false);
       wave->parent = NULL;
     }
     /* Nodes with one link may come and go all the time; the wave waits for no other node through them. */

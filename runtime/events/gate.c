@@ -25,7 +25,7 @@ static void wake_next(void *arg) {
     holt_list_remove(&gate->node);
     if (waiter == NULL) continue;
     if (!holt_list_is_empty(&gate->waiters)) mark_busy(gates, gate);
-    waiter->is_retry = waiter->is_woken = true;
+    waiter->is_retry = true;
     gates->woken = waiter;
     gates->woken_at = gate;
     waiter->cb(waiter->arg);
@@ -60,7 +60,6 @@ void holt__gates_open_all(struct holt_events *events) {
 
 static void end_turn(struct holt_events *events) {
   struct holt_gates *gates = &events->gates;
-  gates->woken->is_woken = false;
   gates->woken = NULL;
   gates->woken_at = NULL;
   if (!holt_list_is_empty(&gates->busy)) holt_env_post(events->env, &gates->wake);
@@ -78,8 +77,7 @@ void holt__gate_close(struct holt_events *events, struct holt_gate *gate) {
   if (gates->woken_at == gate) gates->woken_at = NULL;
   holt_list_remove(&gate->node);
   if (holt_list_is_empty(&gate->waiters)) return;
-  for (struct holt_events_waiter *waiter; (waiter = next_at(gate)) != NULL;)
-    holt_list_push(&gates->lobby.waiters, &waiter->node);
+  holt_list_move(&gates->lobby.waiters, &gate->waiters);
   mark_busy(gates, &gates->lobby);
   holt_env_post(events->env, &gates->wake);
 }
@@ -113,7 +111,6 @@ void holt_events_wait(struct holt_events *events, struct holt_events_waiter *wai
   waiter->cb = cb;
   waiter->arg = arg;
   waiter->subject = gates->refused_subject;
-  holt_list_init(&waiter->node);
   holt_list_push(waiter->is_retry ? gate->waiters.next : &gate->waiters, &waiter->node);
   mark_busy(gates, gate);
   if (gate->is_open) holt_env_post(events->env, &gates->wake);

@@ -3,6 +3,8 @@
  * - GRAFT names the way to one listener. A relay notes the next link for that bit, and passes the rest on.
  *   Without a bit it only says that the origin begins to emit: whatever is missing from now on is a gap.
  * - An event goes over the links of its bits, and to the handlers if it has the bit of this node.
+ * - A listener confirms what it has received and what it has dealt with: soon, after a batch, and before it
+ *   closes.
  * - PRUNE: the tree has ended.
  * - Whatever keeps an event from its way cuts the graft: a link that falls, is stalled or has rules, an event
  *   that is too old or too large. CUT goes to the origin, PRUNE to the nodes behind, and later events of that
@@ -12,59 +14,111 @@
 #include "base/mem.h"
 #include "events/events_impl.h"
 
-enum { GRAFTS_MAX = 4096 };
-
-struct holt_graft_child {
-  struct holt_events_link *el;
-  uint64_t mask;
-};
+enum { GRAFTS_MAX = 4096, CONFIRM_MS = 50, NAME_BYTES = 16 };
 
 static struct holt_graft *find(const struct holt_events *events, struct holt_tree_name tree) {
   struct holt_graft *graft = holt_map_get(&events->trees.grafts, tree.boot);
   return graft != NULL && graft->tree.first == tree.first ? graft : NULL;
 }
 
-static struct holt_graft_child *child_of(const struct holt_graft *graft, const struct holt_events_link *el) {
-  for (size_t i = 0; i < graft->child_count; i++)
-    if (graft->children[i].el == el) return &graft->children[i];
+static struct holt_limb *limb_of(const struct holt_limbs *limbs, const struct holt_events_link *el) {
+  for (size_t i = 0; i < limbs->count; i++)
+    if (limbs->items[i].el == el) return &limbs->items[i];
   return NULL;
 }
 
-/* --- Sending -------------------------------------------------------------------------------------- */
+void holt__limbs_add(struct holt_limbs *limbs, struct holt_events_link *el, uint64_t bit) {
+  if (limb_of(limbs, el) == NULL) {
+    limbs->items = holt_grow(limbs->items, limbs->count, &limbs->cap, sizeof *limbs->items);
+    limbs->items[limbs->count++] = (struct holt_limb){.el = el};
+  }
+  limb_of(limbs, el)->mask |= bit;
+}
+
+/* --- Messages ------------------------------------------------------------------------------------- */
+
+struct holt_tree_name holt__tree_name_read(struct holt_reader *in) {
+  uint64_t boot = holt_read_u64(in);
+  return (struct holt_tree_name){boot, holt_read_u64(in)};
+}
+
+static uint8_t *put_name(uint8_t *at, struct holt_tree_name tree) {
+  holt_put_u64(at, tree.boot);
+  holt_put_u64(at + 8, tree.first);
+  return at + NAME_BYTES;
+}
 
 void holt__graft_send(struct holt_events_link *el, const struct holt_graft_order *order) {
-  uint8_t body[HOLT_TREE_NAME_BYTES + 5 + 8 * HOLT_TREE_HOPS_MAX];
+  uint8_t body[NAME_BYTES + 5 + 8 * HOLT_TREE_HOPS_MAX], *at = put_name(body, order->tree);
   HOLT_ASSERT(order->rest.len / 8 <= HOLT_TREE_HOPS_MAX);
-  holt__tree_name_put(body, order->tree);
-  body[HOLT_TREE_NAME_BYTES] = order->index;
-  holt_put_u32(body + HOLT_TREE_NAME_BYTES + 1, order->batch_bytes);
-  if (order->rest.len > 0) memcpy(body + HOLT_TREE_NAME_BYTES + 5, order->rest.data, order->rest.len);
-  holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_GRAFT,
-                 holt_buf(body, HOLT_TREE_NAME_BYTES + 5 + order->rest.len));
+  at[0] = order->index;
+  holt_put_u32(at + 1, order->batch_bytes);
+  if (order->rest.len > 0) memcpy(at + 5, order->rest.data, order->rest.len);
+  holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_GRAFT, holt_buf(body, NAME_BYTES + 5 + order->rest.len));
 }
 
 void holt__graft_prune(struct holt_events_link *el, struct holt_tree_name tree) {
-  uint8_t body[HOLT_TREE_NAME_BYTES];
-  holt__tree_name_put(body, tree);
+  uint8_t body[NAME_BYTES];
+  put_name(body, tree);
   if (holt_link_is_up(el->link))
     holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_PRUNE, holt_buf(body, sizeof body));
 }
 
 static void send_cut(struct holt_events_link *parent, struct holt_tree_name tree) {
-  uint8_t body[1 + HOLT_TREE_NAME_BYTES] = {HOLT_GOSSIP_CUT};
-  holt__tree_name_put(body + 1, tree);
+  uint8_t body[1 + NAME_BYTES] = {HOLT_GOSSIP_CUT};
+  put_name(body + 1, tree);
   holt_edge_gossip(parent->edge, holt_buf(body, sizeof body));
+}
+
+/* --- Confirming ----------------------------------------------------------------------------------- */
+
+static void confirm(struct holt_graft *graft) {
+  uint8_t body[1 + NAME_BYTES + 17] = {HOLT_GOSSIP_CONFIRM}, *at = put_name(body + 1, graft->tree);
+  uint64_t done = graft->received;
+  if (!holt_list_is_empty(&graft->open))
+    done = HOLT_CONTAINER(graft->open.next, struct holt_delivery, open)->event.sequence - 1;
+  at[0] = (uint8_t)__builtin_ctzll(graft->own);
+  holt_put_u64(at + 1, graft->received);
+  holt_put_u64(at + 9, done);
+  holt_edge_gossip(graft->parent->edge, holt_buf(body, sizeof body));
+  graft->done_bytes = 0;
+  graft->has_news = false;
+}
+
+void holt__grafts_confirm(void *arg) {
+  struct holt_events *events = arg;
+  HOLT_LIST_EACH(&events->trees.all, node, next) {
+    struct holt_graft *graft = HOLT_CONTAINER(node, struct holt_graft, node);
+    if (graft->has_news) confirm(graft);
+  }
+}
+
+static void confirm_soon(struct holt_events *events, struct holt_graft *graft) {
+  if (graft->has_news) return;
+  graft->has_news = true;
+  if (!holt_timer_is_active(&events->trees.confirm)) holt_timer_start(&events->trees.confirm, CONFIRM_MS);
+}
+
+static void on_done(struct holt_delivery *e) {
+  struct holt_graft *graft = e->graft;
+  e->graft = NULL;
+  holt_list_remove(&e->open);
+  graft->done_bytes += e->msg->len + HOLT_WIRE_HEADER;
+  if (graft->done_bytes >= graft->batch_bytes)
+    confirm(graft);
+  else
+    confirm_soon(e->events, graft);
 }
 
 /* --- Ending --------------------------------------------------------------------------------------- */
 
 static void prune(struct holt_events *events, struct holt_graft *graft) {
-  for (size_t i = 0; i < graft->child_count; i++) holt__graft_prune(graft->children[i].el, graft->tree);
+  for (size_t i = 0; i < graft->limbs.count; i++) holt__graft_prune(graft->limbs.items[i].el, graft->tree);
   for (struct holt_list *node; (node = holt_list_shift(&graft->open)) != NULL;)
     HOLT_CONTAINER(node, struct holt_delivery, open)->graft = NULL;
   holt_map_remove(&events->trees.grafts, graft->tree.boot);
   holt_list_remove(&graft->node);
-  free(graft->children);
+  free(graft->limbs.items);
   free(graft);
 }
 
@@ -75,22 +129,23 @@ static bool cut(struct holt_events *events, struct holt_graft *graft) {
   return false;
 }
 
-void holt__grafts_link_down(struct holt_events *events, struct holt_events_link *el) {
+void holt__grafts_link_down(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
   HOLT_LIST_EACH(&events->trees.all, node, next) {
     struct holt_graft *graft = HOLT_CONTAINER(node, struct holt_graft, node);
     if (graft->parent == el)
       prune(events, graft);
-    else if (child_of(graft, el) != NULL)
+    else if (limb_of(&graft->limbs, el) != NULL)
       cut(events, graft);
   }
 }
 
-void holt__graft_pass_up(struct holt_events *events, struct holt_events_link *from,
-                         struct holt_tree_name tree, bool is_cut, struct holt_buf body) {
-  struct holt_graft *graft = find(events, tree);
-  if (graft == NULL || child_of(graft, from) == NULL) return;
+void holt__graft_pass_up(struct holt_events_link *from, struct holt_tree_name tree, bool is_cut,
+                         struct holt_buf body) {
+  struct holt_graft *graft = find(from->events, tree);
+  if (graft == NULL || limb_of(&graft->limbs, from) == NULL) return;
   if (is_cut)
-    cut(events, graft);
+    cut(from->events, graft);
   else
     holt_edge_gossip(graft->parent->edge, body);
 }
@@ -136,13 +191,7 @@ static bool grow(struct holt_events *events, struct holt_graft *graft, struct ho
   }
   struct holt_events_link *next = link_to(events, holt_get_u64(order.rest.data));
   if (next == NULL || next == graft->parent) return false;
-  struct holt_graft_child *child = child_of(graft, next);
-  if (child == NULL) {
-    graft->children = holt_realloc(graft->children, (graft->child_count + 1) * sizeof *graft->children);
-    child = &graft->children[graft->child_count++];
-    *child = (struct holt_graft_child){.el = next};
-  }
-  child->mask |= bit;
+  holt__limbs_add(&graft->limbs, next, bit);
   order.rest = holt_buf(order.rest.data + 8, order.rest.len - 8);
   holt__graft_send(next, &order);
   return true;
@@ -168,9 +217,9 @@ static void on_graft(struct holt_events *events, struct holt_events_link *from, 
 /* --- Events --------------------------------------------------------------------------------------- */
 
 static bool can_pass_on(const struct holt_graft *graft, uint64_t mask, size_t len) {
-  for (size_t i = 0; i < graft->child_count; i++) {
-    const struct holt_events_link *el = graft->children[i].el;
-    if ((graft->children[i].mask & mask) == 0) continue;
+  for (size_t i = 0; i < graft->limbs.count; i++) {
+    const struct holt_events_link *el = graft->limbs.items[i].el;
+    if ((graft->limbs.items[i].mask & mask) == 0) continue;
     if (len > el->edge->frame_max || holt_link_is_stalled(el->link, HOLT_LANE_BUS)) return false;
   }
   return true;
@@ -178,18 +227,18 @@ static bool can_pass_on(const struct holt_graft *graft, uint64_t mask, size_t le
 
 /* False: flooding has come this far, so the tree has ended. */
 static bool take(struct holt_events *events, struct holt_graft *graft, const struct holt_wire_event *wire) {
-  struct holt_origin *origin = holt__origin_over(events, graft->parent, wire->boot, wire->origin);
+  struct holt_origin *origin = holt__origin_over(graft->parent, wire->boot, wire->origin);
   if (graft->from == 0) graft->from = wire->sequence;
   struct holt_span span = {graft->from, wire->sequence};
   if (!holt__origin_take(&events->origins, origin, graft->tree.first - 1, span, holt_env_now_ms(events->env)))
     return false;
   graft->received = wire->sequence;
-  holt__graft_confirm_soon(events, graft);
+  confirm_soon(events, graft);
   return true;
 }
 
-static bool on_event(struct holt_events *events, struct holt_events_link *from,
-                     const struct holt_link_message *message) {
+static bool on_event(struct holt_events_link *from, const struct holt_link_message *message) {
+  struct holt_events *events = from->events;
   struct holt_wire_event wire;
   events->stats.received++;
   if (message->body.len < HOLT_TREE_MASK_BYTES) return false;
@@ -208,27 +257,27 @@ static bool on_event(struct holt_events *events, struct holt_events_link *from,
   if (is_for_us && !take(events, graft, &wire)) {
     cut(events, graft);
   } else {
-    holt__trace(events, HOLT_STEP_RECEIVED, &wire, wire.subject);
-    if (graft->child_count > 0) holt_overlay_hurry_interest(events->overlay);
-    for (size_t i = 0; i < graft->child_count; i++)
-      if ((graft->children[i].mask & mask) != 0) holt__pass(events, graft->children[i].el, e, e->msg);
+    holt__trace(events, HOLT_STEP_RECEIVED, &wire);
+    if (graft->limbs.count > 0) holt_overlay_hurry_interest(events->overlay);
+    for (size_t i = 0; i < graft->limbs.count; i++)
+      if ((graft->limbs.items[i].mask & mask) != 0) holt__pass(graft->limbs.items[i].el, e, e->msg);
     if (is_for_us) {
       e->graft = graft;
+      e->confirm = on_done;
       holt_list_push(&graft->open, &e->open);
       if (holt__is_tapped(events, &wire)) holt__send_to_taps(events, e, &wire);
-      holt__hand_out(events, e, holt__subs_match(&events->subs, e->event.subject, e->event.subject_len));
+      holt__hand_out(events, e, holt__subs_of_parsed(&events->subs, &wire));
     }
   }
   holt_event_done(&e->event);
   return true;
 }
 
-bool holt__graft_hear(struct holt_events *events, struct holt_events_link *from,
-                      const struct holt_link_message *message) {
-  if (message->type == HOLT_WIRE_TREE_EVENT) return on_event(events, from, message);
+bool holt__graft_hear(struct holt_events_link *from, const struct holt_link_message *message) {
+  struct holt_events *events = from->events;
+  if (message->type == HOLT_WIRE_TREE_EVENT) return on_event(from, message);
   struct holt_reader in = holt_reader(message->body);
-  struct holt_tree_name tree = {.boot = holt_read_u64(&in)};
-  tree.first = holt_read_u64(&in);
+  struct holt_tree_name tree = holt__tree_name_read(&in);
   struct holt_graft *graft = find(events, tree);
   if (message->type == HOLT_WIRE_GRAFT)
     on_graft(events, from, tree, &in);

@@ -25,12 +25,10 @@ void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_g
 
 static void free_origin(struct holt_origins *origins, struct holt_origin *origin) {
   if (origins->latest == origin) origins->latest = NULL;
-  origins->hole_count -= origin->hole_count;
   holt_map_remove(&origins->by_boot, origin->boot);
   holt_list_remove(&origin->node);
   holt_list_remove(&origin->changed);
   holt_list_remove(&origin->holed);
-  free(origin->name);
   free(origin->data);
   free(origin->holes);
   free(origin->taken);
@@ -71,19 +69,13 @@ static HOLT_COLD struct holt_origin *add_origin(struct holt_origins *origins, ui
   return origin;
 }
 
-static HOLT_COLD void set_name(struct holt_origin *origin, struct holt_buf name) {
-  size_t len = name.len < HOLT_NAME_MAX ? name.len : HOLT_NAME_MAX;
-  origin->name = holt_realloc(origin->name, len + 1);
-  if (len > 0) memcpy(origin->name, name.data, len);
-  origin->name[len] = '\0';
-}
-
 struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boot, struct holt_buf name,
                                       uint64_t now_ms) {
   struct holt_origin *origin = origins->latest;
   if (origin == NULL || origin->boot != boot) origin = holt_map_get(&origins->by_boot, boot);
   if (origin == NULL) origin = add_origin(origins, boot, now_ms);
-  if (origin->name == NULL || (origin->name[0] == '\0' && name.len > 0)) set_name(origin, name);
+  if (origin->name[0] == '\0')
+    memcpy(origin->name, name.data, name.len < HOLT_NAME_MAX ? name.len : HOLT_NAME_MAX);
   if (origins->latest != origin) {
     holt_list_remove(&origin->node);
     holt_list_push(&origins->used, &origin->node);
@@ -91,22 +83,6 @@ struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boo
   }
   origin->last_ms = now_ms;
   return origin;
-}
-
-uint64_t holt_origin_boot(const struct holt_origin *origin) {
-  return origin->boot;
-}
-
-struct holt_buf holt_origin_name(const struct holt_origin *origin) {
-  return holt_buf_text(origin->name);
-}
-
-uint64_t holt_origin_highest(const struct holt_origin *origin) {
-  return origin->highest;
-}
-
-uint64_t holt_origin_inherited(const struct holt_origin *origin) {
-  return origin->before.arrived;
 }
 
 void *holt_origin_data(struct holt_origin *origin, size_t size) {
@@ -145,7 +121,7 @@ uint64_t holt_origin_latest(const struct holt_origin *origin) {
 /* An earlier start had the numbers up to this one. Of those that it has not handled, only dropped ones are
  * lost. */
 static uint64_t inherited(const struct holt_origin *origin, const struct holt_hole *hole) {
-  return hole->told & HOLT_REPORT_DROPPED ? origin->before.handled : origin->before.arrived;
+  return hole->told & HOLT_REPORT_DROPPED ? origin->handled_before : origin->arrived_before;
 }
 
 uint64_t holt__origin_settled(const struct holt_origin *origin) {
@@ -180,7 +156,8 @@ bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin,
   }
   if (last != NULL && span.from <= last->to) return false;
   if (last == NULL) origin->taken = holt_alloc(HOLT_TAKEN_MAX * sizeof *origin->taken);
-  if (last == NULL && origin->highest == 0) holt__origin_last(origins, origin, flooded, now_ms);
+  if (last == NULL && origin->highest == 0)
+    holt__origin_advance(origins, origin, flooded + 1, flooded, now_ms);
   forget_taken(origin);
   if (origin->taken_count == HOLT_TAKEN_MAX) return false;
   origin->taken[origin->taken_count++] = span;
@@ -190,16 +167,15 @@ bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin,
 
 /* --- Holes ---------------------------------------------------------------------------------------- */
 
-static void remove_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at) {
+static void remove_hole(struct holt_origin *origin, size_t at) {
   if (--origin->hole_count == 0) holt_list_remove(&origin->holed);
-  origins->hole_count--;
   memmove(origin->holes + at, origin->holes + at + 1, (origin->hole_count - at) * sizeof *origin->holes);
 }
 
 /* The hole will not be filled any more. */
 static void close_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at) {
   struct holt_hole hole = origin->holes[at];
-  remove_hole(origins, origin, at);
+  remove_hole(origin, at);
   uint64_t before = inherited(origin, &hole);
   if (hole.to <= before) return;
   if (hole.from <= before) hole.from = before + 1;
@@ -218,29 +194,24 @@ static size_t oldest_hole(const struct holt_origin *origin) {
 
 static void insert_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at,
                         struct holt_hole hole) {
-  if (origin->hole_count == origin->hole_cap) {
-    origin->hole_cap = origin->hole_cap == 0 ? 4 : origin->hole_cap * 2;
-    origin->holes = holt_realloc(origin->holes, origin->hole_cap * sizeof *origin->holes);
-  }
+  origin->holes = holt_grow(origin->holes, origin->hole_count, &origin->hole_cap, sizeof hole);
   memmove(origin->holes + at + 1, origin->holes + at, (origin->hole_count - at) * sizeof *origin->holes);
   origin->holes[at] = hole;
   if (origin->hole_count++ == 0) holt_list_push(&origins->holed, &origin->holed);
-  origins->hole_count++;
 }
 
 /* In the older half: those that are open only for nodes behind this one. On a loop each second event can
  * leave one. */
-static void close_unwanted(struct holt_origins *origins, struct holt_origin *origin) {
+static void close_unwanted(struct holt_origin *origin) {
   size_t kept = 0;
   for (size_t i = 0; i < origin->hole_count; i++)
     if (i >= origin->hole_count / 2 || origin->holes[i].lost_max > 0)
       origin->holes[kept++] = origin->holes[i];
-  origins->hole_count -= origin->hole_count - kept;
   origin->hole_count = kept;
 }
 
 static void bound_holes(struct holt_origins *origins, struct holt_origin *origin) {
-  if (origin->hole_count > HOLT_HOLES_MAX) close_unwanted(origins, origin);
+  if (origin->hole_count > HOLT_HOLES_MAX) close_unwanted(origin);
   while (origin->hole_count > HOLT_HOLES_MAX) close_hole(origins, origin, oldest_hole(origin));
 }
 
@@ -277,39 +248,33 @@ static void miss_below(struct holt_origins *origins, struct holt_origin *origin,
                                  .is_silent = origin->state == HOLT_ORIGIN_UNHEARD});
 }
 
-/* Cut the hole at `at` so that a hole begins at `number`, and return the index of that one. */
-static size_t split_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at,
-                         uint64_t number) {
-  if (origin->holes[at].from >= number) return at;
-  struct holt_hole upper = origin->holes[at];
-  upper.from = number;
+inline void holt__origin_advance(struct holt_origins *origins, struct holt_origin *origin, uint64_t from,
+                                 uint64_t to, uint64_t now_ms) {
+  if (to <= origin->highest) return;
+  HOLT_ASSERT(from > origin->highest);
+  miss_below(origins, origin, from, now_ms);
+  raise_highest(origins, origin, to);
+  bound_holes(origins, origin);
+}
+
+/* Cut the hole at `at` in two, of which the second begins at `number`. */
+static void split_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at, uint64_t number) {
+  insert_hole(origins, origin, at, origin->holes[at]);
   origin->holes[at].to = number - 1;
-  insert_hole(origins, origin, at + 1, upper);
-  return at + 1;
+  origin->holes[at + 1].from = number;
 }
 
 enum holt_seen holt__origin_see(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
                                 uint64_t now_ms) {
   if (number > origin->highest) {
-    miss_below(origins, origin, number, now_ms);
-    raise_highest(origins, origin, number);
-    bound_holes(origins, origin);
+    holt__origin_advance(origins, origin, number, number, now_ms);
     return HOLT_SEEN_NEW;
   }
   size_t at = hole_at(origin, number);
   if (at == origin->hole_count || origin->holes[at].from > number) return HOLT_SEEN_DUPLICATE;
-  struct holt_hole *hole = &origin->holes[at];
-  if (hole->from == hole->to) {
-    remove_hole(origins, origin, at);
-  } else if (hole->from == number) {
-    hole->from++;
-  } else if (hole->to == number) {
-    hole->to--;
-  } else {
-    split_hole(origins, origin, at, number + 1);
-    origin->holes[at].to = number - 1;
-    bound_holes(origins, origin);
-  }
+  if (origin->holes[at].from < number) split_hole(origins, origin, at++, number);
+  if (origin->holes[at].from++ == origin->holes[at].to) remove_hole(origin, at);
+  bound_holes(origins, origin);
   return HOLT_SEEN_LATE;
 }
 
@@ -325,7 +290,7 @@ void holt__origin_report(struct holt_origins *origins, struct holt_origin *origi
     raise_highest(origins, origin, to);
   }
   for (size_t at = hole_at(origin, from); at < origin->hole_count && origin->holes[at].from <= to;) {
-    at = split_hole(origins, origin, at, from);
+    if (origin->holes[at].from < from) split_hole(origins, origin, at++, from);
     if (origin->holes[at].to > to) split_hole(origins, origin, at, to + 1);
     struct holt_hole *hole = &origin->holes[at];
     bool is_sharper = report->lost_max < hole->lost_max;
@@ -342,22 +307,6 @@ void holt__origin_report(struct holt_origins *origins, struct holt_origin *origi
   bound_holes(origins, origin);
 }
 
-void holt__origin_pass(struct holt_origins *origins, struct holt_origin *origin, uint64_t from, uint64_t to,
-                       uint64_t now_ms) {
-  HOLT_ASSERT(from > origin->highest);
-  miss_below(origins, origin, from, now_ms);
-  raise_highest(origins, origin, to);
-  bound_holes(origins, origin);
-}
-
-void holt__origin_last(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
-                       uint64_t now_ms) {
-  if (number <= origin->highest) return;
-  miss_below(origins, origin, number + 1, now_ms);
-  raise_highest(origins, origin, number);
-  bound_holes(origins, origin);
-}
-
 void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint64_t since_ms) {
   if (slot == HOLT_SLOT_SHARED) return;
   for (struct holt_list *node = origins->used.prev; node != &origins->used; node = node->prev) {
@@ -369,7 +318,6 @@ void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint
 }
 
 void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms) {
-  if (origins->hole_count == 0) return;
   HOLT_LIST_EACH(&origins->holed, node, next) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
     for (size_t at = origin->hole_count; at-- > 0;)

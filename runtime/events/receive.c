@@ -10,35 +10,33 @@
 /* --- Ranges ------------------------------------------------------------------------------------------ */
 
 void holt_events_hear_last(struct holt_events *events, struct holt_origin *origin, uint64_t number) {
-  holt__origin_last(&events->origins, origin, number, holt_env_now_ms(events->env));
+  holt__origin_advance(&events->origins, origin, number + 1, number, holt_env_now_ms(events->env));
   holt__start_ticking(events);
 }
 
 struct hearing {
-  struct holt_events *events;
   struct holt_events_link *from;
-  uint8_t type;
-  bool is_backlog;
+  enum holt_wire_type type;
 };
 
 /* LAST and WITHHELD are bare ranges, as is DROPPED for an older holt. A LAST may only repeat what the
  * neighbour had from this node, so it does not make the link a carrier of the origin. */
 static void on_range(void *arg, const struct holt_summary *summary) {
   const struct hearing *h = arg;
-  struct holt_events *events = h->events;
+  struct holt_events *events = h->from->events;
   const struct holt_wire_range *range = &summary->range;
   if (range->boot == events->boot || !holt_edge_may_speak_of(h->from->edge, range->boot)) return;
   if (events->gateway.on_summary != NULL)
-    events->gateway.on_summary(events->gateway_arg, (enum holt_wire_type)h->type, summary, h->is_backlog);
+    events->gateway.on_summary(events->gateway_arg, h->type, summary);
   else if (h->type == HOLT_WIRE_LAST)
     holt_events_hear_last(events, holt_events_origin(events, range->boot, holt_buf_text(range->origin)),
                           range->to);
   else if (h->type == HOLT_WIRE_WITHHELD)
-    holt__border_hear(events, h->from, range);
+    holt__unsent_hear(h->from, &(struct holt_summary){.range = *range, .is_withheld = true});
   else if (events->overlay->era != HOLT_ERA_ROUTES && h->from->edge->is_neighbour)
-    holt__backlog_hear(events, h->from, summary, h->is_backlog);
+    holt__backlog_hear(h->from, summary);
   else if (summary->has_drops)
-    holt__unsent_hear(events, h->from, &(struct holt_summary){.range = *range, .has_drops = true});
+    holt__unsent_hear(h->from, &(struct holt_summary){.range = *range, .has_drops = true});
 }
 
 /* --- Events ------------------------------------------------------------------------------------------ */
@@ -46,12 +44,13 @@ static void on_range(void *arg, const struct holt_summary *summary) {
 static void on_expired(struct holt_events *events, struct holt_edge *from,
                        const struct holt_wire_event *wire) {
   struct holt_summary lost = {.range = holt_range_of(wire->boot, wire->origin, wire->sequence),
-                              .has_drops = true};
+                              .has_drops = true,
+                              .is_backlog = true};
   events->stats.expired++;
   if (events->gateway.on_summary != NULL)
-    events->gateway.on_summary(events->gateway_arg, HOLT_WIRE_DROPPED, &lost, true);
+    events->gateway.on_summary(events->gateway_arg, HOLT_WIRE_DROPPED, &lost);
   else
-    holt__unsent_hear(events, holt__link_at(from), &lost);
+    holt__unsent_hear(holt__link_at(from), &lost);
 }
 
 inline struct holt_origin *holt_events_screen(struct holt_events *events, struct holt_edge *from,
@@ -73,7 +72,7 @@ inline struct holt_origin *holt_events_screen(struct holt_events *events, struct
     on_expired(events, from, wire);
     return NULL;
   }
-  return holt__origin_over(events, holt__link_at(from), wire->boot, wire->origin);
+  return holt__origin_over(holt__link_at(from), wire->boot, wire->origin);
 }
 
 enum holt_seen holt_events_see(struct holt_events *events, struct holt_origin *origin, uint64_t number) {
@@ -89,12 +88,11 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
     events->stats.duplicates++;
     return false;
   }
-  const struct holt_match *match =
-      holt__subs_match(&events->subs, (const char *)wire->subject.data, wire->subject.len);
-  holt__trace(events, HOLT_STEP_RECEIVED, wire, wire->subject);
-  if (match->count == 0) holt__trace(events, HOLT_STEP_UNHEARD, wire, holt_buf_text(""));
+  const struct holt_match *match = holt__subs_of_parsed(&events->subs, wire);
+  holt__trace(events, HOLT_STEP_RECEIVED, wire);
+  if (match->count == 0) holt__trace(events, HOLT_STEP_UNHEARD, wire);
   static const struct holt_match none = {0};
-  if (wire->sequence <= origin->before.handled) match = &none;
+  if (wire->sequence <= origin->handled_before) match = &none;
   if (origin->taken_count > 0) {
     seen = holt__origin_beside_tree(origin, wire->sequence, seen);
     events->stats.duplicates += seen == HOLT_SEEN_DUPLICATE;
@@ -107,7 +105,8 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   if (e == NULL) return false; /* memory is out: the next event shows the hole */
   e->event.late = seen != HOLT_SEEN_NEW;
   e->is_repeated = is_repeated;
-  if (is_passed_on) holt__forward(events, e, wire);
+  if (is_passed_on)
+    holt__flood(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
   if (is_tapped) holt__send_to_taps(events, e, wire);
   holt__hand_out(events, e, match);
   holt_event_done(&e->event);
@@ -132,14 +131,13 @@ void holt_events_hear(struct holt_events *events, struct holt_edge *from,
   if (message->type == HOLT_WIRE_EVENT) {
     is_taken = on_event(events, from, message);
   } else if (holt_wire_is_of_tree(message->type)) {
-    is_taken = from->is_neighbour && holt__graft_hear(events, holt__link_at(from), message);
+    is_taken = from->is_neighbour && holt__graft_hear(holt__link_at(from), message);
   } else if (message->type == HOLT_WIRE_DENIED) {
-    holt_link_on_denied(from->link, events->name, message->body);
+    holt_link_on_denied(from->link, events->overlay->name, message->body);
   } else {
-    struct hearing hearing = {events, holt__link_at(from), message->type,
-                              holt_summaries_are_backlog(message->body)};
-    holt_summaries_read(message->body, on_range, &hearing);
-    if (message->type == HOLT_WIRE_WITHHELD) holt__border_tell_all(events);
+    holt_summaries_read(message->body, on_range, &(struct hearing){holt__link_at(from), message->type});
+    if (message->type == HOLT_WIRE_WITHHELD) HOLT_LIST_EACH(&events->links, node, next)
+    holt__unsent_tell_withheld(HOLT_CONTAINER(node, struct holt_events_link, node));
   }
   if (!is_taken) holt_link_consume(from->link, HOLT_LANE_BUS, message->number);
   holt_events_tell_gap(events);

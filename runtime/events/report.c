@@ -2,7 +2,7 @@
  *
  * - The gaps of one origin are joined within a message or a tick.
  * - A receiver is slow when an event finds no room for it, and it is stalled or has not dealt with an event
- * of LAG_MS ago. The log says so once a minute. Bounded: the HOLT_SLOW_MAX that were slow last. */
+ * of LAG_MS ago. The log says so once a minute. Bounded: the SLOW_MAX that were slow last. */
 #include <stdio.h>
 
 #include "base/log.h"
@@ -10,6 +10,12 @@
 #include "events/events_impl.h"
 
 /* --- Origins and gaps -------------------------------------------------------------------------------- */
+
+struct holt_wire_range holt_range_of(uint64_t boot, struct holt_buf origin, uint64_t number) {
+  struct holt_wire_range range = {.boot = boot, .from = number, .to = number};
+  memcpy(range.origin, origin.data, origin.len < HOLT_NAME_MAX ? origin.len : HOLT_NAME_MAX);
+  return range;
+}
 
 struct holt_origin *holt_events_find_origin(const struct holt_events *events, uint64_t boot) {
   return holt_map_get(&events->origins.by_boot, boot);
@@ -25,11 +31,10 @@ struct holt_origin *holt_events_next_origin(const struct holt_events *events,
   return node == &events->origins.used ? NULL : HOLT_CONTAINER(node, struct holt_origin, node);
 }
 
-struct holt_origin *holt__origin_over(struct holt_events *events, struct holt_events_link *el, uint64_t boot,
-                                      struct holt_buf name) {
-  struct holt_origin *origin = holt_events_origin(events, boot, name);
+struct holt_origin *holt__origin_over(struct holt_events_link *el, uint64_t boot, struct holt_buf name) {
+  struct holt_origin *origin = holt_events_origin(el->events, boot, name);
   origin->carriers |= el->slot;
-  holt__start_ticking(events);
+  holt__start_ticking(el->events);
   return origin;
 }
 
@@ -50,16 +55,16 @@ void holt_events_note_gap(struct holt_events *events, uint64_t boot, struct holt
 
 void holt__on_gap(void *arg, const struct holt_origin *origin, struct holt_span span, uint64_t count) {
   struct holt_events *events = arg;
-  struct holt_wire_range range = holt_range_of(origin->boot, holt_origin_name(origin), span.from);
+  struct holt_wire_range range = holt_range_of(origin->boot, holt_buf_text(origin->name), span.from);
   range.to = span.to;
   if (events->gateway.on_gap != NULL) events->gateway.on_gap(events->gateway_arg, &range, count);
   if (events->gateway.on_gap == NULL || !holt_list_is_empty(&events->subs.all))
-    holt_events_note_gap(events, origin->boot, holt_origin_name(origin), count);
+    holt_events_note_gap(events, origin->boot, holt_buf_text(origin->name), count);
 }
 
 /* --- Slow receivers ---------------------------------------------------------------------------------- */
 
-enum { LAG_MS = 2000, RECENT_MS = 5000, LOG_MS = 60000 };
+enum { SLOW_MAX = 64, LAG_MS = 2000, RECENT_MS = 5000, LOG_MS = 60000 };
 
 struct holt_slow {
   char name[HOLT_NAME_MAX + 1];
@@ -68,16 +73,15 @@ struct holt_slow {
 };
 
 static struct holt_slow *entry_of(struct holt_events *events, const char *name) {
-  size_t oldest = 0;
-  for (size_t i = 0; i < events->slow_count; i++) {
-    if (strcmp(events->slow[i].name, name) == 0) return &events->slow[i];
-    if (events->slow[i].noted_ms < events->slow[oldest].noted_ms) oldest = i;
+  if (events->slow == NULL) events->slow = holt_alloc(SLOW_MAX * sizeof *events->slow);
+  struct holt_slow *oldest = events->slow;
+  for (struct holt_slow *slow = events->slow; slow < events->slow + SLOW_MAX; slow++) {
+    if (strcmp(slow->name, name) == 0) return slow;
+    if (slow->noted_ms < oldest->noted_ms) oldest = slow;
   }
-  if (events->slow == NULL) events->slow = holt_alloc(HOLT_SLOW_MAX * sizeof *events->slow);
-  struct holt_slow *slow = &events->slow[events->slow_count < HOLT_SLOW_MAX ? events->slow_count++ : oldest];
-  *slow = (struct holt_slow){0};
-  snprintf(slow->name, sizeof slow->name, "%s", name);
-  return slow;
+  *oldest = (struct holt_slow){0};
+  snprintf(oldest->name, sizeof oldest->name, "%s", name);
+  return oldest;
 }
 
 /* 0 when no way leads to a node of this name. */
@@ -102,12 +106,12 @@ void holt__slow_note(struct holt_events *events, const char *name, uint64_t lag_
   holt_log(HOLT_LOG_WARN,
            "node '%s' is slow: it is %.1f s behind, and events for it wait at '%s'; look at its handlers and "
            "its link",
-           name, (double)lag_ms / 1000, events->name);
+           name, (double)lag_ms / 1000, events->overlay->name);
 }
 
 void holt_events_slow(struct holt_events *events, void (*each)(void *arg, const char *name, uint64_t lag_ms),
                       void *arg) {
-  for (size_t i = 0; i < events->slow_count; i++) {
+  for (size_t i = 0; events->slow != NULL && i < SLOW_MAX; i++) {
     const struct holt_slow *slow = &events->slow[i];
     bool is_recent = holt_env_now_ms(events->env) < slow->noted_ms + RECENT_MS;
     if (is_recent && slow->boot != 0 && slow->boot == boot_of(events, slow->name))
@@ -120,14 +124,8 @@ void holt_events_slow(struct holt_events *events, void (*each)(void *arg, const 
 struct holt_step *holt_trace_add(struct holt_trace *trace, enum holt_step_kind kind, uint64_t boot,
                                  uint64_t sequence, uint64_t at_ns, struct holt_buf text) {
   struct holt_step *step = &trace->steps[trace->count++ % HOLT_TRACE_STEPS];
-  size_t len = text.len < HOLT_TRACE_TEXT ? text.len : HOLT_TRACE_TEXT - 1;
-  step->boot = boot;
-  step->sequence = sequence;
-  step->at_ns = at_ns;
-  step->took_ns = 0;
-  step->kind = (uint8_t)kind;
-  memcpy(step->text, text.data, len);
-  step->text[len] = '\0';
+  *step = (struct holt_step){.boot = boot, .sequence = sequence, .at_ns = at_ns, .kind = (uint8_t)kind};
+  memcpy(step->text, text.data, text.len < HOLT_TRACE_TEXT ? text.len : HOLT_TRACE_TEXT - 1);
   return step;
 }
 
@@ -135,10 +133,10 @@ void holt_events_trace(struct holt_events *events, struct holt_trace *trace) {
   events->trace = trace;
 }
 
-void holt__trace(struct holt_events *events, enum holt_step_kind kind, const struct holt_wire_event *event,
-                 struct holt_buf text) {
-  if (events->trace != NULL)
-    holt_trace_add(events->trace, kind, event->boot, event->sequence, holt_env_clock_ns(events->env), text);
+void holt__trace(struct holt_events *events, enum holt_step_kind kind, const struct holt_wire_event *event) {
+  if (events->trace == NULL) return;
+  holt_trace_add(events->trace, kind, event->boot, event->sequence, holt_env_clock_ns(events->env),
+                 kind == HOLT_STEP_UNHEARD ? holt_buf_text("") : event->subject);
 }
 
 void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint64_t boot, uint64_t sequence,

@@ -1,7 +1,7 @@
 /* send.c - an event goes into the buffers of links.
  *
  * - A link that does not want the event, or drops it, gets a summary (unsent.c).
- * - A neighbour whose rules forbid the subject gets only the number (border.c).
+ * - A neighbour whose rules forbid the subject gets only the number.
  * - A link without credit for a second gets nothing passed on, so it cannot hold up a graph with loops. */
 #include "events/events_impl.h"
 #include "link/lag.h"
@@ -26,9 +26,9 @@ static void trace_unwanted(struct holt_events *events, const struct holt_run *ru
                        holt__link_of(every->links[i])->link);
 }
 
-void holt__send(struct holt_events *events, struct holt_events_link *el, struct holt_msg *msg) {
-  if (el->passed.count > 0) holt__unsent_tell(events, el);
-  holt__trace_link(events, HOLT_STEP_FORWARDED, msg->tag[0], msg->tag[1], el->link);
+void holt__send(struct holt_events_link *el, struct holt_msg *msg) {
+  if (el->passed.count > 0) holt__unsent_tell(el);
+  holt__trace_link(el->events, HOLT_STEP_FORWARDED, msg->tag[0], msg->tag[1], el->link);
   holt_link_send(el->link, HOLT_LANE_BUS, msg);
 }
 
@@ -37,83 +37,64 @@ static void drop_event(struct holt_events_link *el, struct holt_msg *msg) {
   holt_link_drop(el->link, HOLT_LANE_BUS, msg);
 }
 
-static void withhold(struct holt_events *events, struct holt_events_link *el,
-                     const struct holt_wire_event *wire) {
-  struct holt_wire_range range = holt_range_of(wire->boot, wire->origin, wire->sequence);
-  holt__trace_link(events, HOLT_STEP_WITHHELD, wire->boot, wire->sequence, el->link);
-  holt__border_withhold(el, &range);
-}
-
-void holt__note_slow(struct holt_events *events, const struct holt_events_link *el) {
+static void note_slow(const struct holt_events_link *el) {
   if (holt_link_is_up(el->link))
-    holt__slow_note(events, holt_link_name(el->link), holt_link_lag_ms(el->link),
+    holt__slow_note(el->events, holt_link_name(el->link), holt_link_lag_ms(el->link),
                     holt_link_is_stalled(el->link, HOLT_LANE_BUS));
 }
 
-void holt__pass(struct holt_events *events, struct holt_events_link *el, struct holt_delivery *e,
-                struct holt_msg *msg) {
+void holt__pass(struct holt_events_link *el, struct holt_delivery *e, struct holt_msg *msg) {
   bool is_choked = holt_link_is_choked(el->link, HOLT_LANE_BUS);
-  if (is_choked) holt__note_slow(events, el);
+  if (is_choked) note_slow(el);
   if (is_choked && holt_link_is_stalled(el->link, HOLT_LANE_BUS)) {
     drop_event(el, msg);
     return;
   }
-  holt__send(events, el, msg);
-  events->stats.forwarded++;
+  holt__send(el, msg);
+  el->events->stats.forwarded++;
   if (!is_choked || !holt_list_is_empty(&e->blocked)) return; /* one choked link holds it well enough */
   e->owed++;
   holt_list_push(&el->blocked, &e->blocked);
 }
 
-static void send_own(struct holt_events *events, struct holt_events_link *el, struct holt_msg *msg,
-                     bool may_drop) {
+static void send_own(struct holt_events_link *el, struct holt_msg *msg, bool may_drop) {
   if (may_drop && holt_link_is_stalled(el->link, HOLT_LANE_BUS) &&
       holt_link_room(el->link, HOLT_LANE_BUS, msg->len) == HOLT_ESTALLED)
     drop_event(el, msg);
   else
-    holt__send(events, el, msg);
+    holt__send(el, msg);
 }
 
-void holt_events_send(struct holt_events *events, struct holt_edge *to, struct holt_msg *msg) {
-  holt__send(events, holt__link_at(to), msg);
+void holt_events_send(struct holt_edge *to, struct holt_msg *msg) {
+  holt__send(holt__link_at(to), msg);
 }
 
-void holt_events_pass(struct holt_events *events, struct holt_edge *to, struct holt_event *event,
-                      struct holt_msg *msg) {
+void holt_events_pass(struct holt_edge *to, struct holt_event *event, struct holt_msg *msg) {
   if (event != NULL)
-    holt__pass(events, holt__link_at(to), (struct holt_delivery *)event, msg);
+    holt__pass(holt__link_at(to), (struct holt_delivery *)event, msg);
   else
-    send_own(events, holt__link_at(to), msg, true);
+    send_own(holt__link_at(to), msg, true);
 }
 
-void holt__forward(struct holt_events *events, struct holt_delivery *e, const struct holt_wire_event *wire) {
-  const struct holt_targets *targets = holt_overlay_match(events->overlay, wire->subject);
+inline void holt__flood(struct holt_events *events, const struct holt_targets *targets,
+                        const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
+                        bool may_drop) {
   struct holt_run *run = holt__unsent_begin(events, wire->boot, wire->origin, wire->sequence, wire->sequence);
-  if (e->from->is_neighbour) holt__unsent_except(events, run, holt__link_at(e->from), wire->sequence);
+  if (e != NULL && e->from->is_neighbour) holt__unsent_except(run, holt__link_at(e->from), wire->sequence);
   for (size_t i = 0; i < targets->count; i++) {
     struct holt_events_link *el = holt__link_of(targets->links[i]);
-    holt__unsent_except(events, run, el, wire->sequence);
-    if (el->edge == e->from || holt_link_boot(el->link) == wire->boot) continue;
-    if (holt_link_may(el->link, HOLT_MAY_HEAR, e->event.subject, e->event.subject_len))
-      holt__pass(events, el, e, e->msg);
-    else
-      withhold(events, el, wire);
+    holt__unsent_except(run, el, wire->sequence);
+    if (e != NULL && (el->edge == e->from || holt_link_boot(el->link) == wire->boot)) continue;
+    if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len)) {
+      holt__trace_link(events, HOLT_STEP_WITHHELD, wire->boot, wire->sequence, el->link);
+      holt__unsent_withhold(el, holt_range_of(wire->boot, wire->origin, wire->sequence));
+    } else if (e != NULL) {
+      holt__pass(el, e, msg);
+    } else {
+      send_own(el, msg, may_drop);
+    }
   }
-  holt_links_log_event(events->overlay->links, e->msg);
-  trace_unwanted(events, run);
-}
-
-inline void holt__send_own(struct holt_events *events, const struct holt_targets *targets,
-                           const struct holt_wire_event *wire, struct holt_msg *msg, bool may_drop) {
-  struct holt_run *run = holt__unsent_begin(events, wire->boot, wire->origin, wire->sequence, wire->sequence);
-  for (size_t i = 0; i < targets->count; i++) {
-    struct holt_events_link *el = holt__link_of(targets->links[i]);
-    holt__unsent_except(events, run, el, wire->sequence);
-    if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len))
-      withhold(events, el, wire);
-    else
-      send_own(events, el, msg, may_drop);
-  }
+  if (e != NULL) holt_links_log_event(events->overlay->links, msg);
   trace_unwanted(events, run);
 }
 
@@ -128,13 +109,10 @@ void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,
   events->gateway.send(events->gateway_arg, wire, &e->event);
 }
 
-int holt__wait_for(struct holt_events *events, struct holt_events_link *el, struct holt_buf subject) {
-  holt__note_slow(events, el);
-  return holt__gate_refuse(events, &el->gate, subject);
-}
-
-void holt__count_emit(struct holt_events *events, const struct holt_wire_event *wire) {
-  events->sequence++;
-  events->stats.emitted++;
-  holt__trace(events, HOLT_STEP_EMITTED, wire, wire->subject);
+inline int holt__find_room(struct holt_events_link *el, struct holt_buf subject, size_t size, bool has_turn) {
+  if (!has_turn && holt__gate_holds(el->events, &el->gate, subject)) return HOLT_EAGAIN;
+  int rc = holt_link_room(el->link, HOLT_LANE_BUS, size);
+  if (rc == 0) return 0;
+  note_slow(el);
+  return rc == HOLT_EAGAIN ? holt__gate_refuse(el->events, &el->gate, subject) : rc;
 }

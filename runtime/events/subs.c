@@ -58,10 +58,7 @@ void *holt_events_subscriber(struct holt_events *events, const char *pattern, si
 
 static void add_to_match(void *arg, struct holt_trie_item *item) {
   struct holt_match *match = arg;
-  if (match->count == match->cap) {
-    match->cap = match->cap == 0 ? 8 : match->cap * 2;
-    match->subs = holt_realloc(match->subs, match->cap * sizeof(struct holt_sub *));
-  }
+  match->subs = holt_grow(match->subs, match->count, &match->cap, sizeof(struct holt_sub *));
   match->subs[match->count++] = HOLT_CONTAINER(item, struct holt_sub, item);
 }
 
@@ -70,13 +67,13 @@ static int by_age(const void *a, const void *b) {
   return ((*x)->number > (*y)->number) - ((*x)->number < (*y)->number);
 }
 
-bool holt__subs_is_latest(const struct holt_subs *subs, const char *subject, size_t len) {
+static bool is_latest(const struct holt_subs *subs, const char *subject, size_t len) {
   return len > 0 && subs->latest.len == len && memcmp(subs->latest.subject, subject, len) == 0;
 }
 
 const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *subject, size_t len) {
   struct holt_match *match = &subs->latest;
-  if (holt__subs_is_latest(subs, subject, len)) return match;
+  if (is_latest(subs, subject, len)) return match;
   free_dead(subs);
   memcpy(match->subject, subject, match->len = len);
   match->count = 0;
@@ -86,11 +83,16 @@ const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *su
 }
 
 bool holt_events_parse(struct holt_events *events, struct holt_buf body, struct holt_wire_event *wire) {
-  struct holt_err err;
   if (holt_wire_event_read(body, wire, NULL) != 0) return false;
   const char *subject = (const char *)wire->subject.data;
-  return holt__subs_is_latest(&events->subs, subject, wire->subject.len) ||
-         holt_subject_check(subject, wire->subject.len, false, &err) == 0;
+  if (is_latest(&events->subs, subject, wire->subject.len)) return true; /* it has been checked */
+  events->subs.latest.len = 0;
+  return holt_subject_check(subject, wire->subject.len, false, NULL) == 0;
+}
+
+const struct holt_match *holt__subs_of_parsed(struct holt_subs *subs, const struct holt_wire_event *wire) {
+  return subs->latest.len > 0 ? &subs->latest
+                              : holt__subs_match(subs, (const char *)wire->subject.data, wire->subject.len);
 }
 
 static void tell_gateway(const struct holt_events *events, const struct holt_sub *sub, bool has_ended) {
@@ -167,10 +169,9 @@ uint64_t holt_events_take_oldest_ms(struct holt_events *events) {
   return now > born ? now - born : 0;
 }
 
-void holt_events_choose(struct holt_events *events, struct holt_wire_event *wire) {
-  wire->choices = holt_graph_choose(events->graph, wire, events->is_heard_here, events->groups.choices);
+void holt_events_choose(struct holt_events *events, struct holt_wire_event *wire, bool is_heard_here) {
+  wire->choices = holt_graph_choose(events->graph, wire, is_heard_here, events->groups.choices);
   if (holt_wire_event_size(wire) > events->frame_max) wire->choices.len = 0;
-  events->groups.choices_len = wire->choices.len;
 }
 
 /* Of this node's subscriptions in a group: the oldest that stays, else the oldest. */

@@ -12,12 +12,6 @@ enum { HAS_DROPS = 1, NEW_AUDIENCE = 2, IN_BACKLOG = 128 };
 
 _Static_assert(HOLT_SUMMARY_BYTES <= HOLT_GRAPH_FRAME_MIN, "a link with known interest takes every summary");
 
-struct holt_wire_range holt_range_of(uint64_t boot, struct holt_buf origin, uint64_t number) {
-  struct holt_wire_range range = {.boot = boot, .from = number, .to = number};
-  memcpy(range.origin, origin.data, origin.len < HOLT_NAME_MAX ? origin.len : HOLT_NAME_MAX);
-  return range;
-}
-
 /* --- Lists ---------------------------------------------------------------------------------------- */
 
 static size_t wanted_count(const struct holt_summary *s) {
@@ -52,22 +46,29 @@ static bool are_alike(const struct holt_summary *a, const struct holt_summary *b
 static struct holt_summary *find_before(struct holt_summaries *list, const struct holt_summary *s) {
   for (size_t i = list->count; i-- > 0 && i + LOOK_BACK >= list->count;) {
     struct holt_summary *last = &list->items[i];
-    if (last->range.boot == s->range.boot && last->range.to + 1 == s->range.from)
-      return holt_audience_is_equal(last->audience, s->audience) ? last : NULL;
+    if (last->range.boot != s->range.boot || last->range.to >= s->range.from) continue;
+    return last->range.to + 1 == s->range.from && holt_audience_is_equal(last->audience, s->audience) ? last
+                                                                                                      : NULL;
   }
   return NULL;
+}
+
+void holt_summaries_append(struct holt_summaries *list, const struct holt_summary *s) {
+  size_t bytes = wanted_count(s) * sizeof *s->wanted;
+  list->items = holt_grow(list->items, list->count, &list->cap, sizeof *list->items);
+  list->items[list->count++] =
+      (struct holt_summary){.range = s->range,
+                            .audience = holt_audience_retain(s->audience),
+                            .has_drops = s->has_drops,
+                            .wanted = bytes > 0 ? memcpy(holt_alloc(bytes), s->wanted, bytes) : NULL};
 }
 
 static void add(struct holt_summaries *list, const struct holt_summary *s, bool joins_any) {
   struct holt_summary *into = find_before(list, s);
   if (into == NULL || !(joins_any || are_alike(into, s))) {
     if (list->count == HOLT_SUMMARIES_MAX) remove_first(list, 1);
-    if (list->count == list->cap) {
-      list->cap = list->cap == 0 ? 2 : list->cap * 2;
-      list->items = holt_realloc(list->items, list->cap * sizeof *list->items);
-    }
-    into = &list->items[list->count++];
-    *into = (struct holt_summary){.range = s->range, .audience = holt_audience_retain(s->audience)};
+    holt_summaries_append(list, s);
+    return;
   }
   size_t count = wanted_count(s);
   into->range.to = s->range.to;
@@ -92,6 +93,16 @@ void holt_summaries_shrink(struct holt_summaries *list, size_t count_max) {
   if (joined.count > count_max) remove_first(&joined, joined.count - count_max);
   holt_summaries_free(list);
   holt_summaries_move(list, &joined);
+}
+
+static int compare(const void *a, const void *b) {
+  const struct holt_summary *left = a, *right = b;
+  if (left->range.boot != right->range.boot) return left->range.boot < right->range.boot ? -1 : 1;
+  return left->range.from < right->range.from ? -1 : left->range.from > right->range.from;
+}
+
+void holt_summaries_sort(struct holt_summaries *list) {
+  if (list->count > 1) qsort(list->items, list->count, sizeof *list->items, compare);
 }
 
 /* --- Bytes ---------------------------------------------------------------------------------------- */
@@ -139,22 +150,12 @@ static bool find_summaries(struct holt_reader *in) {
   return true;
 }
 
-/* Where the flags of the first summary are; 0: there is none. */
-static size_t find_flags(struct holt_buf body) {
-  struct holt_reader in = holt_reader(body);
-  struct holt_wire_range range;
-  if (!find_summaries(&in) || holt_wire_range_read(&in, &range, NULL) != 1) return 0;
-  return holt_reader_left(&in) == 0 ? 0 : body.len - holt_reader_left(&in);
-}
-
+/* The flag is among those of the first summary, and holds for all. */
 void holt_summaries_flag_backlog(uint8_t *body, size_t len) {
-  size_t at = find_flags(holt_buf(body, len));
-  if (at != 0) body[at] |= IN_BACKLOG;
-}
-
-bool holt_summaries_are_backlog(struct holt_buf body) {
-  size_t at = find_flags(body);
-  return at != 0 && (body.data[at] & IN_BACKLOG) != 0;
+  struct holt_reader in = holt_reader(holt_buf(body, len));
+  struct holt_wire_range range;
+  if (find_summaries(&in) && holt_wire_range_read(&in, &range, NULL) == 1 && holt_reader_left(&in) > 0)
+    body[in.at - body] |= IN_BACKLOG;
 }
 
 void holt_summaries_read(struct holt_buf body, void (*each)(void *arg, const struct holt_summary *summary),
@@ -165,6 +166,7 @@ void holt_summaries_read(struct holt_buf body, void (*each)(void *arg, const str
   bool has_summaries = find_summaries(&in);
   for (int n = 0; n < HOLT_WIRE_RANGE_MAX && holt_wire_range_read(&in, &s.range, NULL) == 1; n++) {
     uint8_t flags = has_summaries ? holt_read_u8(&in) : HAS_DROPS;
+    if (n == 0) s.is_backlog = (flags & IN_BACKLOG) != 0;
     if ((flags & NEW_AUDIENCE) != 0) {
       struct holt_set ids = holt_set_read(&in, ID_BYTES, HOLT_AUDIENCE_MAX);
       holt_audience_release(s.audience);

@@ -7,18 +7,19 @@
 #define HOLT_SUMMARY_BYTES 4096 /* hold the largest one */
 #define HOLT_SUMMARIES_MAX 1024 /* in a list; then the oldest goes, and its numbers count as lost */
 
-/* A range of one number. */
-struct holt_wire_range holt_range_of(uint64_t boot, struct holt_buf origin, uint64_t number);
-
 /* "No event of this range comes over this link, and each node of the audience wanted so many of them."
- * That holds wherever it is passed on to. A node outside the audience must assume that it wanted all. */
+ * That holds wherever it is passed on to. A node outside the audience must assume that it wanted all.
+ * Without an audience it is written as a bare range, which is also what LAST and WITHHELD consist of. */
 struct holt_summary {
   struct holt_wire_range range;
   struct holt_audience *audience; /* may be NULL with `has_drops` */
   bool has_drops;                 /* false: all were passed over, and no node of the audience wanted any */
   uint64_t *wanted;               /* in the order of the audience; NULL without drops or audience */
-  bool is_outdated;               /* only as it is heard: it did not consider all that this node wants … */
-  bool may_follow;                /* … and the origin may yet bring its events, over another link */
+  /* Only as it is heard: */
+  bool is_withheld; /* it came as WITHHELD */
+  bool is_backlog;  /* see holt_summaries_flag_backlog */
+  bool is_outdated; /* it did not consider all that this node wants … */
+  bool may_follow;  /* … and the origin may yet bring its events, over another link */
 };
 
 /* Zero-initialised it is empty. */
@@ -30,6 +31,9 @@ void holt_summaries_free(struct holt_summaries *list);
 /* Copied, and joined with the range before it if the same nodes wanted every event of both. In a long list it
  * is joined in any case: that keeps how many events each node wanted, but not which. */
 void holt_summaries_add(struct holt_summaries *list, const struct holt_summary *summary);
+/* Copied; it is not joined, and the caller bounds the list. */
+void holt_summaries_append(struct holt_summaries *list, const struct holt_summary *summary);
+void holt_summaries_sort(struct holt_summaries *list); /* by origin and first number */
 void holt_summaries_move(struct holt_summaries *to, struct holt_summaries *from);
 /* Join all that can be joined, and keep the newest. */
 void holt_summaries_shrink(struct holt_summaries *list, size_t count_max);
@@ -41,6 +45,5 @@ void holt_summaries_read(struct holt_buf body, void (*each)(void *arg, const str
                          void *arg);
 /* Say in a DROPPED message that it was made before its link came up. Older nodes do not read that. */
 void holt_summaries_flag_backlog(uint8_t *body, size_t len);
-bool holt_summaries_are_backlog(struct holt_buf body);
 
 #endif /* HOLT_EVENTS_SUMMARY_H */

@@ -88,13 +88,12 @@ static void flood_again(struct holt_events *events, struct holt_msg *kept) {
   struct holt_msg *msg = is_plain ? holt_msg_retain(kept) : holt_event_msg(&wire, kept->born_ms);
   if (msg == NULL) return; /* its missing number tells */
   if (!HOLT_BUS_BUG(TREE_NO_FLOOD))
-    holt__send_own(events, holt_overlay_match(events->overlay, wire.subject), &wire, msg, false);
+    holt__flood(events, holt_overlay_match(events->overlay, wire.subject), &wire, msg, NULL, false);
   holt_msg_release(msg);
 }
 
 static void pass_over(struct holt_events *events, uint64_t from, uint64_t to) {
-  if (from <= to)
-    holt__unsent_begin(events, events->boot, holt_buf(events->name, events->name_len), from, to);
+  if (from <= to) holt__unsent_begin(events, events->boot, events->name, from, to);
 }
 
 static void prune(struct holt_events *events, const struct holt_own_tree *tree, bool is_announced) {
@@ -103,7 +102,7 @@ static void prune(struct holt_events *events, const struct holt_own_tree *tree, 
     for (size_t i = 0; i < tree->reach.count && way_to(tree->reach.all[i])->hops == 1; i++)
       holt__graft_prune(holt__link_of(way_to(tree->reach.all[i])->first), name);
   } else {
-    for (size_t i = 0; i < tree->limb_count; i++) holt__graft_prune(tree->limbs[i].el, name);
+    for (size_t i = 0; i < tree->limbs.count; i++) holt__graft_prune(tree->limbs.items[i].el, name);
   }
 }
 
@@ -131,6 +130,7 @@ void holt__tree_end(struct holt_events *events) {
     free(tree->listeners[i]);
   }
   holt_map_free(&tree->by_boot);
+  free(tree->limbs.items);
   free(tree->reach.all);
   free(tree);
 }
@@ -147,10 +147,10 @@ static bool is_tree_message(void *arg, const struct holt_msg *msg) {
   return holt_wire_is_of_tree(msg->type);
 }
 
-void holt__tree_link_down(struct holt_events *events, struct holt_events_link *el) {
+void holt__tree_link_down(struct holt_events_link *el) {
   if (el->edge->neighbour.knows_trees) holt_link_withhold(el->link, is_tree_message, NULL);
-  holt__grafts_link_down(events, el);
-  holt__tree_end(events);
+  holt__grafts_link_down(el);
+  holt__tree_end(el->events);
 }
 
 static bool may_have_returned(const struct holt_events *events, const struct holt_own_tree *tree) {
@@ -240,10 +240,7 @@ static struct holt_listener *add_listener(struct holt_own_tree *tree, const stru
   listener->bytes_max = holt_link_window(listener->first->link) * (way_to(vertex)->hops == 1 ? 2 : 1);
   holt__gate_init(&listener->gate);
   tree->listeners[tree->listener_count++] = listener;
-  size_t at = 0;
-  while (at < tree->limb_count && tree->limbs[at].el != listener->first) at++;
-  if (at == tree->limb_count) tree->limbs[tree->limb_count++].el = listener->first;
-  tree->limbs[at].mask |= listener->bit;
+  holt__limbs_add(&tree->limbs, listener->first, listener->bit);
   return listener;
 }
 
@@ -313,14 +310,12 @@ static int wait_for(struct holt_events *events, struct holt_listener *listener, 
 /* 0, HOLT_EAGAIN, or HOLT_ENOTFOUND when the tree has ended. */
 static int find_room(struct holt_events *events, struct holt_own_tree *tree, struct holt_buf subject,
                      size_t size, bool has_turn) {
-  for (size_t i = 0; i < tree->limb_count; i++) {
-    struct holt_events_link *el = tree->limbs[i].el;
-    if ((tree->limbs[i].mask & tree->mask) == 0) continue;
+  for (size_t i = 0; i < tree->limbs.count; i++) {
+    struct holt_events_link *el = tree->limbs.items[i].el;
+    if ((tree->limbs.items[i].mask & tree->mask) == 0) continue;
     if (size > el->edge->frame_max) return give_up(events, REST_MS);
-    if (!has_turn && holt__gate_holds(events, &el->gate, subject)) return HOLT_EAGAIN;
-    int rc = holt_link_room(el->link, HOLT_LANE_BUS, size);
-    if (rc == HOLT_ESTALLED) return give_up(events, REST_MS);
-    if (rc != 0) return holt__wait_for(events, el, subject);
+    int rc = holt__find_room(el, subject, size, has_turn);
+    if (rc != 0) return rc == HOLT_EAGAIN ? rc : give_up(events, REST_MS);
   }
   for (uint64_t mask = tree->mask; mask != 0; mask &= mask - 1) {
     struct holt_listener *listener = lowest_of(tree, mask);
@@ -362,8 +357,8 @@ static void send_along(struct holt_events *events, struct holt_own_tree *tree, s
     listener->sent = msg->tag[1];
     if (!HOLT_BUS_BUG(TREE_TRUST_RELAY) || way_to(listener->vertex)->hops == 1) push(listener, kept);
   }
-  for (size_t i = 0; i < tree->limb_count; i++)
-    if ((tree->limbs[i].mask & tree->mask) != 0) holt__send(events, tree->limbs[i].el, msg);
+  for (size_t i = 0; i < tree->limbs.count; i++)
+    if ((tree->limbs.items[i].mask & tree->mask) != 0) holt__send(tree->limbs.items[i].el, msg);
 }
 
 int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wire, bool has_turn,
@@ -388,7 +383,8 @@ int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wi
   msg->tag[1] = wire->sequence;
   msg->born_ms = tree->used_ms = now;
   struct holt_msg *plain = tree->has_absent ? holt_event_msg(wire, now) : NULL;
-  holt__count_emit(events, wire);
+  events->sequence++;
+  holt__trace(events, HOLT_STEP_EMITTED, wire);
   if (wire->sequence == 1) announce(events, tree);
   send_along(events, tree, msg, plain != NULL ? plain : msg);
   if (plain != NULL) {
@@ -401,8 +397,8 @@ int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wi
 
 /* --- Confirmations -------------------------------------------------------------------------------- */
 
-static void on_confirm(struct holt_events *events, const struct holt_events_link *from,
-                       struct holt_reader *in) {
+static void on_confirm(const struct holt_events_link *from, struct holt_reader *in) {
+  struct holt_events *events = from->events;
   const struct holt_own_tree *tree = events->trees.own;
   uint8_t index = holt_read_u8(in);
   uint64_t received = holt_read_u64(in), done = holt_read_u64(in);
@@ -420,17 +416,16 @@ static void on_confirm(struct holt_events *events, const struct holt_events_link
   holt__gate_open(events, &listener->gate);
 }
 
-void holt__tree_hear(struct holt_events *events, struct holt_events_link *from, enum holt_gossip_kind kind,
-                     struct holt_reader in) {
+void holt__tree_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader in) {
+  struct holt_events *events = from->events;
   struct holt_buf body = holt_buf(in.at - 1, holt_reader_left(&in) + 1); /* with its kind */
-  struct holt_tree_name name = {.boot = holt_read_u64(&in)};
-  name.first = holt_read_u64(&in);
+  struct holt_tree_name name = holt__tree_name_read(&in);
   if (in.failed) return;
   bool is_own = events->trees.own != NULL && name.first == events->trees.own->first;
   if (name.boot != events->boot)
-    holt__graft_pass_up(events, from, name, kind == HOLT_GOSSIP_CUT, body);
+    holt__graft_pass_up(from, name, kind == HOLT_GOSSIP_CUT, body);
   else if (is_own && kind == HOLT_GOSSIP_CONFIRM)
-    on_confirm(events, from, &in);
+    on_confirm(from, &in);
   else if (is_own && holt_link_may_all(from->link, HOLT_MAY_EMIT))
     give_up(events, FAULT_REST_MS);
 }

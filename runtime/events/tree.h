@@ -2,7 +2,6 @@
  *
  *   tree.c   the origin: sends along its tree, and keeps each event until its listeners have confirmed it
  *   graft.c  a relay or a listener in the tree of another node
- *   confirm.c  a listener confirms
  *
  * A tree runs ahead of flooding, which stays as it is and only lags. When the tree ends, for whatever reason,
  * the origin floods all its numbers in order: an event that some listener has not confirmed as that event,
@@ -25,9 +24,7 @@
 #define HOLT_TREE_LISTENERS_MAX 64 /* one bit each, in the last bytes of a TREE_EVENT */
 #define HOLT_TREE_NO_BIT        64 /* index in a GRAFT that only announces the first event of a boot */
 #define HOLT_TREE_MASK_BYTES    8
-#define HOLT_TREE_NAME_BYTES    16
 
-struct holt_delivery;
 struct holt_events_link;
 
 /* Events in the order of their numbers, a reference each. */
@@ -40,6 +37,11 @@ struct holt_tree_queue {
 struct holt_limb {
   struct holt_events_link *el;
   uint64_t mask;
+};
+
+struct holt_limbs {
+  struct holt_limb *items;
+  size_t count, cap;
 };
 
 struct holt_listener {
@@ -64,8 +66,8 @@ struct holt_own_tree {
   struct holt_reach reach;
   struct holt_map by_boot; /* the listeners */
   struct holt_listener *listeners[HOLT_TREE_LISTENERS_MAX];
-  struct holt_limb limbs[HOLT_TREE_LISTENERS_MAX];
-  size_t listener_count, limb_count;
+  size_t listener_count;
+  struct holt_limbs limbs;
   /* The listeners of the subject that was asked for last. */
   uint64_t mask, changes;
   bool is_whole;
@@ -99,10 +101,9 @@ void holt__tree_end(struct holt_events *events);
 /* The last own number that flooding has reached. */
 uint64_t holt__tree_flooded(const struct holt_events *events);
 /* CONFIRM or CUT, for the tree of this node or of another. */
-void holt__tree_hear(struct holt_events *events, struct holt_events_link *from, enum holt_gossip_kind kind,
-                     struct holt_reader in);
+void holt__tree_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader in);
 /* The link has lost its connection, or is about to be freed. */
-void holt__tree_link_down(struct holt_events *events, struct holt_events_link *el);
+void holt__tree_link_down(struct holt_events_link *el);
 
 /* --- graft.c -------------------------------------------------------------------------------------- */
 
@@ -123,8 +124,7 @@ struct holt_graft {
   struct holt_list node; /* in trees->all */
   struct holt_tree_name tree;
   struct holt_events_link *parent;
-  struct holt_graft_child *children;
-  size_t child_count;
+  struct holt_limbs limbs;
   uint64_t bits; /* all that were grafted here */
   /* As a listener. */
   uint64_t own;            /* its bit; 0: it only relays */
@@ -134,24 +134,18 @@ struct holt_graft {
   bool has_news;
 };
 
+/* The listener of `bit` is behind this link. The caller frees the items. */
+void holt__limbs_add(struct holt_limbs *limbs, struct holt_events_link *el, uint64_t bit);
+struct holt_tree_name holt__tree_name_read(struct holt_reader *in);
 void holt__graft_send(struct holt_events_link *el, const struct holt_graft_order *order);
 void holt__graft_prune(struct holt_events_link *el, struct holt_tree_name tree);
 /* GRAFT, PRUNE or TREE_EVENT. True: an event has taken the message over, and will consume it. */
-bool holt__graft_hear(struct holt_events *events, struct holt_events_link *from,
-                      const struct holt_link_message *message);
+bool holt__graft_hear(struct holt_events_link *from, const struct holt_link_message *message);
 /* A CONFIRM, or with `is_cut` a CUT, is on its way to the origin. */
-void holt__graft_pass_up(struct holt_events *events, struct holt_events_link *from,
-                         struct holt_tree_name tree, bool is_cut, struct holt_buf body);
-
-void holt__grafts_link_down(struct holt_events *events, struct holt_events_link *el);
-
-/* --- confirm.c --------------------------------------------------------------------------------------- */
-
-void holt__tree_name_put(uint8_t *at, struct holt_tree_name tree);
+void holt__graft_pass_up(struct holt_events_link *from, struct holt_tree_name tree, bool is_cut,
+                         struct holt_buf body);
+void holt__grafts_link_down(struct holt_events_link *el);
 /* Send the confirmations that are due. */
 void holt__grafts_confirm(void *events);
-void holt__graft_confirm_soon(struct holt_events *events, struct holt_graft *graft);
-/* The handlers are done with an event that has a graft. */
-void holt__graft_done(struct holt_delivery *e);
 
 #endif /* HOLT_EVENTS_TREE_H */

@@ -6,7 +6,9 @@
  * - A dropped summary joins those of the dropped events, and is sent again.
  * - A summary comes without drops, and speaks for all nodes behind this one: its numbers are passed over
  * here.
- * - Any other summary is passed on. Its numbers stay open for a while, as the events may come another way. */
+ * - Any other summary is passed on. Its numbers stay open for a while, as the events may come another way.
+ * - Events that a neighbour may not hear, by the rules of its certificate, are withheld. It gets their
+ * numbers within a second, and reports no gap. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -16,39 +18,51 @@
 
 enum { MESSAGE_MAX = 16 * 1024, BATCH = 32, IDLE_MAX = 16 };
 
-void holt__unsent_tell(struct holt_events *events, struct holt_events_link *el) {
+void holt__unsent_write(struct holt_events_link *el, struct holt_summaries *list, enum holt_wire_type type) {
+  struct holt_events *events = el->events;
   size_t len_max =
       el->edge->frame_max != 0 && el->edge->frame_max < MESSAGE_MAX ? el->edge->frame_max : MESSAGE_MAX;
-  while (el->passed.count > 0) {
+  while (list->count > 0) {
     events->scratch.len = 0;
-    holt_summaries_write(&el->passed, len_max, &events->scratch);
-    if (events->scratch.len == 0) continue;
-    holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_DROPPED,
-                   holt_buf(events->scratch.data, events->scratch.len));
+    holt_summaries_write(list, len_max, &events->scratch);
+    if (events->scratch.len > 0)
+      holt_edge_send(el->edge, HOLT_LANE_BUS, type, holt_buf(events->scratch.data, events->scratch.len));
   }
+}
+
+void holt__unsent_tell(struct holt_events_link *el) {
+  holt__unsent_write(el, &el->passed, HOLT_WIRE_DROPPED);
 }
 
 /* An idle absent neighbour cannot miss the numbers of an origin that it has never heard of. A few summaries
  * are enough for a gap, should it return with a subscription. */
-static bool is_needless(const struct holt_events *events, const struct holt_events_link *el, uint64_t boot) {
-  if (el->passed.count < IDLE_MAX || !holt_graph_is_idle(events->graph, &el->edge->neighbour)) return false;
-  const struct holt_origin *origin = holt_map_get(&events->origins.by_boot, boot);
+static bool is_needless(const struct holt_events_link *el, uint64_t boot) {
+  if (el->passed.count < IDLE_MAX || !holt_graph_is_idle(el->events->graph, &el->edge->neighbour))
+    return false;
+  const struct holt_origin *origin = holt_map_get(&el->events->origins.by_boot, boot);
   return origin != NULL && origin->first_ms > el->backlog.down_ms;
 }
 
-static void enqueue(struct holt_events *events, struct holt_events_link *el,
-                    const struct holt_summary *summary) {
-  if (summary->range.boot == holt_link_boot(el->link) || is_needless(events, el, summary->range.boot)) return;
+static void enqueue(struct holt_events_link *el, const struct holt_summary *summary) {
+  if (summary->range.boot == holt_link_boot(el->link) || is_needless(el, summary->range.boot)) return;
   holt_summaries_add(&el->passed, summary);
   if ((summary->has_drops || el->passed.count >= BATCH) && holt_link_is_up(el->link) &&
       !holt_link_is_choked(el->link, HOLT_LANE_BUS))
-    holt__unsent_tell(events, el);
+    holt__unsent_tell(el);
+}
+
+void holt__unsent_tell_withheld(struct holt_events_link *el) {
+  if (holt_link_is_up(el->link)) holt__unsent_write(el, &el->withheld, HOLT_WIRE_WITHHELD);
+}
+
+void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range range) {
+  if (el->withheld.count == HOLT_SUMMARIES_MAX) holt__unsent_tell_withheld(el);
+  holt_summaries_add(&el->withheld, &(struct holt_summary){.range = range, .has_drops = true});
 }
 
 /* --- Runs ----------------------------------------------------------------------------------------- */
 
-void holt__unsent_except(struct holt_events *events, struct holt_run *run, struct holt_events_link *el,
-                         uint64_t from) {
+void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint64_t from) {
   uint64_t first = run->accounted[el->edge->neighbour.index] + 1;
   run->accounted[el->edge->neighbour.index] = run->range.to;
   if (first >= from || HOLT_BUS_BUG(NO_SUMMARY)) return;
@@ -56,13 +70,13 @@ void holt__unsent_except(struct holt_events *events, struct holt_run *run, struc
   struct holt_summary summary = {.range = run->range, .audience = el->edge->neighbour.audience};
   summary.range.from = first;
   summary.range.to = from - 1;
-  enqueue(events, el, &summary);
+  enqueue(el, &summary);
 }
 
 static HOLT_COLD void end_run(struct holt_events *events, struct holt_run *run) {
   if (run == NULL) return;
   HOLT_LIST_EACH(&events->links, node, next)
-  holt__unsent_except(events, run, HOLT_CONTAINER(node, struct holt_events_link, node), run->range.to + 1);
+  holt__unsent_except(run, HOLT_CONTAINER(node, struct holt_events_link, node), run->range.to + 1);
   holt_map_remove(&events->runs.by_boot, run->range.boot);
   holt_list_remove(&run->node);
   events->runs.latest = NULL;
@@ -75,10 +89,9 @@ void holt__unsent_settle(struct holt_events *events) {
 }
 
 void holt__unsent_tell_all(struct holt_events *events) {
-
   holt__unsent_settle(events);
   HOLT_LIST_EACH(&events->links, node, next)
-  holt__unsent_tell(events, HOLT_CONTAINER(node, struct holt_events_link, node));
+  holt__unsent_tell(HOLT_CONTAINER(node, struct holt_events_link, node));
 }
 
 static HOLT_COLD struct holt_run *run_new(struct holt_events *events, uint64_t boot, struct holt_buf origin,
@@ -117,8 +130,8 @@ static void keep(void *list, const struct holt_summary *summary) {
   if (summary->has_drops || !HOLT_BUS_BUG(LOSE_SUMMARY)) holt_summaries_add(list, summary);
 }
 
-void holt__unsent_dropped(struct holt_events *events, struct holt_events_link *el,
-                          const struct holt_msg *msg) {
+void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg) {
+  struct holt_events *events = el->events;
   struct holt_wire_event event;
   uint64_t wanted[HOLT_AUDIENCE_MAX];
   if (msg->type == HOLT_WIRE_DROPPED) {
@@ -142,18 +155,14 @@ void holt__unsent_dropped(struct holt_events *events, struct holt_events_link *e
 /* --- Hearing -------------------------------------------------------------------------------------- */
 
 struct passing {
-  struct holt_events *events;
   const struct holt_events_link *from;
   const struct holt_summary *summary;
 };
 
 /* With the link's own audience where the summary covers it: that is shorter, and joins with others. */
-static void pass_over(struct holt_events *events, struct holt_events_link *el,
-                      const struct holt_summary *whole, uint64_t from, uint64_t to) {
+static void pass_over(struct holt_events_link *el, const struct holt_summary *whole) {
   struct holt_summary part = *whole;
-  uint64_t wanted[HOLT_AUDIENCE_MAX];
-  part.range.from = from;
-  part.range.to = to;
+  uint64_t wanted[HOLT_AUDIENCE_MAX], most = part.range.to - part.range.from + 1;
   if (whole->audience != NULL && el->edge->neighbour.audience != NULL &&
       holt_set_is_subset(&el->edge->neighbour.audience->ids, &whole->audience->ids))
     part.audience = el->edge->neighbour.audience;
@@ -161,20 +170,29 @@ static void pass_over(struct holt_events *events, struct holt_events_link *el,
     part.wanted = wanted;
     for (size_t i = 0; i < part.audience->ids.count; i++) {
       uint64_t count = whole->wanted[holt_set_find(&whole->audience->ids, part.audience->ids.items[i])];
-      wanted[i] = count <= to - from ? count : to - from + 1;
+      wanted[i] = count < most ? count : most;
     }
   }
-  enqueue(events, el, &part);
+  enqueue(el, &part);
 }
 
+/* What was withheld concerns neighbours from which rules keep events, too; to others it is lost. */
 static void pass_on(void *arg, uint64_t from, uint64_t to) {
   const struct passing *p = arg;
-  struct holt_events *events = p->events;
+  struct holt_events *events = p->from->events;
+  struct holt_summary part = *p->summary;
+  part.range.from = from;
+  part.range.to = to;
   const struct holt_targets *every = &holt_graph_branches(events->graph)->every;
-  end_run(events, holt_map_get(&events->runs.by_boot, p->summary->range.boot));
-  for (size_t i = 0; i < every->count; i++)
-    if (holt__link_of(every->links[i]) != p->from)
-      pass_over(events, holt__link_of(every->links[i]), p->summary, from, to);
+  if (!part.is_withheld) end_run(events, holt_map_get(&events->runs.by_boot, part.range.boot));
+  for (size_t i = 0; i < every->count; i++) {
+    struct holt_events_link *el = holt__link_of(every->links[i]);
+    if (el == p->from || holt_link_boot(el->link) == part.range.boot) continue;
+    if (!part.is_withheld)
+      pass_over(el, &part);
+    else if (!holt_link_may_all(el->link, HOLT_MAY_HEAR))
+      holt__unsent_withhold(el, part.range);
+  }
 }
 
 /* A node that has just come within reach of an origin does not miss what was passed over before. */
@@ -186,10 +204,10 @@ static bool is_newcomer(const struct holt_events *events, const struct holt_orig
   return !origin->knows_us && holt_env_now_ms(events->env) - since_ms < HOLT_HOLE_MS;
 }
 
-void holt__unsent_hear(struct holt_events *events, struct holt_events_link *from,
-                       const struct holt_summary *summary) {
+void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary *summary) {
+  struct holt_events *events = from->events;
   const struct holt_wire_range *range = &summary->range;
-  struct holt_origin *origin = holt__origin_over(events, from, range->boot, holt_buf_text(range->origin));
+  struct holt_origin *origin = holt__origin_over(from, range->boot, holt_buf_text(range->origin));
   struct holt_report report = {.kind = summary->has_drops ? HOLT_REPORT_DROPPED : HOLT_REPORT_PASSED,
                                .from = range->from,
                                .to = range->to,
@@ -199,20 +217,23 @@ void holt__unsent_hear(struct holt_events *events, struct holt_events_link *from
                      ? -1
                      : holt_set_find(&summary->audience->ids, holt_graph_self(events->graph)->id);
   if (at >= 0) origin->knows_us = true;
-  if (summary->is_outdated) {
+  if (summary->is_withheld) {
+    report.kind = HOLT_REPORT_WITHHELD;
+    report.lost_max = 0;
+  } else if (summary->is_outdated) {
     if (summary->may_follow) report.slot = 0; /* its numbers stay open */
   } else if (summary->has_drops) {
     if (at >= 0) report.lost_max = summary->wanted[at];
   } else if (at >= 0 && range->from > origin->highest &&
              holt_graph_is_within(events->graph, &from->edge->neighbour, summary->audience)) {
-    holt__origin_pass(&events->origins, origin, range->from, range->to, holt_env_now_ms(events->env));
+    holt__origin_advance(&events->origins, origin, range->from, range->to, holt_env_now_ms(events->env));
     struct holt_run *run =
         holt__unsent_begin(events, range->boot, holt_buf_text(range->origin), range->from, range->to);
-    holt__unsent_except(events, run, from, range->from);
+    holt__unsent_except(run, from, range->from);
     return;
   } else if (at >= 0 || !events->was_heard || is_newcomer(events, origin)) {
     report.lost_max = 0;
   }
   holt__origin_report(&events->origins, origin, &report, holt_env_now_ms(events->env), pass_on,
-                      &(struct passing){events, from, summary});
+                      &(struct passing){from, summary});
 }

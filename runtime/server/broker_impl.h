@@ -18,6 +18,7 @@
 #ifndef HOLT_SERVER_BROKER_IMPL_H
 #define HOLT_SERVER_BROKER_IMPL_H
 
+#include "events/summary.h"
 #include "graph/bug.h"
 #include "link/role.h"
 #include "server/server.h"

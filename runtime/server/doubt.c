@@ -35,7 +35,7 @@ static void tell_last(struct holt_broker *broker, struct holt_party *party, uint
                       uint64_t position) {
   const struct holt_origin *origin = holt_events_find_origin(broker->events, boot);
   struct holt_wire_range range = {0};
-  if (origin != NULL) range = holt_range_of(boot, holt_origin_name(origin), holt_origin_latest(origin));
+  if (origin != NULL) range = holt_range_of(boot, holt_buf_text(origin->name), holt_origin_latest(origin));
   if (boot == broker->overlay->boot)
     range = holt_range_of(boot, holt_buf_text(broker->overlay->name), holt_events_sequence(broker->events));
   if (range.to <= position) return;

@@ -85,7 +85,7 @@ size_t holt__fanout_match(void *arg, const struct holt_wire_event *wire) {
   broker->matches++;
   broker->takers.count = broker->matched.count = broker->pick_count = 0;
   const struct holt_origin *origin = holt_events_find_origin(broker->events, wire->boot);
-  broker->is_inherited = origin != NULL && wire->sequence <= holt_origin_inherited(origin);
+  broker->is_inherited = origin != NULL && wire->sequence <= origin->arrived_before;
   holt_trie_match(&broker->index, (const char *)wire->subject.data, wire->subject.len, consider,
                   &(struct matching){broker, wire});
   for (size_t i = 0; i < broker->pick_count; i++) {
@@ -161,7 +161,7 @@ void holt__fanout_send(void *arg, const struct holt_wire_event *wire, struct hol
     struct holt_party *party = broker->takers.items[i];
     struct holt_msg *msg =
         party->is_picked ? copy_for(broker, party, plain, born_ms) : holt_msg_retain(shared);
-    if (msg != NULL) holt_events_pass(broker->events, party->edge, event, msg);
+    if (msg != NULL) holt_events_pass(party->edge, event, msg);
     holt_msg_release(msg);
   }
   holt_msg_release(shared);

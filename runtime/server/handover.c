@@ -27,7 +27,7 @@ static void deliver(struct holt_broker *broker, uint64_t boot, struct holt_msg *
   if (party == NULL || !party->is_live)
     holt__recent_park(broker, boot, msg, is_owed);
   else if (holt__may_hear(party, msg))
-    holt_events_send(broker->events, party->edge, msg);
+    holt_events_send(party->edge, msg);
 }
 
 void holt__handover_send(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool has_moved) {
@@ -96,7 +96,7 @@ static void on_event(struct holt_broker *broker, struct holt_party *from, uint64
   if (boot != holt_link_boot(from->link))
     deliver(broker, boot, msg, was_last_here(broker, boot));
   else if (holt__may_pass(from, &wire))
-    holt_events_send(broker->events, from->edge, msg); /* for its next start */
+    holt_events_send(from->edge, msg); /* for its next start */
   holt_msg_release(msg);
   struct holt_party *party = find_client(broker, boot);
   if (party == NULL || !party->is_live || party->handed_by == holt_link_boot(from->link)) return;

@@ -210,7 +210,7 @@ static void send_parked(struct holt_broker *broker, struct holt_party *party) {
   HOLT_LIST_EACH(&broker->parked, node, next) {
     struct recent *recent = HOLT_CONTAINER(node, struct recent, of_topic);
     if (recent->client != holt_link_boot(party->link)) continue;
-    if (holt__may_hear(party, recent->msg)) holt_events_send(broker->events, party->edge, recent->msg);
+    if (holt__may_hear(party, recent->msg)) holt_events_send(party->edge, recent->msg);
     let_go(broker, recent);
   }
 }
@@ -244,7 +244,7 @@ void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, s
   const struct holt_msg *last = NULL; /* an event is kept once for each of its topics */
   for (size_t i = 0; i < events->count; i++) {
     struct holt_msg *msg = ((struct recent *)events->items[i])->msg;
-    if (msg != last) holt_events_send(broker->events, party->edge, msg);
+    if (msg != last) holt_events_send(party->edge, msg);
     last = msg;
   }
   free(events->items);

@@ -39,7 +39,7 @@ struct holt_takeover {
 /* A client knows no other members of groups: its member chooses, and writes the event anew into `out`. */
 static void choose(struct holt_broker *broker, struct holt_wire_event *wire, struct holt_buf *body,
                    struct holt_writer *out) {
-  holt_events_choose(broker->events, wire);
+  holt_events_choose(broker->events, wire, false);
   size_t size = holt_wire_event_size(wire);
   holt_wire_event_write(holt_writer_grow(out, size), wire);
   *body = holt_buf(out->data, size);
@@ -179,7 +179,7 @@ static void on_surveyed(void *arg, int status) {
   if (!broker->knows_groups || !holt_graph_has_groups(broker->overlay->graph)) return;
   for (struct holt_origin *origin = NULL; (origin = holt_events_next_origin(broker->events, origin)) != NULL;)
     if (holt__intake(origin)->unchosen > 0)
-      holt_events_note_gap(broker->events, holt_origin_boot(origin), holt_origin_name(origin),
+      holt_events_note_gap(broker->events, origin->boot, holt_buf_text(origin->name),
                            holt__intake(origin)->unchosen);
 }
 

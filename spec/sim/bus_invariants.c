@@ -90,14 +90,15 @@ static const char *check_origin(const struct holt_origin *origin) {
 
 static const char *check_origins(const struct holt_origins *origins, bool walks) {
   if (!walks) return origins->latest != NULL ? check_origin(origins->latest) : NULL;
-  size_t count = 0, holes = 0;
+  size_t count = 0, holed = 0;
   HOLT_LIST_EACH(&origins->used, node, next) {
     const struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
     CHECK(check_origin(origin));
     count++;
-    holes += origin->hole_count;
+    holed += origin->hole_count > 0;
   }
-  REQUIRE(count == origins->by_boot.count && holes == origins->hole_count);
+  HOLT_LIST_EACH(&origins->holed, node, next) holed--;
+  REQUIRE(count == origins->by_boot.count && holed == 0);
   return NULL;
 }
 
@@ -132,8 +133,8 @@ static const char *check_tree(const struct holt_events *events, bool walks) {
     bits |= listener->bit;
   }
   REQUIRE((tree->mask & ~bits) == 0);
-  for (size_t i = 0; i < tree->limb_count; bits &= ~tree->limbs[i++].mask)
-    REQUIRE((tree->limbs[i].mask & ~bits) == 0);
+  for (size_t i = 0; i < tree->limbs.count; bits &= ~tree->limbs.items[i++].mask)
+    REQUIRE((tree->limbs.items[i].mask & ~bits) == 0);
   REQUIRE(bits == 0); /* each listener is behind exactly one limb */
   return NULL;
 }

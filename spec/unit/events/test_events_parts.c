@@ -242,8 +242,8 @@ static void a_hole_closes_once_every_link_that_carries_the_origin_has_said_so(vo
 static void a_last_number_shows_that_the_end_is_missing(void **state) {
   struct seen_test *t = *state;
   holt__origin_see(&t->origins, t->one, 1, 0);
-  holt__origin_last(&t->origins, t->one, 4, 0);
-  holt__origin_last(&t->origins, t->one, 2, 0); /* an old word changes nothing */
+  holt__origin_advance(&t->origins, t->one, 5, 4, 0);
+  holt__origin_advance(&t->origins, t->one, 3, 2, 0); /* an old word changes nothing */
   assert_int_equal(holt__origin_see(&t->origins, t->one, 4, 100), HOLT_SEEN_LATE);
   holt__origins_close_holes(&t->origins, 5000);
   assert_int_equal(lost, 2);
@@ -251,7 +251,7 @@ static void a_last_number_shows_that_the_end_is_missing(void **state) {
 
 static void the_last_number_of_an_unknown_origin_is_no_loss(void **state) {
   struct seen_test *t = *state;
-  holt__origin_last(&t->origins, t->one, 4, 0);
+  holt__origin_advance(&t->origins, t->one, 5, 4, 0);
   assert_int_equal(holt__origin_see(&t->origins, t->one, 5, 0), HOLT_SEEN_NEW);
   holt__origins_close_holes(&t->origins, 5000);
   assert_int_equal(lost, 0);
@@ -282,7 +282,7 @@ static void handled_and_lost_are_all_whatever_the_order(void **state) {
   holt__origins_close_holes(&t->origins, now + HOLT_HOLE_MS);
   assert_int_equal(t->one->highest, last);
   assert_int_equal(handled + lost, last);
-  assert_int_equal(t->origins.hole_count, 0);
+  assert_true(holt_list_is_empty(&t->origins.holed));
 }
 
 /* --- Lanes ---------------------------------------------------------------------------------------- */
