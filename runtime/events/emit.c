@@ -66,7 +66,7 @@ static int emit_to_graph(struct holt_events *events, const struct holt_wire_even
   if (events->overlay->neighbour_count == 0) return 0;
   struct holt_msg *msg = holt_event_msg(wire, holt_env_now_ms(events->env));
   if (msg == NULL) return holt_err_code(err, HOLT_ENOMEM);
-  holt__flood(events, targets, wire, msg, NULL, *stalled != NULL);
+  holt__spread(events, targets, wire, msg, NULL, *stalled != NULL);
   holt_links_log_event(events->overlay->links, msg);
   if (events->gateway.on_emitted != NULL) events->gateway.on_emitted(events->gateway_arg, msg);
   holt_msg_release(msg);

@@ -310,9 +310,9 @@ void holt__send(struct holt_events_link *el, struct holt_msg *msg);
 void holt__pass(struct holt_events_link *el, struct holt_delivery *e, struct holt_msg *msg);
 /* Send an event over the links that want it. `e` is NULL for an own event; with `may_drop`, a stalled link
  * without room does not get that one. */
-void holt__flood(struct holt_events *events, const struct holt_targets *targets,
-                 const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
-                 bool may_drop);
+void holt__spread(struct holt_events *events, const struct holt_targets *targets,
+                  const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
+                  bool may_drop);
 /* Whether an event that has come may concern the gateway; and sending it there. */
 bool holt__is_tapped(const struct holt_events *events, const struct holt_wire_event *wire);
 void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,

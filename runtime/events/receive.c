@@ -106,7 +106,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   e->event.late = seen != HOLT_SEEN_NEW;
   e->is_repeated = is_repeated;
   if (is_passed_on)
-    holt__flood(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
+    holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
   if (is_tapped) holt__send_to_taps(events, e, wire);
   holt__hand_out(events, e, match);
   holt_event_done(&e->event);

@@ -76,9 +76,9 @@ void holt_events_pass(struct holt_edge *to, struct holt_event *event, struct hol
     send_own(holt__link_at(to), msg, true);
 }
 
-inline void holt__flood(struct holt_events *events, const struct holt_targets *targets,
-                        const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
-                        bool may_drop) {
+inline void holt__spread(struct holt_events *events, const struct holt_targets *targets,
+                         const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
+                         bool may_drop) {
   struct holt_run *run = holt__unsent_begin(events, wire->boot, wire->origin, wire->sequence, wire->sequence);
   if (e != NULL && e->from->is_neighbour) holt__unsent_except(run, holt__link_at(e->from), wire->sequence);
   for (size_t i = 0; i < targets->count; i++) {

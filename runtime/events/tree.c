@@ -88,7 +88,7 @@ static void flood_again(struct holt_events *events, struct holt_msg *kept) {
   struct holt_msg *msg = is_plain ? holt_msg_retain(kept) : holt_event_msg(&wire, kept->born_ms);
   if (msg == NULL) return; /* its missing number tells */
   if (!HOLT_BUS_BUG(TREE_NO_FLOOD))
-    holt__flood(events, holt_overlay_match(events->overlay, wire.subject), &wire, msg, NULL, false);
+    holt__spread(events, holt_overlay_match(events->overlay, wire.subject), &wire, msg, NULL, false);
   holt_msg_release(msg);
 }
 
