@@ -57,7 +57,7 @@ static struct intake *intake_of(struct holt_origin *origin) {
 /* A client knows no other members of groups: its member chooses, and writes the event anew into `out`. */
 static void choose(struct holt_broker *broker, struct holt_wire_event *wire, struct holt_buf *body,
                    struct holt_writer *out) {
-  holt_events_choose(broker->events, wire);
+  holt_events_choose(broker->events, wire, false);
   size_t size = holt_wire_event_size(wire);
   holt_wire_event_write(holt_writer_grow(out, size), wire);
   *body = holt_buf(out->data, size);
@@ -136,7 +136,7 @@ static void tell_doubt(struct holt_broker *broker, struct holt_party *party) {
     uint64_t boot = holt_get_u64(positions->data + 16 * i);
     const struct holt_origin *origin = holt_events_find_origin(broker->events, boot);
     struct holt_wire_range range = {0};
-    if (origin != NULL) range = holt_range_of(boot, holt_origin_name(origin), holt_origin_latest(origin));
+    if (origin != NULL) range = holt_range_of(boot, holt_buf_text(origin->name), holt_origin_latest(origin));
     if (boot == broker->overlay->boot)
       range = holt_range_of(boot, holt_buf_text(broker->overlay->name), holt_events_sequence(broker->events));
     if (range.to <= holt_get_u64(positions->data + 16 * i + 8)) continue;
@@ -258,7 +258,7 @@ static void on_surveyed(void *arg, int status) {
   if (!broker->knows_groups || !holt_graph_has_groups(broker->overlay->graph)) return;
   for (struct holt_origin *origin = NULL; (origin = holt_events_next_origin(broker->events, origin)) != NULL;)
     if (intake_of(origin)->unchosen > 0)
-      holt_events_note_gap(broker->events, holt_origin_boot(origin), holt_origin_name(origin),
+      holt_events_note_gap(broker->events, origin->boot, holt_buf_text(origin->name),
                            intake_of(origin)->unchosen);
 }
 
