@@ -170,6 +170,7 @@ void holt__backlog_link_down(struct holt_events *events, struct holt_events_link
   el->backlog.down_ms = holt_env_now_ms(events->env);
   el->backlog.down_change = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
   holt_link_begin_outage(el->link);
+  if (holt_graph_has_groups(events->graph)) holt__start_ticking(events); /* for orphans */
 }
 
 void holt__backlog_link_up(struct holt_events *events, struct holt_events_link *el) {

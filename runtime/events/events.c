@@ -121,6 +121,7 @@ static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, 
   if (msg->type == HOLT_WIRE_EVENT)
     holt__trace_link(events, HOLT_STEP_DROPPED, msg->tag[0], msg->tag[1], el->link);
   if (edge->is_neighbour) holt__unsent_dropped(events, el, msg);
+  if (edge->is_neighbour) holt__orphans_give_up(events, el, msg);
   if (msg->type == HOLT_WIRE_LAST) { /* tell it all again */
     el->told_changes = el->told_sequence = 0;
     holt__start_ticking(events);
@@ -215,6 +216,8 @@ void holt_events_part(struct holt_events *events) {
   holt__grafts_confirm(events);
   holt__unsent_tell_all(events);
   holt__checkpoint_leave(events);
+  HOLT_LIST_EACH(&events->links, node, next)
+  holt__orphans_give_up(events, HOLT_CONTAINER(node, struct holt_events_link, node), NULL);
   holt_events_tell_gap(events);
 }
 

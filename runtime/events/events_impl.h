@@ -249,6 +249,14 @@ static inline void holt__start_ticking(struct holt_events *events) {
   if (!holt_timer_is_active(&events->tick)) holt_timer_start(&events->tick, HOLT_TICK_MS);
 }
 
+/* --- orphans.c --------------------------------------------------------------------------------------- */
+
+/* The link gives up this message (borrowed), or with NULL all that it holds. */
+void holt__orphans_give_up(struct holt_events *events, struct holt_events_link *el,
+                           const struct holt_msg *msg);
+/* Report the events for the pools of dead neighbours. Returns whether a later tick has to look again. */
+bool holt__orphans_watch(struct holt_events *events);
+
 /* --- origins.c --------------------------------------------------------------------------------------- */
 
 void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_gap_cb on_gap, void *arg);

@@ -102,6 +102,7 @@ static void on_tick(void *arg) {
   struct holt_events *events = arg;
   uint64_t now = holt_env_now_ms(events->env);
   holt__origins_close_holes(&events->origins, now);
+  if (holt__orphans_watch(events)) holt__start_ticking(events);
   holt_events_tell_gap(events);
   if (events->origins.by_boot.count > HOLT_ORIGINS_KEPT) prune_later(events);
   bool is_news = !holt_list_is_empty(&events->runs.all) || has_news(events);

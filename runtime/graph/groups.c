@@ -7,9 +7,10 @@
 #include "graph/graph_impl.h"
 
 /* Below these, the rank of a member is the time at which it got out of reach. */
-#define RANK_CHOSEN UINT64_MAX /* the event has this choice already */
-#define RANK_STAYS  (UINT64_MAX - 1)
-#define RANK_LEAVES (UINT64_MAX - 2)
+#define RANK_CHOSEN  UINT64_MAX /* the event has this choice already */
+#define RANK_STAYS   (UINT64_MAX - 1)
+#define RANK_SUSPECT (UINT64_MAX - 2) /* its link to this node has just fallen, so it may be dead */
+#define RANK_LEAVES  (UINT64_MAX - 3)
 
 struct candidate {
   uint64_t group, member, rank, score, weight;
@@ -43,8 +44,10 @@ static uint64_t rank_of(const struct election *election, const struct holt_membe
     return 0;
   }
   if (!vertex->is_local && first == NULL) return vertex->lsa[HOLT_LSA_ROUTE].lost_ms;
-  return membership->is_leaving || (vertex->is_local && graph->phase != HOLT_PHASE_OPEN) ? RANK_LEAVES
-                                                                                         : RANK_STAYS;
+  if (membership->is_leaving || (vertex->is_local && graph->phase != HOLT_PHASE_OPEN)) return RANK_LEAVES;
+  bool is_suspect = vertex->way[HOLT_VIEW_ROUTES].hops > 1 && election->voter == NULL &&
+                    holt__lsa_lists(vertex, HOLT_LSA_ROUTE, graph->self->boot);
+  return is_suspect ? RANK_SUSPECT : RANK_STAYS;
 }
 
 /* -log2 of the score as a fraction of 2^64, with 16 binary places: by squaring, so that all nodes agree. */

@@ -741,6 +741,11 @@ void holt_link_consume(struct holt_link *link, enum holt_lane lane, uint64_t num
 bool holt_link_is_left(const struct holt_link *link) {
   return link->state == HOLT_LINK_LEFT;
 }
+
+bool holt_link_has_parted(const struct holt_link *link) {
+  return link->state == HOLT_LINK_PARTED || link->state == HOLT_LINK_LEFT;
+}
+
 void holt_link_notice(struct holt_link *link) {
   holt__lane_out_note_drop(&link->out[HOLT_LANE_BUS], false);
   if (link->conn != NULL) holt__conn_dirty(link->conn);

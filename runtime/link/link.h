@@ -96,6 +96,7 @@ struct holt_msg {
   uint8_t type; /* enum holt_wire_type */
   uint8_t flags;
   bool is_quiet;    /* housekeeping: takes no room from others; only on_dropped tells of its loss */
+  bool is_reported; /* for the owner, who may set it later: a gap of this node has counted the event */
   uint64_t born_ms; /* loop time at which it was (or seems to have been) emitted */
   uint64_t tag[2];  /* for the owner: the bus keeps origin boot and sequence here */
   uint32_t queued;  /* for link/: how many rings hold it */
@@ -264,6 +265,8 @@ bool holt_link_is_client(const struct holt_link *link);
 bool holt_link_is_for_us(const struct holt_link *link);
 /* Its node has said goodbye, and that no events need to be kept for it. */
 bool holt_link_is_left(const struct holt_link *link);
+/* Its node has said goodbye, with or without that. */
+bool holt_link_has_parted(const struct holt_link *link);
 /* Send a notice with the content from on_notice, before any other message. */
 void holt_link_notice(struct holt_link *link);
 const char *holt_link_name(const struct holt_link *link);

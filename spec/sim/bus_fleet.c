@@ -132,7 +132,9 @@ static void await_all(struct holt_fleet *fleet, struct holt_fleet_node *changed)
   holt_sim_run(fleet->sim, 1000 + draw(fleet, 1000));
 }
 
-void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
+/* --- Runs ----------------------------------------------------------------------------------------- */
+
+static struct holt_fleet *fleet_new(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
   struct holt_fleet *fleet = holt_alloc(sizeof *fleet);
   *result = (struct holt_bus_sim_result){.is_ok = true};
   fleet->ledger.result = result;
@@ -140,24 +142,57 @@ void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_
   fleet->sim = holt_sim_new(&(struct holt_sim_config){.seed = seed, .delay_max_us = 500});
   holt_rand_seed(&fleet->rand, seed ^ 0xf1ee7);
   draw_fleet(fleet);
+  return fleet;
+}
+
+static void begin(struct holt_fleet *fleet) {
   for (unsigned i = 0; i < fleet->count; i++) holt_fleet_start(&fleet->nodes[i]);
   await_all(fleet, &fleet->nodes[0]);
   fleet->is_emitting = true;
   holt_sim_run(fleet->sim, draw(fleet, 2000));
+}
+
+static void judge_and_free(struct holt_fleet *fleet, uint64_t settle_ms) {
+  fleet->is_emitting = false;
+  holt_sim_run(fleet->sim, settle_ms);
+  holt_ledger_close(&fleet->ledger);
+  fleet->ledger.event_count = 0;
+  fleet->ledger.is_orderly = false;
+  for (unsigned i = 0; i < fleet->count; i++)
+    if (fleet->nodes[i].state != HOLT_FLEET_DOWN) holt_fleet_crash(&fleet->nodes[i]);
+  fleet->ledger.result->hash = holt_sim_hash(fleet->sim);
+  fleet->ledger.result->events = holt_sim_events(fleet->sim);
+  holt_sim_free(fleet->sim);
+  free(fleet);
+}
+
+void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
+  struct holt_fleet *fleet = fleet_new(seed, has_faults, result);
+  begin(fleet);
   for (unsigned i = 0; i < CHANGES && result->is_ok; i++) {
     struct holt_fleet_node *n =
         &fleet->nodes[draw(fleet, draw(fleet, 3) == 0 ? fleet->members : fleet->count)];
     (has_faults ? change_under_fault : change)(fleet, n);
     await_all(fleet, n);
   }
-  fleet->is_emitting = false;
-  holt_sim_run(fleet->sim, has_faults ? SETTLE_FAULTS_MS : SETTLE_MS);
-  holt_ledger_close(&fleet->ledger);
-  fleet->ledger.event_count = 0;
-  fleet->ledger.is_orderly = false;
-  for (unsigned i = 0; i < fleet->count; i++) holt_fleet_crash(&fleet->nodes[i]);
-  result->hash = holt_sim_hash(fleet->sim);
-  result->events = holt_sim_events(fleet->sim);
-  holt_sim_free(fleet->sim);
-  free(fleet);
+  judge_and_free(fleet, has_faults ? SETTLE_FAULTS_MS : SETTLE_MS);
+}
+
+/* The events for a node's own groups are reported when they expire, those for a member's clients at once. */
+void holt_bus_sim_run_death(uint64_t seed, struct holt_bus_sim_result *result) {
+  struct holt_fleet *fleet = fleet_new(seed, true, result);
+  /* The last node is the plain peer, or else a client. */
+  struct holt_fleet_node *n =
+      &fleet->nodes[draw(fleet, 2) == 0 ? draw(fleet, fleet->members) : fleet->count - 1];
+  bool is_in_group = n->handlers[1].subjects != 0 || n->handlers[2].subjects != 0;
+  if (is_in_group) fleet->buffer_timeout_ms = SETTLE_FAULTS_MS - SETTLE_MS;
+  begin(fleet);
+  holt_sim_run(fleet->sim, 2000);
+  bool is_silent = draw(fleet, 3) == 0;
+  tell(fleet, is_silent ? "crash" : "kill", n->name, "");
+  holt_fleet_crash(n);
+  for (unsigned i = 0; i < fleet->count && !is_silent; i++)
+    holt_sim_break(fleet->sim, n->name, fleet->nodes[i].name);
+  holt_sim_run(fleet->sim, draw(fleet, 6000));
+  judge_and_free(fleet, is_in_group ? SETTLE_FAULTS_MS : SETTLE_MS);
 }

@@ -57,6 +57,7 @@ struct holt_fleet {
   unsigned count, members;
   bool has_folders; /* the members keep their data */
   bool is_emitting;
+  uint64_t buffer_timeout_ms; /* 0: the default */
 };
 
 void holt_fleet_start(struct holt_fleet_node *n);

@@ -157,6 +157,7 @@ void holt_fleet_start(struct holt_fleet_node *n) {
   HOLT_ASSERT(n->state == HOLT_FLEET_DOWN);
   config.link.name = n->name;
   config.link.timeout_ms = 4000;
+  if (fleet->buffer_timeout_ms != 0) config.link.buffer_timeout_ms = fleet->buffer_timeout_ms;
   config.link.backoff_max_ms = 1000;
   config.cluster.election_ms = 1000;
   config.cluster.heartbeat_ms = 300;

@@ -54,14 +54,23 @@ static void every_seed_keeps_the_promises_of_the_bus(void **state) {
   assert_true(sum.late > 0);
 }
 
-/* The two kinds share HOLT_SEEDS. A seed takes a tenth of a second, so a usual run has few. */
-static void run_fleets(bool has_faults) {
+enum kind { ORDERLY, FAULTS, DEATH };
+
+static void run_fleet(uint64_t seed, enum kind kind, struct holt_bus_sim_result *result) {
+  if (kind == DEATH)
+    holt_bus_sim_run_death(seed, result);
+  else
+    holt_bus_sim_run_fleet(seed, kind == FAULTS, result);
+}
+
+/* Each kind has half of HOLT_SEEDS. A seed takes a tenth of a second, so a usual run has few. */
+static void run_fleets(enum kind kind) {
   unsigned count = getenv("HOLT_SEEDS") == NULL ? 40 : (seeds() + 1) / 2;
   uint64_t first = first_seed();
   unsigned long long handled = 0, lost = 0, failed = 0;
   for (uint64_t seed = first; seed < first + count; seed++) {
     struct holt_bus_sim_result result;
-    holt_bus_sim_run_fleet(seed, has_faults, &result);
+    run_fleet(seed, kind, &result);
     if (!result.is_ok) printf("seed %llu: %s\n", (unsigned long long)seed, result.what);
     failed += !result.is_ok;
     handled += result.handled;
@@ -69,17 +78,22 @@ static void run_fleets(bool has_faults) {
   }
   printf("%u seeds: %llu handled, %llu in gaps\n", count, handled, lost);
   assert_int_equal(failed, 0);
-  if (has_faults && seeds() >= 100) assert_true(lost > 0);
+  if (kind != ORDERLY && seeds() >= 100) assert_true(lost > 0);
 }
 
 static void every_seed_keeps_all_events_of_a_fleet_through_orderly_changes(void **state) {
   (void)state;
-  run_fleets(false);
+  run_fleets(ORDERLY);
 }
 
 static void every_seed_keeps_or_reports_the_events_of_a_fleet_under_faults(void **state) {
   (void)state;
-  run_fleets(true);
+  run_fleets(FAULTS);
+}
+
+static void every_seed_keeps_or_reports_the_events_of_a_fleet_whose_node_stays_down(void **state) {
+  (void)state;
+  run_fleets(DEATH);
 }
 
 /* Rare meetings of faults, beyond the seeds of a usual run. */
@@ -157,7 +171,8 @@ static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
     unsigned seed = 0;
     if (bug == HOLT_BUS_BUG_CLOSE_EARLY && seeds() < 100) continue; /* one seed in hundreds shows it */
     holt_bus_bug = bug;
-    while (result.is_ok && seed < 999) holt_bus_sim_run_fleet(++seed, bug == HOLT_BUS_BUG_NO_DOUBT, &result);
+    enum kind kind = bug == HOLT_BUS_BUG_NO_ORPHANS ? DEATH : bug == HOLT_BUS_BUG_NO_DOUBT ? FAULTS : ORDERLY;
+    while (result.is_ok && seed < 999) run_fleet(++seed, kind, &result);
     holt_bus_bug = 0;
     if (result.is_ok) fail_msg("bug %d is not noticed", bug);
     printf("bug %d, seed %u: %s\n", bug, seed, result.what);
@@ -198,6 +213,7 @@ int main(void) {
       cmocka_unit_test(every_seed_keeps_the_promises_of_the_bus),
       cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_through_orderly_changes),
       cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_under_faults),
+      cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_whose_node_stays_down),
   };
   cmocka_set_test_filter(getenv("HOLT_ONLY")); /* a pattern; NULL: all */
   return cmocka_run_group_tests(tests, NULL, NULL);
