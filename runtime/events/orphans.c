@@ -13,7 +13,6 @@
 enum { MOVE_MS = 2000 };
 
 struct inquiry {
-  struct holt_events *events;
   const struct holt_events_link *el;
   bool is_for_pools, is_orphan;
   const struct holt_msg *msg;
@@ -24,7 +23,7 @@ static void consider(void *arg, void *listener) {
   struct inquiry *q = arg;
   const struct holt_vertex *vertex = listener;
   const struct holt_way *way = &vertex->way[HOLT_VIEW_BRANCHES];
-  if (way->first != &q->el->edge->neighbour || holt_graph_route(q->events->graph, vertex->boot) != NULL)
+  if (way->first != &q->el->edge->neighbour || holt_graph_route(q->el->events->graph, vertex->boot) != NULL)
     return;
   if (way->hops == 1 && holt_link_has_parted(q->el->link) && q->msg->born_ms <= q->el->backlog.down_ms)
     return;
@@ -42,16 +41,15 @@ static bool report(void *arg, const struct holt_msg *msg) {
     return false;
   q->msg = msg;
   q->is_orphan = false;
-  holt_graph_branches(q->events->graph);
-  holt_graph_listeners(q->events->graph, q->event.subject, consider, q);
-  if (q->is_orphan) holt_events_note_gap(q->events, q->event.boot, q->event.origin, 1);
+  holt_graph_branches(q->el->events->graph);
+  holt_graph_listeners(q->el->events->graph, q->event.subject, consider, q);
+  if (q->is_orphan) holt_events_note_gap(q->el->events, q->event.boot, q->event.origin, 1);
   ((struct holt_msg *)msg)->is_reported = q->is_orphan;
   return false;
 }
 
-void holt__orphans_give_up(struct holt_events *events, struct holt_events_link *el,
-                           const struct holt_msg *msg) {
-  struct inquiry q = {.events = events, .el = el};
+void holt__orphans_give_up(struct holt_events_link *el, const struct holt_msg *msg) {
+  struct inquiry q = {.el = el};
   if (holt_link_is_up(el->link)) return;
   if (msg != NULL)
     report(&q, msg);
@@ -76,7 +74,7 @@ bool holt__orphans_watch(struct holt_events *events) {
     has_any = true;
     uint64_t lost_ms = holt_graph_lost_ms(events->graph, vertex->boot);
     if (lost_ms != 0 && holt_env_now_ms(events->env) >= lost_ms + MOVE_MS)
-      holt_link_withhold(el->link, report, &(struct inquiry){events, el, .is_for_pools = true});
+      holt_link_withhold(el->link, report, &(struct inquiry){.el = el, .is_for_pools = true});
   }
   return has_any;
 }
