@@ -80,6 +80,7 @@ void holt__tick(void *arg) {
   struct holt_events *events = arg;
   uint64_t now = holt_env_now_ms(events->env);
   holt__origins_close_holes(&events->origins, now);
+  if (holt__orphans_watch(events)) holt__start_ticking(events);
   holt_events_tell_gap(events);
   /* A timer would keep a program alive that has no links, and waits for none. */
   bool has_company = events->overlay->neighbour_count > 0 || events->gateway.match != NULL;
