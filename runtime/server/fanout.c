@@ -91,7 +91,7 @@ size_t holt__fanout_match(void *arg, const struct holt_wire_event *wire) {
   broker->matched = NULL;
   broker->taker_count = broker->pick_count = 0;
   const struct holt_origin *origin = holt_events_find_origin(broker->events, wire->boot);
-  broker->is_inherited = origin != NULL && wire->sequence <= holt_origin_inherited(origin);
+  broker->is_inherited = origin != NULL && wire->sequence <= origin->arrived_before;
   holt_trie_match(&broker->index, (const char *)wire->subject.data, wire->subject.len, consider,
                   &(struct matching){broker, wire});
   for (size_t i = 0; i < broker->pick_count; i++)
@@ -166,7 +166,7 @@ void holt__fanout_send(void *arg, const struct holt_wire_event *wire, struct hol
   for (size_t i = 0; i < broker->taker_count; i++) {
     struct holt_party *party = broker->takers[i];
     struct holt_msg *msg = copy_for(broker, party, &plain, shared);
-    if (msg != NULL) holt_events_pass(broker->events, party->edge, event, msg);
+    if (msg != NULL) holt_events_pass(party->edge, event, msg);
     holt_msg_release(msg);
   }
   holt_msg_release(shared);

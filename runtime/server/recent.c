@@ -152,7 +152,7 @@ static void send_parked(struct holt_broker *broker, struct holt_party *party) {
   HOLT_LIST_EACH(&broker->parked, node, next) {
     struct holt_recent *recent = HOLT_CONTAINER(node, struct holt_recent, of_owner);
     if (recent->client != holt_link_boot(party->link)) continue;
-    if (holt__may_hear(party, recent->msg)) holt_events_send(broker->events, party->edge, recent->msg);
+    if (holt__may_hear(party, recent->msg)) holt_events_send(party->edge, recent->msg);
     let_go(broker, recent);
   }
 }
@@ -182,7 +182,7 @@ void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, s
   tell_losses(party, &replay.losses);
   holt_set_sort(&replay.matches);
   for (size_t i = 0; i < replay.matches.count; i++)
-    holt_events_send(broker->events, party->edge, holt_map_get(&replay.events, replay.matches.items[i]));
+    holt_events_send(party->edge, holt_map_get(&replay.events, replay.matches.items[i]));
   holt_set_free(&replay.matches);
   holt_map_free(&replay.events);
   holt_map_free(&replay.positions);
