@@ -32,20 +32,19 @@ void holt_text_push_new(lua_State *L, struct holt_text *text, const char *at, si
 /* As lua_pushlstring. */
 static inline void holt_texts_push(lua_State *L, struct holt_texts *texts, const char *at, size_t len) {
   uint64_t head = 0, tail = 0;
-  if (len >= 4 && len < 8) {
-    memcpy(&head, at, 4);
-    memcpy(&tail, at + len - 4, 4);
-  } else if (len >= 2 && len < 4) {
-    memcpy(&head, at, 2);
-    memcpy(&tail, at + len - 2, 2);
-  } else if (len >= 8 && len <= HOLT_TEXT_LEN_MAX) {
-    memcpy(&head, at, 8);
-    memcpy(&tail, at + len - 8, 8);
-  } else if (len == 1) {
-    head = (uint8_t)*at;
-  } else {
+  if (len - 1 >= HOLT_TEXT_LEN_MAX) { /* empty or long */
     lua_pushlstring(L, len > 0 ? at : "", len);
     return;
+  }
+  if (len >= 8) {
+    memcpy(&head, at, 8);
+    memcpy(&tail, at + len - 8, 8);
+  } else if (len >= 4) {
+    memcpy(&head, at, 4);
+    memcpy(&tail, at + len - 4, 4);
+  } else {
+    head = (uint64_t)(uint8_t)at[0] | (uint64_t)(uint8_t)at[len / 2] << 8;
+    tail = (uint8_t)at[len - 1];
   }
   uint64_t sum = (head ^ tail * 3 ^ len) * 0x9e3779b97f4a7c15u;
   struct holt_text *text = &texts->texts[sum >> 57];
