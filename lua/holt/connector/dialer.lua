@@ -1,0 +1,175 @@
+--- How every client of an outside service connects: the order of addresses, the error that counts, the back-off, the counters of
+-- connections, and the events `connected`, `disconnected` and `error`. The client brings the login.
+--
+--   down ──a login──> up ──a connection breaks, or a round fails──> down
+--
+-- A pool stays up while it has another connection. A connection that its client closes, idle or not, changes no state.
+-- @module holt.connector.dialer
+local backoff = require("holt.util.backoff")
+local core = require("holt.core")
+local emitter = require("holt.script.emitter")
+
+local M = {}
+
+local EVENTS = { "connected", "disconnected", "error" }
+local STABLE = 1 -- seconds from a login until the back-off begins anew: a server may throw a client out right after each login
+
+local REFUSED, ANSWERED, SILENT, ABSENT = 4, 3, 2, 1
+local WEIGHTS = { -- of the errors of one round, the first of the highest weight is the cause
+  permission = REFUSED, not_found = REFUSED, invalid = REFUSED, wrong_version = REFUSED, no_tls = REFUSED, insecure = REFUSED,
+  wrong_authority = REFUSED, wrong_name = REFUSED, expired = REFUSED, no_certificate = REFUSED,
+  timeout = SILENT, connection_refused = ABSENT, unreachable = ABSENT, unknown_host = ABSENT,
+}
+
+---@param err? holt.Error
+---@return integer
+local function weight_of(err)
+  return err and (WEIGHTS[err.code] or ANSWERED) or 0
+end
+
+---Whether another attempt would meet the same error. Callers that wait for a connection get such an error at once.
+---@param err? holt.Error
+---@return boolean
+function M.is_refusal(err)
+  return weight_of(err) == REFUSED
+end
+
+---@class holt.DialTarget
+---@field host string
+---@field addresses? string[] In place of a look-up of `host`.
+
+---@class holt.Dialer
+---@field problem? holt.Error The last failure, until a login succeeds.
+---@field private stats holt.ConnectorStats
+---@field private is_pool boolean
+---@field private is_up boolean
+---@field private count integer Open connections.
+---@field private backoff holt.Backoff
+---@field private opened_at? number The last login, until a failure.
+---@field private due number The earliest time for the next round.
+---@field private told? string The code of the last failure that was reported.
+---@field private emitters table<holt.Emitter, true> Two during a reload. Weak.
+local Dialer = {}
+Dialer.__index = Dialer
+
+---@param stats holt.ConnectorStats
+---@param is_pool? boolean Its connections stand in for each other.
+---@return holt.Dialer
+function M.new(stats, is_pool)
+  return setmetatable({ stats = stats, is_pool = is_pool == true, is_up = false, count = 0, backoff = backoff.new(), due = 0,
+    emitters = setmetatable({}, { __mode = "k" }) }, Dialer)
+end
+
+function Dialer:__gc()
+  self.stats.connections = self.stats.connections - self.count
+end
+
+---A new emitter for a client's field `events`.
+---@param what string For messages: "nats.events".
+---@return holt.Emitter
+function Dialer:events(what)
+  local events = emitter.new(what, EVENTS)
+  self.emitters[events] = true
+  return events
+end
+
+---Raise an event. The log gets an error that has no listener.
+---@param name "connected"|"disconnected"|"error"
+---@param err? holt.Error
+---@param ... any
+function Dialer:tell(name, err, ...)
+  local is_heard = false
+  for events in pairs(self.emitters) do
+    is_heard = events:fire(name, err, ...) or is_heard
+  end
+  if err and not is_heard then
+    core.log("warn", err.message)
+  end
+end
+
+---@private
+---@param err holt.Error
+---@param ... any Further arguments of `disconnected`.
+function Dialer:fail(err, ...)
+  if self.opened_at and core.now() >= self.opened_at + STABLE then
+    self.backoff:reset()
+  end
+  self.problem, self.opened_at, self.due = err, nil, core.now() + self.backoff:next_delay()
+  if self.is_pool and self.count > 0 then
+    return
+  elseif self.is_up then
+    self.is_up = false
+    self:tell("disconnected", err, ...)
+  elseif err.code ~= self.told then
+    self.told = err.code
+    self:tell("error", err)
+  end
+end
+
+---Seconds that the client should wait before the next round.
+---@return number
+function Dialer:pause()
+  return math.max(0, self.due - core.now())
+end
+
+---One round: try each address of each target until a login succeeds. A refusal skips the other addresses of its target.
+---@generic T, C
+---@param targets T[] Each is a holt.DialTarget.
+---@param timeout number Seconds for a look-up.
+---@param log_in fun(address: string, target: T): C|nil, holt.Error|nil Nil without an error abandons the round.
+---@return C|nil connection Call `closed` when it ends.
+---@return holt.Error? err The cause; nil if the round was abandoned.
+function Dialer:connect(targets, timeout, log_in)
+  local cause ---@type holt.Error|nil
+  local function note(err)
+    self.stats.failures = self.stats.failures + 1
+    cause = weight_of(err) > weight_of(cause) and err or cause
+  end
+  for _, target in ipairs(targets) do
+    local addresses, unknown = target.addresses, nil
+    if not addresses then
+      addresses, unknown = core.resolve(target.host, timeout)
+    end
+    if unknown then
+      note(unknown)
+    end
+    for _, address in ipairs(addresses or {}) do
+      local connection, err = log_in(address, target)
+      if connection then
+        self:opened()
+        return connection
+      elseif not err then
+        return nil
+      end
+      note(err)
+      if M.is_refusal(err) then
+        break
+      end
+    end
+  end
+  self:fail(assert(cause))
+  return nil, cause
+end
+
+---@private
+function Dialer:opened()
+  self.count, self.opened_at, self.due, self.problem, self.told = self.count + 1, core.now(), 0, nil, nil
+  self.stats.connections, self.stats.connects = self.stats.connections + 1, self.stats.connects + 1
+  if not self.is_up then
+    self.is_up = true
+    self:tell("connected")
+  end
+end
+
+---A connection has ended.
+---@param err? holt.Error Why it broke; nil if the client has closed it.
+---@param ... any Further arguments of `disconnected`.
+function Dialer:closed(err, ...)
+  self.count, self.stats.connections = self.count - 1, self.stats.connections - 1
+  if err then
+    self.stats.failures = self.stats.failures + 1
+    self:fail(err, ...)
+  end
+end
+
+return M
