@@ -10,6 +10,11 @@ local M = {}
 local DAY = 86400
 local FIRST, END = -62167219200, 253402300800 -- the years 0000 to 9999
 local QUOTED_MAX = 40 -- bytes of a text in a message
+local INFINITE = { infinity = math.huge, ["-infinity"] = -math.huge }
+local MONTHS = { Jan = 1, Feb = 2, Mar = 3, Apr = 4, May = 5, Jun = 6, Jul = 7, Aug = 8, Sep = 9, Oct = 10, Nov = 11, Dec = 12 }
+-- Hours ahead of UTC. These names have had one offset only, in all of the tz database; CST, IST, PST and others have had several.
+local ZONES = { Z = 0, z = 0, UTC = 0, GMT = 0, CET = 1, CEST = 2, EET = 2, EEST = 3, WAT = 1, CAT = 2, EAT = 3, PKT = 5, WIB = 7, WITA = 8,
+  WIT = 9, HKT = 8, JST = 9, AWST = 8, AEST = 10, AEDT = 11, NZDT = 13, ADT = -3, EDT = -4, EST = -5, MDT = -6, AKDT = -8, AKST = -9 }
 local FORMAT_RULES = { digits = { "integer", min = 0, max = 6 }, offset = { "integer", min = 60 - DAY, max = DAY - 60 } }
 
 ---@return number
@@ -58,32 +63,61 @@ function M.format(time, given)
     fraction_of(time, math.floor(opts.digits or 3)), zone)
 end
 
--- Seconds ahead of UTC: "Z", "+02:00", and "+0200" and "+02" as strftime and PostgreSQL write them.
+-- Seconds ahead of UTC: "Z", "+02:00", and "+0200", "+02", "+05:53:28" and "CET" as strftime and PostgreSQL write them.
 ---@param zone string
 ---@return integer|nil
 local function offset_of(zone)
-  if zone == "Z" or zone == "z" then
-    return 0
+  if ZONES[zone] then
+    return ZONES[zone] * 3600
   end
-  local sign, hours, minutes = (#zone == 3 and zone .. "00" or zone):match("^([+-])(%d%d):?([0-5]%d)$")
-  return sign and tonumber(hours) < 24 and (sign == "-" and -60 or 60) * (tonumber(hours, 10) * 60 + tonumber(minutes, 10)) or nil
+  local whole = #zone == 3 and zone .. ":00:00" or #zone <= 6 and zone .. ":00" or zone
+  local sign, hours, minutes, seconds = whole:match("^([+-])(%d%d):?([0-5]%d):([0-5]%d)$")
+  return sign and tonumber(hours) < 24
+    and (sign == "-" and -1 or 1) * (tonumber(hours, 10) * 3600 + tonumber(minutes, 10) * 60 + tonumber(seconds, 10)) or nil
 end
 
+-- A time in PostgreSQL's DateStyle German, SQL or Postgres, in the order of ISO 8601. Any other text stays as it is.
 ---@param text string
+---@return string|nil nil: day and month could be either way round.
+local function in_iso_order(text)
+  local first, mark, second, year, rest = text:match("^(%d%d)([./])(%d%d)%2(%d+) (.*)")
+  if mark == "/" and first ~= second and first <= "12" and second <= "12" then
+    return nil
+  elseif mark then
+    local is_day_first = mark == "." or first > "12"
+    return ("%s-%s-%s %s"):format(year, is_day_first and second or first, is_day_first and first or second, rest)
+  end
+  local clock
+  first, second, clock, year, rest = text:match("^%u%l%l (%w+) (%w+) ([%d:.]+) (%d+)(.*)")
+  local month = MONTHS[first] or MONTHS[second]
+  return month and ("%s-%02d-%s %s%s"):format(year, month, MONTHS[first] and second or first, clock, rest) or text
+end
+
+---@param given string
 ---@return number|nil time
 ---@return string? problem
-local function read(text)
-  local fields = { text:match("^(%d%d%d%d)%-(%d%d)%-(%d%d)[Tt ](%d%d):(%d%d):(%d%d)") }
-  if not fields[1] then
+local function read(given)
+  local text = in_iso_order(given)
+  if not text then
+    return nil, "its day and month could be either way round; set PostgreSQL's DateStyle to ISO"
+  end
+  local fields = { text:match("^(%d%d%d%d%d?%d?)%-(%d%d)%-(%d%d)[Tt ](%d%d):(%d%d):(%d%d)(.*)") }
+  local rest = table.remove(fields)
+  if not rest or text:find("^0%d%d%d%d") then
     return nil, "write it as 2030-01-31T12:00:00Z"
   end
   for i, digits in ipairs(fields) do
     fields[i] = tonumber(digits, 10)
   end
   local year, month, day, hour, minute, second = table.unpack(fields)
-  local fraction = text:match("^[.,](%d+)", 20)
-  local offset = offset_of(text:match("^ ?(.*)", fraction and 21 + #fraction or 20))
-  if not offset then
+  if year > 0 and rest:sub(-3) == " BC" then
+    year, rest = 1 - year, rest:sub(1, -4)
+  end
+  local fraction = rest:match("^[.,](%d+)")
+  local offset = offset_of(rest:match("^ ?(.*)", fraction and 2 + #fraction or 1))
+  if not offset and rest:find(" %u%u%u+$") then
+    return nil, "it must end with Z or an offset such as +02:00, because this name does not tell the offset; set PostgreSQL's DateStyle to ISO"
+  elseif not offset then
     return nil, "it must end with Z or an offset such as +02:00"
   elseif month < 1 or month > 12 or day < 1 or M.days_of(year, month, day) >= M.days_of(year, month + 1, 1) then
     return nil, "there is no such day"
@@ -100,8 +134,8 @@ end
 ---@return holt.Error?
 function M.parse(text)
   local time, problem = read(arguments.string("holt.time.parse", "text", text))
-  if time then
-    return time
+  if time or INFINITE[text] then
+    return time or INFINITE[text]
   end
   local quoted = text:sub(1, QUOTED_MAX):gsub("[^ -~]", "?")
   return errors.fail("codec", ("'%s%s' is not a time: %s"):format(quoted, #text > QUOTED_MAX and "..." or "", problem))

@@ -242,6 +242,19 @@ static int l_is_quiet(lua_State *L) {
   return 1;
 }
 
+/* conn:pid() -> the process id that the server has named at the login */
+static int l_pid(lua_State *L) {
+  lua_pushinteger(L, PQbackendPID(check_connection(L)->conn));
+  return 1;
+}
+
+/* conn:parameter(name) -> the last value that the server has reported for a setting | nil */
+static int l_parameter(lua_State *L) {
+  const PGconn *conn = check_connection(L)->conn;
+  lua_pushstring(L, PQparameterStatus(conn, luaL_checkstring(L, 2)));
+  return 1;
+}
+
 /* --- Statements ----------------------------------------------------------------------------------------- */
 
 /* Returns whether there is more to write. */
@@ -458,6 +471,8 @@ int luaopen_holt_postgres_libpq(lua_State *L) {
                                         {"problem", l_problem},
                                         {"watch", l_watch},
                                         {"is_quiet", l_is_quiet},
+                                        {"pid", l_pid},
+                                        {"parameter", l_parameter},
                                         {"send", l_send},
                                         {"describe", l_describe},
                                         {"transfer", l_transfer},

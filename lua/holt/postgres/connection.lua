@@ -6,6 +6,7 @@
 -- - The task is canceled: the connection stays busy, and `abandon` ends the statement.
 -- @module holt.postgres.connection
 local core = require("holt.core")
+local errors = require("holt.errors")
 local library = require("holt.postgres.library")
 local values = require("holt.postgres.values")
 
@@ -17,6 +18,7 @@ local CANCELS = 2 -- within GRACE: the server ignores a request that overtakes i
 
 -- The commands that change their connection beyond their transaction.
 local SESSION_TAGS = { SET = true, LISTEN = true, PREPARE = true, ["DECLARE CURSOR"] = true }
+local READ_ONLY_TRANSACTION = "25006"
 
 ---@class holt.PostgresAnswer
 ---@field deadline number
@@ -37,7 +39,11 @@ local SESSION_TAGS = { SET = true, LISTEN = true, PREPARE = true, ["DECLARE CURS
 
 ---@class holt.PostgresConnection: holt.PostgresSocket
 ---@field label string
----@field stats? holt.ConnectorStats From the login on.
+---@field dialer? holt.Dialer From the login on.
+---@field wanted? string The `target_session_attrs` of its login, unless that is "any".
+---@field undo? string Behind a pooler: the statements that undo changes of the session.
+---@field loss? string Why it is lost.
+---@field is_write_refused? boolean
 ---@field answer? holt.PostgresAnswer While it is busy.
 ---@field is_writing boolean
 ---@field is_spent boolean It takes no further statement.
@@ -59,22 +65,37 @@ function M.new(conn, label)
     is_spent = false, is_in_transaction = false, is_changed = false }, Connection)
 end
 
----The login has succeeded.
----@param stats holt.ConnectorStats
-function Connection:count_in(stats)
-  self.stats, stats.connections, stats.connects = stats, stats.connections + 1, stats.connects + 1
-end
-
 ---The server rolls an open transaction back.
 function Connection:close()
-  if self.stats then
-    self.stats.connections = self.stats.connections - 1
-  end
-  self.is_spent, self.stats = true, nil
+  local dialer, loss = self.dialer, self.loss
+  self.is_spent, self.dialer = true, nil
   self.conn:close()
+  if dialer then
+    dialer:closed(loss and errors.new("connection_reset", ("%s: the connection is lost: %s"):format(self.label, loss)))
+  end
 end
 
-Connection.__gc = Connection.close
+---It takes no further statement, through no fault of the client.
+---@param why string
+function Connection:lose(why)
+  self.is_spent, self.loss = true, self.loss or why
+end
+
+---Why the client should look for another server; nil if this one still has its role. Servers before version 14 report no role.
+---@return string|nil
+function Connection:wrong_role()
+  local wanted = self.wanted
+  if not (wanted or self.is_write_refused) then
+    return nil
+  end
+  local standby, read_only = self.conn:parameter("in_hot_standby"), self.conn:parameter("default_transaction_read_only")
+  local is_writable = standby == "off" and read_only == "off"
+  if self.is_write_refused and (self.undo or not is_writable) or wanted == "read-write" and (standby == "on" or read_only == "on") then
+    return "the server has become read-only"
+  end
+  self.is_write_refused = nil
+  return (wanted == "standby" and standby == "off" or wanted == "read-only" and is_writable) and "the server has become a primary" or nil
+end
 
 ---Give the running statement up, if there is one. Does not wait.
 ---@param reason "too_large"|"closed"|"canceled"
@@ -141,7 +162,7 @@ local function gather(self, answer)
     elseif kind == "row" and answer.room then
       add_row(self, answer, first, second, third)
     elseif kind == "done" then
-      answer.tag, self.is_changed = first, self.is_changed or SESSION_TAGS[first] == true
+      answer.tag, self.is_changed = first, self.is_changed or SESSION_TAGS[first] == true and not self.undo
       answer.has_committed, answer.has_worked = answer.has_committed or first == "COMMIT", answer.has_worked or not SESSION_TAGS[first]
       answer.rows = (second or not answer.rows[1]) and answer.rows or {}
     elseif kind == "end" then
@@ -150,7 +171,7 @@ local function gather(self, answer)
     elseif kind == "types" then
       answer.types = first
     elseif kind == "error" and first.severity == "ERROR" then
-      answer.failure = answer.failure or first
+      answer.failure, self.is_write_refused = answer.failure or first, self.is_write_refused or first.sqlstate == READ_ONLY_TRANSACTION
     elseif kind == "error" then -- the server ends the session, perhaps behind a commit
       return first.message
     elseif kind == "copy" then
@@ -169,8 +190,10 @@ local function finish(self, answer)
   self.answer = answer
   answer.lost = gather(self, answer)
   self.answer, self.used_at = nil, core.now()
-  if answer.lost and self.stats then
-    self.is_spent, self.stats.failures = true, self.stats.failures + 1
+  if answer.stop == "copy" then
+    self.is_spent = true
+  elseif answer.lost then
+    self:lose(answer.lost)
   end
   return answer
 end

@@ -1,55 +1,69 @@
---- Opens one connection. holt looks the names up and tries each address in turn, because libpq would block for a look-up, and has no
--- time-out of its own when it does not block.
+--- Opens one connection. The dialer looks the names up and tries each address in turn, because libpq would block for a look-up, and has
+-- no time-out of its own when it does not block.
 -- @module holt.postgres.dial
 local connections = require("holt.postgres.connection")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local library = require("holt.postgres.library")
+local pooler = require("holt.postgres.pooler")
 local settings = require("holt.connector.settings")
 
 local M = {}
 
--- A pattern in libpq's message, the code, and whether a quick retry meets the same.
+-- A pattern in libpq's message, and the code. PgBouncer gives all its refusals one SQLSTATE.
 local FAILURES = {
-  { ":  28%w%w%w: ", "permission", true },
-  { ":  42501: ", "permission", true },
-  { ":  3D000: ", "not_found", true },
+  { ":  28%w%w%w: ", "permission" },
+  { ":  42501: ", "permission" },
+  { ":  08P01: [^\n]*authentication failed", "permission" },
+  { ":  08P01: [^\n]*login rejected", "permission" },
+  { ":  08P01: no such user", "permission" },
+  { ":  08P01: not allowed", "permission" },
+  { ":  08P01: SSL required", "permission" },
+  { ":  3D000: ", "not_found" },
+  { ":  08P01: no such database", "not_found" },
+  { ':  08P01: database "[^\n]*" does not exist', "not_found" },
+  { ":  08P01: unsupported startup parameter", "invalid" },
   { ":  57P03: ", "again" },
   { ":  53300: ", "again" },
-  { "certificate verify failed", "wrong_authority", true },
-  { "does not match host name", "wrong_name", true },
-  { "does not support SSL", "no_tls", true },
-  { "certificate file", "invalid", true },
-  { "private key file", "invalid", true },
-  { "^invalid ", "invalid", true },
-  { ":  42%w%w%w: ", "invalid", true },
-  { ":  22023: ", "invalid", true },
+  { ":  08P01: no more connections", "again" },
+  { "certificate verify failed", "wrong_authority" },
+  { "does not match host name", "wrong_name" },
+  { "does not support SSL", "no_tls" },
+  { "certificate file", "invalid" },
+  { "private key file", "invalid" },
+  { "^invalid ", "invalid" },
+  { ":  42%w%w%w: ", "invalid" },
+  { ":  22023: ", "invalid" },
   { "Connection refused", "connection_refused" },
 }
 
 ---@param conn any
 ---@return holt.Error
----@return boolean? is_final
 local function failure_of(conn)
   local text, needs_password = conn:problem()
   local message = text:gsub("\nLOCATION:[^\n]*", ""):gsub("%s+", " "):gsub(" $", "")
   for _, failure in ipairs(FAILURES) do
     if text:find(failure[1]) then
-      return errors.new(failure[2], message, { sqlstate = text:match("FATAL:  (%w%w%w%w%w): ") }), failure[3]
+      return errors.new(failure[2], message, { sqlstate = text:match("FATAL:  (%w%w%w%w%w): ") })
     end
   end
-  return errors.new(needs_password and "permission" or "unreachable", message), needs_password
+  return errors.new(needs_password and "permission" or "unreachable", message)
 end
 
 ---@param target holt.PostgresTarget
----@param own table<string, string> Keywords of this attempt.
----@param stats holt.ConnectorStats
+---@param host holt.PostgresHost
+---@param address string "" stands for a Unix socket.
 ---@return holt.PostgresConnection|nil
 ---@return holt.Error? err
----@return boolean? is_final
-local function log_in(target, own, stats)
+local function log_in(target, host, address)
+  local password, err = settings.password(target.password)
+  if err then
+    return nil, err
+  end
   local keywords, values = {}, {}
+  local own = { host = address ~= "" and target.tls_name or host.host, hostaddr = address:match(".+"), port = host.port,
+    password = password, target_session_attrs = host.wanted }
   for _, source in ipairs({ target.keywords, own }) do
     for keyword, value in pairs(source) do
       if source == own or not (own[keyword] or keyword == "hostaddr") then
@@ -69,52 +83,36 @@ local function log_in(target, own, stats)
   if state == "failed" then
     return nil, failure_of(connection.conn)
   end
+  connection.wanted = host.wanted ~= "any" and host.wanted or nil
   attempt:dismiss()
-  connection:count_in(stats)
   return connection
 end
 
----@param host holt.PostgresHost
----@param timeout number
----@return (string|false)[]|nil addresses `false` stands for a Unix socket.
----@return holt.Error? err
-local function addresses_of(host, timeout)
-  if host.address or host.name == "" or host.name:find("^[/@]") then
-    return { host.address or false }
-  end
-  return core.resolve(host.name, timeout)
-end
+---A step behind the login. `again` opens a further connection to the same address, which the step closes.
+---@alias holt.PostgresSetUp fun(connection: holt.PostgresConnection, again: fun(): holt.PostgresConnection?, holt.Error?): holt.Error?
 
 ---Try each address once.
 ---@param target holt.PostgresTarget
----@param stats holt.ConnectorStats
+---@param dialer holt.Dialer
+---@param set_up? holt.PostgresSetUp
 ---@return holt.PostgresConnection|nil
 ---@return holt.Error? err
----@return boolean? is_final The login was refused: trying again at once does not help.
-function M.connect(target, stats)
-  local password, err = settings.password(target.password)
-  if err then
-    return nil, err, true
-  end
-  for _, pass in ipairs(target.passes) do
-    for _, host in ipairs(target.hosts) do
-      local addresses, unknown = addresses_of(host, target.attempt)
-      err = unknown
-      for _, address in ipairs(addresses or {}) do
-        local own = { host = address and target.tls_name or host.name, hostaddr = address or nil, port = host.port }
-        own.password, own.target_session_attrs = password, pass
-        local connection, failure, is_final = log_in(target, own, stats)
-        if connection then
-          return connection
-        end
-        err, stats.failures = failure, stats.failures + 1
-        if is_final then
-          return nil, err, true
-        end
-      end
+function M.connect(target, dialer, set_up)
+  return dialer:connect(target.hosts, target.attempt, function(address, host)
+    local connection, err = log_in(target, host, address)
+    if not connection then
+      return nil, err
     end
-  end
-  return nil, err
+    local attempt <close> = defer(connection.close, connection)
+    err = pooler.detect(connection, core.now() + target.attempt)
+      or set_up and set_up(connection, function() return log_in(target, host, address) end)
+    if err then
+      return nil, err
+    end
+    attempt:dismiss()
+    connection.dialer = dialer
+    return connection
+  end)
 end
 
 return M

@@ -8,6 +8,7 @@ local options = require("holt.util.options")
 local pools = require("holt.postgres.pool")
 local scope = require("holt.script.scope")
 local settings = require("holt.connector.settings")
+local sql_text = require("holt.postgres.sql")
 local statement = require("holt.postgres.statement")
 local stats = require("holt.connector.stats")
 local tables = require("holt.util.tables")
@@ -55,7 +56,8 @@ local function run(pool, call)
     if not connection then
       return nil, refusal
     end
-    local answer, err = statement.run(pool, connection, call, true)
+    local send = connection.undo and sql_text.changes_session(call.sql) and transaction.enclose or statement.run
+    local answer, err = send(pool, connection, call, true)
     if answer and connection.is_in_transaction then
       local text = "the statement left a transaction open, which is rolled back; use db:transaction"
       return nil, statement.error(connection, answer, "invalid", text)
@@ -150,7 +152,7 @@ function M.new(url, opts)
   local pool = pools.new(target, stats.of("postgres", given.name or target.label:match(" (.*)")), { size = given.pool or POOL,
     max_waiting = given.max_waiting or MAX_WAITING, timeout = given.timeout or TIMEOUT, max_bytes = given.max_bytes or MAX_BYTES,
     prepare = given.prepare ~= false })
-  local self = setmetatable({ pool = pool, listeners = {} }, Postgres)
+  local self = setmetatable({ pool = pool, listeners = {}, events = pool.dialer:events("db.events") }, Postgres)
   scope.add(CLIENT, self)
   return self
 end

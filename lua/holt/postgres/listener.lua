@@ -1,16 +1,17 @@
 --- `db:listen(channels, f)`: a connection of its own, and a task that hands each notification to `f`, one at a time.
 --
 -- - While `f` runs the connection is not read, so notifications wait in the server's queue, and the client drops none.
--- - The connection is lost, or silent to a ping: the task connects again with back-off, listens again, and calls `on_gap`.
+-- - The connection is lost or silent to a ping, or its server changes role: the task connects again, listens again, and calls `on_gap`.
 -- - A reload: the listener of the new run takes over the line of its predecessor, so that no notification is lost or handled twice.
 -- @module holt.postgres.listener
-local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local dial = require("holt.postgres.dial")
+local dialers = require("holt.connector.dialer")
 local errors = require("holt.errors")
 local library = require("holt.postgres.library")
 local options = require("holt.util.options")
+local pooler = require("holt.postgres.pooler")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
 local values = require("holt.postgres.values")
@@ -19,6 +20,8 @@ local M = {}
 
 local RULES = { on_gap = { "function" } }
 local CHANNEL_BYTES_MAX = 63 -- the server cuts longer names
+local PAUSE_MIN = 0.05 -- seconds between two attempts, also while the pool is connected
+local FINAL = { unsupported = true, remote_error = true } -- as a refused login is
 
 ---A connection that listens, and its task. It may outlive the listener that opened it.
 ---@class holt.PostgresLine
@@ -68,8 +71,8 @@ local function hear(line, connection)
     if channel then
       stats.received = stats.received + 1
       handle(owner.spawner, owner.f, payload, channel)
-    elseif channel == nil or connection.is_spent then
-      return
+    elseif channel == nil or not owner.pool:check_role(connection) then
+      return connection:lose("the server has closed it")
     elseif library.wait(connection, "r", core.now() + timeout) then
       connection.conn:transfer()
     elseif not connection:try("", core.now() + timeout) then
@@ -78,24 +81,29 @@ local function hear(line, connection)
   end
 end
 
----@param line holt.PostgresLine
----@return holt.PostgresConnection|nil
----@return boolean? is_final
-local function connect(line)
-  local pool = line.owner.pool
-  local connection, err, is_final = dial.connect(pool.target, pool.stats)
-  line.connection, line.problem = connection, err
-  if not connection then
-    return nil, is_final
+---@param owner holt.PostgresSubscription
+---@param connection holt.PostgresConnection
+---@param again fun(): holt.PostgresConnection?, holt.Error?
+---@return holt.Error|nil
+local function subscribe(owner, connection, again)
+  local timeout = owner.pool.timeout
+  if connection.undo then
+    local other, err = again()
+    if not other then
+      return err
+    end
+    local _ <close> = defer(other.close, other)
+    local keeps = pooler.keeps_session(connection, other, timeout)
+    if keeps == false then
+      return errors.new("unsupported", "a pooler in transaction mode passes no notifications on; give db:listen a client that connects "
+        .. "to the server itself, or to a pool in session mode")
+    elseif not keeps and (connection.is_spent or other.is_spent) then
+      return errors.new("connection_reset", connection.loss or other.loss or "the server does not answer")
+    end
   end
-  local answer = connection:run(line.owner.sql, core.now() + pool.timeout)
-  if not (answer.failure or connection.is_spent) then
-    return connection
-  end
-  connection:close()
-  line.problem = answer.failure and errors.new("remote_error", answer.failure.message)
-    or errors.new("connection_reset", answer.lost or "the server does not answer")
-  return nil, answer.failure ~= nil
+  local answer = connection:run(owner.sql, core.now() + timeout)
+  return answer.failure and errors.new("remote_error", answer.failure.message)
+    or connection.is_spent and errors.new("connection_reset", answer.lost or "the server does not answer") or nil
 end
 
 ---@param line holt.PostgresLine
@@ -106,31 +114,29 @@ local function follow(line, has_gap)
       line.connection:close()
     end
   end)
-  local pauses, label, told = backoff.new(), line.owner.pool.target.label, nil
   while true do
-    local connection, is_final = connect(line)
-    if connection then
-      line.has_listened, told = true, nil
-      line.decided:open()
-      pauses:reset()
+    local pool = line.owner.pool
+    local connection, err = dial.connect(pool.target, pool.dialer, function(...) return subscribe(line.owner, ...) end)
+    line.connection, line.problem = connection, err
+    line.has_listened = line.has_listened or connection ~= nil
+    line.is_refused = err and not has_gap and (dialers.is_refusal(err) or FINAL[err.code])
+    line.decided:open()
+    if line.is_refused then
+      return
+    elseif connection then
       core.sleep(0) -- `listen` returns first
       line.owner.active:wait()
       if (has_gap or line.is_late) and line.owner.on_gap then
         handle(line.owner.spawner, line.owner.on_gap)
       end
       hear(line, connection)
+      pool = line.owner.pool
+      pool:trim() -- the idle connections have probably met the same fate
       connection:close()
-      has_gap = true
-      core.log("warn", ("%s: a listener has lost its connection, and misses notifications until it reconnects"):format(label))
-    elseif is_final and not has_gap then
-      line.is_refused = true
-      return line.decided:open()
-    elseif line.problem and line.problem.code ~= told then
-      told, has_gap = line.problem.code, true
-      line.decided:open()
-      core.log("warn", ("%s: a listener cannot connect, and tries on: %s"):format(label, line.problem.message))
+      core.log("warn", ("%s: a listener has lost its connection, and misses notifications until it reconnects"):format(pool.target.label))
     end
-    pauses:sleep()
+    has_gap = true
+    core.sleep(math.max(pool.dialer:pause(), PAUSE_MIN))
   end
 end
 

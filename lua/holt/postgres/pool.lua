@@ -3,11 +3,12 @@
 -- - While tasks wait and the pool has room, one task opens connections, one after the other, with back-off.
 -- - A connection is checked before each use, so that a statement is not sent into one that the server has closed.
 -- - A connection that comes back busy, spent or within a transaction is closed.
+-- - The server has another role than the client needs, such as a primary that has become read-only: the pool dials anew.
 -- @module holt.postgres.pool
-local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local dial = require("holt.postgres.dial")
+local dialers = require("holt.connector.dialer")
 local errors = require("holt.errors")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -30,8 +31,8 @@ local PING_TIMEOUT = 2
 ---@field count integer Of these.
 ---@field idle holt.PostgresConnection[] The one that was used last is last.
 ---@field waiters holt.WaitQueue Each gets a connection, or a refusal.
----@field backoff holt.Backoff
----@field dialer? holt.Task
+---@field dialer holt.Dialer Also of the client's listeners.
+---@field grower? holt.Task
 ---@field problem? holt.Error Why the last attempt to connect failed.
 ---@field is_closed? boolean
 ---@field types table<string, holt.PostgresType[]> Of parameters, by statement.
@@ -54,7 +55,7 @@ Lease.__index = Lease
 function M.new(target, stats, limits)
   return setmetatable({ target = target, stats = stats, size = limits.size, max_waiting = limits.max_waiting, timeout = limits.timeout,
     max_bytes = limits.max_bytes, prepare = limits.prepare, connections = {}, count = 0, idle = {}, waiters = wait_queue.new(),
-    backoff = backoff.new(), types = {}, types_count = 0, types_at = core.now() }, Pool)
+    dialer = dialers.new(stats, true), types = {}, types_count = 0, types_at = core.now() }, Pool)
 end
 
 ---@param code string
@@ -78,26 +79,27 @@ end
 
 ---@param self holt.PostgresPool
 local function grow(self)
-  local _ <close> = defer(function() self.dialer = nil end)
+  local _ <close> = defer(function() self.grower = nil end)
+  local is_refused = dialers.is_refusal(self.problem) -- its callers were told, and the next one may have mended the cause
   while self.waiters.first and self.count < self.size do
-    local connection, err, is_final = dial.connect(self.target, self.stats)
-    self.problem = err
+    if not is_refused and self.dialer:pause() > 0 then
+      core.sleep(self.dialer:pause())
+    end
+    local connection, err = dial.connect(self.target, self.dialer)
+    self.problem, is_refused = err, false
     if connection then
-      self.backoff:reset()
       self.connections[connection], self.count = true, self.count + 1
       offer(self, connection)
-    elseif err and is_final and self.count == 0 then
+    elseif dialers.is_refusal(err) and self.count == 0 then
       self.waiters:wake_all(nil, err)
-    else
-      self.backoff:sleep()
     end
   end
 end
 
 ---@param self holt.PostgresPool
 local function grow_if_needed(self)
-  if self.waiters.first and self.count < self.size and not self.dialer then
-    self.dialer = core.go(grow, self)
+  if self.waiters.first and self.count < self.size and not self.grower then
+    self.grower = core.go(grow, self)
   end
 end
 
@@ -120,8 +122,8 @@ end
 function Pool:close()
   self.is_closed = true
   self.waiters:wake_all(nil, errors.new("closed", "this client is closed"))
-  if self.dialer then
-    self.dialer:cancel()
+  if self.grower then
+    self.grower:cancel()
   end
   self:trim()
   for connection in pairs(self.connections) do
@@ -140,6 +142,18 @@ function Pool:lease()
   return setmetatable({ pool = self }, Lease)
 end
 
+---Give up a connection whose server has changed its role, and the idle ones. Not within a script's transaction, which may still commit.
+---@param connection holt.PostgresConnection
+---@return boolean is_fit It can take a statement.
+function Pool:check_role(connection)
+  local wrong = not connection.is_spent and connection:wrong_role()
+  if wrong then
+    connection:lose(wrong)
+    self:trim()
+  end
+  return not connection.is_spent
+end
+
 -- Does not wait.
 ---@param self holt.PostgresLease
 local function release(self)
@@ -149,7 +163,7 @@ local function release(self)
     return
   elseif connection.answer then
     core.go(discard, pool, connection)
-  elseif connection.is_spent or connection.is_in_transaction or pool.is_closed then
+  elseif not pool:check_role(connection) or connection.is_in_transaction or pool.is_closed then
     discard(pool, connection)
   else
     offer(pool, connection)
@@ -167,8 +181,10 @@ end
 ---@param deadline number
 ---@return boolean
 local function check(pool, connection, deadline)
-  if connection.is_spent or not connection.conn:is_quiet() then
+  if connection.is_spent or connection.is_changed and connection.undo then -- behind a pooler DISCARD ALL would reach any session
     connection.is_spent = true
+  elseif not connection.conn:is_quiet() then
+    connection:lose("the server has closed it")
   elseif connection.is_changed or core.now() - connection.used_at > TRUSTED then
     if not connection:try(connection.is_changed and "DISCARD ALL" or "", math.min(deadline, core.now() + PING_TIMEOUT)) then
       connection.is_spent = true
@@ -176,6 +192,7 @@ local function check(pool, connection, deadline)
     end
     connection.prepared = not connection.is_changed and connection.prepared or nil
     connection.is_changed = false
+    return pool:check_role(connection)
   end
   return not connection.is_spent
 end

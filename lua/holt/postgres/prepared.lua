@@ -2,8 +2,8 @@
 --
 -- - Tables change, and a prepared statement keeps the types of its parameters: all are dropped after a few seconds.
 -- - The server refuses one before it runs, because its columns have changed: it runs as an ordinary statement.
--- - The server does not know one, as behind PgBouncer: the same, and the client prepares no more. Names are random, so that none can
---   mean the statement of another client.
+-- - The server does not know one, as behind a pooler that was not recognized: the same, and the client prepares no more.
+--   Names are random, so that none can mean the statement of another client.
 -- @module holt.postgres.prepared
 local core = require("holt.core")
 

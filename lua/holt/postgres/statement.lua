@@ -6,6 +6,7 @@ local json = require("holt.json")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local prepared = require("holt.postgres.prepared")
+local sql_text = require("holt.postgres.sql")
 local tables = require("holt.util.tables")
 local values = require("holt.postgres.values")
 
@@ -16,7 +17,8 @@ local PARAMETERS_MAX, SENT_BYTES_MAX = 65535, 1000 * 1000 * 1000 -- the server's
 local TYPES_MAX, TYPES_AGE_MAX = 1000, 5 -- statements whose types a client remembers, and for how many seconds
 local IS_VALUE = { ["nil"] = true, boolean = true, number = true, string = true, table = true }
 local QUERY_CANCELED = "57014"
-local IS_PROCEDURE = { call = true, ["do"] = true } -- outside a transaction these may commit on their way
+local IS_PROCEDURE = { call = true, ["do"] = true }
+local BEFORE_WORK = { ["42"] = true, ["25"] = true, ["0A"] = true, ["3D"] = true, ["3F"] = true } -- classes of SQLSTATE
 
 local CODES = { ["23505"] = "exists", ["40001"] = "contended", ["40P01"] = "contended", ["55P03"] = "locked", ["42501"] = "permission",
   ["53100"] = "disk_full", ["53200"] = "no_memory", [QUERY_CANCELED] = "timeout" }
@@ -67,20 +69,6 @@ function M.new(what, pool, given, ...)
     max_bytes = opts and opts.max_bytes or pool.max_bytes, batch = opts and opts.batch }
 end
 
----The first word of a text, behind its comments, in lower case.
----@param sql string
----@return string
-function M.verb(sql)
-  local at = 1
-  while true do
-    local behind = sql:match("^[%s;]+()", at) or sql:match("^%-%-[^\r\n]*()", at) or sql:match("^/%*.-%*/()", at)
-    if not behind then
-      return sql:match("^%a*", at):lower()
-    end
-    at = behind
-  end
-end
-
 ---The error of a text; it says so if a part of the text is committed.
 ---@param connection holt.PostgresConnection
 ---@param answer holt.PostgresAnswer
@@ -120,17 +108,22 @@ local function error_of(connection, call, answer, may_commit)
     return M.error(connection, answer, code, text, fields)
   end
   local lost = answer.lost or stop and answer.warning -- a canceled wait for a standby ends with a warning, not with an error
+  local is_partial = failure and may_commit and not BEFORE_WORK[failure.sqlstate:sub(1, 2)] and sql_text.commits_on_its_way(call.sql)
+  local remains = "may have committed a part" .. (is_partial and call.sql:lower():find("index") and ", such as an invalid index" or "")
   if stop == "copy" then
     local may_have_run = may_commit and answer.is_copying_out -- the server does not wait for the reader
     return new(may_have_run and "unknown" or "unsupported", "COPY from or to the client is not supported; pass arrays to unnest(), or "
       .. "read with tx:rows" .. (may_have_run and "; the statement may have run" or ""))
-  elseif failure and failure.sqlstate == QUERY_CANCELED and may_commit and IS_PROCEDURE[M.verb(call.sql)] then
+  elseif failure and failure.sqlstate == QUERY_CANCELED and is_partial then
     local reason = stop and reason_of(call, stop) or failure.message
-    return new("unknown", reason .. "; the procedure was canceled, and may have committed a part", { sqlstate = QUERY_CANCELED })
+    return new("unknown", reason .. "; the statement was canceled, and " .. remains, { sqlstate = QUERY_CANCELED })
   elseif failure and stop and failure.sqlstate == QUERY_CANCELED then
     return new(stop, reason_of(call, stop) .. "; the statement was canceled", { sqlstate = QUERY_CANCELED })
   elseif failure then
     local text = ("%s (SQLSTATE %s)"):format(failure.message, failure.sqlstate)
+    if is_partial and not IS_PROCEDURE[sql_text.verb(call.sql)] then -- a procedure's author knows whether it commits
+      text, failure.has_run = text .. "; the statement " .. remains, true
+    end
     failure.message, failure.severity, failure.routine = nil, nil, nil
     return new(CODES[failure.sqlstate] or "remote_error", text, failure)
   elseif lost then
@@ -232,7 +225,7 @@ function M.run(pool, connection, call, may_commit)
   end
   local name, failed ---@type string?, holt.PostgresAnswer?
   -- An outdated statement would end a transaction. A procedure can fail like one, behind a commit.
-  if pool.prepare and texts[1] ~= nil and not connection.is_in_transaction and not IS_PROCEDURE[M.verb(call.sql)] then
+  if pool.prepare and texts[1] ~= nil and not (connection.is_in_transaction or connection.undo or IS_PROCEDURE[sql_text.verb(call.sql)]) then
     name, failed = prepared.name_of(connection, call.sql, call.deadline)
   end
   if failed then

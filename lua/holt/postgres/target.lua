@@ -3,6 +3,7 @@
 local authorities = require("holt.connector.authorities")
 local library = require("holt.postgres.library")
 local lists = require("holt.util.lists")
+local tables = require("holt.util.tables")
 local url = require("holt.connector.url")
 
 local M = {}
@@ -10,16 +11,15 @@ local M = {}
 local ESCAPES = "in a URL, write the characters / @ % of a user or a password as %2F %40 %25"
 local ATTEMPT_ONLY_HOST, ATTEMPT_EACH_HOST = 10, 3 -- seconds
 
----@class holt.PostgresHost
----@field name string A name, an address, or the folder of a Unix socket; "" is libpq's default folder.
----@field address? string From `hostaddr`.
+---@class holt.PostgresHost: holt.DialTarget
+---@field host string A name, an address, or the folder of a Unix socket, whose address is ""; "" is libpq's default folder.
+---@field wanted string The value of `target_session_attrs`.
 ---@field port string
 
 ---@class holt.PostgresTarget
 ---@field label string "postgres HOST:PORT/DATABASE", for messages.
 ---@field keywords table<string, string> For every host.
----@field hosts holt.PostgresHost[]
----@field passes string[] The values of `target_session_attrs` with which all hosts are tried.
+---@field hosts holt.PostgresHost[] In the order in which they are tried.
 ---@field attempt number Seconds for one address.
 ---@field password? holt.PasswordSource
 ---@field tls_name? string
@@ -63,7 +63,10 @@ local function hosts_of(keywords, defaults)
       return nil, "a port is a number from 1 to 65535"
     end
     local address = (addresses[i] or ""):match(".+")
-    hosts[i] = { name = (names[i] or ""):match(".+") or address or "", address = address, port = port }
+    local host = (names[i] or ""):match(".+") or address or ""
+    address = address or (host == "" or host:find("^[/@]")) and "" or nil
+    hosts[i] = { host = host, addresses = address and { address }, port = port,
+      wanted = keywords.target_session_attrs or defaults.target_session_attrs or "any" }
   end
   return hosts
 end
@@ -104,17 +107,19 @@ function M.new(settings)
   keywords.gssencmode = keywords.gssencmode or defaults.gssencmode == "require" and "require" or "disable" -- Kerberos blocks
   keywords.sslpassword = keywords.sslpassword or "-" -- without one OpenSSL asks at the terminal
   local places = {}
-  for i, host in ipairs(hosts) do
-    places[i] = url.address(host.name, tonumber(host.port) --[[@as integer]])
+  for i = 1, #hosts do
+    local host = hosts[i]
+    places[i] = url.address(host.host, tonumber(host.port) --[[@as integer]])
+    if host.wanted == "prefer-standby" then -- all hosts a second time
+      host.wanted, hosts[#hosts + 1] = "standby", tables.merged(host, { wanted = "any" })
+    end
   end
-  local wanted = keywords.target_session_attrs or defaults.target_session_attrs or "any"
   local attempt = tonumber(keywords.connect_timeout or defaults.connect_timeout or "") or 0
   return {
     label = ("postgres %s/%s"):format(table.concat(places, ","), keywords.dbname or defaults.dbname or ""),
     keywords = keywords,
     hosts = hosts,
-    passes = wanted == "prefer-standby" and { "standby", "any" } or { wanted },
-    attempt = attempt > 0 and attempt or hosts[2] and ATTEMPT_EACH_HOST or ATTEMPT_ONLY_HOST,
+    attempt = attempt > 0 and attempt or places[2] and ATTEMPT_EACH_HOST or ATTEMPT_ONLY_HOST,
     password = settings.password,
     tls_name = settings.tls and settings.tls.name or nil,
   }

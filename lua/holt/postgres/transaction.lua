@@ -7,6 +7,7 @@
 -- @module holt.postgres.transaction
 local core = require("holt.core")
 local options = require("holt.util.options")
+local sql_text = require("holt.postgres.sql")
 local statement = require("holt.postgres.statement")
 
 local M = {}
@@ -23,6 +24,7 @@ local ENDS = { commit = true, ["end"] = true, abort = true }
 ---@field package connection? holt.PostgresConnection Until it has ended.
 ---@field package task? lightuserdata
 ---@field package failure? holt.Error Why it cannot commit.
+---@field package undo? string Behind a pooler, once a statement has changed the session.
 ---@field package cursors integer
 local Transaction = {}
 Transaction.__index = Transaction
@@ -51,7 +53,7 @@ local function send(self, call, is_commit)
     error("a transaction belongs to the task that began it", options.script_level())
   elseif pool.is_closed then
     return pool:fail("closed", "this client is closed; the transaction is rolled back")
-  elseif self.failure and statement.verb(call.sql) ~= "rollback" then -- as the server does, which has not seen every failure
+  elseif self.failure and sql_text.verb(call.sql) ~= "rollback" then -- as the server does, which has not seen every failure
     return nil, self.failure
   elseif connection.is_spent or connection.answer or not connection.is_in_transaction then
     if self.failure then
@@ -72,8 +74,14 @@ end
 ---@return holt.Error? err
 local function run(self, call)
   local advice = "a transaction ends when its function returns: it commits, or rolls back after `return nil, err`"
-  if ENDS[statement.verb(call.sql)] then
+  if ENDS[sql_text.verb(call.sql)] then
     error(advice, options.script_level())
+  end
+  local undo = self.connection and self.connection.undo
+  self.undo = self.undo or undo and sql_text.changes_session(call.sql) and undo or nil
+  if self.undo and sql_text.controls_transaction(call.sql) then
+    self.failure = self.failure or select(2, self.pool:fail("invalid", "this statement would end the transaction; " .. advice))
+    return nil, self.failure
   end
   local answer, err = send(self, call)
   if answer and self.connection and not self.connection.is_in_transaction then
@@ -134,7 +142,7 @@ local function begin(lease, opts)
       return nil, refusal
     end
     local answer, err = statement.run(lease.pool, connection, call, false)
-    if not connection.is_spent then
+    if lease.pool:check_role(connection) then
       return answer and connection, err
     end
   end
@@ -150,17 +158,20 @@ local function finish(self, connection, has_returned, ...)
   local first, second = ...
   local is_refused = first == false or first == nil and second ~= nil
   if has_returned and not is_refused and not self.failure then
-    local answer, err = send(self, statement.new("db:transaction", self.pool, "COMMIT"), true)
-    if not answer then
+    local answer, err = send(self, statement.new("db:transaction", self.pool, "COMMIT" .. (self.undo or "")), true)
+    if err and err.has_run and err.code ~= "unknown" then -- only the undo has failed
+      connection.is_spent = true
+    elseif not answer then
       return nil, err
-    elseif first == nil then
+    end
+    if first == nil then
       return true
     end
     return ...
   end
   local is_canceled = not has_returned and type(first) == "table" and first.code == "canceled"
   if not (is_canceled or connection.is_spent or connection.answer) then -- otherwise the lease closes the connection
-    connection:try("ROLLBACK", core.now() + self.pool.timeout)
+    connection:try("ROLLBACK" .. (self.undo or ""), core.now() + self.pool.timeout)
   end
   if has_returned and is_refused then
     return ...
@@ -190,6 +201,24 @@ function M.run(pool, f, given)
   open[task or M][pool] = true
   local self <close> = setmetatable({ pool = pool, connection = connection, task = task, cursors = 0 }, Transaction)
   return finish(self, connection, pcall(f, self))
+end
+
+---Behind a pooler: run a text that changes the session as a transaction, whose end undoes the change.
+---@param pool holt.PostgresPool
+---@param connection holt.PostgresConnection
+---@param call holt.PostgresCall
+---@return holt.PostgresAnswer|nil
+---@return holt.Error? err
+function M.enclose(pool, connection, call)
+  if sql_text.controls_transaction(call.sql) then
+    return pool:fail("invalid", "behind a pooler the settings of this text would reach other clients; use SET LOCAL, or db:transaction")
+  end
+  local answer, err = statement.run(pool, connection, statement.new("db:execute", pool, { "BEGIN", timeout = call.timeout }), false)
+  if not answer then
+    return nil, err
+  end
+  local self = setmetatable({ pool = pool, connection = connection, task = core.current() }, Transaction)
+  return finish(self, connection, true, run(self, call))
 end
 
 return M

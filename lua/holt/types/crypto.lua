@@ -145,7 +145,7 @@ function time.now() end
 ---@return string text
 function time.format(seconds, options) end
 
----Read a time with `Z` or an offset. A leap second counts as the second after it.
+---Read a time with `Z` or an offset, or PostgreSQL's `timestamptz`. A leap second counts as the second after it.
 ---@param text string
 ---@return number|nil seconds Since 1970; an integer if the text has no fraction.
 ---@return holt.Error? err codec

@@ -46,6 +46,7 @@ function holt.postgres(url, options) end
 
 ---A client of a PostgreSQL server, with a pool of connections.
 ---@class holt.Postgres
+---@field events holt.Emitter `connected`, `disconnected` (err) and `error` (err).
 local Postgres = {}
 
 ---Run a statement, and return its rows: `db:query("select * from orders where id = $1", 7)`.
@@ -75,7 +76,7 @@ function Postgres:transaction(f, options) end
 ---@param f fun(payload: string, channel: string)
 ---@param options? holt.PostgresListenOptions
 ---@return holt.PostgresListener|nil
----@return holt.Error? err permission, not_found, wrong_authority, wrong_name, closed
+---@return holt.Error? err permission, not_found, wrong_authority, wrong_name, unsupported, closed
 function Postgres:listen(channels, f, options) end
 
 ---The state of the pool.

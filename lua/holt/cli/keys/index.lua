@@ -30,7 +30,7 @@ end
 -- The opposite of M.date; nil: the text is no date.
 local function seconds_of(text)
   local seconds = type(text) == "string" and time.parse(text)
-  return seconds and math.floor(seconds) or nil
+  return seconds and math.tointeger(math.floor(seconds)) or nil
 end
 
 local function entry_of(line)

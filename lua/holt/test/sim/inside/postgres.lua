@@ -54,6 +54,10 @@ function Connection:is_quiet()
   return not (self.is_unread or self.why)
 end
 
+-- A stand-in has no process id, and reports no settings.
+function Connection.pid() end
+function Connection.parameter() end
+
 function Connection:send(sql, values)
   self.line:send(sql, values or {})
   return false
