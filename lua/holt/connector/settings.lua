@@ -5,6 +5,7 @@ local errors = require("holt.errors")
 local options = require("holt.util.options")
 local secret = require("holt.util.secret")
 local tables = require("holt.util.tables")
+local tls = require("holt.connector.tls")
 
 local M = {}
 
@@ -12,13 +13,6 @@ local M = {}
 ---@class holt.PasswordSource
 ---@field file? string Path of a file.
 ---@field env? string Name of an environment variable.
-
----How a client speaks TLS.
----@class holt.ClientTls
----@field authority? string PEM file with the authorities that it trusts. Default: those of the system.
----@field keys? string PEM file with its own certificate and private key.
----@field name? string The name that the server's certificate must have. Default: the host.
----@field verify? boolean `false`: it accepts any certificate. Default true.
 
 local COMMON = {
   url = { "string", is_hidden = true },
@@ -29,7 +23,6 @@ local COMMON = {
   tls = { "boolean|table" },
 }
 local SOURCE = { file = { "string" }, env = { "string" } }
-M.TLS = { authority = { "string" }, keys = { "string" }, name = { "string" }, verify = { "boolean" } }
 
 ---The common rules, and a client's own, which win.
 ---@param own table<string, holt.OptionRule>
@@ -80,27 +73,12 @@ function M.check_file(what, name, path)
   end
 end
 
----Check the option `tls`, and that its files can be read. Raises at the script's line.
----@param what string
----@param given? boolean|table
----@return holt.ClientTls|false|nil tls `true` becomes an empty table.
-function M.check_tls(what, given)
-  if type(given) ~= "table" then
-    return given and {}
-  end
-  what = what .. ": in option 'tls'"
-  arguments.refuse_if(what, options.problems(given, M.TLS))
-  M.check_file(what, "authority", given.authority)
-  M.check_file(what, "keys", given.keys)
-  return given
-end
-
 ---The arguments of `holt.NAME(url, options)` or `holt.NAME(options)` as one checked table. Raises at the script's line.
 ---@param what string
 ---@param rules table<string, holt.OptionRule> From `M.rules`.
 ---@param first? string|table
 ---@param second? table
----@return table settings A copy; its `tls` is as `check_tls` returns it.
+---@return table settings A copy; its `tls` is as `tls.check` returns it.
 function M.check(what, rules, first, second)
   local given = first
   if type(first) == "string" or first == nil then
@@ -116,7 +94,7 @@ function M.check(what, rules, first, second)
     settings.url = first
   end
   M.check_source(what, "password", settings.password)
-  settings.tls = M.check_tls(what, settings.tls)
+  settings.tls = tls.check(what, settings.tls)
   return settings
 end
 

@@ -3,11 +3,10 @@
 -- In a simulation no file is read and nothing is encrypted.
 -- @module holt.net.tls
 local arguments = require("holt.util.arguments")
-local authorities = require("holt.connector.authorities")
+local client_tls = require("holt.connector.tls")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
-local settings = require("holt.connector.settings")
 local read_text = require("holt.util.text").read
 
 local M = {}
@@ -30,6 +29,13 @@ local function refuse(what, problem)
   arguments.refuse_if(what .. ": in option 'tls'", problem)
 end
 
+---@param terms holt.TlsTerms
+---@return holt.TlsPlan
+function M.plan_of(terms)
+  return { key_files = { terms.keys }, authority = terms.authority, has_system_trust = terms.verifies and not terms.authority,
+    name = terms.name }
+end
+
 ---Raises at the script's line.
 ---@param what string
 ---@param given boolean|holt.ClientTls|nil
@@ -40,11 +46,8 @@ function M.check_client(what, given, host)
     return nil
   end
   local tls = given == true and {} or given
-  refuse(what, options.problems(tls --[[@as table]], settings.TLS))
-  local name, verifies = (tls.name or host):gsub("%.$", ""):gsub("%%.*", ""), tls.verify ~= false -- no final dot, no zone of IPv6
-  refuse(what, (#name > 253 or not name:find("^[%w_:][%w_:.-]*$")) and ("%q is not a host name"):format(name) or nil)
-  return { key_files = { tls.keys }, authority = verifies and tls.authority or nil, has_system_trust = verifies and not tls.authority,
-    name = name }
+  refuse(what, options.problems(tls --[[@as table]], client_tls.RULES))
+  return M.plan_of(assert(client_tls.terms(what, tls --[[@as holt.ClientTls]], host)))
 end
 
 ---Raises at the script's line.
@@ -86,9 +89,9 @@ function M.context(plan)
   if core.is_simulated then
     return true
   end
-  local bundle = plan.has_system_trust and authorities.of_system() or nil
+  local bundle = plan.has_system_trust and client_tls.system_authorities() or nil
   if plan.has_system_trust and not bundle then
-    return errors.fail("wrong_authority", "this system has no CA certificates: install the package ca-certificates, or set SSL_CERT_FILE")
+    return errors.fail("wrong_authority", client_tls.NO_AUTHORITIES)
   end
   local keys, keys_err = M.read_all(plan.key_files)
   local authority, authority_err = M.read_all({ plan.authority })
