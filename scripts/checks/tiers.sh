@@ -14,7 +14,7 @@ slow=(
   'spec/http/(generated|libraries|monitor|nginx|run_timeline)_spec.lua'
   'spec/journal/journal_(beside|cli|damage|disk|health|key|store|tool)_spec.lua'
   'spec/kit/(bench|data|kit|sim)_spec.lua'
-  'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua'
+  'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' 'spec/outside/conformance/[a-z]+_conformance_spec.lua'
   'spec/project/(docs|examples_faults|guide|install|layers|package|parts)_spec.lua'
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
   'spec/workflow/workflow_(operations|planted|races)_spec.lua'
