@@ -4,10 +4,13 @@
 #include <stdlib.h>
 
 #include "base/err.h"
+#include "nats/tls.h"
 
 enum {
   READ_BYTES = 64 * 1024
 }; /* more than a record of TLS, so OpenSSL keeps nothing back that poll misses */
+
+enum { LAYOUT_UNKNOWN = 0x030b00 }; /* the first version of libnats whose messages header_block() avoids */
 
 struct subscription {
   struct holt_list node;
@@ -17,18 +20,6 @@ struct subscription {
 
 /* --- Settings --------------------------------------------------------------------------------------------
  */
-
-static natsStatus configure_tls(natsOptions *options, const struct holt_nats_settings *settings) {
-  const char *authority = settings->texts[HOLT_NATS_AUTHORITY], *keys = settings->texts[HOLT_NATS_KEYS];
-  natsStatus status = natsOptions_SetSecure(options, true);
-  if (status == NATS_OK)
-    status = natsOptions_SetExpectedHostname(options, settings->texts[HOLT_NATS_SERVER_NAME]);
-  if (status == NATS_OK) status = natsOptions_SkipServerVerification(options, settings->is_unverified);
-  if (status == NATS_OK && authority != NULL)
-    status = natsOptions_LoadCATrustedCertificates(options, authority);
-  if (status == NATS_OK && keys != NULL) status = natsOptions_LoadCertificatesChain(options, keys, keys);
-  return status;
-}
 
 /* Without reconnects and pings of its own, libnats touches the socket only from the session's thread. */
 natsStatus holt__nats_configure(natsOptions *options, const struct holt_nats_settings *settings) {
@@ -46,7 +37,8 @@ natsStatus holt__nats_configure(natsOptions *options, const struct holt_nats_set
   if (status == NATS_OK) status = natsOptions_SetToken(options, texts[HOLT_NATS_TOKEN]);
   if (status == NATS_OK && texts[HOLT_NATS_CREDENTIALS] != NULL)
     status = natsOptions_SetUserCredentialsFromFiles(options, texts[HOLT_NATS_CREDENTIALS], NULL);
-  if (status == NATS_OK && texts[HOLT_NATS_SERVER_NAME] != NULL) status = configure_tls(options, settings);
+  if (status == NATS_OK && (settings->is_tls || texts[HOLT_NATS_SERVER_NAME] != NULL))
+    status = holt__nats_configure_tls(options, settings);
   return status;
 }
 
@@ -149,13 +141,73 @@ static void write_headers(struct holt_writer *out, natsMsg *message) {
   free((void *)names);
 }
 
+/* libnats takes the line after an empty value for that value, or loses all headers, and has no call for their
+ * bytes. These lie between the subjects and the body. Empty if the message has none. */
+static struct holt_buf header_block(const natsMsg *message) {
+  const char *reply = natsMsg_GetReply(message), *body = natsMsg_GetData(message);
+  const char *before = reply != NULL ? reply : natsMsg_GetSubject(message);
+  const char *start = before + strlen(before) + 1;
+  return holt_buf(start, body > start ? (size_t)(body - start) : 0);
+}
+
+/* Of a message without a body, libnats has put NULs in place of colons and line ends. */
+static struct holt_buf trim(const uint8_t *from, const uint8_t *to) {
+  while (from < to && *from <= ' ') from++;
+  while (from < to && to[-1] <= ' ') to--;
+  return holt_buf(from, (size_t)(to - from));
+}
+
+/* "NATS/1.0 404 No Messages" */
+static void write_status(struct holt_writer *out, const uint8_t *at, const uint8_t *end) {
+  enum { VERSION_BYTES = 8, CODE_BYTES = 3 };
+  struct holt_buf status = trim(end - at > VERSION_BYTES ? at + VERSION_BYTES : end, end);
+  if (status.len < CODE_BYTES) return;
+  write_string(out, "Status");
+  holt__nats_write_text(out, holt_buf(status.data, CODE_BYTES));
+  struct holt_buf description = trim(status.data + CODE_BYTES, end);
+  if (description.len == 0) return;
+  write_string(out, "Description");
+  holt__nats_write_text(out, description);
+}
+
+/* Lengthen the last text of `out`, which begins at `place`. */
+static void unfold(struct holt_writer *out, size_t place, struct holt_buf more) {
+  if (more.len == 0) return;
+  out->data[out->len - 1] = ' ';
+  holt_write_bytes(out, more.data, more.len);
+  holt_put_u32(out->data + place, (uint32_t)(out->len - place - 4));
+  *holt_writer_grow(out, 1) = 0;
+}
+
+/* A line without a colon is left out. */
+static void write_block(struct holt_writer *out, struct holt_buf block) {
+  size_t value_place = 0;
+  for (const uint8_t *at = block.data, *end;
+       (end = memchr(at, '\n', block.len - (size_t)(at - block.data))) != NULL; at = end + 1) {
+    const uint8_t *colon = at;
+    while (colon < end && *colon != ':' && *colon != 0) colon++;
+    if (at == block.data) {
+      write_status(out, at, end);
+    } else if (*at == ' ' || *at == '\t') {
+      if (value_place > 0) unfold(out, value_place, trim(at, end));
+    } else if (colon > at && colon < end) {
+      holt__nats_write_text(out, holt_buf(at, (size_t)(colon - at)));
+      value_place = out->len;
+      holt__nats_write_text(out, trim(colon + 1, end));
+    }
+  }
+}
+
 void holt__nats_write_message(struct holt_writer *out, uint32_t number, natsMsg *message) {
   size_t place = holt__nats_begin(out, HOLT__NATS_MESSAGE);
   holt_write_u32(out, number);
   write_string(out, natsMsg_GetSubject(message));
   write_string(out, natsMsg_GetReply(message));
   holt__nats_write_text(out, holt_buf(natsMsg_GetData(message), (size_t)natsMsg_GetDataLength(message)));
-  write_headers(out, message);
+  if (nats_GetVersionNumber() < LAYOUT_UNKNOWN)
+    write_block(out, header_block(message));
+  else
+    write_headers(out, message);
   holt__nats_end(out, place);
   natsMsg_Destroy(message);
 }
@@ -199,6 +251,8 @@ static int code_of(natsStatus status) {
     return HOLT_EINSECURE;
   case NATS_MAX_PAYLOAD:
     return HOLT_ETOOLARGE;
+  case NATS_NO_SERVER_SUPPORT:
+    return HOLT_EUNSUPPORTED;
   case NATS_NO_MEMORY:
     return HOLT_ENOMEM;
   case NATS_SLOW_CONSUMER:
@@ -214,9 +268,10 @@ static int code_of(natsStatus status) {
 }
 
 void holt__nats_write_error(struct holt_writer *out, enum holt__nats_record type, natsStatus status,
-                            const char *text) {
+                            const char *text, uint32_t ordinal) {
   size_t place = holt__nats_begin(out, type);
   write_string(out, holt_err_word(code_of(status)));
   write_string(out, text != NULL && text[0] != '\0' ? text : natsStatus_GetText(status));
+  holt_write_u32(out, ordinal);
   holt__nats_end(out, place);
 }

@@ -33,6 +33,6 @@ void holt__nats_write_message(struct holt_writer *out, uint32_t number, natsMsg 
 
 /* A record REFUSED or DOWN. `text` is borrowed; NULL or "": the words of libnats for this status. */
 void holt__nats_write_error(struct holt_writer *out, enum holt__nats_record type, natsStatus status,
-                            const char *text);
+                            const char *text, uint32_t ordinal);
 
 #endif /* HOLT_NATS_LIBRARY_H */

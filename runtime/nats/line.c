@@ -109,11 +109,11 @@ static lua_Integer fill_piece(struct line *line) {
   return count;
 }
 
-/* line:give(has_ping) -> messages given, bytes left; nothing while the session has no room */
+/* line:give(has_ping, keeps_messages) -> messages given, bytes left; nothing while the session has no room */
 static int l_give(lua_State *L) {
   struct line *line = check_line(L);
   if (line->session == NULL || !holt_nats_session_has_room(line->session)) return 0;
-  lua_Integer count = fill_piece(line);
+  lua_Integer count = lua_toboolean(L, 3) ? 0 : fill_piece(line);
   if (lua_toboolean(L, 2)) holt__nats_end(&line->piece, holt__nats_begin(&line->piece, HOLT__NATS_PING));
   if (line->piece.len > 0) holt_nats_session_give(line->session, &line->piece);
   lua_pushinteger(L, count);
@@ -176,8 +176,8 @@ static int push_message(lua_State *L, const uint8_t *at, const uint8_t *end) {
   return 5;
 }
 
-/* line:next() -> number, subject, reply?, body, headers? | "up", bytes | "pong" | "refused", code, text
- *              | "down", code, text | nothing */
+/* line:next() -> number, subject, reply?, body, headers? | "up", bytes | "pong" | "refused", code,
+ *              text, ordinal | "down", code, text | nothing */
 static int l_next(lua_State *L) {
   struct line *line = check_line(L);
   if (line->arrived_at >= line->arrived.len) return 0;
@@ -200,7 +200,8 @@ static int l_next(lua_State *L) {
     lua_pushstring(L, type == HOLT__NATS_DOWN ? "down" : "refused");
     push_text(L, &at);
     push_text(L, &at);
-    return 3;
+    lua_pushinteger(L, holt__nats_read_number(&at));
+    return 4;
   }
 }
 
@@ -218,18 +219,22 @@ static int l_cut(lua_State *L) {
 
 /* line:open(settings) -> true | nil, code, text */
 static int l_open(lua_State *L) {
-  static const char *const names[HOLT_NATS_TEXTS] = {
-      "url", "inbox", "name", "user", "password", "token", "credentials", "authority", "keys", "server_name"};
+  static const char *const names[HOLT_NATS_TEXTS] = {"url",         "address",   "port",     "inbox",
+                                                     "name",        "user",      "password", "token",
+                                                     "credentials", "authority", "keys",     "server_name"};
   struct holt_nats_settings settings;
   luaL_checktype(L, 2, LUA_TTABLE);
-  luaL_checkstack(L, HOLT_NATS_TEXTS + 6, NULL);
+  luaL_checkstack(L, HOLT_NATS_TEXTS + 7, NULL);
   for (int i = 0; i < HOLT_NATS_TEXTS; i++) {
     settings.texts[i] = lua_getfield(L, 2, names[i]) == LUA_TSTRING ? lua_tostring(L, -1) : NULL;
-    luaL_argcheck(L, settings.texts[i] != NULL || i > HOLT_NATS_INBOX, 2, "url and inbox are needed");
+    luaL_argcheck(L, settings.texts[i] != NULL || i > HOLT_NATS_INBOX, 2,
+                  "url, address, port and inbox are needed");
   }
+  lua_getfield(L, 2, "is_tls");
   lua_getfield(L, 2, "timeout_ms");
   lua_getfield(L, 2, "is_unverified");
   lua_getfield(L, 2, "has_echo");
+  settings.is_tls = lua_toboolean(L, -4);
   settings.timeout_ms = lua_tointeger(L, -3);
   settings.is_unverified = lua_toboolean(L, -2);
   settings.has_echo = lua_toboolean(L, -1);
@@ -239,8 +244,7 @@ static int l_open(lua_State *L) {
   lua_pushboolean(L, rc == 0);
   if (rc == 0) return 1;
   lua_pushstring(L, holt_err_word(rc));
-  lua_pushstring(L,
-                 rc == HOLT_ELIMIT ? "earlier attempts still wait for a name or for TLS" : holt_err_text(rc));
+  lua_pushstring(L, rc == HOLT_ELIMIT ? "earlier attempts still wait for a login" : holt_err_text(rc));
   return 3;
 }
 

@@ -18,9 +18,9 @@ enum holt__nats_record {
   /* from the session */
   HOLT__NATS_UP,      /* the server's largest message, in bytes */
   HOLT__NATS_MESSAGE, /* number of the subscription, or 0 for the inbox; message */
-  HOLT__NATS_PONG,    /* the server has all that came before the PING */
-  HOLT__NATS_REFUSED, /* error code, text: the session goes on */
-  HOLT__NATS_DOWN,    /* error code, text: the session has ended */
+  HOLT__NATS_PONG,    /* the server has all that came before the PING, and its refusals are told */
+  HOLT__NATS_REFUSED, /* error code, text, which PUBLISH of the session or 0: the session goes on */
+  HOLT__NATS_DOWN,    /* error code, text, 0: the session has ended */
 };
 
 /* Returns the place that holt__nats_end needs. */

@@ -1,12 +1,13 @@
 /* session.c - the threads of one connection.
  *
- * libnats blocks in a look-up, a login and a flush, and with TLS in each read and write, even under its
+ * libnats blocks in a login and a flush, and with TLS in each read and write, even under its
  * adapter for event loops. So that adapter runs on a thread of the session, and the loop only exchanges
  * records with it.
  *
  * - The thread connects, tells UP, and then polls the socket. It takes records when libnats has written the
  *   last ones, and reads while the loop keeps up.
  * - A second thread waits in the flush that a PING asks for. PONG follows the messages that came before it.
+ * - libnats reports the server's refusals on a thread of its own. After a refusal, PONG takes that way, too.
  * - Replies come through a thread of libnats, because a synchronous subscription hides whose request had no
  *   responder.
  * - The connection breaks: libnats closes it, the thread tells DOWN and ends.
@@ -31,6 +32,7 @@
 
 #include "base/err.h"
 #include "nats/library.h"
+#include "nats/tls.h"
 
 enum { IN_BYTES = 256 * 1024, STUCK_MAX = 8, EXIT_WAIT_MS = 200 };
 #define FLUSH_TIMEOUT_MS INT32_MAX /* the loop decides when a server is silent */
@@ -39,11 +41,15 @@ enum { IN_BYTES = 256 * 1024, STUCK_MAX = 8, EXIT_WAIT_MS = 200 };
 /* NOLINTNEXTLINE(readability-redundant-declaration) */
 void natsConnection_ProcessCloseEvent(natsSock *socket) __attribute__((weak));
 
+/* Queues a call of the error handler. libnats exports it, and declares it in no installed header. */
+void natsAsyncCb_PostErrHandler(natsConnection *connection, natsSubscription *subscription, natsStatus status,
+                                char *text);
+
 struct holt_nats_session {
   struct holt_list node; /* in `running`, until its thread ends */
   struct holt_nats_settings settings;
   int news, wake;         /* eventfds: to the loop, to the thread */
-  atomic_int references;  /* the loop, the thread, and the two last callbacks of libnats */
+  atomic_int references;  /* the loop, the thread, and callbacks that libnats owes */
   atomic_bool is_writing; /* libnats has bytes for the socket */
 
   pthread_mutex_t lock; /* of the next group; never held across a call of libnats */
@@ -51,7 +57,7 @@ struct holt_nats_session {
   int socket; /* a duplicate, so libnats may close its own at any time; -1 before the login */
   struct holt_writer in, out;
   bool is_up, is_cut, is_room_wanted;
-  enum { FLUSH_NONE, FLUSH_WANTED, FLUSH_DONE, FLUSH_NEVER } flush;
+  enum { FLUSH_NONE, FLUSH_WANTED, FLUSH_BUSY, FLUSH_DONE, FLUSH_NEVER } flush;
 
   /* the thread's own */
   natsConnection *connection;
@@ -60,6 +66,7 @@ struct holt_nats_session {
   bool is_released; /* libnats has stopped polling library_socket */
   struct holt__nats_subscriptions subscriptions;
   struct holt_writer commands, arrived;
+  uint32_t published; /* wraps around */
 };
 
 static pthread_mutex_t running_lock = PTHREAD_MUTEX_INITIALIZER; /* before the lock of a session */
@@ -106,6 +113,13 @@ static void cut(struct holt_nats_session *s) {
   s->is_cut = true;
   if (s->socket >= 0) (void)shutdown(s->socket, SHUT_RDWR);
   pthread_mutex_unlock(&s->lock);
+}
+
+static void end_flush(struct holt_nats_session *s) {
+  pthread_mutex_lock(&s->lock);
+  if (s->flush == FLUSH_BUSY) s->flush = FLUSH_DONE;
+  pthread_mutex_unlock(&s->lock);
+  (void)eventfd_write(s->wake, 1);
 }
 
 /* --- What libnats calls ----------------------------------------------------------------------------------
@@ -157,8 +171,13 @@ static void on_error(natsConnection *connection, natsSubscription *subscription,
                      void *arg) {
   struct holt_writer record = {0};
   (void)connection, (void)subscription;
+  if (status == NATS_OK) { /* from flush() */
+    end_flush(arg);
+    release(arg);
+    return;
+  }
   holt__nats_write_error(&record, HOLT__NATS_REFUSED, status,
-                         status == NATS_SLOW_CONSUMER ? NULL : nats_GetLastError(NULL));
+                         status == NATS_SLOW_CONSUMER ? NULL : nats_GetLastError(NULL), 0);
   tell(arg, &record);
   holt_writer_free(&record);
 }
@@ -171,6 +190,17 @@ static void on_closed(natsConnection *connection, void *arg) {
 /* --- The thread that flushes -----------------------------------------------------------------------------
  */
 
+static void flush(struct holt_nats_session *s) {
+  const char *text = NULL;
+  if (natsConnection_FlushTimeout(s->connection, FLUSH_TIMEOUT_MS) != NATS_OK) return;
+  if (natsConnection_GetLastError(s->connection, &text) == NATS_OK) {
+    end_flush(s);
+  } else {
+    s->references++;
+    natsAsyncCb_PostErrHandler(s->connection, NULL, NATS_OK, NULL);
+  }
+}
+
 static void *run_flushes(void *arg) {
   struct holt_nats_session *s = arg;
   pthread_mutex_lock(&s->lock);
@@ -179,11 +209,10 @@ static void *run_flushes(void *arg) {
       pthread_cond_wait(&s->flush_changed, &s->lock);
       continue;
     }
+    s->flush = FLUSH_BUSY;
     pthread_mutex_unlock(&s->lock);
-    natsStatus status = natsConnection_FlushTimeout(s->connection, FLUSH_TIMEOUT_MS);
+    flush(s);
     pthread_mutex_lock(&s->lock);
-    if (s->flush == FLUSH_WANTED) s->flush = status == NATS_OK ? FLUSH_DONE : FLUSH_NONE;
-    (void)eventfd_write(s->wake, 1);
   }
   pthread_mutex_unlock(&s->lock);
   nats_ReleaseThreadMemory();
@@ -209,7 +238,7 @@ static natsStatus log_in(struct holt_nats_session *s) {
   if (status == NATS_OK) status = natsOptions_SetErrorHandler(options, on_error, s);
   if (status == NATS_OK) status = natsOptions_SetClosedCB(options, on_closed, s);
   if (status == NATS_OK) status = natsStatistics_Create(&s->subscriptions.statistics);
-  if (status == NATS_OK) status = natsConnection_Connect(&s->connection, options);
+  if (status == NATS_OK) status = holt__nats_connect(&s->connection, options, &s->settings);
   natsOptions_Destroy(options);
   if (status != NATS_OK) return status;
   s->references++; /* on_closed */
@@ -225,12 +254,13 @@ static void perform_all(struct holt_nats_session *s) {
     const uint8_t *at = s->commands.data + done;
     size_t len = holt__nats_read_number(&at);
     natsStatus status = NATS_OK;
+    uint32_t ordinal = *at == HOLT__NATS_PUBLISH ? ++s->published : 0;
     if (*at == HOLT__NATS_PING)
       signal_flush(s, true);
     else
       status = holt__nats_perform(s->connection, &s->subscriptions, at, at + len);
     if (status != NATS_OK && status != NATS_CONNECTION_CLOSED)
-      holt__nats_write_error(&s->arrived, HOLT__NATS_REFUSED, status, NULL);
+      holt__nats_write_error(&s->arrived, HOLT__NATS_REFUSED, status, NULL, ordinal);
     done += 4 + len;
   }
   s->commands.len = 0;
@@ -275,7 +305,7 @@ static void serve(struct holt_nats_session *s) {
   pthread_t flusher;
   const char *why = NULL;
   if (pthread_create(&flusher, NULL, run_flushes, s) != 0) {
-    holt__nats_write_error(&s->arrived, HOLT__NATS_DOWN, NATS_NO_MEMORY, "no thread can be started");
+    holt__nats_write_error(&s->arrived, HOLT__NATS_DOWN, NATS_NO_MEMORY, "no thread can be started", 0);
     return;
   }
   size_t place = holt__nats_begin(&s->arrived, HOLT__NATS_UP);
@@ -289,7 +319,7 @@ static void serve(struct holt_nats_session *s) {
   pthread_join(flusher, NULL);
   natsStatus status = natsConnection_GetLastError(s->connection, &why);
   bool has_words = status == NATS_ERR || status == NATS_CONNECTION_AUTH_FAILED; /* else of an earlier error */
-  holt__nats_write_error(&s->arrived, HOLT__NATS_DOWN, status, has_words ? why : NULL);
+  holt__nats_write_error(&s->arrived, HOLT__NATS_DOWN, status, has_words ? why : NULL, 0);
 }
 
 static void *run(void *arg) {
@@ -300,7 +330,7 @@ static void *run(void *arg) {
   if (status == NATS_OK)
     serve(s);
   else
-    holt__nats_write_error(&s->arrived, HOLT__NATS_DOWN, status, nats_GetLastError(NULL));
+    holt__nats_write_error(&s->arrived, HOLT__NATS_DOWN, status, nats_GetLastError(NULL), 0);
   pthread_mutex_lock(&s->lock);
   s->is_up = false;
   pthread_mutex_unlock(&s->lock);

@@ -9,6 +9,8 @@
 
 enum holt_nats_text {
   HOLT_NATS_URL,
+  HOLT_NATS_ADDRESS, /* numeric; this and the port are those of the URL */
+  HOLT_NATS_PORT,
   HOLT_NATS_INBOX, /* the pattern of the subjects of replies */
   HOLT_NATS_NAME,  /* libnats puts this and the next three into JSON as they are: escape them */
   HOLT_NATS_USER,
@@ -17,13 +19,14 @@ enum holt_nats_text {
   HOLT_NATS_CREDENTIALS, /* a file, as the next two */
   HOLT_NATS_AUTHORITY,
   HOLT_NATS_KEYS,
-  HOLT_NATS_SERVER_NAME, /* with it the session speaks TLS */
+  HOLT_NATS_SERVER_NAME, /* in the certificate, if it is not the address */
   HOLT_NATS_TEXTS
 };
 
 struct holt_nats_settings {
-  const char *texts[HOLT_NATS_TEXTS]; /* copied; all but the first two may be NULL */
+  const char *texts[HOLT_NATS_TEXTS]; /* copied; all but the first four may be NULL */
   int64_t timeout_ms;                 /* for the login */
+  bool is_tls;                        /* else only if the server requires it */
   bool is_unverified;
   bool has_echo;
 };
@@ -31,7 +34,7 @@ struct holt_nats_settings {
 struct holt_nats_session;
 
 /* Begin to connect. The session writes to the eventfd `news` (copied) when it has records, or room.
- * Errors: HOLT_ELIMIT    closed sessions with this URL still wait in a look-up or a TLS handshake;
+ * Errors: HOLT_ELIMIT    closed sessions with this URL still wait for a login;
  *         HOLT_ENOFILES, HOLT_ENOMEM. */
 int holt_nats_session_open(const struct holt_nats_settings *settings, int news,
                            struct holt_nats_session **out);

@@ -22,6 +22,8 @@ local RULES = settings.rules({
 ---@class holt.NatsServer
 ---@field address string "host:port"
 ---@field host string
+---@field port integer
+---@field place? integer In the list of servers.
 ---@field is_tls boolean
 ---@field user? string
 ---@field password? string
@@ -71,8 +73,8 @@ local function read_server(text, given)
   elseif parts.scheme == "tls" and given.tls == false then
     arguments.refuse(WHAT, "%s asks for TLS, and option 'tls' is false", url.hide(text))
   end
-  return { address = url.address(parts.host, parts.port), host = parts.host, is_tls = parts.scheme == "tls" or given.tls ~= nil
-    and given.tls ~= false, user = parts.user, password = parts.password }
+  return { address = url.address(parts.host, parts.port), host = parts.host, port = parts.port,
+    is_tls = parts.scheme == "tls" or given.tls ~= nil and given.tls ~= false, user = parts.user, password = parts.password }
 end
 
 -- A string may list several URLs, with commas between them.
@@ -83,6 +85,7 @@ local function read_servers(given)
   local texts = type(urls) == "table" and urls or lists.matches(urls:gsub(",%s*(%a+://)", "\0%1"), "[^\0]*")
   for i, text in ipairs(texts) do
     servers[i] = read_server(text, given)
+    servers[i].place = i
   end
   return servers[1] and servers or arguments.refuse(WHAT, "option 'url' names no server")
 end
@@ -125,26 +128,37 @@ end
 ---The settings of one session; it reads the secrets anew. As in other clients of NATS, a URL's user without a password is a token.
 ---@param config holt.NatsConfig
 ---@param server holt.NatsServer
+---@param address string One of the server's host.
 ---@param inbox string
 ---@return table|nil settings
 ---@return holt.Error? err
-function M.session(config, server, inbox)
+function M.session(config, server, address, inbox)
   local secret, err = settings.password(config.token or config.password or server.password)
   if err then
     return nil, err
   end
   local user, tls = config.user or server.user, config.tls or {}
   return {
-    url = "nats://" .. server.address, inbox = inbox, name = escape(config.name), credentials = config.credentials,
+    url = "nats://" .. url.address(address, server.port), address = address, port = tostring(server.port), inbox = inbox,
+    name = escape(config.name), credentials = config.credentials,
     user = secret and escape(user), password = user and escape(secret), token = not (user and secret) and escape(user or secret),
-    server_name = server.is_tls and (tls.name or server.host), authority = tls.authority, keys = tls.keys,
+    is_tls = server.is_tls, server_name = (server.is_tls or server.host ~= address) and (tls.name or server.host),
+    authority = tls.authority, keys = tls.keys,
     is_unverified = tls.verify == false, has_echo = config.echo, timeout_ms = math.ceil(config.timeout * 1000),
   }
 end
 
 -- By words of libnats, OpenSSL or the server, in lower case: our code, and advice.
 local CAUSES = {
-  { "getaddrinfo", "unknown_host" },
+  { "^permissions violation", "permission" },
+  { "auth%a+ timeout", "timeout" },
+  { "maximum subscriptions", "limit", "; use wildcards, or raise the server's max_subscriptions" },
+  { "maximum.* connections", "limit" },
+  { "maximum control line", "too_large", "; shorten the subject, or raise the server's max_control_line" },
+  { "maximum payload", "too_large" },
+  { "invalid.* subject", "invalid" },
+  { "slow consumer", "buffer_full" },
+  { "tls required", "needs_tls" },
   { "authoriz", "permission" },
   { "authentication", "permission" },
   { "mismatch", "wrong_name", "; tls.name says which name the certificate has" },
@@ -156,7 +170,7 @@ local CAUSES = {
   { "certificate required", "no_certificate", "; the server asks for tls.keys" },
 }
 
----Why a session has ended.
+---Why a session has ended, or what it has refused.
 ---@param code string
 ---@param text string
 ---@param was_up boolean
@@ -173,12 +187,39 @@ function M.explain(code, text, was_up)
     return code, "no server accepts the connection"
   elseif code == "no_tls" then
     return code, "the server does not speak TLS"
+  elseif code == "unsupported" then
+    return code, "the server does not support headers, or the option 'echo'"
   elseif was_up and code ~= "protocol" then
     return "connection_reset", "the connection broke"
   elseif code == "connection_reset" or words:find("got ''$") then
     return "connection_reset", "the server closed the connection before the login; with TLS it may ask for tls.keys that it trusts"
   end
   return code, words
+end
+
+local ESCAPES = { ['"'] = '"', ["\\"] = "\\" }
+
+---Which subject the server's "Permissions Violation" is about. The server quotes as Go does, and libnats cuts long texts.
+---@param text string
+---@return string|nil action "Publish to", "Publish with Reply of" or "Subscription to".
+---@return fun(subject?: string): boolean is_meant
+function M.violation(text)
+  local action, rest = text:match('Violation for ([%a ]+) "(.*)')
+  local named, at = "", 1
+  while rest and at <= #rest and rest:sub(at, at) ~= '"' do
+    local piece, after = rest:match('^([^"\\]+)()', at)
+    if not piece then
+      piece, after = ESCAPES[rest:sub(at + 1, at + 1)], at + 2
+    end
+    if not piece then
+      break
+    end
+    named, at = named .. piece, after
+  end
+  local is_whole = rest and rest:sub(at, at) == '"'
+  return action, function(subject)
+    return action ~= nil and subject ~= nil and (is_whole and subject or subject:sub(1, #named)) == named
+  end
 end
 
 return M

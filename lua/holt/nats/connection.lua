@@ -5,11 +5,13 @@
 --
 -- Messages count from 1: `confirmed` <= `given` <= `queued`. A ping confirms what the session was given before it. When a session
 -- breaks, what it was given and has not confirmed is in doubt: that is told, and never sent again. The rest waits for the next session.
+--
+-- libnats ends a session when the server refuses a subscription for a limit, and the server does not say which. The next login finds out.
 -- @module holt.nats.connection
-local backoff = require("holt.util.backoff")
 local config = require("holt.nats.config")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local dialer = require("holt.connector.dialer")
 local errors = require("holt.errors")
 local native = require("holt.util.native")
 local stats = require("holt.connector.stats")
@@ -20,8 +22,7 @@ local M = {}
 local CONFIRM_DELAY = 0.02 -- seconds between pings that no task waits for
 local PIECE_BYTES = 64 * 1024 -- a task that publishes without a pause hands over so much at a time
 local CATCH_UP, QUICK_BYTES = 0.005, 16 * 1024 -- a quick handler takes so many bytes in so many seconds
-local IS_FINAL = { permission = true, no_tls = true, insecure = true, wrong_name = true, wrong_authority = true, expired = true,
-  no_certificate = true } -- waiting does not mend these
+local MAY_BE_SUBSCRIPTION = { limit = true, too_large = true, invalid = true } -- codes with which a session ends
 
 ---A request, in `requests` until it is answered.
 ---@class holt.NatsPending
@@ -39,12 +40,12 @@ local IS_FINAL = { permission = true, no_tls = true, insecure = true, wrong_name
 ---@field poller table
 ---@field state "down"|"connecting"|"up"|"closed"
 ---@field server integer The one of `config.servers` that it uses, or tries next.
----@field tried integer Servers that failed in this round.
----@field due number When the next attempt begins, or this one is given up.
----@field backoff holt.Backoff
----@field problem? holt.Error Why the last attempt or session failed; nil while it is up.
----@field refusal? holt.Error Of this round, if waiting does not mend it.
----@field told_code? string Of the last problem that was told.
+---@field dialer holt.Dialer
+---@field answer? true|holt.Error Of the session, during a login.
+---@field has_suspects boolean A subscription may have ended the last session.
+---@field inlets_max number The server's limit, once the client has met it.
+---@field inbox_refusal? holt.Error This session gets no replies.
+---@field given_before integer To earlier sessions.
 ---@field doubt? holt.Error Of messages since the last flush.
 ---@field max_bytes integer
 ---@field queued integer
@@ -65,7 +66,7 @@ local IS_FINAL = { permission = true, no_tls = true, insecure = true, wrong_name
 ---@field serial integer Of requests and inlets.
 ---@field for_login holt.WaitQueue
 ---@field for_room holt.WaitQueue
----@field for_pong holt.WaitQueue Each waits for the messages from `first` to `last`, and for `ping` or a later one.
+---@field for_pong holt.WaitQueue Each waits for the messages from `first` to `last`, and for `ping` or a later one. See `await_pong`.
 ---@field clients table<holt.Nats, true> Two during a reload. Weak.
 ---@field is_driven boolean
 ---@field is_awake boolean The task looks again before it waits.
@@ -76,9 +77,10 @@ Connection.__index = Connection
 ---@return holt.NatsConnection
 function M.new(settings)
   local line, descriptor = native("holt.nats.line", "holt.nats", 3)()
+  local row = stats.of("nats", settings.name)
   return setmetatable({
-    config = settings, stats = stats.of("nats", settings.name), line = line, poller = assert(core.poller(descriptor)),
-    state = "down", server = 1, tried = 0, due = 0, backoff = backoff.new(), max_bytes = 64 * 1024 * 1024,
+    config = settings, stats = row, dialer = dialer.new(row), line = line, poller = assert(core.poller(descriptor)),
+    state = "down", server = 1, has_suspects = false, inlets_max = math.huge, given_before = 0, max_bytes = 64 * 1024 * 1024,
     queued = 0, given = 0, confirmed = 0, bytes = 0, pings = 0, pinged_at = 0, silence = 0, looked_at = 0,
     has_changes = false, inlets = {}, inlet_count = 0, requests = {}, serial = 0,
     inbox = ("%s.%016x%016x."):format(settings.inbox, core.random(), core.random()),
@@ -98,18 +100,11 @@ function Connection:error(code, format, ...)
 end
 
 ---Tell the listeners of the clients; without one, the log hears of an error.
----@param name string
+---@param name "connected"|"disconnected"|"error"
 ---@param err? holt.Error
 ---@param ... any
 function Connection:tell(name, err, ...)
-  local is_heard = false
-  for client in pairs(self.clients) do
-    local events = client.events ---@type table
-    is_heard = events:fire(name, err, ...) or is_heard
-  end
-  if err and not is_heard then
-    core.log("warn", err.message)
-  end
+  self.dialer:tell(name, err, ...)
 end
 
 ---@param self holt.NatsConnection
@@ -151,56 +146,22 @@ local function end_session(self, why)
     return pending.number <= given
   end, err)
   confirm(self, given)
-  self.stats.connections, self.ping_covers = self.stats.connections - 1, nil
+  self.ping_covers = nil
 end
 
--- An attempt has failed, or the session has broken.
 ---@param self holt.NatsConnection
 ---@param err holt.Error
 local function go_down(self, err)
-  local was_up, servers = self.state == "up", #self.config.servers
+  local in_doubt = self.given - self.confirmed
   self.line:cut()
-  self.state, self.problem, self.stats.failures = "down", err, self.stats.failures + 1
-  if was_up then
-    local in_doubt = self.given - self.confirmed
-    end_session(self, "the connection broke")
-    self:tell("disconnected", err, in_doubt)
-    if in_doubt > 0 then
-      self:tell("error", self.doubt)
-    end
+  self.state, self.has_suspects = "down", MAY_BE_SUBSCRIPTION[err.code] == true
+  end_session(self, "the connection broke" .. (err.code == "connection_reset" and "" or " (" .. err.message:gsub("^.-: ", "") .. ")"))
+  self.dialer:closed(err, in_doubt)
+  if in_doubt > 0 then
+    self:tell("error", self.doubt)
   end
-  self.server, self.tried = self.server % servers + 1, self.tried + 1
-  if IS_FINAL[err.code] and not was_up then
-    self.refusal = err
-  end
-  if self.tried < servers then
-    self.due = 0
-    return
-  end
-  if self.refusal then
-    self.problem = self.refusal
-    self.for_login:wake_all(nil, self.refusal)
-    self.for_pong:wake_all(nil, self.refusal)
-  end
-  if not was_up and self.problem.code ~= self.told_code then
-    self.told_code = self.problem.code
-    self:tell("error", self.problem)
-  end
+  self.server = self.server % #self.config.servers + 1
   self.for_room:wake_all(true)
-  self.tried, self.refusal, self.due = 0, nil, core.now() + self.backoff:next_delay()
-end
-
----@param self holt.NatsConnection
-local function dial(self)
-  local settings, err = config.session(self.config, self.config.servers[self.server], self.inbox .. "*")
-  self.state, self.due = "connecting", core.now() + self.config.timeout
-  if not settings then
-    return go_down(self, self:error("permission", "%s", assert(err).message))
-  end
-  local ok, code, text = self.line:open(settings)
-  if not ok then
-    go_down(self, self:error(code, "%s", text))
-  end
 end
 
 -- What a session tells, besides messages.
@@ -208,27 +169,24 @@ local on = {}
 
 ---@param self holt.NatsConnection
 function on.up(self, max_bytes)
-  self.state, self.max_bytes, self.tried, self.has_changes = "up", max_bytes, 0, true
-  self.problem, self.refusal, self.told_code = nil, nil, nil
-  self.stats.connections, self.stats.connects = self.stats.connections + 1, self.stats.connects + 1
-  self.backoff:reset()
-  for number, inlet in pairs(self.inlets) do
-    if not inlet.is_draining then
-      self.line:change("subscribe", number, inlet.subject, inlet.queue)
-    end
-  end
-  self.for_login:wake_all(true)
-  self:tell("connected")
+  self.answer, self.max_bytes = true, max_bytes
 end
 
 ---@param self holt.NatsConnection
 function on.down(self, code, text)
   local known, words = config.explain(code, text, self.state == "up")
-  go_down(self, self:error(known, "%s", words))
+  self.answer = self:error(known, "%s", words)
+  if self.state == "up" then
+    go_down(self, self.answer)
+  end
 end
 
 ---@param self holt.NatsConnection
 function on.pong(self)
+  if self.state ~= "up" then
+    self.answer = self.answer or true
+    return
+  end
   confirm(self, self.ping_covers)
   self.ping_covers = nil
   self.for_pong:wake_all(true, nil, function(waiter)
@@ -236,32 +194,68 @@ function on.pong(self)
   end)
 end
 
+-- libnats names the message that it refuses by its ordinal. The server names only a subject, which fails all that is under way with it.
 ---@param self holt.NatsConnection
-function on.refused(self, code, text)
-  local err, subject = self:error(code, "%s", text), text:match('for Publish to "(.*)"')
-  if subject or code == "too_large" then
+function on.refused(self, code, text, ordinal)
+  local known, words = config.explain(code, text, false)
+  if known == "limit" then
+    return on.down(self, code, text)
+  end
+  local err, action, is_named = self:error(known, "%s", words), config.violation(text)
+  local is_inbox = action == "Subscription to" and is_named(self.inbox .. "*")
+  local function is_meant(number, subject, reply)
+    if ordinal > 0 then
+      return (number - self.given_before) & 0xffffffff == ordinal
+    end
+    return number <= self.given and action ~= "Subscription to" and is_named(action == "Publish to" and subject or reply)
+  end
+  if is_inbox then
+    self.inbox_refusal = err -- a client that only publishes needs no inbox
+  elseif action == "Subscription to" then
+    self.doubt = self.doubt or err
+  elseif action or ordinal > 0 then
     self.stats.dropped, self.doubt = self.stats.dropped + 1, err
   end
+  self.for_pong:wake_all(nil, err, function(waiter)
+    return waiter.subject and waiter.last > self.confirmed and is_meant(waiter.last, waiter.subject, waiter.reply)
+  end)
   fail_requests(self, function(pending)
-    return pending.subject == subject
+    return is_inbox or is_meant(pending.number, pending.subject, pending.key)
   end, err)
   self:tell("error", err)
 end
 
+-- A message of a pull consumer has the subject under which it is stored. Its reply subject names the stream and the consumer.
+---@param self holt.NatsConnection
+---@param reply string
+---@return holt.NatsPending|nil oldest Of the requests to that consumer.
+local function find_pull(self, reply)
+  local names = reply:match("^%$JS%.ACK%.[^.]+%.[^.]+%.([^.]+%.[^.]+)" .. ("%.%d+"):rep(5)) -- after a domain and an account
+    or reply:match("^%$JS%.ACK%.([^.]+%.[^.]+)")
+  local oldest ---@type holt.NatsPending|nil
+  for _, pending in pairs(names and self.requests or {}) do
+    if pending.subject:match("%.([^.]+%.[^.]+)$") == names and not (oldest and oldest.number < pending.number) then
+      oldest = pending
+    end
+  end
+  return oldest
+end
+
 ---@param self holt.NatsConnection
 ---@param subject string
+---@param reply? string
 ---@param body string
 ---@param headers? table
-local function take_reply(self, subject, body, headers)
-  local pending = self.requests[subject]
-  if not pending then
+local function take_reply(self, subject, reply, body, headers)
+  local pending, status = self.requests[subject] or reply and find_pull(self, reply), headers and body == "" and headers.Status
+  if not pending or status == "100" then -- a heartbeat
     return
   end
-  self.requests[subject] = nil
-  if headers and headers.Status == "503" and body == "" then
+  self.requests[pending.key] = nil
+  if status == "503" then
     pending.err = self:error("no_responder", "no subscriber serves '%s'", pending.subject)
   else
-    pending.reply = { subject = subject, payload = body, headers = headers }
+    pending.reply = { subject = subject, payload = body, reply = reply, headers = headers }
   end
   pending.gate:open()
 end
@@ -282,9 +276,9 @@ function Connection:receive()
       end
       inlet:push(subject, reply, body, headers)
     elseif kind == 0 then
-      take_reply(self, subject, body, headers)
+      take_reply(self, subject, reply, body, headers)
     elseif on[kind] then
-      on[kind](self, subject, reply)
+      on[kind](self, subject, reply, body)
     elseif not kind then
       break
     end
@@ -305,6 +299,142 @@ function Connection:give(has_ping)
     self.pings, self.ping_covers, self.pinged_at = self.pings + 1, self.given, core.now()
   end
   if bytes <= self.config.buffer_bytes // 2 then
+    self.for_room:wake_all(true)
+  end
+end
+
+--- The login -----------------------------------------------------------------------------------------------------------
+
+---@param self holt.NatsConnection
+---@return true|nil ok
+---@return holt.Error? err Nil if the connection was closed meanwhile.
+local function await_answer(self)
+  local deadline = core.now() + self.config.timeout
+  self.answer = nil
+  while self.state == "connecting" and not self.answer do
+    if core.now() >= deadline then
+      return nil, self:error("timeout", "no login within %g s", self.config.timeout)
+    end
+    self.poller:wait(math.max(0, deadline - core.now()))
+    self:receive()
+  end
+  local answer = self.state == "connecting" and self.answer or nil
+  return answer == true or nil, answer ~= true and answer or nil
+end
+
+---@param self holt.NatsConnection
+---@param settings table
+---@return true|nil ok
+---@return holt.Error? err
+local function open_session(self, settings)
+  local ok, code, text = self.line:open(settings)
+  self.given_before, self.inbox_refusal = self.given, nil
+  if not ok then
+    return nil, self:error(code, "%s", text)
+  end
+  return await_answer(self)
+end
+
+---@param self holt.NatsConnection
+---@return holt.NatsInlet[] inlets Oldest first.
+local function wanted_inlets(self)
+  local inlets = {}
+  for _, inlet in pairs(self.inlets) do
+    inlets[#inlets + 1] = not inlet.is_draining and inlet or nil
+  end
+  table.sort(inlets, function(a, b) return a.number < b.number end)
+  return inlets
+end
+
+-- Subscribe, and end the inlets that the server refuses. Each refusal costs a session, and halves the number of suspects.
+---@param self holt.NatsConnection
+---@param settings table
+---@return holt.NatsInlet[]|nil accepted
+---@return holt.Error? err
+local function sift_inlets(self, settings)
+  local inlets = wanted_inlets(self)
+  local good, sent, step = 0, 0, #inlets
+  while sent < #inlets do
+    local last = math.min(good + step, #inlets)
+    for i = sent + 1, last do
+      self.line:change("subscribe", inlets[i].number, inlets[i].subject, inlets[i].queue)
+    end
+    self.line:give(true, true)
+    local ok, err = await_answer(self)
+    if ok then
+      good, sent = last, last
+    elseif err and MAY_BE_SUBSCRIPTION[err.code] and last > good then
+      sent, step = 0, (last - good) // 2
+      if step == 0 then
+        self.inlets_max = err.code == "limit" and good or self.inlets_max
+        for i = err.code == "limit" and #inlets or last, last, -1 do
+          table.remove(inlets, i):refuse(err)
+        end
+        step = #inlets
+      end
+      ok, err = open_session(self, settings)
+    end
+    if not ok then
+      return nil, err
+    end
+  end
+  return inlets
+end
+
+---@param self holt.NatsConnection
+---@param address string
+---@param server holt.NatsServer
+---@return true|nil ok
+---@return holt.Error? err
+local function log_in(self, address, server)
+  if self.state == "closed" then
+    return nil
+  end
+  local settings, unreadable = config.session(self.config, server, address, self.inbox .. "*")
+  self.server, self.inlets_max = server.place, math.huge
+  if not settings then
+    return nil, self:error("permission", "%s", assert(unreadable).message)
+  end
+  local ok, err = open_session(self, settings)
+  local accepted, is_known = ok and {}, {}
+  if ok and self.has_suspects then
+    accepted, err = sift_inlets(self, settings)
+  end
+  if not accepted then
+    self.line:cut()
+    return nil, err
+  end
+  self.state, self.has_changes, self.has_suspects, self.silence = "up", true, false, 0
+  for _, inlet in ipairs(accepted) do
+    is_known[inlet] = self.inlets[inlet.number] or self:change("unsubscribe", inlet)
+  end
+  for _, inlet in ipairs(wanted_inlets(self)) do
+    if not is_known[inlet] then
+      self:change("subscribe", inlet)
+    end
+  end
+  return true
+end
+
+-- One round over the servers, from the present one on.
+---@param self holt.NatsConnection
+local function connect(self)
+  local all, first, servers = self.config.servers, self.server, {}
+  for i = 1, #all do
+    servers[i] = all[(first + i - 2) % #all + 1]
+  end
+  self.state = "connecting"
+  local ok, err = self.dialer:connect(servers, self.config.timeout, function(address, server)
+    return log_in(self, address, server)
+  end)
+  if ok then
+    self.for_login:wake_all(true)
+  elseif self.state ~= "closed" then
+    self.state, self.server = "down", first
+    if dialer.is_refusal(err) then
+      self.for_login:wake_all(nil, err)
+      self.for_pong:wake_all(nil, err)
+    end
     self.for_room:wake_all(true)
   end
 end
@@ -336,15 +466,10 @@ end
 ---@param self holt.NatsConnection
 ---@return number seconds Until the next look.
 local function tend(self)
-  local now = core.now()
-  if self.state == "up" then
-    return tend_session(self, now)
-  elseif now >= self.due and self.state == "down" then
-    dial(self)
-  elseif now >= self.due then
-    go_down(self, self:error("timeout", "no login within %g s", self.config.timeout))
+  if self.state == "down" and self.dialer:pause() == 0 then
+    connect(self)
   end
-  return math.max(0, self.due - now)
+  return self.state == "up" and tend_session(self, core.now()) or self.dialer:pause()
 end
 
 ---@param self holt.NatsConnection
@@ -423,7 +548,7 @@ function Connection:await_login(deadline)
     end
     local ok, err = await(self, self.for_login, deadline)
     if not ok then
-      return nil, err or self.problem or self:error("timeout", "no login in time; nothing was sent")
+      return nil, err or self.dialer.problem or self:error("timeout", "no login in time; nothing was sent")
     end
   end
   return true
@@ -433,13 +558,15 @@ end
 ---@param first integer
 ---@param last integer
 ---@param deadline number
+---@param subject? string Of the message `last`, whose refusal ends the wait.
+---@param reply? string Of that message.
 ---@return true|nil ok
 ---@return holt.Error? err nil at the deadline.
-function Connection:await_pong(first, last, deadline)
+function Connection:await_pong(first, last, deadline, subject, reply)
   if self.state == "closed" then
     return nil, self:error("closed", "the client is closed")
   end
-  return await(self, self.for_pong, deadline, { first = first, last = last, ping = self.pings + 1 })
+  return await(self, self.for_pong, deadline, { first = first, last = last, ping = self.pings + 1, subject = subject, reply = reply })
 end
 
 --- Sending -------------------------------------------------------------------------------------------------------------
@@ -452,7 +579,7 @@ end
 function Connection:admit(size, deadline)
   while self.bytes >= self.config.buffer_bytes and self.state ~= "closed" do
     deadline = deadline or core.now() + self.config.timeout
-    if self.problem or not await(self, self.for_room, deadline) and self.state ~= "closed" then
+    if self.dialer.problem or not await(self, self.for_room, deadline) and self.state ~= "closed" then
       return nil, self:error("buffer_full", "%d bytes wait to be sent, and buffer_bytes is %d; this message was not sent", self.bytes,
         self.config.buffer_bytes)
     end
@@ -526,6 +653,7 @@ function Connection:close()
   self.line:cut()
   if was_up then
     end_session(self, "the client was closed")
+    self.dialer:closed()
   end
   local err = self:error("closed", "the client is closed")
   for _, waiters in ipairs({ self.for_login, self.for_room, self.for_pong }) do
@@ -538,11 +666,6 @@ function Connection:close()
   self.bytes = 0
   self.poller:wake()
   return left
-end
-
--- A client that is dropped without `close` takes its share out of the gauge; the line ends its session.
-function Connection:__gc()
-  self.stats.connections = self.stats.connections - (self.state == "up" and 1 or 0)
 end
 
 return M

@@ -8,7 +8,6 @@ local config = require("holt.nats.config")
 local connection = require("holt.nats.connection")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
-local emitter = require("holt.script.emitter")
 local message = require("holt.nats.message")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -18,7 +17,6 @@ local M = {}
 
 local check = arguments.refuse_if
 
-local EVENTS = { "connected", "disconnected", "error" }
 local PUBLISH_RULES = { headers = { "table" }, reply = { "string" }, confirm = { "boolean" }, timeout = { "seconds" } }
 local REQUEST_RULES = { headers = { "table" }, timeout = { "seconds" } }
 local SUBSCRIBE_RULES = { queue = { "string" }, concurrency = { "integer", min = 1 }, buffer_bytes = { "integer", min = 1 } }
@@ -84,11 +82,10 @@ local function publish(self, subject, payload, opts)
   end
   local number = line:put(subject, payload, given.reply, table.unpack(fields))
   if given.confirm then
-    ok, err = line:await_pong(number, number, deadline)
+    ok, err = line:await_pong(number, number, deadline, subject, given.reply)
   end
   if not ok then
-    return fail(self, err and err.code == "closed" and err or line:error("unknown", "the message to '%s' is not confirmed, and may " ..
-      "arrive all the same", subject))
+    return fail(self, err or line:error("unknown", "the message to '%s' is not confirmed, and may arrive all the same", subject))
   end
   return true
 end
@@ -112,6 +109,8 @@ function Client:request(subject, payload, opts)
   local ok, err = admit(self, #payload + bytes, deadline, true)
   if not ok then
     return nil, err
+  elseif line.inbox_refusal then
+    return fail(self, line.inbox_refusal)
   end
   local request = line:ask(subject, payload, table.unpack(fields))
   local _ <close> = defer(function() line:forget(request.key) end)
@@ -120,10 +119,10 @@ function Client:request(subject, payload, opts)
   if not reply then
     return fail(self, request.err or line:error("unknown", "no reply from '%s' within %g s; the request may have run", subject, timeout))
   end
-  local refusal = message.header(reply.headers, "Nats-Service-Error")
+  local refusal, status = message.refusal(subject, reply)
   if refusal then
     err = line:error("remote_error", "'%s' answered with an error: %s", subject, refusal)
-    err.status, err.reply = tonumber(message.header(reply.headers, "Nats-Service-Error-Code") or ""), reply
+    err.status, err.reply = status, reply
     return fail(self, err)
   end
   return reply.payload, setmetatable(reply, self.message_class)
@@ -151,7 +150,7 @@ local function flush(line, timeout)
     err, line.doubt = line.doubt or err, nil
     return not err or nil, err
   end
-  return nil, err or line.problem or line:error("timeout", "no answer within %g s", timeout)
+  return nil, err or line.dialer.problem or line:error("timeout", "no answer within %g s", timeout)
 end
 
 function Client:flush(timeout)
@@ -183,7 +182,7 @@ function Client:status()
   line:refresh()
   local is_up = line.state == "up" and not self.is_closed
   return { connected = is_up, closed = self.is_closed, server = is_up and line.config.servers[line.server].address or nil,
-    problem = line.problem, waiting = line.queued - line.confirmed, subscriptions = line.inlet_count, dropped = line.stats.dropped }
+    problem = line.dialer.problem, waiting = line.queued - line.confirmed, subscriptions = line.inlet_count, dropped = line.stats.dropped }
 end
 
 ---@param self table
@@ -211,7 +210,7 @@ local function close(self, timeout)
     end
   end
   if left > 0 then
-    local cause = line.problem and "; " .. line.problem.message or ""
+    local cause = line.dialer.problem and "; " .. line.dialer.problem.message or ""
     return fail(self, line:error("unknown", "the client has closed with %d messages that the server has not confirmed%s", left, cause))
   end
   return true
@@ -265,8 +264,7 @@ CLIENT = scope.kind({
 ---@return holt.Nats
 function M.new(first, second)
   local given = config.read(first, second)
-  local self = setmetatable({ connection = connection.new(given), events = emitter.new("nats.events", EVENTS), parts = {},
-    is_closed = false }, Client)
+  local self = setmetatable({ connection = connection.new(given), parts = {}, is_closed = false }, Client)
   self.message_class = message.class(self)
   scope.add(CLIENT, self, nil, canonical(given))
   for _, former in ipairs(scope.formers(self)) do
@@ -275,7 +273,7 @@ function M.new(first, second)
       break
     end
   end
-  self.connection.clients[self] = true
+  self.connection.clients[self], self.events = true, self.connection.dialer:events("nats.events")
   return self
 end
 

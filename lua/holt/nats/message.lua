@@ -40,6 +40,20 @@ function M.header(headers, name)
   return type(value) == "table" and value[1] or value --[[@as string?]]
 end
 
+---The error that a reply reports: a service's, or the status with which JetStream answers in place of a message.
+---@param subject string Of the request.
+---@param reply holt.NatsMessage
+---@return string|nil text
+---@return number? status
+function M.refusal(subject, reply)
+  local headers = reply.headers
+  local status = headers and reply.payload == "" and subject:find("^%$JS%.") and tonumber(M.header(headers, "Status") or "")
+  if status and status >= 400 and not reply.reply then
+    return M.header(headers, "Description") or tostring(status), status
+  end
+  return M.header(headers, "Nats-Service-Error"), tonumber(M.header(headers, "Nats-Service-Error-Code") or "")
+end
+
 ---The metatable of the messages that a client receives.
 ---@param client holt.Nats
 ---@return table

@@ -149,9 +149,14 @@ function Inlet:push(subject, reply, payload, headers)
 end
 
 ---@param subscription table
----@return holt.NatsInlet
+---@return holt.NatsInlet|nil
+---@return holt.Error? err
 local function open_inlet(subscription)
   local connection = subscription.client.connection
+  if connection.inlet_count >= connection.inlets_max then
+    return nil, connection:error("limit", "no subscription to '%s': the server allows this client %d; use wildcards, or raise its " ..
+      "max_subscriptions", subscription.subject, connection.inlets_max)
+  end
   connection.serial, connection.inlet_count = connection.serial + 1, connection.inlet_count + 1
   local inlet = setmetatable({ connection = connection, subscription = subscription, number = connection.serial % 0xffffffff + 1,
     subject = subscription.subject, queue = subscription.queue, slots = {}, first = 1, last = 0, bytes = 0, workers = 0,
@@ -169,6 +174,15 @@ local function shut(inlet)
     connection.inlets[inlet.number], connection.inlet_count = nil, connection.inlet_count - 1
     connection:change("unsubscribe", inlet)
   end
+end
+
+---The server does not take this subscription.
+---@param cause holt.Error
+function Inlet:refuse(cause)
+  local connection, err = self.connection, errors.new(cause.code, ("no subscription to '%s': %s"):format(self.subject, cause.message))
+  shut(self)
+  connection.doubt = connection.doubt or err
+  connection:tell("error", err)
 end
 
 ---@param inlet holt.NatsInlet
@@ -234,7 +248,10 @@ local SUBSCRIPTION = scope.kind({
         return
       end
     end
-    self.inlet = open_inlet(self)
+    self.inlet, self.refusal = open_inlet(self)
+    if self.refusal and self.is_returned then -- a reload starts it later
+      self.client.connection:tell("error", self.refusal)
+    end
   end,
   drain = function(self)
     if self.inlet and not self.is_closed then
@@ -289,6 +306,11 @@ function M.open(what, client, subject, f, given, node)
     bare_header = given.bare_header }, Subscription)
   client.parts[self] = true
   scope.add(SUBSCRIPTION, self, node, ("nats %s %s"):format(subject, given.queue or ""))
+  if self.refusal then
+    self:close()
+    return nil, self.refusal
+  end
+  self.is_returned = true
   return self
 end
 
