@@ -10,7 +10,7 @@
  * A neighbour that has said goodbye has handled its share of the events from before. */
 #include "events/events_impl.h"
 
-enum { MOVE_MS = 2000 };
+enum { MOVE_MS = 5000 }; /* a member that only hangs for so long still hands its events over */
 
 struct inquiry {
   const struct holt_events_link *el;

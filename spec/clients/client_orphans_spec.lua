@@ -40,7 +40,6 @@ local function story(name, case)
     local script, lost_in_all = test.write("node.lua", SCRIPT:format(case.options)), 0
     test.sim(name, { script = script, nodes = topology.mesh(case.nodes), seeds = 4 }, function(s)
       s:run(3)
-      s:delay(0.04, case.names, case.names)
       for _, origin in ipairs(case.origins) do
         s:go(origin, "send(...)", COUNT)
       end
@@ -64,9 +63,11 @@ describe("an event of a group is handled, or a gap reports it,", function()
     names = { "m1", "m2", "m3", "w1", "w2", "w3", "w4" },
     origins = { "w1", "w2", "w3", "w4" },
     choose = function(s)
-      return s:eval("w1", "node:status().cluster.via")
+      local via = s:eval("w1", "node:status().cluster.via")
+      s:drop(via, { "w1", "w2", "w3", "w4" }) -- its clients have moved before the other members miss it
+      return via
     end,
-    wait = 5,
+    wait = 10,
   })
 
   story("after buffer_timeout when a plain node stays down", {

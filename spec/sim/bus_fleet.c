@@ -9,6 +9,9 @@
 
 enum { CHANGES = 5, DELAY_MAX_MS = 100 };
 enum { SETTLE_MS = 8000, SETTLE_FAULTS_MS = 45000 }; /* until holes, and events for absent clients, expire */
+enum {
+  SETTLE_POOLS_MS = 12000
+}; /* until a silent member is missed, and the events for its clients are a gap */
 
 static unsigned draw(struct holt_fleet *fleet, unsigned below) {
   return (unsigned)holt_rand_below(&fleet->rand, below);
@@ -178,7 +181,7 @@ void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_
   judge_and_free(fleet, has_faults ? SETTLE_FAULTS_MS : SETTLE_MS);
 }
 
-/* The events for a node's own groups are reported when they expire, those for a member's clients at once. */
+/* The events for a node's own groups are reported when they expire, those for a member's clients sooner. */
 void holt_bus_sim_run_death(uint64_t seed, struct holt_bus_sim_result *result) {
   struct holt_fleet *fleet = fleet_new(seed, true, result);
   /* The last node is the plain peer, or else a client. */
@@ -194,5 +197,5 @@ void holt_bus_sim_run_death(uint64_t seed, struct holt_bus_sim_result *result) {
   for (unsigned i = 0; i < fleet->count && !is_silent; i++)
     holt_sim_break(fleet->sim, n->name, fleet->nodes[i].name);
   holt_sim_run(fleet->sim, draw(fleet, 6000));
-  judge_and_free(fleet, is_in_group ? SETTLE_FAULTS_MS : SETTLE_MS);
+  judge_and_free(fleet, is_in_group ? SETTLE_FAULTS_MS : SETTLE_POOLS_MS);
 }
