@@ -9,7 +9,6 @@
  * - A client wants to move: it gets only the calls that no other client can take, and is released once no
  * call is under way. Its pools stay for HOLT_MOVE_MS; one without a client turns calls away in the same way.
  * - Relayed calls take too much memory: a further one is refused with `limit`. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -48,7 +47,6 @@ struct relayed {
   struct holt_relay *relay;
   struct holt_call *call;
   struct client *client; /* NULL: another node has called an annex */
-  uint64_t bytes;
 };
 
 /* One client in one pool. */
@@ -64,7 +62,7 @@ struct pool {
   struct holt_list seats;     /* the first one is asked next */
   size_t count;               /* with the seats of released clients: one at least */
   uint64_t turn;
-  struct holt_service *service;
+  struct holt_offer *service;
 };
 
 /* --- Pools ------------------------------------------------------------------------------------------- */
@@ -81,7 +79,7 @@ static struct pool *pool_of(struct holt_relay *relay, const char *subject) {
   struct holt_err err;
   if (pool != NULL) return pool;
   if (holt_subject_check(subject, len, false, &err) != 0) return NULL;
-  struct holt_service *service = holt_graph_serve_for_clients(relay->overlay->graph, holt_buf(subject, len));
+  struct holt_offer *service = holt_graph_serve_for_clients(relay->overlay->graph, holt_buf(subject, len));
   if (service == NULL) {
     if (!relay->has_warned)
       holt_log(HOLT_LOG_WARN,
@@ -119,7 +117,7 @@ static void leave_all(struct holt_relay *relay, struct holt_list *seats) {
     holt_list_remove(&seat->node);
     free(seat);
     if (--pool->count > 0) continue;
-    holt_graph_unserve(relay->overlay->graph, pool->service);
+    holt_graph_revoke(relay->overlay->graph, pool->service);
     holt_trie_remove(&relay->pools, &pool->item);
     free(pool);
   }
@@ -163,13 +161,14 @@ static const char *outage(void *relay, struct holt_buf subject, uint64_t *since_
 
 /* From now on the client serves the subjects of its ROUTE. The new seats come first, so that a subject which
  * stays is no news. */
-static void on_route(void *relay, struct holt_edge *from, struct holt_buf route) {
+static void on_gossip(void *relay, struct holt_edge *from, enum holt_gossip_kind kind,
+                      struct holt_reader in) {
   struct client *client = from->data[HOLT_LAYER_RELAY];
   struct holt_list old;
-  if (!holt_link_is_up(from->link)) return;
+  if (kind != HOLT_GOSSIP_SERVICES || !holt_link_is_up(from->link)) return;
   holt_list_init(&old);
   holt_list_move(&old, &client->seats);
-  if (holt_graph_read_services(route, from->boot, take_seat, client))
+  if (holt_graph_read_services(holt_buf(in.at, holt_reader_left(&in)), from->boot, take_seat, client))
     leave_all(relay, &old);
   else
     holt_list_move(&client->seats, &old);
@@ -220,8 +219,8 @@ static struct holt_link *link_to(void *arg, uint64_t boot) {
 
 static void on_end(struct holt_relayed *base) {
   struct relayed *relayed = HOLT_CONTAINER(base, struct relayed, base);
-  relayed->relay->bytes -= relayed->bytes;
-  if (relayed->client != NULL) relayed->client->bytes -= relayed->bytes;
+  relayed->relay->bytes -= relayed->base.bytes;
+  if (relayed->client != NULL) relayed->client->bytes -= relayed->base.bytes;
   holt_list_remove(&relayed->node);
   holt_list_remove(&relayed->of_client);
   free(relayed);
@@ -236,30 +235,29 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
   *relayed = (struct relayed){.base = {.origin = wire->origin,
                                        .id = wire->id,
                                        .target = wire->target,
-                                       .hops = wire->hops,
+                                       .bytes = sizeof *relayed,
                                        .is_for_annex = client == NULL,
                                        .on_end = on_end},
                               .relay = relay,
                               .client = client};
   struct holt_buf name = client != NULL ? holt_buf_text(holt_link_name(from->link)) : wire->name;
-  snprintf(relayed->base.name, sizeof relayed->base.name, "%.*s", (int)name.len, (const char *)name.data);
+  memcpy(relayed->base.name, name.data, name.len);
   relayed->call = holt_calls_relay(relay->calls, &relayed->base, wire,
                                    client != NULL && wire->target == HOLT_WIRE_ANY_LATER);
-  relayed->bytes = sizeof *relayed + holt_call_bytes(relayed->call);
   holt_list_push(&relay->relayed, &relayed->node);
-  relay->bytes += relayed->bytes;
+  relay->bytes += relayed->base.bytes;
   holt_list_init(&relayed->of_client);
   if (client != NULL) {
     holt_list_push(&client->relayed, &relayed->of_client);
-    client->bytes += relayed->bytes;
+    client->bytes += relayed->base.bytes;
   }
   if (holt_overlay_is_closed(relay->overlay) ||
       (client == NULL && outage(relay, wire->subject, &(uint64_t){0}) != NULL))
     holt_call_abandon(relayed->call);
   else if (is_full)
-    holt_call_refuse(relayed->call, HOLT_ELIMIT, false,
-                     "the requests of clients that wait for their answers there take the most memory there "
-                     "may be; it did not run, try again later");
+    holt_call_fail(relayed->call, HOLT_ELIMIT, false,
+                   "the requests of clients that wait for their answers there take the most memory there "
+                   "may be; it did not run, try again later");
   else
     holt_call_begin(relayed->call);
 }
@@ -297,7 +295,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
 
 struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls) {
   static const struct holt_layer_ops layer = {
-      .edge_bytes = sizeof(struct client), .on_edge = on_edge, .on_route = on_route};
+      .edge_bytes = sizeof(struct client), .on_edge = on_edge, .on_gossip = on_gossip};
   static const struct holt_calls_gateway gateway = {
       .choose = choose, .link_to = link_to, .outage = outage, .on_request = on_request};
   struct holt_relay *relay = holt_alloc(sizeof *relay);

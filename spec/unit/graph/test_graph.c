@@ -54,8 +54,8 @@ static void ignore(void *arg) {
   (void)arg;
 }
 
-static void ignore_link(void *arg, struct holt_neighbour *neighbour) {
-  (void)arg, (void)neighbour;
+static void ignore_link(void *arg, struct holt_neighbour *neighbour, bool has_ended) {
+  (void)arg, (void)neighbour, (void)has_ended;
 }
 
 static bool is_expected(void *arg, const struct holt_neighbour *neighbour) {
@@ -63,10 +63,10 @@ static bool is_expected(void *arg, const struct holt_neighbour *neighbour) {
   return true;
 }
 
-static bool may(void *arg, const struct holt_neighbour *neighbour, enum holt_graph_right right,
+static bool may(void *arg, const struct holt_neighbour *neighbour, enum holt_offer_kind kind,
                 struct holt_buf subject, bool is_claim) {
   const char *forbidden = ((struct host *)arg)->forbidden;
-  (void)neighbour, (void)right, (void)is_claim;
+  (void)neighbour, (void)kind, (void)is_claim;
   return forbidden == NULL || subject.len != strlen(forbidden) ||
          memcmp(subject.data, forbidden, subject.len) != 0;
 }
@@ -155,8 +155,8 @@ static uint64_t nearest(const char *subject, uint64_t tried, uint64_t turn) {
 }
 
 static int setup(void **state) {
-  static const struct holt_graph_ops ops = {on_send,     set_timer,   ignore,      ignore, ignore,
-                                            ignore_link, ignore_link, is_expected, may};
+  static const struct holt_graph_ops ops = {on_send, set_timer,   ignore,      ignore,
+                                            ignore,  ignore_link, is_expected, may};
   (void)state;
   now_ms = 1000;
   holt_list_init(&mail);
@@ -164,8 +164,7 @@ static int setup(void **state) {
   for (size_t i = 0; i < NODES; i++) {
     char name[] = {'n', (char)('0' + i), 0};
     hosts[i] = (struct host){.timer_ms = HOLT_GRAPH_NEVER};
-    hosts[i].graph =
-        holt_graph_new(&(struct holt_graph_config){boot_of(i), name, 1 << 20, false}, &ops, &hosts[i]);
+    hosts[i].graph = holt_graph_new(boot_of(i), name, 1 << 20, false, &ops, &hosts[i]);
   }
   return 0;
 }
@@ -248,6 +247,23 @@ static void a_newcomer_hears_of_a_stray_only_when_the_stray_is_back(void **state
   assert_non_null(holt_graph_route(hosts[0].graph, boot_of(3)));
 }
 
+static void a_route_that_does_not_fit_into_known_still_arrives(void **state) {
+  (void)state;
+  link_up("01 23 34 45");
+  holt_graph_add(hosts[2].graph, &hosts[2].links[1], now_ms);
+  struct holt_handshake narrow = {
+      .boot = boot_of(1), .frame_max = 48, .relays_all = true, .relays_any = true};
+  holt_graph_link_up(hosts[2].graph, &hosts[2].links[1], &narrow, now_ms);
+  HOLT_LIST_EACH(&mail, node, next) {
+    const struct letter *letter = HOLT_CONTAINER(node, struct letter, node);
+    if (letter->type == HOLT_GRAPH_KNOWN) assert_int_equal(letter->len, 48);
+  }
+  open_end(1, 2, true);
+  run(1000);
+  assert_non_null(holt_graph_route(hosts[5].graph, boot_of(0)));
+  assert_non_null(holt_graph_route(hosts[0].graph, boot_of(5)));
+}
+
 static void calls_take_turns_among_the_nearest_servers(void **state) {
   (void)state;
   for (size_t i = 0; i < 4; i++) holt_graph_serve(hosts[i].graph, holt_buf_text("s"));
@@ -309,7 +325,7 @@ static void the_services_of_clients_are_a_hop_behind_their_member_until_it_close
 
 static void origin_and_members_choose_the_same_member_by_weight(void **state) {
   (void)state;
-  struct holt_membership *members[3];
+  struct holt_offer *members[3];
   unsigned counts[3] = {0};
   uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
   for (size_t i = 0; i < 3; i++)
@@ -417,6 +433,7 @@ int main(void) {
       T(an_absent_node_keeps_its_events_and_loses_its_calls),
       T(a_node_that_no_link_leads_to_is_forgotten_after_a_minute),
       T(a_newcomer_hears_of_a_stray_only_when_the_stray_is_back),
+      T(a_route_that_does_not_fit_into_known_still_arrives),
       T(calls_take_turns_among_the_nearest_servers),
       T(a_limited_neighbour_relays_calls_only_as_a_last_resort_and_serves_no_more_than_it_may),
       T(a_tree_avoids_links_that_are_down_and_nodes_that_know_no_trees),

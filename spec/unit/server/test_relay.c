@@ -38,8 +38,8 @@ static void serve(int k, const char *subject) {
 
 /* `responder` may be NULL: any. */
 static void call(struct holt_calls *calls, const char *subject, struct holt_node *responder) {
-  assert_non_null(holt_calls_call(calls, subject, strlen(subject), 0, holt_buf_text("x"), 5000, on_answer,
-                                  responder, NULL));
+  assert_non_null(holt_calls_call(calls, subject, strlen(subject), 0, holt_buf_text("x"), 5000, false,
+                                  on_answer, responder, NULL));
 }
 
 static void start_client(struct room *room, int k) {
@@ -125,8 +125,8 @@ static void a_client_with_subjects_of_its_own_costs_the_same_among_many(void **s
   assert_int_equal(answers, CLIENTS * SUBJECTS);
   for (int k = 0; k < CLIENTS; k++) kill_client(k);
   holt_sim_run(room->sim, 2000);
-  assert_null(overlay_of(room, 0)->graph->services.root);
-  assert_null(overlay_of(room, 1)->graph->services.root);
+  assert_null(overlay_of(room, 0)->graph->offers[HOLT_OFFER_SERVICE].root);
+  assert_null(overlay_of(room, 1)->graph->offers[HOLT_OFFER_SERVICE].root);
   end_all(room);
 }
 
