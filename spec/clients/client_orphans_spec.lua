@@ -13,11 +13,11 @@ local SCRIPT = [[
   function send(count)
     for n = 1, count do
       assert(node:emit("hit", n))
-      holt.sleep(0.08)
+      holt.sleep(0.02)
     end
   end
 ]]
-local COUNT = 60
+local COUNT = 200
 
 -- Of the events of `origin`: how many no node has handled, and how many the gaps of all nodes count.
 local function tally(s, names, origin)
@@ -40,11 +40,14 @@ local function story(name, case)
     local script, lost_in_all = test.write("node.lua", SCRIPT:format(case.options)), 0
     test.sim(name, { script = script, nodes = topology.mesh(case.nodes), seeds = 4 }, function(s)
       s:run(3)
+      s:delay(0.01, case.names, case.names)
       for _, origin in ipairs(case.origins) do
         s:go(origin, "send(...)", COUNT)
       end
       s:run(2)
-      s:crash(case.choose(s))
+      local victim = case.choose(s)
+      s:drop(victim) -- as after a kill, so its clients move at once
+      s:crash(victim)
       s:run(3 + case.wait)
       for _, origin in ipairs(case.origins) do
         local lost, reported = tally(s, case.names, origin)
@@ -63,9 +66,7 @@ describe("an event of a group is handled, or a gap reports it,", function()
     names = { "m1", "m2", "m3", "w1", "w2", "w3", "w4" },
     origins = { "w1", "w2", "w3", "w4" },
     choose = function(s)
-      local via = s:eval("w1", "node:status().cluster.via")
-      s:drop(via, { "w1", "w2", "w3", "w4" }) -- its clients have moved before the other members miss it
-      return via
+      return s:eval("w1", "node:status().cluster.via")
     end,
     wait = 10,
   })
