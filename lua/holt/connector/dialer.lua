@@ -8,10 +8,12 @@
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
+local lists = require("holt.util.lists")
 
 local M = {}
 
 local EVENTS = { "connected", "disconnected", "error" }
+local SHUNNED_MAX = 64 -- addresses
 local STABLE = 1 -- seconds from a login until the back-off begins anew: a server may throw a client out right after each login
 
 local REFUSED, ANSWERED, SILENT, ABSENT = 4, 3, 2, 1
@@ -45,9 +47,10 @@ end
 ---@field private is_up boolean
 ---@field private count integer Open connections.
 ---@field private backoff holt.Backoff
----@field private opened_at? number The last login, until a failure.
+---@field private opened_at? number The first login since the last failure.
 ---@field private due number The earliest time for the next round.
 ---@field private told? string The code of the last failure that was reported.
+---@field private shunned string[] Addresses to try last, in this order.
 ---@field private emitters table<holt.Emitter, true> Two during a reload. Weak.
 local Dialer = {}
 Dialer.__index = Dialer
@@ -57,7 +60,7 @@ Dialer.__index = Dialer
 ---@return holt.Dialer
 function M.new(stats, is_pool)
   return setmetatable({ stats = stats, is_pool = is_pool == true, is_up = false, count = 0, backoff = backoff.new(), due = 0,
-    emitters = setmetatable({}, { __mode = "k" }) }, Dialer)
+    shunned = {}, emitters = setmetatable({}, { __mode = "k" }) }, Dialer)
 end
 
 function Dialer:__gc()
@@ -94,7 +97,10 @@ function Dialer:fail(err, ...)
   if self.opened_at and core.now() >= self.opened_at + STABLE then
     self.backoff:reset()
   end
-  self.problem, self.opened_at, self.due = err, nil, core.now() + self.backoff:next_delay()
+  if core.now() >= self.due then -- the connections of a pool fail together, and count once
+    self.due = core.now() + self.backoff:next_delay()
+  end
+  self.problem, self.opened_at = err, nil
   if self.is_pool and self.count > 0 then
     return
   elseif self.is_up then
@@ -112,11 +118,30 @@ function Dialer:pause()
   return math.max(0, self.due - core.now())
 end
 
+---Try this address after the other addresses of its name from now on: it is silent, or leads to a replica.
+---@param address string
+function Dialer:shun(address)
+  lists.remove(self.shunned, address)
+  table.insert(self.shunned, address)
+  if #self.shunned > SHUNNED_MAX then
+    table.remove(self.shunned, 1)
+  end
+end
+
+---@private
+---@param addresses string[]
+---@return string[]
+function Dialer:in_order(addresses)
+  return lists.joined(lists.filter(addresses, function(address) return not lists.find(self.shunned, address) end),
+    lists.filter(self.shunned, function(address) return lists.find(addresses, address) ~= nil end))
+end
+
 ---One round: try each address of each target until a login succeeds. A refusal skips the other addresses of its target.
 ---@generic T, C
 ---@param targets T[] Each is a holt.DialTarget.
 ---@param timeout number Seconds for a look-up.
----@param log_in fun(address: string, target: T): C|nil, holt.Error|nil Nil without an error abandons the round.
+---@param log_in fun(address: string, target: T, left: integer): C|nil, holt.Error|nil Nil without an error abandons the round. `left`
+---counts this address and the target's later ones.
 ---@return C|nil connection Call `closed` when it ends.
 ---@return holt.Error? err The cause; nil if the round was abandoned.
 function Dialer:connect(targets, timeout, log_in)
@@ -133,8 +158,8 @@ function Dialer:connect(targets, timeout, log_in)
     if unknown then
       note(unknown)
     end
-    for _, address in ipairs(addresses or {}) do
-      local connection, err = log_in(address, target)
+    for i, address in ipairs(self:in_order(addresses or {})) do
+      local connection, err = log_in(address, target, #addresses - i + 1)
       if connection then
         self:opened()
         return connection
@@ -144,6 +169,8 @@ function Dialer:connect(targets, timeout, log_in)
       note(err)
       if M.is_refusal(err) then
         break
+      elseif weight_of(err) == SILENT then
+        self:shun(address)
       end
     end
   end
@@ -153,7 +180,7 @@ end
 
 ---@private
 function Dialer:opened()
-  self.count, self.opened_at, self.due, self.problem, self.told = self.count + 1, core.now(), 0, nil, nil
+  self.count, self.opened_at, self.due, self.problem, self.told = self.count + 1, self.opened_at or core.now(), 0, nil, nil
   self.stats.connections, self.stats.connects = self.stats.connections + 1, self.stats.connects + 1
   if not self.is_up then
     self.is_up = true

@@ -46,7 +46,11 @@ end
 local function divert_sockets()
   local connect, resolve = core.connect, core.resolve
   local function kind_of_caller()
-    local kind = debug.getinfo(3, "S").source:match("lua/holt/(%a+)")
+    local level, kind = 3, "connector"
+    while kind == "connector" do -- the dialer acts for the client that has called it
+      local caller = debug.getinfo(level, "S")
+      level, kind = level + 1, caller and caller.source:match("lua/holt/(%a+)")
+    end
     return kind and lines.find(kind) and kind
   end
   function core.connect(address, timeout)
