@@ -11,6 +11,7 @@ local pools = require("holt.redis.pool")
 local sessions = require("holt.redis.session")
 local settings = require("holt.connector.settings")
 local stats = require("holt.connector.stats")
+local tls = require("holt.connector.tls")
 local urls = require("holt.connector.url")
 
 local M = {}
@@ -26,6 +27,7 @@ local TIMEOUT = 5
 
 ---What lua/holt/types describes as holt.Redis.
 ---@class holt.RedisClient
+---@field events holt.Emitter
 ---@field package pool holt.RedisPool
 ---@field package sessions holt.RedisSessions
 local Redis = {}
@@ -132,13 +134,11 @@ local function take_url(given)
     return "the query of a URL may have only 'db'; give the rest as options"
   elseif not database:find("^%d%d?%d?%d?%d?%d?$") then
     return "the path of a URL is the number of a database, such as redis://example.org/2"
-  elseif url.scheme == "rediss" and given.tls == false then
-    return "rediss:// asks for TLS, but option 'tls' is false"
   end
   for _, name in ipairs({ "host", "port", "user", "password" }) do
     given[name] = given[name] or url[name] ~= "" and url[name] or nil
   end
-  given.database, given.tls = given.database or tonumber(database), given.tls or url.scheme == "rediss" and {}
+  given.database, given.secure_scheme = given.database or tonumber(database), url.scheme == "rediss" and url.scheme
 end
 
 ---Create a client; it connects on first use.
@@ -149,20 +149,22 @@ function M.new(first, second)
   local given = settings.check("holt.redis", RULES, first, second)
   arguments.refuse_if("holt.redis", given.url and take_url(given))
   local replies = native("holt.redis.replies", "holt.redis", 2)
-  local host = given.host or "127.0.0.1"
-  local address = urls.address(host, given.port or PORTS.redis)
+  local host, port = given.host or "127.0.0.1", given.port or PORTS.redis
+  local address, terms = urls.address(host, port), tls.terms("holt.redis", given.tls, host, given.secure_scheme)
   local pool = pools.new({
-    address = address,
+    host = host,
+    port = port,
     label = "redis " .. address,
     user = given.user,
     password = given.password,
-    tls = given.tls and require("holt.net.tls").check_client("holt.redis", given.tls, host) or nil,
+    tls = terms and require("holt.net.tls").plan_of(terms),
     timeout = given.timeout or TIMEOUT,
     says_unknown = given.url ~= nil,
     stats = stats.of("redis", given.name or address),
     replies = replies,
   })
-  return setmetatable({ pool = pool, sessions = sessions.new(pool, given.database or 0), prefix = given.prefix or "holt:" }, Redis)
+  return setmetatable({ pool = pool, sessions = sessions.new(pool, given.database or 0), prefix = given.prefix or "holt:",
+    events = pool.dialer:events("redis.events") }, Redis)
 end
 
 options.check_self(Redis, "redis", "close status")

@@ -7,6 +7,7 @@
 -- @module holt.redis.line
 local codes = require("holt.redis.codes")
 local core = require("holt.core")
+local dialers = require("holt.connector.dialer")
 local errors = require("holt.errors")
 
 local M = {}
@@ -72,7 +73,7 @@ function Line:close(code, why)
   pool.stats.waiting = pool.stats.waiting - self:count_waiting()
   self.asked, self.out, self.first = {}, {}, self.last + 1
   self.room:open()
-  pool:forget(self, code ~= "closed" and errors.new(code, why) or nil)
+  pool:forget(self, code ~= "closed" and errors.new(code, ("%s: %s"):format(pool.label, why)) or nil)
 end
 
 ---@return integer commands Those without a reply yet.
@@ -106,7 +107,9 @@ function Line:deliver()
       return reply
     end
     local request = self.asked[self.first]
-    if not request then
+    if not request and errors.is(reply) then -- the server says why it closes the connection
+      return self:close(reply.code, "the server has ended the connection: " .. reply.cause)
+    elseif not request then
       return "a reply that was not asked for"
     end
     self.asked[self.first], self.first = nil, self.first + 1
@@ -144,6 +147,9 @@ function Line:read()
       if problem then
         return self:close("protocol", "this is not Redis: " .. problem)
       end
+    elseif self.first == 1 and dialers.is_refusal(err) then -- TLS 1.3 refuses a client's certificate after the handshake
+      self.written = 0
+      return self:close(err.code, err.message)
     elseif err.code ~= "timeout" then
       return self:close("connection_reset", "the connection has ended: " .. err.message)
     end
@@ -217,14 +223,15 @@ end
 
 ---@param pool holt.RedisPool
 ---@param stream table Taken.
+---@param address string
 ---@param database integer
 ---@return holt.RedisLine
-function M.new(pool, stream, database)
+function M.new(pool, stream, address, database)
   local self = setmetatable({ pool = pool, stream = stream, database = database, state = "open", used_at = core.now(), asked = {},
     first = 1, written = 0, last = 0, out = {}, out_bytes = 0, room = core.gate() }, Line)
   self.talk = pool.replies.new(function(text)
     if self.state == "open" and codes.is_of_replica(text) then
-      pool:leave_server()
+      pool:leave_server(address)
     end
     return errors.new(codes.of(text), ("%s answered: %s"):format(pool.label, text), { cause = text })
   end)

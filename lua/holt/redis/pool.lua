@@ -2,17 +2,19 @@
 --
 -- - The server cannot be reached: callers wait until their deadline, and the pool retries with growing pauses.
 -- - It refuses the login: callers get its error at once.
--- - It has become a replica: the pool retires all connections, so that new ones look the address up again.
+-- - It has become a replica: the pool retires all connections, so that new ones look the name up again, and try its other
+--   addresses first.
 -- @module holt.redis.pool
-local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local dialers = require("holt.connector.dialer")
 local errors = require("holt.errors")
 local lines = require("holt.redis.line")
 local lists = require("holt.util.lists")
 local semaphore = require("holt.util.semaphore")
 local settings = require("holt.connector.settings")
 local tables = require("holt.util.tables")
+local urls = require("holt.connector.url")
 
 local M = {}
 
@@ -22,7 +24,8 @@ local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT
 
 ---What the options of a client say.
 ---@class holt.RedisServer
----@field address string
+---@field host string
+---@field port integer
 ---@field label string For messages.
 ---@field user? string
 ---@field password? holt.PasswordSource|string
@@ -40,7 +43,7 @@ local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT
 
 ---@class holt.RedisPool: holt.RedisServer
 ---@field is_closed boolean
----@field problem? holt.Error The last failure, until a login succeeds.
+---@field dialer holt.Dialer
 ---@field private lines table<holt.RedisLine, true> All that are not over.
 ---@field private shared table<integer, holt.RedisLine> By database.
 ---@field private spare holt.RedisLine[] Transactions have given them back.
@@ -50,12 +53,6 @@ local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT
 ---@field private not_before number
 local Pool = {}
 Pool.__index = Pool
-
----@param err holt.Error
----@return boolean
-local function is_refusal(err)
-  return not errors.is_transient(err, "connection_reset", "end_of_stream")
-end
 
 --- Connecting ----------------------------------------------------------------------------------------------------------
 
@@ -109,32 +106,28 @@ function Pool:log_in(line, first)
   return problem
 end
 
----One attempt. The stream is not a connection of `holt.net`, because that would end with the run of the script.
+---TLS and the login. The stream is not a connection of `holt.net`, because that would end with the run of the script.
 ---@private
+---@param stream holt.Stream Taken.
+---@param address string
 ---@param database integer
 ---@param first? string[]
 ---@return holt.RedisLine|nil
 ---@return holt.Error? err
----@return boolean? is_final A retry does not help.
-function Pool:attempt(database, first)
-  local stream, err = core.connect(self.address, self.timeout)
-  if not stream then
-    return nil, err, false
-  end
-  err = self.tls and require("holt.net.tls").shake_hands(stream, self.tls, self.timeout)
+function Pool:open(stream, address, database, first)
+  local err = self.tls and require("holt.net.tls").shake_hands(stream, self.tls, self.timeout)
   if err then
     stream:close(true)
-    return nil, errors.new(err.code, ("TLS with %s: %s"):format(self.label, err.message)), is_refusal(err)
+    return nil, errors.new(err.code, ("TLS with %s: %s"):format(self.label, err.message))
   end
-  local line = lines.new(self, stream, database)
+  local line = lines.new(self, stream, address, database)
   self.lines[line] = true
-  err = self.is_closed and select(2, self:closed()) or self:log_in(line, first)
-  if err or line.state ~= "open" then
+  err = not self.is_closed and self:log_in(line, first) or nil
+  if err or self.is_closed or line.state ~= "open" then
     line:close("closed", "the login has failed")
-    return nil, err or errors.new("connection_reset", line.why), err and is_refusal(err)
+    return nil, err or errors.new("connection_reset", line.why)
   end
-  line.is_logged_in, self.problem = true, nil
-  self.stats.connects, self.stats.connections = self.stats.connects + 1, self.stats.connections + 1
+  line.is_logged_in = true
   return line
 end
 
@@ -146,30 +139,40 @@ end
 ---@return holt.RedisLine|nil
 ---@return holt.Error? refusal
 function Pool:connect(database, dial, first)
-  local pauses = backoff.new()
+  local refusal ---@type holt.Error|nil
+  local function attempt(address, _, left)
+    local stream, err = core.connect(urls.address(address, self.port), self.timeout / left) -- a silent address leaves time for the next
+    local line
+    if stream then
+      line, err = self:open(stream, address, database, first)
+      refusal = refusal or not errors.is_transient(err, "connection_reset", "end_of_stream") and err or nil
+    end
+    return line, not self.is_closed and err or nil
+  end
   if self.not_before > core.now() then
     core.sleep(self.not_before - core.now())
   end
-  repeat
-    if self.is_closed then
-      return self:closed()
-    end
-    local line, err, is_final = self:attempt(database, first)
+  while not self.is_closed do
+    local line = self.dialer:connect({ self }, self.timeout, attempt)
     if line then
       return line
+    elseif self.is_closed then
+      break
+    elseif refusal then
+      return nil, refusal
     end
-    self.problem, self.stats.failures = err, self.stats.failures + 1
-    if is_final then
-      return nil, err
+    core.sleep(math.max(0, math.min(self.dialer:pause(), dial.deadline - core.now())))
+    if core.now() >= dial.deadline then -- a new caller moves the deadline
+      return nil
     end
-    pauses:sleep(dial.deadline)
-  until core.now() >= dial.deadline -- a new caller moves the deadline
+  end
+  return self:closed()
 end
 
 ---@private
 ---@return nil, holt.Error
 function Pool:unreachable()
-  local problem = self.problem or errors.new("timeout", "timed out")
+  local problem = self.dialer.problem or errors.new("timeout", "timed out")
   return errors.fail(problem.code, ("%s cannot be reached (%s); tried for %g s"):format(self.label, problem.message, self.timeout))
 end
 
@@ -299,8 +302,7 @@ function Pool:forget(line, failure)
   end
   lists.remove(self.spare, line)
   if line.is_logged_in then
-    self.problem = failure or self.problem
-    self.stats.connections, self.stats.failures = self.stats.connections - 1, self.stats.failures + (failure and 1 or 0)
+    self.dialer:closed(failure)
   end
   self:give_back(line)
 end
@@ -314,7 +316,9 @@ function Pool:retire_all()
 end
 
 ---The server is a replica.
-function Pool:leave_server()
+---@param address string
+function Pool:leave_server(address)
+  self.dialer:shun(address)
   self.not_before = core.now() + REPLICA_PAUSE
   self:retire_all()
 end
@@ -365,8 +369,8 @@ function Pool:status()
   for line in pairs(self.lines) do
     connections, waiting = connections + (line.is_logged_in and 1 or 0), waiting + line:count_waiting()
   end
-  return { connected = connections > 0, closed = self.is_closed, server = self.address, connections = connections, waiting = waiting,
-    problem = self.problem }
+  return { connected = connections > 0, closed = self.is_closed, server = urls.address(self.host, self.port), connections = connections,
+    waiting = waiting, problem = self.dialer.problem }
 end
 
 function Pool:close()
@@ -384,7 +388,7 @@ end
 ---@return holt.RedisPool
 function M.new(server)
   return setmetatable(tables.merged(server, { is_closed = false, lines = {}, shared = {}, spare = {}, dials = {}, settings = {},
-    places = semaphore.new(HELD_MAX), not_before = 0 }), Pool)
+    places = semaphore.new(HELD_MAX), not_before = 0, dialer = dialers.new(server.stats, true) }), Pool)
 end
 
 return M

@@ -35,6 +35,7 @@ function holt.redis(url, options) end
 
 ---A client of a Redis server.
 ---@class holt.Redis
+---@field events holt.Emitter `connected`, `disconnected` (err) and `error` (err).
 local Redis = {}
 
 ---Run a command and wait for its reply: `redis:call("SET", "key", 1)`. WATCH and MULTI belong to the calling task.

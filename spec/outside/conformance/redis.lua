@@ -1,5 +1,6 @@
 --- The column of Redis. The server is the redis-server of PATH; redis-cli sets it up and is the witness.
 local assert = require("luassert")
+local certificates = require("spec.helper.certificates")
 local holt = require("holt")
 local names = require("spec.helper.names")
 local rows = require("spec.outside.conformance.rows")
@@ -26,7 +27,8 @@ end
 
 local function start(config, host, port)
   local self = setmetatable({ host = host or "127.0.0.1", port = port or test.free_port() }, Server)
-  self.config = ('bind %s\nport %d\ndir %q\nsave ""\n%s\n'):format(self.host, self.port, test.folder(), (config:gsub("PORT", self.port)))
+  config = config:gsub("PORT", self.port):gsub("FREE", test.free_port)
+  self.config = ('bind %s\nport %d\ndir %q\nsave ""\n%s\n'):format(self.host, self.port, test.folder(), config)
   self:restart()
   return self
 end
@@ -63,6 +65,20 @@ column.refusals = {
   ["a read at a stale replica"] = refusal("again", "MASTERDOWN", "replicaof 127.0.0.2 PORT\nreplica-serve-stale-data no", "GET", "k"),
   ["a write with too few replicas"] = refusal("remote_error", "NOREPLICAS", "min-replicas-to-write 1", "SET", "k", "v"),
   ["a database that is not there"] = refusal("remote_error", "out of range", "databases 2", "SELECT", "2"),
+  ["a value above proto-max-bulk-len"] = refusal("remote_error", "bulk length", "proto-max-bulk-len 1mb", "SET", "k", ("v"):rep(2 << 20)),
+  ["a key of no node of a cluster"] = refusal("again", "CLUSTERDOWN", "cluster-enabled yes\ncluster-port FREE", "GET", "k"),
+  ["a client above maxclients"] = { code = "remote_error", says = "max number of clients", provoke = function()
+    local server = start("maxclients 1")
+    assert(rows.client(column, server):call("WATCH", "k"))
+    return rows.client(column, server):call("GET", "k")
+  end },
+  ["a client without a certificate"] = { code = "no_certificate", provoke = function()
+    local files = certificates.get()
+    local server = column.start({ tls = files, wants_certificate = true })
+    local result, err = column.use(rows.client(column, server, { tls = { authority = files.authority } }))
+    assert.is_nil(err.may_have_run)
+    return result, err
+  end },
 }
 
 function column.primaries()
