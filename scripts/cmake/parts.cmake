@@ -114,7 +114,7 @@ if(HOLT_NATS)
   pkg_check_modules(NATS IMPORTED_TARGET libnats>=3.4)
 endif()
 holt_module(nats nats/line OPTION HOLT_NATS TARGETS PkgConfig::NATS NEEDS libnats DEBIAN libnats-dev
-            USES holt_base PkgConfig::SSL PkgConfig::CRYPTO -Wl,-z,nodelete) # its threads may outlive the Lua state
+            USES holt_base PkgConfig::TLS PkgConfig::CRYPTO -Wl,-z,nodelete) # its threads may outlive the Lua state
 
 if(HOLT_HTTP)
   pkg_check_modules(CURL IMPORTED_TARGET libcurl>=7.87)

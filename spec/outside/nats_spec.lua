@@ -164,6 +164,90 @@ describe("a NATS client", function()
     wait("all messages", function() return got == 500 end)
   end)
 
+  it("reads empty values, folded lines and a status in headers, with a body and without", function()
+    local server, got, expected = nats.start(), {}, {}
+    local client, witness = connect(server.url), server:witness()
+    client:subscribe("h", function(_, message) got[#got + 1] = message.headers end)
+    assert(client:flush())
+    for lines, headers in pairs({
+      ["Empty: \r\nTenant: acme\r\n"] = { Empty = "", Tenant = "acme" },
+      ["Tenant: acme\r\nEmpty:\r\n"] = { Empty = "", Tenant = "acme" },
+      ["A:\r\nA: \r\nA:  x:y \r\n"] = { A = { "", "", "x:y" } },
+      ["Long: a\r\n\t b\r\nTenant: acme\r\n"] = { Long = "a b", Tenant = "acme" },
+      ["no colon\r\nTenant: acme\r\n"] = { Tenant = "acme" },
+    }) do
+      for _, body in ipairs({ "body", "" }) do
+        witness:publish("h", body, body == "" and "back" or nil, lines)
+        expected[#expected + 1] = headers
+      end
+    end
+    witness.stream:write("HPUB h 32 32\r\nNATS/1.0 408 Request Timeout\r\n\r\n\r\n")
+    expected[#expected + 1] = { Status = "408", Description = "Request Timeout" }
+    witness:sync()
+    assert(client:publish("h", "", { headers = { Empty = "", Tenant = "acme" } }))
+    expected[#expected + 1] = { Empty = "", Tenant = "acme" }
+    wait("all messages", function() return got[#expected] end)
+    assert.same(expected, got)
+  end)
+
+  it("fetches from pull consumers with requests, and acknowledges through the reply", function()
+    local server = nats.start("jetstream { store_dir: FOLDER }")
+    local client, witness, NEXT = connect(server.url, { timeout = PATIENCE }), server:witness(), "$JS.API.CONSUMER.MSG.NEXT.S."
+    assert.is_nil(witness:api("STREAM.CREATE.S", { name = "S", subjects = { "s.*" } }).error)
+    local pulls = {}
+    for _, name in ipairs({ "a", "b" }) do
+      assert.is_nil(witness:api("CONSUMER.DURABLE.CREATE.S." .. name,
+        { stream_name = "S", config = { durable_name = name, ack_policy = "explicit", filter_subject = "s." .. name } }).error)
+      pulls[name] = holt.go(client.request, client, NEXT .. name, "1")
+    end
+    for _, name in ipairs({ "b", "a" }) do
+      witness:request("s." .. name, "for " .. name)
+      local _, payload, reply = pulls[name]:join()
+      assert.same({ "for " .. name, "s." .. name }, { payload, reply.subject })
+      assert(reply:respond("+ACK"))
+      wait("the acknowledgement", function() return witness:api("CONSUMER.INFO.S." .. name).ack_floor.consumer_seq == 1 end)
+    end
+    for request, status in pairs({ ['{"no_wait":true}'] = 404, ['{"expires":500000000,"idle_heartbeat":100000000}'] = 408 }) do
+      local payload, err = client:request(NEXT .. "a", request)
+      assert.same({ nil, "remote_error", status }, { payload, err.code, err.status })
+    end
+  end)
+
+  it("confirms the permitted messages among forbidden ones, and no forbidden one", function()
+    local server = nats.start('authorization { users = [ { user: u, password: p, permissions: { publish: { deny: "no.>" } } } ] }')
+    local client, tasks = connect(("nats://u:p@127.0.0.1:%d"):format(server.port), { timeout = PATIENCE }), {}
+    local subjects = { "yes", "no.a", "no", 'no."\\', "no.\xff\u{e4}", "no." .. ("long"):rep(200), "no.a.b" }
+    for i = 1, 700 do
+      tasks[i] = holt.go(client.publish, client, subjects[i % #subjects + 1], "", { confirm = true })
+    end
+    for i, task in ipairs(tasks) do
+      local _, ok, err = task:join()
+      assert.equal(subjects[i % #subjects + 1]:find("^no%.") and "permission" or true, ok or err.code)
+    end
+  end)
+
+  it("ends only the subscriptions that the server's limits refuse, and names them", function()
+    local server, got = nats.start("max_subscriptions: 12\nmax_control_line: 512"), {}
+    local client, told = connect(server.url, { timeout = PATIENCE })
+    for n = 1, 14 do
+      client:subscribe(n == 3 and ("x"):rep(600) or "s." .. n, function() got[#got + 1] = n end)
+    end
+    wait("three refusals", function() return client:status().subscriptions == 11 and client:flush() end) -- the inbox is the twelfth
+    local witness = server:witness()
+    for n = 1, 14 do
+      witness:publish("s." .. n, "")
+    end
+    wait("all messages", function() return got[11] end)
+    table.sort(got)
+    assert.same({ 1, 2, 4, 5, 6, 7, 8, 9, 10, 11, 12 }, got)
+    local refused = {}
+    for _, err in ipairs(told) do
+      refused[err.message:match("no subscription to '(.-)'") or #refused + 1] = err.code
+    end
+    assert.same({ [("x"):rep(600)] = "too_large", ["s.13"] = "limit", ["s.14"] = "limit" }, refused)
+    assert.equal("limit", (code_of(client:subscribe("more", print))))
+  end)
+
   it("tells and counts what a slow handler misses, and holds up no other", function()
     local server, gate, slow, quick = nats.start(), core.gate(), {}, 0
     local client, told = connect(server.url)

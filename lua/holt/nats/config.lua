@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local lists = require("holt.util.lists")
 local settings = require("holt.connector.settings")
+local tls = require("holt.connector.tls")
 local url = require("holt.connector.url")
 
 local M = {}
@@ -24,7 +25,7 @@ local RULES = settings.rules({
 ---@field host string
 ---@field port integer
 ---@field place? integer In the list of servers.
----@field is_tls boolean
+---@field tls? holt.TlsTerms Nil: TLS only if the server requires it.
 ---@field user? string
 ---@field password? string
 
@@ -70,11 +71,9 @@ local function read_server(text, given)
   parts = parts or arguments.refuse(WHAT, "%s", problem) --[[@as holt.ServiceUrl]]
   if parts.path ~= "" or next(parts.query) then
     arguments.refuse(WHAT, "a URL of NATS has no path and no query: %s", url.hide(text))
-  elseif parts.scheme == "tls" and given.tls == false then
-    arguments.refuse(WHAT, "%s asks for TLS, and option 'tls' is false", url.hide(text))
   end
   return { address = url.address(parts.host, parts.port), host = parts.host, port = parts.port,
-    is_tls = parts.scheme == "tls" or given.tls ~= nil and given.tls ~= false, user = parts.user, password = parts.password }
+    tls = tls.terms(WHAT, given.tls, parts.host, parts.scheme == "tls" and "tls"), user = parts.user, password = parts.password }
 end
 
 -- A string may list several URLs, with commas between them.
@@ -137,14 +136,13 @@ function M.session(config, server, address, inbox)
   if err then
     return nil, err
   end
-  local user, tls = config.user or server.user, config.tls or {}
+  local user, terms = config.user or server.user, server.tls or { name = server.host ~= address and server.host or nil }
   return {
     url = "nats://" .. url.address(address, server.port), address = address, port = tostring(server.port), inbox = inbox,
     name = escape(config.name), credentials = config.credentials,
     user = secret and escape(user), password = user and escape(secret), token = not (user and secret) and escape(user or secret),
-    is_tls = server.is_tls, server_name = (server.is_tls or server.host ~= address) and (tls.name or server.host),
-    authority = tls.authority, keys = tls.keys,
-    is_unverified = tls.verify == false, has_echo = config.echo, timeout_ms = math.ceil(config.timeout * 1000),
+    is_tls = server.tls ~= nil, server_name = terms.name, authority = terms.trusted, keys = terms.keys,
+    is_unverified = terms.verifies == false, has_echo = config.echo, timeout_ms = math.ceil(config.timeout * 1000),
   }
 end
 
@@ -157,6 +155,7 @@ local CAUSES = {
   { "maximum control line", "too_large", "; shorten the subject, or raise the server's max_control_line" },
   { "maximum payload", "too_large" },
   { "invalid.* subject", "invalid" },
+  { "stale connection", "connection_reset" },
   { "slow consumer", "buffer_full" },
   { "tls required", "needs_tls" },
   { "authoriz", "permission" },

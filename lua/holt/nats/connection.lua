@@ -198,10 +198,10 @@ end
 ---@param self holt.NatsConnection
 function on.refused(self, code, text, ordinal)
   local known, words = config.explain(code, text, false)
-  if known == "limit" then
+  local err, action, is_named = self:error(known, "%s", words), config.violation(text)
+  if known == "limit" or known == "permission" and not action then -- the login has expired, or is revoked
     return on.down(self, code, text)
   end
-  local err, action, is_named = self:error(known, "%s", words), config.violation(text)
   local is_inbox = action == "Subscription to" and is_named(self.inbox .. "*")
   local function is_meant(number, subject, reply)
     if ordinal > 0 then
@@ -433,6 +433,7 @@ local function connect(self)
     self.state, self.server = "down", first
     if dialer.is_refusal(err) then
       self.for_login:wake_all(nil, err)
+      self.for_pong:wake_all(nil, nil, function(waiter) return waiter.subject end) -- its message stays in the buffer
       self.for_pong:wake_all(nil, err)
     end
     self.for_room:wake_all(true)
@@ -561,7 +562,7 @@ end
 ---@param subject? string Of the message `last`, whose refusal ends the wait.
 ---@param reply? string Of that message.
 ---@return true|nil ok
----@return holt.Error? err nil at the deadline.
+---@return holt.Error? err nil at the deadline, or if that message is left waiting.
 function Connection:await_pong(first, last, deadline, subject, reply)
   if self.state == "closed" then
     return nil, self:error("closed", "the client is closed")

@@ -68,7 +68,7 @@ local Nats = {}
 ---@param payload string
 ---@param options? holt.NatsPublishOptions
 ---@return true|nil ok
----@return holt.Error? err buffer_full, too_large, closed, unknown
+---@return holt.Error? err buffer_full, too_large, permission, closed, unknown
 function Nats:publish(subject, payload, options) end
 
 ---Send a request, and wait for the first reply.
@@ -91,7 +91,7 @@ function Nats:subscribe(pattern, f, options) end
 ---`unknown` means that a connection broke with messages since the last flush.
 ---@param timeout? number Seconds. Default: that of the client.
 ---@return true|nil ok
----@return holt.Error? err unknown, timeout, closed
+---@return holt.Error? err unknown, permission, limit, timeout, closed
 function Nats:flush(timeout) end
 
 ---Send the entries of a journal to a JetStream stream: in order, each once, from now on and after restarts.
