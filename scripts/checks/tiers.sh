@@ -2,6 +2,7 @@
 # Which test is in which tier. A new file is quick until it is listed here.
 
 # These need a server, a browser, npm or clang, or take long on real processes.
+CONFORMANCE='spec/outside/conformance/[a-z]+_conformance_spec.lua' # needs only servers
 slow=(
   'scripts/checks/raft-bugs' 'spec/fuzz/.*'
   'examples/(bugs|cache|gateway|orders)/[a-z]+_spec.lua'
@@ -14,7 +15,7 @@ slow=(
   'spec/http/(generated|libraries|monitor|nginx|run_timeline)_spec.lua'
   'spec/journal/journal_(beside|cli|damage|disk|health|key|store|tool)_spec.lua'
   'spec/kit/(bench|data|kit|sim)_spec.lua'
-  'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' 'spec/outside/conformance/[a-z]+_conformance_spec.lua'
+  'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' "$CONFORMANCE"
   'spec/project/(docs|examples_faults|guide|install|layers|package|parts)_spec.lua'
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'
   'spec/workflow/workflow_(operations|planted|races)_spec.lua'

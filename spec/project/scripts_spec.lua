@@ -44,6 +44,14 @@ describe("the command", function()
     end
   end)
 
+  it("scripts/test installs no browser, clang or npm for the conformance specs", function()
+    local _, asked = try("mkdir -p spec/outside/conformance; touch $_/a_conformance_spec.lua; scripts/test _conformance_spec")
+    assert.matches(" redis-tools ", asked, 1, true)
+    for _, word in ipairs({ "chromium", "clang", " npm" }) do
+      assert.is_nil(asked:find(word, 1, true), word)
+    end
+  end)
+
   it("scripts/test and scripts/bench configure the build as scripts/build does, so nothing is compiled again", function()
     local function configured(command)
       return assert(select(2, try(command)):match("cmake %-%-preset[^\n]*"))
