@@ -164,8 +164,8 @@ function Line:write()
     local bytes = table.concat(self.out)
     self.out, self.out_bytes, self.written = {}, 0, self.last
     self.room:open()
-    local ok, err = self.stream:write(bytes, self.pool.timeout)
-    if not ok then
+    local _, err = self.stream:write(bytes, self.pool.timeout)
+    if err and err.code == "timeout" then -- the reader meets any other error, after the server's last words
       self:close("connection_reset", "the connection has ended: " .. err.message)
     end
   end

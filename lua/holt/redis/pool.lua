@@ -19,6 +19,7 @@ local urls = require("holt.connector.url")
 local M = {}
 
 local HELD_MAX = 128 -- connections that transactions hold at a time
+local KEEPALIVE = 60 -- seconds
 local REPLICA_PAUSE = 0.05 -- seconds before the next connection to an address that led to a replica
 local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT NO-TOUCH", "READONLY" } -- in the order of a login
 
@@ -115,6 +116,7 @@ end
 ---@return holt.RedisLine|nil
 ---@return holt.Error? err
 function Pool:open(stream, address, database, first)
+  stream:tune(KEEPALIVE) -- a tuned stream also gives what has arrived before a write failed
   local err = self.tls and require("holt.net.tls").shake_hands(stream, self.tls, self.timeout)
   if err then
     stream:close(true)

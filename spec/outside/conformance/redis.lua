@@ -65,7 +65,7 @@ column.refusals = {
   ["a read at a stale replica"] = refusal("again", "MASTERDOWN", "replicaof 127.0.0.2 PORT\nreplica-serve-stale-data no", "GET", "k"),
   ["a write with too few replicas"] = refusal("remote_error", "NOREPLICAS", "min-replicas-to-write 1", "SET", "k", "v"),
   ["a database that is not there"] = refusal("remote_error", "out of range", "databases 2", "SELECT", "2"),
-  ["a value above proto-max-bulk-len"] = refusal("remote_error", "bulk length", "proto-max-bulk-len 1mb", "SET", "k", ("v"):rep(2 << 20)),
+  ["a value above proto-max-bulk-len"] = refusal("remote_error", "bulk length", "proto-max-bulk-len 1mb", "SET", "k", ("v"):rep(15 << 20)),
   ["a key of no node of a cluster"] = refusal("again", "CLUSTERDOWN", "cluster-enabled yes\ncluster-port FREE", "GET", "k"),
   ["a client above maxclients"] = { code = "remote_error", says = "max number of clients", provoke = function()
     local server = start("maxclients 1")

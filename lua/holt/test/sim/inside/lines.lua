@@ -182,7 +182,7 @@ function Stream.start_tls()
   return true
 end
 
-Stream.flush = Stream.start_tls
+Stream.flush, Stream.tune = Stream.start_tls, Stream.start_tls
 
 function Stream:close()
   self.line:close()
