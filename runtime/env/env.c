@@ -261,9 +261,10 @@ int holt_env_udp(struct holt_env *env, const struct holt_udp_options *options, s
   return env->ops->udp(env, options, out, actual, err);
 }
 
-int holt_udp_send(struct holt_udp *udp, const char *to, struct holt_buf data, struct holt_err *err) {
+int holt_udp_send(struct holt_udp *udp, const char *to, const char *near, struct holt_buf data,
+                  struct holt_err *err) {
   HOLT_ASSERT(data.len <= HOLT_UDP_BYTES_MAX);
-  return udp->ops->send(udp, to, data, err);
+  return udp->ops->send(udp, to, near, data, err);
 }
 
 void holt_udp_keep_alive(struct holt_udp *udp, bool is_on) {

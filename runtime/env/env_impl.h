@@ -71,7 +71,8 @@ struct holt_resolve {
 };
 
 struct holt_udp_ops {
-  int (*send)(struct holt_udp *udp, const char *to, struct holt_buf data, struct holt_err *err);
+  int (*send)(struct holt_udp *udp, const char *to, const char *near, struct holt_buf data,
+              struct holt_err *err);
   void (*keep_alive)(struct holt_udp *udp, bool is_on);
   uint64_t (*dropped)(struct holt_udp *udp);
   void (*close)(struct holt_udp *udp);

@@ -68,7 +68,7 @@ static void arrive(void *arg) {
   struct datagram *d = arg;
   holt_list_remove(&d->node);
   d->to->inbound_bytes -= d->len + OVERHEAD_BYTES;
-  d->to->cb(d->to->arg, d->status, holt_buf(d->data, d->len), d->from);
+  d->to->cb(d->to->arg, d->status, holt_buf(d->data, d->len), d->from, NULL);
   free(d);
 }
 
@@ -95,11 +95,13 @@ static bool is_congested(const struct sim_way *way, uint64_t now_us) {
          (way->uplink != NULL && way->uplink->free_us > now_us + QUEUE_US);
 }
 
-static int udp_send(struct holt_udp *udp, const char *to, struct holt_buf data, struct holt_err *err) {
+static int udp_send(struct holt_udp *udp, const char *to, const char *near, struct holt_buf data,
+                    struct holt_err *err) {
   struct sim_udp *u = (struct sim_udp *)udp;
   struct holt_sim *sim = u->host->sim;
   char name[HOLT_HOST_BYTES], from[128];
   uint16_t port;
+  (void)near; /* a simulated host has one address: its name */
   int rc = locate(u->host, to != NULL ? to : u->peer, name, &port, err);
   if (rc != 0 || u->host->is_unplugged) return rc;
   holt_sim_note(sim, data);

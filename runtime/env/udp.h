@@ -10,9 +10,10 @@
 #define HOLT_UDP_BYTES_MAX 65507 /* of one datagram: what IPv4 carries */
 
 struct holt_udp;
-/* status 0: a datagram came; `data` and `from` are borrowed. Otherwise an earlier datagram of a connected
+/* status 0: a datagram came; the arguments are borrowed. `near` is the IP address at which the datagram has
+ * arrived, or NULL if the socket has only one address. Another status: an earlier datagram of a connected
  * socket was turned away (HOLT_EREFUSED, HOLT_EUNREACHABLE); the socket stays usable. */
-typedef void (*holt_udp_cb)(void *arg, int status, struct holt_buf data, const char *from);
+typedef void (*holt_udp_cb)(void *arg, int status, struct holt_buf data, const char *from, const char *near);
 
 struct holt_udp_options {
   const char *address; /* borrowed */
@@ -26,8 +27,11 @@ struct holt_udp_options {
 int holt_env_udp(struct holt_env *env, const struct holt_udp_options *options, struct holt_udp **out,
                  char actual[128], struct holt_err *err);
 /* Send `data` (borrowed, at most HOLT_UDP_BYTES_MAX) to `to`, which is NULL for a connected socket. It never
- * waits: HOLT_EAGAIN while the system's buffer is full. On an error nothing was sent. */
-int holt_udp_send(struct holt_udp *udp, const char *to, struct holt_buf data, struct holt_err *err);
+ * waits: HOLT_EAGAIN while the system's buffer is full. On an error nothing was sent.
+ * The datagram leaves from `near`; the system chooses if that is NULL, or an address that the machine has
+ * lost. */
+int holt_udp_send(struct holt_udp *udp, const char *to, const char *near, struct holt_buf data,
+                  struct holt_err *err);
 /* Whether the socket keeps the loop alive; at first it does not. It receives either way. */
 void holt_udp_keep_alive(struct holt_udp *udp, bool is_on);
 /* Datagrams that the system dropped because this process did not read them in time. */

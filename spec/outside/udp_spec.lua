@@ -45,6 +45,36 @@ describe("UDP", function()
     assert.equal("bad_address", code_of(four:send("x", server.address)))
   end)
 
+  it("answers from the address that was asked, if it listens on all", function()
+    local network = "ip link set lo up && ip address add 10.1.2.3/32 dev lo && ip address add fd00::2/128 dev lo nodad"
+      .. " && ip address add fe80::2/64 dev lo nodad"
+    if not os.execute(("unshare -rn sh -c '%s' 2> /dev/null"):format(network)) then
+      return pending("no network of its own with IPv6 can be made here: unshare -rn")
+    end
+    local script = test.write("all.lua", [[
+      local udp, patience = require "holt.net.udp", tonumber(arg[1])
+      local function ask(own, at, hosts, meanwhile)
+        local server <close> = assert(udp.listen(at .. ":7001", { insecure = true }))
+        local client <close> = assert(udp.listen(own .. ":0"))
+        for _, host in ipairs(hosts) do assert(client:send(host, host .. ":7001")) end
+        for _ in ipairs(hosts) do
+          local data, from = assert(server:receive(patience))
+          assert(not meanwhile or os.execute(meanwhile))
+          assert(server:send(data, from))
+          print(assert(client:receive(patience)))
+        end
+      end
+      ask("127.0.0.1", "0.0.0.0", { "10.1.2.3", "127.0.0.2", "127.0.0.1" })
+      ask("127.0.0.1", "[::]", { "10.1.2.3", "127.0.0.1" })
+      ask("[::1]", "[::]", { "[fd00::2]", "[fe80::2%lo]", "[::1]" })
+      ask("127.0.0.1", "0.0.0.0", { "10.1.2.3" }, "ip address delete 10.1.2.3/32 dev lo")
+    ]])
+    local command = ("%s && exec %s run %s -- %s"):format(network, test.executable, script, PATIENCE)
+    local result = assert(holt.process.run({ "unshare", "-rn", "sh", "-c", command }, { timeout = 2 * PATIENCE }))
+    local expected = ("10.1.2.3 127.0.0.2 127.0.0.1 10.1.2.3 127.0.0.1 [fd00::2] [fe80::2%lo] [::1] "):gsub("(%S+) ", "%1\t%1:7001\n")
+    assert.equal(expected .. "10.1.2.3\t127.0.0.1:7001\n", result.stdout, result.stderr)
+  end)
+
   it("tells a client of a time-out and of a refusal, and takes nothing from a third socket", function()
     local server, third <close> = assert(udp.listen(":" .. test.free_port())), assert(udp.listen(":0"))
     local client <close> = assert(udp.connect(server.address))

@@ -6,6 +6,7 @@
 -- - A port has one task that gives its datagrams to the handler, one at a time and in order, also across a reload.
 -- - The process stops, or the next run does not listen there: the port takes nothing new, and the handler works off the queue.
 -- - The socket is in `holt.stash`: it outlives the reload as it is.
+-- - A port on all addresses sends to a peer from the address that this peer has asked last: a connected peer hears no other.
 -- @module holt.net.udp
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
@@ -21,6 +22,7 @@ local M = {}
 local TIMEOUT, QUEUE, QUEUE_BYTES = 10, 16384, 8 << 20
 local SEND_PAUSE = 0.001 -- seconds between two attempts while the system's buffer is full
 local BATCH = 256 -- datagrams for the handler before other tasks have their turn
+local PEERS = 32768 -- a port remembers the asked address of at least so many of its latest peers, and of twice as many at most
 
 local CONNECT_RULES = {
   timeout = { "seconds" },
@@ -42,6 +44,9 @@ local LISTEN_RULES = tables.merged(CONNECT_RULES, { insecure = { "boolean" } })
 ---@field working? holt.UdpSocketState The socket whose handler runs now, in the task `current`.
 ---@field current? lightuserdata
 ---@field is_sealed? boolean It takes nothing new.
+---@field near table<string, string> The IP address that each peer has asked.
+---@field older_near table<string, string> The same for the peers before those.
+---@field peers integer Entries of `near`.
 ---@field sent integer
 ---@field row holt.ConnectorStats
 ---@field counted { waiting: integer, received: integer, dropped: integer } What `row` has of this port.
@@ -80,13 +85,30 @@ local Port = {
   end,
 }
 
----@param handle holt.CoreUdp
+---@param port holt.UdpPort
+---@param from string
+---@param near string
+local function remember(port, from, near)
+  if not port.near[from] then
+    if port.peers == PEERS then
+      port.near, port.older_near, port.peers = {}, port.near, 0
+    end
+    port.peers = port.peers + 1
+  end
+  port.near[from] = near
+end
+
+---@param port holt.UdpPort
 ---@param timeout? number
 ---@return string|nil
 ---@return any from_or_err
-local function receive(handle, timeout)
-  local waiting <close> = handle
-  return waiting:receive(timeout)
+local function receive(port, timeout)
+  local waiting <close> = port.handle
+  local data, from, near = waiting:receive(timeout)
+  if near then
+    remember(port, from --[[@as string]], near)
+  end
+  return data, from
 end
 
 local serve ---@type fun(port: holt.UdpPort, server: holt.UdpSocketState|nil)
@@ -101,7 +123,7 @@ local function pump(port)
   port.current = core.current()
   local handled = 0
   while port.server do
-    local data, from = receive(port.handle)
+    local data, from = receive(port)
     local server = port.server
     if data and server then
       port.working = server
@@ -250,15 +272,16 @@ end
 ---@return holt.Error?
 local function send(self, data, to)
   local timeout, target, err = self.settings.timeout or TIMEOUT, nil, nil
-  local deadline = core.now() + timeout
+  local port, deadline = self.port, core.now() + timeout
+  local near = port.near[to] or port.older_near[to] -- before a wait, in which the peer may ask another address
   if to then
     target, err = resolve(to, timeout)
   end
   while not err do
-    if not self.port.sockets[self] then
+    if not port.sockets[self] then
       return errors.fail("closed", "the UDP socket is closed")
     end
-    local ok, why = self.port.handle:send(data, target) ---@type boolean?, any
+    local ok, why = port.handle:send(data, target, near) ---@type boolean?, any
     if ok then
       return true
     elseif why.code == "bad_address" and target and core.address_is_local(self.address) and not core.address_is_local(target) then
@@ -309,7 +332,7 @@ function Socket:receive(timeout)
   if not self.port.sockets[self] then
     return errors.fail("closed", "the UDP socket is closed")
   end
-  local data, from = receive(self.port.handle, timeout)
+  local data, from = receive(self.port, timeout)
   if not data and from.code == "connection_refused" then
     return errors.fail(from.code, ("no program listens on UDP %s"):format(self.peer))
   elseif not data and from.code == "timeout" then
@@ -347,7 +370,7 @@ local function open(address, is_connected, name)
     return nil, own --[[@as holt.Error]]
   end
   local port = setmetatable({ handle = handle, address = own, asked = not is_connected and address or nil, sockets = {}, sent = 0,
-    row = stats.of("udp", name), counted = { waiting = 0, received = 0, dropped = 0 } }, Port)
+    near = {}, older_near = {}, peers = 0, row = stats.of("udp", name), counted = { waiting = 0, received = 0, dropped = 0 } }, Port)
   ports[port] = true
   return port
 end

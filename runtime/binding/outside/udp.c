@@ -20,7 +20,7 @@
 struct datagram {
   struct holt_list node;
   size_t len;
-  char bytes[]; /* the data, then the sender's address with its zero */
+  char bytes[]; /* the data, then `from` and `near` (or ""), each with its zero */
 };
 
 struct udp_socket {
@@ -45,7 +45,7 @@ static void drop(struct udp_socket *s) {
            s->address, (unsigned long long)s->dropped);
 }
 
-static void on_datagram(void *arg, int status, struct holt_buf data, const char *from) {
+static void on_datagram(void *arg, int status, struct holt_buf data, const char *from, const char *near) {
   struct udp_socket *s = arg;
   if (status != 0) {
     s->refusal = status;
@@ -53,11 +53,13 @@ static void on_datagram(void *arg, int status, struct holt_buf data, const char 
     drop(s);
     return;
   } else {
-    size_t from_size = strlen(from) + 1;
-    struct datagram *d = holt_alloc(sizeof *d + data.len + from_size);
+    if (near == NULL) near = "";
+    size_t from_size = strlen(from) + 1, near_size = strlen(near) + 1;
+    struct datagram *d = holt_alloc(sizeof *d + data.len + from_size + near_size);
     d->len = data.len;
     if (data.len > 0) memcpy(d->bytes, data.data, data.len);
     memcpy(d->bytes + data.len, from, from_size);
+    memcpy(d->bytes + data.len + from_size, near, near_size);
     holt_list_push(&s->queue, &d->node);
     s->count++;
     s->bytes += data.len;
@@ -72,12 +74,14 @@ static int go_receive(lua_State *L, void *owner, int status, uint64_t deadline_m
   if (s->count > 0) {
     struct datagram *d = HOLT_CONTAINER(s->queue.next, struct datagram, node);
     lua_pushlstring(L, d->bytes, d->len);
-    lua_pushstring(L, d->bytes + d->len);
+    const char *from = d->bytes + d->len, *near = from + strlen(from) + 1;
+    lua_pushstring(L, from);
+    lua_pushstring(L, near[0] == '\0' ? NULL : near);
     holt_list_remove(&d->node);
     s->count--;
     s->bytes -= d->len;
     free(d);
-    return 2;
+    return 3;
   }
   if (s->refusal != 0) status = s->refusal;
   s->refusal = 0;
@@ -87,7 +91,8 @@ static int go_receive(lua_State *L, void *owner, int status, uint64_t deadline_m
   return holt__pend(L, &s->waiters, deadline_ms, go_receive, s);
 }
 
-/* socket:receive(timeout?) -> data, from | nil, err. Hold the socket in a <close> variable meanwhile. */
+/* socket:receive(timeout?) -> data, from, near? | nil, err. Hold the socket in a <close> variable meanwhile.
+ */
 static int l_receive(lua_State *L) {
   return go_receive(L, luaL_checkudata(L, 1, SOCKET), 0, holt__deadline(L, 2));
 }
@@ -99,11 +104,12 @@ static int l_rest(lua_State *L) {
   return 0;
 }
 
-/* socket:send(data, to?) -> true | nil, err */
+/* socket:send(data, to?, near?) -> true | nil, err */
 static int l_send(lua_State *L) {
   struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
   size_t len;
   const char *data = luaL_checklstring(L, 2, &len), *to = luaL_optstring(L, 3, NULL);
+  const char *near = luaL_optstring(L, 4, NULL);
   struct holt_err err = {0};
   if (s->udp == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (len > HOLT_UDP_BYTES_MAX) {
@@ -112,9 +118,9 @@ static int l_send(lua_State *L) {
     return holt_lua_fail(L, &err);
   }
   s->refusal = 0;
-  int rc = holt_udp_send(s->udp, to, holt_buf(data, len), &err);
+  int rc = holt_udp_send(s->udp, to, near, holt_buf(data, len), &err);
   if (rc == HOLT_EREFUSED) /* that is about an earlier datagram, and this one has not left */
-    rc = holt_udp_send(s->udp, to, holt_buf(data, len), &err);
+    rc = holt_udp_send(s->udp, to, near, holt_buf(data, len), &err);
   if (rc != 0) return holt_lua_fail(L, &err);
   lua_pushboolean(L, 1);
   return 1;
