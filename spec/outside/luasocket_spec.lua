@@ -31,14 +31,19 @@ local MAIL = [[
   server:close()
 ]]
 
+local function run(script)
+  local program = os.getenv("HOLT_PROGRAM") or "build/release/holt"
+  local result = assert(holt.process.run({ program, "run", test.write("script.lua", script) }, { timeout = PATIENCE }))
+  assert.equal(0, result.code, result.stderr)
+  return result
+end
+
 describe("holt.net.socket", function()
   it("carries LuaSocket's own socket.smtp", function()
     if not package.searchpath("socket.smtp", package.path) then
       return pending("lua-socket is not installed")
     end
-    local program = os.getenv("HOLT_PROGRAM") or "build/release/holt"
-    local result = assert(holt.process.run({ program, "run", test.write("mail.lua", MAIL) }, { timeout = PATIENCE }))
-    assert.equal(0, result.code, result.stderr)
+    local result = run(MAIL)
     assert.matches("^EHLO shop\nMAIL FROM:<shop@example.org>\nRCPT TO:<ada@example.org>\nDATA\n", result.stdout)
     assert.matches("Subject: Order 7\r\n.*\r\nPaid%.\r\n%.%.dot\nQUIT\nresult\t1\n.*result\tnil\t550 unknown user\n$", result.stdout)
   end)
@@ -102,6 +107,74 @@ describe("holt.net.socket", function()
       return pending("lua-socket is not installed")
     end
     assert.same(dialogue(real), dialogue(socket))
+  end)
+
+  it("finishes a connect that did not wait as LuaSocket does", function()
+    local is_there, real = pcall(require, "socket")
+    if not is_there then
+      return pending("lua-socket is not installed")
+    end
+    local server <close> = assert(socket.bind("127.0.0.1", 0))
+    local function after_connect(module, port, ask)
+      local client = module.tcp()
+      client:settimeout(0)
+      assert.same({ nil, "timeout" }, { client:connect("127.0.0.1", port) })
+      client:settimeout(PATIENCE)
+      local seen = ask(module, client, port)
+      client:close()
+      return seen
+    end
+    local function again(module, client, port)
+      module.select(nil, { client }, PATIENCE)
+      local first = { client:connect("127.0.0.1", port) }
+      return { first, first[1] and { client:connect("127.0.0.1", port) } }
+    end
+    local function option(module, client)
+      module.select(nil, { client }, PATIENCE)
+      return { client:getoption("error"), (client:getoption("error")) }
+    end
+    local function send(_, client) return { client:send("x") } end
+    local function receive(_, client) return { client:receive() } end
+    local open, shut = select(2, server:getsockname()), test.free_port()
+    for port, asks in pairs { [open] = { again, option, send }, [shut] = { again, option, send, receive } } do
+      for _, ask in ipairs(asks) do
+        assert.same(after_connect(real, port, ask), after_connect(socket, port, ask))
+      end
+    end
+  end)
+
+  it("gives no descriptor of the system, and takes none", function()
+    local server <close> = assert(socket.bind("127.0.0.1", 0))
+    local client <close> = assert(socket.connect("127.0.0.1", (select(2, server:getsockname()))))
+    local datagrams <close> = socket.udp()
+    for _, object in ipairs { server, client, datagrams } do
+      local number = object:getfd()
+      assert(number < -1 and number >= -2 ^ 31, number)
+      assert.is_nil((object:setfd(1)))
+      assert.equal(number, object:getfd())
+    end
+    local other <close> = assert(server:accept())
+    assert(client:send("still\n"))
+    assert.equal("still", other:receive())
+  end)
+
+  it("lets a request through LuaSec fail, names the cause, and leaves the files of the process alone", function()
+    if not (package.searchpath("ssl.https", package.path) and package.searchpath("socket.http", package.path)) then
+      return pending("lua-sec is not installed")
+    end
+    local result = run([[
+      local holt = require "holt"
+      local site = assert(holt.net.listen(":0", function(connection) connection:read() end))
+      holt.net.socket.install()
+      for _ = 1, 30 do
+        assert(not require("socket.http").request("https://" .. site.address .. "/"))
+        collectgarbage()
+      end
+      print(holt.net.connect(site.address) ~= nil)
+      os.exit(0)
+    ]])
+    assert.equal("true\n", result.stdout)
+    assert.matches("LuaSec cannot use it; call socket:start_tls", result.stderr)
   end)
 
   it("tells how far a send came, so that the rest can follow", function()

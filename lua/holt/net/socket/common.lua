@@ -8,7 +8,7 @@ local M = {}
 ---Whether `bind` may open a port to other machines.
 M.is_insecure = false
 
----The open objects by their `getfd`, which is a serial number and no descriptor of the system.
+---The open objects by their `getfd`, which is a negative number: a library in C may write to that descriptor, or close it.
 ---@type table<integer, table>
 M.by_number = setmetatable({}, { __mode = "v" })
 
@@ -23,7 +23,12 @@ local WORDS = {
   unknown_host = "host not found",
 }
 
-local serial = 2
+local ALWAYS_ON = { reuseaddr = true, ["tcp-nodelay"] = true, keepalive = true }
+local FIRST, LAST = -0x10000, -0x7fffffff -- of `getfd`: an int of C, and none with a meaning, such as AT_FDCWD
+local NO_DESCRIPTOR = "a socket of holt.net.socket has no descriptor of the system, so LuaSec cannot use it; "
+  .. "call socket:start_tls(options), or holt.http.request for https://"
+
+local serial, has_warned = FIRST, false
 
 ---@param err any An error table.
 ---@return string
@@ -64,6 +69,15 @@ function M.countdown(object)
   end
 end
 
+---Why a `connect` has failed after its time-out. As with the system, only the first call that asks is told.
+---@param object table
+---@return string|nil
+function M.take_dial_error(object)
+  local problem = object.dial_error
+  object.dial_error = nil
+  return problem
+end
+
 ---A class with the methods that both kinds have.
 ---@return table
 function M.class()
@@ -81,13 +95,15 @@ function M.class()
     return self.block_timeout or -1, self.total_timeout or -1
   end
 
-  -- These are always on.
   function class:getoption(name)
-    return name == "reuseaddr" or name == "tcp-nodelay" or name == "keepalive"
+    if name == "error" then
+      return M.take_dial_error(self)
+    end
+    return ALWAYS_ON[name] == true
   end
 
   function class:setoption(name, value)
-    if self:getoption(name) or not value then
+    if ALWAYS_ON[name] or not value then
       return 1
     end
     return nil, ("holt does not support the option '%s'"):format(tostring(name))
@@ -95,6 +111,15 @@ function M.class()
 
   function class:getfd()
     return self.is_closed and -1 or self.number
+  end
+
+  -- LuaSec ignores the result, and then fails with "Bad file descriptor": so the log names the cause.
+  function class:setfd()
+    if not has_warned then
+      has_warned = true
+      core.log("warn", NO_DESCRIPTOR)
+    end
+    return nil, NO_DESCRIPTOR
   end
 
   function class:getfamily()
@@ -112,7 +137,9 @@ end
 ---@param fields table
 ---@return table
 function M.new(class, fields)
-  serial = serial + 1
+  repeat
+    serial = serial > LAST and serial - 1 or FIRST
+  until not M.by_number[serial]
   fields.number, M.by_number[serial] = serial, fields
   return setmetatable(fields, class)
 end

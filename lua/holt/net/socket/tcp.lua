@@ -42,36 +42,49 @@ local function dial(self, address)
   end
 end
 
+---Wait for a `connect` that is under way.
+---@param self table
+---@param left fun(): number|nil
+---@return string|nil problem Why the socket has no stream.
+local function await_stream(self, left)
+  if self.dialling then
+    self.dialling:join(left())
+  end
+  if self.stream then
+    return nil
+  end
+  return self.is_closed and "closed" or self.dialling and "timeout" or common.take_dial_error(self) or NOT_CONNECTED
+end
+
+-- After a time-out, a further call tells how the attempt has ended.
 function Tcp:connect(host, port)
   local address = common.address(host, port)
   if self.is_closed then
     return nil, "closed"
-  elseif self.connection then
+  elseif self.connection and not self.owes_result then
     return nil, "already connected"
   elseif self.bound then
     return nil, "holt cannot connect from a bound address"
-  elseif not self.dialling and not self.dial_error then
+  elseif not (self.connection or self.dialling or self.dial_error) then
     self.dialling = core.go(scope.within, scope.context(), dial, self, address)
   end
-  if self.dialling then
-    self.dialling:join(common.countdown(self)())
+  local problem = await_stream(self, common.countdown(self))
+  self.owes_result = problem ~= nil
+  if problem then
+    return nil, problem
   end
-  if self.connection then
-    return 1
-  end
-  local problem = self.dial_error or "timeout"
-  self.dial_error = nil
-  return nil, problem
+  return 1
 end
 
 function Tcp:send(data, first, last)
   data = type(data) == "number" and tostring(data) or data
   first, last = first or 1, last or -1
   first, last = math.max(1, first < 0 and #data + first + 1 or first), math.min(#data, last < 0 and #data + last + 1 or last)
-  if not self.stream then
-    return nil, self.is_closed and "closed" or NOT_CONNECTED, first - 1
-  end
   local left = common.countdown(self)
+  local problem = await_stream(self, left)
+  if problem then
+    return nil, problem, first - 1
+  end
   for at = first, last, PIECE do
     local piece = data:sub(at, math.min(last, at + PIECE - 1))
     local ok, err = self.stream:write(piece, left())
@@ -109,10 +122,12 @@ function Tcp:receive(pattern, prefix)
   local count, letter = tonumber(pattern), tostring(pattern):match("^%*?([la])")
   if not (letter or count and count >= 0) then
     error("bad argument #1 to 'receive' (invalid receive pattern)", 2)
-  elseif not self.stream then
-    return nil, self.is_closed and "closed" or NOT_CONNECTED, prefix
   end
   local left = common.countdown(self)
+  local problem = await_stream(self, left)
+  if problem then
+    return nil, problem, prefix
+  end
   local bytes, err
   if letter == "l" then
     bytes, err = self.stream:read_until("\n", LINE_MAX, left())
