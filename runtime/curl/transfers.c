@@ -44,7 +44,7 @@ struct transfer {
   struct holt_list node; /* in multi->news, or alone */
   lua_Integer number;
   CURL *handle; /* NULL once closed */
-  struct curl_slist *headers;
+  struct curl_slist *headers, *routes;
   struct holt_writer head, in, out; /* head: of the latest response */
   size_t out_at;
   int paused;          /* CURLPAUSE_* */
@@ -286,6 +286,7 @@ static int l_transfer_close(lua_State *L) {
   curl_easy_cleanup(t->handle);
   t->handle = NULL;
   curl_slist_free_all(t->headers);
+  curl_slist_free_all(t->routes);
   holt_list_remove(&t->node);
   holt_writer_free(&t->head);
   holt_writer_free(&t->in);
@@ -324,15 +325,16 @@ static CURLcode set_option(lua_State *L, struct transfer *t) {
     CURLcode code = curl_easy_setopt(t->handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)lua_rawlen(L, -1));
     return code != CURLE_OK ? code : curl_easy_setopt(t->handle, CURLOPT_COPYPOSTFIELDS, lua_tostring(L, -1));
   }
-  if (option->id == CURLOPT_HTTPHEADER) {
+  if (option->id == CURLOPT_HTTPHEADER || option->id == CURLOPT_CONNECT_TO) {
+    struct curl_slist **list = option->id == CURLOPT_HTTPHEADER ? &t->headers : &t->routes;
     if (!lua_istable(L, -1)) return CURLE_BAD_FUNCTION_ARGUMENT;
     for (lua_Integer i = 1; lua_rawgeti(L, -1, i) == LUA_TSTRING; i++, lua_pop(L, 1)) {
-      struct curl_slist *longer = curl_slist_append(t->headers, lua_tostring(L, -1));
+      struct curl_slist *longer = curl_slist_append(*list, lua_tostring(L, -1));
       if (longer == NULL) return CURLE_OUT_OF_MEMORY;
-      t->headers = longer;
+      *list = longer;
     }
     lua_pop(L, 1);
-    return curl_easy_setopt(t->handle, CURLOPT_HTTPHEADER, t->headers);
+    return curl_easy_setopt(t->handle, option->id, *list);
   }
   if (option->type == CURLOT_STRING) return curl_easy_setopt(t->handle, option->id, lua_tostring(L, -1));
   if (option->type == CURLOT_OFF_T)

@@ -19,7 +19,20 @@ local CONFIGURATION = [[
 ---@type "default"|"gzip"|nil
 M.form = nil
 
----The URLs at which clients reach these servers: the same ones, unless `form` is set. nginx ends as `test.program` does.
+---Start an nginx, which ends as `test.program` does.
+---@param servers string Its block `http`.
+---@param address string Where the last of its servers listens.
+function M.start(servers, address)
+  local own = "nginx-" .. address:match("%d+$")
+  local path = test.write(own .. "/conf", CONFIGURATION:format(servers))
+  test.program({ "nginx", "-p", folder.path() .. "/" .. own, "-c", path, "-e", "stderr" })
+  test.wait_until("nginx listens", function()
+    local socket = core.connect(address)
+    return socket and (socket:close() or true)
+  end)
+end
+
+---The URLs at which clients reach these servers: the same ones, unless `form` is set.
 ---@param urls table<any, string>
 ---@return table<any, string>
 function M.front(urls)
@@ -31,15 +44,7 @@ function M.front(urls)
     address = "127.0.0.1:" .. test.free_port()
     fronts[name], lines[#lines + 1] = "http://" .. address, ("server { listen %s; location / { proxy_pass %s; } }"):format(address, url)
   end
-  local own = "nginx-" .. address:match("%d+$")
-  local path = test.write(own .. "/conf", CONFIGURATION:format(table.concat(lines, "\n")))
-  test.program({ "nginx", "-p", folder.path() .. "/" .. own, "-c", path, "-e", "stderr" })
-  for _, url in pairs(fronts) do
-    test.wait_until("nginx listens", function()
-      local socket = core.connect(url:match("//(.*)"))
-      return socket and (socket:close() or true)
-    end)
-  end
+  M.start(table.concat(lines, "\n"), address)
   return fronts
 end
 

@@ -115,10 +115,19 @@ describe("holt.net.socket", function()
       return pending("lua-socket is not installed")
     end
     local server <close> = assert(socket.bind("127.0.0.1", 0))
+    local net, gate = require("holt.net"), nil
+    local connect = net.connect
+    finally(function() net.connect = connect end)
+    function net.connect(address) -- on loopback it could end within the first call
+      gate:wait()
+      return connect(address)
+    end
     local function after_connect(module, port, ask)
       local client = module.tcp()
+      gate = require("holt.core").gate()
       client:settimeout(0)
       assert.same({ nil, "timeout" }, { client:connect("127.0.0.1", port) })
+      gate:open()
       client:settimeout(PATIENCE)
       local seen = ask(module, client, port)
       client:close()

@@ -4,17 +4,19 @@
 -- - The caller's task does the rest: it feeds a streamed body, and takes the response.
 -- - The caller is canceled, or fails: its transfer is closed. One that is collected unread is closed, too.
 -- - A request that is not idempotent gets no response: it is not sent again, and the error is `unknown`.
+-- - With the option `tls`, redirects are followed here: each must keep to TLS, and `tls.name` is only for the first site.
 -- @module holt.http.client
-local authorities = require("holt.connector.authorities")
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local link_tls = require("holt.link.tls")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local syntax = require("holt.http.syntax")
 local tables = require("holt.util.tables")
-local tls = require("holt.link.tls")
+local tls = require("holt.connector.tls")
 
 local M = {}
 
@@ -32,6 +34,7 @@ local RULES = {
   proxy = { "string", is_hidden = true },
   authority = { "string" },
   keys = { "string" },
+  tls = { "boolean|table" },
   stream = { "boolean" },
   max_bytes = { "integer", min = 0 },
 }
@@ -79,6 +82,26 @@ local function fail(call, code, message)
   return errors.fail(code, ("%s: %s"):format(call.label, message))
 end
 
+-- libcurl has one code for several failures of TLS. The words of its message, or of OpenSSL's, tell them apart.
+local TLS_CODES = {
+  ["no alternative certificate subject name"] = "wrong_name", ["does not match target host"] = "wrong_name",
+  ["certificate has expired"] = "expired", ["certificate is not yet valid"] = "expired",
+  ["alert certificate required"] = "no_certificate", ["alert unknown ca"] = "no_certificate", ["alert bad certificate"] = "no_certificate",
+  ["wrong version number"] = "no_tls",
+}
+
+---@param call table
+---@param code string
+---@param message string
+---@return holt.Error
+local function error_of(call, code, message)
+  for words, exact in pairs(TLS_CODES) do
+    code = message:find(words, 1, true) and exact or code
+  end
+  local lacks_bundle = not tls.system_authorities() and message:find(tls.BUNDLES[1], 1, true)
+  return errors.new(code, ("%s: %s"):format(call.label, message), { hint = lacks_bundle and tls.NO_AUTHORITIES or tls.HINTS[code] })
+end
+
 -- These say by themselves that the server got the request, or may have.
 local AFTER_SENDING = { bad_address = true, limit = true, timeout = true, too_large = true, unknown = true }
 
@@ -120,7 +143,7 @@ local function pull(call, method)
     elseif state == "done" then
       return nil
     elseif state == "failed" then
-      local _, err = fail(call, code, message .. authorities.advice(code, message))
+      local err = error_of(call, code, message)
       if has_acted and method == "head" then
         return in_doubt(err)
       end
@@ -269,32 +292,66 @@ local function settings_of(url, method, body, body_type, opts)
     HTTPHEADER = lines,
     USERAGENT = "holt/" .. core.version,
     ACCEPT_ENCODING = "",
-    FOLLOWLOCATION = opts.redirects ~= 0 and FOLLOWED[method] and 1 or 0,
+    FOLLOWLOCATION = opts.redirects ~= 0 and FOLLOWED[method] and not opts.tls and 1 or 0,
     MAXREDIRS = opts.redirects or REDIRECTS,
     SUPPRESS_CONNECT_HEADERS = 1,
     TCP_KEEPALIVE = 1,
     PROXY = opts.proxy,
-    CAINFO = opts.authority or authorities.of_system(),
-    PROXY_CAINFO = authorities.of_system(),
-    CA_CACHE_TIMEOUT = opts.authority and math.floor(tls.interval) or SYSTEM_CACHED,
+    CAINFO = opts.authority or tls.system_authorities(),
+    PROXY_CAINFO = tls.system_authorities(),
+    CA_CACHE_TIMEOUT = opts.authority and math.floor(link_tls.interval) or SYSTEM_CACHED,
     CAPATH = false, -- with a folder, libcurl reads all authorities again for each connection
     SSLCERT = opts.keys,
   }
 end
 
+---Put the option `tls` into libcurl's options. libcurl takes the server's name from the URL: so the URL gets that name, and the
+---connection and the header Host keep the host.
+---@param settings table From `settings_of`.
+---@param given holt.ClientTls
+local function set_tls(settings, given)
+  local terms = assert(tls.terms(WHAT, given, "localhost")) -- libcurl judges the host
+  settings.CAINFO, settings.SSLCERT = terms.trusted, terms.keys
+  settings.CA_CACHE_TIMEOUT = terms.authority and math.floor(link_tls.interval) or SYSTEM_CACHED
+  if not terms.verifies then
+    settings.SSL_VERIFYPEER, settings.SSL_VERIFYHOST = 0, 0
+  end
+  if not given.name then
+    return
+  end
+  local front, place, rest = settings.URL:match("^(.-//[^/?#]-)([^/?#@]*)%f[/?#\0](.*)$")
+  local host = place:gsub(":%d*$", "")
+  settings.URL = front .. (terms.name:find(":") and "[%s]" or "%s"):format(terms.name) .. place:sub(#host + 1) .. rest
+  settings.CONNECT_TO = { "::" .. host .. ":" }
+  if not table.concat(settings.HTTPHEADER, "\n"):lower():find("%f[^\n\0]host:") then
+    table.insert(settings.HTTPHEADER, "Host: " .. place)
+  end
+end
+
 local CREDENTIALS = { authorization = true, cookie = true, host = true }
-local IDEMPOTENT = { PUT = true, DELETE = true, OPTIONS = true, TRACE = true } -- besides those that libcurl follows
+local IDEMPOTENT = { GET = true, HEAD = true, PUT = true, DELETE = true, OPTIONS = true, TRACE = true }
+
+---@param url string
+---@return string|nil site All before the path.
+local function site_of(url)
+  return url:match("^.-//[^/?#]*")
+end
 
 -- Follow a redirect as browsers do.
 local function follow(call, method, status, from, to, opts)
-  local again, is_same_site = tables.merged(opts), from:match("^.-//[^/?#]*") == to:match("^.-//[^/?#]*")
+  local again, is_same_site = tables.merged(opts), site_of(from) == site_of(to)
+  local drops_body = status == "303" and method ~= "HEAD" or method == "POST" and status < "303"
   again.redirects, again.timeout = (opts.redirects or REDIRECTS) - 1, math.max(0.001, call.deadline - core.now())
   again.headers, again.query = {}, nil
   for name, value in pairs(opts.headers or {}) do
-    local is_dropped = not is_same_site and CREDENTIALS[name:lower()] or status == "303" and name:lower():find("^content%-")
+    local is_dropped = not is_same_site and CREDENTIALS[name:lower()] or drops_body and name:lower():find("^content%-")
     again.headers[name] = not is_dropped and value or nil
   end
-  if status == "303" then
+  if type(opts.tls) == "table" and not is_same_site then
+    again.tls = tables.merged(opts.tls)
+    again.tls.name = nil
+  end
+  if drops_body then
     again.method, again.body, again.form = "GET", nil, nil
   elseif type(call.source) == "function" then
     return fail(call, "unsupported", "it is redirected, and a streamed body cannot be sent twice")
@@ -320,6 +377,12 @@ function M.request(url, opts)
     error(("%s: the URL must be a string, got %s"):format(WHAT, type(url)), 2)
   end
   opts = options.check(WHAT, opts, RULES)
+  local given_tls = tls.check(WHAT, opts.tls)
+  if given_tls and (opts.authority or opts.keys) then
+    arguments.refuse(WHAT, "with the option 'tls', 'authority' and 'keys' belong inside it")
+  elseif given_tls == false and url:lower():find("^https:") then
+    arguments.refuse(WHAT, "https:// asks for TLS, but option 'tls' is false")
+  end
   local body, body_type = body_of(opts)
   local method = (opts.method or body and "POST" or "GET"):upper()
   local call = { source = body, timeout = opts.timeout or TIMEOUT, number = started + 1 }
@@ -328,6 +391,8 @@ function M.request(url, opts)
   call.label = method .. " " .. url:match("^[^?#]*"):gsub("//[^/]*@", "//", 1) -- without password and query, which may be secret
   if not url:lower():find("^https?://") or url:find("[%c ]") then
     return fail(call, "bad_address", "a URL begins with http:// or https:// and has no spaces; holt.http.escape encodes its parts")
+  elseif given_tls and not url:lower():find("^https:") then
+    return fail(call, "no_tls", "the option 'tls' asks for TLS, but this URL has none")
   elseif opts.query and next(opts.query) then
     url = with_query(url, opts.query)
   end
@@ -336,7 +401,11 @@ function M.request(url, opts)
     local made, descriptor = native("holt.http.curl", WHAT, 2)()
     multi, poller = made, assert(core.poller(descriptor))
   end
-  call.transfer = multi:start(call.number, settings_of(url, method, body or HAS_BODY[method], body_type, opts), opts.stream)
+  local settings = settings_of(url, method, body or HAS_BODY[method], body_type, opts)
+  if given_tls then
+    set_tls(settings, given_tls)
+  end
+  call.transfer = multi:start(call.number, settings, opts.stream)
   local head, last_url = pull(call, "head")
   if not head then
     return nil, last_url
@@ -346,15 +415,19 @@ function M.request(url, opts)
     return fail(call, "protocol", "the response has no status line")
   end
   local headers = syntax.decode_headers(head)
-  if not FOLLOWED[method] and opts.redirects ~= 0 and headers.location and status:find("^30[12378]$") then
+  if settings.FOLLOWLOCATION == 0 and opts.redirects ~= 0 and headers.location and status:find("^30[12378]$") then
     local _, err = read_body(call, BODY_MAX) -- libcurl resolves the location at the end
     if err then
       return nil, err
     end
-    return follow(call, method, status, url, select(3, call.transfer:head()) or headers.location, opts)
+    local to = select(3, call.transfer:head()) or headers.location
+    if settings.CONNECT_TO and site_of(to) == site_of(last_url) then
+      to = site_of(url) .. to:sub(#site_of(to) + 1)
+    end
+    return follow(call, method, status, url, to, opts)
   end
-  local response = setmetatable({ status = tonumber(status), ok = status:find("^2") ~= nil, version = version, url = last_url,
-    headers = headers }, Response)
+  local response = setmetatable({ status = tonumber(status), ok = status:find("^2") ~= nil, version = version,
+    url = settings.CONNECT_TO and url or last_url, headers = headers }, Response)
   if opts.stream then
     streams[response] = call
     closing:dismiss()

@@ -20,8 +20,9 @@ local http = {}
 ---@field timeout? number Seconds for the whole request; with `stream`, for the headers and for each read. Default 30.
 ---@field redirects? integer How many are followed; with 0 the redirect is the response. Default 10.
 ---@field proxy? string Its URL; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
----@field authority? string A PEM file with the authorities to trust; changes take effect within 10 s. Default: those of the system.
----@field keys? string A PEM file with a certificate and its key, for servers that ask for one.
+---@field tls? boolean|holt.ClientTls As for other clients; refuses `http://`. A changed authority takes effect within 10 s.
+---@field authority? string Like `tls.authority`, but allows `http://`.
+---@field keys? string Like `tls.keys`, but allows `http://`.
 ---@field stream? boolean Return after the headers; `response:read()` gives the body.
 ---@field max_bytes? integer The largest body of a response, unpacked, unless it is streamed. Default 64 MiB.
 
@@ -30,7 +31,7 @@ local http = {}
 ---@param url string
 ---@param options? holt.HttpRequestOptions
 ---@return holt.HttpResponse|nil response
----@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, timeout, unknown, too_large, limit
+---@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, wrong_name, timeout, unknown, too_large, limit
 function http.request(url, options) end
 
 ---Percent-encode a text, so that it can be a part of a URL.
