@@ -133,6 +133,13 @@ describe("holt.http.request", function()
     end
   end)
 
+  it("refuses options of TLS that contradict each other", function()
+    for says, options in pairs { ["belong inside"] = { tls = true, keys = "x" }, ["is false"] = { tls = false },
+      ["not a host name"] = { tls = { name = "a/b" } }, ["cannot read"] = { tls = { authority = test.folder() .. "/none" } } } do
+      assert.matches(says, select(2, pcall(request, "https://127.0.0.1:" .. test.free_port(), options)))
+    end
+  end)
+
   it("reads the file of authorities again", function()
     local tls, old, new = require("holt.link.tls"), keys.authority(), keys.authority()
     local interval, trusted = tls.interval, old.folder .. "/ca.pem"

@@ -2,6 +2,7 @@
 local assert = require("luassert")
 local certificates = require("spec.helper.certificates")
 local holt = require("holt")
+local keys = require("spec.helper.keys")
 local nginx = require("spec.helper.nginx")
 local rows = require("spec.outside.conformance.rows")
 local tables = require("holt.util.tables")
@@ -45,17 +46,13 @@ function Client:request(path, options)
   return holt.http.request(self.site .. path, tables.merged(self.options, options or {}))
 end
 
--- libcurl looks names up by itself, so the rows' name becomes its address and `tls.name`.
 function column.client(wish)
-  local host, tls, login = wish.host, wish.tls, ""
-  if host == rows.NAME then
-    host, tls = "127.0.0.1", tls and tables.merged({ name = host }, tls == true and {} or tls)
-  end
+  local login = ""
   if wish.password then
     login = ("holt:%s@"):format(holt.http.escape(assert(require("holt.util.text").read(wish.password.file))))
   end
-  return setmetatable({ site = ("%s://%s%s:%d"):format(tls and "https" or "http", login, host, wish.port),
-    options = { tls = tls, timeout = wish.timeout, proxy = "" } }, Client)
+  return setmetatable({ site = ("%s://%s%s:%d"):format(wish.tls and "https" or "http", login, wish.host, wish.port),
+    options = { tls = wish.tls, timeout = wish.timeout, proxy = "" } }, Client)
 end
 
 -- Any status is a response, whose `ok` says whether it is a refusal. The rows want a refusal as an error.
@@ -74,6 +71,8 @@ local function tls_client(config)
   local files = certificates.get()
   return rows.client(column, start_tls(files, config), { tls = { authority = files.authority } })
 end
+
+column.tls_client = tls_client
 
 local function refusal(code, says, config, options)
   return { code = code, says = says, provoke = function()
@@ -100,6 +99,12 @@ column.refusals = {
   ["a redirect away from TLS"] = over_tls("no_tls", "asks for TLS", "return 302 http://127.0.0.1:$server_port/;"),
   ["a request without TLS at a port with TLS"] = { code = "400", says = "plain HTTP", provoke = function()
     return column.use(rows.client(column, column.start({ tls = certificates.get() })))
+  end },
+  ["a certificate that has expired"] = { code = "expired", provoke = function()
+    local authority = keys.authority()
+    local pem = authority:issue(rows.NAME, 0)
+    local server = start_tls({ certificate = pem:gsub("pem$", "crt"), key = pem }, "")
+    return column.use(rows.client(column, server, { tls = { authority = authority.folder .. "/ca.pem" } }))
   end },
   ["a handshake without the client's certificate"] = { code = "no_certificate", provoke = function()
     local files = certificates.get()
@@ -146,7 +151,7 @@ column.own = {
     assert.equal("no_tls", select(2, column.use(client)).code)
   end,
 
-  -- libcurl gives localhost the addresses 127.0.0.1 and ::1.
+  -- libcurl looks names up by itself, and gives localhost the addresses 127.0.0.1 and ::1.
   addresses = function()
     local six <close> = holt.net.listen("[::1]:0")
     for _, host in ipairs({ "127.0.0.1", six and "[::1]" or nil }) do

@@ -264,6 +264,9 @@ Multi.__index = Multi
 
 function Multi:start(number, settings, ...)
   local url = parse(settings.URL)
+  if url and settings.CONNECT_TO then -- the URL has `tls.name` in place of the host
+    url.host = settings.CONNECT_TO[1]:match("^::%[?(.-)%]?:$")
+  end
   if not (url and lines.find("http", url.host, url.port)) then
     if self.real then
       return self.real:start(number, settings, ...)
