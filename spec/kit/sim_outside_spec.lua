@@ -18,7 +18,7 @@ for _, kind in ipairs { "sim", "real" } do
 
   scenario("a request with tls.name goes to the host of its URL", "", function(s)
     s:stand_in("https://pay.example", function(request) return 200, request.headers.host end)
-    assert.equal("pay.example", s:eval("n1", "assert(holt.http.request('https://pay.example/', { tls = { name = 'inner.example' } })).body"))
+    assert.equal("pay.example", s:eval("n1", "assert(holt.http.request('https://pay.example/', { tls = { name = 'inner' } })).body"))
   end)
 
   scenario("a webhook reaches a node, which calls an API that loses requests and answers", [[

@@ -316,11 +316,11 @@ local function set_tls(settings, given)
   if not terms.verifies then
     settings.SSL_VERIFYPEER, settings.SSL_VERIFYHOST = 0, 0
   end
-  if not given.name then
+  local front, place, rest = settings.URL:match("^(.-//[^/?#]-)([^/?#@]*)%f[/?#\0](.*)$")
+  local host = (place or ""):gsub(":%d*$", "")
+  if not given.name or host == "" then
     return
   end
-  local front, place, rest = settings.URL:match("^(.-//[^/?#]-)([^/?#@]*)%f[/?#\0](.*)$")
-  local host = place:gsub(":%d*$", "")
   settings.URL = front .. (terms.name:find(":") and "[%s]" or "%s"):format(terms.name) .. place:sub(#host + 1) .. rest
   settings.CONNECT_TO = { "::" .. host .. ":" }
   if not table.concat(settings.HTTPHEADER, "\n"):lower():find("%f[^\n\0]host:") then

@@ -22,8 +22,8 @@ function core.fs(op, subject, bytes, offset, size) end
 function core.poller(descriptor) end
 
 ---@class holt.CoreUdp
----@field receive fun(self: holt.CoreUdp, timeout?: number): string|nil, string|holt.Error, string? Hold it in a `<close>` variable meanwhile.
----@field send fun(self: holt.CoreUdp, data: string, to?: string, near?: string): true|nil, holt.Error? `near` is the third result of `receive`: the local IP address.
+---@field receive fun(self: holt.CoreUdp, timeout?: number): string|nil, string|holt.Error, string? Hold it as `<close>` meanwhile.
+---@field send fun(self: holt.CoreUdp, data: string, to?: string, near?: string): true|nil, holt.Error? `near`: the third result of `receive`.
 ---@field limit fun(self: holt.CoreUdp, count: integer, bytes: integer) Of its queue; both begin as 0.
 ---@field counts fun(self: holt.CoreUdp): integer, integer, integer Queued, received and dropped datagrams.
 ---@field close fun(self: holt.CoreUdp)

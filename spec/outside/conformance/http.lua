@@ -25,8 +25,8 @@ local function start(config, listen, host)
 end
 
 local function start_tls(files, config)
-  return start(("ssl_certificate %q; ssl_certificate_key %q; ssl_protocols TLSv1.2 TLSv1.3; %s"):format(files.certificate, files.key, config),
-    "ssl http2")
+  local lines = ("ssl_certificate %q; ssl_certificate_key %q; ssl_protocols TLSv1.2 TLSv1.3;"):format(files.certificate, files.key)
+  return start(lines .. config, "ssl http2")
 end
 
 local function guarded(password)
@@ -35,8 +35,8 @@ end
 
 function column.start(situation)
   local tls = situation.tls
-  return tls and start_tls(tls, situation.wants_certificate and ("ssl_verify_client on; ssl_client_certificate %q;"):format(tls.authority) or "")
-    or start(situation.password and guarded(situation.password) or "")
+  local demand = situation.wants_certificate and ("ssl_verify_client on; ssl_client_certificate %q;"):format(tls.authority)
+  return tls and start_tls(tls, demand or "") or start(situation.password and guarded(situation.password) or "")
 end
 
 local Client = { close = function() require("holt.http.client").release() end }
