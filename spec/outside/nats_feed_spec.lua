@@ -53,6 +53,14 @@ local function assert_holds(server, subject, count)
   assert.same(expected, found)
 end
 
+-- Wait until the stream has forgotten the id of this message. The wrong expectation keeps the probe out of the stream.
+local function await_forgotten(server, message)
+  local prober, id = server:witness(), message.headers:match("Nats%-Msg%-Id: %x+")
+  test.wait_until("the stream has forgotten the id", function()
+    return prober:request("orders.probe", "", id .. "\r\nNats-Expected-Last-Sequence: 1\r\n").payload:find("wrong last sequence")
+  end)
+end
+
 after_each(nats.stop_all)
 
 describe("a journal that feeds a stream", function()
@@ -87,10 +95,7 @@ describe("a journal that feeds a stream", function()
     node:restart()
     await_fed(node)
     node:eval("feed:close() log:cursor('nats.ORDERS', 'start')") -- as after a crash that lost the moves of the cursor
-    local prober, last_id = server:witness(), table.remove(read_stream(server, "orders.>")).headers:match("Nats%-Msg%-Id: %x+")
-    test.wait_until("the stream has forgotten the last id", function() -- the wrong expectation keeps the probe out of the stream
-      return prober:request("orders.probe", "", last_id .. "\r\nNats-Expected-Last-Sequence: 1\r\n").payload:find("wrong last sequence")
-    end)
+    await_forgotten(server, table.remove(read_stream(server, "orders.>")))
     assert.equal(0, (node:holt("reload"):wait()))
     node:eval("write(2001, 2100)")
     assert.equal(0, (node:holt("reload"):wait()))
@@ -111,6 +116,91 @@ describe("a journal that feeds a stream", function()
     await_fed(node)
     assert_holds(server, "orders.Order", 100)
     assert.equal("orders.Large", read_stream(server, "orders.>")[51].subject)
+  end)
+
+  it("lets no entry pass one that a full stream refuses", function()
+    local server = nats.start(JETSTREAM)
+    configure(server, "CREATE", { discard = "new", max_bytes = 50000 })
+    local node = start(server, "a")
+    node:eval([[feed:close() write(1, 50) log:emit('Large', ('x'):rep(40000)) write(51, 100)
+      feed = nats:feed(log, { stream = 'ORDERS', subject = 'orders.a' })]])
+    assert.matches("maximum bytes", node:wait_for("feed:status().problem").message)
+    assert_holds(server, "orders.>", 50)
+    configure(server, "UPDATE")
+    await_fed(node)
+    assert_holds(server, "orders.a.Order", 100)
+    assert.equal("orders.a.Large", read_stream(server, "orders.>")[51].subject)
+  end)
+
+  for whose, subject in pairs({ ["its own"] = "orders.Note", ["the feed's"] = "orders.a.Order" }) do
+    it("repeats nothing after the duplicate window, behind another publisher with " .. whose .. " subject", function()
+      local server = nats.start(JETSTREAM)
+      configure(server, "CREATE", { duplicate_window = 100000000 })
+      local node, other = start(server, "a"), server:witness()
+      node:eval("write(1, 20) log:emit('Paid', 21) write(22, 40)")
+      await_fed(node)
+      node:eval("feed:close() log:cursor('nats.ORDERS', 'start')") -- as after a crash that lost the moves of the cursor
+      for n = 41, 45 do
+        other:request(subject, tostring(n))
+      end
+      await_forgotten(server, read_stream(server, "orders.>")[40])
+      node:eval("write(46, 50)")
+      assert.equal(0, (node:holt("reload"):wait()))
+      await_fed(node)
+      assert_holds(server, "orders.>", 50)
+    end)
+  end
+
+  it("does not search again through messages that it has seen to be another publisher's", function()
+    local server = nats.start(JETSTREAM)
+    configure(server, "CREATE")
+    local other = server:witness()
+    for n = 1, 50 do
+      other:request("orders.a.Order", tostring(n))
+    end
+    local node = start(server, "a")
+    await_fed(node)
+    node:eval("feed:close() write(51, 60)")
+    local asked = server:witness():subscribe("$JS.API.STREAM.MSG.GET.ORDERS")
+    node:eval("feed = nats:feed(log, { stream = 'ORDERS', subject = 'orders.a' })")
+    await_fed(node)
+    assert.is_true(#asked:sync() < 10)
+    assert_holds(server, "orders.>", 60)
+  end)
+
+  it("takes no answer without a sequence number as a confirmation", function()
+    local server = nats.start()
+    local stream = server:witness():subscribe("orders.>"):subscribe("$JS.API.>")
+    local node, sent = start(server, "a"), {}
+    node:eval("write(1, 2)")
+    local answers = { '"seq":0,"duplicate":true', '"duplicate":true', '"seq":1', '"seq":2' }
+    while #sent < #answers do
+      local request = table.remove(stream:await(1), 1)
+      if request.subject:find("^orders") then
+        sent[#sent + 1] = request.payload
+        stream:publish(request.reply, ('{"stream":"ORDERS",%s}'):format(answers[#sent]))
+      else
+        stream:publish(request.reply, request.subject:find("INFO") and '{"config":{"num_replicas":3},"state":{"last_seq":0}}'
+          or '{"error":{"code":404,"err_code":10037}}')
+      end
+    end
+    await_fed(node)
+    assert.same({ { "1", "1", "1", "2" }, { "unknown" } }, { sent, node:eval("told") })
+  end)
+
+  it("sends one entry at a time for a user who may not use the API of JetStream", function()
+    local server = nats.start(JETSTREAM)
+    configure(server, "CREATE")
+    server:kill()
+    server:restart(JETSTREAM .. [[
+
+      authorization { users: [ { user: feed, password: x, permissions: { publish: "orders.>" } }, { user: admin, password: x } ] }
+      no_auth_user: admin]])
+    local node = start({ url = server.url:gsub("//", "//feed:x@") }, "a")
+    node:eval("write(1, 50)")
+    await_fed(node)
+    assert_holds(server, "orders.>", 50)
+    assert.is_nil(read_stream(server, "orders.>")[50].headers:find("Expected%-Last"))
   end)
 
   it("tells what option keep drops while it sends", function()

@@ -1,10 +1,13 @@
---- A journal feeds a JetStream stream: each entry in the order of this holder, once, with many on the way.
+--- A journal feeds a JetStream stream: each entry once, in the order of this holder.
 --
--- - An entry is a request whose `Nats-Msg-Id` is its hash. The cursor moves when the stream has acknowledged it.
--- - An entry that leaves before its predecessor is acknowledged expects that one as the stream's last message. So it cannot pass an entry
---   that failed. If other writers come between the two, the feed sends it again, with fewer on the way.
--- - After a start or a failure the feed goes on behind the stream's last message if that is its own, else at the cursor. The stream
---   then knows a repeated entry by its id, within its `duplicate_window`.
+-- - An entry is a request whose `Nats-Msg-Id` is its hash. The cursor moves when the stream has answered with a sequence number.
+-- - A stream with one replica gets many entries at a time. An entry that leaves before its predecessor is acknowledged expects that
+--   predecessor as the stream's last message, so it cannot pass an entry that failed. Behind another publisher's message it is sent again.
+-- - Any other stream gets one entry at a time, without expectations: a failed expectation can stop the replicas of a stream.
+-- - After a start or a failure the stream may have entries beyond the cursor. The feed looks for them before it sends, so the stream's
+--   `duplicate_window` has to cover only a message that is still on its way.
+-- - A stream can note the id of a message that it does not store. The feed repeats the entry until the stream has forgotten the id:
+--   under another id, the entry could be stored twice.
 -- - An entry is never skipped: the feed tells the error and tries again. It can be canceled anywhere.
 -- @module holt.nats.feed
 local arguments = require("holt.util.arguments")
@@ -29,6 +32,7 @@ local RULES = {
   window = { "integer", min = 1, max = 65536 },
 }
 local WINDOW = 256
+local INSPECT_EVERY = 1 -- seconds for which the feed trusts that a stream has one replica
 local HEADER_BYTES = 512 -- besides the names that the user chooses
 local WRONG_LAST_ID, NO_MESSAGE = 10070, 10037 -- error codes of JetStream
 
@@ -48,12 +52,12 @@ local function escape(text)
   end))
 end
 
---- Sending -------------------------------------------------------------------------------------------------------------
+--- Asking the stream ---------------------------------------------------------------------------------------------------
 
 -- An answer of JetStream; raises its error.
 ---@param self table
 ---@param text string
----@param allowed integer An error code that is returned as nil.
+---@param allowed? integer An error code that is returned as nil.
 ---@return table|nil
 local function read_answer(self, text, allowed)
   local ok, answer = pcall(json.decode, text)
@@ -62,20 +66,83 @@ local function read_answer(self, text, allowed)
     error(line:error("protocol", "a subscriber that is no stream has answered"), 0)
   elseif type(answer.error) ~= "table" then
     return answer
-  elseif answer.error.err_code ~= allowed then
+  elseif not allowed or answer.error.err_code ~= allowed then
     error(line:error(answer.error.code == 404 and "not_found" or "remote_error", "%s", tostring(answer.error.description)), 0)
   end
 end
 
+-- Call the API of JetStream. nil: there is no such message, or this user may not ask.
+---@param self table
+---@param verb string
+---@param request? table
+---@return table|nil
+local function ask(self, verb, request)
+  local text, err = self.client:request(("$JS.API.STREAM.%s.%s"):format(verb, self.stream), request and json.encode(request) or "")
+  if text then
+    return read_answer(self, text, NO_MESSAGE)
+  elseif err.code == "no_responder" then
+    error(self.client.connection:error("no_responder", "the server has no JetStream, or it is not ready"), 0)
+  elseif err.code ~= "permission" or self.client.connection.state ~= "up" then
+    error(err, 0)
+  end
+end
+
+-- Learn how many entries may be on the way.
+---@param self table
+---@return { first_seq?: integer, last_seq?: integer } state
+local function inspect(self)
+  local info = ask(self, "INFO") or {}
+  self.room_max, self.inspected_at = info.config and info.config.num_replicas == 1 and self.window or 1, core.now()
+  self.room = math.min(self.room, self.room_max)
+  return info.state or {}
+end
+
+---@param self table
+---@param request { seq?: integer, last_by_subj?: string }
+---@return integer|nil position Of the message's entry, if this feed has sent the message; 0 if the journal has dropped the entry.
+---@return integer|nil seq nil: there is no such message.
+local function look_up(self, request)
+  local message = (ask(self, "MSG.GET", request) or {}).message or {}
+  local headers = type(message.hdrs) == "string" and base64.decode(message.hdrs) or ""
+  local hash = headers:match("\nHolt%-Feed: ?([^\r]*)") == self.id and headers:match("\nNats%-Msg%-Id: ?(%x+)\r")
+  return hash and #hash == 64 and (core.journal_find(self.log[1], hash) or 0) or nil, message.seq
+end
+
+-- The position of the feed's newest message, among those up to the last message of this subject. If the stream has an entry with that
+-- subject, the result is at least the entry's position.
+---@param self table
+---@param subject string
+---@return integer|nil
+local function find_stored(self, subject)
+  local position, last = look_up(self, { last_by_subj = subject })
+  for seq = (last or 0) - 1, self.settled_seq + 1, -1 do
+    if position then
+      break
+    end
+    position = look_up(self, { seq = seq })
+  end
+  return position
+end
+
+--- Sending -------------------------------------------------------------------------------------------------------------
+
 ---@param self table
 ---@param entry holt.Entry
-local function send(self, entry)
-  local line, before = self.client.connection, self.flights[self.last]
+---@return string
+local function subject_of(self, entry)
   local subject = type(self.subject) == "function" and self.subject(entry) or ("%s.%s"):format(self.subject, entry.name)
   local problem = config.subject_problem(subject)
   if problem then
     error(errors.new("invalid", problem), 0)
   end
+  return subject
+end
+
+---@param self table
+---@param entry holt.Entry
+---@param subject string
+local function send(self, entry, subject)
+  local line, before = self.client.connection, self.flights[self.last]
   local fields = { "Nats-Msg-Id", entry.hash, "Nats-Expected-Stream", self.stream, "Holt-Feed", self.id, "Holt-Name", escape(entry.name) }
   if entry.key then
     fields[#fields + 1], fields[#fields + 2] = "Holt-Key", escape(entry.key)
@@ -113,11 +180,28 @@ local function land(self)
     return false
   elseif answer.stream ~= self.stream then
     error(line:error("protocol", "a subscriber that is no stream has answered"), 0)
+  elseif math.type(answer.seq) ~= "integer" or answer.seq < 1 then
+    error(line:error("unknown", "the stream knows the entry's id but confirms no message; waiting for duplicate_window to pass"), 0)
   end
-  self.flights[self.first] = nil
-  self.first, self.room, self.problem = self.first + 1, math.min(self.room + 1, self.window), nil
+  self.flights[self.first], self.settled_seq = nil, answer.seq
+  self.first, self.room, self.problem = self.first + 1, math.min(self.room + 1, self.room_max), nil
   self.backoff:reset()
   move_cursor(self, flight.position + 1)
+  return true
+end
+
+-- Wait until another entry may leave. False as for `land`.
+---@param self table
+---@return boolean
+local function make_room(self)
+  if self.first <= self.last and self.room_max > 1 and core.now() > self.inspected_at + INSPECT_EVERY then
+    inspect(self)
+  end
+  while self.last - self.first + 1 >= self.room do
+    if not land(self) then
+      return false
+    end
+  end
   return true
 end
 
@@ -154,19 +238,45 @@ local function next_entry(self, entries)
   return entry
 end
 
--- Send the entries that the journal has now. False as for `land`.
+-- The stream has no entry beyond the cursor. A note in the journal says so, and bounds the search after a restart.
+---@param self table
+local function settle(self)
+  self.settled_seq, self.doubted_seq = math.max(self.settled_seq, self.doubted_seq or 0), nil
+  assert(core.journal_set_note(self.log[1], self.note, ("%d %d"):format(self.position, self.settled_seq)))
+end
+
+-- The stream may have entries beyond the cursor: behind `settled_seq`, up to `doubted_seq`.
+---@param self table
+local function doubt(self)
+  local state = inspect(self)
+  local last_seq = state.last_seq or 0
+  local stored = last_seq > 0 and look_up(self, { seq = last_seq }) or -1
+  move_cursor(self, math.max(stored + 1, core.journal_cursor(self.log[1], self.cursor) or self.position))
+  local position, seq = (core.journal_note(self.log[1], self.note) or ""):match("^(%d+) (%d+)$")
+  local is_valid = position and tonumber(position) <= self.position and tonumber(seq) <= (state.last_seq or math.huge)
+  self.settled_seq, self.doubted_seq = math.max(is_valid and tonumber(seq) or 0, (state.first_seq or 0) - 1), last_seq
+end
+
+-- Send the entries that the journal has now. False: read again from the cursor.
 ---@param self table
 ---@return boolean
 local function send_present(self)
   local entries <close> = self.log:read({ from = self.position, filter = self.filter, raw = true })
   for entry in function() return next_entry(self, entries) end do
     if self.filter or entry.name ~= "EventPeer" then -- that one tells holders where a node listens
-      send(self, entry)
-    end
-    while self.last - self.first + 1 >= self.room do
-      if not land(self) then
+      if not make_room(self) then
         return false
       end
+      local subject = subject_of(self, entry)
+      if self.doubted_seq then
+        local stored = find_stored(self, subject)
+        if stored and stored >= entry.position then
+          move_cursor(self, stored + 1)
+          return false
+        end
+        settle(self)
+      end
+      send(self, entry, subject)
     end
   end
   while self.first <= self.last do
@@ -174,34 +284,15 @@ local function send_present(self)
       return false
     end
   end
+  settle(self)
+  self.problem = nil
   move_cursor(self, math.max(self.position, entries.position))
   return true
 end
 
---- Finding its place ---------------------------------------------------------------------------------------------------
-
--- The position behind the stream's last message, if this feed has sent it.
----@param self table
----@return integer|nil
-local function place_in_stream(self)
-  local text, err = self.client:request("$JS.API.STREAM.MSG.GET." .. self.stream, '{"last_by_subj":">"}')
-  if not text and err.code == "no_responder" then
-    error(self.client.connection:error("no_responder", "the server has no JetStream, or it is not ready"), 0)
-  elseif not text and (err.code ~= "permission" or self.client.connection.state ~= "up") then
-    error(err, 0)
-  end
-  local answer = text and read_answer(self, text, NO_MESSAGE)
-  local encoded = answer and type(answer.message) == "table" and answer.message.hdrs
-  local headers = type(encoded) == "string" and base64.decode(encoded) or ""
-  local hash = headers:match("\nHolt%-Feed: ?([^\r]*)") == self.id and headers:match("\nNats%-Msg%-Id: ?(%x+)\r")
-  local position = hash and #hash == 64 and core.journal_find(self.log[1], hash)
-  return position and position + 1 or nil
-end
-
 ---@param self table
 local function follow(self)
-  local behind_last = place_in_stream(self)
-  move_cursor(self, math.max(behind_last or 0, core.journal_cursor(self.log[1], self.cursor) or self.position))
+  doubt(self)
   while true do
     move_cursor(self, pass_dropped(self, self.position))
     if send_present(self) then
@@ -325,7 +416,7 @@ function M.check(client, log, opts)
   return setmetatable({ client = client, log = log, stream = given.stream, subject = given.subject, cursor = cursor, filter = given.filter,
     from = given.from or "start", window = given.window or WINDOW, id = escape(("%s/%s/%s"):format(log.id, log.name, cursor)),
     owner = { who = WHAT, run = scope.current(), is_handler = true }, backoff = backoff.new(), flights = {}, first = 1, last = 0, room = 1,
-    is_closed = false }, Feed)
+    note = ("nats %s %s"):format(given.stream, cursor), is_closed = false }, Feed)
 end
 
 return M
