@@ -46,7 +46,7 @@ function holt.nats(url, options) end
 ---@field cursor? string The journal's cursor that keeps its place. Default "nats." and the stream's name.
 ---@field from? "start"|"now"|string|integer|table Where a new cursor begins. Default "start".
 ---@field filter? string|string[] Only messages of these names. Default: all but `EventPeer`.
----@field window? integer Entries on the way at most. Default 256.
+---@field window? integer Entries on the way at most; to a replicated stream, one. Default 256.
 
 ---@class holt.NatsStatus
 ---@field connected boolean
