@@ -13,11 +13,11 @@ local SCRIPT = [[
   function send(count)
     for n = 1, count do
       assert(node:emit("hit", n))
-      holt.sleep(0.08)
+      holt.sleep(0.02)
     end
   end
 ]]
-local COUNT = 60
+local COUNT = 200
 
 -- Of the events of `origin`: how many no node has handled, and how many the gaps of all nodes count.
 local function tally(s, names, origin)
@@ -40,12 +40,14 @@ local function story(name, case)
     local script, lost_in_all = test.write("node.lua", SCRIPT:format(case.options)), 0
     test.sim(name, { script = script, nodes = topology.mesh(case.nodes), seeds = 4 }, function(s)
       s:run(3)
-      s:delay(0.04, case.names, case.names)
+      s:delay(0.01, case.names, case.names)
       for _, origin in ipairs(case.origins) do
         s:go(origin, "send(...)", COUNT)
       end
       s:run(2)
-      s:crash(case.choose(s))
+      local victim = case.choose(s)
+      s:drop(victim) -- as after a kill, so its clients move at once
+      s:crash(victim)
       s:run(3 + case.wait)
       for _, origin in ipairs(case.origins) do
         local lost, reported = tally(s, case.names, origin)
@@ -66,7 +68,7 @@ describe("an event of a group is handled, or a gap reports it,", function()
     choose = function(s)
       return s:eval("w1", "node:status().cluster.via")
     end,
-    wait = 5,
+    wait = 10,
   })
 
   story("after buffer_timeout when a plain node stays down", {
