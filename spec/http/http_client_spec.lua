@@ -136,7 +136,7 @@ describe("holt.http.request", function()
   it("refuses options of TLS that contradict each other", function()
     for says, options in pairs { ["belong inside"] = { tls = true, keys = "x" }, ["is false"] = { tls = false },
       ["not a host name"] = { tls = { name = "a/b" } }, ["cannot read"] = { tls = { authority = "spec/none" } } } do
-      assert.matches(says, select(2, pcall(request, "https://127.0.0.1:" .. require("holt.test").free_port(), options)))
+      assert.matches(says, select(2, pcall(request, "https://127.0.0.1:" .. nodes.free_port(), options)))
     end
   end)
 

@@ -23,7 +23,7 @@ function core.poller(descriptor) end
 
 ---@class holt.CoreUdp
 ---@field receive fun(self: holt.CoreUdp, timeout?: number): string|nil, string|holt.Error, string? Hold it as `<close>` meanwhile.
----@field send fun(self: holt.CoreUdp, data: string, to?: string, near?: string): true|nil, holt.Error? `near`: the third result of `receive`.
+---@field send fun(self: holt.CoreUdp, data: string, to?: string, near?: string): true|nil, holt.Error? `near` comes from `receive`.
 ---@field limit fun(self: holt.CoreUdp, count: integer, bytes: integer) Of its queue; both begin as 0.
 ---@field counts fun(self: holt.CoreUdp): integer, integer, integer Queued, received and dropped datagrams.
 ---@field close fun(self: holt.CoreUdp)

@@ -20,8 +20,8 @@ local http = {}
 ---@field timeout? number Seconds for the whole request; with `stream`, for the headers and for each read. Default 30.
 ---@field redirects? integer How many are followed; with 0 the redirect is the response. Default 10.
 ---@field proxy? string Its URL; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
----@field tls? boolean|holt.ClientTls As for other clients; refuses `http://`. A changed authority takes effect within 10 s.
----@field authority? string Like `tls.authority`, but allows `http://`.
+---@field tls? boolean|{ authority?: string, keys?: string, name?: string, verify?: boolean } With it, `http://` is refused.
+---@field authority? string Like `tls.authority`, but allows `http://`. Changes to either file take effect within 10 s.
 ---@field keys? string Like `tls.keys`, but allows `http://`.
 ---@field stream? boolean Return after the headers; `response:read()` gives the body.
 ---@field max_bytes? integer The largest body of a response, unpacked, unless it is streamed. Default 64 MiB.
