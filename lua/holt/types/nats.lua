@@ -46,7 +46,7 @@ function holt.nats(url, options) end
 ---@field cursor? string The journal's cursor that keeps its place. Default "nats." and the stream's name.
 ---@field from? "start"|"now"|string|integer|table Where a new cursor begins. Default "start".
 ---@field filter? string|string[] Only messages of these names. Default: all but `EventPeer`.
----@field window? integer Entries on the way at most. Default 256.
+---@field window? integer Entries on the way at most; to a replicated stream, one. Default 256.
 
 ---@class holt.NatsStatus
 ---@field connected boolean
@@ -68,7 +68,7 @@ local Nats = {}
 ---@param payload string
 ---@param options? holt.NatsPublishOptions
 ---@return true|nil ok
----@return holt.Error? err buffer_full, too_large, closed, unknown
+---@return holt.Error? err buffer_full, too_large, permission, closed, unknown
 function Nats:publish(subject, payload, options) end
 
 ---Send a request, and wait for the first reply.
@@ -91,7 +91,7 @@ function Nats:subscribe(pattern, f, options) end
 ---`unknown` means that a connection broke with messages since the last flush.
 ---@param timeout? number Seconds. Default: that of the client.
 ---@return true|nil ok
----@return holt.Error? err unknown, timeout, closed
+---@return holt.Error? err unknown, permission, limit, timeout, closed
 function Nats:flush(timeout) end
 
 ---Send the entries of a journal to a JetStream stream: in order, each once, from now on and after restarts.
