@@ -188,6 +188,16 @@ function Dialer:opened()
   end
 end
 
+---Take over an open connection of the client that a reload replaces.
+---@param former holt.Dialer
+---@return holt.Dialer self
+function Dialer:adopt(former)
+  former:closed()
+  self:opened()
+  self.stats.connects = self.stats.connects - 1 -- there was no login
+  return self
+end
+
 ---A connection has ended.
 ---@param err? holt.Error Why it broke; nil if the client has closed it.
 ---@param ... any Further arguments of `disconnected`.
