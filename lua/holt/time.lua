@@ -116,7 +116,7 @@ local function read(given)
   local fraction = rest:match("^[.,](%d+)")
   local offset = offset_of(rest:match("^ ?(.*)", fraction and 2 + #fraction or 1))
   if not offset and rest:find(" %u%u%u+$") then
-    return nil, "it must end with Z or an offset such as +02:00, because this name does not tell the offset; set PostgreSQL's DateStyle to ISO"
+    return nil, "it must end with Z or an offset such as +02:00: this name does not tell the offset; set PostgreSQL's DateStyle to ISO"
   elseif not offset then
     return nil, "it must end with Z or an offset such as +02:00"
   elseif month < 1 or month > 12 or day < 1 or M.days_of(year, month, day) >= M.days_of(year, month + 1, 1) then

@@ -234,6 +234,54 @@ describe("holt.postgres", function()
     test.wait_until("it has run", function() return numbers() == "" end)
   end)
 
+  it("tells that an index that fails, or is canceled, may have left a part", function()
+    local function invalid() return server:psql("select count(*) from pg_index where not indisvalid") end
+    server:psql("insert into t values (1), (3)")
+    local _, err = db:execute("create unique index concurrently on t ((n % 2))")
+    assert.same({ "exists", true, "1" }, { err.code, err.has_run, invalid() })
+    assert.is_nil(select(2, db:execute("create unique index on t ((n % 2))")).has_run)
+    assert.is_nil(select(2, db:execute("create index concurrently on t (other)")).has_run)
+    assert(db:transaction(function(tx)
+      assert(tx:execute("insert into t values (4)")) -- the index waits for this transaction
+      local index = holt.go(db.execute, client(), "create index concurrently on t (n)")
+      test.wait_until("it has committed", function() return invalid() == "2" end)
+      clients[2]:close()
+      assert.equal("unknown", code_of(select(2, index:join())))
+    end))
+  end)
+
+  it("looks its host up again when a write meets a read-only server, but not after a read-only transaction", function()
+    local function pid() return db:query("select pg_backend_pid() pid")[1].pid end
+    local function write(on) return on:execute("insert into t values (1)") end
+    local first = pid()
+    assert.equal("25006", select(2, db:transaction(write, { read_only = true })).sqlstate)
+    assert.equal(first, pid())
+    assert(db:execute("select set_config('default_transaction_read_only', 'on', false)"))
+    assert.equal("25006", select(2, write(db)).sqlstate)
+    assert.equal(1, write(db))
+  end)
+
+  it("writes time stamps that holt.time.parse reads as the server does, or refuses as ambiguous", function()
+    local stamps = { "2030-01-31 12:00:00.25Z", "2030-07-07 12:00Z", "2030-02-03 12:00Z", "1850-12-24 00:00Z", "0044-03-15 12:00:00.5Z BC",
+      "0001-02-29 12:00Z BC", "4713-11-25 12:00Z BC", "10000-01-20 00:00Z", "294276-01-20 00:00Z", "infinity", "-infinity" }
+    for _, style in ipairs { "ISO", "SQL, MDY", "SQL, DMY", "Postgres, MDY", "Postgres, DMY", "German" } do
+      for _, zone in ipairs { "UTC", "Europe/Berlin", "America/New_York", "Asia/Kolkata", "Asia/Kathmandu", "America/Sao_Paulo" } do
+        for _, row in ipairs(assert(db:transaction(function(tx)
+          assert(tx:execute(("set local DateStyle = '%s'; set local TimeZone = '%s'"):format(style, zone)))
+          return tx:query("select t, to_json(t) json, extract(epoch from t)::float8 epoch from unnest($1::timestamptz[]) t", stamps)
+        end))) do
+          local seconds, err = holt.time.parse(row.t)
+          if row.t:find("^0[23]/0[23]/") or row.t:find(" LMT") or row.t:find(" IST") then
+            assert.matches("DateStyle to ISO", assert(err, row.t).message)
+          else
+            assert.equal(row.epoch, seconds, row.t)
+          end
+          assert.equal(row.epoch, holt.time.parse(row.json), row.json)
+        end
+      end
+    end
+  end)
+
   it("sends a procedure once, also if it fails as a forgotten prepared statement does", function()
     server:psql([[alter table t drop constraint t_pkey; create procedure q(n int) language plpgsql as
       'begin insert into t values (n); commit; if n = 8 then execute ''execute missing''; end if; end']])

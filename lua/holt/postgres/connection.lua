@@ -40,6 +40,7 @@ local READ_ONLY_TRANSACTION = "25006"
 ---@class holt.PostgresConnection: holt.PostgresSocket
 ---@field label string
 ---@field dialer? holt.Dialer From the login on.
+---@field address string
 ---@field wanted? string The `target_session_attrs` of its login, unless that is "any".
 ---@field undo? string Behind a pooler: the statements that undo changes of the session.
 ---@field loss? string Why it is lost.

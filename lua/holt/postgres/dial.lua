@@ -83,7 +83,7 @@ local function log_in(target, host, address)
   if state == "failed" then
     return nil, failure_of(connection.conn)
   end
-  connection.wanted = host.wanted ~= "any" and host.wanted or nil
+  connection.address, connection.wanted = address, host.wanted ~= "any" and host.wanted or nil
   attempt:dismiss()
   return connection
 end

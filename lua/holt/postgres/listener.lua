@@ -180,6 +180,10 @@ local LISTENER = scope.kind({
     local former = not self.line and former_of(self)
     if former and former.line then
       self.line, former.line.owner, former.line = former.line, self, nil
+      local connection = self.line.connection
+      if connection and connection.dialer then
+        connection.dialer = self.pool.dialer:adopt(connection.dialer)
+      end
     elseif not self.line and self.is_heir then -- the predecessor has closed meanwhile
       open_line(self, true)
     end

@@ -149,6 +149,7 @@ function Pool:check_role(connection)
   local wrong = not connection.is_spent and connection:wrong_role()
   if wrong then
     connection:lose(wrong)
+    self.dialer:shun(connection.address)
     self:trim()
   end
   return not connection.is_spent

@@ -225,7 +225,8 @@ function M.run(pool, connection, call, may_commit)
   end
   local name, failed ---@type string?, holt.PostgresAnswer?
   -- An outdated statement would end a transaction. A procedure can fail like one, behind a commit.
-  if pool.prepare and texts[1] ~= nil and not (connection.is_in_transaction or connection.undo or IS_PROCEDURE[sql_text.verb(call.sql)]) then
+  local may_prepare = pool.prepare and not (connection.is_in_transaction or connection.undo)
+  if may_prepare and texts[1] ~= nil and not IS_PROCEDURE[sql_text.verb(call.sql)] then
     name, failed = prepared.name_of(connection, call.sql, call.deadline)
   end
   if failed then

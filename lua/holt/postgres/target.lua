@@ -1,9 +1,9 @@
 --- Where a client connects to: its URL and options as the keywords of libpq, and its hosts one by one.
 -- @module holt.postgres.target
-local authorities = require("holt.connector.authorities")
 local library = require("holt.postgres.library")
 local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
+local tls = require("holt.connector.tls")
 local url = require("holt.connector.url")
 
 local M = {}
@@ -72,18 +72,20 @@ local function hosts_of(keywords, defaults)
 end
 
 ---@param keywords table<string, string>
----@param tls? holt.ClientTls|false
-local function add_tls(keywords, tls)
-  if tls == false then
-    keywords.sslmode = "disable"
-  elseif tls and tls.verify == false then
+---@param given? holt.ClientTls|false
+---@return string|nil name In place of each host's.
+local function add_tls(keywords, given)
+  local terms = tls.terms("holt.postgres", given, "localhost")
+  if not terms then
+    keywords.sslmode = given == false and "disable" or keywords.sslmode
+    return nil
+  elseif terms.verifies then
+    keywords.sslmode, keywords.sslrootcert = "verify-full", terms.authority or keywords.sslrootcert or terms.trusted
+  else
     keywords.sslmode, keywords.sslrootcert = "require", "/nonexistent" -- libpq verifies whenever it finds authorities
-  elseif tls then
-    keywords.sslmode, keywords.sslrootcert = "verify-full", tls.authority or keywords.sslrootcert or authorities.of_system()
   end
-  if tls and tls.keys then
-    keywords.sslcert, keywords.sslkey = tls.keys, tls.keys
-  end
+  keywords.sslcert, keywords.sslkey = terms.keys or keywords.sslcert, terms.keys or keywords.sslkey
+  return given and given.name and terms.name or nil
 end
 
 ---@param settings table The checked options.
@@ -101,7 +103,7 @@ function M.new(settings)
   if not hosts then
     return nil, wrong
   end
-  add_tls(keywords, settings.tls)
+  local tls_name = add_tls(keywords, settings.tls)
   keywords.user = settings.user or keywords.user
   keywords.client_encoding, keywords.fallback_application_name = "UTF8", "holt"
   keywords.gssencmode = keywords.gssencmode or defaults.gssencmode == "require" and "require" or "disable" -- Kerberos blocks
@@ -121,7 +123,7 @@ function M.new(settings)
     hosts = hosts,
     attempt = attempt > 0 and attempt or places[2] and ATTEMPT_EACH_HOST or ATTEMPT_ONLY_HOST,
     password = settings.password,
-    tls_name = settings.tls and settings.tls.name or nil,
+    tls_name = tls_name,
   }
 end
 
