@@ -79,6 +79,15 @@ describe("holt.postgres behind PgBouncer", function()
     assert.equal("0", other:query("show idle_in_transaction_session_timeout")[1].idle_in_transaction_session_timeout)
   end)
 
+  it("raises `error` if a listener learns of transaction mode after db:listen has returned", function()
+    local code
+    db.events:on("error", function(err) code = err.code end)
+    bouncer.kill()
+    assert(db:listen("c", print))
+    bouncer.restart()
+    test.wait_until("it is told", function() return db:query("select 1") and code == "unsupported" end)
+  end)
+
   it("listens in session mode, also if there is no second session", function()
     for _, url in ipairs { bouncer.url, server:bouncer().url } do
       local whole <close>, heard = holt.postgres(url:gsub("postgres$", "whole"), { timeout = 1 }), nil

@@ -20,6 +20,17 @@ local CANCELS = 2 -- within GRACE: the server ignores a request that overtakes i
 local SESSION_TAGS = { SET = true, LISTEN = true, PREPARE = true, ["DECLARE CURSOR"] = true }
 local READ_ONLY_TRANSACTION = "25006"
 
+---@alias holt.PostgresRole fun(is_standby: boolean, is_read_only: boolean): string|false
+
+---By the value of `target_session_attrs`: why a server does not fit.
+---@type table<string, holt.PostgresRole>
+M.ROLES = {
+  ["read-write"] = function(_, is_read_only) return is_read_only and "the server is read-only" end,
+  ["read-only"] = function(_, is_read_only) return not is_read_only and "the server is not read-only" end,
+  primary = function(is_standby) return is_standby and "the server is in hot standby mode" end,
+  standby = function(is_standby) return not is_standby and "the server is not in hot standby mode" end,
+}
+
 ---@class holt.PostgresAnswer
 ---@field deadline number
 ---@field room? number Bytes that further rows may take; nil: rows are dropped.
@@ -41,7 +52,7 @@ local READ_ONLY_TRANSACTION = "25006"
 ---@field label string
 ---@field dialer? holt.Dialer From the login on.
 ---@field address string
----@field wanted? string The `target_session_attrs` of its login, unless that is "any".
+---@field wanted? holt.PostgresRole
 ---@field undo? string Behind a pooler: the statements that undo changes of the session.
 ---@field loss? string Why it is lost.
 ---@field is_write_refused? boolean
@@ -82,20 +93,20 @@ function Connection:lose(why)
   self.is_spent, self.loss = true, self.loss or why
 end
 
----Why the client should look for another server; nil if this one still has its role. Servers before version 14 report no role.
+---Why the client should look for another server; nil if this one still has its role.
 ---@return string|nil
 function Connection:wrong_role()
-  local wanted = self.wanted
-  if not (wanted or self.is_write_refused) then
+  local wanted, is_write_refused = self.wanted, self.is_write_refused
+  if not (wanted or is_write_refused) then
     return nil
   end
-  local standby, read_only = self.conn:parameter("in_hot_standby"), self.conn:parameter("default_transaction_read_only")
-  local is_writable = standby == "off" and read_only == "off"
-  if self.is_write_refused and (self.undo or not is_writable) or wanted == "read-write" and (standby == "on" or read_only == "on") then
-    return "the server has become read-only"
-  end
   self.is_write_refused = nil
-  return (wanted == "standby" and standby == "off" or wanted == "read-only" and is_writable) and "the server has become a primary" or nil
+  local standby = not self.undo and self.conn:parameter("in_hot_standby") -- reported from version 14 on, and not reliably by a pooler
+  local is_read_only = standby == "on" or self.conn:parameter("default_transaction_read_only") == "on"
+  if is_write_refused and (is_read_only or not standby) then
+    return "the server is read-only"
+  end
+  return wanted and standby and wanted(standby == "on", is_read_only) or nil
 end
 
 ---Give the running statement up, if there is one. Does not wait.

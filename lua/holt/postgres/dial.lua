@@ -11,6 +11,9 @@ local settings = require("holt.connector.settings")
 
 local M = {}
 
+local IDENTIFY = [[select pg_catalog.pg_backend_pid() as pid, pg_catalog.pg_is_in_recovery() as is_standby,
+  pg_catalog.current_setting('transaction_read_only') = 'on' as is_read_only]]
+
 -- A pattern in libpq's message, and the code. PgBouncer gives all its refusals one SQLSTATE.
 local FAILURES = {
   { ":  28%w%w%w: ", "permission" },
@@ -29,6 +32,7 @@ local FAILURES = {
   { ":  08P01: no more connections", "again" },
   { "certificate verify failed", "wrong_authority" },
   { "does not match host name", "wrong_name" },
+  { "alert certificate required", "no_certificate" },
   { "does not support SSL", "no_tls" },
   { "certificate file", "invalid" },
   { "private key file", "invalid" },
@@ -63,7 +67,7 @@ local function log_in(target, host, address)
   end
   local keywords, values = {}, {}
   local own = { host = address ~= "" and target.tls_name or host.host, hostaddr = address:match(".+"), port = host.port,
-    password = password, target_session_attrs = host.wanted }
+    password = password, target_session_attrs = connections.ROLES[host.wanted] and "any" or host.wanted }
   for _, source in ipairs({ target.keywords, own }) do
     for keyword, value in pairs(source) do
       if source == own or not (own[keyword] or keyword == "hostaddr") then
@@ -83,9 +87,27 @@ local function log_in(target, host, address)
   if state == "failed" then
     return nil, failure_of(connection.conn)
   end
-  connection.address, connection.wanted = address, host.wanted ~= "any" and host.wanted or nil
+  connection.address, connection.wanted = address, connections.ROLES[host.wanted]
   attempt:dismiss()
   return connection
+end
+
+-- Ask the server for its role, and whether a pooler is in between: a pooler invents the process id, and reports the role that the server
+-- had long ago.
+---@param connection holt.PostgresConnection
+---@param deadline number
+---@return holt.Error|nil
+local function identify(connection, deadline)
+  local pid, wanted = connection.conn:pid(), connection.wanted
+  if not pid then -- a stand-in
+    return nil
+  end
+  local answer = connection:run(IDENTIFY, deadline, math.huge)
+  local row = not connection.is_spent and answer.rows[1]
+  connection.undo = row and row.pid ~= pid and pooler.undo_of(connection, deadline) or nil
+  local problem = connection.is_spent and (connection.loss or "the server does not answer")
+    or wanted and (answer.failure and answer.failure.message or row and wanted(row.is_standby, row.is_read_only))
+  return problem and errors.new(core.now() < deadline and "unreachable" or "timeout", ("%s: %s"):format(connection.label, problem)) or nil
 end
 
 ---A step behind the login. `again` opens a further connection to the same address, which the step closes.
@@ -104,7 +126,7 @@ function M.connect(target, dialer, set_up)
       return nil, err
     end
     local attempt <close> = defer(connection.close, connection)
-    err = pooler.detect(connection, core.now() + target.attempt)
+    err = identify(connection, core.now() + target.attempt)
       or set_up and set_up(connection, function() return log_in(target, host, address) end)
     if err then
       return nil, err

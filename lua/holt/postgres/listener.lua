@@ -115,7 +115,7 @@ local function follow(line, has_gap)
     end
   end)
   while true do
-    local pool = line.owner.pool
+    local pool, before = line.owner.pool, line.problem
     local connection, err = dial.connect(pool.target, pool.dialer, function(...) return subscribe(line.owner, ...) end)
     line.connection, line.problem = connection, err
     line.has_listened = line.has_listened or connection ~= nil
@@ -134,6 +134,9 @@ local function follow(line, has_gap)
       pool:trim() -- the idle connections have probably met the same fate
       connection:close()
       core.log("warn", ("%s: a listener has lost its connection, and misses notifications until it reconnects"):format(pool.target.label))
+    elseif err and pool.count > 0 and err.code ~= (before and before.code) then -- the dialer is silent while the pool is connected
+      pool.dialer:tell("error", errors.new(err.code, ("%s: a listener cannot connect, and tries on: %s"):format(pool.target.label,
+        err.message)))
     end
     has_gap = true
     core.sleep(math.max(pool.dialer:pause(), PAUSE_MIN))

@@ -6,36 +6,26 @@
 -- - A listener first finds out whether its connection keeps one session.
 -- @module holt.postgres.pooler
 local core = require("holt.core")
-local errors = require("holt.errors")
 
 local M = {}
 
--- A pooler gives its client a process id of its own invention. The settings are those that the pooler has made in the session.
-local DETECT = [[select pg_catalog.string_agg(pg_catalog.format(';SELECT pg_catalog.set_config(%%L, %%L, false)', name,
+-- The settings that the pooler has made in the session, as statements.
+local SETTINGS = [[select pg_catalog.string_agg(pg_catalog.format(';SELECT pg_catalog.set_config(%L, %L, false)', name,
     pg_catalog.current_setting(name)), '') as settings, pg_catalog.current_setting('role') as role
-  from pg_catalog.pg_settings where pg_catalog.pg_backend_pid() <> %d and source = 'session' and name not like 'transaction%%'
-  having pg_catalog.pg_backend_pid() <> %d]]
+  from pg_catalog.pg_settings where source = 'session' and name not like 'transaction%']]
 -- DISCARD ALL cannot share a text with COMMIT.
 local UNDO = ";CLOSE ALL;SET SESSION AUTHORIZATION DEFAULT;RESET ALL;DEALLOCATE ALL;UNLISTEN *;DISCARD TEMP;"
   .. 'SELECT pg_catalog.pg_advisory_unlock_all()%s;SET ROLE "%s"'
 local PID = "SELECT pg_catalog.pg_backend_pid() AS pid"
 local ROUNDS = 3 -- by chance a shared session passes one round
 
----After the login: set `connection.undo` if the server is behind a pooler.
+---After the login: the statements that bring a session back to its present state, to be appended to a text.
 ---@param connection holt.PostgresConnection
 ---@param deadline number
----@return holt.Error|nil
-function M.detect(connection, deadline)
-  local pid = connection.conn:pid()
-  if not pid then
-    return nil
-  end
-  local answer = connection:run(DETECT:format(pid, pid), deadline, math.huge)
-  local row = answer.rows[1]
-  connection.undo = row and UNDO:format(row.settings or "", (row.role:gsub('"', '""')))
-  if connection.is_spent then
-    return errors.new(answer.stop and "timeout" or "unreachable", "no answer behind the login: " .. (answer.lost or "the server is slow"))
-  end
+---@return string
+function M.undo_of(connection, deadline)
+  local row = connection:run(SETTINGS, deadline, math.huge).rows[1] or { role = "none" }
+  return UNDO:format(row.settings or "", (row.role:gsub('"', '""')))
 end
 
 ---Whether a connection keeps its session between statements: a notification from another connection reaches it while it is idle.

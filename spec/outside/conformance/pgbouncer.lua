@@ -5,7 +5,8 @@ local rows = require("spec.outside.conformance.rows")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")
 
-local column = { module = "holt.postgres", client = postgres.client, use = postgres.use, stop = postgres.stop, teardown = postgres.teardown }
+local column = { module = "holt.postgres", client = postgres.client, use = postgres.use, stop = postgres.stop,
+  teardown = postgres.teardown }
 
 function column.start(situation)
   local server, tls = postgres.serve(), situation.tls
@@ -26,7 +27,8 @@ column.refusals = {
   ["a double key"] = refusal("exists", "23505", "insert into t values (1), (1)"),
   ["a database that is not there"] = refusal("not_found", "no such database", "select 1", { path = "other" }),
   ["a user that is not there"] = refusal("permission", "08P01", "select 1", { user = "other" }),
-  ["a setting in the URL"] = refusal("invalid", "unsupported startup parameter", "select 1", { path = "postgres?options=-cwork_mem%3D1MB" }),
+  ["a setting in the URL"] = refusal("invalid", "unsupported startup parameter", "select 1",
+    { path = "postgres?options=-cwork_mem%3D1MB" }),
   ["a login without TLS"] = { code = "permission", says = "SSL required", provoke = function()
     return column.use(rows.client(column, column.start({ tls = require("spec.helper.certificates").get() })))
   end },
@@ -57,6 +59,7 @@ column.own = { primary = function()
   local db = rows.keep(holt.postgres(("postgres://holt@127.0.0.1:%d,127.0.0.1:%d/postgres?target_session_attrs=read-write")
     :format(before.port, after.port), { timeout = waiting.timeout }))
   assert(column.use(db))
+  assert(rows.client(column, after):query("select 1")) -- from now on this PgBouncer tells each client that its server is a standby
   switch()
   test.wait_until("a write succeeds", function() return column.use(db) end)
   assert(new:psql("select count(*) from t") == "1")
