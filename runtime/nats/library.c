@@ -160,7 +160,8 @@ static struct holt_buf trim(const uint8_t *from, const uint8_t *to) {
 /* "NATS/1.0 404 No Messages" */
 static void write_status(struct holt_writer *out, const uint8_t *at, const uint8_t *end) {
   enum { VERSION_BYTES = 8, CODE_BYTES = 3 };
-  struct holt_buf status = trim(end - at > VERSION_BYTES ? at + VERSION_BYTES : end, end);
+  if (end - at < VERSION_BYTES || memcmp(at, "NATS/1.0", VERSION_BYTES) != 0) return;
+  struct holt_buf status = trim(at + VERSION_BYTES, end);
   if (status.len < CODE_BYTES) return;
   write_string(out, "Status");
   holt__nats_write_text(out, holt_buf(status.data, CODE_BYTES));

@@ -466,6 +466,24 @@ describe("a script with a NATS client", function()
     assert.same({ "blocks" }, { script:output():match("holt%-nats%s+(blocks)"), script:output():match("holt%-nats%s+(takes)") })
   end)
 
+  it("ends without waiting for a login that no call needs, and takes that login up for the next call", function()
+    local server = nats.start("max_connections: 1")
+    server:pause()
+    local script = test.holt("run", test.write("hasty.lua", [[
+      print(select(2, require("holt").nats(..., { timeout = 3600 }):request("a", "", { timeout = 0.1 })).code)]]), "--", server.url)
+    assert.same({ 0, "timeout" }, { script:wait(), (script:output():match("%a+")) })
+    server:kill()
+    server:restart()
+    server:pause()
+    local client, told = connect(server.url, { timeout = PATIENCE })
+    for _ = 1, 10 do
+      assert.equal("timeout", (code_of(client:flush(0.05))))
+    end
+    server:resume()
+    assert(client:flush())
+    assert.same({}, told)
+  end)
+
   it("names the messages that a stop could not deliver", function()
     local server = nats.start()
     local node = test.start { name = "a", script = ("local holt = require 'holt' node = holt.node { drain_timeout = 0.1 } " ..

@@ -42,6 +42,8 @@ local MAY_BE_SUBSCRIPTION = { limit = true, too_large = true, invalid = true } -
 ---@field server integer The one of `config.servers` that it uses, or tries next.
 ---@field dialer holt.Dialer
 ---@field answer? true|holt.Error Of the session, during a login.
+---@field due number When that answer is given up.
+---@field paused_url? string Of a login that goes on without the task, so that it keeps no process alive. The next round takes it up.
 ---@field has_suspects boolean A subscription may have ended the last session.
 ---@field inlets_max number The server's limit, once the client has met it.
 ---@field inbox_refusal? holt.Error This session gets no replies.
@@ -80,7 +82,7 @@ function M.new(settings)
   local row = stats.of("nats", settings.name)
   return setmetatable({
     config = settings, stats = row, dialer = dialer.new(row), line = line, poller = assert(core.poller(descriptor)),
-    state = "down", server = 1, has_suspects = false, inlets_max = math.huge, given_before = 0, max_bytes = 64 * 1024 * 1024,
+    state = "down", server = 1, due = 0, has_suspects = false, inlets_max = math.huge, given_before = 0, max_bytes = 64 * 1024 * 1024,
     queued = 0, given = 0, confirmed = 0, bytes = 0, pings = 0, pinged_at = 0, silence = 0, looked_at = 0,
     has_changes = false, inlets = {}, inlet_count = 0, requests = {}, serial = 0,
     inbox = ("%s.%016x%016x."):format(settings.inbox, core.random(), core.random()),
@@ -306,16 +308,30 @@ end
 --- The login -----------------------------------------------------------------------------------------------------------
 
 ---@param self holt.NatsConnection
+---@return boolean
+local function is_needed(self)
+  return self.state ~= "closed"
+    and (self.queued > self.confirmed or self.inlet_count > 0 or (self.has_changes and self.state == "up")
+      or (next(self.requests) or self.for_login.first or self.for_pong.first) ~= nil)
+end
+
+---@param self holt.NatsConnection
+---@param seconds number
+local function await_news(self, seconds)
+  self.is_awake = false
+  self.poller:wait(is_needed(self) and seconds or 0)
+  self.is_awake = true
+end
+
+---@param self holt.NatsConnection
 ---@return true|nil ok
----@return holt.Error? err Nil if the connection was closed meanwhile.
+---@return holt.Error? err Nil if the connection is not needed any more.
 local function await_answer(self)
-  local deadline = core.now() + self.config.timeout
-  self.answer = nil
-  while self.state == "connecting" and not self.answer do
-    if core.now() >= deadline then
+  while is_needed(self) and not self.answer do
+    if core.now() >= self.due then
       return nil, self:error("timeout", "no login within %g s", self.config.timeout)
     end
-    self.poller:wait(math.max(0, deadline - core.now()))
+    await_news(self, math.max(0, self.due - core.now()))
     self:receive()
   end
   local answer = self.state == "connecting" and self.answer or nil
@@ -328,7 +344,7 @@ end
 ---@return holt.Error? err
 local function open_session(self, settings)
   local ok, code, text = self.line:open(settings)
-  self.given_before, self.inbox_refusal = self.given, nil
+  self.given_before, self.inbox_refusal, self.answer, self.due = self.given, nil, nil, core.now() + self.config.timeout
   if not ok then
     return nil, self:error(code, "%s", text)
   end
@@ -359,6 +375,7 @@ local function sift_inlets(self, settings)
     for i = sent + 1, last do
       self.line:change("subscribe", inlets[i].number, inlets[i].subject, inlets[i].queue)
     end
+    self.answer, self.due = nil, core.now() + self.config.timeout
     self.line:give(true, true)
     local ok, err = await_answer(self)
     if ok then
@@ -395,7 +412,11 @@ local function log_in(self, address, server)
   if not settings then
     return nil, self:error("permission", "%s", assert(unreadable).message)
   end
-  local ok, err = open_session(self, settings)
+  local ok, err = (settings.url == self.paused_url and await_answer or open_session)(self, settings)
+  self.paused_url = not ok and not err and settings.url or nil
+  if self.paused_url then
+    return nil
+  end
   local accepted, is_known = ok and {}, {}
   if ok and self.has_suspects then
     accepted, err = sift_inlets(self, settings)
@@ -430,7 +451,7 @@ local function connect(self)
   if ok then
     self.for_login:wake_all(true)
   elseif self.state ~= "closed" then
-    self.state, self.server = "down", first
+    self.state, self.server = "down", err and first or self.server
     if dialer.is_refusal(err) then
       self.for_login:wake_all(nil, err)
       self.for_pong:wake_all(nil, nil, function(waiter) return waiter.subject end) -- its message stays in the buffer
@@ -473,14 +494,6 @@ local function tend(self)
   return self.state == "up" and tend_session(self, core.now()) or self.dialer:pause()
 end
 
----@param self holt.NatsConnection
----@return boolean
-local function is_needed(self)
-  return self.state ~= "closed"
-    and (self.queued > self.confirmed or self.inlet_count > 0 or (self.has_changes and self.state == "up")
-      or (next(self.requests) or self.for_login.first or self.for_pong.first) ~= nil)
-end
-
 -- A burst waits at the server while a quick handler catches up. A handler that is slow holds the others up for one pause.
 ---@param inlet holt.NatsInlet
 local function let_catch_up(inlet)
@@ -494,10 +507,7 @@ end
 local function drive(self)
   self:receive()
   while is_needed(self) do
-    local seconds = tend(self)
-    self.is_awake = false
-    self.poller:wait(is_needed(self) and seconds or 0)
-    self.is_awake = true
+    await_news(self, tend(self))
     if self.latest and self.latest:is_crowded() then
       let_catch_up(self.latest)
     end
