@@ -3,6 +3,9 @@
  * - The socket lies in an epoll descriptor, which the loop watches and which outlasts the connections.
  * - libmosquitto only queues packets, acknowledgements too; handle:write sends them.
  * - It calls back into a C buffer, which Lua empties with handle:take.
+ * - A packet beyond a limit of the CONNACK is refused here: the library miscounts sizes, and drops `retain`.
+ * - Pings bypass the library, which would send the queued acknowledgements with them, and would end a
+ *   connection whose PINGRESP waits behind unread messages.
  * - The connection fails: handle:failure says why. The next one starts afresh, so nothing is sent again. */
 #include <errno.h>
 #include <lauxlib.h>
@@ -12,6 +15,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,6 +41,14 @@ struct news {
   size_t lens[3];
 };
 
+/* What the broker has announced. */
+struct limits {
+  uint32_t packet_bytes;
+  uint16_t window; /* unacknowledged messages */
+  uint16_t keepalive_s;
+  uint8_t qos, has_retain, has_wildcards, has_groups, has_identifiers;
+};
+
 struct handle {
   struct mosquitto *mosq; /* NULL between connections */
   int epoll;
@@ -46,8 +58,9 @@ struct handle {
   struct holt_err failure;
   struct holt__mqtt_tls tls;
   bool is_v5, is_accepted, has_session;
-  uint8_t has_identifiers;
-  uint16_t window; /* unacknowledged messages that the broker takes */
+  bool is_writing; /* the library may have written a part of a packet */
+  bool is_silent;  /* nothing has arrived since the last ping */
+  struct limits limits;
 };
 
 /* --- Failures: the first one counts --- */
@@ -59,17 +72,25 @@ static void fail(struct handle *h, int code, const char *text) {
 static void fail_system(struct handle *h, int number) {
   bool is_unreachable = number == EHOSTUNREACH || number == ENETUNREACH;
   int code = number == ECONNREFUSED ? HOLT_EREFUSED : is_unreachable ? HOLT_EUNREACHABLE : HOLT_ERESET;
+  if (number == ETIMEDOUT) code = HOLT_ETIMEOUT;
   fail(h, code, number != 0 ? strerror(number) : "the connection was closed");
 }
 
 static void fail_tls(struct handle *h, int code) {
-  int result = h->tls.verify_result;
+  int result = h->tls.verify_result, alert = h->tls.alert;
   const char *reason = ERR_reason_error_string(ERR_peek_error());
   char text[160];
   if (result == X509_V_ERR_HOSTNAME_MISMATCH || result == X509_V_ERR_IP_ADDRESS_MISMATCH)
     code = HOLT_EWRONGNAME;
   else if (result != X509_V_OK)
     code = result == X509_V_ERR_CERT_HAS_EXPIRED ? HOLT_EEXPIRED : HOLT_EAUTHORITY;
+  else if (alert == SSL_AD_CERTIFICATE_REQUIRED)
+    code = HOLT_ENOCERTIFICATE;
+  else if (alert == SSL_AD_UNKNOWN_CA ||
+           (alert >= SSL_AD_BAD_CERTIFICATE && alert <= SSL_AD_CERTIFICATE_UNKNOWN))
+    code = HOLT_EPERMISSION;
+  if (alert != 0) reason = SSL_alert_desc_string_long(alert);
+  if (code == HOLT_ENOCERTIFICATE) reason = "the broker wants a client certificate";
   if (result != X509_V_OK) reason = X509_verify_cert_error_string(result);
   snprintf(text, sizeof text, "TLS: %s", reason != NULL ? reason : "the connection was closed");
   fail(h, code, text);
@@ -87,6 +108,44 @@ static void check(struct handle *h, int rc) {
   ERR_clear_error();
 }
 
+/* The code for a CONNACK or a DISCONNECT. `passing`: that of a reason which another attempt may not meet. */
+static int code_of(int reason, int passing) {
+  switch (reason) {
+  case CONNACK_REFUSED_BAD_USERNAME_PASSWORD:
+  case CONNACK_REFUSED_NOT_AUTHORIZED:
+  case MQTT_RC_BAD_USERNAME_OR_PASSWORD:
+  case MQTT_RC_NOT_AUTHORIZED:
+  case MQTT_RC_BANNED:
+  case MQTT_RC_BAD_AUTHENTICATION_METHOD:
+    return HOLT_EPERMISSION;
+  case CONNACK_REFUSED_PROTOCOL_VERSION:
+  case MQTT_RC_UNSUPPORTED_PROTOCOL_VERSION:
+    return HOLT_EVERSION;
+  case CONNACK_REFUSED_IDENTIFIER_REJECTED:
+  case MQTT_RC_CLIENTID_NOT_VALID:
+  case MQTT_RC_TOPIC_FILTER_INVALID:
+  case MQTT_RC_TOPIC_NAME_INVALID:
+  case MQTT_RC_PACKET_TOO_LARGE:
+  case MQTT_RC_PAYLOAD_FORMAT_INVALID:
+  case MQTT_RC_RETAIN_NOT_SUPPORTED:
+  case MQTT_RC_QOS_NOT_SUPPORTED:
+  case MQTT_RC_SHARED_SUBS_NOT_SUPPORTED:
+  case MQTT_RC_SUBSCRIPTION_IDS_NOT_SUPPORTED:
+  case MQTT_RC_WILDCARD_SUBS_NOT_SUPPORTED:
+    return HOLT_EINVAL;
+  default:
+    return passing;
+  }
+}
+
+static void fail_reason(struct handle *h, int reason, int passing, const char *verb) {
+  const char *words =
+      reason < MQTT_RC_UNSPECIFIED ? mosquitto_connack_string(reason) : mosquitto_reason_string(reason);
+  char text[160];
+  snprintf(text, sizeof text, "the broker %s: %s (reason %d)", verb, words, reason);
+  fail(h, code_of(reason, passing), text);
+}
+
 /* --- What libmosquitto calls --- */
 
 static void add_news(struct handle *h, struct news news) {
@@ -94,37 +153,38 @@ static void add_news(struct handle *h, struct news news) {
   h->news_count++;
 }
 
+static void read_limits(struct limits *limits, const mosquitto_property *given) {
+  uint16_t keepalive_s = 0;
+  (void)mosquitto_property_read_int32(given, MQTT_PROP_MAXIMUM_PACKET_SIZE, &limits->packet_bytes, false);
+  (void)mosquitto_property_read_int16(given, MQTT_PROP_RECEIVE_MAXIMUM, &limits->window, false);
+  (void)mosquitto_property_read_int16(given, MQTT_PROP_SERVER_KEEP_ALIVE, &keepalive_s, false);
+  (void)mosquitto_property_read_byte(given, MQTT_PROP_MAXIMUM_QOS, &limits->qos, false);
+  (void)mosquitto_property_read_byte(given, MQTT_PROP_RETAIN_AVAILABLE, &limits->has_retain, false);
+  (void)mosquitto_property_read_byte(given, MQTT_PROP_WILDCARD_SUB_AVAILABLE, &limits->has_wildcards, false);
+  (void)mosquitto_property_read_byte(given, MQTT_PROP_SHARED_SUB_AVAILABLE, &limits->has_groups, false);
+  (void)mosquitto_property_read_byte(given, MQTT_PROP_SUBSCRIPTION_ID_AVAILABLE, &limits->has_identifiers,
+                                     false);
+  if (limits->window > WINDOW) limits->window = WINDOW;
+  if (keepalive_s > 0 && keepalive_s < limits->keepalive_s) limits->keepalive_s = keepalive_s;
+}
+
 static void on_connect(struct mosquitto *mosq, void *arg, int reason, int flags,
                        const mosquitto_property *properties) {
   struct handle *h = arg;
-  (void)mosq;
   if (reason != 0) {
-    bool is_login = reason == CONNACK_REFUSED_BAD_USERNAME_PASSWORD ||
-                    reason == CONNACK_REFUSED_NOT_AUTHORIZED || reason == MQTT_RC_BAD_USERNAME_OR_PASSWORD ||
-                    reason == MQTT_RC_NOT_AUTHORIZED;
-    bool is_version =
-        reason == CONNACK_REFUSED_PROTOCOL_VERSION || reason == MQTT_RC_UNSUPPORTED_PROTOCOL_VERSION;
-    fail(h,
-         is_login     ? HOLT_EPERMISSION
-         : is_version ? HOLT_EVERSION
-                      : HOLT_EREFUSED,
-         reason < MQTT_RC_UNSPECIFIED ? mosquitto_connack_string(reason) : mosquitto_reason_string(reason));
+    fail_reason(h, reason, HOLT_EREFUSED, "refuses the login");
     return;
   }
   h->is_accepted = true;
   h->has_session = flags & 1;
-  h->has_identifiers = h->is_v5;
-  h->window = h->is_v5 ? WINDOW : WINDOW_V3;
-  (void)mosquitto_property_read_byte(properties, MQTT_PROP_SUBSCRIPTION_ID_AVAILABLE, &h->has_identifiers,
-                                     false);
-  (void)mosquitto_property_read_int16(properties, MQTT_PROP_RECEIVE_MAXIMUM, &h->window, false);
-  if (h->window > WINDOW) h->window = WINDOW;
+  read_limits(&h->limits, properties);
+  unsigned patience_ms = 2000U * h->limits.keepalive_s; /* for a socket that is too full for a ping */
+  (void)setsockopt(mosquitto_socket(mosq), IPPROTO_TCP, TCP_USER_TIMEOUT, &patience_ms, sizeof patience_ms);
 }
 
 static void on_disconnect(struct mosquitto *mosq, void *arg, int reason) {
   (void)mosq;
-  if (reason == MOSQ_ERR_KEEPALIVE) fail(arg, HOLT_ETIMEOUT, "the broker does not answer a ping");
-  if (reason >= MQTT_RC_UNSPECIFIED) fail(arg, HOLT_ERESET, mosquitto_reason_string(reason));
+  if (reason >= MQTT_RC_UNSPECIFIED) fail_reason(arg, reason, HOLT_ERESET, "ends the connection");
 }
 
 static void on_publish(struct mosquitto *mosq, void *arg, int mid, int reason,
@@ -200,34 +260,67 @@ static void cork(struct handle *h, int is_corked) {
   (void)setsockopt(mosquitto_socket(h->mosq), IPPROTO_TCP, TCP_CORK, &is_corked, sizeof is_corked);
 }
 
-/* libmosquitto takes a failed TLS handshake for one that goes on, so we drive it. True: packets can flow. */
+static bool is_ready(struct handle *h, short event) {
+  struct pollfd socket = {.fd = mosquitto_socket(h->mosq), .events = event};
+  return poll(&socket, 1, 0) > 0;
+}
+
+/* libmosquitto takes a failed TLS handshake for one that goes on, so we drive it. True: packets can flow.
+ * With TLS 1.3 the verdict on our certificate follows the handshake, and a failed write would hide it. */
 static bool shake_hands(struct handle *h) {
   SSL *ssl = mosquitto_ssl_get(h->mosq);
-  if (h->is_accepted || ssl == NULL || SSL_is_init_finished(ssl)) return true;
+  char byte;
+  if (h->is_accepted || ssl == NULL) return true;
   ERR_clear_error();
   errno = 0;
-  int error = SSL_get_error(ssl, SSL_do_handshake(ssl));
+  if (SSL_is_init_finished(ssl) || SSL_do_handshake(ssl) == 1) {
+    if (SSL_peek(ssl, &byte, 1) <= 0 && h->tls.alert != 0) fail_tls(h, HOLT_EPROTOCOL);
+    ERR_clear_error();
+    return h->failure.code == 0;
+  }
+  int error = SSL_get_error(ssl, -1);
   if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE)
     watch(h, error == SSL_ERROR_WANT_WRITE);
   else if (error == SSL_ERROR_SYSCALL && h->tls.verify_result == X509_V_OK)
     fail_system(h, errno == EPIPE ? ECONNREFUSED : errno); /* the library's first attempt took the error */
-  else if (error != SSL_ERROR_NONE)
+  else
     fail_tls(h, HOLT_EPROTOCOL);
   ERR_clear_error();
-  return error == SSL_ERROR_NONE;
+  return false;
 }
 
-/* handle:write(): send what is queued, as far as the socket takes it, and a ping if one is due */
+/* handle:write(): send what is queued, as far as the socket takes it */
 static int l_write(lua_State *L) {
   struct handle *h = check_handle(L);
   if (!is_open(h) || !shake_hands(h)) return 0;
-  if (h->is_accepted) check(h, mosquitto_loop_misc(h->mosq));
-  if (is_open(h) && (!h->is_accepted || mosquitto_want_write(h->mosq))) {
+  if (!h->is_accepted || mosquitto_want_write(h->mosq)) {
     cork(h, 1); /* the library writes each packet alone */
     check(h, mosquitto_loop_write(h->mosq, 1));
     cork(h, 0);
   }
-  watch(h, mosquitto_want_write(h->mosq));
+  h->is_writing = mosquitto_want_write(h->mosq);
+  watch(h, h->is_writing);
+  return 0;
+}
+
+/* handle:ping(): send a ping and nothing else. The connection fails if nothing has come since the last ping.
+ */
+static int l_ping(lua_State *L) {
+  static const uint8_t ping[] = {CMD_PINGREQ, 0};
+  struct handle *h = check_handle(L);
+  if (!h->is_accepted || !is_open(h)) return 0;
+  if (h->is_silent && !is_ready(h, POLLIN)) {
+    fail(h, HOLT_ETIMEOUT, "the broker does not answer a ping");
+    return 0;
+  }
+  h->is_silent = !h->is_writing && is_ready(h, POLLOUT);
+  if (!h->is_silent) return 0;
+  SSL *ssl = mosquitto_ssl_get(h->mosq);
+  errno = 0;
+  ssize_t sent = ssl != NULL ? SSL_write(ssl, ping, sizeof ping)
+                             : send(mosquitto_socket(h->mosq), ping, sizeof ping, MSG_NOSIGNAL);
+  if (sent != (ssize_t)sizeof ping) fail_system(h, errno);
+  ERR_clear_error();
   return 0;
 }
 
@@ -237,6 +330,7 @@ static int l_read(lua_State *L) {
   size_t most = (size_t)luaL_checkinteger(L, 2);
   bool was_accepted = h->is_accepted;
   bool is_dry = false;
+  if (h->is_silent && is_open(h) && is_ready(h, POLLIN)) h->is_silent = false; /* a part of a packet counts */
   for (int i = 0; is_open(h) && shake_hands(h); i++) {
     const SSL *ssl = mosquitto_ssl_get(h->mosq);
     size_t before = h->news_count;
@@ -246,6 +340,7 @@ static int l_read(lua_State *L) {
     errno = 0;
     int rc = mosquitto_loop_read(h->mosq, 1);
     is_dry = errno == EAGAIN && h->news_count == before; /* queueing an acknowledgement sets EAGAIN too */
+    h->is_silent = h->is_silent && is_dry;
     check(h, rc);
   }
   return 0;
@@ -288,28 +383,47 @@ static int l_failure(lua_State *L) {
   return 2;
 }
 
-/* handle:login() -> window, has_session, has_identifiers | nothing yet */
+/* handle:login() -> window, has_session, keepalive | nothing yet */
 static int l_login(lua_State *L) {
   const struct handle *h = check_handle(L);
   if (!h->is_accepted) return 0;
-  lua_pushinteger(L, h->window);
+  lua_pushinteger(L, h->limits.window);
   lua_pushboolean(L, h->has_session);
-  lua_pushboolean(L, h->has_identifiers);
+  lua_pushinteger(L, h->limits.keepalive_s);
   return 3;
 }
 
 /* --- Packets: each returns its number | nil, code, text --- */
 
-static int push_queued(lua_State *L, int rc, int mid) {
-  if (rc == MOSQ_ERR_SUCCESS) {
-    lua_pushinteger(L, mid);
-    return 1;
-  }
-  bool is_large = rc == MOSQ_ERR_PAYLOAD_SIZE || rc == MOSQ_ERR_OVERSIZE_PACKET;
+static int push_refused(lua_State *L, int code, const char *text) {
   lua_pushnil(L);
-  lua_pushstring(L, holt_err_word(is_large ? HOLT_ETOOLARGE : HOLT_EINVAL));
-  lua_pushstring(L, mosquitto_strerror(rc));
+  lua_pushstring(L, holt_err_word(code));
+  lua_pushstring(L, text);
   return 3;
+}
+
+static int push_queued(lua_State *L, int rc, int mid) {
+  bool is_large = rc == MOSQ_ERR_PAYLOAD_SIZE || rc == MOSQ_ERR_OVERSIZE_PACKET;
+  if (rc != 0) return push_refused(L, is_large ? HOLT_ETOOLARGE : HOLT_EINVAL, mosquitto_strerror(rc));
+  lua_pushinteger(L, mid);
+  return 1;
+}
+
+static int push_too_large(lua_State *L, const struct handle *h, size_t bytes) {
+  return push_refused(L, HOLT_ETOOLARGE,
+                      lua_pushfstring(L, "the packet has %I bytes, and the broker takes %I",
+                                      (lua_Integer)bytes, (lua_Integer)h->limits.packet_bytes));
+}
+
+static size_t varint_bytes(size_t value) {
+  size_t bytes = 1;
+  while ((value >>= 7) > 0) bytes++;
+  return bytes;
+}
+
+static size_t packet_bytes(const struct handle *h, size_t fields_bytes, size_t properties_bytes) {
+  size_t rest = fields_bytes + (h->is_v5 ? varint_bytes(properties_bytes) + properties_bytes : 0);
+  return 1 + varint_bytes(rest) + rest;
 }
 
 /* handle:publish(topic, payload, qos, retain, origin?) */
@@ -319,9 +433,17 @@ static int l_publish(lua_State *L) {
   const char *topic = luaL_checkstring(L, 2), *payload = luaL_checklstring(L, 3, &len);
   int qos = (int)luaL_checkinteger(L, 4), mid = 0;
   const char *origin = luaL_optstring(L, 6, NULL);
+  size_t bytes = packet_bytes(h, 2 + strlen(topic) + (qos > 0 ? 2 : 0) + len,
+                              origin != NULL ? 5 + strlen(ORIGIN) + strlen(origin) : 0);
+  if (bytes > h->limits.packet_bytes) return push_too_large(L, h, bytes);
+  if (qos > h->limits.qos)
+    return push_refused(L, HOLT_EINVAL,
+                        lua_pushfstring(L, "the broker takes at most qos = %d", h->limits.qos));
+  if (lua_toboolean(L, 5) && !h->limits.has_retain)
+    return push_refused(L, HOLT_EINVAL, "the broker retains no messages: publish without 'retain'");
   mosquitto_property *properties = NULL;
-  int rc = len > MQTT_MAX_PAYLOAD ? MOSQ_ERR_PAYLOAD_SIZE : MOSQ_ERR_SUCCESS;
-  if (rc == 0 && origin != NULL && h->is_v5)
+  int rc = MOSQ_ERR_SUCCESS;
+  if (origin != NULL && h->is_v5)
     rc = mosquitto_property_add_string_pair(&properties, MQTT_PROP_USER_PROPERTY, ORIGIN, origin);
   if (rc == 0)
     rc = mosquitto_publish_v5(h->mosq, &mid, topic, (int)len, payload, qos, lua_toboolean(L, 5), properties);
@@ -335,8 +457,15 @@ static int l_subscribe(lua_State *L) {
   const char *filter = luaL_checkstring(L, 2);
   int qos = (int)luaL_checkinteger(L, 3), mid = 0, rc = 0;
   uint32_t identifier = (uint32_t)luaL_checkinteger(L, 4);
+  size_t bytes =
+      packet_bytes(h, 5 + strlen(filter), h->limits.has_identifiers ? 1 + varint_bytes(identifier) : 0);
+  if (bytes > h->limits.packet_bytes) return push_too_large(L, h, bytes);
+  if (!h->limits.has_wildcards && strpbrk(filter, "+#") != NULL)
+    return push_refused(L, HOLT_EINVAL, "the broker has no wildcards: subscribe to each topic");
+  if (!h->limits.has_groups && strncmp(filter, "$share/", strlen("$share/")) == 0)
+    return push_refused(L, HOLT_EINVAL, "the broker has no shared subscriptions: subscribe without 'group'");
   mosquitto_property *properties = NULL;
-  if (h->has_identifiers)
+  if (h->limits.has_identifiers)
     rc = mosquitto_property_add_varint(&properties, MQTT_PROP_SUBSCRIPTION_IDENTIFIER, identifier);
   if (rc == 0) rc = mosquitto_subscribe_v5(h->mosq, &mid, filter, qos, 0, properties);
   mosquitto_property_free_all(&properties);
@@ -449,6 +578,14 @@ static int l_open(lua_State *L) {
   luaL_argcheck(L, lua_isstring(L, HOST) && lua_tointeger(L, PORT) > 0, 2, "it needs a host and a port");
   cut(h);
   h->is_v5 = lua_tointeger(L, VERSION) == 5;
+  h->limits = (struct limits){.packet_bytes = MQTT_MAX_PAYLOAD,
+                              .window = h->is_v5 ? WINDOW : WINDOW_V3,
+                              .keepalive_s = (uint16_t)lua_tointeger(L, KEEPALIVE),
+                              .qos = 2,
+                              .has_retain = 1,
+                              .has_wildcards = 1,
+                              .has_groups = 1,
+                              .has_identifiers = h->is_v5};
   h->mosq = mosquitto_new(lua_tostring(L, ID), lua_tointeger(L, EXPIRY) == 0, h);
   if (h->mosq == NULL) {
     fail_system(h, errno);
@@ -491,6 +628,7 @@ int luaopen_holt_mqtt_handle(lua_State *L) {
                                      {"login", l_login},
                                      {"read", l_read},
                                      {"write", l_write},
+                                     {"ping", l_ping},
                                      {"take", l_take},
                                      {"failure", l_failure},
                                      {"publish", l_publish},

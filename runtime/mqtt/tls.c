@@ -15,7 +15,8 @@ static void on_state(const SSL *ssl, int where, int value) {
     const SSL *given;
     SSL *own;
   } view = {.given = ssl};
-  (void)value;
+  if ((where & SSL_CB_READ_ALERT) == SSL_CB_READ_ALERT && value >> 8 == SSL3_AL_FATAL)
+    tls_of(ssl)->alert = value & 0xFF;
   if (name[0] == '\0') name = NULL;
   if (where & SSL_CB_HANDSHAKE_START) (void)SSL_set_tlsext_host_name(view.own, name);
 }

@@ -8,6 +8,7 @@
 struct holt__mqtt_tls {
   char name[256];    /* of the server; "" if it is an IP address */
   int verify_result; /* X509_V_OK, or why the certificate was refused */
+  int alert;         /* the server's fatal alert, or 0 */
 };
 
 /* A context for one connection; the caller frees it. NULL: OpenSSL's error queue says why.

@@ -1,6 +1,7 @@
 --- Bridges between a broker's topics and subjects: `node:bridge`.
 --
 -- - Import: a message becomes an event `(value, { bridge = kind, topic = … })`, which the handlers of this node hear too.
+--   The second argument of a retained message also has `retained = true`.
 -- - Export: an event of any node, this one included, becomes a message that carries this node's boot as its origin.
 -- - No echoes: an event with the second argument of an import is not exported; a message from this graph is not imported.
 -- - A name that the other side cannot have, a payload that the codec refuses, a full buffer: counted as dropped, and told in the log.
@@ -23,7 +24,7 @@ local tables = require("holt.util.tables")
 local M = {}
 
 ---Takes one message; it may wait. `origin` is what the publishing bridge gave to `publish`.
----@alias holt.BrokerDelivery fun(topic: string, payload: string, origin: string|nil)
+---@alias holt.BrokerDelivery fun(topic: string, payload: string, origin: string|nil, is_retained: boolean|nil)
 
 ---@class holt.BrokerIntake
 ---@field node holt.Node The subscription also ends when this node closes.
@@ -199,7 +200,7 @@ local function importer(self, index)
   local routes = routes_of(self.imports, index, function(route, topic)
     route.source = { bridge = self.broker.kind, topic = topic }
   end)
-  return function(topic, payload, origin)
+  return function(topic, payload, origin, is_retained)
     local route = routes[topic]
     if not route.to then
       if route.problem then
@@ -218,7 +219,8 @@ local function importer(self, index)
         return self:drop("codec", "the message of topic", topic, why)
       end
     end
-    local err = source and import_error(pcall(import, node, route.to, value, source))
+    local marked = source and is_retained and tables.merged(source, { retained = true })
+    local err = source and import_error(pcall(import, node, route.to, value, marked or source))
     if not source or (err and err.code == "codec") then
       err = import_error(pcall(import, node, route.to, value))
       route.source = err and source or nil
@@ -429,7 +431,7 @@ local function broker_of(client)
     rules = { qos = { "integer", min = 0, max = 2 }, retain = { "boolean" } },
     subscribe = function(filter, deliver)
       return client:subscribe(filter, function(payload, message)
-        deliver(message.topic, payload)
+        deliver(message.topic, payload, nil, message.retained)
       end)
     end,
     publish = function(topic, payload, _, given)

@@ -1,8 +1,6 @@
---- One connection to an MQTT broker: name look-up, login, back-off, and what the log and the counters say of them.
--- One task drives it.
+--- One connection to an MQTT broker: its login and its pings. One task drives it. The two connections of a client share a dialer.
 -- @module holt.mqtt.connection
 local authorities = require("holt.connector.authorities")
-local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local native = require("holt.util.native")
@@ -12,21 +10,19 @@ local M = {}
 
 M.MESSAGE, M.NEWS_SIZE, M.FIRST_REFUSAL = 1, 6, 0x80 -- of `handle:take`: a kind, the values of one piece, the lowest code of a refusal
 
----Errors that another attempt will not mend: callers that wait get them at once.
-M.IS_REFUSAL = { permission = true, wrong_authority = true, wrong_name = true, expired = true, wrong_version = true, invalid = true }
-local HINTS = { wrong_version = 'set version = "3.1.1"', wrong_authority = "name its authority: tls = { authority = FILE }" }
-local STABLE = 1 -- seconds that a connection must last to reset the back-off: two clients with one id throw each other out
+local HINTS = { wrong_version = 'set version = "3.1.1"', wrong_authority = "name its authority: tls = { authority = FILE }",
+  no_certificate = "give the client a certificate: tls = { keys = FILE }" }
 
 ---@class holt.MqttConnection
 ---@field settings table The client's.
 ---@field id string
 ---@field own table Settings of this connection alone.
----@field stats holt.ConnectorStats
----@field backoff holt.Backoff
+---@field dialer holt.Dialer
 ---@field handle any
 ---@field poller any
----@field since? number The time of the login, while it is connected.
----@field due? number The time of the next attempt.
+---@field is_open? boolean It is logged in.
+---@field keepalive integer Seconds between two pings: the client's, or fewer if the broker says so.
+---@field ping_due number
 ---@field window integer
 ---@field has_session boolean
 ---@field err? holt.Error Why it is not connected.
@@ -40,12 +36,13 @@ function M.library()
 end
 
 ---@param given table
----@param stats holt.ConnectorStats
+---@param dialer holt.Dialer
 ---@param id string
 ---@param own table
 ---@return holt.MqttConnection
-function M.new(given, stats, id, own)
-  return setmetatable({ settings = given, stats = stats, id = id, own = own, backoff = backoff.new(), window = 0 }, Connection)
+function M.new(given, dialer, id, own)
+  return setmetatable({ settings = given, dialer = dialer, id = id, own = own, window = 0, keepalive = given.keepalive, ping_due = 0 },
+    Connection)
 end
 
 ---@param code string
@@ -59,14 +56,27 @@ end
 ---@return holt.Error|nil
 function Connection:failure()
   local code, text = self.handle:failure()
-  return code and self:error(code, text)
+  return code and self:error(code, ("%s (client id %s)"):format(text, self.id))
 end
 
 ---@param code integer Of a PUBACK or a SUBACK.
 ---@param what string
 ---@return holt.Error
 function Connection:refusal(code, what)
-  return self:error(code == 0x87 and "permission" or "remote_error", ("the broker refuses %s: %s"):format(what, self.handle:reason(code)))
+  local text = ("the broker refuses %s: %s (reason %d)"):format(what, self.handle:reason(code), code)
+  return self:error(code == 0x87 and "permission" or "remote_error", text)
+end
+
+---Send a ping if one is due. Acknowledgements stay queued.
+---@return number seconds Until the next call; 0 if the connection has just failed.
+function Connection:keep_alive()
+  local now = core.now()
+  if now < self.ping_due then
+    return self.ping_due - now
+  end
+  self.ping_due = now + self.keepalive
+  self.handle:ping()
+  return self.handle:failure() and 0 or self.keepalive
 end
 
 ---Wait for the socket, or for `wake`.
@@ -86,110 +96,80 @@ function Connection:wake()
 end
 
 ---@param is_orderly boolean
-function Connection:close(is_orderly)
-  if self.since then
-    self.stats.connections, self.since = self.stats.connections - 1, nil
-  end
+---@param err? holt.Error Why the connection has broken.
+function Connection:close(is_orderly, err)
   if self.handle then
     self.handle:close(is_orderly)
   end
-end
-
-function Connection:__gc()
-  self.stats.connections = self.stats.connections - (self.since and 1 or 0)
-end
-
----The connection has broken, or an attempt has failed.
----@param err holt.Error
-function Connection:lose(err)
-  if self.since and core.now() >= self.since + STABLE then
-    self.backoff:reset()
+  if self.is_open then
+    self.is_open, self.err = false, err
+    self.dialer:closed(err)
   end
-  self:close(false)
-  if not self.err or self.err.code ~= err.code then
-    core.log("warn", ("%s (client id %s)"):format(tostring(err), self.id))
-  end
-  self.err, self.stats.failures = err, self.stats.failures + 1
-  self.due = core.now() + self.backoff:next_delay()
 end
 
 ---@private
----@param host string
----@param password string|nil
----@param deadline number
+---@param host string An address.
 ---@param is_wanted fun(): boolean
----@return holt.Error|nil
-function Connection:log_in(host, password, deadline, is_wanted)
+---@return true|nil ok
+---@return holt.Error? err Nil if the connection is not wanted any more.
+function Connection:log_in(host, is_wanted)
   local given, tls = self.settings, self.settings.tls or {}
+  local password, unread = settings.password(given.password)
+  if unread then
+    return nil, self:error(unread.code, unread.message)
+  elseif not self.poller then
+    local handle, descriptor = M.library()()
+    self.handle, self.poller = handle, handle and core.poller(descriptor)
+    if not self.poller then
+      return nil, self:error("too_many_files", "no file descriptor is left")
+    end
+  end
+  local deadline = core.now() + given.timeout
   self.handle:open(setmetatable({
     host = host, port = given.port, id = self.id, version = given.version == "3.1.1" and 4 or 5, keepalive = given.keepalive,
     user = given.user, password = password, tls_name = given.tls and (tls.name or given.host), authority = tls.authority,
     keys = tls.keys, verify = tls.verify ~= false, bundle = given.tls and authorities.of_system(),
   }, { __index = self.own }))
-  while is_wanted() and core.now() < deadline do
+  while is_wanted() do
     self.handle:write()
     self.handle:read(1)
-    local window, has_session = self.handle:login()
+    local window, has_session, keepalive = self.handle:login()
     if window then
-      self.window, self.has_session = window, has_session
-      return nil
-    elseif self.handle:failure() then
-      return self:failure()
+      self.is_open, self.window, self.has_session = true, window, has_session
+      self.keepalive, self.ping_due = keepalive, core.now() + keepalive
+      return true
+    end
+    local err = self:failure() or core.now() >= deadline and self:error("timeout", "the broker does not answer the login")
+    if err then
+      return nil, err
     end
     self:wait(math.max(0, deadline - core.now()))
   end
-  return self:error("timeout", "the broker does not answer the login")
+  return nil
 end
 
----@private
----@param is_wanted fun(): boolean
----@return holt.Error|nil
-function Connection:attempt(is_wanted)
-  if not self.poller then
-    local handle, descriptor = M.library()()
-    self.handle, self.poller = handle, handle and core.poller(descriptor)
-    if not self.poller then
-      return self:error("too_many_files", "no file descriptor is left")
-    end
-  end
-  local password, err = settings.password(self.settings.password)
-  local hosts
-  if not err then
-    hosts, err = core.resolve(self.settings.host, self.settings.timeout)
-  end
-  if not hosts then
-    return err and self:error(err.code, err.message)
-  end
-  for _, host in ipairs(hosts) do
-    err = self:log_in(host, password, core.now() + self.settings.timeout, is_wanted)
-    if not err or M.IS_REFUSAL[err.code] then
-      break
-    end
-  end
-  return err
-end
-
----One attempt to connect, after a pause if the last one has failed. Without success `err` says why.
----@param is_wanted fun(): boolean False ends the attempt; call `wake` then.
+---One round of attempts to connect, after the dialer's pause. Without success `err` says why.
+---@param is_wanted fun(): boolean False ends the round; call `wake` then.
 ---@return boolean is_connected
 function Connection:connect(is_wanted)
-  local due = self.due or 0
+  local due = core.now() + self.dialer:pause()
   while is_wanted() and core.now() < due do
     self:wait(math.max(0, due - core.now()))
   end
-  local err = is_wanted() and self:attempt(is_wanted)
   if not is_wanted() then
-    self:close(true)
-  elseif err then
-    self:lose(err)
-  else
-    if self.err then
-      core.log("info", ("%s: connected (client id %s)"):format(self.settings.place, self.id))
-    end
-    self.since, self.err = core.now(), nil
-    self.stats.connections, self.stats.connects = self.stats.connections + 1, self.stats.connects + 1
+    return false
   end
-  return self.since ~= nil
+  local ok, err = self.dialer:connect({ self.settings }, self.settings.timeout, function(address)
+    return self:log_in(address, is_wanted)
+  end)
+  if not ok then
+    self.err = err or self.err
+    self:close(true)
+  elseif self.err then
+    self.err = nil
+    core.log("info", ("%s: connected (client id %s)"):format(self.settings.place, self.id))
+  end
+  return ok == true
 end
 
 return M

@@ -20,9 +20,10 @@ end
 ---@param f fun(payload: string, message: table): any, any
 ---@param topic string
 ---@param payload string
----@param flags integer The QoS, and 4 if it is retained.
-return function(intake, f, topic, payload, flags)
-  local message, pauses = { topic = topic, qos = flags & 3, retained = flags > 3 }, nil
+---@param is_retained boolean
+---@param qos integer
+return function(intake, f, topic, payload, is_retained, qos)
+  local message, pauses = { topic = topic, qos = qos, retained = is_retained }, nil
   while true do
     local ok, result, returned = xpcall(f, with_traceback, payload, message)
     pieces.finish()

@@ -7,6 +7,7 @@ local arguments = require("holt.util.arguments")
 local canonical = require("holt.util.canonical")
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
+local dialer = require("holt.connector.dialer")
 local errors = require("holt.errors")
 local mapping = require("holt.connector.mapping")
 local options = require("holt.util.options")
@@ -43,11 +44,13 @@ local GRACE = 1 -- seconds for what is published after the drain of a stop
 ---@class holt.MqttLink
 ---@field publisher holt.MqttPublisher
 ---@field subscriber holt.MqttSubscriber
+---@field dialer holt.Dialer
 ---@field clients integer
 
 ---@class holt.OpenMqtt
 ---@field settings table
 ---@field link holt.MqttLink
+---@field events holt.Emitter
 ---@field stats holt.ConnectorStats
 ---@field intakes table<holt.MqttIntake, true> Weak.
 ---@field flushes? integer During a stop: the last place in the buffer that it waits for.
@@ -154,8 +157,8 @@ function Client:subscribe(filter, f, given)
   local opts = options.check("mqtt:subscribe", given, SUBSCRIBE_RULES)
   refuse_if("mqtt:subscribe", opts.qos == 2 and "take qos = 1: with 2 the broker lets go of a message before its handler has run")
   local intake = { pattern = filter }
-  function intake.deliver(topic, payload, _, flags)
-    return run_handler(intake, f, topic, payload, flags)
+  function intake.deliver(topic, payload, _, is_retained, qos)
+    return run_handler(intake, f, topic, payload, is_retained, qos)
   end
   return subscribe(self, intake, opts)
 end
@@ -184,7 +187,7 @@ function Client:status()
   local out, into = self.link.publisher.connection, self.link.subscriber.connection
   local err = into.err or out.err
   return { url = self.settings.place, client_id = into.id, is_open = not self.is_closed, waiting = self.link.publisher.count,
-    is_connected = not self.is_closed and not err and (out.since or into.since) ~= nil, error = err }
+    is_connected = not self.is_closed and not err and (out.is_open or into.is_open) == true, error = err }
 end
 
 ---@param self holt.OpenMqtt
@@ -280,13 +283,15 @@ function M.new(first, second)
   local key, row = canonical(given), stats.of("mqtt", given.name) -- after a reload, it finds its predecessor under this key
   given.client_id = given.client_id or ("holt%014x"):format(core.random() >> 8)
   given.publisher_id = given.publisher_id or given.client_id .. "-out"
-  local link = { publisher = publisher.new(given, row), subscriber = subscriber.new(given, row), clients = 0 }
+  local shared = dialer.new(row)
+  local link = { publisher = publisher.new(given, row, shared), subscriber = subscriber.new(given, row, shared), dialer = shared,
+    clients = 0 }
   local self = setmetatable({ settings = given, stats = row, link = link, intakes = setmetatable({}, { __mode = "k" }) }, Client)
   scope.add(CLIENT, self, nil, key)
   for _, former in ipairs(scope.formers(self)) do
     self.link = former.resource.link
   end
-  self.link.clients = self.link.clients + 1
+  self.link.clients, self.events = self.link.clients + 1, self.link.dialer:events("mqtt.events")
   return self
 end
 

@@ -7,11 +7,12 @@
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local dialer = require("holt.connector.dialer")
+local errors = require("holt.errors")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
-local TICK = 1 -- seconds between two checks whether a ping is due
 local WINDOW = 1024 -- messages under way, with those of QoS 0
 local SILENCE = 10 -- seconds between two warnings
 
@@ -48,11 +49,12 @@ Publisher.__index = Publisher
 
 ---@param settings table
 ---@param stats holt.ConnectorStats
+---@param shared holt.Dialer
 ---@return holt.MqttPublisher
-function M.new(settings, stats)
+function M.new(settings, stats, shared)
   local will = settings.will
   local own = will and { will_topic = will.topic, will_payload = will.payload or "", will_qos = will.qos or 1, will_retain = will.retain }
-  return setmetatable({ connection = connection.new(settings, stats, settings.publisher_id, own or {}), settings = settings, stats = stats,
+  return setmetatable({ connection = connection.new(settings, shared, settings.publisher_id, own or {}), settings = settings, stats = stats,
     queue = {}, first = 1, last = 0, sent = {}, number = 0, sent_count = 0, unacknowledged = 0, count = 0, bytes = 0,
     progress = wait_queue.new(), used = 0, told = -math.huge }, Publisher)
 end
@@ -69,15 +71,17 @@ function Publisher:finish(message, err)
     self.stats.dropped = self.stats.dropped + 1
     if core.now() >= self.told + SILENCE then
       self.told = core.now()
-      core.log("warn", ("a message for %q may be lost: %s"):format(message.topic, tostring(err)))
+      self.connection.dialer:tell("error", errors.new(err.code, ("a message for %q may be lost: %s"):format(message.topic, tostring(err))))
     end
   end
 end
 
 ---@private
 ---@param why string
-function Publisher:abandon_sent(why)
+---@param cause? holt.Error
+function Publisher:abandon_sent(why, cause)
   local err = self.connection:error("unknown", why .. "; the broker may have the message")
+  err.cause = cause
   for _, message in pairs(self.sent) do
     self:finish(message, err)
   end
@@ -134,8 +138,8 @@ function Publisher:step()
   end
   local err = self.connection:failure()
   if err then
-    self.connection:lose(err)
-    self:abandon_sent(("the connection broke (%s)"):format(err.code))
+    self.connection:close(false, err)
+    self:abandon_sent(("the connection broke (%s: %s)"):format(err.code, err.message:sub(#self.settings.place + 3)), err)
   elseif self.count < before then
     self.progress:wake_all(true)
   end
@@ -162,17 +166,18 @@ function Publisher:drive()
   local function is_wanted()
     return not self.is_closed and (self.count > 0 or self.settings.will ~= nil)
   end
-  if core.now() > self.used + self.settings.keepalive then -- no ping has kept it alive
+  if core.now() > self.used + link.keepalive then -- no ping has kept it alive
     link:close(true)
   end
   while is_wanted() do
-    if link.since then
+    if link.is_open then
       local has_moved = self:step()
       self.used = core.now()
-      if link.since and is_wanted() then
-        link:wait(has_moved and self.sent_count == 0 and self.count > 0 and 0 or TICK)
+      if link.is_open and is_wanted() then
+        local pause = link:keep_alive()
+        link:wait(has_moved and self.sent_count == 0 and self.count > 0 and 0 or pause)
       end
-    elseif not link:connect(is_wanted) and link.err and connection.IS_REFUSAL[link.err.code] then
+    elseif not link:connect(is_wanted) and link.err and dialer.is_refusal(link.err) then
       self:refuse_queued(link.err, false)
     end
   end

@@ -1,20 +1,24 @@
 --- The subscribing half of an MQTT client: a connection of its own, which a task drives while there are subscriptions.
 --
 -- - It reads a batch, runs the handlers, and only then writes: so the broker gets an acknowledgement after the handlers have returned.
--- - Slow handlers make the batches small, and the rest waits at the broker.
+-- - Slow handlers make the batches small, and the rest waits at the broker. Pings go on meanwhile.
 -- - A handler is canceled: the connection is cut, and its batch stays unacknowledged.
 -- - A resumed session brings a message that has no subscription yet: it waits for one, up to `timeout` after the login.
+-- - A message names a filter that the script has replaced: the new filters that cover its topic inherit it. A filter inherits until its
+--   own first message, because from then on the broker sends a copy for each filter.
 -- @module holt.mqtt.subscriber
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local dialer = require("holt.connector.dialer")
 local lists = require("holt.util.lists")
 local mapping = require("holt.connector.mapping")
 local scope = require("holt.script.scope")
 
 local M = {}
 
-local TICK = 1 -- seconds between two checks whether a ping is due
+local GRACE = 1 -- seconds for the last acknowledgements
+local RETAINED = 4 -- among the flags of a message, above its QoS
 local BATCH_MAX, QUICK = 256, 0.02 -- a batch doubles while it takes less than so many seconds
 local IDENTIFIER_MAX = 268435455
 local NEWS_SIZE = connection.NEWS_SIZE
@@ -24,7 +28,7 @@ local NEWS_SIZE = connection.NEWS_SIZE
 ---@field filter string As the broker knows it.
 ---@field pattern string The filter without its group.
 ---@field qos integer
----@field deliver fun(topic: string, payload: string, origin: string|nil, flags: integer)
+---@field deliver fun(topic: string, payload: string, origin: string|nil, is_retained: boolean, qos: integer)
 ---@field settle? fun(): boolean
 ---@field identifier integer The same for a filter in each run, because a session keeps it.
 ---@field answered holt.Gate
@@ -39,6 +43,7 @@ local NEWS_SIZE = connection.NEWS_SIZE
 ---@field intakes holt.MqttIntake[] The list is replaced, never changed.
 ---@field asked table<holt.MqttIntake, true> On this connection.
 ---@field filters table<string, true> That the broker has.
+---@field settled table<string, true> Filters that inherit no messages.
 ---@field awaited table<integer, holt.MqttIntake> By the number of their SUBSCRIBE.
 ---@field is_changed boolean
 ---@field patience number Until when a message waits for its subscription.
@@ -53,11 +58,12 @@ Subscriber.__index = Subscriber
 
 ---@param settings table
 ---@param stats holt.ConnectorStats
+---@param shared holt.Dialer
 ---@return holt.MqttSubscriber
-function M.new(settings, stats)
+function M.new(settings, stats, shared)
   local own = { expiry = settings.persistent and settings.session_expiry or 0 }
-  return setmetatable({ connection = connection.new(settings, stats, settings.client_id, own), settings = settings, stats = stats,
-    intakes = {}, asked = {}, filters = {}, awaited = {}, is_changed = false, patience = 0, added = core.gate() }, Subscriber)
+  return setmetatable({ connection = connection.new(settings, shared, settings.client_id, own), settings = settings, stats = stats,
+    intakes = {}, asked = {}, filters = {}, settled = {}, awaited = {}, is_changed = false, patience = 0, added = core.gate() }, Subscriber)
 end
 
 ---@param intake holt.MqttIntake
@@ -94,16 +100,25 @@ function Subscriber:refuse(intake, err)
   intake.answered:open()
 end
 
+---The broker has no such subscription. Without a caller that waits, the script learns of it by an event.
+---@private
+---@param intake holt.MqttIntake
+---@param err holt.Error
+function Subscriber:report(intake, err)
+  self.connection.dialer:tell("error", err)
+  self:refuse(intake, err)
+end
+
 ---Ask the broker for new subscriptions, and take back those that have ended.
 ---@private
 function Subscriber:reconcile()
-  local handle, levels, asked = self.connection.handle, {}, {}
+  local handle, levels, asked, has_legacy = self.connection.handle, {}, {}, self.connection.has_session
   for _, intake in ipairs(self.intakes) do
     levels[intake.filter] = math.max(levels[intake.filter] or 0, intake.qos)
   end
   for filter in pairs(self.filters) do
     if not levels[filter] then
-      self.filters[filter] = nil
+      self.filters[filter], self.settled[filter], has_legacy = nil, nil, true
       handle:unsubscribe(filter)
     end
   end
@@ -113,8 +128,9 @@ function Subscriber:reconcile()
       local number, code, text = handle:subscribe(intake.filter, levels[intake.filter], intake.identifier)
       if number then
         self.awaited[number], self.filters[intake.filter] = intake, true
+        self.settled[intake.filter] = self.settled[intake.filter] or not has_legacy or nil
       else
-        self:refuse(intake, self.connection:error(code, text))
+        self:report(intake, self.connection:error(code, ("no subscription to %q: %s"):format(intake.filter, text)))
       end
     end
   end
@@ -128,32 +144,33 @@ function Subscriber:confirm(number, code)
   local intake = self.awaited[number]
   self.awaited[number] = nil
   if intake and code >= connection.FIRST_REFUSAL then
-    local err = self.connection:refusal(code, ("the subscription to %q"):format(intake.filter))
-    core.log("warn", tostring(err))
-    self:refuse(intake, err)
+    self:report(intake, self.connection:refusal(code, ("the subscription to %q"):format(intake.filter)))
   elseif intake then
+    if code < intake.qos then
+      core.log("warn", ("%s: the broker grants %q only QoS 0, so messages can be lost"):format(self.settings.place, intake.filter))
+    end
     intake.answered:open()
   end
 end
 
----A message has no subscription. True: try again.
+---A message has no subscription: wait for the script to make one.
+---@private
+function Subscriber:await_intake()
+  for _, intake in ipairs(self.intakes) do
+    intake.answered:open() -- the script may subscribe to it next
+  end
+  self.added:shut()
+  self.added:wait(math.max(0, self.patience - core.now()))
+end
+
 ---@private
 ---@param topic string
----@return boolean
-function Subscriber:await_intake(topic)
-  if core.now() < self.patience then
-    for _, intake in ipairs(self.intakes) do
-      intake.answered:open() -- the script may subscribe to it next
-    end
-    self.added:shut()
-    self.added:wait(math.max(0, self.patience - core.now()))
-    return true
-  elseif self.patience > 0 then
+function Subscriber:drop(topic)
+  if self.patience > 0 then
     self.patience = 0
     core.log("warn", ("%s: messages of the session without a handler are dropped, such as %q"):format(self.settings.place, topic))
   end
   self.stats.dropped = self.stats.dropped + 1
-  return false
 end
 
 ---@class holt.MqttBatch
@@ -163,8 +180,32 @@ end
 ---@field intakes? holt.MqttIntake[] Those of that message.
 ---@field next integer The first of them that has not been looked at.
 ---@field is_taken? boolean
+---@field is_orphan? boolean No subscription has the identifier of that message.
 ---@field is_refused? boolean It must not be acknowledged.
 ---@field ended holt.Gate Opens when its worker ends.
+
+---Hand the batch's present message to the subscriptions that have not had it.
+---@private
+---@param batch holt.MqttBatch
+function Subscriber:offer(batch)
+  local news, at, intakes, settled = batch.news, batch.at, batch.intakes or self.intakes, self.settled
+  local identifier, flags, topic = news[at + 1], news[at + 2], news[at + 3]
+  for i = batch.next, #intakes do
+    local intake = intakes[i]
+    local is_meant = identifier == intake.identifier
+    if is_meant and flags == intake.qos then -- other messages can overtake the broker's queue
+      settled[intake.filter] = true
+    elseif not is_meant and (identifier == 0 or batch.is_orphan) and mapping.covers(intake.pattern, topic, mapping.MQTT) then
+      is_meant = identifier == 0 or (flags == 1 and not settled[intake.filter])
+      batch.is_taken = batch.is_taken or (identifier ~= 0 and settled[intake.filter])
+    end
+    if is_meant and intake.state ~= "closed" then
+      batch.intakes, batch.next, batch.is_taken, self.running = intakes, i + 1, true, intake
+      intake.deliver(topic, news[at + 4], news[at + 5] or nil, flags >= RETAINED, flags % RETAINED)
+    end
+  end
+  self.running, batch.intakes, batch.next = nil, nil, 1
+end
 
 ---The worker. After a handler has raised, a new one goes on with the same batch.
 ---@private
@@ -174,28 +215,25 @@ function Subscriber:work(batch)
   local news = batch.news
   self.current = core.current()
   while batch.at <= batch.length do
-    local at, intakes = batch.at, batch.intakes or self.intakes
+    local at = batch.at
     if news[at] ~= connection.MESSAGE then
       self:confirm(news[at + 1], news[at + 2])
       batch.at = at + NEWS_SIZE
     else
-      local identifier, topic = news[at + 1], news[at + 3]
-      for i = batch.next, #intakes do
-        local intake = intakes[i]
-        local is_meant = identifier == intake.identifier or (identifier == 0 and mapping.covers(intake.pattern, topic, mapping.MQTT))
-        if is_meant and intake.state ~= "closed" then
-          batch.intakes, batch.next, batch.is_taken, self.running = intakes, i + 1, true, intake
-          intake.deliver(topic, news[at + 4], news[at + 5] or nil, news[at + 2])
+      self:offer(batch)
+      if batch.is_taken or batch.is_orphan then
+        if not batch.is_taken then
+          self:drop(news[at + 3])
         end
-      end
-      self.running = nil
-      if not batch.is_taken and core.now() < self.patience and not self:is_wanted() then
+        batch.at, batch.is_taken, batch.is_orphan, self.stats.received = at + NEWS_SIZE, false, false, self.stats.received + 1
+      elseif core.now() >= self.patience then
+        batch.is_orphan = true
+      elseif self:is_wanted() then
+        self:await_intake()
+      else
         batch.is_refused = true
         return
-      elseif batch.is_taken or not self:await_intake(topic) then
-        batch.at, self.stats.received = at + NEWS_SIZE, self.stats.received + 1
       end
-      batch.intakes, batch.next, batch.is_taken = nil, 1, false
     end
   end
   for _, intake in ipairs(self.intakes) do
@@ -213,7 +251,9 @@ function Subscriber:handle(news, length)
   repeat -- a task that is joined would not report what it raises
     batch.ended:shut()
     self.worker = core.name_task(core.go(scope.as_work, self.work, self, batch), "MQTT handler", self.work)
-    batch.ended:wait()
+    repeat
+      local has_ended = batch.ended:wait(self.connection:keep_alive())
+    until has_ended
   until batch.is_refused or batch.at > length
   self.batch, self.worker, self.current, self.running = nil, nil, nil, nil
   return not batch.is_refused
@@ -251,11 +291,11 @@ function Subscriber:serve()
     link.handle:write()
     local err = link:failure()
     if err then
-      return link:lose(err)
+      return link:close(false, err)
     elseif not is_wanted then
       return link:close(true)
     end
-    link:wait(TICK)
+    link:wait(link:keep_alive())
   end
 end
 
@@ -269,8 +309,8 @@ function Subscriber:drive()
     if link:connect(is_wanted) then
       self:serve()
     end
-    for _, intake in ipairs(not link.since and link.err and self.intakes or {}) do
-      if connection.IS_REFUSAL[link.err.code] then
+    for _, intake in ipairs(not link.is_open and link.err and self.intakes or {}) do
+      if dialer.is_refusal(link.err) then
         self:refuse(intake, link.err)
       end
       intake.answered:open()
@@ -337,7 +377,7 @@ local INTAKE = scope.kind({
   close = function(intake)
     local self = intake.subscriber
     if self.driver and not self.running and not self:is_wanted() then
-      self.driver:join(TICK) -- it acknowledges the last batch
+      self.driver:join(GRACE) -- it acknowledges the last batch
     end
   end,
 })

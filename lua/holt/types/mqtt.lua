@@ -19,7 +19,7 @@ local Node = {}
 ---@field publisher_id? string The id of the publishing connection. Default: `client_id` and "-out".
 ---@field persistent? boolean The broker keeps the subscriptions of `client_id`, and their messages, while it is away. Default false.
 ---@field session_expiry? integer Seconds for which a broker of version 5 keeps that session. Default 604800, a week.
----@field keepalive? integer Seconds of silence until a ping, at least 5. Default 60.
+---@field keepalive? integer Seconds between pings, at least 5. Default 60.
 ---@field will? { topic: string, payload?: string, qos?: integer, retain?: boolean } The broker publishes it if the client dies.
 ---@field buffer_max? integer Messages that wait to be sent or acknowledged. Default 10000.
 ---@field buffer_bytes? integer Their bytes. Default 16 MiB.
@@ -32,6 +32,7 @@ function holt.mqtt(url, options) end
 
 ---A client of an MQTT broker.
 ---@class holt.Mqtt
+---@field events holt.Emitter `connected`, `disconnected` (err) and `error` (err).
 local Mqtt = {}
 
 ---@class holt.MqttPublishOptions
@@ -45,7 +46,7 @@ local Mqtt = {}
 ---@param payload string
 ---@param options? holt.MqttPublishOptions
 ---@return true|nil ok
----@return holt.Error? err unknown, timeout, connection_refused, permission, buffer_full, too_large, closed
+---@return holt.Error? err unknown, timeout, connection_refused, permission, buffer_full, too_large, invalid, closed
 function Mqtt:publish(topic, payload, options) end
 
 ---Wait until the buffer is empty.
@@ -63,7 +64,7 @@ function Mqtt:flush(timeout) end
 ---@param f fun(payload: string, message: { topic: string, qos: integer, retained: boolean })
 ---@param options? holt.MqttSubscribeOptions
 ---@return holt.MqttSubscription|nil subscription
----@return holt.Error? err permission, wrong_authority, wrong_name, remote_error, closed
+---@return holt.Error? err permission, wrong_authority, wrong_name, remote_error, invalid, closed
 function Mqtt:subscribe(filter, f, options) end
 
 ---The state of its connections, and the number of messages in its buffer.

@@ -1,7 +1,6 @@
 --- Within a node: holt.mqtt.handle on a line to a stand-in. See runtime/mqtt/handle.c for its methods.
 -- As there, packets and acknowledgements wait until `write`.
 -- @module holt.test.sim.inside.mqtt
-local core = require("holt.core")
 local lines = require("holt.test.sim.inside.lines")
 
 local MESSAGE, PUBLISHED, SUBSCRIBED = 1, 2, 3
@@ -40,9 +39,7 @@ function on.message(self, receipt, identifier, flags, message)
   self.out[#self.out + 1] = receipt and { "acknowledge", receipt } or nil
 end
 
-function on.pong(self)
-  self.is_pinging = false
-end
+function on.pong() end
 
 function on.ended(self, code, words)
   self.problem = self.problem or { code, words }
@@ -50,7 +47,7 @@ end
 
 function Handle:open(given)
   self:close(false)
-  self.is_v5, self.keepalive, self.pinged_at = given.version == 5, given.keepalive, core.now()
+  self.is_v5, self.keepalive = given.version == 5, given.keepalive
   local will = given.will_payload and { topic = given.will_topic, payload = given.will_payload, qos = given.will_qos or 0,
     retain = given.will_retain or false }
   self.line = lines.dial("mqtt", given.host, given.port, function(event, ...)
@@ -58,13 +55,14 @@ function Handle:open(given)
       return self.line:send("connect", given.id, (given.expiry or 0) > 0, self.is_v5, will)
     end
     table.insert(self.arrived, event == "end" and { "ended", ... } or { ... })
+    self.is_silent = false
     self.poller:wake()
   end)
 end
 
 function Handle:login()
   if self.is_accepted then
-    return WINDOW, self.has_session, self.is_v5
+    return WINDOW, self.has_session, self.keepalive
   end
 end
 
@@ -82,11 +80,6 @@ end
 function Handle:write()
   if not self.is_accepted or self.problem then
     return
-  elseif core.now() >= self.pinged_at + self.keepalive then
-    if self.is_pinging then
-      return on.ended(self, "timeout", "the broker does not answer a ping")
-    end
-    self.is_pinging, self.pinged_at, self.out[#self.out + 1] = true, core.now(), { "ping" }
   end
   local out = self.out
   self.out = {}
@@ -95,6 +88,15 @@ function Handle:write()
     if packet[1] == "publish" and packet[3].qos == 0 then
       on.published(self, packet[2])
     end
+  end
+end
+
+function Handle:ping()
+  if self.is_silent then
+    on.ended(self, "timeout", "the broker does not answer a ping")
+  elseif self.is_accepted and not self.problem then
+    self.is_silent = true
+    self.line:send("ping")
   end
 end
 
@@ -133,7 +135,7 @@ function Handle:close(is_orderly)
     end
     self.line:close()
   end
-  self.line, self.problem, self.is_accepted, self.is_pinging, self.out, self.arrived, self.news = nil, nil, false, false, {}, {}, {}
+  self.line, self.problem, self.is_accepted, self.is_silent, self.out, self.arrived, self.news = nil, nil, false, false, {}, {}, {}
 end
 
 ---@return fun(): table, table
