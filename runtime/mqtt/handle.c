@@ -273,7 +273,9 @@ static bool shake_hands(struct handle *h) {
   if (h->is_accepted || ssl == NULL) return true;
   ERR_clear_error();
   errno = 0;
-  if (SSL_is_init_finished(ssl) || SSL_do_handshake(ssl) == 1) {
+  bool was_finished = SSL_is_init_finished(ssl);
+  if (was_finished || SSL_do_handshake(ssl) == 1) {
+    if (!was_finished) watch(h, true); /* the CONNECT waits for handle:write */
     if (SSL_peek(ssl, &byte, 1) <= 0 && h->tls.alert != 0) fail_tls(h, HOLT_EPROTOCOL);
     ERR_clear_error();
     return h->failure.code == 0;

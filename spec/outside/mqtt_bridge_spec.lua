@@ -101,6 +101,17 @@ describe("a bridge", function()
     assert.same({ { "s.in", 1, "s/in" }, { "s.out", 2 } }, b:eval("got"))
   end)
 
+  it("marks a retained message, which comes again at a reload", function()
+    broker:run("pub", "-q", "1", "-r", "-t", "kept/door", "-m", "1")
+    local a = start { name = "a", script = (script('import = { ["kept/#"] = "s.>" }'):gsub("source.topic", "source.retained or false")) }
+    a:wait_for("#got == 1")
+    broker:run("pub", "-q", "1", "-r", "-t", "kept/door", "-m", "2")
+    a:wait_for("#got == 2")
+    assert.equal(0, (a:holt("reload"):wait()))
+    a:wait_for("#got == 3")
+    assert.same({ { "s.door", 1, true }, { "s.door", 2, false }, { "s.door", 2, true } }, a:eval("got"))
+  end)
+
   it("imports each message once and in order through reloads", function()
     local a = start { name = "a", script = script('import = { ["r/#"] = "s.>" }') }
     local client <close>, sent, is_over = holt.mqtt(broker.url), {}, false

@@ -1,6 +1,8 @@
 -- holt.mqtt against a real mosquitto; mosquitto_pub and mosquitto_sub are the other side.
 local holt = require("holt")
+local mock = require("spec.helper.mqtt_mock")
 local mosquitto = require("spec.helper.mosquitto")
+local names = require("spec.helper.names")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -21,6 +23,7 @@ describe("an MQTT client", function()
     broker, level = mosquitto.start("allow_anonymous true\npersistence true"), require("holt.core").log_level("error")
   end)
   after_each(function()
+    mock.stop_all()
     mosquitto.stop_all()
     require("holt.core").log_level(level)
   end)
@@ -89,6 +92,88 @@ describe("an MQTT client", function()
     node:wait_for("is_ready")
     node:kill()
     assert.same({ "will/a up", "will/a up", "will/a reload", "will/a stop", "will/a up", "will/a dead" }, collected(6))
+  end)
+
+  it("renews a retained state after its will has fired, as docs/use/mqtt.md says", function()
+    local collected = broker:collect("gateway/state")
+    local text = assert(holt.file.read("docs/use/mqtt.md")):match("```lua\n(local device.-)```"):gsub("1883", tostring(broker.port))
+    local device <close> = assert(load(text .. "return device", "=mqtt", "t", { holt = holt }))()
+    assert(device:subscribe("stays", print))
+    assert.equal("up\n", broker:run("sub", "-t", "gateway/state", "-C", "1"))
+    assert(device:flush())
+    broker:run("pub", "-i", device:status().client_id .. "-out", "-t", "a", "-n") -- the broker ends the connection with this id
+    assert.same({ "gateway/state up", "gateway/state down", "gateway/state up" }, collected(3))
+    assert.equal("up\n", broker:run("sub", "-t", "gateway/state", "-C", "1"))
+  end)
+
+  it("gives the messages of a session's former filter to a new filter that covers them, and later messages once", function()
+    local options, got = { client_id = "shop", persistent = true, timeout = PATIENCE }, {}
+    local former = holt.mqtt(broker.url, options)
+    assert(former:subscribe("orders/new", print))
+    former:close()
+    local till <close>, sent = holt.mqtt(broker.url), {}
+    for i = 1, 300 do -- more than the broker sends at once
+      sent[i] = tostring(i)
+      assert(till:publish("orders/new", sent[i]))
+    end
+    options.timeout = PATIENCE / 10
+    local shop <close> = holt.mqtt(broker.url, options)
+    assert(shop:subscribe("orders/#", function(payload) got[#got + 1] = payload end))
+    await(got, 300)
+    assert(shop:subscribe("barrier", print))
+    for _, topic in ipairs { "orders/paid", "orders/new", "orders/end" } do
+      sent[#sent + 1] = topic
+      assert(till:publish(topic, topic))
+    end
+    assert.same(sent, await(got, 303))
+  end)
+
+  it("pings as often as the broker says, acknowledges nothing with a ping, and reads a PINGRESP behind a backlog", function()
+    local sizes, got
+    local strict = mock.start {
+      connect = function() return mock.connack(0, string.pack(">BI2", 0x13, 1)) end,
+      subscribe = function(rest)
+        return mock.suback(1, rest) .. mock.packet(0x32, string.pack(">s2I2B", "a", 1, 0)) .. mock.packet(0x30, "\0\1a\0"):rep(3)
+      end,
+    }
+    local client <close> = holt.mqtt(strict.url)
+    sizes, got = strict.sizes, {}
+    assert(client:subscribe("a", function()
+      while #sizes.ping <= #got do
+        holt.sleep(0.01)
+      end
+      got[#got + 1] = #got == 0 and #sizes.puback or #sizes.connect
+    end))
+    assert.same({ 0, 1, 1, 1 }, await(got, 4))
+  end)
+
+  it("names a busy broker as the cause, and not an address before it where nothing listens", function()
+    local busy = mock.start { connect = function() return mock.connack(0x89) end }
+    names.set("localhost", "127.0.0.2", "127.0.0.1")
+    finally(names.forget)
+    local client <close> = holt.mqtt("mqtt://localhost:" .. busy.port)
+    assert(client:subscribe("a", print))
+    assert.matches("Server busy", client:status().error.message)
+  end)
+
+  it("leaves a broker that answers no ping", function()
+    local deaf = mock.start { connect = function() return mock.connack(0, string.pack(">BI2", 0x13, 1)) end, ping = function() end }
+    local client <close>, got = holt.mqtt(deaf.url), {}
+    client.events:on("disconnected", function(err) got[#got + 1] = err.code end)
+    assert(client:subscribe("a", print))
+    assert.equal("timeout", await(got, 1)[1])
+  end)
+
+  it("raises `error` if the broker refuses a subscription after a reconnect", function()
+    local count, got = 0, {}
+    local fickle = mock.start { subscribe = function(rest)
+      count = count + 1
+      return count == 1 and mock.suback(1, rest) .. mock.disconnect(0x8B) or mock.suback(0x87, rest)
+    end }
+    local client <close> = holt.mqtt(fickle.url)
+    client.events:on("error", function(err) got[#got + 1] = err.code end)
+    assert(client:subscribe("a", print))
+    assert.same({ "permission" }, await(got, 1))
   end)
 
   it("shares messages within a group", function()

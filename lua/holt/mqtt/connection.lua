@@ -1,17 +1,16 @@
 --- One connection to an MQTT broker: its login and its pings. One task drives it. The two connections of a client share a dialer.
 -- @module holt.mqtt.connection
-local authorities = require("holt.connector.authorities")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local native = require("holt.util.native")
 local settings = require("holt.connector.settings")
+local tables = require("holt.util.tables")
 
 local M = {}
 
 M.MESSAGE, M.NEWS_SIZE, M.FIRST_REFUSAL = 1, 6, 0x80 -- of `handle:take`: a kind, the values of one piece, the lowest code of a refusal
 
-local HINTS = { wrong_version = 'set version = "3.1.1"', wrong_authority = "name its authority: tls = { authority = FILE }",
-  no_certificate = "give the client a certificate: tls = { keys = FILE }" }
+local HINTS = tables.merged(require("holt.connector.tls").HINTS, { wrong_version = 'set version = "3.1.1"' })
 
 ---@class holt.MqttConnection
 ---@field settings table The client's.
@@ -112,8 +111,9 @@ end
 ---@param is_wanted fun(): boolean
 ---@return true|nil ok
 ---@return holt.Error? err Nil if the connection is not wanted any more.
+---@return boolean? is_answer The broker has sent a CONNACK.
 function Connection:log_in(host, is_wanted)
-  local given, tls = self.settings, self.settings.tls or {}
+  local given, tls = self.settings, self.settings.terms or {}
   local password, unread = settings.password(given.password)
   if unread then
     return nil, self:error(unread.code, unread.message)
@@ -127,8 +127,8 @@ function Connection:log_in(host, is_wanted)
   local deadline = core.now() + given.timeout
   self.handle:open(setmetatable({
     host = host, port = given.port, id = self.id, version = given.version == "3.1.1" and 4 or 5, keepalive = given.keepalive,
-    user = given.user, password = password, tls_name = given.tls and (tls.name or given.host), authority = tls.authority,
-    keys = tls.keys, verify = tls.verify ~= false, bundle = given.tls and authorities.of_system(),
+    user = given.user, password = password, tls_name = tls.name, authority = tls.authority,
+    keys = tls.keys, verify = tls.verifies, bundle = tls.trusted,
   }, { __index = self.own }))
   while is_wanted() do
     self.handle:write()
@@ -141,7 +141,7 @@ function Connection:log_in(host, is_wanted)
     end
     local err = self:failure() or core.now() >= deadline and self:error("timeout", "the broker does not answer the login")
     if err then
-      return nil, err
+      return nil, err, err.message:find("(reason ", 1, true) ~= nil
     end
     self:wait(math.max(0, deadline - core.now()))
   end

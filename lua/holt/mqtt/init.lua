@@ -17,6 +17,7 @@ local scope = require("holt.script.scope")
 local settings = require("holt.connector.settings")
 local stats = require("holt.connector.stats")
 local subscriber = require("holt.mqtt.subscriber")
+local tls = require("holt.connector.tls")
 local url = require("holt.connector.url")
 
 local M = {}
@@ -257,7 +258,6 @@ local function settings_of(first, second)
   refuse_if(what, problem)
   assert(place)
   refuse_if(what, (place.path ~= "" or next(place.query)) and "the URL has no path and no query: give topics and options apart")
-  refuse_if(what, place.scheme == "mqtts" and given.tls == false and "mqtts:// is TLS, but option 'tls' is false")
   refuse_if(what, given.persistent and not given.client_id and "a persistent session needs the option 'client_id'")
   refuse_if(what, given.client_id and given.client_id == given.publisher_id and "'publisher_id' must differ from 'client_id'")
   for _, name in ipairs({ "client_id", "publisher_id" }) do
@@ -267,8 +267,8 @@ local function settings_of(first, second)
     check_topic(what .. ": in option 'will'", options.check(what .. ": in option 'will'", given.will, WILL_RULES).topic, false)
   end
   given.host, given.port, given.user, given.password = place.host, place.port, given.user or place.user, given.password or place.password
-  given.tls = given.tls or place.scheme == "mqtts" and {} or nil
-  given.place = ("%s://%s"):format(given.tls and "mqtts" or "mqtt", url.address(place.host, place.port))
+  given.terms = tls.terms(what, given.tls, place.host, place.scheme == "mqtts" and "mqtts")
+  given.place = ("%s://%s"):format(given.terms and "mqtts" or "mqtt", url.address(place.host, place.port))
   given.name = given.name or given.place
   return setmetatable(given, { __index = DEFAULTS })
 end

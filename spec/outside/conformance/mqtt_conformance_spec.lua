@@ -1,0 +1,1 @@
+require("spec.outside.conformance.rows").run("mqtt")
