@@ -140,15 +140,16 @@ end
 ---@generic T, C
 ---@param targets T[] Each is a holt.DialTarget.
 ---@param timeout number Seconds for a look-up.
----@param log_in fun(address: string, target: T, left: integer): C|nil, holt.Error|nil Nil without an error abandons the round. `left`
----counts this address and the target's later ones.
+---@param log_in fun(address: string, target: T, left: integer): C|nil, holt.Error|nil, boolean|nil Nil without an error abandons
+---the round. `left` counts this address and the target's later ones. A third result says that the error is a server's answer.
 ---@return C|nil connection Call `closed` when it ends.
 ---@return holt.Error? err The cause; nil if the round was abandoned.
 function Dialer:connect(targets, timeout, log_in)
-  local cause ---@type holt.Error|nil
-  local function note(err)
+  local cause, heaviest = nil, 0 ---@type holt.Error|nil, integer
+  local function note(err, is_answer)
+    local weight = math.max(weight_of(err), is_answer and ANSWERED or 0)
     self.stats.failures = self.stats.failures + 1
-    cause = weight_of(err) > weight_of(cause) and err or cause
+    cause, heaviest = weight > heaviest and err or cause, math.max(weight, heaviest)
   end
   for _, target in ipairs(targets) do
     local addresses, unknown = target.addresses, nil
@@ -159,14 +160,14 @@ function Dialer:connect(targets, timeout, log_in)
       note(unknown)
     end
     for i, address in ipairs(self:in_order(addresses or {})) do
-      local connection, err = log_in(address, target, #addresses - i + 1)
+      local connection, err, is_answer = log_in(address, target, #addresses - i + 1)
       if connection then
         self:opened()
         return connection
       elseif not err then
         return nil
       end
-      note(err)
+      note(err, is_answer)
       if M.is_refusal(err) then
         break
       elseif weight_of(err) == SILENT then
