@@ -275,9 +275,12 @@ static bool shake_hands(struct handle *h) {
   errno = 0;
   bool was_finished = SSL_is_init_finished(ssl);
   if (was_finished || SSL_do_handshake(ssl) == 1) {
-    if (!was_finished) watch(h, true); /* the CONNECT waits for handle:write */
     if (SSL_peek(ssl, &byte, 1) <= 0 && h->tls.alert != 0) fail_tls(h, HOLT_EPROTOCOL);
     ERR_clear_error();
+    if (!was_finished) { /* libmosquitto 2.0.11 writes the CONNECT only after a read */
+      check(h, mosquitto_loop_read(h->mosq, 1));
+      watch(h, true);
+    }
     return h->failure.code == 0;
   }
   int error = SSL_get_error(ssl, -1);
