@@ -95,14 +95,14 @@ describe("an MQTT client", function()
   end)
 
   it("renews a retained state after its will has fired, as docs/use/mqtt.md says", function()
-    local collected = broker:collect("gateway/state")
+    local got = {}
     local text = assert(holt.file.read("docs/use/mqtt.md")):match("```lua\n(local device.-)```"):gsub("1883", tostring(broker.port))
     local device <close> = assert(load(text .. "return device", "=mqtt", "t", { holt = holt }))()
-    assert(device:subscribe("stays", print))
-    assert.equal("up\n", broker:run("sub", "-t", "gateway/state", "-C", "1"))
-    assert(device:flush())
-    broker:run("pub", "-i", device:status().client_id .. "-out", "-t", "a", "-n") -- the broker ends the connection with this id
-    assert.same({ "gateway/state up", "gateway/state down", "gateway/state up" }, collected(3))
+    assert(device:subscribe("gateway/state", function(payload) got[#got + 1] = payload end))
+    await(got, 1)
+    local rival <close> = assert(holt.net.connect("127.0.0.1:" .. broker.port)) -- its login with the same id ends the connection
+    assert(rival:write(mock.packet(0x10, string.pack(">s2BBI2s2", "MQTT", 4, 2, 60, device:status().client_id .. "-out"))))
+    assert.same({ "up", "down", "up" }, await(got, 3))
     assert.equal("up\n", broker:run("sub", "-t", "gateway/state", "-C", "1"))
   end)
 
