@@ -7,6 +7,7 @@ local arguments = require("holt.util.arguments")
 local canonical = require("holt.util.canonical")
 local connection = require("holt.mqtt.connection")
 local core = require("holt.core")
+local dialer = require("holt.connector.dialer")
 local errors = require("holt.errors")
 local mapping = require("holt.connector.mapping")
 local options = require("holt.util.options")
@@ -16,6 +17,7 @@ local scope = require("holt.script.scope")
 local settings = require("holt.connector.settings")
 local stats = require("holt.connector.stats")
 local subscriber = require("holt.mqtt.subscriber")
+local tls = require("holt.connector.tls")
 local url = require("holt.connector.url")
 
 local M = {}
@@ -43,11 +45,13 @@ local GRACE = 1 -- seconds for what is published after the drain of a stop
 ---@class holt.MqttLink
 ---@field publisher holt.MqttPublisher
 ---@field subscriber holt.MqttSubscriber
+---@field dialer holt.Dialer
 ---@field clients integer
 
 ---@class holt.OpenMqtt
 ---@field settings table
 ---@field link holt.MqttLink
+---@field events holt.Emitter
 ---@field stats holt.ConnectorStats
 ---@field intakes table<holt.MqttIntake, true> Weak.
 ---@field flushes? integer During a stop: the last place in the buffer that it waits for.
@@ -154,8 +158,8 @@ function Client:subscribe(filter, f, given)
   local opts = options.check("mqtt:subscribe", given, SUBSCRIBE_RULES)
   refuse_if("mqtt:subscribe", opts.qos == 2 and "take qos = 1: with 2 the broker lets go of a message before its handler has run")
   local intake = { pattern = filter }
-  function intake.deliver(topic, payload, _, flags)
-    return run_handler(intake, f, topic, payload, flags)
+  function intake.deliver(topic, payload, _, is_retained, qos)
+    return run_handler(intake, f, topic, payload, is_retained, qos)
   end
   return subscribe(self, intake, opts)
 end
@@ -184,7 +188,7 @@ function Client:status()
   local out, into = self.link.publisher.connection, self.link.subscriber.connection
   local err = into.err or out.err
   return { url = self.settings.place, client_id = into.id, is_open = not self.is_closed, waiting = self.link.publisher.count,
-    is_connected = not self.is_closed and not err and (out.since or into.since) ~= nil, error = err }
+    is_connected = not self.is_closed and not err and (out.is_open or into.is_open) == true, error = err }
 end
 
 ---@param self holt.OpenMqtt
@@ -254,7 +258,6 @@ local function settings_of(first, second)
   refuse_if(what, problem)
   assert(place)
   refuse_if(what, (place.path ~= "" or next(place.query)) and "the URL has no path and no query: give topics and options apart")
-  refuse_if(what, place.scheme == "mqtts" and given.tls == false and "mqtts:// is TLS, but option 'tls' is false")
   refuse_if(what, given.persistent and not given.client_id and "a persistent session needs the option 'client_id'")
   refuse_if(what, given.client_id and given.client_id == given.publisher_id and "'publisher_id' must differ from 'client_id'")
   for _, name in ipairs({ "client_id", "publisher_id" }) do
@@ -264,8 +267,8 @@ local function settings_of(first, second)
     check_topic(what .. ": in option 'will'", options.check(what .. ": in option 'will'", given.will, WILL_RULES).topic, false)
   end
   given.host, given.port, given.user, given.password = place.host, place.port, given.user or place.user, given.password or place.password
-  given.tls = given.tls or place.scheme == "mqtts" and {} or nil
-  given.place = ("%s://%s"):format(given.tls and "mqtts" or "mqtt", url.address(place.host, place.port))
+  given.terms = tls.terms(what, given.tls, place.host, place.scheme == "mqtts" and "mqtts")
+  given.place = ("%s://%s"):format(given.terms and "mqtts" or "mqtt", url.address(place.host, place.port))
   given.name = given.name or given.place
   return setmetatable(given, { __index = DEFAULTS })
 end
@@ -280,13 +283,15 @@ function M.new(first, second)
   local key, row = canonical(given), stats.of("mqtt", given.name) -- after a reload, it finds its predecessor under this key
   given.client_id = given.client_id or ("holt%014x"):format(core.random() >> 8)
   given.publisher_id = given.publisher_id or given.client_id .. "-out"
-  local link = { publisher = publisher.new(given, row), subscriber = subscriber.new(given, row), clients = 0 }
+  local shared = dialer.new(row)
+  local link = { publisher = publisher.new(given, row, shared), subscriber = subscriber.new(given, row, shared), dialer = shared,
+    clients = 0 }
   local self = setmetatable({ settings = given, stats = row, link = link, intakes = setmetatable({}, { __mode = "k" }) }, Client)
   scope.add(CLIENT, self, nil, key)
   for _, former in ipairs(scope.formers(self)) do
     self.link = former.resource.link
   end
-  self.link.clients = self.link.clients + 1
+  self.link.clients, self.events = self.link.clients + 1, self.link.dialer:events("mqtt.events")
   return self
 end
 
