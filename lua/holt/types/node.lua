@@ -206,7 +206,7 @@ function Node:settings() end
 ---| "peer_connected" # (peer) A link is up.
 ---| "peer_disconnected" # (peer, err) A link is down. An address that this node dials is dialled again.
 ---| "gap" # (origin, missed) Events of the node `origin` never arrived here, or at a group.
----| "dropped" # (peer, count, err) Events were given up. `peer` is nil only for `no_peer`; `peer.name` is nil until its address has answered.
+---| "dropped" # (peer, count, err) Events were given up. `peer` is nil only for `no_peer`; `peer.name` is nil until the peer has answered.
 ---| "error" # (err) A handler or task raised an error, or another node was refused. If nothing listens, it is logged.
 ---| "slow_handler" # (where, seconds) Lua code held the loop longer than `handler_warning`.
 ---| "closed" # () The node is closed.
