@@ -126,6 +126,8 @@ describe("a newcomer is told what to do about", function()
       .. "start it with --listen :7001, or --connect ADDRESS"
     assert.same({ 0, told }, run('local node = holt.node {} node:on("x", print) node:emit("x")'))
     assert.same({ 0, "" }, run('local node = holt.node {} node:emit("x")'))
+    assert.same({ 0, "" }, run([[local node = holt.node {} node:on("x", print) holt.after(0.01, os.exit)
+      node:bridge({ publish = print, subscribe = function() return { close = type } end }, { import = { "x" } })]]))
   end)
 
   it("a mistyped method in a handler, in the log and in the event", function()

@@ -82,7 +82,7 @@ end
 ---@param ... any
 function Dialer:tell(name, err, ...)
   local is_heard = false
-  for events in pairs(self.emitters) do
+  for events in pairs(self.emitters --[[@as table]]) do
     is_heard = events:fire(name, err, ...) or is_heard
   end
   if err and not is_heard then

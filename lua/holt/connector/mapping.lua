@@ -77,6 +77,14 @@ local function is_plain(word, syntax)
   return not word:find(syntax.separator, 1, true) and word ~= syntax.any and word ~= syntax.rest
 end
 
+---@param word string
+---@param syntax holt.Syntax
+---@return string
+local function not_plain(word, syntax)
+  return ("the other side cannot have the word %q, because %s %s and %s have a meaning there; name both sides in a pair")
+    :format(word, syntax.separator, syntax.any, syntax.rest)
+end
+
 ---@param from string
 ---@param to? string Default: the same words.
 ---@param source holt.Syntax
@@ -92,7 +100,7 @@ function M.new(from, to, source, target)
   for i, word in ipairs(to and {} or from_words) do
     to_words[i] = word == source.any and target.any or word == source.rest and target.rest or word
     if to_words[i] == word and word ~= source.any and word ~= source.rest and not is_plain(word, target) then
-      problem = ("the other side cannot have the word %q"):format(word)
+      problem = not_plain(word, target)
     end
   end
   problem = problem or target.problem(table.concat(to_words, target.separator), true)
@@ -144,7 +152,7 @@ function Mapping:translate(name)
   end
   for _, word in ipairs(covered) do
     if not is_plain(word, target) then
-      return nil, ("the other side cannot have the word %q"):format(word)
+      return nil, not_plain(word, target)
     end
   end
   local words, next_covered = {}, 1

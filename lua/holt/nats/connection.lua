@@ -177,9 +177,10 @@ end
 ---@param self holt.NatsConnection
 function on.down(self, code, text)
   local known, words = config.explain(code, text, self.state == "up")
-  self.answer = self:error(known, "%s", words)
+  local err = self:error(known, "%s", words)
+  self.answer = err
   if self.state == "up" then
-    go_down(self, self.answer)
+    go_down(self, err)
   end
 end
 

@@ -39,6 +39,7 @@ local MSGPACK = core.constants.codec.msgpack
 ---@class holt.Node
 ---@field events holt.Emitter
 ---@field cluster_settings table Of a node with a cluster.
+---@field has_bridge? boolean
 ---@field backend holt.Backend
 ---@field objects_open table<string, table[]> The handles of shared objects, by kind and name.
 ---@field emitter_id? integer
@@ -73,6 +74,7 @@ end
 
 ---Carry messages between a broker's topics and subjects.
 function Node:bridge(client, opts)
+  self.has_bridge = true
   return require("holt.connector.bridge").new(self, client, opts)
 end
 

@@ -62,8 +62,9 @@ local function run(pool, call)
       local text = "the statement left a transaction open, which is rolled back; use db:transaction"
       return nil, statement.error(connection, answer, "invalid", text)
     elseif answer and answer.tag and not answer.has_worked then
-      return pool:fail("invalid", ("%s would hold for one connection of the pool only, and is undone; use db:transaction, db:listen, or "
-        .. "options=-c… in the URL"):format(answer.tag))
+      local other = answer.tag == "LISTEN" and "db:listen" or connection.undo and "db:transaction, or ALTER ROLE … SET"
+        or "db:transaction, or options=-c… in the URL"
+      return pool:fail("invalid", ("%s would hold for one connection of the pool only, and is undone; use %s"):format(answer.tag, other))
     elseif call.is_sent or not (err and err.code == "connection_reset") then
       return answer, err
     end

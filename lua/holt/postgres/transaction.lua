@@ -159,7 +159,7 @@ local function finish(self, connection, has_returned, ...)
   local is_refused = first == false or first == nil and second ~= nil
   if has_returned and not is_refused and not self.failure then
     local answer, err = send(self, statement.new("db:transaction", self.pool, "COMMIT" .. (self.undo or "")), true)
-    if err and err.has_run and err.code ~= "unknown" then -- only the undo has failed
+    if err and (err --[[@as table]]).has_run and err.code ~= "unknown" then -- only the undo has failed
       connection.is_spent = true
     elseif not answer then
       return nil, err
