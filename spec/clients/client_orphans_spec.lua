@@ -13,11 +13,11 @@ local SCRIPT = [[
   function send(count)
     for n = 1, count do
       assert(node:emit("hit", n))
-      holt.sleep(0.02)
+      holt.sleep(0.004)
     end
   end
 ]]
-local COUNT = 200
+local COUNT = 1000
 
 -- Of the events of `origin`: how many no node has handled, and how many the gaps of all nodes count.
 local function tally(s, names, origin)

@@ -27,7 +27,7 @@ local CONSTANTS = {
   { "text of a schema", "runtime/schema", "HOLT_SCHEMA_TEXT_MAX" },
   { "window: unacknowledged bytes of one lane of a link", "runtime/link/links.c", "[.]window_bytes" },
   { "time in which a connected peer takes nothing", "runtime/link", "HOLT_STALLED_MS" },
-  { "forgotten peers that get a `gap` when they return", "runtime/events", "HOLT_MISSED_MAX" },
+  { "forgotten peers that get a `gap` when they return", "runtime/events", "MISSED_MAX" },
   { "announcements of other nodes' subscriptions", "runtime/graph", "HOLT_LSA_COST_MAX" },
   { "origins that a node remembers", "runtime/events", "HOLT_ORIGINS_MAX" },
   { "holes in the events of one origin", "runtime/events", "HOLT_HOLES_MAX" },
