@@ -179,6 +179,7 @@ static uint64_t resend(struct holt_uplink *uplink, struct holt_link *link) {
   uint64_t first = holt_list_is_empty(&buffered)
                        ? holt_events_sequence(uplink->events) + 1
                        : HOLT_CONTAINER(buffered.next, struct recent, node)->msg->tag[1];
+  /* trim() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&uplink->recent, node, next) {
     struct holt_msg *msg = HOLT_CONTAINER(node, struct recent, node)->msg;
     bool is_fresh = holt_env_now_ms(uplink->env) - msg->born_ms < uplink->overlay->buffer_timeout_ms / 2;

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "graph/bug.h"
 
@@ -37,6 +38,8 @@ void holt_summaries_free(struct holt_summaries *list) {
 static bool are_alike(const struct holt_summary *a, const struct holt_summary *b) {
   if (a->has_drops != b->has_drops) return false;
   for (size_t i = 0; i < wanted_count(a); i++) {
+    HOLT_ASSERT(a->wanted != NULL);
+    HOLT_ASSERT(b->wanted != NULL);
     uint64_t wanted = a->wanted[i] + b->wanted[i];
     if (wanted != 0 && wanted != b->range.to - a->range.from + 1) return false;
   }
