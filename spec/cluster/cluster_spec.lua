@@ -404,7 +404,7 @@ describe("members of another sort", function()
     cluster.start(1)
     local other = cluster.join("other", { name = "another" })
     test.wait_until("it has met the other", function()
-      return other:status().cluster.problem
+      return (other:status().cluster.problem or ""):find("node 'n1'", 1, true)
     end)
     local _, err = other:ready(0.01)
     assert.equal("no_quorum", err.code)
