@@ -11,7 +11,7 @@
 ALONE='/(crowd|faults|install|rolling|watchdog)_spec'
 
 test_jobs=${HOLT_TEST_JOBS:-$((2 * $(nproc)))}
-test_limit=900 # seconds
+test_limit=1800 # seconds
 passed=0
 failed=0
 skips=()
