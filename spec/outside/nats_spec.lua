@@ -469,8 +469,9 @@ describe("a script with a NATS client", function()
   it("ends without waiting for a login that no call needs, and takes that login up for the next call", function()
     local server = nats.start("max_connections: 1")
     server:pause()
-    local script = test.holt("run", test.write("hasty.lua", [[
-      print(select(2, require("holt").nats(..., { timeout = 3600 }):request("a", "", { timeout = 0.1 })).code)]]), "--", server.url)
+    local env = { ASAN_OPTIONS = "intercept_tls_get_addr=0" } -- else the search for leaks crashes on the thread of the login
+    local script = test.holt({ env = env, "run", test.write("hasty.lua", [[
+      print(select(2, require("holt").nats(..., { timeout = 3600 }):request("a", "", { timeout = 0.1 })).code)]]), "--", server.url })
     assert.same({ 0, "timeout" }, { script:wait(), (script:output():match("%a+")) })
     server:kill()
     server:restart()
