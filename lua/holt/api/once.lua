@@ -66,9 +66,10 @@ end
 ---@param handle any
 ---@param answer table What a repeat gets; `body` may fill it. Its `revision`, if it has one, becomes that of this transaction.
 ---@param body fun(t: holt.Txn)
+---@param is_second? boolean The second try, after a record that may have just expired.
 ---@return holt.Txn|nil committed
 ---@return holt.Error? err
-function M.commit(call, handle, answer, body)
+function M.commit(call, handle, answer, body, is_second)
   local key = call.caller.key
   local records = key and records_of(call)
   local ok, result = call.node:txn(function(t)
@@ -85,6 +86,8 @@ function M.commit(call, handle, answer, body)
     return result
   elseif key and result.code == "contended" and must(records:entry(key)) then
     error(REPEATED, 0)
+  elseif key and result.code == "contended" and not is_second then
+    return M.commit(call, handle, answer, body, true)
   end
   return nil, result
 end
