@@ -11,6 +11,7 @@ local VARIABLES = {
   ["holt.NodeEvents"] = "node.events",
   ["holt.Postgres"] = "db",
   ["holt.PostgresTransaction"] = "tx",
+  ["holt.Run"] = "w",
   ["holt.Scenario"] = "s",
   ["holt.Shared"] = "object",
   ["holt.StandIn"] = "server",
@@ -23,11 +24,11 @@ M.USUAL = {
   { type = "number", words = "seconds", "timeout", "seconds", "ttl", "wait", "delay", "visibility", "within", "request_timeout" },
   { type = "string", words = "a string",
     "name", "id", "text", "bytes", "path", "subject", "pattern", "event", "field", "address", "lease", "tenant", "prefix", "payload",
-    "topic", "url", "hash", "code", "message", "format" },
-  { type = "integer", words = "an integer", "count", "limit", "fence", "revision", "sequence", "size", "position" },
+    "topic", "url", "hash", "code", "message", "format", "error", "script", "node" },
+  { type = "integer", words = "an integer", "count", "limit", "fence", "revision", "sequence", "size", "position", "attempts", "most" },
   { type = "boolean", words = "a boolean", "closed", "is_…" },
   { type = "function", words = "a function", "f" },
-  { type = "any", words = "any value", "key", "value", "expected", "item", "body", "result", "..." },
+  { type = "any", words = "any value", "key", "value", "expected", "item", "body", "result", "input", "why", "..." },
 }
 
 -- Errors that many calls share. The page of shared objects lists them.
@@ -70,7 +71,7 @@ local function without_unit(item)
 end
 
 local function is_plain(type)
-  return type:find("^%l+%??$") ~= nil
+  return type:find("^%l+%??$") ~= nil or type == "T"
 end
 
 ---Words as code, joined by commas.
@@ -235,7 +236,7 @@ local function argument_sentence(index, param, page)
   local options = param.name == "options" and param.type:match("^{ (.*) }$")
   if options then
     return ("Options: %s.%s"):format(M.inline_fields((options:gsub("%?:", ":"))), words)
-  elseif is_usual(param.name, param.type) or is_event_name(index, param) or place_of(index, param) then
+  elseif is_usual(param.name, param.type) or param.type == "T" or is_event_name(index, param) or place_of(index, param) then
     return description and ("`%s`:%s"):format(param.name, words)
   end
   return (description and "`%s` (%s):%s" or "`%s`: %s.%s"):format(param.name, M.type(index, param.type, page), words)
@@ -275,41 +276,67 @@ local function names_results(description)
 end
 
 local function errors_sentence(codes, page)
-  for _, shared in ipairs(page == "collections.md" and M.SHARED_ERRORS or {}) do
+  for _, shared in ipairs(M.SHARED_ERRORS) do
     local others = lists.filter(codes, function(code)
       return not lists.find(shared, code)
     end)
     if #codes - #others == #shared then
-      local link = ("[%s](#errors)."):format(shared.title)
+      local link = ("[%s](%s#errors)."):format(shared.title, page == "collections.md" and "" or "collections.md")
       return #others > 0 and ("Errors: %s, %s"):format(M.codes(others), link) or link:gsub("%l", string.upper, 1)
     end
   end
   return #codes > 0 and ("Errors: %s."):format(M.codes(codes)) or "Can fail."
 end
 
+---The description of a result, and the codes that it ends with: "The sender; or the error: timeout, closed."
+---@param result table
+---@return string|nil words
+---@return string codes
+local function split_errors(result)
+  local description = (result.description or ""):gsub("%.$", "")
+  if result.name == "err" then
+    return nil, description
+  end
+  local words, codes = description:match("^(.-)[;,]? ?[Oo]r the error:?([%l_, ]*)$")
+  words = words or description
+  return words ~= "" and M.text(words):gsub("^%u%f[%l ]", string.lower) or nil, codes or ""
+end
+
+---A result in the sentence "Returns …". A description such as "the names" replaces its name and its type.
+---@param index holt.DocsIndex
+---@param result { name?: string, type: string, words?: string }
+---@param page string
+---@return string
+local function result_phrase(index, result, page)
+  local type, words = result.type, result.words
+  if words and lists.find({ "the", "a", "its", "their", "what", "why", "whether" }, words:match("^%l+")) then
+    return words
+  end
+  local has_name = result.name and result.name ~= "..." and type ~= "true"
+  local is_named = has_name and (is_plain(type) or words and not type:find("holt%."))
+  return (is_named and "`" .. result.name .. "`" or M.type(index, type, page)) .. (words and " (" .. words .. ")" or "")
+end
+
 local function add_results(sentences, index, item, page)
   local results, codes, is_simple, first, second = {}, {}, true, item.returns[1], item.returns[2]
   local fails = second and first.type ~= "nil"
-    and (second.type:find("holt.Error", 1, true) or (second.type == "any" and first.type:find("|nil$")))
+    and (second.type:find("holt.Error", 1, true) or second.name == "err" or (second.type == "any" and first.type:find("|nil$")))
   for _, result in ipairs(item.returns) do
     local type = fails and result.type:gsub("|nil$", ""):gsub("|holt%.Error$", "") or result.type
-    if type == "holt.Error?" and result.name == "err" then
-      for code in (result.description or ""):gmatch("[%l_]+") do
-        codes[#codes + 1] = code
-      end
-    elseif type == "self" or result.name == "self" then
+    local words, named = split_errors(result)
+    for code in named:gmatch("[%l_]+") do
+      codes[#codes + 1] = code
+    end
+    if type == "self" or result.name == "self" then
       results[#results + 1] = fails and "itself" or nil
-    else
-      local has_name = result.name and result.name ~= "..." and type ~= "true"
-      local is_named = has_name and (is_plain(type) or result.description and not type:find("holt%."))
-      local words = result.description and (" (%s)"):format(M.text(result.description):gsub("%.$", "")) or ""
-      results[#results + 1] = (is_named and "`" .. result.name .. "`" or M.type(index, type, page)) .. words
-      is_simple = is_simple and not result.description and (is_plain(type) or type:find("^fun%(%): [%l, ]+$"))
+    elseif not (fails and result.name == "err") then
+      results[#results + 1] = result_phrase(index, { name = result.name, type = type, words = words }, page)
+      is_simple = is_simple and not words and (is_plain((type:gsub("|nil$", ""))) or type:find("^fun%(%): [%l, |?]+$"))
     end
   end
   local is_only_true = fails and #results == 1 and results[1] == "`true`"
   if #results > 0 and not is_only_true and not (is_simple and names_results(item.description or "")) then
-    sentences[#sentences + 1] = "Returns " .. table.concat(results, ", ") .. "."
+    sentences[#sentences + 1] = "Returns " .. table.concat(results, #results == 2 and " and " or "; ") .. "."
   end
   sentences[#sentences + 1] = fails and errors_sentence(codes, page) or nil
 end
@@ -381,19 +408,19 @@ function M.field(field, notes)
   return ("- `%s`%s%s"):format(field.name, brackets, words ~= "" and ": " .. words or "")
 end
 
----Fields as a list. Neighbours without a description share an item.
+---Fields as a list. Neighbours with the same description, or with none, share an item.
 ---@param index holt.DocsIndex
 ---@param fields table[]
 ---@param page string
 ---@return string[] lines
 function M.fields(index, fields, page)
-  local lines = {}
+  local lines, before = {}, "-"
   for i, field in ipairs(fields) do
-    local line = M.field(field, M.notes(index, field, page))
-    if i > 1 and not field.description and not fields[i - 1].description then
-      lines[#lines] = lines[#lines] .. "," .. line:sub(2)
+    local notes = M.notes(index, field, page)
+    if fields[i + 1] and without_unit(fields[i + 1]) == without_unit(field) then
+      before = before .. M.field({ name = field.name }, notes):sub(2) .. ","
     else
-      lines[#lines + 1] = line
+      lines[#lines + 1], before = before .. M.field(field, notes):sub(2), "-"
     end
   end
   lines[#lines + 1] = ""

@@ -1,5 +1,5 @@
---- The pages of docs/reference, made of the tables that the program uses and of the descriptions for editors. guarantees.md and
--- limits.md are written by hand. The protocol of the control socket is made here too, and lies with the other protocols in docs/internals.
+--- The pages of docs/reference, made of the tables that the program uses and of the descriptions for editors. guarantees.md,
+-- languages.md and limits.md are written by hand. The protocol of the control socket is made here too, and is in docs/internals.
 local annotations = require("scripts.docs.annotations")
 local config = require("holt.node.config")
 local core = require("holt.core")
@@ -18,7 +18,7 @@ local NOTE = "<!-- Made by scripts/reference from lua/holt. -->"
 local PAGES = {
   { "holt", "Tasks, time, errors, log, values", { "holt" }, "Manual: [Tasks](../use/tasks.md), [Codecs](../use/codecs.md)." },
   { "node", "Nodes and peers", { "node", "schedule" }, "Manual: [Events](../use/events.md), [Schedules](../use/schedules.md)." },
-  { "collections", "Clusters and shared objects", { "cluster", "jobs", "held", "redis" },
+  { "collections", "Clusters and shared objects", { "cluster", "jobs", "held" },
     "Manual: [A cluster](../use/cluster.md), [Maps](../use/maps.md), [Jobs](../use/jobs.md), [Locks](../use/locks.md), "
       .. "[Transactions](../use/transactions.md).", has_shared_errors = true },
   { "journal", "Journals", { "journal" }, "Manual: [Journals](../use/journal.md)." },
@@ -29,6 +29,7 @@ local PAGES = {
   { "crypto", "Hashes, ids and times", { "crypto" }, "Manual: [Hashes, ids and times](../use/hashes-and-times.md)." },
   { "mqtt", "MQTT and bridges", { "mqtt" }, "Manual: [MQTT](../use/mqtt.md), [Bridges](../use/bridges.md)." },
   { "postgres", "PostgreSQL", { "postgres" }, "Manual: [PostgreSQL](../use/postgres.md)." },
+  { "redis", "Redis and remote maps", { "redis" }, "Manual: [Redis](../use/redis.md), [Remote maps](../use/remote-map.md)." },
   { "workflows", "Workflows", { "workflow" }, "Manual: [Workflows](../use/workflows.md)." },
   { "nats", "NATS", { "nats" }, "Manual: [NATS](../use/nats.md)." },
   { "topology", "Topology files", { "topology" }, "Manual: [Topology files](../run/topology.md).", keeps_order = true },
@@ -64,7 +65,7 @@ local VARIABLES = {
   TERM = "`dumb` gives a plain prompt without colours.",
   TMPDIR = "See `XDG_RUNTIME_DIR`. Default `/tmp`.",
   WATCHDOG_PID = "Set by systemd: the process that must report that it is alive.",
-  WATCHDOG_USEC = "Set by systemd: the microseconds between those reports.",
+  WATCHDOG_USEC = "Set by systemd: the microseconds between its reports.",
   TZDIR = "The time zone database, for schedules. Default `/usr/share/zoneinfo`.",
   XDG_RUNTIME_DIR = "Control sockets are in its folder `holt` if it belongs to the user, otherwise in `$TMPDIR/holt-UID`.",
 }
@@ -406,7 +407,7 @@ local function is_plain(flag)
 end
 
 -- The rows of a verb's own flags, and links to the shared ones. A flag is shared only if its whole row is that of the group.
-local function flag_lines(verb, list)
+local function flag_rows(verb, list)
   local is_own, links = {}, {}
   for _, flag in ipairs(verb.flags) do
     is_own[flag_row(flag)] = not flag.is_hidden and not is_plain(flag)
@@ -427,14 +428,47 @@ local function flag_lines(verb, list)
   for _, flag in ipairs(verb.flags) do
     lines[#lines + 1] = is_own[flag_row(flag)] and flag_row(flag) or nil
   end
-  add(lines, "", #links > 0 and "Takes " .. table.concat(links, ", ") .. "." or "", "")
+  return lines, links
+end
+
+---The links to shared flags that all verbs below a word have, as those of `holt queue` do.
+---@param word string
+---@param list table[] All verbs.
+---@return string[]
+local function common_links(word, list)
+  local common
+  for _, verb in ipairs(lists.find_by(list, "name", word).inner and list or {}) do
+    if verb.name:match("^(%S+) ") == word then
+      local _, links = flag_rows(verb, list)
+      common = lists.filter(common or links, function(link)
+        return lists.find(links, link) ~= nil
+      end)
+    end
+  end
+  return common or {}
+end
+
+---The flags of a verb. Flags that all verbs below a word take stand once, at that word.
+---@param verb table
+---@param list table[] All verbs.
+---@return string[] lines
+local function flag_lines(verb, list)
+  local word = verb.name:match("^%S+")
+  local common, lines, links = common_links(word, list), flag_rows(verb, list)
+  local own = lists.filter(links, function(link)
+    return word == verb.name or not lists.find(common, link)
+  end)
+  add(lines, "", #own > 0 and "Takes " .. table.concat(own, ", ") .. "." or "", "")
+  if word == verb.name and #common > 0 then
+    add(lines, ("Every `%s` verb below takes %s."):format(word, table.concat(common, ", ")), "")
+  end
   return lines
 end
 
--- A verb that has one form, with nothing but arguments, has that form as its heading.
+-- A verb that has one form, with nothing but arguments and flags, has that form as its heading.
 local function usage_lines(verb)
-  local usage = verb.usage:gsub(" %[options%]", "")
-  if usage:find("^holt " .. verb.name .. "[%u .|%[%]]*$") then
+  local usage = verb.usage:gsub(" %[options%]", ""):gsub(" %[%-%-%l[^%]]*%]", "") -- optional flags are listed below
+  if usage:gsub("%-%-%l+", ""):find("^holt " .. verb.name .. "[%u .|%[%]]*$") then
     return { "## " .. usage }
   end
   return { "## holt " .. verb.name, "", (usage:gsub("[ ]*([^\n]+)", "    %1")) }

@@ -2,7 +2,7 @@
 return {
   settings = [[
 A flag of [`holt run`](command-line.md#holt-run) overrides an environment variable, which overrides a topology file, which overrides the
-script. These three apply only to the first node of a process. `node:settings()` shows where each value came from. An unknown option is
+script. Only the first node of a process is overridden. `node:settings()` shows where each value came from. An unknown option is
 refused.
 
 ## Options of holt.node
@@ -71,8 +71,9 @@ With the op `session`, `method` names one of these methods. A session ends with 
 ## How to read these pages
 
 - `?` marks an optional argument or field. Types are written as for the Lua language server: `string|integer` is either type.
-- A call with "Errors" or "Can fail" returns nil and an [error](errors.md) when it fails. If it has no other result, it returns `true`.
-- An argument that is a link in a heading has that class.
+- A call with "Errors" or "Can fail" returns nil and an [error](errors.md) when it fails. On success, a call without another result
+  returns `true`.
+- An argument in a heading links to its class.
 - These names have a usual type, which the pages leave out:
 %s
 
@@ -87,6 +88,6 @@ functions, options and events, and marks wrong types:
 }
 ```
 
-That is the folder of the Debian package. Replace `/usr` by `/usr/local` for LuaRocks, by `~/.luarocks` for `luarocks --local`, or by your
+This path is for the Debian package. Replace `/usr` by `/usr/local` for LuaRocks, by `~/.luarocks` for `luarocks --local`, or by your
 `--tree` or `--prefix`. In the sources the folder is `lua/holt/types`. `holt types shop.proto` describes the messages of a schema.]],
 }

@@ -28,6 +28,12 @@ describe("docs/reference", function()
     assert.matches("[`--node`, `--control`](#flags-to-ask-a-node)", page:match("## holt repl .-\n(.-)\n## "), 1, true)
   end)
 
+  it("names the flags of all verbs of holt queue once, at that word", function()
+    local page = texts["command-line.md"]
+    assert.matches("(#flags-to-dial-a-member)", page:match("## holt queue VERB.-\n(.-)\n## "), 1, true)
+    assert.matches("\nTakes [`--local`](#flags-for-values).", page:match("## holt queue peek .-\n(.-)\n## "), 1, true)
+  end)
+
   it("names each flag of holt run, also those that the page of settings describes", function()
     local section = texts["command-line.md"]:match("## holt run\n(.-)\n## ")
     for _, flag in ipairs(require("holt.cli.run").flags) do

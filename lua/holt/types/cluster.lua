@@ -5,13 +5,13 @@
 ---@class holt.Node
 local Node = {}
 
----The option `cluster` of `holt.node`. It needs `members` or `join`.
+---The option `cluster` of `holt.node`. It needs `members`, `join` or `client`.
 ---@class holt.ClusterOptions
 ---Nodes with different cluster names stay linked, but do not form a cluster; both sides say so.
 ---@field name? string Default "default".
 ---@field members? integer The number of new nodes that begin the cluster.
 ---@field join? string|string[] Join the cluster whose members listen at these addresses.
----A member stands for election after a random silence of one to two times this length.
+---A member stands for election after hearing no leader for a random one to two times this many seconds.
 ---@field election_timeout? number Default 0.5.
 ---@field heartbeat? number Seconds between the leader's heartbeats. Default 0.05.
 ---`false`: the member votes but does not stand for election, except to pass on committed entries that only it has. Allowed for at most half
@@ -46,8 +46,8 @@ local Node = {}
 ---@field after? any Only keys after this key, which need not exist.
 ---@field limit? integer The most entries to return.
 
----Wait until a member knows a leader, or until any other node has linked to each address that it dials. An address that was given up
----(`attempts` of `connect`) gives `unreachable` until it is dialled again or its peer is closed.
+---At a member, wait for a leader; at a client, for a member that serves it; at any other node, for a link to each dialled address. An
+---address that was given up (`attempts` of `connect`) gives `unreachable` until it is dialled again or its peer is closed.
 ---@param timeout? number Seconds. Default 30.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, unreachable, closed
@@ -150,7 +150,7 @@ function Node:object(name, options) end
 ---@return holt.Error? err not_found, locked, no_quorum, unknown, timeout, closed
 function Node:destroy(name, options) end
 
----Run `f()` in a task while this node leads. The task is canceled when leadership ends, and restarted when it returns.
+---Run `f()` in a task each time this node becomes the leader. The task is canceled when leadership ends.
 ---A client never leads, and logs a warning.
 ---@param f fun()
 ---@return holt.Office
@@ -227,7 +227,7 @@ function Node:holders(name) end
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer, optimistic?: boolean } The fence applies to each object that the transaction writes.
 ---@return true|nil ok
----@return any ... What the body returned; or the error: contended, no_quorum, unknown, fenced, too_large, or that of `t:abort`.
+---@return any ... What the body returned; or the error: contended, fenced, too_large, no_quorum, unknown, timeout, closed.
 function Node:txn(body, options) end
 
 ---What `node:on_leader` returns.
@@ -246,7 +246,7 @@ function Office:close() end
 ---@field closed boolean
 local Shared = {}
 
----Wait until this node has the object's state, and the entries of `initial` are in.
+---Wait until this node has the object's state, and `initial` is written.
 ---@param timeout? number Seconds. Default: the request time-out.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, closed
@@ -258,7 +258,7 @@ function Shared:ready(timeout) end
 ---@return self
 function Shared:once(name, f) end
 
----Remove a handler; without `f`, all handlers of this name.
+---Remove a handler; without `f`, all handlers of this name. False if none existed.
 ---@param name string
 ---@param f? function
 ---@return boolean found
@@ -327,7 +327,7 @@ function Container:import(given, options) end
 ---@field equal? fun(found: any, expected: any): boolean Compares values at the caller, for calls such as `update_if`.
 ---@field initial? table Entries that are inserted once in the life of the map: a removed key stays removed.
 ---@field request_timeout? number Default: the node's.
----@field max_batch_bytes? integer Split calls such as `set_all` into writes of about this size.
+---@field max_batch_bytes? integer Split calls such as `set_all` into writes of about this size. Default 256 KiB.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 ---@field ttl? number Seconds until an entry expires, if the write has no `ttl` of its own. Default: never.
 
@@ -400,42 +400,42 @@ function Map:get_all(keys, options) end
 ---@param value any
 ---@param options? holt.MapSetOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 ---@return integer? revision
 function Map:set(key, value, options) end
 
----Set a key that is absent. Returns true, or false and the present value.
+---Set a key that is absent. Returns true, or false and the current value.
 ---@param key any
 ---@param value any
 ---@param options? holt.MapSetOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 ---@return integer? revision
 function Map:insert(key, value, options) end
 
----Set a key whose value is `expected`. Returns true, or false and the present value.
+---Set a key whose value is `expected`. Returns true, or false and the current value.
 ---@param key any
 ---@param value any
 ---@param expected any
 ---@param options? holt.MapWriteOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Map:update_if(key, value, expected, options) end
 
 ---Remove a key. Returns true and the old value, or false if it was absent.
 ---@param key any
 ---@param options? holt.MapRemoveOptions
 ---@return boolean|nil done
----@return any removed
+---@return any removed Or the error: no_quorum, unknown, timeout, closed.
 ---@return integer? revision
 function Map:remove(key, options) end
 
----Remove a key if its value is `expected`. Returns true, or false and the present value.
+---Remove a key if its value is `expected`. Returns true, or false and the current value.
 ---@param key any
 ---@param expected any
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Map:remove_if(key, expected, options) end
 
 ---Set many entries. Returns true and the old values by key. Large tables take several writes (`max_batch_bytes`): after a failure,
@@ -443,21 +443,21 @@ function Map:remove_if(key, expected, options) end
 ---@param entries table
 ---@param options? holt.WriteOptions
 ---@return true|nil done
----@return any olds
+---@return any olds Or the error: no_quorum, unknown, timeout, closed.
 function Map:set_all(entries, options) end
 
 ---Insert the entries whose keys are absent. Returns true, or false and the existing values by key.
 ---@param entries table
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Map:insert_all(entries, options) end
 
 ---Remove many keys. Returns true and the old values by key.
 ---@param keys any[]
 ---@param options? holt.WriteOptions
 ---@return true|nil done
----@return any removed
+---@return any removed Or the error: no_quorum, unknown, timeout, closed.
 function Map:remove_all(keys, options) end
 
 ---Let an entry expire in `ttl` seconds. False if it is absent.
@@ -475,7 +475,7 @@ function Map:touch(key, ttl, options) end
 function Map:ttl_of(key) end
 
 ---Iterate over new changes, or over the changes after the revision `since`. If those are not kept, the watch raises `compacted`; with
----`resync` it first returns the present entries instead.
+---`resync` it first returns the current entries instead.
 ---@param options? { prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends a quiet watch.
 ---@return holt.Watch
 function Map:watch(options) end
@@ -549,45 +549,45 @@ function Record:pairs(options) end
 ---@param value any
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Record:set(field, value, options) end
 
----Set a field that is absent. Returns true, or false and the present value.
+---Set a field that is absent. Returns true, or false and the current value.
 ---@param field string
 ---@param value any
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Record:insert(field, value, options) end
 
----Set a field if it is `expected`. Returns true, or false and the present value.
+---Set a field if it is `expected`. Returns true, or false and the current value.
 ---@param field string
 ---@param value any
 ---@param expected any
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Record:update_if(field, value, expected, options) end
 
 ---Remove a field. Returns true and the old value, or false if it was absent.
 ---@param field string
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
----@return any removed
+---@return any removed Or the error: no_quorum, unknown, timeout, closed.
 function Record:remove(field, options) end
 
 ---Insert the fields that are absent. Returns true, or false and the existing fields.
 ---@param fields table<string, any>
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Record:insert_all(fields, options) end
 
 ---Set many fields. Returns true and the old values.
 ---@param fields table<string, any>
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Record:set_all(fields, options) end
 
 ---Set all fields of `new` if the record has all values of `expected`. Returns true, or false and the record.
@@ -595,7 +595,7 @@ function Record:set_all(fields, options) end
 ---@param expected table<string, any>
 ---@param options? holt.WriteOptions
 ---@return boolean|nil done
----@return any found
+---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Record:update_all_if(new, expected, options) end
 
 ---Run `f` at each such event.
@@ -633,13 +633,13 @@ function SharedEmitter:subscribe(event, f, options) end
 ---@return holt.Error? err not_subscribed, no_quorum, unknown, timeout, closed
 function SharedEmitter:unsubscribe(event, f, options) end
 
----Change the metadata of this node's subscription; with a third argument only if it is `expected`. Returns true, or false and the present
+---Change the metadata of this node's subscription; with a third argument only if it is `expected`. Returns true, or false and the current
 ---metadata.
 ---@param event string
 ---@param meta any
 ---@param expected? any
 ---@return boolean|nil done
----@return any found Or the error: not_subscribed.
+---@return any found Or the error: not_subscribed, no_quorum, unknown, timeout, closed.
 function SharedEmitter:update_meta(event, meta, expected) end
 
 ---Whether a member listens to this event.
@@ -652,8 +652,8 @@ function SharedEmitter:has_subscribers(event, options) end
 ---Send an event to all members that listen, and wait until their handlers have returned.
 ---@param event string
 ---@param ... any
----@return string[]|nil handled Members that handled it.
----@return string[]|holt.Error silent Members that did not answer; or the error: too_large, codec, no_quorum, closed.
+---@return string[]|nil handled The names of the members that handled it.
+---@return string[]|holt.Error silent The members that did not answer; or the error: too_large, codec, no_quorum, closed.
 ---@return table<string, holt.Error>? why Their errors by name, each with `may_have_run`.
 function SharedEmitter:publish(event, ...) end
 
@@ -711,7 +711,7 @@ function Subscriptions:get(event) end
 function Subscriptions:has(event, node) end
 
 ---The names of the members that listen to an event.
----@param event? string Default: to any.
+---@param event? string Default: any.
 ---@return string[]
 function Subscriptions:nodes(event) end
 
@@ -727,7 +727,7 @@ function Subscriptions:on(name, f) end
 ---@return holt.Subscriptions self
 function Subscriptions:once(name, f) end
 
----Remove a handler; without `f`, all handlers of this name.
+---Remove a handler; without `f`, all handlers of this name. False if none existed.
 ---@param name holt.SubscriptionsEvent
 ---@param f? function
 ---@return boolean found
@@ -771,7 +771,7 @@ function Txn:expect(object, key, revision) end
 ---@param options? { ttl?: number }
 function Txn:set(object, key, value, options) end
 
----Set a key or field that is absent. Returns true, or false and the present value.
+---Set a key or field that is absent. Returns true, or false and the current value.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param value any
@@ -813,31 +813,32 @@ function Txn:clear(object) end
 ---@param ... any
 function Txn:push(queue, ...) end
 
----Add a job to a queue, as `queue:put` does. This transaction does not see the job.
+---Add a job to a queue, as `queue:put` does. This transaction does not see the job. The commit fills the returned table; for a duplicate,
+---it names the earlier job.
 ---@param queue holt.Queue
 ---@param item any
 ---@param options? holt.PutOptions
----@return { id?: string, number?: integer, is_duplicate?: boolean } receipt Filled at the commit. A duplicate names the earlier job.
+---@return { id?: string, number?: integer, is_duplicate?: boolean } receipt
 function Txn:put(queue, item, options) end
 
 ---Remove a job, or its dead letter. This transaction does not see the effect.
 ---@param queue holt.Queue
 ---@param id string|integer
----@return { is_done?: boolean } receipt Filled at the commit. False: there was no such job.
+---@return { is_done?: boolean } receipt A table in which the commit sets `is_done`: false if there is no such job.
 function Txn:cancel(queue, id) end
 
 ---End the delay of a job. This transaction does not see the effect.
 ---@param queue holt.Queue
 ---@param id string|integer
----@return { is_done?: boolean } receipt Filled at the commit. False: there was no such job, or it had no delay.
+---@return { is_done?: boolean } receipt A table in which the commit sets `is_done`: false if no such job has a delay.
 function Txn:promote(queue, id) end
 
 ---Leave the body: nothing is written, and `node:txn` returns `nil, err`.
 ---@param err any
 function Txn:abort(err) end
 
----Acknowledge a job with the writes of this transaction, which so happen exactly once. If the lease is lost, the transaction fails with
----`timeout`.
+---Acknowledge a job with the writes of this transaction, which therefore happen exactly once. If the lease is lost, the transaction fails
+---with `timeout`.
 ---@param job holt.Job
 ---@param options? { result?: any }
 function Txn:ack(job, options) end
@@ -876,7 +877,7 @@ function Txn:fence(object, fence) end
 ---@return any item
 function Txn:peek(queue) end
 
----Take the first item of a queue.
+---Remove and return a queue's first item.
 ---@param queue holt.Queue
 ---@return any item
 function Txn:pop(queue) end

@@ -52,7 +52,7 @@ function crypto.hmac(algorithm, key, text, encoding) end
 ---@return boolean
 function crypto.equal(a, b) end
 
----Unpredictable bytes, for keys and tokens. In a simulation they follow the seed.
+---A string of unpredictable bytes, for keys and tokens. In a simulation they follow the seed.
 ---@param count integer Up to 16 MiB.
 ---@param encoding? holt.Encoding
 ---@return string bytes
@@ -92,12 +92,12 @@ holt.uuid = uuid
 ---@class holt.Base64
 local base64 = {}
 
----With `+`, `/` and padding, on one line.
+---The base64 with `+`, `/` and padding, on one line.
 ---@param bytes string
 ---@return string text
 function base64.encode(bytes) end
 
----With `-` and `_`, and without padding: for URLs, file names and JSON Web Tokens.
+---The base64 with `-` and `_`, without padding: for URLs, file names and JSON Web Tokens.
 ---@param bytes string
 ---@return string text
 function base64.encode_url(bytes) end

@@ -5,9 +5,10 @@
 ---An item of a queue that is leased to this node.
 ---@class holt.Job
 ---@field body any The value that was put.
----@field id string The `id` of `queue:put`, else its number.
+---@field id string The `id` of `queue:put`, else its number as a string.
 ---@field key string|nil Jobs of one key run one at a time, in order.
 ---@field tenant string|nil As given to `queue:put`.
+---@field number integer What `queue:put` returned.
 ---@field fence integer Rises with each lease. Pass it to writes, so that earlier workers' writes are refused.
 ---@field attempts integer Attempts so far, including this attempt.
 ---@field error string|nil Why the last attempt failed.
@@ -61,14 +62,14 @@ function Job:extend(seconds, options) end
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
 function Job:give_back(options) end
 
----Ask the cluster whether the lease still holds. It costs an entry of the log, and changes nothing.
+---Whether the lease still holds. This asks the cluster, costs a log entry, and changes nothing.
 ---@param options? { timeout?: number }
 ---@return boolean|nil holds
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
 function Job:confirm(options) end
 
 ---Leave the job to another process: a stop or a reload of this node does not give it back. Not for jobs of `queue:work`.
----@return string lease For `queue:attach` at any node, and for the HTTP API.
+---@return string lease The lease, for `queue:attach` at any node, and for the HTTP API.
 function Job:detach() end
 
 ---The state of a job.
@@ -81,7 +82,7 @@ function Job:detach() end
 
 ---A job as `queue:get` and `queue:jobs` show it.
 ---@class holt.JobInfo
----@field id string The `id` of `queue:put`, else its number.
+---@field id string The `id` of `queue:put`, else its number as a string.
 ---@field number integer Its number in `queue`.
 ---@field queue string The queue that has it: for a dead job, the dead letter queue.
 ---@field state holt.JobState
@@ -144,11 +145,11 @@ function Job:detach() end
 ---@class holt.Workers
 local Workers = {}
 
----Take no further jobs, and wait for the running jobs.
+---Take no further jobs, and wait for the running jobs. False if already closed.
 ---@return boolean
 function Workers:close() end
 
----Take no job at this node for so many seconds.
+---Take no job at this node for this many seconds.
 ---@param seconds number
 function Workers:pause(seconds) end
 
@@ -185,7 +186,7 @@ function Lock:on(name, f) end
 function Lock:close() end
 
 ---Stop renewing the lock without releasing it: another process holds it from now on, until its `ttl` is over.
----@return string lease For `node:extend_lock` and `node:release_lock` at any node, and for the HTTP API.
+---@return string lease The lease, for `node:extend_lock` and `node:release_lock` at any node, and for the HTTP API.
 function Lock:detach() end
 
 ---A change of a map.
@@ -202,7 +203,7 @@ function Lock:detach() end
 ---@operator call: holt.Change|nil
 local Watch = {}
 
----End the watch, and a loop over it.
+---End the watch, and a loop over it. False if already ended.
 ---@return boolean
 function Watch:close() end
 
@@ -217,14 +218,14 @@ function Watch:close() end
 ---@class holt.Counter: holt.Shared
 local Counter = {}
 
----Add a whole number, and return the sum. `too_large`: it does not fit into 64 bits.
+---Add a whole number, and return the sum. The sum must fit into 64 bits.
 ---@param amount? integer Default 1.
 ---@param options? holt.WriteOptions
 ---@return integer|nil sum
 ---@return holt.Error? err too_large, no_quorum, unknown, timeout, closed
 function Counter:add(amount, options) end
 
----Set the number, and return the one before.
+---Set the number, and return the old number.
 ---@param value integer
 ---@param options? holt.WriteOptions
 ---@return integer|nil old

@@ -24,7 +24,7 @@ function holt.now() end
 ---@class holt.Stdin
 local stdin = {}
 
----Wait for some bytes; nil at the end.
+---The next bytes, once they arrive; nil at the end.
 ---@param most? integer
 ---@param timeout? number
 ---@return string|nil piece
@@ -37,7 +37,7 @@ function stdin:read(most, timeout) end
 ---@return holt.Error? err timeout, buffer_full
 function stdin:read_line(timeout) end
 
----For a loop over the lines. An error is raised.
+---Iterate over the lines. Errors are raised.
 ---@return fun(): string|nil
 function stdin:lines() end
 
@@ -73,13 +73,13 @@ function holt.on_stop(f) end
 
 ---Run functions side by side and wait for all. If one raises an error, the others are canceled, and the error is returned.
 ---@param functions function[]
----@return table|nil results The first result of each function, in its place, and `n`.
+---@return table|nil results A list of their first results, with `n`.
 ---@return holt.Error? err
 function holt.all(functions) end
 
----Run functions side by side until the first ends; the others are canceled.
+---Run functions side by side until the first returns or raises; the others are canceled.
 ---@param functions function[]
----@return integer|nil winner The place of the function that ended first; nil if it raised an error.
+---@return integer|nil winner The index of that function.
 ---@return any ... Its results, or the error.
 function holt.race(functions) end
 
@@ -92,7 +92,7 @@ function holt.event() end
 ---@return holt.Node
 function holt.node(options) end
 
----Mark a table as an array: JSON writes it as `[]` even if it is empty.
+---Mark and return a table as an array: JSON writes it as `[]` even if it is empty.
 ---@generic T: table
 ---@param t? T
 ---@return T
@@ -127,10 +127,10 @@ function holt.run() end
 ---@class holt.Task
 local Task = {}
 
----Wait for the end of a task.
+---Wait for a task to end. An error that the task raised is returned, with `traceback`.
 ---@param timeout? number Seconds. Default: no limit.
 ---@return true|nil ok
----@return any ... Its results; or an error: `timeout`, `canceled`, or what the task raised, with `traceback`.
+---@return any ... Its results; or the error: timeout, canceled.
 function Task:join(timeout) end
 
 ---Raise the error `canceled` in the task, where it waits or at its next wait. False if it has ended.
@@ -182,7 +182,7 @@ function log.warn(format, ...) end
 ---@param ... any
 function log.error(format, ...) end
 
----Write no lines below this level.
+---Write no lines below this level. Returns the previous level.
 ---@param level? "trace"|"debug"|"info"|"warn"|"error"|"silent" Default: the level stays.
 ---@return string previous
 function log.level(level) end
@@ -265,16 +265,16 @@ function json.encode(value) end
 ---@return holt.Error? err codec
 function json.decode(text) end
 
----Several values as one JSON array; nil becomes null.
+---A JSON array of the arguments; nil becomes null.
 ---@param ... any
 ---@return string|nil text
 ---@return holt.Error? err codec
 function json.encode_values(...) end
 
----The values of a JSON array; null becomes nil.
+---Decode a JSON array; null becomes nil.
 ---@param text string
 ---@return true|nil ok
----@return any ... The values, or the error.
+---@return any ... The values; or the error: codec.
 function json.decode_values(text) end
 
 ---The same as `holt.array`.
@@ -283,9 +283,9 @@ function json.decode_values(text) end
 ---@return T
 function json.array(t) end
 
----Keep the empty lists of a decoded value as lists when MessagePack carries them: without this, they arrive as empty tables.
+---Change and return a value so that its empty lists stay lists in MessagePack; otherwise they arrive as empty tables.
 ---@generic T
----@param value T From `decode`; changed in place.
+---@param value T From `decode`.
 ---@return T value
 function json.keep_lists(value) end
 

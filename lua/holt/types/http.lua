@@ -56,7 +56,7 @@ local Response = {}
 ---@return holt.Error? err codec
 function Response:json() end
 
----With the option `stream`: the next piece of the body, or nil at its end.
+---The next piece of a streamed body, or nil at its end.
 ---@return string|nil piece
 ---@return holt.Error? err timeout, connection_reset, closed
 function Response:read() end
@@ -133,7 +133,7 @@ function Web:delete(path, handler) end
 ---@return holt.Web self
 function Web:any(path, handler) end
 
----Run `f` before every route. With nothing or `true` the request goes on, `false` is 403, anything else is the response.
+---Run `f` before every route. With nothing or `true` the request continues, `false` is 403, anything else is the response.
 ---@param f fun(request: holt.HttpRequest): ...
 ---@return holt.Web self
 function Web:before(f) end
@@ -151,7 +151,7 @@ function Web:files(path, folder) end
 ---@return holt.Web self
 function Web:websocket(path, handler, options) end
 
----Send server-sent events: with a function `(stream, request)`, which is canceled when the client leaves; or those of subjects.
+---Send server-sent events: with a function `(stream, request)`, which is canceled when the client leaves; or the events of subjects.
 ---@param path string
 ---@param handler function|string|{ hear: string|string[] }
 ---@return holt.Web self
@@ -197,10 +197,10 @@ local Socket = {}
 ---Wait for the next message.
 ---@param timeout? number
 ---@return string|nil message
----@return boolean|holt.Error is_binary Or the error: `closed`, `timeout`.
+---@return boolean|holt.Error is_binary Or the error: closed, timeout.
 function Socket:receive(timeout) end
 
----An iterator over the messages, until the socket is closed.
+---Iterate over the messages, until the socket is closed.
 ---@return fun(): string|nil
 function Socket:messages() end
 

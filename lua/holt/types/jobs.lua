@@ -8,16 +8,16 @@
 ---@field codec? string|table As for a map.
 ---@field initial? any[] Items that are pushed in one step if the queue has never had a job.
 ---@field request_timeout? number Default: the node's.
----@field max_batch_bytes? integer Split a large `push` into writes of about this size.
+---@field max_batch_bytes? integer Has no effect.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 ---@field visibility? number Seconds for which a job is leased. Default 30.
 ---@field timeout? number Seconds after which the function of a worker is canceled, and its attempt has failed. Default: no limit.
 ---@field attempts? integer Failed attempts after which a job becomes a dead letter. Default: no limit.
----@field backoff? number|{ min?: number, max?: number } Seconds before the next attempt; they double each time, from min (1) to max (300).
+---@field backoff? number|{ min?: number, max?: number } Seconds between attempts, doubling from `min` (default 1) to `max` (default 300).
 ---@field dead? string The queue for dead letters. Default, with `attempts`: NAME.dead.
 ---@field rate? number The most jobs that all workers together reserve in any second, rounded up. About 96 % of this rate is sustained.
 ---@field remember? number Seconds for which an id is remembered after its `put`; also as long as its job exists. Default 86400.
----@field keep? number Seconds for which a finished job keeps its result. Default: it keeps none.
+---@field keep? number Seconds for which a finished job keeps its result. Default: none.
 ---@field per_tenant? { workers?: integer, rate?: number } Limits for each tenant: leased jobs, and jobs a second.
 
 ---The options of a queue that are stored with it. An absent option has its default.
@@ -46,7 +46,7 @@
 
 ---@class holt.PutOptions
 ---@field delay? number Seconds until the job is due.
----@field at? number Run the job at this time of day, as `os.time()` gives it, by the leader's wall clock. Ignored beside `delay`.
+---@field at? number Run the job at this time of day, as `os.time()` gives it, by the leader's wall clock. Ignored with `delay`.
 ---@field priority? integer From -100 to 100; the highest go first. Default 0.
 ---@field key? string Jobs of one key run one at a time, in order: a delayed job blocks the later ones.
 ---@field tenant? string The job's owner, 1 to 255 bytes. Within a priority, tenants take turns.
@@ -74,7 +74,7 @@ local Queue = {}
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, codec, wrong_kind, option_conflict, too_large
 function Queue:push(...) end
 
----Take the first item; nil if there is none within `wait` seconds.
+---Remove and return the first item; nil if there is none within `wait` seconds.
 ---@param options? { wait?: number, timeout?: number }
 ---@return any item
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
@@ -95,7 +95,7 @@ function Queue:pairs(options) end
 ---@param item any
 ---@param options? holt.PutOptions|holt.WriteOptions
 ---@return boolean|nil accepted
----@return integer|holt.Error number
+---@return integer|holt.Error number Or the error: no_quorum, unknown, timeout, closed.
 function Queue:put(item, options) end
 
 ---Lease the next job; nil if there is none within `wait` seconds.
@@ -213,13 +213,13 @@ function Queue:counts(options) end
 ---@class holt.ResultOptions: holt.ReadOptions
 ---@field wait? number Seconds to wait for the end of a job. Default 0.
 
----Returns true and the result of a job, or false and why the job is dead or canceled. The queue needs `keep`. Fails with `timeout` if the
----job has not ended, and with `not_found` if neither job nor result exists.
+---Returns true and the result of a job, or false and why the job is dead or canceled. The queue needs `keep`. A third result says why a
+---result was not kept. Fails with `timeout` if the job has not ended, and with `not_found` if neither job nor result exists.
 ---@param id string|integer
 ---@param options? holt.ResultOptions
 ---@return boolean|nil is_done
 ---@return any result Or the error: timeout, not_found, no_quorum, closed, wrong_version
----@return string? lost Why a job that is done has lost its result.
+---@return string? lost
 function Queue:result(id, options) end
 
 ---The outcomes of up to 1,000 jobs. The wait ends when any job has ended. Results beyond 1 MiB count as pending.

@@ -7,7 +7,7 @@
 ---@field schema? string|holt.Schema The text of a .proto file, its path, or a schema. Kept with the journal: the next start needs none.
 ---Without a schema: how messages become bytes, if they have no codec of their own.
 ---@field codec? "json"|"msgpack"|"raw"|holt.CustomCodec Default "raw".
----@field authors? string[] Take only entries of these holders (`log.id`) and of this node. Default: of all.
+---@field authors? string[] Take only entries of these holders (`log.id`) and of this node. Default: all.
 ---@field fetch? boolean `false`: send entries to other holders, and receive none. Default true.
 ---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[] }
@@ -34,7 +34,7 @@
 ---@class holt.HandlerOptions
 ---@field cursor? string Continue where the cursor of this name is. It moves when the handler has returned.
 ---@field group? string Run on one member of the cluster at a time, and keep the place in the cluster. Not with `cursor`.
----@field from? "start"|"now"|string|integer|table Where a new cursor or group begins. Default "start"; without either "now".
+---@field from? "start"|"now"|string|integer|table Where a new cursor or group begins. Default "start"; "now" without cursor or group.
 ---@field key? string Only entries with this key.
 ---@field retries? integer If the handler raises an error, how often it runs again. Default: with a cursor or group no limit, else 0.
 
@@ -67,7 +67,7 @@
 ---@field forks integer
 ---@field damaged integer Entries found damaged.
 ---@field commits integer
----@field holders integer Linked at present.
+---@field holders integer Currently linked.
 ---@field holders_in_step integer Linked holders that have all of this holder's entries.
 ---@field authors integer
 ---@field disk_full boolean
@@ -88,7 +88,7 @@ local Log = {}
 ---@alias holt.JournalEvent
 ---| "ready" # () The journal is open.
 ---| "error" # (err) A handler raised an error, or an entry could not be read.
----| "skipped" # (entry, err) A handler or reader with a cursor or group gave up this entry and goes on.
+---| "skipped" # (entry, err) A handler or reader with a cursor or group gave up this entry and continues.
 ---| "refused" # (node, err) Entries from this neighbour were forged, altered or malformed.
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
 ---| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the holders.
@@ -133,7 +133,7 @@ function Log:on(name, f, options) end
 ---@return holt.Error? err schema, closed
 function Log:once(name, f, options) end
 
----Remove a handler; without `f`, all handlers of this message.
+---Remove a handler; without `f`, all handlers of this message. False if none existed.
 ---@param name string
 ---@param f? function
 ---@return boolean found
@@ -177,10 +177,10 @@ function Log:stats() end
 ---Check each entry: its bytes, hash, signature, and what it refers to. After `corrupt`, `err.damaged` lists positions.
 ---@param options? { progress?: fun(done: integer, total: integer) }
 ---@return true|nil ok
----@return integer|holt.Error checked
+---@return integer|holt.Error checked The number of checked entries.
 function Log:verify(options) end
 
----Return unused bytes to the disk. Meanwhile reads go on, and emits wait. If it fails, the journal is as before.
+---Return unused bytes to the disk. Meanwhile reads continue, and emits wait. If it fails, the journal is as before.
 ---@return integer|nil bytes
 ---@return holt.Error? err disk_full, corrupt, io, closed
 function Log:compact() end
@@ -227,5 +227,5 @@ function Reader:close() end
 ---@field fence? integer In a handler with `group`: the fence of the group's lock.
 local Entry = {}
 
----Report that all entries up to this entry are dealt with: the cursor moves behind it.
+---Report that all entries up to this entry are dealt with: the cursor moves past it.
 function Entry:ack() end

@@ -7,7 +7,7 @@ local holt = {}
 
 ---@class holt.NatsOptions
 ---@field url? string|string[] `nats://` or `tls://`; several as a list, or with commas. Default "nats://127.0.0.1:4222".
----@field user? string Default: that of the URL.
+---@field user? string Default: the URL's.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password.
 ---@field token? { file?: string, env?: string } The file or environment variable with the token.
 ---@field credentials? string Path of a `.creds` file, with a user's JWT and seed.
@@ -29,11 +29,11 @@ function holt.nats(url, options) end
 ---@field headers? table<string, string|string[]> A list repeats the header.
 ---@field reply? string The subject for replies.
 ---@field confirm? boolean Wait until the server has received the message.
----@field timeout? number Seconds. Default: that of the client.
+---@field timeout? number Seconds. Default: the client's.
 
 ---@class holt.NatsRequestOptions
 ---@field headers? table<string, string|string[]> A list repeats the header.
----@field timeout? number Seconds. Default: that of the client.
+---@field timeout? number Seconds. Default: the client's.
 
 ---@class holt.NatsSubscribeOptions
 ---@field queue? string A queue group: each message goes to one of its subscribers.
@@ -71,12 +71,12 @@ local Nats = {}
 ---@return holt.Error? err buffer_full, too_large, permission, closed, unknown
 function Nats:publish(subject, payload, options) end
 
----Send a request, and wait for the first reply.
+---Send a request, and wait for the first reply. It may also return a connection error.
 ---@param subject string
 ---@param payload? string
 ---@param options? holt.NatsRequestOptions
 ---@return string|nil payload
----@return holt.NatsMessage|holt.Error reply Or the error: no_responder, remote_error, unknown, too_large, closed, or a connection error
+---@return holt.NatsMessage|holt.Error reply Or the error: no_responder, remote_error, unknown, too_large, closed.
 function Nats:request(subject, payload, options) end
 
 ---Run `f` for each message whose subject the pattern covers. It returns at once; after `flush` the server knows the subscription.
@@ -89,7 +89,7 @@ function Nats:subscribe(pattern, f, options) end
 
 ---Wait until the server has received all messages and subscriptions of this client. It may also return a connection error.
 ---`unknown` means that a connection broke with messages since the last flush.
----@param timeout? number Seconds. Default: that of the client.
+---@param timeout? number Seconds. Default: the client's.
 ---@return true|nil ok
 ---@return holt.Error? err unknown, permission, limit, timeout, closed
 function Nats:flush(timeout) end
@@ -145,7 +145,7 @@ function NatsSubscription:close() end
 ---@class holt.NatsFeed
 local NatsFeed = {}
 
----The position of the next entry that the stream needs, how many entries lie from there on, and what holds it up.
+---The position of the next entry that the stream needs, how many entries remain, and what blocks the feed.
 ---@return { position: integer, behind?: integer, problem?: holt.Error, closed: boolean }
 function NatsFeed:status() end
 

@@ -78,7 +78,7 @@ function Server:close() end
 ---@class holt.Connection
 local Connection = {}
 
----Wait for some bytes.
+---The next bytes, once they arrive.
 ---@param most? integer
 ---@param timeout? number
 ---@return string|nil bytes
@@ -111,7 +111,7 @@ function Connection:read_until(delimiter, timeout) end
 ---@return holt.Error? err timeout, too_large, connection_reset, closed
 function Connection:read_all(timeout) end
 
----For a loop over the lines. It ends at `end_of_stream` and `closed`, and raises other errors.
+---Iterate over the lines. The loop ends at `end_of_stream` and `closed`, and raises other errors.
 ---@return fun(): string|nil
 function Connection:lines() end
 

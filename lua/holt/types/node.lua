@@ -120,7 +120,7 @@ function Node:on(pattern, f, options) end
 ---@return holt.Error? err limit, closed
 function Node:once(pattern, f) end
 
----Remove a handler; without `f`, all handlers of that pattern.
+---Remove a handler; without `f`, all handlers of that pattern. False if none existed.
 ---@param pattern string
 ---@param f? function
 ---@return boolean found
@@ -148,7 +148,7 @@ function Node:call(subject, request, options) end
 ---Accept links at a further address.
 ---@param address string
 ---@return true|nil ok
----@return string|holt.Error address With its real port.
+---@return string|holt.Error address The address with its real port.
 function Node:listen(address) end
 
 ---Link to the node at this address, and again after each loss. The same address gives the same peer.
@@ -164,7 +164,7 @@ function Node:connect(address, options) end
 function Node:disconnect() end
 
 ---Close the node in the steps of a stop: docs/run/reload.md. A second call closes at once. After `unreachable` the node is closed, and
----`err.undelivered` counts the unacknowledged events for each peer.
+---`err.undelivered` counts the unacknowledged events for each peer, which `dropped` reports too.
 ---@return true|nil ok
 ---@return holt.Error? err unreachable
 function Node:close() end
@@ -185,7 +185,8 @@ function Node:is_open() end
 function Node:peers() end
 
 ---Counters: `emitted`, `received`, `delivered`, `forwarded`, `duplicates`, `lost`, `denied`, `expired`, `no_peer`, `queued`,
----`unacknowledged`, `slow_handlers`; in a cluster also `members`, `pending`, `in_progress`, `log_bytes`.
+---`unacknowledged`, `slow_handlers`, `slowest_handler`, `partial`; in a cluster also `missed_changes`, `members`, `pending`, `in_progress`,
+---`log_bytes`.
 ---@return table<string, integer>|nil
 ---@return holt.Error? err closed
 function Node:stats() end
@@ -287,7 +288,7 @@ function Peer:on(name, f) end
 ---@return holt.Peer self
 function Peer:once(name, f) end
 
----Remove a handler; without `f`, all handlers of this name.
+---Remove a handler; without `f`, all handlers of this name. False if none existed.
 ---@param name holt.PeerEvent
 ---@param f? function
 ---@return boolean found
@@ -297,8 +298,8 @@ function Peer:off(name, f) end
 ---@return boolean
 function Peer:close() end
 
----The state of the link: `up`, `name`, `id`, `boot`, `buffered`, `buffered_bytes`, `acknowledged`, `received`, `dropped`, `attempts`,
----`connects`, `encrypted`, and `certificate_until`, the end of the other node's certificate in seconds since 1970.
+---The state of the link: `up`, `address`, `name`, `id`, `boot`, `buffered`, `buffered_bytes`, `acknowledged`, `received`, `dropped`,
+---`attempts`, `connects`, `encrypted`, and `certificate_until`, the end of the other node's certificate in seconds since 1970.
 ---@return table|nil
 ---@return holt.Error? err closed
 function Peer:status() end
@@ -319,7 +320,7 @@ function Emitter:on(name, f) end
 ---@return self
 function Emitter:once(name, f) end
 
----Remove a handler; without `f`, all handlers of this name.
+---Remove a handler; without `f`, all handlers of this name. False if none existed.
 ---@param name string
 ---@param f? function
 ---@return boolean found

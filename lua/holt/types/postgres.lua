@@ -64,14 +64,14 @@ function Postgres:query(sql, ...) end
 function Postgres:execute(sql, ...) end
 
 ---Run `f` in a transaction. It commits, unless `f` raises, returns `false` or `nil, err`, or one of its statements fails.
----The error is then that of `f` or of the statement; it is `unknown` if the answer to COMMIT is lost.
+---The error then comes from `f` or the statement; it is `unknown` if the answer to COMMIT is lost.
 ---@param f fun(tx: holt.PostgresTransaction): any, any
 ---@param options? holt.PostgresTransactionOptions
 ---@return any result The results of `f`, or true if it has none.
 ---@return any err
 function Postgres:transaction(f, options) end
 
----Call `f` for each notification of these channels, one at a time. Waits for the server; if that is away, it listens later.
+---Call `f` for each notification of these channels, one at a time. Waits for the server; if the server is away, listening begins later.
 ---@param channels string|string[]
 ---@param f fun(payload: string, channel: string)
 ---@param options? holt.PostgresListenOptions

@@ -40,7 +40,7 @@ local Redis = {}
 
 ---Run a command and wait for its reply: `redis:call("SET", "key", 1)`. WATCH and MULTI belong to the calling task.
 ---@param ... string|number
----@return any reply A null reply is nil, and `holt.null` within lists.
+---@return any reply The reply; null is nil, or `holt.null` within lists.
 ---@return holt.Error? err unknown, connection_refused, connection_reset, timeout, permission, again, busy, remote_error, closed
 function Redis:call(...) end
 
@@ -70,6 +70,7 @@ function Redis:close() end
 ---@field keys fun(): any[]
 ---@field atomic? fun(change: fun(kept: string|nil): string) Store a text beside the entries, and change both atomically.
 
+---A map's options are in docs/reference/collections.md.
 ---@class holt.RemoteMapOptions
 ---@field store? holt.Redis|holt.Postgres|holt.StoreFunctions Where the entries live. Every member that can lead needs it.
 ---@field codec? string|table As for a map.
@@ -98,7 +99,7 @@ local RemoteMap = {}
 ---@return holt.Error? err no_quorum, timeout, closed
 function RemoteMap:sync(timeout) end
 
----After `store_lost`: accept the loss, and go on with the entries that the store has. Listeners get `resync`.
+---After `store_lost`: accept the loss, and continue with the entries that the store has. Listeners get `resync`.
 ---@param options? { timeout?: number, fence?: integer }
 ---@return true|nil ok
 ---@return holt.Error? err unknown, no_quorum, timeout, closed

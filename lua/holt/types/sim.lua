@@ -56,7 +56,7 @@ function Scenario:run(seconds) end
 ---@param f function
 function Scenario:at(time, f) end
 
----Wait until each running node is ready, and has told its subscriptions.
+---Wait until each running node is ready, and has announced its subscriptions.
 function Scenario:ready() end
 
 ---As `math.random`, from the seed.
@@ -70,14 +70,14 @@ function Scenario:random(low, high) end
 ---@param ... any
 function Scenario:note(text, ...) end
 
----Run code in a node, and wait for copies of what it returns, 120 s at most. A node that is down gives `nil, err` (`unreachable`).
+---Run code in a node, and return copies of its results; waits 120 s at most. A node that is down gives `nil, err` (`unreachable`).
 ---@param node string|integer
 ---@param code function|string
 ---@param ... any
 ---@return any ...
 function Scenario:eval(node, code, ...) end
 
----Start code in a node, and go on at once.
+---Start code in a node, without waiting.
 ---@param node string|integer
 ---@param code function|string
 ---@param ... any
@@ -91,7 +91,7 @@ function Scenario:go(node, code, ...) end
 ---@return table<string, any>
 function Scenario:each(code, ...) end
 
----At how many running nodes the code gives something true.
+---The number of running nodes at which the code returns a true value.
 ---@param code function|string
 ---@param ... any
 ---@return integer
@@ -225,7 +225,7 @@ function Scenario:reload(node, options) end
 ---@param seconds? number
 function Scenario:pause(node, seconds) end
 
----Let a paused node go on.
+---Resume a paused node.
 ---@param node string|integer
 function Scenario:resume(node) end
 
@@ -248,7 +248,7 @@ function Scenario:remove(node) end
 ---@field count integer Calls so far.
 local History = {}
 
----Check the calls so far.
+---Check the calls so far. Returns true, or nil and the reason.
 ---@return true|nil ok
 ---@return string? why
 function History:check() end

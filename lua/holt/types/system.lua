@@ -74,7 +74,7 @@ function Child:close() end
 ---@class holt.Pipe
 local Pipe = {}
 
----Wait for some bytes; nil at the end.
+---The next bytes, once they arrive; nil at the end.
 ---@param most? integer
 ---@param timeout? number
 ---@return string|nil piece
@@ -87,7 +87,7 @@ function Pipe:read(most, timeout) end
 ---@return holt.Error? err timeout, closed
 function Pipe:read_line(timeout) end
 
----An iterator over the lines; it raises errors.
+---Iterate over the lines. Errors are raised.
 ---@return fun(): string|nil
 function Pipe:lines() end
 
@@ -105,7 +105,7 @@ function Pipe:close() end
 ---@class holt.Files
 local file = {}
 
----The bytes of a file, of at most `max_bytes` (256 MiB).
+---The bytes of a file, of at most `max_bytes` (default 256 MiB).
 ---@param path string
 ---@param options? { max_bytes?: integer }
 ---@return string|nil text
@@ -133,7 +133,7 @@ function file.append(path, text) end
 ---@return holt.Error? err not_found, permission
 function file.open(path, mode) end
 
----What is at a path, behind all links.
+---What is at a path, following symbolic links.
 ---@param path string
 ---@return holt.FileStatus|nil status
 ---@return holt.Error? err not_found, permission
@@ -189,7 +189,7 @@ function File:read(most) end
 ---@return holt.Error? err closed, io, too_large
 function File:read_line() end
 
----An iterator over the lines; it raises errors.
+---Iterate over the lines. Errors are raised.
 ---@return fun(): string|nil
 function File:lines() end
 
@@ -248,7 +248,7 @@ function Metric:set(value, labels) end
 ---@return holt.Error? err limit
 function Metric:observe(value, labels) end
 
----The present value; of a histogram, the sum.
+---The current value; of a histogram, the sum.
 ---@param labels? table<string, any>
 ---@return number
 function Metric:get(labels) end

@@ -63,22 +63,22 @@ function test.write(name, text) end
 ---@return integer port
 function test.free_port() end
 
----Several ports in a row, each as from `test.free_port`.
+---Several ports in a row, each as from `test.free_port`. Returns the first port.
 ---@param count integer
 ---@return integer first
 function test.free_ports(count) end
 
----Start a program that the nodes need, such as a server, and go on at once.
+---Start a program that the nodes need, such as a server, without waiting.
 ---@param command holt.TestCommand
 ---@return holt.TestProgram
 function test.program(command) end
 
----Run a verb of `holt`, and go on at once: `test.holt("get", "stock", "apple")`, or `test.holt { "run", "chat.lua", input = true }`.
+---Run a verb of `holt`, without waiting: `test.holt("get", "stock", "apple")`, or `test.holt { "run", "chat.lua", input = true }`.
 ---@param ... string|holt.TestCommand
 ---@return holt.TestProgram
 function test.holt(...) end
 
----Run Lua code in plain `lua5.4`, and go on at once. It finds the modules that the spec finds.
+---Run Lua code in plain `lua5.4`, without waiting. It finds the modules that the spec finds.
 ---@param code string
 ---@return holt.TestProgram
 function test.lua(code) end
@@ -113,7 +113,7 @@ function test.wait_until(what, check, timeout) end
 ---@field connect? (holt.TestNode|string)[] Nodes or addresses that it dials.
 ---@field flags? string[] More flags of `holt run`.
 ---@field args? string[] Arguments of the script.
----@field env? table<string, string|false> Environment variables; `false` removes an option.
+---@field env? table<string, string|false> Environment variables; `false` removes a variable.
 ---@field input? boolean Whether the spec writes to its standard input.
 ---@field prefix? string[] Words in front of the command, such as `{ "nice" }`.
 ---@field control? string Another name for its control socket, for two nodes of one name.
@@ -121,7 +121,7 @@ function test.wait_until(what, check, timeout) end
 ---A program with its arguments: `{ "redis-server", "--port", port }`.
 ---@class holt.TestCommand
 ---@field [integer] string|number The program and its arguments.
----@field env? table<string, string|false> Environment variables; `false` removes an option.
+---@field env? table<string, string|false> Environment variables; `false` removes a variable.
 ---@field directory? string Where it runs.
 ---@field input? boolean Whether the spec writes to its standard input.
 ---@field terminal? boolean Whether it runs on a terminal of its own. `write` types, and all output is in "stdout". Needs script(1).
@@ -173,13 +173,13 @@ function Program:stop(signal) end
 ---Freeze the process.
 function Program:pause() end
 
----Let a frozen process go on.
+---Resume a frozen process.
 function Program:resume() end
 
 ---Wait until it has printed something.
 ---@param pattern string A Lua pattern.
 ---@param timeout? number Seconds. Default 10.
----@return string match Or the first capture.
+---@return string match The match, or its first capture.
 function Program:wait_output(pattern, timeout) end
 
 ---A node in a process of its own.
@@ -258,18 +258,18 @@ function Node:settle(timeout) end
 local Group = {}
 
 ---End all as a crash does.
----@return table<string, integer> codes By name.
+---@return table<string, integer> codes The exit codes by name.
 function Group:kill() end
 
 ---End all cleanly.
 ---@param signal? string Default "TERM".
----@return table<string, integer> codes By name.
+---@return table<string, integer> codes The exit codes by name.
 function Group:stop(signal) end
 
 ---Freeze all.
 function Group:pause() end
 
----Let all go on.
+---Resume all.
 function Group:resume() end
 
 ---Start all again.
@@ -289,13 +289,13 @@ function Group:emit(subject, ...) end
 ---Wait until the code returns something true in each node.
 ---@param condition string|fun(node: holt.TestNode): any
 ---@param timeout? number Seconds. Default 10.
----@return table<string, any> values By name.
+---@return table<string, any> values The values by name.
 function Group:wait_for(condition, timeout) end
 
 ---Wait until each node has printed something.
 ---@param pattern string A Lua pattern.
 ---@param timeout? number Seconds. Default 10.
----@return table<string, string> matches By name.
+---@return table<string, string> matches The matches by name.
 function Group:wait_output(pattern, timeout) end
 
 ---End the links between this group and other nodes, and refuse new ones until `heal`.

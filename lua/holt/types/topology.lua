@@ -53,7 +53,7 @@ function shape.mesh(names) end
 
 ---The first node is the root; each other node dials its parent.
 ---@param names (string|holt.TopologyNode)[]
----@param options? { branches?: integer } How many children a node has. Default 2.
+---@param options? { branches?: integer } Each node has `branches` (default 2) children.
 ---@return holt.TopologyNode[]
 function shape.tree(names, options) end
 

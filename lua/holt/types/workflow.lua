@@ -9,14 +9,14 @@ local Node = {}
 local Txn = {}
 
 ---@class holt.WorkflowOptions
----@field version? integer Of this code. A run has the version with which it began, and older code does not work on it. Default 1.
+---@field version? integer This code's version. A run keeps its starting version, and older code leaves that run alone. Default 1.
 ---@field keep? number Seconds for which a run that has ended keeps its result and its id. Default 86400.
 ---@field workers? integer Runs that this node works on at once. Waiting runs do not count. Default 16.
----@field attempts? integer Of each step; after the last one the run is stuck. Default: no limit.
+---@field attempts? integer Failed attempts of a step until the run is stuck. Default: no limit.
 ---@field backoff? number|{ min?: number, max?: number } As for a queue.
 ---@field visibility? number As for a queue.
 ---@field timeout? number Seconds that a run may work without a wait.
----@field rate? number Runs that begin or go on in a second.
+---@field rate? number Runs that begin or continue in a second.
 ---@field per_tenant? { workers?: integer, rate?: number } As for a queue.
 
 ---Get a workflow. With `f`, this node works on its runs, which call `f(w, input)`.
@@ -30,7 +30,7 @@ function Node:workflow(name, options, f) end
 ---The counts of all workflows, in the order of their names.
 ---@param options? { timeout?: number }
 ---@return holt.RunCounts[]|nil
----@return holt.Error? err
+---@return holt.Error? err no_quorum, timeout, closed
 function Node:workflows(options) end
 
 ---@class holt.RunCounts
@@ -66,8 +66,8 @@ function Node:workflows(options) end
 ---@field workflow string
 ---@field input any
 ---@field result? any
----@field attempts? integer Of the present step.
----@field is_canceled? boolean It is open, and `cancel` was called.
+---@field attempts? integer The current step's attempts.
+---@field is_canceled? boolean The run is open, and `cancel` was called.
 ---@field parent? { workflow: string, id: string }
 ---@field inbox { name: string, value: any, at: number }[] Signals that no wait has taken.
 ---@field steps holt.StepInfo[] In the order in which they began.
@@ -78,12 +78,12 @@ function Node:workflows(options) end
 ---@field began number
 ---@field ended? number
 ---@field value? any Its first result, while the run is open.
----@field error? string The child or job has failed, or the transaction was aborted.
+---@field error? string Why the child or job failed, or the transaction was aborted.
 ---@field due? number When the sleep ends, or the wait times out.
 ---@field signals? string[] What the wait is for.
----@field signal? string What it has got.
+---@field signal? string The signal that arrived.
 ---@field target? string The workflow of the child, or the queue of the job.
----@field id? string Of the child or job.
+---@field id? string The child's or job's id.
 ---@field is_stuck? boolean The child is stuck.
 
 ---What `node:workflow` returns.
@@ -91,52 +91,53 @@ function Node:workflows(options) end
 ---@field name string
 local Workflow = {}
 
----Start a run. False: a run with this id is open or kept.
+---Start a run. False if a run with this id is open or kept.
 ---@param id string 1 to 255 bytes.
 ---@param input? any
 ---@param options? holt.StartOptions
 ---@return boolean|nil
----@return holt.Error? err too_large, full
+---@return holt.Error? err too_large, full, no_quorum, unknown, timeout, closed
 function Workflow:start(id, input, options) end
 
----Put a signal into the inbox of a run. False: the run has ended.
+---Put a signal into the inbox of a run. False if the run has ended.
 ---@param id string
 ---@param name string
 ---@param value? any
 ---@param options? holt.SignalOptions
 ---@return boolean|nil
----@return holt.Error? err not_found, too_large, limit
+---@return holt.Error? err not_found, too_large, limit, no_quorum, unknown, timeout, closed
 function Workflow:signal(id, name, value, options) end
 
----Have a run undo its steps and end. With `force` it ends at once: nothing is undone, and its children and jobs go on. False: it has ended.
+---Tell a run to undo its steps and end. With `force` the run ends at once: nothing is undone, and its children and jobs continue. False if
+---already ended.
 ---@param id string
 ---@param options? { reason?: string, force?: boolean, timeout?: number }
 ---@return boolean|nil
----@return holt.Error? err not_found
+---@return holt.Error? err not_found, no_quorum, unknown, timeout, closed
 function Workflow:cancel(id, options) end
 
----Let a stuck run go on; without an id, all of them. Returns how many.
+---Resume a stuck run; without an id, all stuck runs. Returns how many.
 ---@param id? string
 ---@param options? { timeout?: number }
 ---@return integer|nil
----@return holt.Error? err
+---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Workflow:retry(id, options) end
 
----How a run has ended: true and its result, or false and why it has failed or was canceled.
+---Returns true and the run's result, or false and why the run failed or was canceled.
 ---@param id string
 ---@param options? { wait?: number, linearizable?: boolean, timeout?: number }
 ---@return boolean|nil
----@return any value Or the error: timeout, not_found, stuck.
+---@return any value Or the error: not_found, stuck, no_quorum, timeout, closed.
 function Workflow:result(id, options) end
 
 ---A run with its steps, or nil.
 ---@param id string
 ---@param options? holt.ReadOptions
 ---@return holt.RunInfo|nil
----@return holt.Error? err
+---@return holt.Error? err no_quorum, timeout, closed
 function Workflow:get(id, options) end
 
----For each run in a state; by default for each open run. `failing` gives the runs whose last attempt has failed.
+---Iterate over the open runs, or the runs in `state`. `failing` selects runs whose last attempt failed.
 ---@param options? { state?: holt.RunState|"failing", linearizable?: boolean, timeout?: number }
 ---@return fun(): holt.RunSummary|nil
 function Workflow:runs(options) end
@@ -144,10 +145,10 @@ function Workflow:runs(options) end
 ---How many runs are open.
 ---@param options? holt.ReadOptions
 ---@return holt.RunCounts|nil
----@return holt.Error? err
+---@return holt.Error? err no_quorum, timeout, closed
 function Workflow:counts(options) end
 
----Work on no further runs at this node, and wait for those under way to end or wait. False if it was already closed.
+---Stop this node's workers, and wait until their runs end or reach a wait. False if already closed.
 ---@return boolean
 function Workflow:close() end
 
@@ -159,7 +160,7 @@ function Workflow:close() end
 ---@return boolean
 function Txn:start(workflow, id, input, options) end
 
----The same for `workflow:signal`. An error aborts the transaction.
+---The same as `workflow:signal`. An error aborts the transaction.
 ---@param workflow holt.Workflow
 ---@param id string
 ---@param name string
@@ -178,34 +179,34 @@ local Run = {}
 ---@class holt.Branch
 ---@field id string
 
----Run `f()` at least once, record what it returns, and return that. After an error or `nil, err` it is tried again.
+---Run `f()` at least once, record what it returns, and return that. After an error or `nil, err` the step is retried.
 ---@param name string
 ---@param f fun(): ...
 ---@return any ...
 function Run:step(name, f) end
 
 ---Run a transaction exactly once, and return what its body returns. After `t:abort(err)` it returns `nil` and the text of `err`.
----After an error or `nil, err` nothing is written, and it is tried again.
+---After an error or `nil, err` nothing is written, and the transaction is retried.
 ---@param name string
 ---@param body fun(t: holt.Txn): ...
 ---@return any ...
 function Run:txn(name, body) end
 
----Have `f()` run as a step if the run fails or is canceled. The newest undo runs first.
+---Run `f()` as a step if the run fails or is canceled. The newest undo runs first.
 ---@param name string
 ---@param f fun(): ...
 function Run:undo(name, f) end
 
----Wait so many seconds.
+---Wait this many seconds.
 ---@param name string
 ---@param seconds number
 function Run:sleep(name, seconds) end
 
----Take the oldest of these signals from the inbox, or wait for one. Returns nil after `timeout` seconds.
+---Take the oldest of these signals from the inbox, or wait for one. Returns its name and value, or nil after `timeout` seconds.
 ---@param name string
 ---@param signals? string|string[] Default: `name`.
 ---@param options? { timeout?: number }
----@return string|nil signal
+---@return string? signal
 ---@return any value
 function Run:wait(name, signals, options) end
 
@@ -225,8 +226,8 @@ function Run:start(name, workflow, input, options) end
 ---@return holt.Branch
 function Run:put(name, queue, body, options) end
 
----Wait for a child or a job: its result (`true` for none), or `nil` and why it has failed. For a list, wait for all: the list of their
----results, or `nil` and the error of the first in the list that has failed.
+---Wait for a child or a job. Returns its result (`true` for none), or `nil` and why it failed. With a list, waits for all, and returns a
+---list of results, or `nil` and the first error in list order.
 ---@param branches holt.Branch|holt.Branch[]
 ---@return any result
 ---@return string? why
@@ -241,6 +242,6 @@ function Run:join(branches) end
 ---@return string? why
 function Run:job(name, queue, body, options) end
 
----Begin anew with this input and the present version. Records and undos are dropped, the inbox stays. It does not return.
+---Restart the run with this input and the current version. Records and undos are dropped, the inbox stays. It does not return.
 ---@param input? any
 function Run:again(input) end
