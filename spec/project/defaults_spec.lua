@@ -1,31 +1,61 @@
---- The defaults in docs/reference are the constants of the source. types_spec.lua compares the options of `holt.node`.
+--- The defaults in docs/reference are the values of the source. An option whose numeric default is not compared here fails the spec.
+local annotations = require("scripts.docs.annotations")
+local core = require("holt.core")
+local holt = require("holt")
+
 local UNITS = { KiB = 1 << 10, MiB = 1 << 20 }
 
--- For each class of options: its page, and by source file the constant behind each option.
+-- For each class of options, or function with options: by source file, where each default is. That is a constant, or a pattern that
+-- captures an expression; for an option that is only named, the `N` of `.option or N`.
 local DEFAULTS = {
-  { "collections", "MapOptions", ["collections/object/handle"] = { events_max = "EVENTS_MAX" } },
-  { "collections", "QueueOptions", ["collections/queue_options"] = { visibility = "VISIBILITY_MS / 1000" } },
-  { "collections", "LockOptions", ["collections/semaphore"] = { ttl = "TTL" } },
-  { "collections", "RedisOptions", ["redis/init"] = { timeout = "TIMEOUT", port = "PORTS.redis" } },
-  { "node", "ScheduleOptions", ["collections/schedule"] = { limit = "LIMIT" } },
-  { "workflows", "WorkflowOptions", ["workflow/init"] = { keep = "KEEP", workers = "WORKERS" } },
-  { "http", "HttpRequestOptions", ["http/client"] = { timeout = "TIMEOUT", redirects = "REDIRECTS", max_bytes = "BODY_MAX" } },
-  { "net", "ConnectOptions", ["net/init"] = { timeout = "TIMEOUT" },
+  { "MapOptions", ["collections/object/handle"] = { events_max = "EVENTS_MAX", max_batch_bytes = "BATCH_BYTES" } },
+  { "RecordOptions", ["collections/object/handle"] = { events_max = "EVENTS_MAX" } },
+  { "QueueOptions", ["collections/queue_options"] = { visibility = "VISIBILITY_MS / 1000", remember = "REMEMBER_MS / 1000" },
+    ["collections/object/handle"] = { events_max = "EVENTS_MAX" } },
+  { "QueueOptions.backoff", ["collections/queue_values"] = { min = "M.BACKOFF_MIN", max = "M.BACKOFF_MAX" } },
+  { "PutOptions", ["collections/jobs"] = { "priority" } },
+  { "WorkOptions", ["collections/jobs"] = { "workers" } },
+  { "ResultOptions", ["collections/results"] = { "wait" } },
+  { "LockOptions", ["collections/semaphore"] = { "wait", ttl = "TTL" } },
+  { "RedisOptions", ["redis/init"] = { "database", timeout = "TIMEOUT", port = "PORTS.redis" } },
+  { "ScheduleOptions", ["collections/schedule"] = { limit = "LIMIT" } },
+  { "WorkflowOptions", ["workflow/init"] = { keep = "KEEP", workers = "WORKERS", version = "%.version%) or f and (%d+)" } },
+  { "HttpRequestOptions", ["http/client"] = { timeout = "TIMEOUT", redirects = "REDIRECTS", max_bytes = "BODY_MAX" } },
+  { "ConnectOptions", ["net/init"] = { timeout = "TIMEOUT" },
     ["net/connection"] = { write_timeout = "WRITE_TIMEOUT", keepalive = "KEEPALIVE", max_bytes = "MAX_BYTES" } },
-  { "net", "ListenOptions", ["net/server"] = { max_connections = "MAX_CONNECTIONS", timeout = "TIMEOUT" },
+  { "ListenOptions", ["net/server"] = { max_connections = "MAX_CONNECTIONS", timeout = "TIMEOUT" },
     ["net/connection"] = { write_timeout = "WRITE_TIMEOUT", keepalive = "KEEPALIVE", max_bytes = "MAX_BYTES" } },
-  { "net", "UdpOptions", ["net/udp"] = { timeout = "TIMEOUT", max_queue = "QUEUE", max_queue_bytes = "QUEUE_BYTES" } },
-  { "system", "RunOptions", process = { max_bytes = "OUTPUT_MAX" } },
-  { "system", "MetricOptions", metric = { max_series = "SERIES_MAX" } },
-  { "postgres", "PostgresOptions",
+  { "UdpOptions", ["net/udp"] = { timeout = "TIMEOUT", max_queue = "QUEUE", max_queue_bytes = "QUEUE_BYTES" } },
+  { "RunOptions", process = { max_bytes = "OUTPUT_MAX" } },
+  { "MetricOptions", metric = { max_series = "SERIES_MAX", buckets = "BUCKETS[1]" } },
+  { "PostgresOptions",
     ["postgres/init"] = { timeout = "TIMEOUT", pool = "POOL", max_waiting = "MAX_WAITING", max_bytes = "MAX_BYTES" } },
-  { "postgres", "PostgresStatement", ["postgres/transaction"] = { batch = "BATCH" } },
-  { "mqtt", "MqttOptions", ["mqtt/init"] = { timeout = "DEFAULTS.timeout", session_expiry = "DEFAULTS.session_expiry",
+  { "PostgresStatement", ["postgres/transaction"] = { batch = "BATCH" } },
+  { "MqttOptions", ["mqtt/init"] = { timeout = "DEFAULTS.timeout", session_expiry = "DEFAULTS.session_expiry",
     keepalive = "DEFAULTS.keepalive", buffer_max = "DEFAULTS.buffer_max", buffer_bytes = "DEFAULTS.buffer_bytes" } },
-  { "mqtt", "BridgeOptions", ["nats/requests"] = { concurrency = "CONCURRENCY" } },
-  { "nats", "NatsSubscribeOptions", ["nats/subscription"] = { buffer_bytes = "BUFFER_BYTES" } },
-  { "nats", "NatsFeedOptions", ["nats/feed"] = { window = "WINDOW" } },
-  { "simulation", "SimOptions", ["test/sim/search"] = { seeds = "SEEDS" } },
+  { "BridgeOptions", ["nats/requests"] = { concurrency = "CONCURRENCY" }, ["mqtt/init"] = { "qos" } },
+  { "NatsSubscribeOptions", ["nats/subscription"] = { "concurrency", buffer_bytes = "BUFFER_BYTES" } },
+  { "NatsFeedOptions", ["nats/feed"] = { window = "WINDOW" } },
+  { "SimOptions", ["test/sim/search"] = { "seed", seeds = "SEEDS" }, ["test/sim/settings"] = { "nodes" } },
+  { "MqttPublishOptions", ["mqtt/init"] = { "qos" } },
+  { "MqttSubscribeOptions", ["mqtt/init"] = { "qos" } },
+  { "NatsOptions", ["nats/config"] = { "timeout", "keepalive", "buffer_bytes" } },
+  { "TimeFormatOptions", time = { "digits", "offset" } },
+  { "CustomCodec", codec = { id = "first_custom_id = (%d+)" } },
+  { "JournalOptions", ["runtime/dag/entry.c"] = { max_entry_bytes = "%.entry_bytes = (%d.-)," } },
+  { "NodeOptions", ["node/watchdog"] = { handler_warning = "HANDLER_WARNING" },
+    ["cluster/settings"] = { request_timeout = "REQUEST_TIMEOUT" } },
+  { "Node.on", ["runtime/binding/events/dispatch.c"] = { concurrency = "concurrency = luaL_optinteger%(L, %d, (%d+)%)" } },
+  { "Files.read", file = { max_bytes = "READ_MAX" } },
+  { "Shapes.tree", topology = { "branches" } },
+  { "StandIn.publish", ["test/sim/outside/mqtt"] = { "qos" } },
+  { "StandIn.request", ["test/sim/outside/nats"] = { "timeout" } },
+}
+
+-- Defaults that the library for Node does not write as `option = N`. It leaves `count` to the member.
+local IN_NODE = {
+  wait = { "examples/languages/node/holt.mjs", "%.wait %?%? (%d+)" },
+  count = { "api/operations/workflows", "request%.count or (%d+)" },
 }
 
 -- Rows of limits.md whose constants are in Lua.
@@ -54,7 +84,7 @@ local function constant(module, expression)
   local name = expression:match("^M%.[%u_]+") or expression:match("^[%u_]+")
   for line in read("lua/holt/" .. module .. ".lua"):gmatch("\n(%a[^\n]*)") do
     if (line:match("^(.-) = ") or ""):find("%f[%w_]" .. name .. "%f[^%w_]") then
-      return assert(load(line .. "\nreturn " .. expression, module, "t", { M = {}, core = require("holt.core") }))()
+      return assert(load(line .. "\nreturn " .. expression, module, "t", { M = {}, core = core }))()
     end
   end
   error(("%s defines no %s"):format(module, name))
@@ -62,33 +92,109 @@ end
 
 -- The number at the beginning of "10,000" or "16 MiB".
 local function number(text)
-  local digits, unit = text:match("^(%d[%d,]*) ?(%a*)")
+  local digits, unit = text:match("^(%d[%d,]*%.?%d*) ?(%a*)")
   return tonumber((digits:gsub(",", ""))) * (UNITS[unit] or 1)
 end
 
-local function documented(page, class, option)
-  local section = (read("docs/reference/" .. page .. ".md") .. "\n## "):match("\n## " .. class .. "\n(.-)\n## ")
-  return number(assert(section:match("\n%- `" .. option .. "` %(default (.-)%)"), class .. " has no default of " .. option))
+-- The value of what a pattern captures in a Lua module or a C file. All its matches must agree.
+local function captured(source, pattern)
+  local value
+  for expression in read(source:find("%.") and source or "lua/holt/" .. source .. ".lua"):gmatch(pattern) do
+    local found = assert(load("return " .. expression:gsub("(%d)u", "%1")))()
+    assert.equal(value or found, found, source .. ": " .. pattern)
+    value = found
+  end
+  return assert(value, source .. " has no " .. pattern)
+end
+
+-- The numeric defaults of options in the descriptions that the reference is made of, by "Class.option" or "Class.function.option".
+local function documented()
+  local defaults = {}
+  local function take(key, text)
+    text = (text or ""):gsub("` defaults to (%d+)", "` (default %1)"):gsub("`([%l_]+)` %(default (%d.-)%)", function(option, value)
+      defaults[key .. "." .. option] = number(value)
+      return ""
+    end)
+    local value = text:match("[Dd]efaults?:? (%d.*)") or text:match("[Dd]efaults to (%d.*)")
+    defaults[key] = value and number(value) or defaults[key]
+    defaults[key .. ".member"] = tonumber(text:match("at a member (%d+)") or "")
+  end
+  for _, file in ipairs((annotations.read_folder("lua/holt/types"))) do
+    for _, item in ipairs(file.is_core and {} or file.items) do
+      local key = (item.class and item.class .. "." .. item.name or item.name):gsub("^holt%.", "")
+      take(key, item.description)
+      for _, field in ipairs(item.fields or {}) do
+        take(key .. "." .. field.name, field.description)
+      end
+      for _, param in ipairs(item.params or {}) do
+        take(key, param.name == "options" and param.description)
+      end
+    end
+  end
+  return defaults
+end
+
+-- The defaults of DEFAULTS, of the HTTP server and of a member's links, by the same keys.
+local function of_sources()
+  local defaults = {}
+  for _, row in ipairs(DEFAULTS) do
+    for source, options in pairs(row) do
+      for option, place in pairs(type(options) == "table" and options or {}) do
+        if math.type(option) then
+          option, place = place, "%." .. place .. " or (%d[%d *]*)"
+        end
+        defaults[row[1] .. "." .. option] = (place:find("^%u") and constant or captured)(source, place)
+      end
+    end
+  end
+  for option, default in read("lua/holt/http/web.lua"):gmatch("\n  ([%l_]+) = {[^\n]* default = (%d[%d *]*) }") do
+    defaults["WebOptions." .. option] = load("return " .. default)()
+  end
+  for option, default in read("runtime/link/links.c"):match("holt_links_widen_door%b() (%b{})"):gmatch("([%l_]+) = (%d+)") do
+    defaults["NodeOptions." .. option .. ".member"] = tonumber(default)
+  end
+  local cluster = read("runtime/cluster/cluster.c"):match("holt_cluster_defaults%(void%) (%b{})")
+  defaults["ClusterOptions.client_timeout"] = cluster:match("%.client_timeout_ms = (%d+)") / 1000
+  defaults["ClusterOptions.priority"] = tonumber(cluster:match("%.priority = (%d+)") or 0) -- C fills the other fields with zeros
+  return defaults
+end
+
+-- The defaults that a running node reports.
+local function of_node()
+  local node <close> = holt.node({ transport = "memory", cluster = { name = "defaults", members = 1 } })
+  assert(node:ready())
+  local defaults = { ["Node.counter.initial"] = node:counter("new"):get() }
+  for name, limit in pairs(node:status().limits) do
+    defaults["NodeOptions." .. (limit.option or "max_" .. name)] = limit.max
+  end
+  for class, values in pairs({ NodeOptions = core.node_defaults(), ClusterOptions = core.node_defaults().cluster }) do
+    for option, value in pairs(values) do
+      defaults[class .. "." .. option] = value
+    end
+  end
+  return defaults
 end
 
 describe("docs/reference", function()
-  it("has the defaults of the source", function()
-    for _, row in ipairs(DEFAULTS) do
-      for module, options in pairs(row) do
-        for option, expression in pairs(type(options) == "table" and options or {}) do
-          assert.equal(constant(module, expression), documented(row[1], row[2], option), row[2] .. "." .. option)
-        end
-      end
+  it("has the defaults of the source, and no other numeric default of an option", function()
+    local described, actual, reported = documented(), of_sources(), of_node()
+    for key, value in pairs(actual) do
+      assert.equal(value, described[key], key)
+    end
+    for key, value in pairs(described) do
+      assert.equal(assert(actual[key] or reported[key], key .. " is not compared with the source: add it to DEFAULTS"), value, key)
     end
   end)
 
-  it("has the defaults of the HTTP server", function()
+  it("has the defaults of the libraries for Python and Node", function()
     local count = 0
-    for option, default in read("lua/holt/http/web.lua"):gmatch("\n  ([%l_]+) = {[^\n]* default = (%d[%d *]*) }") do
-      assert.equal(load("return " .. default)(), documented("http", "WebOptions", option), option)
+    for option, value in read("docs/reference/languages.md"):gmatch("`(%l+)`%s%(default%s(%d+)%)") do
+      assert.equal(captured("examples/languages/python/holt/__init__.py", " " .. option .. ": %l+ = (%d+)"), number(value), option)
+      local place = IN_NODE[option] or { "examples/languages/node/holt.mjs", "[{,] " .. option .. " = (%d+)" }
+      assert.equal(captured(place[1], place[2]), number(value), option)
       count = count + 1
     end
-    assert.is_true(count >= 8)
+    assert.is_true(count >= 6)
   end)
 
   it("has the limits of the Lua modules", function()
