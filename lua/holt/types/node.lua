@@ -185,7 +185,7 @@ function Node:is_open() end
 function Node:peers() end
 
 ---Counters: `emitted`, `received`, `delivered`, `forwarded`, `duplicates`, `lost`, `denied`, `expired`, `no_peer`, `queued`,
----`unacknowledged`, `slow_handlers`, `slowest_handler`, `partial`; in a cluster also `missed_changes`, `members`, `pending`, `in_progress`,
+---`unacknowledged`, `slow_handlers`, `slowest_handler`, `missed_changes`; in a cluster also `members`, `pending`, `in_progress`,
 ---`log_bytes`.
 ---@return table<string, integer>|nil
 ---@return holt.Error? err closed
