@@ -189,6 +189,16 @@ describe("a client of Redis", function()
     assert.equal("PONG", client:call("PING"))
   end)
 
+  it("names the server once when it reports a lost connection", function()
+    local server, cause = redis.start(), nil
+    local client <close> = holt.redis({ port = server.port, timeout = PATIENCE })
+    client.events:on("disconnected", function(err) cause = err end)
+    assert.equal("PONG", client:call("PING"))
+    holt.go(function() client:call("SHUTDOWN", "NOSAVE") end):join()
+    nodes.wait_until("the loss is reported", function() return cause end)
+    assert.equal(1, select(2, cause.message:gsub(":" .. server.port, "")), cause.message)
+  end)
+
   it("says that a command without a reply may have been done, and does not send it again", function()
     local count = 0
     local client <const>, ending <close> = mock(function(stream) -- luacheck: ignore 211

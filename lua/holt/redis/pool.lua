@@ -304,7 +304,7 @@ function Pool:forget(line, failure)
   end
   lists.remove(self.spare, line)
   if line.is_logged_in then
-    self.dialer:closed(failure and errors.new(failure.code, ("%s: %s"):format(self.label, failure.message)))
+    self.dialer:closed(failure)
   end
   self:give_back(line)
 end
