@@ -86,6 +86,18 @@ function M.learn(queue)
   return figures
 end
 
+---Whether a member runs a release before version 4 of the shared objects. Once the answer is false, it costs nothing.
+---@param queue holt.Queue
+---@return boolean|nil
+---@return any err
+function M.has_old_members(queue)
+  if queue.settings.stamp then
+    return false
+  end
+  local figures, err = M.learn(queue)
+  return figures and not figures.stamp, err
+end
+
 --- Storing ------------------------------------------------------------------------------------------------------------
 
 ---@param queue holt.Queue

@@ -41,6 +41,7 @@ local SIGNAL_RULES = { ["t:signal"] = { id = { "string" } }, ["workflow:signal"]
 ---@field workers holt.Workers[]
 ---@field rests integer Seconds in which its workers still make way for newer code.
 ---@field newer_since? number When it first met a run of newer code.
+---@field has_met_old_members? boolean
 ---@field is_closed? boolean
 local Workflow = { kind = "workflow", internal = {} }
 Workflow.__index = Workflow

@@ -6,12 +6,14 @@
 -- - A step fails, or the function raises an error: the attempt of the job has failed. Each write begins the count of attempts anew.
 -- - The run cannot go on: its job becomes a dead letter.
 -- - The cluster does not answer: the worker goes on asking while it has the lease, so an election repeats no step.
+-- - A member runs a release without workflows: the run waits, because that cluster could not record every step.
 -- @module holt.workflow.worker
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local figures = require("holt.workflow.figures")
 local lists = require("holt.util.lists")
+local queue_options = require("holt.collections.queue_options")
 local rehearsal = require("holt.workflow.rehearsal")
 local replays = require("holt.workflow.replay")
 local store = require("holt.workflow.store")
@@ -22,6 +24,7 @@ local M = {}
 local PAUSE = 0.1 -- seconds before the cluster is asked again
 local REST, REST_COUNT = 0.3, 3 -- see `give_way`
 local DEPLOY = 20 -- seconds for which runs of newer code are no reason for a warning
+local UPGRADE = 1 -- seconds between two checks whether all members are upgraded
 local LONG = 3600 -- seconds; a longer wait ends at a time of day, so that it counts the time in which the cluster is down
 local ID_MAX = core.constants.limit.job_text
 local OPTIMISTIC = { optimistic = true }
@@ -507,6 +510,19 @@ local function give_way(workflow, job, version)
   return job:snooze(1 - core.wall() % 1 + REST / 3)
 end
 
+---@param workflow holt.workflow.Handle
+---@param job holt.Job
+---@return any ...
+local function await_upgrade(workflow, job)
+  if not workflow.has_met_old_members then
+    workflow.has_met_old_members = true
+    core.log("warn", ("%s: workflow '%s': a member runs an older holt, so runs wait until all members are upgraded")
+      :format(workflow.node.name, workflow.name))
+  end
+  workflow.workers[1]:pause(UPGRADE)
+  return job:give_back()
+end
+
 -- A cancel during an attempt that fails has found the job leased. It must not wait for the next attempt, or for a retry.
 ---@param run holt.workflow.LeasedRun
 local function heed_late_cancel(run)
@@ -534,6 +550,10 @@ end
 ---@return nil
 ---@return any err
 function M.work(workflow, job)
+  local has_old_members, problem = patiently(job, queue_options.has_old_members, workflow.store.jobs)
+  if has_old_members or problem then
+    return nil, problem or select(2, await_upgrade(workflow, job))
+  end
   local run, err = patiently(job, store.load, workflow.store, job.id)
   if not run then
     return nil, err or select(2, set_aside(workflow, job))
