@@ -180,8 +180,8 @@ function Log:stats() end
 ---@return integer|holt.Error checked The number of checked entries.
 function Log:verify(options) end
 
----Return unused bytes to the disk. Meanwhile reads continue, and emits wait. If it fails, the journal is as before.
----@return integer|nil bytes
+---Shrink the file. Meanwhile reads continue, and emits wait. After a failure the journal is unchanged.
+---@return integer|nil bytes The number of bytes saved.
 ---@return holt.Error? err disk_full, corrupt, io, closed
 function Log:compact() end
 
