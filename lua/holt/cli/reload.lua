@@ -4,6 +4,8 @@ local core = require("holt.core")
 local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 
+local node_flag, control_flag = table.unpack(asking.flags())
+
 local verb = {
   name = "reload",
   usage = "holt reload [NODE] [options]",
@@ -13,8 +15,14 @@ local verb = {
     { "holt reload --all --topology shop.lua", "each node of this file in turn, up to the first that fails" },
     { "kill -HUP PID", "one node, by a signal; the node logs an error" },
   },
-  flags = asking.flags({ "all", help = "all nodes that run here, each when the previous node is ready again" }, asking.TOPOLOGY,
-    asking.SOCKETS),
+  flags = {
+    node_flag,
+    control_flag,
+    { "timeout", value = "SECONDS", help = "how long a node may take to reload (35)", kind = "seconds" },
+    { "all", help = "all nodes that run here, each when the previous node is ready again" },
+    asking.TOPOLOGY,
+    asking.SOCKETS,
+  },
   arguments = { min = 0, max = 1, names = "NODE" },
 }
 
