@@ -34,7 +34,7 @@ function M.decode(text)
     return bytes
   end
   local stray = text:find("[^-_ \t\r\nA-Za-z0-9+/=]")
-  return errors.fail("codec", "the text is not base64: " .. (stray and ("byte %d is none of its digits"):format(stray)
+  return errors.fail("codec", "the text is not base64: " .. (stray and ("byte %d is not a valid digit"):format(stray)
     or "its length or its padding is wrong"))
 end
 

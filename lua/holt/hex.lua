@@ -21,7 +21,7 @@ function M.decode(text)
     return bytes
   end
   local stray = text:find("%X")
-  return errors.fail("codec", "the text is not hex: " .. (stray and ("byte %d is none of its digits"):format(stray)
+  return errors.fail("codec", "the text is not hex: " .. (stray and ("byte %d is not a valid digit"):format(stray)
     or "it has an odd number of digits"))
 end
 

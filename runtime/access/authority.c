@@ -161,8 +161,8 @@ static int open_authority(struct holt_buf text, int64_t now_s, struct authority 
   else if (X509_check_ca(out->certificate) != 1)
     rc = holt_err_set(err, HOLT_EINVAL, "the certificate is a node's, not an authority's");
   else if (!holt_pem_seconds(X509_get0_notAfter(out->certificate), &out->until_s))
-    rc =
-        holt_err_set(err, HOLT_ECORRUPT, "the certificate of the authority does not say how long it is good");
+    rc = holt_err_set(err, HOLT_ECORRUPT,
+                      "the certificate of the authority does not say how long it is valid");
   else if (out->until_s <= now_s)
     rc = holt_err_set(err, HOLT_EEXPIRED,
                       "the authority has expired; make a new authority, and new keys for all nodes");

@@ -61,7 +61,7 @@ static int fill(struct holt_certificate *out, const struct holt_pem *pem, X509 *
                 struct holt_err *err) {
   if (!holt_pem_seconds(X509_get0_notBefore(certificate), &out->from_s) ||
       !holt_pem_seconds(X509_get0_notAfter(certificate), &out->until_s))
-    return holt_err_set(err, HOLT_ECORRUPT, "a certificate does not say how long it is good");
+    return holt_err_set(err, HOLT_ECORRUPT, "a certificate does not say how long it is valid");
   int rc = holt_extension_read(certificate, &out->rules, err);
   if (rc != 0) return rc;
   X509 *issuer = holt_pem_issuer(pem, certificate);

@@ -110,7 +110,8 @@ static int check_folder(const char *folder, bool is_shared_fine, struct holt_err
   if (rc != 0)
     return holt_err_set(err, HOLT_EIO, "cannot look at the control socket's folder %s: %s; " ADVICE, folder,
                         strerror(errno));
-  if (!S_ISDIR(info.st_mode)) return holt_err_set(err, HOLT_EPERMISSION, "%s is no folder; " ADVICE, folder);
+  if (!S_ISDIR(info.st_mode))
+    return holt_err_set(err, HOLT_EPERMISSION, "%s is not a folder; " ADVICE, folder);
   is_trusted = info.st_uid == getuid() || (is_shared_fine && info.st_uid == 0);
   bool is_closed = (info.st_mode & (S_IWGRP | S_IWOTH)) == 0;
   if ((is_trusted && is_closed) || (is_shared_fine && (info.st_mode & S_ISVTX) != 0)) return 0;
@@ -286,7 +287,7 @@ int holt__control_path_prepare(const char *path, struct holt_err *err) {
     return errno == ENOENT ? 0 : holt_err_set(err, HOLT_EIO, "cannot look at %s: %s", path, strerror(errno));
   }
   if (!S_ISSOCK(info.st_mode)) {
-    return holt_err_set(err, HOLT_EINUSE, "%s is there and is no socket; pass another --control PATH", path);
+    return holt_err_set(err, HOLT_EINUSE, "%s exists and is not a socket; pass another --control PATH", path);
   }
   rc = is_live(path);
   if (rc == 1) {

@@ -33,7 +33,7 @@
   X(EDUPLICATE, 20, "duplicate", "these two nodes already have a link")                                      \
   X(ESELF, 21, "self_connect", "a node cannot link to itself")                                               \
   X(EREPLACED, 22, "replaced", "a newer connection took over")                                               \
-  X(EMAXPEERS, 23, "max_peers", "the node has all the peers it may have")                                    \
+  X(EMAXPEERS, 23, "max_peers", "the node has reached its limit of peers")                                   \
   X(EINSECURE, 24, "insecure", "not allowed without encryption")                                             \
   X(ENOTFOUND, 25, "not_found", "not found")                                                                 \
   X(EPERMISSION, 26, "permission", "permission denied")                                                      \
@@ -44,7 +44,7 @@
   X(EUNSUPPORTED, 31, "unsupported", "not supported here")                                                   \
   X(EEXISTS, 32, "exists", "exists already")                                                                 \
   X(ESTALLED, 34, "stalled", "a peer has taken nothing for a second")                                        \
-  X(ENORESPONDER, 35, "no_responder", "nobody serves it")                                                    \
+  X(ENORESPONDER, 35, "no_responder", "no node serves the subject")                                          \
   X(EREMOTE, 36, "remote_error", "the handler at the other node raised an error")                            \
   X(ENOSPC, 37, "disk_full", "no space left on the disk")                                                    \
   X(ECORRUPT, 38, "corrupt", "what is on the disk is damaged")                                               \
@@ -59,13 +59,13 @@
   X(ECONTENDED, 47, "contended", "others changed it each time before the deadline")                          \
   X(ENOTSUBSCRIBED, 48, "not_subscribed", "this node does not listen to that event")                         \
   X(ESCHEMA, 49, "schema", "does not fit the schema")                                                        \
-  X(ESCHEMACHANGE, 50, "schema_conflict", "what was written with the schema before would be read wrongly")   \
+  X(ESCHEMACHANGE, 50, "schema_conflict", "the new schema would misread existing entries")                   \
   X(ENOPEER, 51, "no_peer", "no other node is linked")                                                       \
   X(ENOFILES, 52, "too_many_files", "too many open files")                                                   \
   X(EROLLEDBACK, 53, "rolled_back", "a member's data is older than what it had acknowledged")                \
-  X(ENOTHOLT, 54, "not_holt", "something else than a holt node answers there")                               \
+  X(ENOTHOLT, 54, "not_holt", "the other side is not a holt node")                                           \
   X(EFENCED, 55, "fenced", "a newer holder of the lock has written")                                         \
-  X(ESTORELOST, 56, "store_lost", "the store behind it has lost what was done")                              \
+  X(ESTORELOST, 56, "store_lost", "the store of a remote map has lost writes")                               \
   X(ECOMPACTED, 57, "compacted", "the changes asked for are not kept any more")                              \
   X(ENOCERTIFICATE, 58, "no_certificate", "the other side asks for a certificate")                           \
   X(EWRONGNAME, 59, "wrong_name", "the certificate belongs to another node")                                 \

@@ -7,8 +7,8 @@
 #include "base/assert.h"
 
 _Noreturn void holt_assert_failed(const char *condition, const char *file, int line) {
-  fprintf(stderr, "holt: %s:%d: this must hold and does not: %s (a defect in holt; please report it)\n", file,
-          line, condition);
+  fprintf(stderr, "holt: %s:%d: assertion failed: %s (a defect in holt; please report it)\n", file, line,
+          condition);
   abort();
 }
 

@@ -128,7 +128,7 @@ void holt_calls_tell_closing(struct holt_edge *edge) {
 }
 
 static void lose(struct holt_call *call) {
-  holt_call_fail(call, HOLT_EUNREACHABLE, true, "the way to its responder broke; it may have run");
+  holt_call_fail(call, HOLT_EUNREACHABLE, true, "the route to its responder broke; it may have run");
 }
 
 void holt_call_abandon(struct holt_call *call) {
@@ -147,9 +147,8 @@ static void on_deadline(void *arg) {
     holt_call_fail(call, HOLT_ETIMEOUT, true, "no answer within the timeout; it may have run, or may yet");
   else
     holt_call_fail(call, HOLT_ETIMEOUT, false,
-                   call->is_patient
-                       ? "no way with room to a responder opened within the timeout; it did not run"
-                       : "no way to a responder opened within the timeout; it did not run");
+                   call->is_patient ? "no route to a responder had room within the timeout; it did not run"
+                                    : "no route to a responder opened within the timeout; it did not run");
 }
 
 void holt__caller_lose_all(void *bound) {
@@ -292,7 +291,7 @@ static void fail_without_way(struct holt_call *call, const struct holt_wire_repl
     holt_call_fail(call, code, false, (const char *)refusal->payload.data);
   else
     holt_call_fail(call, HOLT_EUNREACHABLE, false,
-                   "the way to its responder broke and there is no other; it did not run");
+                   "the route to its responder broke and there is no other; it did not run");
 }
 
 /* `refusal` is the reply to the try before, or NULL. False: the call has to wait in its queue. A patient call
@@ -320,7 +319,7 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
   int code = call->relayed != NULL && !call->is_patient ? 0 : check_room(way.edge, &call->wire);
   if (code != 0 && call->is_patient) return false;
   if (code != 0)
-    holt_call_fail(call, code, false, "too much is under way on the way to its responder; it did not run");
+    holt_call_fail(call, code, false, "the route to its responder is overloaded; it did not run");
   else
     send_by(call, &way);
   return true;
@@ -435,11 +434,10 @@ static int admit(struct holt_calls *calls, const struct holt_wire_call *wire, bo
                                               : "too many requests are under way to",
                         holt_link_name(likely->link));
   if (holt_limit_take(&calls->limits.calls)) return 0;
-  return holt_err_set(
-      err, HOLT_ELIMIT,
-      "call of '%.*s': %llu calls of this node wait for their answers, the most there may be; "
-      "wait for some of them first, or raise the option max_calls",
-      (int)wire->subject.len, subject, (unsigned long long)calls->limits.calls.used);
+  return holt_err_set(err, HOLT_ELIMIT,
+                      "call of '%.*s': %llu calls of this node wait for their answers, which is the limit; "
+                      "wait for some of them first, or raise the option max_calls",
+                      (int)wire->subject.len, subject, (unsigned long long)calls->limits.calls.used);
 }
 
 struct holt_call *holt_calls_call(struct holt_calls *calls, const char *subject, size_t len, uint8_t codec,

@@ -129,15 +129,14 @@ static void refuse_full(struct holt_calls *calls, const struct holt_wire_call *w
   uint64_t now = holt_env_now_ms(calls->env);
   if (calls->refused_told_ms == 0 || now >= calls->refused_told_ms + REFUSED_TELL_MS) {
     calls->refused_told_ms = now;
-    holt_log(
-        HOLT_LOG_WARN,
-        "%s: refuses requests: its handlers work on %llu of them, the most there may be; let another node "
-        "serve '%.*s' too, or raise the option max_requests",
-        calls->overlay->name, used, (int)wire->subject.len, (const char *)wire->subject.data);
+    holt_log(HOLT_LOG_WARN,
+             "%s: refuses requests: its handlers work on %llu of them, which is the limit; let another node "
+             "serve '%.*s' too, or raise the option max_requests",
+             calls->overlay->name, used, (int)wire->subject.len, (const char *)wire->subject.data);
   }
   char why[200];
   snprintf(why, sizeof why,
-           "it works on %llu requests of other nodes, the most there may be (its option "
+           "it works on %llu requests of other nodes, which is the limit (its option "
            "max_requests); it did not run, try again later",
            used);
   struct holt_wire_reply reply = {.status = HOLT_REPLY_NO_RESPONDER, .payload = holt_buf_text(why)};

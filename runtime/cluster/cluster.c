@@ -196,8 +196,8 @@ static void fail_overruled(struct holt_cluster *c) {
   holt_err_set(
       &c->damage, HOLT_EROLLEDBACK,
       "the cluster has gone on without entries that this member knows to be committed: another member "
-      "came back with an older copy of its data. This one has stopped and keeps everything, so that "
-      "what the others lost can be read here; docs/run/backup.md says how to go on (rolled_back)");
+      "came back with an older copy of its data. This member has stopped and keeps everything, so that "
+      "what the others lost can be read here; docs/run/backup.md says how to continue (rolled_back)");
   tell_damage(c);
   c->state = STATE_FAILED;
   holt__requests_fail(c, HOLT_EROLLEDBACK);
@@ -482,7 +482,7 @@ static int check(const struct holt_cluster_config *config, struct holt_err *err)
                         HOLT_CLUSTER_ENTRY_MAX);
   if (config->client_timeout_ms < 100)
     return holt_err_set(err, HOLT_EINVAL, "client_timeout must be 0.1 seconds at least");
-  if (config->priority > 10) return holt_err_set(err, HOLT_EINVAL, "priority lies between 0 and 10");
+  if (config->priority > 10) return holt_err_set(err, HOLT_EINVAL, "priority must be between 0 and 10");
   return 0;
 }
 

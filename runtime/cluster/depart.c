@@ -32,7 +32,7 @@ struct others {
 
 static void add_name(char *list, size_t cap, const char *name) {
   size_t len = strlen(list);
-  snprintf(list + len, cap - len, "%s%s", len > 0 ? ", " : "", *name ? name : "one of no name");
+  snprintf(list + len, cap - len, "%s%s", len > 0 ? ", " : "", *name ? name : "an unnamed member");
 }
 
 /* The committed or initial configuration; empty at a node that is being admitted. */

@@ -117,7 +117,7 @@ static int check_owner(struct holt_cluster *c, struct holt_reader *in, struct ho
   snprintf(c->owner, sizeof c->owner, "%.64s", owner);
   if (!c->config.is_node_named || owner[0] == '\0' || strcmp(owner, c->node_name) == 0) return 0;
   return holt_err_set(err, HOLT_EFOREIGN,
-                      "the data directory %s is that of the node '%s', but this node is '%s'; give this node "
+                      "the data directory %s belongs to the node '%s', but this node is '%s'; give this node "
                       "another directory, or start it as --name=%s",
                       holt_dir_path(c->dir), owner, c->node_name, owner);
 }
@@ -141,7 +141,7 @@ int holt__disk_parse_identity(struct holt_cluster *c, struct holt_buf bytes, str
   if (strcmp(name, c->name) != 0)
     return holt_err_set(
         err, HOLT_EFOREIGN,
-        "the data directory %s is that of a member of the cluster '%s', this node is of '%s'; give it "
+        "the data directory %s belongs to a member of the cluster '%s', but this node is in '%s'; give it "
         "another directory, or that cluster.name",
         path, name, c->name);
   c->self = holt_read_u64(&in);
@@ -211,7 +211,7 @@ static void on_full(struct holt_cluster *c, uint64_t seq, int status) {
   const char *why = holt_store_why(c->store);
   holt_err_set(&c->trouble, status, "%s: %s: this member writes and acknowledges nothing until %s",
                holt_dir_path(c->dir), why ? why : holt_err_text(status),
-               status == HOLT_ENOSPC && !why ? "there is some" : "that has passed; it goes on by itself");
+               status == HOLT_ENOSPC && !why ? "there is room" : "that is fixed; it then resumes by itself");
   if (!is_first) return;
   holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->trouble);
   struct holt_raft_event event = {.type = HOLT_RAFT_EV_STEP_DOWN};
@@ -221,7 +221,7 @@ static void on_full(struct holt_cluster *c, uint64_t seq, int status) {
 static void tell_failed(struct holt_cluster *c, int status) {
   const char *why = holt_store_why(c->store);
   holt_err_set(&c->trouble, status,
-               "%s: writing the log failed (%s): this member takes no part any more; restart the node",
+               "%s: writing the log failed (%s): this member has stopped taking part; restart the node",
                holt_dir_path(c->dir), why ? why : holt_err_text(status));
   holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &c->trouble);
   c->is_disk_failed = true;
@@ -377,7 +377,7 @@ static int restore(struct holt_cluster *c, struct opening *opening, struct holt_
   opening->has_machine = false;
   rc = holt__snapshot_file_clean(c, err);
   if (rc == 0 && holt__cluster_resume(c, holt_store_state(c->store)->cluster, &restored.restore) != 0)
-    rc = holt_err_set(err, HOLT_ECORRUPT, "%s: the log makes no sense", holt_dir_path(c->dir));
+    rc = holt_err_set(err, HOLT_ECORRUPT, "%s: the log is inconsistent", holt_dir_path(c->dir));
   holt_wal_restored_free(&restored);
   return rc;
 }
@@ -451,7 +451,7 @@ bool holt__disk_problem(const struct holt_cluster *c, char *out, size_t cap) {
     snprintf(out, cap, "%s", c->trouble.message);
   else if (c->snapshot_code)
     snprintf(out, cap,
-             "%s: the last snapshot could not be written (%s): the log grows until one is; it is tried again",
+             "%s: the last snapshot could not be written (%s): the log grows until a retry succeeds",
              holt_dir_path(c->dir), holt_err_text(c->snapshot_code));
   else
     return false;

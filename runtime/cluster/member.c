@@ -166,7 +166,7 @@ int holt__member_admit(struct holt_cluster *c, uint64_t id, const char *name, co
   propose_label(c, id, name, address);
   int rc = change(c, changes, count);
   if (rc == HOLT_ETOOLARGE)
-    return holt_err_set(err, rc, "the cluster has all %d members it may have", HOLT_RAFT_MEMBERS_MAX);
+    return holt_err_set(err, rc, "the cluster has reached its limit of %d members", HOLT_RAFT_MEMBERS_MAX);
   if (rc == HOLT_EINVAL) return err_unled(err, name);
   return rc;
 }

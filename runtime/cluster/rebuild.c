@@ -105,7 +105,7 @@ static int take_head(struct holt_cluster_state *s) {
 static int refuse_copy(int code, struct holt_err *err) {
   if (code == HOLT_EVERSION)
     return holt_err_set(err, code, "a newer holt wrote this backup; restore it with that release");
-  if (code == HOLT_EPROTOCOL) return holt_err_set(err, code, "this is no backup of a cluster");
+  if (code == HOLT_EPROTOCOL) return holt_err_set(err, code, "this is not a backup of a cluster");
   return holt_err_set(err, HOLT_ECORRUPT, "the backup is damaged");
 }
 
@@ -253,8 +253,8 @@ int holt_cluster_state_load(struct holt_cluster_state *s, const char *path, stru
   int rc = holt_dir_open(s->env, path, &c->dir, err);
   if (rc != 0) return rc;
   if (!is_there(c->dir, "identity", err))
-    return holt_err_set(err, HOLT_ENOTFOUND, "%s is no data folder of a member: it has no file 'identity'",
-                        path);
+    return holt_err_set(err, HOLT_ENOTFOUND,
+                        "%s is not the data folder of a member: it has no file 'identity'", path);
   rc = read_identity(c, err);
   if (rc == 0) rc = read_log(s, err);
   if (rc != 0) return rc;

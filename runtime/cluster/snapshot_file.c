@@ -88,7 +88,7 @@ static void tell(struct holt__snapshot_file *f) {
     c->snapshot_before = c->snapshot_now;
     c->snapshot_now = f->meta.index;
   } else if (c->snapshot_code == 0) {
-    holt_log(HOLT_LOG_WARN, "%s: a snapshot could not be written: %s; the log grows until one is",
+    holt_log(HOLT_LOG_WARN, "%s: a snapshot could not be written: %s; the log grows until a retry succeeds",
              holt_dir_path(c->dir), holt_err_text(status));
   }
   c->snapshot_code = status;

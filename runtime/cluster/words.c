@@ -30,7 +30,7 @@ int holt__words_between(const struct holt_cluster *c, const struct holt__neighbo
   if (c->cluster_id == 0 && next->cluster_id && holt__set_is_voided(c, next->cluster_id))
     return holt_err_set(
         err, HOLT_EFOREIGN,
-        "node '%s' began the cluster '%s' while it was out of sight, and this node has promised the "
+        "node '%s' began the cluster '%s' while it was unreachable, and this node has promised the "
         "others to take no part in that: restart one of the two without its data",
         next->name, c->name);
   if (c->cluster_id && next->cluster_id && c->cluster_id != next->cluster_id)
@@ -72,7 +72,7 @@ static void add_name(struct names *names, const char *name) {
   names->count++;
   if (names->len >= sizeof names->text) return;
   names->len += (size_t)snprintf(names->text + names->len, sizeof names->text - names->len, "%s%s",
-                                 names->len > 0 ? ", " : "", *name ? name : "one of no name");
+                                 names->len > 0 ? ", " : "", *name ? name : "an unnamed member");
 }
 
 static const char *is_or_are(const struct names *names) {
@@ -131,7 +131,7 @@ static bool say_set(struct holt_cluster *c, char *out, size_t cap) {
   if (missing.count == 0) return false;
   snprintf(out, cap,
            "it %s the cluster '%s' with %s, and %s %s not here: start what is missing, with its data or "
-           "without; if that can never be, %s",
+           "without; if that is impossible, %s",
            c->raft ? "has begun" : "has promised to begin", c->name, all.text, missing.text,
            is_or_are(&missing), without_data(c));
   return true;
@@ -157,9 +157,9 @@ static bool say_lost(struct holt_cluster *c, char *out, size_t cap) {
   }
   if (voters == 0 || lost.count * 2 < voters) return false;
   snprintf(out, cap,
-           "%s came back without %s state, and the rest of the %u voters of the cluster '%s' is no majority: "
-           "it cannot go on; what it holds can be read here; to start over restart all its nodes without "
-           "their data",
+           "%s came back without %s state, and the rest of the %u voters of the cluster '%s' is not a "
+           "majority: it cannot continue; what it holds can be read here; to start over restart all its "
+           "nodes without their data",
            lost.text, lost.count == 1 ? "its" : "their", voters, c->name);
   return true;
 }
@@ -192,7 +192,7 @@ void holt__words_problem(struct holt_cluster *c, char *out, size_t cap) {
   else if (c->state == STATE_JOINING && !holt__form_member(c))
     snprintf(out, cap,
              "it was joining the cluster '%s' of %s; none of these members is connected: start them; if "
-             "that can never be, %s",
+             "that is impossible, %s",
              c->name, missing ? missing->name : "others", without_data(c));
   else if (c->state == STATE_JOINING || c->state == STATE_MEMBER || holt__form_member(c))
     snprintf(out, cap, "joining: waiting for the leader to admit this node");
@@ -202,7 +202,7 @@ void holt__words_problem(struct holt_cluster *c, char *out, size_t cap) {
   else if (missing)
     snprintf(out, cap,
              "'%s', a member of the cluster '%s', was here and is not any more: start it, with its data or "
-             "without; if that can never be, %s",
+             "without; if that is impossible, %s",
              missing->name, c->name, without_data(c));
   else
     say_who_is_here(c, out, cap);

@@ -85,7 +85,7 @@ static const char *advice(int code) {
   case HOLT_ENOFILES:
     return "; raise the limit (ulimit -n, LimitNOFILE=), or use fewer links";
   case HOLT_ENOMEM:
-    return "; end something, or give the machine more";
+    return "; end other programs, or add memory";
   case HOLT_EIO:
     return "; the system's log (dmesg) may say more";
   default:

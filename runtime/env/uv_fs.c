@@ -213,7 +213,7 @@ static const char *explain(enum holt_fs_op op, int error) {
   case EISDIR:
     return "it is a folder";
   case ENXIO:
-    return "it is no regular file";
+    return "it is not a regular file";
   case EXDEV:
     return "they are on different mounts; copy the file, then remove it";
   case EBUSY:

@@ -314,7 +314,7 @@ static int bind_unix(const char *path, struct bound *bound, struct holt_err *err
                           path);
     if (live < 0)
       return holt_err_set(err, HOLT_EINUSE,
-                          "cannot listen on unix:%s: something that is no dead socket is there; remove it or "
+                          "cannot listen on unix:%s: the path exists and is not a stale socket; remove it or "
                           "choose another path",
                           path);
     rc = unlink(path) == 0 || errno == ENOENT ? bind_socket(bound, any, sizeof address)

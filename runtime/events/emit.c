@@ -38,7 +38,7 @@ static inline int find_room(struct holt_events_link *el, struct holt_buf subject
   int rc = holt__find_room(el, subject, size, has_turn);
   if (rc == HOLT_EFULL)
     return fail_about(err, HOLT_EFULL, el->link,
-                      "is away and the buffer for it is full; nothing was sent to anybody");
+                      "is away and the buffer for it is full; nothing was sent to any node");
   if (rc != HOLT_ESTALLED) return rc;
   *stalled = el->link;
   return 0;

@@ -201,8 +201,8 @@ static void tell_too_many(struct holt_journal *j) {
   if (j->is_damage_told) return;
   j->is_damage_told = true;
   holt_err_set(&err, HOLT_ECORRUPT,
-               "journal '%s': more than %d entries are damaged; so many are asked for first: once they are "
-               "mended, verify again to have the others found and mended, too",
+               "journal '%s': more than %d entries are damaged; this many are fetched first: once they are "
+               "repaired, verify again to find and repair the rest",
                j->name, HOLT__DAMAGES_MAX);
   holt__journal_tell(j, HOLT_JOURNAL_DISK_ERROR, "", 0, &err);
 }

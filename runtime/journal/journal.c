@@ -309,7 +309,7 @@ static int look_obstacle(struct holt_journals *all, const char *name, struct hol
   if (rc == HOLT_EBUSY) return holt_err_set(err, rc, "the store in '%s' is being compacted", all->directory);
   return holt_err_set(err, HOLT_EAGAIN,
                       "cannot write to the store in '%s': another program holds its write lock; end that "
-                      "one's transaction",
+                      "program's transaction",
                       all->directory);
 }
 

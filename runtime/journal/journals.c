@@ -99,7 +99,7 @@ static int load_key(struct holt_journals *all, struct holt_err *err) {
     rc = holt_kv_run(all->kv, write_key, &job, err);
   } else if (rc != 0) {
     rc = holt_err_set(err, rc,
-                      "%s: the key of this directory cannot be read; move the directory away to begin anew",
+                      "%s: the key of this directory cannot be read; move the directory away to start over",
                       holt_kv_path(all->kv));
   }
   if (rc == 0 && !has_file && keep_key(all->kv, job.seed, err) != 0)

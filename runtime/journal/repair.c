@@ -185,8 +185,8 @@ int holt__repair(struct holt_journal *j, const struct holt_book_options *options
       snprintf(lost, sizeof lost, "%llu entries are missing here", (unsigned long long)missing);
     if (holt_book_next(j->book) == 1) snprintf(lost, sizeof lost, "nothing of it could be read");
     holt_err_set(&j->report, HOLT_ECORRUPT,
-                 "journal '%s': its store was damaged and rebuilt; %s; what linked holders have comes from "
-                 "them; the old file is in '%s'",
+                 "journal '%s': its store was damaged and rebuilt; %s; missing entries are fetched from "
+                 "linked holders; the old file is in '%s'",
                  j->name, lost, aside == NULL ? holt_kv_path(j->all->kv) : aside);
     j->counts.damaged += dropped > 0 ? dropped : holt_book_next(j->book) == 1;
     j->knows_missing = true;

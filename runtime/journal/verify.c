@@ -51,7 +51,7 @@ static int verify_one(struct holt_journal *j, const struct holt_book_entry *foun
   holt_dag_author(j->dag, chain.author, &author);
   holt_crypto_hash(j->loop_crypto, found->bytes, hash);
   bool is_own_place = entry.number == found->number && memcmp(entry.author, author.key, HOLT_DAG_KEY) == 0;
-  if (!is_own_place) return holt_err_set(err, HOLT_ECORRUPT, "it is another entry than belongs there");
+  if (!is_own_place) return holt_err_set(err, HOLT_ECORRUPT, "a different entry belongs there");
   if (is_altered(j, &chain, found->chain, found->number, hash))
     return holt_err_set(err, HOLT_ECORRUPT, "it was altered: what follows it names another hash");
   size_t len = holt_dag_signed_text(hash, text);

@@ -22,7 +22,7 @@ int holt__clients_check(const struct holt_conn *conn, const struct holt_link *kn
   holt__links_limited(conn->links, HOLT_LIMIT_CLIENTS, 1, conn->hello.name);
   return holt_err_set(
       err, HOLT_ELIMIT,
-      "member '%s' has all the %u clients it may have; raise its max_clients, or add a member", config->name,
+      "member '%s' has reached its limit of %u clients; raise its max_clients, or add a member", config->name,
       config->max_clients);
 }
 

@@ -246,7 +246,7 @@ static int check_hello(const struct holt_conn *conn, struct holt_err *err) {
   if (conn->is_client) return holt__clients_check(conn, known, err);
   if (conn->peer == NULL && (known == NULL || known->conn == NULL || known->is_client) &&
       holt__links_live(conn->links) >= config->max_peers)
-    return holt_err_set(err, HOLT_EMAXPEERS, "node '%s' has all the %u peers it may have (max_peers)",
+    return holt_err_set(err, HOLT_EMAXPEERS, "node '%s' has reached its limit of %u peers (max_peers)",
                         config->name, config->max_peers);
   return 0;
 }

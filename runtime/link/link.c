@@ -352,7 +352,7 @@ static bool resume_session(struct holt_link *link) {
     enum holt_lane lane = numbered[i];
     if (holt__lane_out_resume(&link->out[lane], resume->received[lane]) == 0) continue;
     struct holt_err err;
-    holt_err_set(&err, HOLT_EPROTOCOL, "%s says it has received message %llu of lane %u, which cannot be",
+    holt_err_set(&err, HOLT_EPROTOCOL, "%s says it has received message %llu of lane %u, which is impossible",
                  link->name, (unsigned long long)resume->received[lane], lane);
     link->out_session = 0; /* the next handshake starts anew */
     holt__conn_close(link->conn, &err, false);
@@ -687,8 +687,8 @@ void holt__link_on_ack(struct holt_link *link, const struct holt_ack *ack) {
   int64_t count = holt__lane_out_ack(&link->out[ack->lane], ack->number);
   if (count < 0) {
     struct holt_err err;
-    holt_err_set(&err, HOLT_EPROTOCOL, "%s acknowledged message %llu of lane %u, which cannot be", link->name,
-                 (unsigned long long)ack->number, ack->lane);
+    holt_err_set(&err, HOLT_EPROTOCOL, "%s acknowledged message %llu of lane %u, which is impossible",
+                 link->name, (unsigned long long)ack->number, ack->lane);
     link->out_session = 0;
     holt__conn_close(link->conn, &err, false);
     return;

@@ -249,5 +249,5 @@ void holt_script_report(struct holt_script *script, lua_State *co, const char *w
   struct report report = {.script = script, .co = co, .what = what, .owner_ref = owner_ref};
   struct holt_err err = {0};
   if (holt_lua_call(script, report_body, &report, &err) != 0)
-    holt_log(HOLT_LOG_ERROR, "%s raised an error, and telling of it failed: %s", what, err.message);
+    holt_log(HOLT_LOG_ERROR, "%s raised an error, and reporting the error failed: %s", what, err.message);
 }

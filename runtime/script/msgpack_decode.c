@@ -70,7 +70,7 @@ static inline int on_int64(struct reader *r, int64_t v, object *o) {
 }
 static inline int on_uint64(struct reader *r, uint64_t v, object *o) {
   if (v > INT64_MAX) {
-    r->problem = "a whole number beyond 64 bits with sign";
+    r->problem = "a whole number beyond the signed 64-bit range";
     return -1;
   }
   return push_integer(r, (lua_Integer)v, o);

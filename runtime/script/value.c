@@ -28,7 +28,7 @@ static int from_lua(lua_State *L, int at, struct holt_arena *arena, struct holt_
 static int table_from_lua(lua_State *L, int at, struct holt_arena *arena, struct holt_value *out, int depth,
                           struct holt_err *err) {
   if (depth >= HOLT_VALUE_DEPTH_MAX || !lua_checkstack(L, 6))
-    return holt_err_set(err, HOLT_ECODEC, "tables lie more than %d deep; does one contain itself?",
+    return holt_err_set(err, HOLT_ECODEC, "tables are nested more than %d deep; does one contain itself?",
                         HOLT_VALUE_DEPTH_MAX);
   bool is_list;
   size_t count = count_pairs(L, at, &is_list);
@@ -119,7 +119,7 @@ static void push_table(lua_State *L, const struct holt_value *value) {
 }
 
 void holt_value_push(lua_State *L, const struct holt_value *value) {
-  luaL_checkstack(L, 4, "values lie too deep");
+  luaL_checkstack(L, 4, "values are nested too deep");
   switch (value->type) {
   case HOLT_VALUE_BOOLEAN:
     lua_pushboolean(L, value->as.boolean);

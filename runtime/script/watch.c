@@ -139,7 +139,7 @@ static void interrupt(struct holt_script *script, lua_State *L, uint64_t now_ns,
     _exit(1);
   }
   watch->was_interrupted = true;
-  holt_lua_raise(L, HOLT_ECANCELED, "%s: ended by %s, for it held the loop", where, why);
+  holt_lua_raise(L, HOLT_ECANCELED, "%s: ended by %s because it held the loop", where, why);
 }
 
 /* The process goes on after this error, so holt's own Lua must not be left halfway. May raise. */
@@ -207,7 +207,7 @@ static void on_hook(lua_State *L, lua_Debug *debug) {
     watch->host_hook = lua_gethook(script->L); /* the report of this error runs there, and is not meant */
     lua_sethook(script->L, NULL, 0, 0);
     find_where(L, where);
-    holt_lua_raise(L, HOLT_ECANCELED, "%s: ended by Ctrl-C, for it held the loop", where);
+    holt_lua_raise(L, HOLT_ECANCELED, "%s: ended by Ctrl-C because it held the loop", where);
   }
 }
 
@@ -239,7 +239,7 @@ static bool run_source(struct holt_script *script, struct holt_script_source *so
   (void)source;
   struct holt_err err = {0};
   if (script->watch.sink_ref != LUA_NOREF && holt_lua_call(script, tell, &script->watch, &err) != 0)
-    holt_log(HOLT_LOG_ERROR, "telling of a slow handler failed: %s", err.message);
+    holt_log(HOLT_LOG_ERROR, "reporting a slow handler failed: %s", err.message);
   return false;
 }
 

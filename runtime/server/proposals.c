@@ -74,9 +74,9 @@ static void on_opened(void *arg, int code, struct holt_buf answer, uint64_t numb
   relay_free(arg);
   if (code == 0) conn->session = holt_get_u64(answer.data);
   if (code == HOLT_ELIMIT)
-    holt_err_set(&err, code, "the cluster has %d sessions of clients, the most there may be",
+    holt_err_set(&err, code, "the cluster has %d sessions of clients, which is the limit",
                  HOLT_CLUSTER_SESSIONS_MAX);
-  if (code == HOLT_EINVAL) holt_err_set(&err, code, "another client has the id of this one");
+  if (code == HOLT_EINVAL) holt_err_set(&err, code, "another client has the same id");
   holt_write_bytes(holt__answer(conn, HOLT__M_SESSION, conn->session, -err.code), err.message,
                    strlen(err.message));
 }
@@ -160,7 +160,7 @@ static bool check_name(void *arg, struct holt_buf name) {
   snprintf(text, sizeof text, "%.*s", (int)name.len, (const char *)name.data);
   if (holt_collections_find(collections, text)) return true;
   holt_err_set(&check->err, HOLT_ELIMIT,
-               "'%s' is not made: the cluster has %zu shared objects, the most there may be; "
+               "'%s' is not made: the cluster has %zu shared objects, which is the limit; "
                "destroy those that are not needed, or raise the members' option max_objects",
                text, count);
   return false;

@@ -83,7 +83,7 @@ static struct pool *pool_of(struct holt_relay *relay, const char *subject) {
   if (service == NULL) {
     if (!relay->has_warned)
       holt_log(HOLT_LOG_WARN,
-               "%s: its clients serve the most subjects there may be, so '%s' and further ones get no "
+               "%s: its clients have reached the limit of served subjects, so '%s' and further ones get no "
                "requests; let clients share subjects, or add members",
                relay->overlay->name, subject);
     relay->has_warned = true;
@@ -256,8 +256,8 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
     holt_call_abandon(relayed->call);
   else if (is_full)
     holt_call_fail(relayed->call, HOLT_ELIMIT, false,
-                   "the requests of clients that wait for their answers there take the most memory there "
-                   "may be; it did not run, try again later");
+                   "the requests of clients that wait for their answers there have reached their memory "
+                   "limit; it did not run, try again later");
   else
     holt_call_begin(relayed->call);
 }

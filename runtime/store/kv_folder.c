@@ -234,8 +234,8 @@ int holt__kv_open_folder(struct holt_kv *kv, const struct holt_kv_options *optio
                         options->kind);
   if (rc == HOLT_ECORRUPT)
     return holt_err_set(err, rc,
-                        "the store in '%s' is damaged: take the folder away, and what other holders have "
-                        "comes back from them",
+                        "the store in '%s' is damaged: move the folder away, and the entries are fetched "
+                        "again from other holders",
                         kv->path);
   return holt_err_set(err, rc, "cannot open the store in '%s': %s%s", kv->path, holt_err_text(rc),
                       rc == HOLT_EPERMISSION ? "; reading also writes to the folder: look at a copy of it"

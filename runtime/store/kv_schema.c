@@ -133,7 +133,7 @@ int holt_kv_tables(struct holt_kv *kv, const struct holt_kv_table_spec *specs, s
   for (size_t i = 0; i < count; i++) {
     int rc = number_of(kv, specs[i].name, specs[i].is_list, specs[i].table);
     if (rc != 0)
-      return holt_err_set(err, rc, "the store in '%s' has %d tables open, the most there may be", kv->path,
+      return holt_err_set(err, rc, "the store in '%s' has %d tables open, which is the limit", kv->path,
                           HOLT_KV_TABLES_MAX);
     if (!are_there) continue;
     rc = holt__kv_ask(&kv->reader, &are_there, "SELECT 1 FROM sqlite_schema WHERE name = %Q",

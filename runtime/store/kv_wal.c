@@ -107,8 +107,8 @@ static void look_behind_end(struct holt_kv *kv, int pages) {
     commits += holt_get_u32(frame + 4) != 0 && memcmp(frame + 8, head + 16, 8) == 0; /* the same salt */
   if (commits > 1)
     holt_log(HOLT_LOG_WARN,
-             "%s/" HOLT__KV_FILE "-wal is damaged: up to %u of the newest commits are lost here; what linked "
-             "holders have comes from them",
+             "%s/" HOLT__KV_FILE "-wal is damaged: up to %u of the newest commits are lost here; missing "
+             "entries are fetched from linked holders",
              kv->path, commits);
 }
 

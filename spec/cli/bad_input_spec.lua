@@ -304,7 +304,7 @@ describe("bad input to a cluster of processes", function()
     local code, words = a:eval("return refusal(map:set('k', 2, { timeout = 0.2 }))")
     assert.equal("no_quorum", code)
     local who = "map 'm': no leader with a majority is known; not connected: (n%d) for %d+ s, (n%d) for %d+ s; "
-    local one, other = words:match("^" .. who .. "start them, or mend the network between$")
+    local one, other = words:match("^" .. who .. "start them, or repair the network$")
     assert.is_truthy(one == "n2" and other == "n3" or one == "n3" and other == "n2", words)
     assert.equal("no_quorum", (a:eval("return refusal(map:get('k', { linearizable = true, timeout = 0.2 }))")))
     assert.equal(1, a:eval("return map:get('k')"))
@@ -371,7 +371,7 @@ describe("bad input to a cluster of processes", function()
       assert_turned_away(
         "n2",
         "spec",
-        "the data directory %S+/n1 is that of the node 'n1', but this node is 'n2'; "
+        "the data directory %S+/n1 belongs to the node 'n1', but this node is 'n2'; "
           .. "give this node another directory, or start it as %-%-name=n1$"
       )
       assert_whole()
@@ -381,7 +381,7 @@ describe("bad input to a cluster of processes", function()
       assert_turned_away(
         "n1",
         "other",
-        "the data directory %S+/n1 is that of a member of the cluster 'spec', this node is of 'other'; "
+        "the data directory %S+/n1 belongs to a member of the cluster 'spec', but this node is in 'other'; "
           .. "give it another directory, or that cluster%.name$"
       )
       assert_whole()

@@ -19,7 +19,7 @@ describe("holt import", function()
     local a = start("a", nil, "max_entry_bytes = 4096")
     a:eval("assert(node:queue('q'):push('kept') and node:counter('c'):set(1) and node:map('raw', { codec = 'raw' }):set('a', 'b'))")
     for _, case in ipairs({
-      { '{"key":"b"}', "[1]", '{"key":"c","value":3}', 'line 5: it has no "value"\n.*line 6: it is no object.*2 lines are wrong' },
+      { '{"key":"b"}', "[1]", '{"key":"c","value":3}', 'line 5: it has no "value"\n.*line 6: it is not a JSON object.*2 lines are wrong' },
       { '{"key":"d","value":"' .. ("x"):rep(5000) .. '"}', '{"key":"e","value":1}', "line 5: .*too large" },
       { '{"object":"c","kind":"map"}', "line 5: .*wrong_kind" },
       { '{"object":"raw","kind":"map"}', "line 5: .*option_conflict" },

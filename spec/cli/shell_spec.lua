@@ -53,7 +53,7 @@ describe("the shell", function()
     assert.equal("x", node:eval("return node:map('stock'):get(7)"))
     assert.same({ 1, "", "holt: 'stock' has nothing under plum" }, { shell(node, "get", "stock", "plum") })
     assert.same(
-      { 1, "", "holt: 'stock' has nothing under the text '7'; is the key no text? give --json-key" },
+      { 1, "", "holt: 'stock' has nothing under the text '7'; for a key of another type, give --json-key" },
       { shell(node, "get", "stock", "7") }
     )
     assert.equal("7\npear\napple", select(2, shell(node, "keys", "stock")))

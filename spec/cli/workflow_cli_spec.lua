@@ -71,7 +71,7 @@ describe("holt workflow", function()
 
     it("says why a run is stuck, retries it, and cancels it", function()
       workflow("start", "order", "a", "bug")
-      says(1, "a bug; mend the cause, then: holt workflow retry order a", "result", "order", "a", "--wait", "600")
+      says(1, "a bug; fix the cause, then: holt workflow retry order a", "result", "order", "a", "--wait", "600")
       prints("\nerror [^\n]*a bug.*holt workflow cancel order a$", "get", "order", "a")
       prints("Z  stuck  %- +a  .*a bug", "runs", "order", "--state", "stuck")
       node:eval("is_mended = true")

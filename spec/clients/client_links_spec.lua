@@ -191,7 +191,7 @@ describe("a member", function()
     assert(dialler("links-m"):ready(PATIENCE))
     local third = dialler("links-m")
     test.wait_until("the refusal", function()
-      return select(2, third:ready(0.05)).message:find("member 'm' has all the 2 clients it may have; raise its max_clients")
+      return select(2, third:ready(0.05)).message:find("member 'm' has reached its limit of 2 clients; raise its max_clients")
     end)
     local limits = member:status().limits
     assert.same({ 1, 2, 2, true }, { limits.peers.used, limits.clients.used, limits.clients.max, limits.clients.reached > 0 })

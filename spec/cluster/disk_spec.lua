@@ -250,7 +250,7 @@ exec unshare %s sh -c 'mount -t tmpfs -o size=28m none "$DATA" && exec "$PROGRAM
     end
     assert.matches("^%d+ x", leader:eval("return map:get('shared1')")) -- it can be read
     assert.same({ false, "unknown" }, { write(leader, 3) }) -- the others did it, here it cannot be seen
-    assert.matches("no space left on the disk: this member writes and acknowledges nothing until there is some",
+    assert.matches("no space left on the disk: this member writes and acknowledges nothing until there is room",
       leader:eval("return tostring(told[1])"))
     local shell = nodes.holt("status", "--control", leader.control)
     assert.equal(0, (shell:wait()))

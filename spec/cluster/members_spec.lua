@@ -57,7 +57,7 @@ describe("the members of a cluster", function()
     local code, words = n1:eval("local _, err = map:set('k', 2, { timeout = 0.3 }) return err.code, err.message")
     assert.is_true(code == "no_quorum" or code == "unknown", code)
     if code == "no_quorum" then
-      assert.matches("not connected: n[23] for %d+ s, n[23] for %d+ s; start them, or mend the network between", words)
+      assert.matches("not connected: n[23] for %d+ s, n[23] for %d+ s; start them, or repair the network", words)
     end
     local said = status(n1)
     assert.matches("quorum   NO for %d+ s; missing: n[23] for %d+ s, n[23] for %d+ s\n", said)

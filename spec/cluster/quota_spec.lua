@@ -286,7 +286,8 @@ describe("a node whose state fills", function()
     assert.matches("state +83%d.%d KiB of 1.0 MiB %(81 %%%), quota of the voters, writes refused here: 1; see: holt explain full",
       select(2, shell("status")))
     assert.matches("holt member quota SIZE", select(2, carry.holt("explain", "full")))
-    for size, words in pairs({ much = "is no size", ["2iB"] = "is no size", ["64kB"] = "is too small", ["2000T"] = "is too large" }) do
+    local refusals = { much = "is not a size", ["2iB"] = "is not a size", ["64kB"] = "is too small", ["2000T"] = "is too large" }
+    for size, words in pairs(refusals) do
       local code, said = shell("member", "quota", size)
       assert.same({ 2, words }, { code, said:match(words) })
     end
@@ -294,7 +295,7 @@ describe("a node whose state fills", function()
       assert.not_matches("warning", select(2, shell("member", "quota", size)))
       assert.equal(bytes, node:eval("return node:status().cluster.max_state_bytes"))
     end
-    assert.matches("warning: the quota is below the present state", select(2, shell("member", "quota", "64KiB")))
+    assert.matches("warning: the quota is below the current size of the state", select(2, shell("member", "quota", "64KiB")))
     assert.matches("83%d.%d KiB of 1.5 GiB %(0 %%%), quota set.*warning: this member allows 1.0 MiB",
       select(2, shell("member", "quota", "1.5GiB")))
     assert.is_true(node:eval("return put(300)"))
@@ -317,7 +318,7 @@ describe("a full state and the verbs that carry it", function()
     local code, _, said = carry.on(carry.start("c", nil, "max_state_bytes = 2 << 20"), "import", folder .. "/export")
     assert.equal(1, code)
     assert.matches("the cluster's state is full", said)
-    assert.matches("is in; make room or raise the quota first", said)
+    assert.matches("was imported; make room or raise the quota first", said)
   end)
 end)
 

@@ -152,7 +152,7 @@ describe("holt keys", function()
     assert.same({ 0, "a/10\na/2", "" }, { carry.on(a, "keys", "m", "--prefix", "a/", "--after", "a/1") })
     assert.same({ 0, "8\na/1", "" }, { carry.on(a, "keys", "m", "--after", "7", "--json-key", "--limit", "2") })
     a:eval("assert(node:map('numbers'):set_all { 'a', 'b', 'c' })")
-    assert.same({ 0, "", "holt: 'numbers' has no key after the text '2'; is the key no text? give --json-key" },
+    assert.same({ 0, "", "holt: 'numbers' has no key after the text '2'; for a key of another type, give --json-key" },
       { carry.on(a, "keys", "numbers", "--after", "2") })
     assert.equal(2, (carry.on(a, "keys", "m", "--limit", "some")))
     assert.equal(2, (carry.on(a, "keys", "--prefix", "a")))

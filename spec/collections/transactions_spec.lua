@@ -103,7 +103,7 @@ describe("odd use of transactions", function()
         t[method](t, other:map("m"), "k", 1)
       end)
       assert.is_false(ok)
-      assert.matches("is a handle of node 'other', this transaction is one of 'n1'", tostring(err))
+      assert.matches("is a handle of node 'other', but this transaction belongs to 'n1'", tostring(err))
     end
   end)
 

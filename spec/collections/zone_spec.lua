@@ -67,7 +67,7 @@ describe("a named time zone", function()
       ["Europe"] = "there is no time zone 'Europe'",
       ["../zoneinfo/UTC"] = "there is no time zone",
       [""] = "there is no time zone",
-      ["leapseconds"] = "no file of a time zone",
+      ["leapseconds"] = "not a time zone file",
     }) do
       local _, err = pcall(function() node:every("@daily", { zone = name }, print) end)
       assert.truthy(err:find(words, 1, true), err)

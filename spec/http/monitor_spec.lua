@@ -270,7 +270,7 @@ describe("holt why", function()
     assert.matches(id .. " ", select(2, why(b)), 1, true)
     assert.equal("emitted", holt.json.decode((select(2, why(c, id, "--json")))).steps[1].step)
     assert.equal(1, (why(a, id .. "0")))
-    assert.matches("is no id of an event", (select(3, why(a, "order.new"))))
+    assert.matches("is not an event id", (select(3, why(a, "order.new"))))
   end)
 
   it("follows an event from client to client, wherever it is asked", function()

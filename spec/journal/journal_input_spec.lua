@@ -121,7 +121,7 @@ describe("holt journal import", function()
     assert.matches("line 1: 12345678901234567890 has more digits than a number keeps.*\nholt: 1 written, 1 refused", talk)
     talk, code = import('{"name":"A","payload":"\xE4pfel"}\n{"name":"A","payload":{"$number":5}}', cli.db("json"))
     assert.same(5, code)
-    assert.matches("line 1: this is no UTF%-8 text; save it as UTF%-8, or write bytes as .*\nholt: 1 written, 1 refused", talk)
+    assert.matches("line 1: this is not UTF%-8 text; save it as UTF%-8, or write bytes as .*\nholt: 1 written, 1 refused", talk)
   end)
 
   it("takes what every verb of holt journal prints", function()

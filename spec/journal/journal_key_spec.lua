@@ -310,7 +310,8 @@ describe("holt journal", function()
     nodes.write("in.ndjson", '{"name":"A","payload":1,"key":17}\n{"name":"A","payload":1,"Key":"k"}\n{"name":"A","key":1.5}\n' .. LINES[1])
     for db, words in pairs({ a = { "", "import", "in.ndjson" }, b = { "<in.ndjson" } }) do
       table.move({ "--db", db, "--codec", "json", "--strict" }, 1, 5, #words + 1, words)
-      assert.matches('line 2: warning: the field "Key" is ignored.*line 3: "key" is no text.*exit 5', (shell.shell(table.unpack(words))))
+      assert.matches('line 2: warning: the field "Key" is ignored.*line 3: "key" is neither a text.*exit 5',
+        (shell.shell(table.unpack(words))))
       assert.equal('{"name":"A","payload":1,"key":"17"}\n' .. LINES[2] .. "exit 0\n", (shell.shell("", "export", "--db", db)))
     end
   end)

@@ -361,7 +361,7 @@ describe("a simulated script", function()
   end)
 
   it("is told at which event two runs of a seed part", function()
-    fails("seed 1 is not deterministic.* 3%.00%d s  two runs of this seed part at event %d+, where n2 handles a timer", PLAIN .. [[
+    fails("seed 1 is not deterministic.* 3%.00%d s  two runs of this seed diverge at event %d+, where n2 handles a timer", PLAIN .. [[
       holt.sleep(3)
       local file <close> = io.open("/dev/urandom")
       if node.name == "n2" then node:emit("say", file:read(8)) end]], { allow = { "files" }, strict = true })

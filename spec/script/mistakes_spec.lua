@@ -119,7 +119,7 @@ describe("a newcomer is told what to do about", function()
 
   it("a script that only waits for its own events", function()
     local script = 'local node = holt.node {%s} node:on("x", print) node:emit("x") holt.sleep(0.01) node:close()'
-    local told = "holt: warning: NODE: an event went nowhere: no other node is linked, nor is one away that events are kept for; "
+    local told = "holt: warning: NODE: an event went nowhere: no other node is linked, and no absent peer has a buffer; "
       .. "a node's own handlers do not hear its events"
     assert.same({ 0, told }, run(script:format('listen = ":0"')))
     told = "holt: warning: NODE neither listens nor dials, so its handlers hear nothing: its own events do not reach them; "

@@ -593,7 +593,7 @@ describe("the codecs of a journal", function()
     misuse("the message 'EventPeer' is the journal's own", "EventPeer", reverse)
     misuse("the message 'Event' is the journal's own", "Event", reverse, { replace = true })
     misuse("unknown option 'replaces', did you mean 'replace'?", "A", reverse, { replaces = true })
-    misuse("'jsn' is no codec, did you mean 'json'?", "X", "jsn")
+    misuse("'jsn' is not a codec, did you mean 'json'?", "X", "jsn")
     misuse("the name of a message has 1 to 255 bytes, not 0", "", reverse)
     assert.same({ "A", "EventPeer" }, codecs:names())
     codecs:register("A", { string.upper, string.lower }, { replace = true })
@@ -629,7 +629,7 @@ describe("the codecs of a journal", function()
   end)
 
   it("keep the journal's own names to themselves", function()
-    refused("schema", "a message 'EventPeer', a name that is the journal's own", journal_codecs.new({
+    refused("schema", "a message 'EventPeer', a name that the journal reserves", journal_codecs.new({
       schema = assert(holt.schema("message EventPeer { optional string id = 1; }")),
     }))
     local codecs = assert(journal_codecs.new())

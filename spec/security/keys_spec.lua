@@ -205,7 +205,7 @@ describe("holt keys", function()
     done("init")
     os.remove(dir .. "/authority.pem") -- it is written last
     assert.matches("holt keys init %-%-dir %S+ makes one", select(3, keys("issue", "n1")))
-    assert.matches("authority%.key is left of an authority that was not finished.*; delete it and try again", select(3, keys("init")))
+    assert.matches("authority%.key is left over from an unfinished authority.*; delete it and try again", select(3, keys("init")))
     os.remove(dir .. "/authority.key")
     done("init")
     done("issue", "n1")

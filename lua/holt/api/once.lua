@@ -24,7 +24,7 @@ local RECORDS = { key_codec = "raw", codec = "raw", ttl = REMEMBER }
 local REPEATED = {} -- raised by `commit`
 local fail = calls.fail
 
-M.TTL = schema.integer("For so many seconds the key is remembered. Default: an hour.", 1, REMEMBER)
+M.TTL = schema.integer("Seconds for which the key is remembered. Default: an hour.", 1, REMEMBER)
 
 ---@param call holt.api.Call
 ---@return any map

@@ -89,7 +89,7 @@ function M.object(properties, ...)
   return { type = "object", properties = all, required = ... and { ... } }
 end
 M.STALE = M.boolean("Read what this member has, without asking the others. It works without a quorum.")
-M.FENCE = M.integer("The fence of a lock or a job: the write is refused after one of a later holder.", 1)
+M.FENCE = M.integer("The fence of a lock or a job: the write is refused once a later holder has written.", 1)
 
 local WORDS = { string = "a text", integer = "a whole number", number = "a number", boolean = "true or false", array = "a list",
   object = "an object" }

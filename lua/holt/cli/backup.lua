@@ -34,7 +34,7 @@ return {
   usage = "holt backup FILE [options]",
   summary = "Write a snapshot of all shared objects into one file while the cluster runs. For journals use holt journal export.",
   examples = { { "holt backup shop.backup --node n1", "any member will do" } },
-  flags = asking.flags({ "local", help = "what this node has applied, without asking the others: where there is no majority" }),
+  flags = asking.flags({ "local", help = "back up what this node has applied; works without a majority" }),
   arguments = { min = 1, max = 1, names = "FILE" },
   run = function(values, arguments)
     return transfer.run("backup", values, function(carrier)

@@ -87,7 +87,7 @@ local function export_one(carrier, name, write, exported)
   elseif not is_there then
     error(about, 0)
   elseif about.kind == "queue" and not about.next then
-    transfer.fail("this node runs an older holt, which cannot export all jobs of queue '%s'; restart it with yours", name)
+    transfer.fail("this node runs an older holt, which cannot export all jobs of queue '%s'; restart it with this release", name)
   end
   about.name, about.options = name, core.from_base64(about.options)
   about.settings = about.settings and select(2, core.msgpack_decode(assert(core.from_base64(about.settings))))
@@ -134,7 +134,7 @@ return {
   summary = "Print a snapshot of each shared object as lines of JSON, for holt import.",
   examples = {
     { "holt export --node n1 > shop.ndjson", "all maps, records, queues and counters" },
-    { "holt export stock orders --output shop.ndjson --node n1", "two of them, into a file that is there when it is whole" },
+    { "holt export stock orders --output shop.ndjson --node n1", "two of them, into a file that appears only when complete" },
   },
   flags = asking.remote_flags(
     { "output", "o", value = "FILE", help = "write this file, not standard output" },

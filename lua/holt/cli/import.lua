@@ -247,10 +247,10 @@ function Import:write(carrier)
   local last = 0
   local function done(code)
     if code == "full" then
-      return (last == 0 and "nothing was done before" or ("all up to line %d is in"):format(last))
+      return (last == 0 and "nothing was done before" or ("everything up to line %d was imported"):format(last))
         .. "; make room or raise the quota first, then import again; replacing a queue needs spare room, too"
     end
-    return last == 0 and "nothing was done before" or ("all up to line %d is in, and importing again completes it"):format(last)
+    return last == 0 and "nothing was done before" or ("everything up to line %d was imported; import again to finish"):format(last)
   end
   for step in self.spool:records() do
     local place, lines, items = string.unpack("<I4s4s4", step)
@@ -260,7 +260,7 @@ function Import:write(carrier)
     local ok, answer = send(carrier, "write", self.objects[place], items)
     if not ok then
       stop(answer.is_unsure and 6 or answer.exit, done(answer.code), "lines %d to %d: %s%s", line(1), line(#lines // 8), answer.message,
-        answer.is_unsure and "; they may be in or not" or "")
+        answer.is_unsure and "; they may or may not have been imported" or "")
     end
     last = answer.done > 0 and line(answer.done) or last
     if answer.code then

@@ -13,7 +13,7 @@ local LEVELS = { "trace", "debug", "info", "warn", "error", "silent" }
 local verb = {
   name = "journal",
   usage = "holt journal [SCHEMA] [options]\n       holt journal VERB [options]",
-  summary = "Be a holder of a journal: a prompt, or with --no-repl lines of JSON in and out. Both go on where they stopped. "
+  summary = "Run a journal holder with a prompt, or with --no-repl read and print JSON lines. Both resume where they stopped. "
     .. "Verbs: tail, export, import, verify, log, stats, check, compact; holt journal VERB --help says more about one.",
   examples = {
     { "holt journal shop.proto --db data --listen :7001", "a prompt; events appear as they arrive" },
@@ -23,11 +23,11 @@ local verb = {
     { "holt journal export --db data > shop.ndjson", "one verb of its own: see holt journal export --help" },
   },
   flags = lists.joined(open.common, open.links, {
-    { "no-repl", help = "lines of JSON instead of the prompt; also when standard input or output is no terminal" },
+    { "no-repl", help = "lines of JSON instead of the prompt; also when standard input or output is not a terminal" },
     { "from-scratch", help = "begin with the first entry, wherever the cursor is" },
     { "cursor", value = "NAME", help = "the cursor that remembers where this stopped" },
     { "meta", help = "with --no-repl: hash, author, sequence, holder, node, time and position, too" },
-    { "strict", help = "with --no-repl: end with 5 at the first line that is refused" },
+    { "strict", help = "with --no-repl: exit with code 5 at the first line that is refused" },
     { "log-level", value = "LEVEL", help = "trace debug info warn error silent (HOLT_LOG_LEVEL, else warn)", values = LEVELS },
     { "log-format", value = "FORMAT", help = "text, or json: an object a line (HOLT_LOG_FORMAT)", values = { "text", "json" } },
   }),

@@ -9,7 +9,7 @@ local MODULES = { init = "create", issue = "issue", renew = "renew", revoke = "r
 local examples = {
   { "holt keys init", "a certificate authority in the folder keys" },
   { "holt keys issue n2", "keys/n2.keys: all that node n2 needs, for holt run … --keys n2.keys" },
-  { "holt keys show", "the certificates, and how long they are good" },
+  { "holt keys show", "the certificates, and how long they are valid" },
 }
 for i, example in ipairs(objects.examples) do
   examples[#examples + 1] = { example[1], example[2], group = i == 1 and "Keys of shared objects, at a running node:" or nil }

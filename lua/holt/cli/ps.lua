@@ -8,7 +8,7 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "ps",
   usage = "holt ps [options]",
-  summary = "List the nodes on this machine, with process id, start, memory, restarts and topology file.",
+  summary = "List the nodes on this machine, with process id, start, memory, restarts and topology file. Clients are marked.",
   examples = {
     { "holt ps", "a line for each of your nodes" },
     { "holt ps --topology topology.lua", "only the nodes of this file" },

@@ -6,7 +6,7 @@ local verbs = require("holt.cli.lib.verbs")
 local verb = {
   name = "queue",
   usage = "holt queue VERB [QUEUE] [options]",
-  summary = "Look at the jobs of shared queues, and steer them. Verbs: list, peek, retry, purge, pause, resume, counts, jobs, get, "
+  summary = "Inspect and manage the jobs of shared queues. Verbs: list, peek, retry, purge, pause, resume, counts, jobs, get, "
     .. "result, cancel, promote, options; holt queue VERB --help says more about one.",
   examples = {
     { "holt queue list --node n1", "how many jobs are ready, leased, delayed, waiting and dead, by queue" },

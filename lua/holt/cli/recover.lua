@@ -6,7 +6,7 @@ local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
 local function tell(folder, about)
-  term.print(("%s: member %s of the cluster '%s'"):format(folder, about.node ~= "" and about.node or "of no name", about.cluster))
+  term.print(("%s: member %s of the cluster '%s'"):format(folder, about.node ~= "" and about.node or "(unnamed)", about.cluster))
   term.print("members      " .. state.members(about))
   term.print(("last entry   %d of term %d; known to be committed up to %d"):format(about.last, about.last_term, about.commit))
   if about.rolled_back then
@@ -15,9 +15,9 @@ local function tell(folder, about)
   term.print("objects")
   state.tell_objects(about)
   term.print("")
-  term.print(("Lost is what the others acknowledged behind entry %d, if there was anything."):format(about.last))
+  term.print(("Anything that the other members acknowledged after entry %d is lost."):format(about.last))
   if about.last > about.commit then
-    term.print(("Whether the entries behind %d were acknowledged is unknown; they will count as done."):format(about.commit))
+    term.print(("Whether the entries after %d were acknowledged is unknown; they will count as done."):format(about.commit))
   end
   term.print("Are there several survivors? Take the survivor whose last entry has the highest term, then the highest number.")
 end
@@ -26,7 +26,7 @@ local function run(values, arguments)
   local folder = arguments[1]
   state.check_above(values.above)
   if not paths.exists(folder .. "/identity") then -- opening it as a data folder would create it
-    transfer.fail("%s is no data folder of a member: it has no file 'identity'", folder)
+    transfer.fail("%s is not the data folder of a member: it has no file 'identity'", folder)
   end
   local held <close> = core.state_new()
   local ok, err = held:load(folder)
@@ -46,7 +46,7 @@ local function run(values, arguments)
   transfer.must(held:settle(folder, about.cluster, false, values.above))
   state.warn_of_epoch("recover", held:about())
   term.say("recover: %s begins a new cluster '%s', of one member. Start its node as before, then the others with empty folders: they join. "
-    .. "The old files are kept: identity is called before-…", folder, about.cluster)
+    .. "The old files are kept: the file 'identity' is renamed to before-…", folder, about.cluster)
   return 0
 end
 

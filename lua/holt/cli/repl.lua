@@ -200,7 +200,7 @@ function Repl:follow()
     end
     self.session:close()
     self.session = nil
-    self:say("red", ("%s has ended; this prompt goes on when it is there again, Ctrl-D leaves"):format(self.name))
+    self:say("red", ("%s has ended; this prompt reconnects when the node is back, Ctrl-D leaves"):format(self.name))
     self.at_prompt:rename(label(self.name, false))
     self.gate:open()
     local client
@@ -212,7 +212,7 @@ function Repl:follow()
       client = find_again(self)
     end
     self.path, self.session = client.path, sessions.new(client)
-    self:say("green", ("%s is there again; locals of this prompt are kept no more"):format(self.name))
+    self:say("green", ("%s is back; the locals of this prompt are lost"):format(self.name))
     self.at_prompt:rename(label(self.name, true))
   end
 end

@@ -62,8 +62,8 @@ return {
     { "holt restore shop.backup data/n1", "then: holt run shop.lua --name n1 --data data/n1 …" },
   },
   flags = {
-    { "cluster", value = "NAME", help = "call the new cluster so (as it was called)" },
-    { "replace", help = "also where the folder holds the data of a member; its files are kept beside the new ones" },
+    { "cluster", value = "NAME", help = "the new cluster's name (the name in the backup)" },
+    { "replace", help = "even if the folder holds the data of a member; its files are kept beside the new ones" },
     state.ABOVE,
   },
   arguments = { min = 1, max = 2, names = "FILE [FOLDER]" },

@@ -9,7 +9,7 @@ local verb = {
   usage = "holt sim SCRIPT [options] [-- arguments of the script]",
   summary = "Run nodes of a script on a virtual clock, network and disk, under faults. A run fails when the script raises an error.",
   examples = {
-    { "holt sim node.lua --nodes 5 --seconds 600 --seeds 1000 --faults all", "for continuous integration; ends with 1 if a seed fails" },
+    { "holt sim node.lua --nodes 5 --seconds 600 --seeds 1000 --faults all", "for continuous integration; exit code 1 if a seed fails" },
     { "holt sim node.lua --seed 4711 --verbose", "one seed, with all that happens" },
     { "holt sim --topology shop.lua --history stock", "the nodes of a topology; checks the answers of a shared object" },
   },
@@ -65,7 +65,7 @@ local function show(report)
     faults[i] = kind .. " " .. report.faults[kind]
   end
   row("seeds", "%d passed, %d failed", report.seeds - failed, failed)
-  row("simulated", "%.0f s in %.2f s: %.0f times faster than life", report.simulated, report.took, report.simulated / report.took)
+  row("simulated", "%.0f s in %.2f s: %.0f times faster than real time", report.simulated, report.took, report.simulated / report.took)
   row("events", "%d: %.0f a second", report.events, report.events / report.took)
   row("faults", "%s", faults[1] and table.concat(faults, ", ") or "none")
   if report.errors > 0 then

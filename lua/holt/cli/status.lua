@@ -95,7 +95,7 @@ local function print_cluster(status)
   if cluster.disk == "full" then
     term.print("disk     FULL: this member writes and acknowledges nothing until there is room; reads go on")
   elseif cluster.disk == "failed" then
-    term.print("disk     FAILED: this member takes no part any more; check the disk, then restart the node")
+    term.print("disk     FAILED: this member has stopped taking part; check the disk, then restart the node")
   end
   if cluster.quorum then
     term.print("quorum   yes")

@@ -56,7 +56,7 @@ local function read_value(request, field, values)
   if text == "" then
     return ("the %s is empty; leave it out, or give --text"):format(field)
   elseif err and text:find("[{[]") then
-    return ("the %s is not valid JSON (%s); mend it, or give --text"):format(field, (err.message:gsub("^json: ", "")))
+    return ("the %s is not valid JSON (%s); fix it, or give --text"):format(field, (err.message:gsub("^json: ", "")))
   end
   local value, problem = objects.value_of(text)
   if value == json.null then
@@ -112,7 +112,7 @@ texts.runs = {
   },
   flags = {
     { "state", value = "STATE", values = api.by_name.workflow_runs.request.properties.state.enum, help = "only runs in this state" },
-    { "count", value = "N", help = "at most so many (100)", kind = "integer", min = 1 },
+    { "count", value = "N", help = "the most runs to print (100)", kind = "integer", min = 1 },
     { "json", help = "one JSON object a run" },
   },
   show = function(answer, values, request)
@@ -155,7 +155,7 @@ texts.start = {
     { "holt workflow start booking b-18 \"$(cat order.json)\" --delay 60 --node n1", "with the input of a file, in a minute" },
   },
   flags = {
-    { "delay", value = "SECONDS", help = "begin after so long", kind = "seconds" },
+    { "delay", value = "SECONDS", help = "begin after this delay", kind = "seconds" },
     { "at", value = "SECONDS", help = "or at this time, in seconds since 1970", kind = "seconds" },
     { "key", value = "KEY", help = "runs of one key run one after the other" },
     { "priority", value = "N", help = "from -100 to 100; the highest go first (0)" },
@@ -202,7 +202,7 @@ texts.cancel = {
   },
   flags = {
     { "reason", value = "TEXT", help = "it becomes the run's error" },
-    { "force", help = "end it at once: nothing is undone, and its children and jobs go on" },
+    { "force", help = "end it at once: nothing is undone, and its children and jobs continue" },
     AS_OBJECT,
   },
   prepare = check,
@@ -210,9 +210,9 @@ texts.cancel = {
 }
 
 texts.retry = {
-  summary = "Let stuck runs go on, and print how many. With RUN only that run; exit code 1 when it is not stuck.",
+  summary = "Resume stuck runs, and print how many. With RUN only that run; exit code 1 when it is not stuck.",
   examples = {
-    { "holt workflow retry booking --node n1", "all stuck runs, after you have mended the cause" },
+    { "holt workflow retry booking --node n1", "all stuck runs, after you have fixed the cause" },
     { "holt workflow retry booking b-17 --node n1", "one of them" },
   },
   flags = { AS_OBJECT },
@@ -226,7 +226,7 @@ texts.retry = {
 }
 
 texts.result = {
-  summary = "Print the result of a run, as JSON. Exit code 1 when the run has failed, is canceled, stuck or unknown, 4 when it goes on.",
+  summary = "Print the result of a run, as JSON. Exit code 1 when the run has failed, is canceled, stuck or unknown, 4 while it runs.",
   examples = {
     { "holt workflow result booking b-17 --wait 60 --node n1", "wait for the run to end" },
     { "holt workflow result booking b-17 --json --node n1 | jq -r .state", "done, failed, canceled, stuck, running or waiting" },
@@ -254,7 +254,7 @@ texts.result = {
 local verb = {
   name = "workflow",
   usage = "holt workflow VERB [WORKFLOW] [RUN] [options]",
-  summary = "Look at the runs of workflows, and steer them. Verbs: list, runs, get, start, signal, cancel, retry, result; "
+  summary = "Inspect and manage the runs of workflows. Verbs: list, runs, get, start, signal, cancel, retry, result; "
     .. "holt workflow VERB --help says more about one.",
   examples = {
     { "holt workflow list --node n1", "how many runs are running, waiting and stuck, by workflow" },

@@ -50,7 +50,7 @@ end
 -- A member that votes was started again with voter = false, which it cannot become by itself.
 local function look_at_vote(node)
   if node.cluster_settings.voter == false and node:role() ~= "learner" then
-    local text = "voter = false has no effect: '%s' is a member that votes; remove it (holt member remove %s): it joins again without"
+    local text = "voter = false has no effect: '%s' is a member that votes; remove it (holt member remove %s): it joins again as a learner"
     complain(node, "error", errors.new("invalid", text:format(node.name, node.name)))
   end
 end
@@ -119,7 +119,7 @@ function M.tells.quorum_lost(node)
     log(node, "warn", "no member of the cluster '%s' serves this client: %s", status.problem)
   elseif node:is_open() then
     local names = missing(node)
-    local what = names and "; not connected: " .. names .. "; start them, or mend the network between" or ""
+    local what = names and "; not connected: " .. names .. "; start them, or repair the network" or ""
     log(node, "warn", "the cluster '%s' has lost its majority and takes no writes%s", what)
   end
   node.events:fire("quorum_lost")
@@ -143,7 +143,7 @@ end
 
 function M.tells.member_joined(node, _, told)
   node.member_names[told.number] = told.name
-  log_other(node, "the cluster '%s' has taken in %s", told.name)
+  log_other(node, "the cluster '%s' has admitted %s", told.name)
   node.events:fire("member_joined", told.name, ("%016x"):format(told.number))
 end
 

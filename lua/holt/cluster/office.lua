@@ -56,8 +56,8 @@ local function insist(self, task)
       if not task:cancel() then
         break
       end
-      core.log("warn", ("%s: a function of on_leader goes on although this node does not lead any more; "
-        .. "it caught 'canceled': let that through"):format(self.node.name))
+      core.log("warn", ("%s: an on_leader function still runs although this node does not lead any "
+        .. "more; it caught 'canceled': raise that error again"):format(self.node.name))
     end
     if before then
       before:wait() -- this one may only have waited for it

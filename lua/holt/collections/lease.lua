@@ -27,9 +27,9 @@ function M.read(node, kind, name, text)
   local number_text, fence_text = tostring(text):match("^(%x+)%-(%x+)%-%x+$")
   local number, fence = tonumber(number_text or "0", 16) --[[@as integer]], tonumber(fence_text or "0", 16) --[[@as integer]]
   if not number_text then
-    return errors.fail("invalid", ("%q is no lease; pass the lease as it came"):format(tostring(text)))
+    return errors.fail("invalid", ("%q is not a lease; pass the lease unchanged"):format(tostring(text)))
   elseif number < 0 or fence < 0 or M.write(node, kind, name, number, fence) ~= text then
-    local words = "the lease %q is not of %s '%s': it is of another object or cluster, or was changed"
+    local words = "the lease %q does not belong to %s '%s': it is from another object or cluster, or was changed"
     return errors.fail("invalid", words:format(text, kind, name))
   end
   return number, fence

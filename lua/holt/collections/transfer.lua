@@ -103,7 +103,7 @@ function actions.view(node, request)
   if source and about.kind == "queue" then
     source:close()
     if not request.whole then
-      fail("unsupported", "your holt is older than this node's, and cannot export all jobs of a queue; take the newer one")
+      fail("unsupported", "your holt is older than this node's, and cannot export all jobs of a queue; use the newer holt")
     end
     source, about = core.queue_view(node, request.name)
     source = source and in_pieces(source, about)
@@ -290,8 +290,8 @@ local function write_claims(step)
 end
 
 local function write_all(node, request, conditions)
-  local options = must(core.from_base64(request.options), errors.new("invalid", "the options of the object are no base64"))
-  local bytes = must(core.from_base64(request.items), errors.new("invalid", "the entries are no base64"))
+  local options = must(core.from_base64(request.options), errors.new("invalid", "the options of the object are not base64"))
+  local bytes = must(core.from_base64(request.items), errors.new("invalid", "the entries are not base64"))
   local step = {
     node = node,
     kind = request.kind,

@@ -64,7 +64,7 @@ local function draft_of(self, handle, method, kinds, level)
     error(("t:%s: expected %s, got %s"):format(method, object.a(table.concat(lists.keys(kinds), " or ")), object.a(given)), level)
   end
   if handle.node ~= self.node then
-    local text = "t:%s: %s '%s' is a handle of node '%s', this transaction is one of '%s'"
+    local text = "t:%s: %s '%s' is a handle of node '%s', but this transaction belongs to '%s'"
     error(text:format(method, handle.kind, handle.name, handle.node.name, self.node.name), level)
   end
   local id = handle.kind .. "\0" .. handle.name
@@ -74,7 +74,7 @@ local function draft_of(self, handle, method, kinds, level)
       self.node.backend.check(handle[1])
     end
     if #self.boxes == OBJECTS_MAX then
-      error(("t:%s: a transaction takes at most %d objects; make several of it"):format(method, OBJECTS_MAX), level)
+      error(("t:%s: a transaction takes at most %d objects; split it into several"):format(method, OBJECTS_MAX), level)
     end
     self.boxes[#self.boxes + 1] = handle[1]
     draft = { handle = handle, place = #self.boxes, values = {}, is_read = {} }

@@ -125,7 +125,7 @@ local function take(self, list, upto)
     end
     self.next, self.is_listing = list_again(self), true
   elseif not list and not self.is_resyncing then
-    local text = "map '%s': the changes behind revision %d are not kept any more; the oldest to begin from is %d"
+    local text = "map '%s': the changes after revision %d are not kept any more; the oldest to begin from is %d"
     local err = errors.new("compacted", text:format(self.map.name, self.next, upto))
     err.revision = upto
     error(err, 0)

@@ -147,7 +147,7 @@ function M.parse(bytes)
     block, footer = second, second and bytes:match("^\n([^\n]*)\n", second.after)
   end
   if not block or not footer then
-    return nil, "is damaged, or no file of a time zone"
+    return nil, "is damaged, or not a time zone file"
   elseif block.leaps > 0 then
     return nil, "counts leap seconds, which the system's clock does not"
   end

@@ -162,7 +162,7 @@ end
 function M.answer(context, line, peer)
   local request, problem = json.decode(line)
   if type(request) ~= "table" then
-    local words = problem and tostring(problem) or "it is no object"
+    local words = problem and tostring(problem) or "it is not an object"
     return answer_of(json.null, false, false,
       errors.new("invalid", "the request is not understood: " .. words .. "; send one JSON object a line"))
   end
@@ -224,7 +224,7 @@ function M.open(name, path, context)
     return nil, err
   elseif not control then
     if not has_told then
-      log.warn("%s runs without a control socket, so `holt status` and its kin cannot ask it: %s", name, err.message)
+      log.warn("%s runs without a control socket, so `holt status` and other verbs cannot ask it: %s", name, err.message)
     end
     has_told = true
     return nil

@@ -275,7 +275,7 @@ end
 local function settings_of(url, method, body, body_type, opts)
   local lines, given = syntax.encode_headers(opts.headers or {})
   if not lines or not method:find(syntax.TOKEN) then
-    misuse(lines and ("%q is no method"):format(method) or given)
+    misuse(lines and ("%q is not an HTTP method"):format(method) or given)
   end
   lines = for_libcurl(lines, body ~= nil)
   lines[#lines + 1] = body and not given["content-type"] and "Content-Type: " .. body_type or nil

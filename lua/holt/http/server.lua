@@ -99,7 +99,7 @@ local function make_room(self, kind)
     return nil
   end
   local oldest, now = nil, core.now()
-  local text = ("has %d %s, the most there may be (%s)"):format(most, WORDS[kind], remedy)
+  local text = ("has %d %s, which is the limit (%s)"):format(most, WORDS[kind], remedy)
   if now >= (self.told[kind] or -TOLD_EVERY) + TOLD_EVERY then
     self.told[kind] = now
     core.log("warn", ("%s: HTTP at %s %s"):format(self.node.name, self.address, text))

@@ -172,7 +172,7 @@ function M.encode_headers(headers)
   local lines, by_name = {}, {}
   for name, values in pairs(headers) do
     if type(name) ~= "string" or not name:find(M.TOKEN) then
-      return nil, ('%q is no name of a header; write { ["Content-Type"] = "text/html" }'):format(tostring(name))
+      return nil, ('%q is not a header name; write { ["Content-Type"] = "text/html" }'):format(tostring(name))
     end
     for _, value in ipairs(values_of(name, values)) do
       if type(value) ~= "string" and type(value) ~= "number" or string.find(value, "[\0-\8\10-\31\127]") then

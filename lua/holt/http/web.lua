@@ -230,8 +230,8 @@ local function settings_of(given)
   settings.monitor = settings.dashboard or settings.monitor or settings.monitor == nil and settings.is_local
   settings.api = settings.api or settings.api == nil and settings.api_tokens ~= nil
   local lack = not settings.tls and "without TLS; give it keys (option 'tls', --keys)"
-    or settings.api and not settings.api_tokens and "and let all use the API; give it tokens (api_tokens, --api-tokens)"
-    or settings.monitor and not settings.token and "and show the node's state to all; set a token (HOLT_HTTP_TOKEN)"
+    or settings.api and not settings.api_tokens and "and let anyone use the API; give it tokens (api_tokens, --api-tokens)"
+    or settings.monitor and not settings.token and "and show the node's state to anyone; set a token (HOLT_HTTP_TOKEN)"
   if lack and not settings.is_local and not settings.insecure then
     local text = "HTTP at %s would be open to other machines %s, or allow that (insecure = true, --insecure)"
     error(errors.new("insecure", text:format(settings.listen, lack)), 0)

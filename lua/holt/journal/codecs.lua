@@ -86,7 +86,7 @@ local function understand(name, given)
     if BUILT_IN[given] then
       return BUILT_IN[given]
     end
-    return nil, ("'%s' is no codec%s"):format(given, options.suggest(given, lists.keys(BUILT_IN)))
+    return nil, ("'%s' is not a codec%s"):format(given, options.suggest(given, lists.keys(BUILT_IN)))
   elseif schemas.is_message(given) then
     return given
   elseif type(given) ~= "table" then
@@ -221,7 +221,7 @@ local function unknown(self, name, err)
   if type(name) ~= "string" or name == "" or #name > NAME_MAX then
     return errors.fail("schema", self:name_problem(name, true) or "not a name")
   elseif self.own[name] ~= nil then
-    return errors.fail("schema", ("'%s' is a name of the journal's own, and no message"):format(name))
+    return errors.fail("schema", ("'%s' is reserved by the journal, and is not a message"):format(name))
   elseif self.schema then
     return nil, err
   end
@@ -276,7 +276,7 @@ end
 ---@return string|holt.Error
 function Codecs:encode_users(name, message)
   if self.own[name] ~= nil then
-    return errors.fail("schema", ("'%s' is a name of the journal's own; call the message otherwise"):format(name))
+    return errors.fail("schema", ("'%s' is reserved by the journal; rename the message"):format(name))
   end
   return self:encode(name, message)
 end
@@ -350,7 +350,7 @@ function M.new(given)
   }, Codecs)
   for _, name in ipairs(self.schema and self.schema:names() or {}) do
     if self.own[name] ~= nil then
-      return errors.fail("schema", ("the schema has a message '%s', a name that is the journal's own; call it otherwise"):format(name))
+      return errors.fail("schema", ("the schema has a message '%s', a name that the journal reserves; rename the message"):format(name))
     end
   end
   self.messages = schemas.by_name(function() return self:names() end, function(name)

@@ -118,7 +118,7 @@ function Log:get(hash)
   if not list or problem then
     return nil, problem or _
   elseif not list[1] then
-    return errors.fail("not_found", "this hash is of an entry of the journal's own, not of an event")
+    return errors.fail("not_found", "this hash belongs to an internal entry of the journal, not to an event")
   end
   return reader.decode(self, setmetatable(list[1], { __name = "holt.entry", __tostring = reader.entry_text }))
 end

@@ -26,14 +26,14 @@ local ADVICE = { -- of alerts that are no error codes
   dead_letters = "They have used up their attempts. `holt queue jobs QUEUE --state dead` shows them, "
     .. "`holt queue retry QUEUE` puts them back.",
   failing_runs = "They are tried again after their back-off.",
-  stuck_runs = "Once the cause is mended, `holt workflow retry WORKFLOW` lets them go on. `holt workflow cancel WORKFLOW RUN` undoes one.",
+  stuck_runs = "Fix the cause; then `holt workflow retry WORKFLOW` resumes the runs. `holt workflow cancel WORKFLOW RUN` undoes a run.",
 }
 
 local function of_cluster(add, cluster)
   if cluster.role == "client" and not cluster.via then
     add("error", "unserved", "No member serves this client: %s", cluster.problem or "none has answered yet")
   elseif cluster.role ~= "client" and cluster.state ~= "member" then
-    add("error", "no_quorum", "This node is no working member (%s): %s", cluster.state, cluster.problem or "it has not joined yet")
+    add("error", "no_quorum", "This node is not a working member (%s): %s", cluster.state, cluster.problem or "it has not joined yet")
   elseif not cluster.quorum then
     add("error", "no_quorum", "The cluster has no leader with a majority")
   end

@@ -37,7 +37,7 @@ function M.unready(node)
       or not cluster.quorum and "no leader with a majority is known"
       or nil
   elseif cluster then
-    return cluster.state ~= "member" and (cluster.problem or "this node is no member yet")
+    return cluster.state ~= "member" and (cluster.problem or "this node is not a member yet")
       or not cluster.quorum and "no leader with a majority is known"
       or not core.cluster_has_state(node) and "this member is catching up"
       or cluster.disk == "full" and "the disk is full"

@@ -127,7 +127,7 @@ function M.why(node, id, timeout)
   if id == nil then
     return { steps = steps_of(node, RECENT), missing = tables.sort_by(missing, "node") }
   elseif not parse(id) then
-    error(errors.new("invalid", ("'%s' is no id of an event; holt.event().id gives one, such as %s-1"):format(id, node.boot)), 0)
+    error(errors.new("invalid", ("'%s' is not an event id; holt.event().id gives one, such as %s-1"):format(id, node.boot)), 0)
   end
   local steps, asked, tasks = steps_of(node, STEPS_MAX, parse(id)), { [node.name] = true }, {}
   local function follow(leads, is_wide)

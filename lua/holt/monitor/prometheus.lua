@@ -264,7 +264,7 @@ return function(node, rules)
     { [""] = { (core.node_certificate(node)) } })
   put(out, STATS, { [""] = stats })
   put(out, LINKS, links)
-  put(out, { { "slow_receiver_lag_seconds", "lag", "How far a receiver is behind that holds up events here." } },
+  put(out, { { "slow_receiver_lag_seconds", "lag", "The lag of a receiver that holds up events here." } },
     labelled("receiver", core.node_slow(node)))
   put(out, LIMITS, labelled("limit", limits.of(node)))
   local histograms, bounds = core.probe_histograms(node)

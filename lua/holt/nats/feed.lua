@@ -63,7 +63,7 @@ local function read_answer(self, text, allowed)
   local ok, answer = pcall(json.decode, text)
   local line = self.client.connection
   if not ok or type(answer) ~= "table" then
-    error(line:error("protocol", "a subscriber that is no stream has answered"), 0)
+    error(line:error("protocol", "a subscriber that is not a stream has answered"), 0)
   elseif type(answer.error) ~= "table" then
     return answer
   elseif not allowed or answer.error.err_code ~= allowed then
@@ -179,7 +179,7 @@ local function land(self)
   if not answer then
     return false
   elseif answer.stream ~= self.stream then
-    error(line:error("protocol", "a subscriber that is no stream has answered"), 0)
+    error(line:error("protocol", "a subscriber that is not a stream has answered"), 0)
   elseif math.type(answer.seq) ~= "integer" or answer.seq < 1 then
     error(line:error("unknown", "the stream knows the entry's id but confirms no message; waiting for duplicate_window to pass"), 0)
   end

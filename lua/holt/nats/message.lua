@@ -62,7 +62,7 @@ function M.class(client)
   Message.__index = Message
   function Message:respond(payload, opts)
     if not self.reply then
-      error("message:respond: this message is no request; look at message.reply first", options.script_level())
+      error("message:respond: this message is not a request; look at message.reply first", options.script_level())
     end
     return client:publish(self.reply, payload, opts)
   end

@@ -140,7 +140,7 @@ local function accept_all(self)
       session.task = core.name_task(core.go(serve, session), "connection handler", server.handler)
     else
       stream:close(true)
-      warn(port, "has %d connections, the most there may be, and resets new ones (max_connections)", port.count)
+      warn(port, "has %d connections, which is the limit, and resets new ones (max_connections)", port.count)
     end
   end
 end

@@ -135,7 +135,7 @@ local function follow(line, has_gap)
       connection:close()
       core.log("warn", ("%s: a listener has lost its connection, and misses notifications until it reconnects"):format(pool.target.label))
     elseif err and pool.count > 0 and err.code ~= (before and before.code) then -- the dialer is silent while the pool is connected
-      pool.dialer:tell("error", errors.new(err.code, ("%s: a listener cannot connect, and tries on: %s"):format(pool.target.label,
+      pool.dialer:tell("error", errors.new(err.code, ("%s: a listener cannot connect, and keeps trying: %s"):format(pool.target.label,
         err.message)))
     end
     has_gap = true

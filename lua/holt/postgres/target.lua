@@ -47,7 +47,7 @@ local function parse(text)
   end
   local parameter = problem:match('^invalid URI query parameter: "([%w_]+)"')
   return nil, parameter and ("libpq knows no parameter '%s'"):format(parameter)
-    or ("this is no URL like postgres://user@host:5432/database (%s); %s"):format(problem:gsub('".*"', "…"):match("[^\n]*"), ESCAPES)
+    or ("this is not a URL like postgres://user@host:5432/database (%s); %s"):format(problem:gsub('".*"', "…"):match("[^\n]*"), ESCAPES)
 end
 
 ---@param keywords table<string, string>

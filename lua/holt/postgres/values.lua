@@ -97,7 +97,7 @@ function M.decode_array(text, decode)
         value, problem = decode(value)
       end
       if value == nil or #lists == 1 then
-        return nil, problem or "this is no array"
+        return nil, problem or "this is not an array"
       end
       list[#list + 1], at = value, behind
     end

@@ -303,7 +303,7 @@ function M.serve(node, subject, f, concurrency)
     return number and service, err
   end
   if lists.find_by(noted, "subject", subject) then
-    return errors.fail("exists", ("this script serves '%s' twice; close the first handle before"):format(subject))
+    return errors.fail("exists", ("this script serves '%s' twice; close the earlier handle first"):format(subject))
   end
   table.insert(noted, service)
   return service

@@ -52,7 +52,7 @@ function M.new(nodes)
   local self = {}
   for i, member in ipairs(nodes) do
     if rawget(Group, member.name) then
-      waiting.fail(("a node cannot be called '%s' in a group, for that is one of its methods"):format(member.name))
+      waiting.fail(("a node cannot be called '%s' in a group, because a method has that name"):format(member.name))
     end
     self[i], self[member.name] = member, member
   end

@@ -18,7 +18,7 @@ return {
   contended = "Try again, or allow more time. After If-Match or t:expect, first read the entry again for its new revision.",
   corrupt = "Keep the file that the message names, and check the disk. A journal gets damaged entries back from linked holders; `holt "
     .. "journal verify` lists the rest.",
-  denied = "`holt keys show NAME` lists the rules of a node's certificate.",
+  denied = "`holt keys show NAME` lists the rules of a node's certificate. In the API, check the token's rules.",
   disk_full = "The write was not done. Make room on the disk or in the user's quota, or raise ulimit -f: the message says which. A member "
     .. "then recovers by itself; repeat other writes.",
   duplicate = "The second link was closed, and the first stays. Nothing is lost.",
@@ -58,16 +58,16 @@ return {
   remote_error = "The message has the text of that error. Look for the fault in the handler.",
   replaced = "The same node has connected again. Nothing is lost.",
   revoked = "If the node is to return, `holt keys issue NAME` makes a new certificate.",
-  rolled_back = "A data folder was replaced by an older copy of itself. Keep all folders; docs/run/backup.md says how to go on.",
+  rolled_back = "A data folder was replaced by an older copy of itself. Keep all folders; docs/run/backup.md says how to continue.",
   schema = "A value does not fit the schema, or the schema itself is wrong. The message names the place.",
   schema_conflict = "Add fields instead of changing them. Or run `holt journal check NEW.proto --db FOLDER`, which names the first "
     .. "affected entry; --accept takes a schema that reads all entries.",
   script_error = "The message names the file and the line.",
   self_connect = "Take the node's own address out of connect.",
   stalled = "The peer is overloaded or paused, or its handlers wait. Look at that node.",
-  store_lost = "A remote map's store was wiped, or is an older copy. map:resume() goes on with what it has; map:clear() empties it.",
+  store_lost = "A remote map's store was wiped, or is an older copy. map:resume() continues with what it has; map:clear() empties it.",
   stuck = "The run has used up its attempts, its code does not fit its records, or it has passed a limit. "
-    .. "`holt workflow get NAME ID` says why; `holt workflow retry` or `holt workflow cancel` goes on.",
+    .. "`holt workflow get NAME ID` says why; then use `holt workflow retry` or `holt workflow cancel`.",
   timeout = "The operation may still have been done. Repeat it only if doing it twice is harmless.",
   too_many_files = "Raise the limit (ulimit -n, LimitNOFILE=), or use fewer links.",
   too_large = "An event is limited by frame_max, and an entry by max_entry_bytes. Send the data in pieces, or send where it can be "

@@ -123,8 +123,8 @@ function M.check_repeatable(live, call)
     problem = call.kind == "end" and "its result differs" or ("%s gets another input"):format(replays.words(call))
   end
   if problem then
-    error(("%s: workflow '%s' is not repeatable: in a replay of run '%s' %s. Read clocks, chance and shared objects inside steps, and use "
-      .. "only what steps return"):format(live:line(), live.run.store.name, live.run.id, problem), 0)
+    error(("%s: workflow '%s' is not repeatable: in a replay of run '%s' %s. Read clocks, random numbers and shared objects inside steps, "
+      .. "and use only what steps return"):format(live:line(), live.run.store.name, live.run.id, problem), 0)
   end
 end
 

@@ -244,7 +244,7 @@ end
 ---@param id string
 ---@return holt.Error
 function M.not_found(store, id)
-  return errors.new("not_found", ("workflow '%s' has no run '%s': it was not started, or its time to be kept is over")
+  return errors.new("not_found", ("workflow '%s' has no run '%s': it was not started, or it has ended and expired")
     :format(store.name, id))
 end
 

@@ -478,7 +478,7 @@ local function perform(run, call)
   if call.label and run.head.cancel then
     return change_head(run, { canceled_at = call.label, awaited = false })
   elseif is_new and (run.count >= store.RECORDS_MAX or run.bytes > store.RUN_MAX) then
-    return stick_at(run, call, ("a run has at most %d steps and %d MiB; split it into children, or begin anew with w:again")
+    return stick_at(run, call, ("a run has at most %d steps and %d MiB; split it into children, or start over with w:again")
       :format(store.RECORDS_MAX, store.RUN_MAX >> 20))
   end
   return (call.f and perform_named or ACTIONS[call.kind])(run, call)

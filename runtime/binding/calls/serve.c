@@ -317,8 +317,8 @@ int holt__l_serve(lua_State *L) {
   if (node->services.used >= node->services.max && !lua_toboolean(L, 5)) {
     node->services.reached++;
     holt_err_set(&err, HOLT_ELIMIT,
-                 "this node serves %llu subjects, the most there may be%s; serve one subject and tell by the "
-                 "request what is asked for",
+                 "this node serves %llu subjects, which is the limit%s; serve one subject, and name the "
+                 "operation in the request",
                  (unsigned long long)node->services.used,
                  node->services.max < HOLT_WIRE_SUBJECTS_MAX ? " (option max_services)" : "");
     return holt_lua_fail(L, &err);

@@ -46,7 +46,7 @@ bool holt__subscription_room(struct lua_node *node, struct holt_err *err) {
   if (limit->used < limit->max) return true;
   limit->reached++;
   holt_err_set(err, HOLT_ELIMIT,
-               "this node has %llu subscriptions, the most there may be; end unneeded subscriptions (off, "
+               "this node has %llu subscriptions, which is the limit; end unneeded subscriptions (off, "
                "close), or raise the option max_subscriptions",
                (unsigned long long)limit->used);
   return false;
@@ -78,11 +78,10 @@ bool holt__handler_has_room(struct lua_node *node) {
   uint64_t now = holt_env_now_ms(holt_script_env(node->script));
   if (node->crowded_told_ms != 0 && now < node->crowded_told_ms + TELL_MS) return false;
   node->crowded_told_ms = now;
-  holt_log(
-      HOLT_LOG_WARN,
-      "%s: events wait: %llu of their handlers have not ended, the most there may be; see what they wait "
-      "for, or raise the option max_tasks",
-      holt_node_name(node->node), (unsigned long long)node->handlers.used);
+  holt_log(HOLT_LOG_WARN,
+           "%s: events wait: %llu of their handlers have not ended, which is the limit; see what they wait "
+           "for, or raise the option max_tasks",
+           holt_node_name(node->node), (unsigned long long)node->handlers.used);
   return false;
 }
 
@@ -103,7 +102,7 @@ int holt__object_room(struct lua_node *node, const struct lua_object *object, st
   if (count < node->objects_max || holt_collections_find(collections, object->name) != NULL) return 0;
   node->objects_reached++;
   return holt_err_set(err, HOLT_ELIMIT,
-                      "%s '%s' is not made: the cluster has %zu shared objects, the most there may be; "
+                      "%s '%s' is not made: the cluster has %zu shared objects, which is the limit; "
                       "destroy unneeded objects, use keys of one map in place of many objects, or raise the "
                       "option max_objects",
                       holt_kind_name(object->kind), object->name, count);

@@ -74,8 +74,7 @@ static void on_gap(void *arg, const char *origin, uint64_t boot, uint64_t count)
 static void on_no_peer(void *arg, uint64_t count) {
   struct notice *notice = push_notice(arg, "no_peer");
   notice->number = count;
-  holt_err_set(&notice->err, HOLT_ENOPEER,
-               "no other node is linked, nor is one away that events are kept for");
+  holt_err_set(&notice->err, HOLT_ENOPEER, "no other node is linked, and no absent peer has a buffer");
 }
 
 static void on_refused(void *arg, const char *where, const struct holt_err *err) {
@@ -215,7 +214,7 @@ void holt__notices_run(struct lua_node *node) {
     struct telling telling = {.node = node, .notice = notice};
     struct holt_err err = {0};
     if (node->self_ref != LUA_NOREF && holt_lua_call(node->script, tell, &telling, &err) != 0)
-      holt_log(HOLT_LOG_ERROR, "telling of '%s' failed: %s", notice->kind, err.message);
+      holt_log(HOLT_LOG_ERROR, "reporting '%s' failed: %s", notice->kind, err.message);
     free(notice);
   }
 }

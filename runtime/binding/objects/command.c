@@ -131,7 +131,7 @@ static bool say_more(struct holt_cluster *cluster, int code, char *out, size_t c
                             member->name, (double)member->last_heard_ms / 1000);
     is_first = false;
   }
-  if (!is_first && len < cap) snprintf(out + len, cap - len, "; start them, or mend the network between");
+  if (!is_first && len < cap) snprintf(out + len, cap - len, "; start them, or repair the network");
   free(status);
   return is_unserved;
 }

@@ -42,7 +42,7 @@ static int check_signal(lua_State *L, int index) {
     if (strcmp(name, signals[i].name) == 0 || strcmp(name, signals[i].name + 3) == 0)
       return signals[i].number;
   }
-  return luaL_error(L, "'%s' is no signal that can be named here; try \"TERM\", \"KILL\", \"INT\"", name);
+  return luaL_error(L, "'%s' is not a known signal name; try \"TERM\", \"KILL\", \"INT\"", name);
 }
 
 static void push_signal(lua_State *L, int number) {

@@ -58,8 +58,8 @@ static int l_resolve(lua_State *L) {
   uint64_t deadline_ms = holt__deadline(L, 2);
   if (len == 0 || len >= HOLT_HOST_BYTES || strlen(host) != len) {
     struct holt_err err = {0};
-    holt_err_set(&err, HOLT_EADDRESS, "'%.40s' is not a host name: one has 1 to 253 bytes, none of them zero",
-                 host);
+    holt_err_set(&err, HOLT_EADDRESS,
+                 "'%.40s' is not a host name: a name has 1 to 253 bytes, none of them zero", host);
     return holt_lua_fail(L, &err);
   }
   holt_wait_check(L);

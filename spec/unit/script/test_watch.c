@@ -311,7 +311,7 @@ static void being_asked_to_end_raises_in_what_holds_the_loop_after_a_second(void
                            "  ticks = i tick()\n"
                            "end");
   assert_false(piece.is_ok);
-  assert_string_equal(piece.result, "piece.lua:2: ended by SIGTERM, for it held the loop [canceled]");
+  assert_string_equal(piece.result, "piece.lua:2: ended by SIGTERM because it held the loop [canceled]");
   assert_true(holt_script_was_interrupted(room.script));
   holt_script_interrupt(room.script, NULL);
   expect("return ticks", "20"); /* of 50 ms */

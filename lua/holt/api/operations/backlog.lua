@@ -13,16 +13,16 @@ local fail = calls.fail
 local ANSWER_BYTES = 1 << 20 -- of the jobs in one list; the job that passes it is the last
 local QUEUE = { kinds = { "queue" }, any_codec = true }
 
-local NAME, COUNT = schema.text("The name of the queue.", 255), schema.integer("At most so many.", 1, 1000)
+local NAME, COUNT = schema.text("The name of the queue.", 255), schema.integer("At most this many.", 1, 1000)
 local ID = tables.merged(schema.bytes("Its id; for a job without one, its number.", 1024), { type = { "string", "integer" } })
 local ONE_JOB = schema.object({ name = NAME, job = ID }, "name", "job")
 local RETRIED = schema.object({ count = schema.integer("How many were put back.") }, "count")
 local JOB = schema.object({
-  id = schema.bytes("The id that it was put with, else its number."), number = schema.integer("In the queue that holds it."),
+  id = schema.bytes("The id that it was put with, else its number."), number = schema.integer("Its number in its queue."),
   queue = schema.bytes("The queue that holds it."), state = { type = "string", enum = backlog.STATES },
   body = { description = "Its bytes, if the node cannot decode it." }, key = schema.bytes(""), priority = schema.integer(""),
   attempts = schema.integer("So far."), error = schema.bytes("Why the last attempt failed."), traceback = schema.bytes(""),
-  from = schema.bytes("Of a dead letter: the queue that it was in."), age = { type = "number", description = "Seconds since it was put." },
+  from = schema.bytes("For a dead letter: its original queue."), age = { type = "number", description = "Seconds since it was put." },
   delay = { type = "number", description = "Seconds until it is ready." }, at = { type = "number", description = "Seconds since 1970." },
   lease = { type = "number", description = "Seconds until its lease ends." },
   tenant = schema.bytes(""), reply = schema.bytes("The queue that its end is reported to."),
@@ -118,7 +118,7 @@ end
 local function retry_job(call, request)
   local job = find_job(call, request)
   if not job.from then
-    fail("not_found", "job '%s' of queue '%s' is no dead letter; it is %s", job.id, request.name, job.state)
+    fail("not_found", "job '%s' of queue '%s' is not a dead letter; it is %s", job.id, request.name, job.state)
   end
   call:reach("dead_letters", job.queue)
   call:reach("origin", job.from)
@@ -227,7 +227,7 @@ return {
   },
   object_queue_peek = {
     method = "queue_peek", verb = "queue peek QUEUE", rights = { name = "read" }, errors = { "not_found" },
-    summary = "The first 10 or `count` ready jobs of a queue, which stay: each as `queue:get` gives it.",
+    summary = "The first 10 or `count` ready jobs of a queue, without taking them: each as `queue:get` gives it.",
     request = schema.object({ name = NAME, count = COUNT, stale = schema.STALE }, "name"), answer = schema.list("", JOB),
     run = function(call, request)
       return list_jobs(call, tables.merged({ count = 10 }, request, { state = "ready" }), math.huge).jobs

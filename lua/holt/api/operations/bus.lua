@@ -74,7 +74,7 @@ return {
     summary = "Follow events from now on, as server-sent events. A slow client gets a `gap` with the number that it missed.",
     request = schema.object({ subject = schema.text("A pattern: * is one word, > one or more at the end.", 255) }, "subject"),
     answer = schema.object({ subject = SUBJECT, origin = schema.text("The node that emitted it."),
-      values = schema.list("Its arguments.", {}), gap = schema.integer("In place of the other fields: so many events were left out.") }),
+      values = schema.list("Its arguments.", {}), gap = schema.integer("In place of the other fields: the number of missed events.") }),
     run = function(_, request)
       check_subject(request.subject, true)
       return {}

@@ -17,7 +17,7 @@ end
 return {
   object_member = {
     method = "member", rights = {}, errors = { "not_found" },
-    summary = "The members; or take one out, or hand leadership to it.",
+    summary = "List the members, remove a member, or transfer leadership.",
     request = schema.object({ action = { type = "string", enum = { "remove", "transfer" } }, name = schema.text("") }), answer = {},
     run = function(call, request)
       if not request.action then
@@ -29,7 +29,7 @@ return {
   },
   object_quota = {
     method = "quota", rights = {},
-    summary = "The size of the state and its quota. With `bytes` it sets the quota first; 0 returns to that of the voters.",
+    summary = "The size of the state and its quota. With `bytes` it sets the quota first; 0 restores the voters' own quota.",
     request = schema.object({ bytes = schema.integer("", 0) }),
     answer = schema.object({ state_bytes = schema.integer(""), max_state_bytes = schema.integer(""), quota_source = schema.text(""),
       own_max_state_bytes = schema.integer(""), refused_writes = schema.integer("") }),

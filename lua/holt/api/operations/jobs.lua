@@ -135,7 +135,7 @@ return {
       priority = schema.integer("The highest go first. Default 0.", -100, 100),
     }, "body"), 1, BATCH_MAX) }, "name", "jobs"),
     answer = schema.object({ ids = schema.list("The id of each job.", schema.text(ID)),
-      duplicates = schema.list("For each job, whether it was left out for its id. A repeat can lack this field.", schema.boolean("")),
+      duplicates = schema.list("For each job, whether it was skipped as a duplicate. A repeat can lack this field.", schema.boolean("")),
       numbers = schema.list("If a job has no id: the number of each. A later id can take over its digits, never the number.",
         schema.integer("")),
     }, "ids"),
@@ -144,7 +144,7 @@ return {
   job_reserve = {
     route = "POST /v1/queues/{name}/reserve", rights = { name = "write", dead_letters = "write" },
     summary = "Lease the next jobs. With `wait` it is a long poll, which ends with the first job.",
-    request = schema.object({ name = NAME, count = schema.integer("At most so many. Default 1.", 1, BATCH_MAX), visibility = VISIBILITY,
+    request = schema.object({ name = NAME, count = schema.integer("At most this many. Default 1.", 1, BATCH_MAX), visibility = VISIBILITY,
       wait = schema.seconds("Seconds to wait for a job. Default 0.", 0, 20),
       worker = schema.text("A name for this worker, which `get` shows as the holder of its jobs.", 64) }, "name"),
     answer = schema.object({ jobs = schema.list("Empty if there is none.", schema.object({
@@ -153,7 +153,7 @@ return {
       error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
     }, "lease", "id", "body", "attempts", "fence")),
     visibility = { type = "number", description = "The seconds of the leases, if there are jobs." },
-    timeout = { type = "number", description = "The queue's option: after so many seconds a worker is to nack its job." },
+    timeout = { type = "number", description = "The queue's option: the seconds after which a worker should nack its job." },
     keeps_results = schema.boolean("True if the result of any of these jobs is wanted.") }, "jobs"),
     run = reserve,
   },
@@ -186,7 +186,7 @@ return {
   },
   job_fail = {
     route = "POST /v1/queues/{name}/fail", rights = { name = "write", dead_letters = "write" }, errors = { "fenced" }, is_atomic = true,
-    summary = "Make dead letters of jobs now, whatever attempts they have left.",
+    summary = "Turn jobs into dead letters now, whatever attempts they have left.",
     request = schema.object({ name = NAME, leases = LEASES, error = schema.text("Why; the first 4,000 bytes are kept.") }, "name",
       "leases"),
     answer = LOST,

@@ -29,7 +29,7 @@ return {
     route = "POST /v1/journals/{name}/entries", rights = { name = "share" }, errors = { "not_found", "codec", "schema", "disk_full" },
     summary = "Append an entry. The answer comes once it is on the disk.",
     request = schema.object({ name = NAME, type = TYPE, payload = PAYLOAD, key = KEY,
-      holders = schema.integer("Also wait until so many other holders have it.", 0, 1000) }, "name", "type", "payload"),
+      holders = schema.integer("Also wait until this many other holders have it.", 0, 1000) }, "name", "type", "payload"),
     answer = schema.object({ hash = HASH }, "hash"),
     run = function(call, request)
       local log = open(call, request.name)
@@ -43,8 +43,8 @@ return {
   journal_read = {
     route = "GET /v1/journals/{name}/entries", rights = { name = "share" }, errors = { "not_found" },
     summary = "Read entries in the order of this holder. Other holders have other positions.",
-    request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin behind this position. Default 0.", 0),
-      limit = schema.integer("At most so many. Default 100.", 1, 1000) }, "name"),
+    request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin after this position. Default 0.", 0),
+      limit = schema.integer("At most this many. Default 100.", 1, 1000) }, "name"),
     answer = schema.object({
       entries = schema.list("", schema.object({ position = schema.integer(""), hash = HASH, type = TYPE, payload = PAYLOAD,
         key = schema.bytes("What the entry is about."),

@@ -105,7 +105,7 @@ local function check_watch(call, request)
   local map, since = call:open("map", request), request.last_event_id or request.since
   local present = must(map:page({ limit = 0, linearizable = true })).revision
   if since and since > present then
-    fail("compacted", "map '%s': the revision %d is not of this cluster; list it again", map.name, since)
+    fail("compacted", "map '%s': the revision %d is not from this cluster; list the map again", map.name, since)
   elseif since then
     local watch <close> = map:watch({ prefix = request.prefix, since = since, timeout = 0 })
     watch() -- raises `compacted`
@@ -167,14 +167,14 @@ return {
   },
   map_list = {
     route = "GET /v1/maps/{name}/entries", rights = { name = "read" },
-    summary = "List the entries whose keys are texts, in ascending order. One answer shows one moment.",
-    request = schema.object({ name = NAME, prefix = PREFIX, after = schema.bytes("Begin behind this key."), stale = schema.STALE,
-      limit = schema.integer("At most so many. Default 100.", 1, 1000) }, "name"),
+    summary = "List the entries whose keys are texts, in ascending order. Each answer is a snapshot.",
+    request = schema.object({ name = NAME, prefix = PREFIX, after = schema.bytes("Begin after this key."), stale = schema.STALE,
+      limit = schema.integer("At most this many. Default 100.", 1, 1000) }, "name"),
     answer = schema.object({
       entries = schema.list("", schema.object({ key = schema.bytes("The key."), value = VALUE, revision = REVISION },
         "key", "value", "revision")),
       has_more = schema.boolean("Ask again, with the last key as `after`."),
-      revision = schema.integer("Of that moment. Watch `since` the first page's to miss no change."),
+      revision = schema.integer("The revision of the snapshot. To miss no change, watch with the first page's revision as `since`."),
     }, "entries", "has_more", "revision"),
     run = function(call, request)
       return (must(call:open("map", request):page({ prefix = request.prefix or "", after = request.after, limit = request.limit or 100,

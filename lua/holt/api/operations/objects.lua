@@ -143,7 +143,7 @@ return {
   },
   object_pop = {
     method = "pop", verb = "pop QUEUE", rights = { name = "write" }, errors = { "not_found" },
-    summary = "Take the first item of a queue. Gives `found` and `value`. With `wait` it waits so many seconds for an item.",
+    summary = "Take the first item of a queue. Gives `found` and `value`. Waits up to `wait` seconds for an item.",
     request = schema.object({ name = NAME, wait = schema.seconds("Wait for an item (0).", 0) }, "name"), answer = FOUND,
     run = function(call, request)
       local queue = call:find(request, { kinds = QUEUE, default = (request.wait or 0) > 0 and "queue" or nil })

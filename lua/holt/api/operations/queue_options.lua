@@ -19,13 +19,13 @@ end
 local OPTIONS = schema.object({
   visibility = number("Seconds for which a job is leased."),
   timeout = number("Seconds after which the function of a worker is canceled."),
-  attempts = schema.integer("A job that failed so many times becomes a dead letter."),
-  backoff = schema.object({ min = number("Seconds before the second attempt."), max = number("Seconds that the wait doubles up to.") }),
+  attempts = schema.integer("A job that failed this many times becomes a dead letter."),
+  backoff = schema.object({ min = number("Seconds before the second attempt."), max = number("The longest wait, in seconds.") }),
   dead = schema.text("The queue for dead letters."),
   rate = number("The most jobs that are reserved in a second."),
   remember = number("Seconds for which an id is remembered."),
   keep = number("Seconds for which the result of a job is kept."),
-  per_tenant = schema.object({ workers = schema.integer("The most leased jobs of one tenant."), rate = number("As of the queue.") }),
+  per_tenant = schema.object({ workers = schema.integer("The most leased jobs of one tenant."), rate = number("Its jobs a second.") }),
 })
 local STORED = schema.object({ options = OPTIONS, is_paused = schema.boolean(""),
   paused_tenants = schema.list("Up to 20 of them.", schema.bytes("")), paused_tenant_count = schema.integer(""),
@@ -81,7 +81,7 @@ return {
   },
   queue_pause = {
     route = "POST /v1/queues/{name}/pause", method = "queue_pause_for", rights = { name = "write" }, errors = { "not_found" },
-    summary = "Let no worker reserve a job for so many seconds, or until the queue is resumed. A longer pause that is under way stays.",
+    summary = "Stop workers from reserving jobs for `seconds`, or until the queue is resumed. Never shortens a current pause.",
     request = schema.object({ name = NAME, seconds = schema.seconds("Default: until the queue is resumed.", 0) }, "name"), answer = STORED,
     run = function(call, request)
       if (request.seconds or 0) < 0 then -- the shell's fields have no limits

@@ -28,7 +28,7 @@ return {
   tenant_pause = {
     route = "POST /v1/queues/{name}/tenant/pause", method = "tenant_pause", rights = { name = "write", counted = "read" },
     errors = { "not_found" },
-    summary = "Let no worker take a job of one tenant.",
+    summary = "Stop workers from taking the jobs of one tenant.",
     request = schema.object({ name = NAME, tenant = TENANT, seconds = schema.seconds("Default: until it is resumed.", 0) },
       "name", "tenant"),
     answer = schema.object({ has_jobs = schema.boolean("Whether the tenant has jobs in the queue; only with the right to read it.") }),

@@ -26,14 +26,14 @@ end
 
 local NAME = schema.text("The name of the workflow: letters, digits, _ and -.", 100)
 local RUN = tables.merged(schema.bytes("The id of the run.", 1024), { minLength = 1 })
-local RETRIED = schema.object({ count = schema.integer("How many runs go on.") }, "count")
+local RETRIED = schema.object({ count = schema.integer("How many runs were resumed.") }, "count")
 
 local OUTCOME = {
   id = schema.bytes(""), state = { type = "string", enum = STATES },
   error = schema.bytes("Why it has failed, was canceled or is stuck; or the error of its last attempt."),
 }
 local SUMMARY = tables.merged(OUTCOME, { started = time("When it was started."), ended = time("When it ended."),
-  version = schema.integer("Of the code with which it began.") })
+  version = schema.integer("The code version at its start.") })
 local RESULT = { description = "What the function of a run that is done has returned." }
 
 local STEP = schema.object({
@@ -48,7 +48,7 @@ local STEP = schema.object({
 
 local INFO = schema.object(tables.merged(SUMMARY, {
   workflow = schema.text(""), input = { description = "As it was given." },
-  result = RESULT, attempts = schema.integer("Of the present step."), is_canceled = schema.boolean("It is open, and undoes its steps."),
+  result = RESULT, attempts = schema.integer("Of the current step."), is_canceled = schema.boolean("The run is undoing its steps."),
   parent = schema.object({ workflow = schema.text(""), id = schema.bytes("") }, "workflow", "id"),
   inbox = schema.list("Signals that no wait has taken.",
     schema.object({ name = schema.bytes(""), value = { description = "As it was given." }, at = time("When it arrived.") }, "name", "at")),
@@ -198,7 +198,7 @@ return {
     route = "GET /v1/workflows/{name}/runs", method = "workflow_runs", verb = "workflow runs WORKFLOW", rights = READS,
     errors = { "not_found" },
     summary = "List the first 100 or `count` open runs, or the runs in one state. Gives `runs` and `has_more`.",
-    request = schema.object({ name = NAME, count = schema.integer("At most so many.", 1, 1000), stale = schema.STALE,
+    request = schema.object({ name = NAME, count = schema.integer("At most this many.", 1, 1000), stale = schema.STALE,
       state = { type = "string", enum = lists.joined(STATES, { "failing" }), description = "Only runs in this state." } }, "name"),
     answer = schema.object({ runs = schema.list("", schema.object(SUMMARY, "id", "state", "started")), has_more = schema.boolean("") },
       "runs", "has_more"),
@@ -249,19 +249,19 @@ return {
     errors = { "not_found", "contended" },
     summary = "Have a run undo its steps and end. Gives `is_open`.",
     request = schema.object({ name = NAME, run = RUN, reason = schema.text("It becomes the run's error.", 1000),
-      force = schema.boolean("End it at once: nothing is undone, and its children and jobs go on.") }, "name", "run"),
+      force = schema.boolean("End it at once: nothing is undone, and its children and jobs continue.") }, "name", "run"),
     answer = schema.object({ is_open = schema.boolean("False: the run had ended before.") }, "is_open"),
     run = cancel,
   },
   workflow_retry = {
     route = "POST /v1/workflows/{name}/retry", method = "workflow_retry", rights = WRITES, errors = { "not_found", "contended" },
-    summary = "Let one stuck run go on. Gives `count`, which is 1.",
+    summary = "Resume one stuck run. Gives `count`, which is 1.",
     request = schema.object({ name = NAME, run = RUN }, "name", "run"), answer = RETRIED, run = retry,
   },
   workflow_retry_all = {
     route = "POST /v1/workflows/{name}/retry_all", method = "workflow_retry_all", verb = "workflow retry WORKFLOW [RUN]", rights = WRITES,
     errors = { "not_found", "contended" },
-    summary = "Let all stuck runs go on. Gives their `count`.",
+    summary = "Resume all stuck runs. Gives their `count`.",
     request = schema.object({ name = NAME }, "name"), answer = RETRIED, run = retry,
   },
 }

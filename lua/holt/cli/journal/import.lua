@@ -17,7 +17,7 @@ local verb = {
   name = "journal import",
   usage = "holt journal import FILE --db FOLDER [options]",
   summary = "Write every line of FILE, {\"name\": …, \"payload\": …}, or every item of its JSON array, into the journal. Lines that are "
-    .. "refused are listed by number, and the rest goes on (exit code 5). Run again after a kill, a full disk, or with mended lines, "
+    .. "refused are listed by number, and the rest is imported (exit code 5). Run again after a kill, a full disk, or with fixed lines, "
     .. "it writes only the lines that are missing.",
   examples = {
     { "holt journal import shop.ndjson --db copy --schema shop.proto", "from a file" },
@@ -26,7 +26,7 @@ local verb = {
   },
   flags = lists.joined(open.kept, {
     { "strict", help = "end at the first line that is refused, or has a bad key" },
-    { "continue", help = "skip the lines of an earlier import also if that was complete, or came from standard input" },
+    { "continue", help = "skip the lines of an earlier import even if it was complete, or came from standard input" },
     { "again", help = "write every line, also lines that an earlier import wrote" },
   }),
   arguments = { min = 1, max = 1, names = "FILE" },
@@ -129,7 +129,7 @@ local function import(log, path, values)
   self.resume:close()
   if self.failure then
     term.say("line %d: %s; %s", self.failed_at, self.failure.message or tostring(self.failure),
-      size and "repair that and run it again: it continues here" or "the lines after it were not read; --continue goes on here")
+      size and "repair that and run it again: it continues here" or "the lines after it were not read; --continue resumes here")
   end
   term.say("%d written, %d refused, %d skipped%s", self.writer.written, self.refused, self.skipped,
     self.resume.done > 0 and (", after %d lines of the run before"):format(self.resume.done) or "")

@@ -47,7 +47,7 @@ end
 local function key_of(key)
   key = type(key) == "string" and key or tostring(key)
   if not utf8.len(key) then
-    fail("a key of a table is no text: JSON has no form for it")
+    fail("a key of a table is not a text: JSON has no form for it")
   end
   return text_of(key)
 end
@@ -190,7 +190,7 @@ end
 
 local FIELDS = { name = true, payload = true, key = true, hash = true, author = true, sequence = true, holder = true, node = true,
   time = true, position = true }
-local BAD_KEY = ("no text of 1 to %d bytes and no whole number"):format(KEY_MAX)
+local BAD_KEY = ("neither a text of 1 to %d bytes nor a whole number"):format(KEY_MAX)
 local WARNINGS_MAX = 10
 
 ---@class holt.LinePlace
@@ -225,7 +225,7 @@ local function key_in(value, place)
   elseif key == nil or key == core.null or not place then
     return nil
   elseif place.is_strict then
-    fail('"key" is ' .. BAD_KEY .. "; mend it, or leave it out")
+    fail('"key" is ' .. BAD_KEY .. "; fix it, or leave it out")
   end
   warn(place, '"key" is left out, here and in later lines, where it is ' .. BAD_KEY)
   return nil
@@ -233,7 +233,7 @@ end
 
 local function parse(line, has_schema, place)
   if not has_schema and not utf8.len(line) then
-    fail('this is no UTF-8 text; save it as UTF-8, or write bytes as {"$hex": "00ff"}')
+    fail('this is not UTF-8 text; save it as UTF-8, or write bytes as {"$hex": "00ff"}')
   end
   local value, err = json.decode(line)
   if value == nil then

@@ -30,7 +30,7 @@ M.links = {
   { "connect", value = "ADDRESS", help = "dial [host:]port; may be repeated", is_repeatable = true },
   { "advertise", value = "ADDRESS", help = "where others reach this holder, for its EventPeer (where it listens)", is_repeatable = true },
   { "node", value = "NAME", help = "the name of this holder (a random one)" },
-  { "retry", help = "go on dialling an address that cannot be reached at first" },
+  { "retry", help = "keep dialling an address that cannot be reached at first" },
   { "keys", value = "FILE", help = "use TLS, with the certificate and key in this file (holt keys)" },
   { "secret-file", value = "FILE", help = "the secret of nodes that share one (HOLT_SECRET)" },
   { "insecure", help = "may listen outside this machine without encryption" },

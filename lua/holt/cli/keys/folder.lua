@@ -60,7 +60,7 @@ end
 
 local function warn_shared(path)
   if core.path_is_shared(path) then
-    term.say("warning: other users of this machine may look into %s, where private keys lie; chmod 700 %s", path, M.quote(path))
+    term.say("warning: other users of this machine may look into %s, which holds private keys; chmod 700 %s", path, M.quote(path))
   end
 end
 
@@ -81,7 +81,7 @@ local function refuse_old(path)
     transfer.fail("%s has an authority whose certificate is missing; take authority.pem from a backup, or give another folder with --dir",
       path)
   elseif has_key then
-    transfer.fail("%s/authority.key is left of an authority that was not finished, and has signed nothing; delete it and try again", path)
+    transfer.fail("%s/authority.key is left over from an unfinished authority, and has signed nothing; delete it and try again", path)
   end
 end
 

@@ -10,8 +10,8 @@ local M = {}
 M.DAYS = 365
 M.FLAGS = {
   folder.FLAG,
-  { "days", value = "N", help = "how long the certificate is good (365)", kind = "integer", min = 1 },
-  { "allow", value = "RULE", help = "what the node may do, \"VERB PATTERN\"; with one of these nothing else", is_repeatable = true },
+  { "days", value = "N", help = "how long the certificate is valid (365)", kind = "integer", min = 1 },
+  { "allow", value = "RULE", help = "what the node may do, \"VERB PATTERN\"; everything else is then denied", is_repeatable = true },
   { "deny", value = "RULE", help = "what it may not do, \"VERB PATTERN\"", is_repeatable = true },
 }
 

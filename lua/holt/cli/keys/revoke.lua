@@ -5,7 +5,7 @@ local term = require("holt.cli.lib.term")
 return {
   name = "keys revoke",
   usage = "holt keys revoke NAME [--dir DIR]",
-  summary = "Add a node's certificates to revoked.crl, and remove its file. A node refuses them once that list lies beside its own .keys "
+  summary = "Add a node's certificates to revoked.crl, and remove its file. A node refuses them once that list is beside its own .keys "
     .. "file.",
   examples = { { "holt keys revoke n2", "n2 was stolen, or is gone for good" } },
   flags = { folder.FLAG },

@@ -42,7 +42,7 @@ local function is_settled(self, path, found)
     return false
   elseif found.problem and self.told[path] ~= found.mark then
     self.told[path] = found.mark
-    self.host.say("%s; not taken, the nodes go on with what they have", found.problem)
+    self.host.say("%s; not applied, the nodes keep running unchanged", found.problem)
   end
   return not found.problem
 end
@@ -54,7 +54,7 @@ local function renew(self, keeper, node, why, mark)
   self.host.say("%s: %s; restarting it", keeper.name, why)
   if not keeper:renew(node) and not self.host.is_over() then
     self.refused[mark] = true
-    self.host.say("%s did not come back well; the other nodes keep their old files until these change again", keeper.name)
+    self.host.say("%s failed to restart; the other nodes keep their old files until these change again", keeper.name)
   end
 end
 
@@ -67,7 +67,7 @@ local function look_at_topology(self)
   self.topology = found.mark
   local plan, err = topology.load(host.file)
   if not plan then
-    host.say("%s; not taken, the nodes go on with what they have", tostring(err))
+    host.say("%s; not applied, the nodes keep running unchanged", tostring(err))
     return
   end
   local known = {}

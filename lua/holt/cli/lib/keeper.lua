@@ -17,7 +17,7 @@ local GRACE = 10 -- seconds between SIGTERM and SIGKILL
 local LAST_LINES = 5
 
 local SIGNALS = {
-  SIGKILL = "killed by force, or by the system for want of memory",
+  SIGKILL = "killed by force, or by the system for lack of memory",
   SIGSEGV = "a crash: it used memory that is not its own",
   SIGBUS = "a crash: memory or a mapped file could not be read",
   SIGABRT = "a crash: it found itself in an impossible state",
@@ -135,7 +135,7 @@ local function conclude(self)
     host.last_lines(self, self.lines)
   end
   if is_given_up then
-    host.tell(self, "bad", ("given up: it ended %d times in a row before it was ready; mend the cause above%s"):format(restarts.TRIES,
+    host.tell(self, "bad", ("given up: it ended %d times in a row before it was ready; fix the cause above%s"):format(restarts.TRIES,
       host.is_watching and ", then it comes back" or ", then start holt up again"))
   end
   self.has_failed = not delay and not is_ok

@@ -23,7 +23,7 @@ function M.value_of(text, what)
   local value, err = json.decode(text)
   if err then
     if what and text:find("^%s*[{[]") then
-      term.say("warning: %s is not valid JSON (%s), and is taken as a text; mend it, or give --text", what, err.message)
+      term.say("warning: %s is not valid JSON (%s), and is taken as a text; fix it, or give --text", what, err.message)
     end
     return text
   end
@@ -79,7 +79,7 @@ M.get = verbs.new("get", {
   show = function(answer, values, request)
     local key = request.key
     local is_doubtful = key and not values.json_key and type(M.value_of(key)) ~= "string"
-    return show_found(values, answer, is_doubtful and "'%s' has nothing under the text '%s'; is the key no text? give --json-key"
+    return show_found(values, answer, is_doubtful and "'%s' has nothing under the text '%s'; for a key of another type, give --json-key"
       or "'%s' has nothing under %s", request.name, values.json_key and key ~= nil and json.encode(key) or key or "its head")
   end,
 })
@@ -158,7 +158,7 @@ M.keys = verbs.new("keys", {
   end,
   show = function(list, values, request)
     if #list == 0 and values.after and not values.json_key and type(M.value_of(values.after)) ~= "string" then
-      term.say("'%s' has no key after the text '%s'; is the key no text? give --json-key", request.name, values.after)
+      term.say("'%s' has no key after the text '%s'; for a key of another type, give --json-key", request.name, values.after)
     end
     for _, item in ipairs(list) do
       if request.name or values.json then
@@ -189,7 +189,7 @@ local function quota_of(text)
   if text == "auto" then
     return 0
   elseif not bytes then
-    return nil, "is no size; write it as 512MiB, 2GB or a number of bytes, or auto"
+    return nil, "is not a size; write it as 512MiB, 2GB or a number of bytes, or auto"
   elseif bytes < QUOTAS.min then
     return nil, "is too small; a quota has at least " .. sizes.text(QUOTAS.min)
   elseif bytes > QUOTAS.max then
@@ -200,7 +200,7 @@ end
 
 local function warn_of_quota(cluster)
   if cluster.max_state_bytes < cluster.state_bytes then
-    term.say("warning: the quota is below the present state: writes that grow the state fail until you remove data")
+    term.say("warning: the quota is below the current size of the state: writes that grow the state fail until you remove data")
   end
   if cluster.max_state_bytes > cluster.own_max_state_bytes then
     term.say("warning: this member allows %s, by its memory or its option max_state_bytes; make sure that all members have the "
@@ -231,12 +231,12 @@ end
 M.member = {
   name = "member",
   usage = "holt member [remove NAME | transfer [NAME] | quota [SIZE]] [options]",
-  summary = "Print the members; take out one that was stopped for good; hand leadership over; show or set the quota of the state.",
+  summary = "Print the members; remove a permanently stopped member; transfer leadership; show or set the quota of the state.",
   examples = {
     { "holt member --node n1", "one line a member" },
-    { "holt member remove n3 --node n1", "n3, which was stopped before: alive it comes back at once, under a new id" },
+    { "holt member remove n3 --node n1", "stop n3 first: a running node rejoins at once, under a new id" },
     { "holt member transfer n2 --node n1", "n2 leads from now on" },
-    { "holt member quota 2GiB --node n1", "the shared objects may take so much memory; auto returns to what the voters allow" },
+    { "holt member quota 2GiB --node n1", "the shared objects may take this much memory; auto returns to what the voters allow" },
   },
   flags = asking.flags(JSON),
   arguments = { min = 0, max = 2, names = "[remove NAME | transfer [NAME] | quota [SIZE]]" },
@@ -255,7 +255,7 @@ M.member = {
     if not list then
       return code
     elseif not action and #list == 0 then
-      term.say("this node is no member yet: its cluster has not begun, or it is still joining; holt status says what it waits for")
+      term.say("this node is not a member yet: its cluster has not begun, or it is still joining; holt status says what it waits for")
     end
     for _, member in ipairs(action and {} or list) do
       term.print(values.json and assert(json.encode(member)) or status.member_line(member))

@@ -135,7 +135,7 @@ M.jobs = {
     end
     if #answer.jobs == 0 then
       term.say("queue '%s' has no %s", request.name, values.state and values.state .. " job"
-        or "job; its dead letters lie in another queue, and --state dead prints them")
+        or "job; its dead letters are in another queue, and --state dead prints them")
       return 1
     elseif answer.has_more then
       local way = #answer.jobs < (values.count or 0) and "one answer holds no more; holt export writes all" or "--count N prints more"
@@ -231,7 +231,7 @@ M.retry = {
   examples = {
     { "holt queue retry mail --node n1", "all dead letters of 'mail'" },
     { "holt queue retry mail m-17 --node n1", "one of them" },
-    { "holt queue retry failed --node n1", "all that lie in 'failed', each to where it came from" },
+    { "holt queue retry failed --node n1", "all dead letters in 'failed', each to its original queue" },
   },
   prepare = function(request)
     request.method = request.id64 and "queue_retry_job" or request.method
@@ -251,14 +251,14 @@ M.pause = {
     { "holt queue pause mail --node n1", "until holt queue resume mail" },
     { "holt queue pause mail --seconds 600 --node n1", "for ten minutes; holt queue counts shows the time left" },
   },
-  flags = { { "seconds", value = "SECONDS", help = "end the pause after so long; a longer one stays", kind = "seconds" }, TENANT },
+  flags = { { "seconds", value = "SECONDS", help = "pause this long; never shortens a current pause", kind = "seconds" }, TENANT },
   prepare = function(request, values)
     request.method, request.seconds = values.seconds and "queue_pause_for" or request.method, values.seconds
     return for_tenant("tenant_pause")(request, values)
   end,
   show = function(answer, _, request)
     if request.tenant and answer.has_jobs == false then
-      term.say("tenant '%s' is paused, but has no jobs in queue '%s'; if the name is wrong, holt queue resume takes it too",
+      term.say("tenant '%s' is paused, but has no jobs in queue '%s'; if the name is wrong, undo this with holt queue resume",
         harmless(request.tenant), request.name)
     end
   end,

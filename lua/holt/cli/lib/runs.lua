@@ -114,7 +114,7 @@ end
 ---@param id string
 ---@return string
 function M.remedy(workflow, id)
-  return ("mend the cause, then: %s; or give it up: %s"):format(M.command("workflow retry", workflow, id),
+  return ("fix the cause, then: %s; or give it up: %s"):format(M.command("workflow retry", workflow, id),
     M.command("workflow cancel", workflow, id))
 end
 
@@ -127,7 +127,7 @@ local function advice(run)
   local last = lists.find_by(open, "is_stuck", true) or open[#open]
   local has_signal = last and #lists.filter(run.inbox, function(signal) return lists.find(last.signals or {}, signal.name) end) > 0
   if run.state == "stuck" and run.is_canceled then
-    return ("The run is stuck in its cancel; mend the cause, then: %s; or end it without its undos: %s --force"):format(
+    return ("The run is stuck in its cancel; fix the cause, then: %s; or end it without its undos: %s --force"):format(
       M.command("workflow retry", run.workflow, run.id), M.command("workflow cancel", run.workflow, run.id))
   elseif run.state == "stuck" then
     return "The run is stuck; " .. M.remedy(run.workflow, run.id)

@@ -46,7 +46,7 @@ end
 function M.members(about)
   local names = {}
   for i, member in ipairs(about.members) do
-    local name = member.name ~= "" and member.name or "one of no name"
+    local name = member.name ~= "" and member.name or "an unnamed member"
     names[i] = name .. (member.self and " (this node)" or member.address ~= "" and " at " .. member.address or "")
   end
   return #names > 0 and table.concat(names, ", ") or "none"

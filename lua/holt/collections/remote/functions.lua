@@ -35,7 +35,7 @@ function M.problem(given)
   end
   for name, value in pairs(given) do
     if not KNOWN[name] then
-      return ("has '%s', which is no function of a store: %s, atomic"):format(tostring(name), table.concat(NEEDED, ", "))
+      return ("has '%s', which is not a function of a store: %s, atomic"):format(tostring(name), table.concat(NEEDED, ", "))
     elseif type(value) ~= "function" then
       return ("has '%s', which must be a function"):format(name)
     end

@@ -97,14 +97,14 @@ end
 local function complain(self, desk, err)
   if desk.problem ~= err.code then
     desk.problem = err.code
-    local text = "%s: the store of remote_map '%s' does not answer, what is asked of it waits: %s"
+    local text = "%s: the store of remote_map '%s' does not answer, so operations on the map wait: %s"
     core.log("warn", text:format(self.node.name, self.name, err.message))
   end
 end
 
 local function lost(self, desk)
-  local text = "%s: remote_map '%s' is stopped: its store has lost what was done (wiped, an old copy, or another database); "
-    .. "resume goes on with what the store has, clear empties it"
+  local text = "%s: remote_map '%s' is stopped: its store has lost writes (wiped, an old copy, or another database); "
+    .. "resume continues with what the store has, clear empties it"
   core.log("error", text:format(self.node.name, self.name))
   object.change(self, "serve", OP.lost, { timeout = REPORT_TIMEOUT }, { numbers = { desk.next } }, function() end)
   desk.next = nil
@@ -114,7 +114,7 @@ end
 ---@param self holt.RemoteMap
 function M.run(self)
   if not self.store then
-    local text = "%s leads, and was given no store for remote_map '%s': what is asked of it waits"
+    local text = "%s leads, and was given no store for remote_map '%s': so operations on the map wait"
     core.log("warn", text:format(self.node.name, self.name))
     return
   end

@@ -276,7 +276,7 @@ local function judge(calls)
   if explain(search, 1, 0) then
     return nil
   end
-  local lines = { "no order of the calls explains the first of these, beside the others or after those before:" }
+  local lines = { "no order of the calls explains the first call below, given the concurrent and earlier calls:" }
   for i = 1, math.min(#search.stuck, 1 + NEIGHBOURS_MAX) do
     lines[#lines + 1] = line_of(search.stuck[i])
   end

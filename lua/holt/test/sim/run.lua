@@ -235,7 +235,7 @@ function reports:result(node, id, ...)
 end
 
 function reports:parted(node, number, event)
-  self:fail(("two runs of this seed part at event %d, where %s handles %s"):format(number, node.name, event), "parted")
+  self:fail(("two runs of this seed diverge at event %d, where %s handles %s"):format(number, node.name, event), "parted")
 end
 
 function reports:unrecordable(node, name, what)

@@ -46,7 +46,7 @@ local function divergence(settings, f, seed, first)
   local kind = second.failure and second.failure.kind
   if kind ~= "parted" and (second.hash ~= first.hash or kind ~= (first.failure and first.failure.kind)) then
     second.failure = nil
-    second:fail(("two runs of this seed part after event %d, the last of one of them"):format(second.events), "parted")
+    second:fail(("two runs of this seed diverge after event %d, where one run ends"):format(second.events), "parted")
   end
   return second.failure and second.failure.kind == "parted" and second or nil
 end

@@ -88,7 +88,7 @@ function M.read(line, name, codec)
   local text = line[name .. "64"]
   if text ~= nil then
     local bytes = type(text) == "string" and core.from_base64(text)
-    return bytes or nil, not bytes and ("\"%s64\" is no base64"):format(name) or nil
+    return bytes or nil, not bytes and ("\"%s64\" is not base64"):format(name) or nil
   elseif line[name] == nil then
     return nil, ("it has no \"%s\""):format(name)
   end

@@ -292,7 +292,7 @@ function Reader:parse(text)
   if not text then
     wrong("it is longer than any entry can be")
   elseif not utf8.len(text) then
-    self.warn("it is no UTF-8 text; save the file as UTF-8, and give other bytes as base64")
+    self.warn("it is not UTF-8 text; save the file as UTF-8, and give other bytes as base64")
   end
   ---@cast text string
   if text:byte(1) == 0xEF then -- a byte-order mark, also in the middle, where a second file was appended
@@ -303,7 +303,7 @@ function Reader:parse(text)
   if err then
     wrong("%s", err.message)
   elseif type(line) ~= "table" or not text:find("^%s*{") then
-    wrong("it is no object of JSON")
+    wrong("it is not a JSON object")
   end
   local of = self.of
   if has(line, "object") then
@@ -314,7 +314,7 @@ function Reader:parse(text)
   elseif not of then
     return {}
   elseif of.kind == "counter" then
-    wrong("a counter has no entries; its number stands in its first line")
+    wrong("a counter has no entries; its number belongs in its first line")
   elseif of.kind ~= "queue" then
     return self:entry(line, of)
   elseif has(line, "remembered") and not has(line, "item") then

@@ -191,7 +191,7 @@ local function read_body(self, headers)
 end
 
 local function follow(request, status, location, left)
-  local url = parse(location) or fail("bad_address", "it is redirected to something that is no URL of HTTP")
+  local url = parse(location) or fail("bad_address", "it is redirected to something that is not an HTTP URL")
   if left == 0 then
     fail("limit", "too many redirects (option 'redirects')")
   elseif request.method == "POST" and REDIRECTS[status] == "GET" then
