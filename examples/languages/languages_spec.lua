@@ -21,7 +21,7 @@ describe("the example of workers in other languages", function()
       for n = 1, 60 do
         assert.equal(n, members[3]:eval(("node:map('counts'):get('job/%d')"):format(n)))
       end
-      assert.equal("the body is no text", members[3]:eval("node:queue('words.dead'):reserve().error"))
+      assert.equal("the body is not a text", members[3]:eval("node:queue('words.dead'):reserve().error"))
     end)
   end
 end)

@@ -3,6 +3,6 @@ import { connect } from "./node/holt.mjs"; // once it is installed: from "holt"
 
 const client = connect(process.argv.slice(2), { token: process.env.TOKEN });
 client.queue("words").work(async (job) => {
-  if (typeof job.body !== "string") return job.fail("the body is no text");
+  if (typeof job.body !== "string") return job.fail("the body is not a text");
   await client.request("PUT", `/maps/counts/entries/${encodeURIComponent(job.id)}`, { value: job.body.match(/\S+/g)?.length ?? 0 });
 }, { workers: 4 });

@@ -4,7 +4,7 @@ from python import holt  # once it is installed: import holt
 
 def count(job):
     if not isinstance(job.body, str):
-        return job.fail("the body is no text")
+        return job.fail("the body is not a text")
     client.request("PUT", "/maps/counts/entries/" + urllib.parse.quote(job.id, safe=""), {"value": len(job.body.split())})
 
 client = holt.connect(sys.argv[1:], token=os.getenv("TOKEN"))

@@ -62,7 +62,7 @@ const encode = (whole) => JSON.stringify(whole, (_, value) => {
 /** @param {string} url @param {string} [ca] @returns {Member} */
 function memberAt(url, ca) {
   url = url.trim().replace(/\/+$/, "");
-  if (!/^https?:\/\/[^/]/.test(url)) throw new HoltError("invalid", `'${url}' is no URL of a member; write it as http://127.0.0.1:8080`);
+  if (!/^https?:\/\/[^/]/.test(url)) throw new HoltError("invalid", `'${url}' is not the URL of a member; write it as http://127.0.0.1:8080`);
   if (new URL(url).protocol === "http:") return { url, transport: http, agent: new http.Agent({ keepAlive: true }) };
   return { url, transport: https, agent: new https.Agent({ keepAlive: true, ca: ca ? readFileSync(ca) : undefined }) };
 }

@@ -75,7 +75,7 @@ _GoesOn = Callable[[HoltError, bool], bool]
 def _member(url: str) -> SplitResult:
     member = urlsplit(url.strip().rstrip("/"))
     if member.scheme not in ("http", "https") or not member.hostname:
-        raise HoltError("invalid", f"'{url}' is no URL of a member; write it as http://127.0.0.1:8080")
+        raise HoltError("invalid", f"'{url}' is not the URL of a member; write it as http://127.0.0.1:8080")
     return member
 
 
