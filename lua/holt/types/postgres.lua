@@ -6,7 +6,9 @@
 local holt = {}
 
 ---@class holt.PostgresOptions
----@field url? string `postgres://user@host:5432/database?sslmode=require`, or libpq's `host=… dbname=…`. Default: the `PG…` variables.
+---`postgres://user@host:5432/database?sslmode=require`, or libpq's `host=… dbname=…`. Its `connect_timeout` defaults to 10 seconds,
+---or 3 with several hosts.
+---@field url? string Default: the `PG…` variables.
 ---@field user? string In place of the URL's.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password; each connection reads it again.
 ---@field tls? boolean|{ authority?: string, keys?: string, name?: string, verify?: boolean } In place of the URL's `sslmode`.
