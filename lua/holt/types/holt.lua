@@ -31,7 +31,7 @@ local stdin = {}
 ---@return holt.Error? err timeout, buffer_full
 function stdin:read(most, timeout) end
 
----Wait for a line, and return it without its newline; nil at the end.
+---Wait for a line, and return it without its LF (a CR stays); nil at the end.
 ---@param timeout? number
 ---@return string|nil line
 ---@return holt.Error? err timeout, buffer_full
@@ -111,7 +111,7 @@ function holt.exit(code) end
 ---Run until nothing is left to do: the last line of a script for plain `lua5.4`. `holt run` does this by itself.
 function holt.run() end
 
----Where an event or a request came from. A request has no `sequence`, `age` and `late`.
+---Where an event or a request came from. A request has no `id`, `sequence`, `age` or `late`.
 ---@class holt.Event
 ---@field id? string An event's id, the same on all nodes, for `holt why`.
 ---@field subject string
@@ -317,7 +317,7 @@ local Schema = {}
 ---@return holt.Error? err schema
 function Schema:message(name) end
 
----The names of the outermost messages, the file's own first.
+---The names of the outermost messages, the file's own first, except those in `google/protobuf/`.
 ---@return string[]
 function Schema:names() end
 

@@ -219,7 +219,7 @@ function Reader:close() end
 ---@field payload any The message.
 ---@field key? string As given to `emit`.
 ---@field author string Names one start of a node.
----@field sequence integer Counts the entries of the author, from 1.
+---@field sequence integer Counts the entries of the author, including its opening entry and keys.
 ---@field holder string The id of the author's data folder (`log.id`).
 ---@field node string Name of the author's node.
 ---@field time number Seconds since 1970, by the author's clock.

@@ -94,7 +94,7 @@ function Nats:subscribe(pattern, f, options) end
 ---@return holt.Error? err unknown, permission, limit, timeout, closed
 function Nats:flush(timeout) end
 
----Send the entries of a journal to a JetStream stream: in order, each once, from now on and after restarts.
+---Send the entries of a journal to a JetStream stream: in order, each once, even across restarts.
 ---@param log holt.Log
 ---@param options holt.NatsFeedOptions
 ---@return holt.NatsFeed|nil

@@ -245,7 +245,7 @@ function Scenario:remove(node) end
 
 ---The calls of all nodes on one shared object.
 ---@class holt.History
----@field count integer Calls so far.
+---@field count integer Recorded calls so far.
 local History = {}
 
 ---Check the calls so far. Returns true, or nil and the reason.

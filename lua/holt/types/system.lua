@@ -81,7 +81,7 @@ local Pipe = {}
 ---@return holt.Error? err timeout, closed
 function Pipe:read(most, timeout) end
 
----Wait for a line, and return it without its newline; nil at the end.
+---Wait for a line, and return it without its LF (a CR stays); nil at the end.
 ---@param timeout? number
 ---@return string|nil line
 ---@return holt.Error? err timeout, closed
