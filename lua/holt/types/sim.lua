@@ -16,7 +16,7 @@
 ---@field seeds? integer Number of runs. Default 20; with `seed`, 1.
 ---@field seed? integer The first seed. Default 1.
 ---"none", "network" (cut, delay, drop), "deploy" (stop, reload, bad_reload), "all" (also crash, pause, skew), "throttle" (not part
----of "all"); or a list of these, with the mean seconds between two faults (2 by default): `{ "cut", "deploy", every = 5 }`.
+---of "all"); or a list of these, with the mean seconds between two faults: `{ "cut", "deploy", every = 5 }`. `every` defaults to 2.
 ---"outside" (slow, unreachable, lost_request, lost_answer) strikes stand-ins, and is part of "network" and "all".
 ---@field faults? string|table Default "none".
 ---@field marks? string[] Each must be met by `holt.mark` in at least one seed.
