@@ -31,6 +31,16 @@ describe("holt.stdin", function()
     end)
   end
 
+  it("refuses a line beyond its limit, and returns no part of that line", function()
+    local reader = script([[
+      print(holt.stdin:read_line())
+      local line, err = holt.stdin:read_line()
+      print(line and #line, err and err.code)]])
+    local command = '{ echo first; head -c 257M /dev/zero; } | "$0" run "$1"'
+    local exit = assert(holt.process.run({ "sh", "-c", command, test.executable, reader }, { timeout = 4 * PATIENCE }))
+    assert.equal("first\nnil\tbuffer_full\n", exit.stdout)
+  end)
+
   it("reads a terminal", function()
     local command = ("%s run %s"):format(core.real_path(test.executable), script('print("got " .. holt.stdin:read_line())'))
     local child <close> = assert(holt.process.spawn({ "script", "-qec", command, "/dev/null" }))

@@ -84,7 +84,7 @@ function Pipe:read(most, timeout) end
 ---Wait for a line, and return it without its LF (a CR stays); nil at the end.
 ---@param timeout? number
 ---@return string|nil line
----@return holt.Error? err timeout, closed
+---@return holt.Error? err timeout, buffer_full, closed
 function Pipe:read_line(timeout) end
 
 ---Iterate over the lines. Errors are raised.
