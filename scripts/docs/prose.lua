@@ -31,7 +31,7 @@ A write can also fail with `busy`, `full`, `fenced`, `too_large` and others: see
 
   errors = [[
 A call that fails returns nil and [an error table](holt.md#error), whose `message` names the cause. A wrong argument or option raises an
-error instead. `holt explain CODE` prints the advice below.]],
+error instead, at the line of the call. `holt explain CODE` prints the advice below.]],
 
   control = [[
 A running node answers the verbs of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or

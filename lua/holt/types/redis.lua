@@ -77,7 +77,7 @@ function Redis:close() end
 ---@field key_codec? string|table As for a map.
 ---@field value_codec? string|table As for a map.
 ---@field equal? fun(a: any, b: any): boolean As for a map.
----@field no_events? boolean Report no events, which saves reads of the store.
+---@field no_events? boolean This handle's writes cause no events, which saves reads of the store.
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer As for a map.
 ---@field events_max? integer As for a map.

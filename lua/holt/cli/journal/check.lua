@@ -11,7 +11,7 @@ local verb = {
   name = "journal check",
   usage = "holt journal check NEW.proto --db FOLDER [--name NAME] [--accept]",
   summary = "Read every entry with another schema, and name the first that fails to decode, loses a field or changes its meaning (exit "
-    .. "code 5). --accept stores any schema that decodes all entries, even if meanings change or the opening refused it "
+    .. "code 5). --accept stores any schema that keeps all stored fields, even if meanings change or the opening refused it "
     .. "(schema_conflict).",
   examples = {
     { "holt journal check shop.v2.proto --db data", "before that schema is used" },
