@@ -148,7 +148,8 @@ local function start_monitor(node, settings)
     require("holt.monitor.inspect").start(node)
   end
   if not settings.http and (settings.api or settings.api_tokens) then
-    error(errors.new("invalid", "the API needs an address: add --http :8080, or the option http"), 0)
+    error(errors.new("invalid", "the API needs an address: add --http :8080, or the option http. To serve the API beside your own "
+      .. "routes, give api or api_tokens to node:http, and not to the node"), 0)
   elseif settings.http then
     local is_outside = not core.address_is_local(settings.http) -- on this machine, `insecure` is about the links alone
     if is_outside and settings.api and not settings.api_tokens then

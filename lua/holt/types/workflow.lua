@@ -123,7 +123,8 @@ function Workflow:cancel(id, options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Workflow:retry(id, options) end
 
----Returns true and the run's result, or false and why the run failed or was canceled.
+---Returns true and the run's result, or false and why the run failed or was canceled. Fails with `timeout` if the run does not end within
+---`wait` seconds.
 ---@param id string
 ---@param options? { wait?: number, linearizable?: boolean, timeout?: number }
 ---@return boolean|nil
