@@ -204,7 +204,7 @@ static int go_read_line(lua_State *L, void *owner, int status, uint64_t deadline
       return 1;
     }
     s->scanned = s->in.len;
-    if (s->end == HOLT_EEOF && s->in.len > s->start) { /* the last line needs no newline, unless an error cut it */
+    if (s->end == HOLT_EEOF && s->in.len > s->start) { /* at a clean end, a line needs no newline */
       holt__stream_take(L, s, s->in.len - s->start, 0);
       return 1;
     }
