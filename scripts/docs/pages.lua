@@ -276,7 +276,7 @@ local function range_of(rule)
   if rule.min and rule.max then
     return ("%s to %s"):format(rule.min, rule.max)
   end
-  return rule.min and rule.min > 1 and ("at least %s"):format(rule.min) or nil
+  return rule.min and rule.min >= 1 and ("at least %s"):format(rule.min) or nil
 end
 
 local function flags_of(verb)
