@@ -3,7 +3,7 @@ return {
   settings = [[
 A flag of [`holt run`](command-line.md#holt-run) overrides an environment variable, which overrides a topology file, which overrides the
 script. Only the first node of a process is overridden. `node:settings()` shows where each value came from. An unknown option is
-refused.
+refused, and the message suggests the most similar option.
 
 ## Options of holt.node
 
