@@ -172,7 +172,7 @@ bool holt_calls_are_at_rest(const struct holt_calls *calls) {
 void holt_calls_free(struct holt_calls *calls) {
   holt_overlay_attach(calls->overlay, HOLT_LAYER_CALLS, NULL, NULL);
   HOLT_LIST_EACH(&calls->overlay->edges, node, next)
-  holt_timer_stop(&holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->absence);
+    holt_timer_stop(&holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->absence);
   holt__caller_free(calls);
   holt__serves_free(calls);
   holt__held_free(calls);

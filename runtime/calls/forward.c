@@ -159,7 +159,7 @@ static bool is_full_for(struct holt_calls *calls, size_t len) {
     calls->held.look_ms = now + LOOK_MS;
     drop_old(calls, &calls->held.unrouted);
     HOLT_LIST_EACH(&calls->overlay->edges, node, next)
-    drop_old(calls, &holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held);
+      drop_old(calls, &holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held);
   }
   return calls->held.bytes + len > HOLT_HELD_MAX;
 }
@@ -189,7 +189,7 @@ void holt__held_send(struct holt_calls *calls, uint64_t to, struct holt_msg *msg
 void holt__held_room(struct holt_calls *calls) {
   if (calls->held.bytes == 0) return;
   HOLT_LIST_EACH(&calls->overlay->edges, node, next)
-  advance(calls, HOLT_CONTAINER(node, struct holt_edge, node));
+    advance(calls, HOLT_CONTAINER(node, struct holt_edge, node));
 }
 
 /* --- Replies ----------------------------------------------------------------------------------------- */
@@ -236,17 +236,18 @@ void holt__give_back(struct holt_calls *calls, const struct holt_msg *msg, bool 
 
 bool holt__held_are_owed(const struct holt_calls *calls) {
   HOLT_LIST_EACH(&calls->overlay->edges, node, next)
-  if (!holt_list_is_empty(&holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held)) return true;
+    if (!holt_list_is_empty(&holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held))
+      return true;
   HOLT_LIST_EACH(&calls->held.unrouted, other, after)
-  if (holt_env_now_ms(calls->env) - HOLT_CONTAINER(other, struct held, node)->msg->born_ms < HOPE_MS)
-    return true;
+    if (holt_env_now_ms(calls->env) - HOLT_CONTAINER(other, struct held, node)->msg->born_ms < HOPE_MS)
+      return true;
   return false;
 }
 
 void holt__held_give_up(struct holt_calls *calls) {
   holt__held_look_again(calls); /* a route may have changed on this turn */
   HOLT_LIST_EACH(&calls->overlay->edges, node, next)
-  give_requests_back(calls, HOLT_CONTAINER(node, struct holt_edge, node));
+    give_requests_back(calls, HOLT_CONTAINER(node, struct holt_edge, node));
   HOLT_LIST_EACH(&calls->overlay->edges, other, after) {
     struct holt_edge *edge = HOLT_CONTAINER(other, struct holt_edge, node);
     for (struct held *h; (h = first_of(&holt__calls_edge(edge)->held)) != NULL; let_go(calls, h)) {
@@ -258,8 +259,8 @@ void holt__held_give_up(struct holt_calls *calls) {
 
 void holt__held_free(struct holt_calls *calls) {
   HOLT_LIST_EACH(&calls->overlay->edges, node, next)
-  holt_list_move(&calls->held.unrouted,
-                 &holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held);
+    holt_list_move(&calls->held.unrouted,
+                   &holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->held);
   for (struct held *h; (h = first_of(&calls->held.unrouted)) != NULL;) let_go(calls, h);
   HOLT_ASSERT(calls->held.bytes == 0);
   holt_post_cancel(&calls->held.look_again);

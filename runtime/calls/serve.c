@@ -187,7 +187,7 @@ static bool is_awaited(const struct request *r) {
 
 bool holt_calls_owes_answers(const struct holt_calls *calls) {
   HOLT_LIST_EACH(&calls->requests, node, next)
-  if (is_awaited(HOLT_CONTAINER(node, struct request, node))) return true;
+    if (is_awaited(HOLT_CONTAINER(node, struct request, node))) return true;
   return holt__held_are_owed(calls);
 }
 
@@ -204,6 +204,6 @@ void holt_calls_give_up_answers(struct holt_calls *calls) {
 
 void holt__serves_free(struct holt_calls *calls) {
   HOLT_LIST_EACH(&calls->serves, node, next)
-  holt_calls_unserve(calls, HOLT_CONTAINER(node, struct holt_serve, node));
+    holt_calls_unserve(calls, HOLT_CONTAINER(node, struct holt_serve, node));
   HOLT_LIST_EACH(&calls->requests, node, next) disown(HOLT_CONTAINER(node, struct request, node));
 }

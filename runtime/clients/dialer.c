@@ -30,7 +30,8 @@ static uint64_t now_ms(const struct holt__dialer *d) {
 /* --- Addresses ----------------------------------------------------------------------------------------- */
 
 static struct holt__address *add(struct holt__dialer *d, const char *text) {
-  EACH_ADDRESS(d, known) if (strcmp(known->text, text) == 0) return known;
+  EACH_ADDRESS(d, known)
+    if (strcmp(known->text, text) == 0) return known;
   struct holt__address *address = holt_alloc(sizeof *address + strlen(text) + 1);
   memcpy(address->text, text, strlen(text) + 1);
   address->dialer = d;
@@ -96,7 +97,8 @@ void holt__dialer_mark_home(struct holt__dialer *d, bool is_home) {
 }
 
 bool holt__dialer_has_failed_since(const struct holt__dialer *d, uint64_t since_ms) {
-  EACH_ADDRESS(d, address) if (address->failed_ms <= (since_ms | 1)) return false;
+  EACH_ADDRESS(d, address)
+    if (address->failed_ms <= (since_ms | 1)) return false;
   return true;
 }
 
@@ -177,14 +179,16 @@ static struct holt__address *choose(struct holt__dialer *d, bool is_drawn) {
 
 static void begin_round(struct holt__dialer *d, uint32_t rounds) {
   d->rounds = rounds;
-  EACH_ADDRESS(d, address) if (address->dial == NULL) address->outcome = HOLT__UNTRIED;
+  EACH_ADDRESS(d, address)
+    if (address->dial == NULL) address->outcome = HOLT__UNTRIED;
 }
 
 /* 0 until the round is over. */
 static uint64_t draw_pause_ms(const struct holt__dialer *d) {
   const struct holt_links_config *config = holt_links_config(d->links);
   enum holt__outcome best = HOLT__REFUSING;
-  EACH_ADDRESS(d, address) if (address->outcome < best) best = address->outcome;
+  EACH_ADDRESS(d, address)
+    if (address->outcome < best) best = address->outcome;
   uint64_t cap = d->silence_ms * best, draw = holt_env_random(d->env);
   if (config->backoff_max_ms < cap) cap = config->backoff_max_ms;
   if (best == HOLT__REFUSING) return cap / 2 + draw % (cap - cap / 2 + 1);

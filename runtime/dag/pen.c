@@ -44,7 +44,7 @@ bool holt__dag_pen_has(struct holt_dag *dag, const struct holt_dag_run *run) {
 static size_t bytes_of(struct holt_dag *dag, uint64_t source) {
   size_t bytes = 0;
   HOLT_LIST_EACH(&dag->pen, node, following)
-  if (penned_of(node)->source == source) bytes += penned_of(node)->bytes;
+    if (penned_of(node)->source == source) bytes += penned_of(node)->bytes;
   return bytes;
 }
 
@@ -130,5 +130,5 @@ bool holt_dag_next_want(struct holt_dag *dag, struct holt_dag_want *out) {
 
 void holt_dag_ask_again(struct holt_dag *dag, uint64_t source) {
   HOLT_LIST_EACH(&dag->pen, node, following)
-  if (source == 0 || penned_of(node)->source == source) penned_of(node)->is_asked = false;
+    if (source == 0 || penned_of(node)->source == source) penned_of(node)->is_asked = false;
 }

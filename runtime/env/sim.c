@@ -113,7 +113,7 @@ void holt_sim_run(struct holt_sim *sim, uint64_t duration_ms) {
     holt_sim_step(sim);
   sim->now_us = end_us;
   HOLT_LIST_EACH(&sim->hosts, other, after)
-  HOLT_CONTAINER(other, struct sim_host, node)->env.now_ms = end_us / 1000;
+    HOLT_CONTAINER(other, struct sim_host, node)->env.now_ms = end_us / 1000;
 }
 
 /* --- A host --------------------------------------------------------------------------------------- */

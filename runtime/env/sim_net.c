@@ -503,7 +503,7 @@ void holt__sim_dial_cancel(struct holt_dial *dial) {
 
 void holt__sim_host_sockets_free(struct sim_host *host) {
   HOLT_LIST_EACH(&host->streams, node, next)
-  holt_stream_close(&HOLT_CONTAINER(node, struct sim_stream, node)->stream, true);
+    holt_stream_close(&HOLT_CONTAINER(node, struct sim_stream, node)->stream, true);
   HOLT_LIST_EACH(&host->listeners, l, after) free(HOLT_CONTAINER(l, struct sim_listener, node));
   HOLT_LIST_EACH(&host->dials, d, behind) free_dial(HOLT_CONTAINER(d, struct sim_dial, node));
   HOLT_LIST_EACH(&host->accepts, a, last) {

@@ -392,5 +392,5 @@ void holt__uv_close_sockets(struct holt_uv *uv) {
   holt__uv_names_free(uv);
   holt__uv_routes_free(uv);
   HOLT_LIST_EACH(&uv->listeners, node, next)
-  holt__uv_listener_close(&HOLT_CONTAINER(node, struct uv_listener, node)->listener);
+    holt__uv_listener_close(&HOLT_CONTAINER(node, struct uv_listener, node)->listener);
 }

@@ -226,7 +226,7 @@ void holt_events_part(struct holt_events *events) {
   holt__unsent_tell_all(events);
   holt__checkpoint_leave(events);
   HOLT_LIST_EACH(&events->links, node, next)
-  holt__orphans_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);
+    holt__orphans_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);
   holt_events_tell_gap(events);
 }
 

@@ -89,8 +89,8 @@ void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, s
   struct holt_wave *wave = NULL;
   if (in->failed) return;
   HOLT_LIST_EACH(&events->flushes.waves, node, next)
-  if (HOLT_CONTAINER(node, struct holt_wave, node)->id == id)
-    wave = HOLT_CONTAINER(node, struct holt_wave, node);
+    if (HOLT_CONTAINER(node, struct holt_wave, node)->id == id)
+      wave = HOLT_CONTAINER(node, struct holt_wave, node);
   if (kind == HOLT_GOSSIP_FLUSH && wave == NULL && events->flushes.wave_count < WAVES_MAX) {
     begin_wave(events, id, el);
   } else if (kind == HOLT_GOSSIP_FLUSH) {

@@ -54,7 +54,7 @@ void holt__gates_wake_all(struct holt_events *events) {
 
 void holt__gates_open_all(struct holt_events *events) {
   HOLT_LIST_EACH(&events->gates.busy, node, next)
-  HOLT_CONTAINER(node, struct holt_gate, node)->is_open = true;
+    HOLT_CONTAINER(node, struct holt_gate, node)->is_open = true;
   wake_next(&events->gates);
 }
 
@@ -121,5 +121,5 @@ void holt_events_wait_cancel(struct holt_events *events, struct holt_events_wait
   if (events->gates.woken == waiter) end_turn(events);
   /* The next one may be smaller. */
   HOLT_LIST_EACH(&events->gates.busy, node, next)
-  holt__gate_open(events, HOLT_CONTAINER(node, struct holt_gate, node));
+    holt__gate_open(events, HOLT_CONTAINER(node, struct holt_gate, node));
 }

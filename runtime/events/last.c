@@ -63,8 +63,7 @@ static void tell_last(struct holt_events_link *el) {
  * that a neighbour notices when the last ones got lost. */
 static void tell_last_to_all(struct holt_events *events) {
   holt__unsent_settle(events);
-  HOLT_LIST_EACH(&events->links, node, next)
-  tell_last(HOLT_CONTAINER(node, struct holt_events_link, node));
+  HOLT_LIST_EACH(&events->links, node, next) tell_last(HOLT_CONTAINER(node, struct holt_events_link, node));
   events->told_ms = holt_env_now_ms(events->env);
 }
 

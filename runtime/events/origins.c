@@ -37,7 +37,7 @@ static void free_origin(struct holt_origins *origins, struct holt_origin *origin
 
 void holt__origins_free(struct holt_origins *origins) {
   HOLT_LIST_EACH(&origins->used, node, next)
-  free_origin(origins, HOLT_CONTAINER(node, struct holt_origin, node));
+    free_origin(origins, HOLT_CONTAINER(node, struct holt_origin, node));
   holt_map_free(&origins->by_boot);
 }
 

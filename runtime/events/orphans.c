@@ -59,7 +59,7 @@ void holt__orphans_give_up(struct holt_events_link *el, const struct holt_msg *m
 
 static bool has_pool(const struct holt_vertex *vertex) {
   HOLT_LIST_EACH(&vertex->offers[HOLT_OFFER_MEMBERSHIP], node, next)
-  if (HOLT_CONTAINER(node, struct holt_offer, node)->is_pool) return true;
+    if (HOLT_CONTAINER(node, struct holt_offer, node)->is_pool) return true;
   return false;
 }
 

@@ -136,8 +136,9 @@ void holt_events_hear(struct holt_events *events, struct holt_edge *from,
     holt_link_on_denied(from->link, events->overlay->name, message->body);
   } else {
     holt_summaries_read(message->body, on_range, &(struct hearing){holt__link_at(from), message->type});
-    if (message->type == HOLT_WIRE_WITHHELD) HOLT_LIST_EACH(&events->links, node, next)
-    holt__unsent_tell_withheld(HOLT_CONTAINER(node, struct holt_events_link, node));
+    if (message->type == HOLT_WIRE_WITHHELD)
+      HOLT_LIST_EACH(&events->links, node, next)
+        holt__unsent_tell_withheld(HOLT_CONTAINER(node, struct holt_events_link, node));
   }
   if (!is_taken) holt_link_consume(from->link, HOLT_LANE_BUS, message->number);
   holt_events_tell_gap(events);

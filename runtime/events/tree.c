@@ -289,7 +289,7 @@ static struct holt_own_tree *begin(struct holt_events *events) {
   tree->route_changes = holt_graph_changes(events->graph, HOLT_LSA_ROUTE);
   tree->used_ms = tree->flooded_ms = holt_env_now_ms(events->env);
   HOLT_LIST_EACH(&events->links, node, next)
-  if (!holt_link_is_up(HOLT_CONTAINER(node, struct holt_events_link, node)->link)) tree->has_absent = true;
+    if (!holt_link_is_up(HOLT_CONTAINER(node, struct holt_events_link, node)->link)) tree->has_absent = true;
   tree->reach = holt_graph_span(events->graph);
   holt_timer_start(&events->trees.watch, WATCH_MS);
   return tree;

@@ -76,7 +76,7 @@ void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint
 static HOLT_COLD void end_run(struct holt_events *events, struct holt_run *run) {
   if (run == NULL) return;
   HOLT_LIST_EACH(&events->links, node, next)
-  holt__unsent_except(run, HOLT_CONTAINER(node, struct holt_events_link, node), run->range.to + 1);
+    holt__unsent_except(run, HOLT_CONTAINER(node, struct holt_events_link, node), run->range.to + 1);
   holt_map_remove(&events->runs.by_boot, run->range.boot);
   holt_list_remove(&run->node);
   events->runs.latest = NULL;
@@ -91,7 +91,7 @@ void holt__unsent_settle(struct holt_events *events) {
 void holt__unsent_tell_all(struct holt_events *events) {
   holt__unsent_settle(events);
   HOLT_LIST_EACH(&events->links, node, next)
-  holt__unsent_tell(HOLT_CONTAINER(node, struct holt_events_link, node));
+    holt__unsent_tell(HOLT_CONTAINER(node, struct holt_events_link, node));
 }
 
 static HOLT_COLD struct holt_run *run_new(struct holt_events *events, uint64_t boot, struct holt_buf origin,

@@ -194,7 +194,7 @@ static void list_links(struct holt_graph *graph, struct holt_set *links) {
   size_t annexes = graph->phase == HOLT_PHASE_CLOSED ? 0 : graph->own.annex_count;
   links->count = 0;
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours)
-  if (neighbour->is_up) holt_set_append(links, neighbour->last.boot);
+    if (neighbour->is_up) holt_set_append(links, neighbour->last.boot);
   for (size_t i = 0; i < annexes; i++) holt_set_append(links, graph->own.annexes[i]->boot);
   if (links->count > HOLT_WIRE_NEIGHBOURS_MAX) links->count = HOLT_WIRE_NEIGHBOURS_MAX;
   holt_set_sort(links);

@@ -26,7 +26,7 @@ void holt__strays_mark(struct holt_graph *graph, enum holt_lsa_kind kind) {
   else
     holt_graph_branches(graph);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices)
-  vertex->lsa[kind].is_stray = is_stray(graph, vertex, kind);
+    vertex->lsa[kind].is_stray = is_stray(graph, vertex, kind);
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
     if (kind == HOLT_LSA_INTEREST && holt_graph_is_idle(graph, neighbour))
       holt__vertex_with(graph, neighbour->last.boot, kind)->lsa[kind].is_stray = true;

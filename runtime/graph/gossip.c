@@ -125,8 +125,8 @@ static void on_hello(struct holt_graph *graph, struct holt_neighbour *from, stru
 static void catch_up(struct holt_graph *graph, struct holt_neighbour *neighbour) {
   if (neighbour->state < HOLT_SYNC_GREETED || HOLT_BUS_BUG(NO_CATCH_UP)) return;
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices)
-  if (vertex->lsa[HOLT_LSA_INTEREST].change > neighbour->told)
-    holt__lsa_send(graph, vertex, HOLT_LSA_INTEREST, neighbour);
+    if (vertex->lsa[HOLT_LSA_INTEREST].change > neighbour->told)
+      holt__lsa_send(graph, vertex, HOLT_LSA_INTEREST, neighbour);
 }
 
 /* --- Links ---------------------------------------------------------------------------------------- */

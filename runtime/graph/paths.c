@@ -189,6 +189,6 @@ void holt_graph_services(const struct holt_graph *graph, void (*each)(void *arg,
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     if (vertex == graph->self) continue;
     HOLT_EACH(struct holt_offer, service, &vertex->offers[HOLT_OFFER_SERVICE])
-    each(arg, (const char *)holt_trie_pattern(&service->item, room).data);
+      each(arg, (const char *)holt_trie_pattern(&service->item, room).data);
   }
 }

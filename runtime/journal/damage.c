@@ -79,7 +79,8 @@ static void ask_everybody(struct holt_journal *j, struct holt__damage *damage) {
   damage->is_asked = true;
   j->damages_asked++;
   HOLT_LIST_EACH(&j->exchanges, at, next)
-  holt__exchange_ask_again(j, HOLT_CONTAINER(at, struct holt__exchange, node), &damage->ref, &damage->before);
+    holt__exchange_ask_again(j, HOLT_CONTAINER(at, struct holt__exchange, node), &damage->ref,
+                             &damage->before);
 }
 
 /* As many as there is room for; what was asked for goes to the end, so that all get their turn. */
@@ -171,7 +172,7 @@ void holt__damages_ask_again(void *arg) {
 static void remember(struct holt_journal *j) {
   struct holt_writer w = {0};
   HOLT_LIST_EACH(&j->damages, at, next)
-  holt_write_u64(&w, HOLT_CONTAINER(at, struct holt__damage, node)->position);
+    holt_write_u64(&w, HOLT_CONTAINER(at, struct holt__damage, node)->position);
   holt_journal_set_note(j, HOLT__DAMAGED_NOTE, holt_buf(w.data, w.len));
   holt_writer_free(&w);
 }
@@ -331,7 +332,7 @@ static void identify_again(struct holt_journal *j, const struct holt_list *mende
     bool is_named = false;
     if (damage->is_known) continue;
     HOLT_LIST_EACH(mended, other, following)
-    is_named = is_named || is_named_by(damage, HOLT_CONTAINER(other, struct holt__damage, node));
+      is_named = is_named || is_named_by(damage, HOLT_CONTAINER(other, struct holt__damage, node));
     if (is_named) damage->is_known = identify(j, damage) == 0;
   }
 }

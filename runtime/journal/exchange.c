@@ -182,12 +182,12 @@ void holt__exchange_again(struct holt_journal *j, uint64_t source) {
 
 void holt__exchange_horizons(struct holt_journal *j) {
   HOLT_LIST_EACH(&j->exchanges, at, next)
-  HOLT_CONTAINER(at, struct holt__exchange, node)->owes_horizons = true;
+    HOLT_CONTAINER(at, struct holt__exchange, node)->owes_horizons = true;
 }
 
 void holt__exchange_admitted(struct holt_journal *j, const struct holt_dag_admitted *admitted) {
   HOLT_LIST_EACH(&j->exchanges, at, next)
-  holt_dag_link_admitted(HOLT_CONTAINER(at, struct holt__exchange, node)->link, admitted);
+    holt_dag_link_admitted(HOLT_CONTAINER(at, struct holt__exchange, node)->link, admitted);
 }
 
 static bool is_forked(struct holt_journal *j, const struct holt_dag_ref *ref) {
@@ -477,7 +477,8 @@ bool holt__exchange_wants_quiet(const struct holt_journal *j) {
 
 static void ask_for_missing(struct holt_journal *j) {
   struct holt_dag_want want;
-  while (holt_dag_next_want(j->dag, &want)) HOLT_LIST_EACH(&j->exchanges, at, next) {
+  while (holt_dag_next_want(j->dag, &want))
+    HOLT_LIST_EACH(&j->exchanges, at, next) {
       struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
       if (x->station->source == want.source && x->station->link != NULL) ask(j, x, &want.ref);
     }

@@ -265,7 +265,7 @@ void holt__journal_free(struct holt_journal *j) {
     free(note);
   }
   HOLT_LIST_EACH(&j->exchanges, at, next)
-  holt__exchange_close(j, HOLT_CONTAINER(at, struct holt__exchange, node));
+    holt__exchange_close(j, HOLT_CONTAINER(at, struct holt__exchange, node));
   holt__damages_free(j);
   holt_dag_free(j->dag);
   if (j->book != NULL) holt_book_close(j->book);
@@ -344,7 +344,8 @@ int holt_journal_open(struct holt_journals *all, const struct holt_journal_confi
     if (rc == HOLT_ECORRUPT && holt__journals_close_damaged(all)) rc = open_new(all, config, &j, err);
     if (rc != 0) return rc;
   }
-  if (j->opens++ == 0) HOLT_LIST_EACH(&all->stations, at, next) {
+  if (j->opens++ == 0)
+    HOLT_LIST_EACH(&all->stations, at, next) {
       struct holt__station *station = HOLT_CONTAINER(at, struct holt__station, node);
       if (station->link != NULL) holt__exchange_open(j, station, true);
     }
@@ -355,7 +356,7 @@ int holt_journal_open(struct holt_journals *all, const struct holt_journal_confi
 void holt_journal_close(struct holt_journal *j) {
   if (--j->opens > 0) return;
   HOLT_LIST_EACH(&j->exchanges, at, next)
-  holt__exchange_close(j, HOLT_CONTAINER(at, struct holt__exchange, node));
+    holt__exchange_close(j, HOLT_CONTAINER(at, struct holt__exchange, node));
   j->is_save_due = true;
   holt__journal_stir(j);
 }

@@ -229,7 +229,7 @@ void holt_journals_link_up(struct holt_journals *all, struct holt_link *link) {
   if (all->is_closing || holt_link_is_client(link) || station_of(all, link) != NULL) return;
   struct holt__station *station = station_new(all, link);
   HOLT_LIST_EACH(&all->journals, at, next)
-  holt__exchange_open(HOLT_CONTAINER(at, struct holt_journal, node), station, false);
+    holt__exchange_open(HOLT_CONTAINER(at, struct holt_journal, node), station, false);
 }
 
 void holt_journals_link_down(struct holt_journals *all, struct holt_link *link) {
@@ -263,7 +263,8 @@ void holt_journals_message(struct holt_journals *all, struct holt_link *link,
   uint8_t flags = holt_read_u8(&in);
   station->received = message->number;
   if (station->consumed == 0) station->consumed = message->number - 1; /* the first of this connection */
-  if (!in.failed && message->type == HOLT_WIRE_JOURNAL) HOLT_LIST_EACH(&all->journals, at, next) {
+  if (!in.failed && message->type == HOLT_WIRE_JOURNAL)
+    HOLT_LIST_EACH(&all->journals, at, next) {
       struct holt_journal *j = HOLT_CONTAINER(at, struct holt_journal, node);
       if (strcmp(j->name, name) != 0) continue;
       if (is_client && j->opens > 0 && holt__exchange_of(j, station) == NULL)
@@ -295,7 +296,7 @@ void holt_journals_close(struct holt_journals *all) {
 
 bool holt_journals_are_idle(const struct holt_journals *all) {
   HOLT_LIST_EACH(&all->journals, at, next)
-  if (!holt__journal_is_idle(HOLT_CONTAINER(at, struct holt_journal, node))) return false;
+    if (!holt__journal_is_idle(HOLT_CONTAINER(at, struct holt_journal, node))) return false;
   return true;
 }
 

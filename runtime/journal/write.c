@@ -292,7 +292,8 @@ void holt__journal_take(struct holt_journal *j, const struct holt_dag_result *re
 
 struct holt__chunk *holt__chunk_find(struct holt_journal *j, uint32_t chain, uint64_t number) {
   struct holt_list *const lists[] = {&j->pending, &j->commit.chunks};
-  for (size_t i = 0; i < 2; i++) HOLT_LIST_EACH(lists[i], at, next) {
+  for (size_t i = 0; i < 2; i++)
+    HOLT_LIST_EACH(lists[i], at, next) {
       struct holt__chunk *chunk = HOLT_CONTAINER(at, struct holt__chunk, node);
       if (chunk->chain == chain && number >= chunk->first && number - chunk->first < chunk->count)
         return chunk;
@@ -469,7 +470,7 @@ static int commit_write(void *arg, struct holt_kv_txn *txn) {
   int rc = 0;
   holt_book_begin(book, txn);
   HOLT_LIST_EACH(&c->chunks, at, next)
-  if (rc == 0) rc = append_chunk(c, txn, HOLT_CONTAINER(at, struct holt__chunk, node));
+    if (rc == 0) rc = append_chunk(c, txn, HOLT_CONTAINER(at, struct holt__chunk, node));
   struct holt_reader in = holt_reader(holt_buf(c->authors.data, c->authors.len));
   while (rc == 0 && holt_reader_left(&in) > 0) {
     uint8_t key[4];

@@ -17,7 +17,7 @@
 
 bool holt__link_is_dialled(const struct holt_link *link) {
   HOLT_LIST_EACH(&link->peers, node, next)
-  if (*HOLT_CONTAINER(node, struct holt_peer, link_node)->address != '\0') return true;
+    if (*HOLT_CONTAINER(node, struct holt_peer, link_node)->address != '\0') return true;
   return false;
 }
 
@@ -112,7 +112,7 @@ bool holt_link_is_for_us(const struct holt_link *link) {
       link->refused_why == HOLT_EVERSION || link->refused_why == HOLT_ESECRET)
     return false;
   HOLT_LIST_EACH(&link->peers, node, next)
-  if (!HOLT_CONTAINER(node, struct holt_peer, link_node)->is_met) return true;
+    if (!HOLT_CONTAINER(node, struct holt_peer, link_node)->is_met) return true;
   return false;
 }
 
@@ -124,7 +124,7 @@ static bool is_awaited(const struct holt_link *link, uint64_t patience_ms) {
 
 bool holt_links_await(struct holt_links *links, uint64_t patience_ms) {
   HOLT_LIST_EACH(&links->links, node, next)
-  if (is_awaited(HOLT_CONTAINER(node, struct holt_link, node), patience_ms)) return true;
+    if (is_awaited(HOLT_CONTAINER(node, struct holt_link, node), patience_ms)) return true;
   return false;
 }
 

@@ -44,7 +44,7 @@ static void lose_connection(struct holt_link *link) {
 
 void holt__link_tell(struct holt_link *link, const struct holt_peer_notice *notice) {
   HOLT_LIST_EACH(&link->peers, node, next)
-  holt__links_tell(HOLT_CONTAINER(node, struct holt_peer, link_node), notice);
+    holt__links_tell(HOLT_CONTAINER(node, struct holt_peer, link_node), notice);
 }
 
 /* --- Dropping ------------------------------------------------------------------------------------- */

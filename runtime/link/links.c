@@ -295,7 +295,7 @@ uint64_t holt_links_unacknowledged(const struct holt_links *links) {
     for (int lane = 0; lane < HOLT_LANE_COUNT; lane++) count += holt__lane_out_count(&link->out[lane]);
   }
   HOLT_LIST_EACH(&links->clients, node, next)
-  count += holt__clients_owed(HOLT_CONTAINER(node, struct holt_link, node));
+    count += holt__clients_owed(HOLT_CONTAINER(node, struct holt_link, node));
   return count;
 }
 

@@ -409,7 +409,7 @@ void holt_overlay_seal(struct holt_overlay *overlay) {
 void holt_overlay_clear(struct holt_overlay *overlay) {
   overlay->phase = HOLT_PHASE_SEALED;
   HOLT_LIST_EACH(&overlay->edges, node, next)
-  holt_overlay_link_gone(HOLT_CONTAINER(node, struct holt_edge, node)->link);
+    holt_overlay_link_gone(HOLT_CONTAINER(node, struct holt_edge, node)->link);
 }
 
 void holt_overlay_free(struct holt_overlay *overlay) {

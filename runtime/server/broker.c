@@ -76,7 +76,7 @@ static void on_peer(struct holt_broker *broker, struct holt_party *peer, enum ho
   holt__topics_drop(broker, peer, true);
   holt__handover_peer_down(broker, peer);
   HOLT_LIST_EACH(&broker->clients, node, next)
-  holt__takeover_answered(broker, peer, HOLT_CONTAINER(node, struct holt_party, node));
+    holt__takeover_answered(broker, peer, HOLT_CONTAINER(node, struct holt_party, node));
 }
 
 static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {

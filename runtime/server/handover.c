@@ -73,7 +73,7 @@ void holt__handover_client_down(struct holt_broker *broker, struct holt_party *p
   if (!holt_overlay_is_closed(broker->overlay) || boot == 0 || !holt_graph_has_groups(broker->overlay->graph))
     return;
   HOLT_LIST_EACH(&broker->peers, node, next)
-  holt__tell_released(broker, HOLT_CONTAINER(node, struct holt_party, node), boot, 0);
+    holt__tell_released(broker, HOLT_CONTAINER(node, struct holt_party, node), boot, 0);
 }
 
 void holt__handover_greet(struct holt_broker *broker, const struct holt_party *party) {
@@ -165,7 +165,7 @@ void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, en
 
 static bool owes_events(const struct holt_broker *broker) {
   HOLT_LIST_EACH(&broker->parked, node, next)
-  if (HOLT_CONTAINER(node, struct holt_recent, of_owner)->is_owed) return true;
+    if (HOLT_CONTAINER(node, struct holt_recent, of_owner)->is_owed) return true;
   return false;
 }
 
@@ -200,7 +200,7 @@ static void keep_for_next_start(void *arg, const struct holt_edge *from, const s
 
 void holt_broker_part(struct holt_broker *broker) {
   HOLT_LIST_EACH(&broker->clients, node, next)
-  holt__handover_client_down(broker, HOLT_CONTAINER(node, struct holt_party, node));
+    holt__handover_client_down(broker, HOLT_CONTAINER(node, struct holt_party, node));
   holt__recent_expire(broker);
   if (broker->rounds == QUIET_ROUNDS) { /* else origins keep events for the pools of its next start */
     holt__topics_end(broker, true);

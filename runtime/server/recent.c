@@ -92,7 +92,7 @@ void holt__recent_keep(struct holt_broker *broker, struct holt_recent event) {
 
 void holt__recent_expire(struct holt_broker *broker) {
   HOLT_LIST_EACH(&broker->parked, node, next)
-  evict(broker, HOLT_CONTAINER(node, struct holt_recent, of_owner));
+    evict(broker, HOLT_CONTAINER(node, struct holt_recent, of_owner));
 }
 
 void holt__recent_clear(struct holt_broker *broker, struct holt_list *list) {

@@ -45,7 +45,8 @@ static void look_at_cluster(struct holt_server *s) {
   bool is_news = state.len != s->state.len || memcmp(state.data, s->state.data, state.len) != 0;
   holt_writer_free(&s->state);
   s->state = state;
-  if (!s->view.can_serve) HOLT_LIST_EACH(&s->served, at, next) holt__connection_cut(connection_at(at));
+  if (!s->view.can_serve)
+    HOLT_LIST_EACH(&s->served, at, next) holt__connection_cut(connection_at(at));
   if (!is_news) return;
   HOLT_LIST_EACH(&s->served, at, next) tell_state(connection_at(at));
   HOLT_LIST_EACH(&s->waiting, at, next) tell_state(connection_at(at));

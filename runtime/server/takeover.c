@@ -253,8 +253,8 @@ static void on_surveyed(void *arg, int status) {
   struct holt_broker *broker = arg;
   (void)status;
   HOLT_LIST_EACH(&broker->peers, node, next)
-  if (holt_link_joins_members(HOLT_CONTAINER(node, struct holt_party, node)->link))
-    broker->knows_groups = true;
+    if (holt_link_joins_members(HOLT_CONTAINER(node, struct holt_party, node)->link))
+      broker->knows_groups = true;
   if (!broker->knows_groups || !holt_graph_has_groups(broker->overlay->graph)) return;
   for (struct holt_origin *origin = NULL; (origin = holt_events_next_origin(broker->events, origin)) != NULL;)
     if (intake_of(origin)->unchosen > 0)

@@ -122,7 +122,7 @@ int holt__kv_begin(struct holt_kv_txn *txn) {
 
 int holt__kv_end(struct holt_kv_txn *txn, int status) {
   HOLT_LIST_EACH(&txn->used, node, next)
-  if (status == 0) status = holt__kv_list_flush(HOLT_CONTAINER(node, struct holt__kv_table, node));
+    if (status == 0) status = holt__kv_list_flush(HOLT_CONTAINER(node, struct holt__kv_table, node));
   holt__kv_walk(txn, NULL, NULL);
   /* After some errors SQLite has rolled back by itself. */
   if (status == 0)

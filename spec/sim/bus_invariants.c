@@ -62,7 +62,7 @@ static const char *check_link(const struct holt_link *link, bool walks) {
 static const char *check_links(const struct holt_links *links, bool walks) {
   uint32_t connected = 0;
   HOLT_LIST_EACH(&links->links, node, next)
-  CHECK(check_link(HOLT_CONTAINER(node, struct holt_link, node), walks));
+    CHECK(check_link(HOLT_CONTAINER(node, struct holt_link, node), walks));
   HOLT_LIST_EACH(&links->clients, node, next) {
     const struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
     CHECK(check_link(link, walks));

@@ -170,7 +170,7 @@ static int l_close(lua_State *L) {
   struct room *room = luaL_checkudata(L, 1, ROOM);
   if (room->guests.sim == NULL) return 0;
   HOLT_LIST_EACH(&room->guests.all, node, next)
-  holt_guest_free(HOLT_CONTAINER(node, struct holt_guest, node), true);
+    holt_guest_free(HOLT_CONTAINER(node, struct holt_guest, node), true);
   holt_sim_free(room->guests.sim);
   room->guests.sim = NULL;
   holt_writer_free(&room->guests.mail);
