@@ -214,6 +214,7 @@ struct holt_env *holt_sim_host(struct holt_sim *sim, const char *name) {
   holt_list_init(&host->dials);
   holt_list_init(&host->accepts);
   holt_list_init(&host->works);
+  holt_list_init(&host->ios);
   holt_list_init(&host->udps);
   holt__sim_event_init(&host->wake, host, "wake", wake, host);
   host->wake.is_upkeep = true;

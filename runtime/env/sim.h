@@ -9,7 +9,8 @@
 
 #include "env/env.h"
 
-#define HOLT_SIM_NAME_MAX 63
+#define HOLT_SIM_NAME_MAX   63
+#define HOLT_SIM_DISK_HANGS UINT64_MAX
 
 struct holt_sim;
 
@@ -84,6 +85,11 @@ void holt_sim_pause(struct holt_sim *sim, const char *name, bool is_paused);
 struct holt_sim_disk *holt_sim_disk_of(struct holt_sim *sim, const char *host, const char *path);
 /* While stalled no file job of that directory ends, nor does anything of it happen. */
 void holt_sim_disk_stall(struct holt_sim *sim, const char *host, const char *path, bool is_stalled);
+/* Each sync of a file job, and each work, of this process takes so much longer, also those under way. With
+ * HOLT_SIM_DISK_HANGS no job or work ends; 0 heals the disks. holt_dir_run() never takes time. */
+void holt_sim_disk_delay(struct holt_env *env, uint64_t delay_us);
+/* Give a host that does not run empty disks. Earlier results of holt_sim_disk_of() for it become invalid. */
+void holt_sim_disk_wipe(struct holt_sim *sim, const char *host);
 /* Stream ends that are open in the whole room. */
 unsigned holt_sim_open_streams(const struct holt_sim *sim);
 

@@ -27,8 +27,8 @@ struct sim_dir {
   struct holt_dir dir;
   struct sim_host *host;
   struct sim_slot *slot;
-  struct sim_event event; /* the end of the job under way */
-  bool is_held;           /* it should have ended, but the disk is stalled */
+  struct sim_io io; /* the job under way */
+  bool is_held;     /* it should have ended, but the disk is stalled */
 };
 
 static struct sim_slot *find_slot(struct holt_sim *sim, const char *host, const char *path) {
@@ -63,6 +63,7 @@ static void job_ends(void *arg) {
     d->is_held = true;
     return;
   }
+  holt__sim_io_stop(&d->io);
   struct holt_file_job *job = d->dir.running;
   job->status = run(&d->dir, job->ops, job->count, &job->failed);
   holt__dir_job_done(&d->dir);
@@ -70,11 +71,12 @@ static void job_ends(void *arg) {
 
 static void start(struct holt_dir *dir) {
   struct sim_dir *d = (struct sim_dir *)dir;
-  struct holt_sim *sim = d->host->sim;
-  const struct holt_sim_config *config = &sim->config;
-  uint64_t range = config->disk_max_us > config->disk_min_us ? config->disk_max_us - config->disk_min_us : 0;
-  uint64_t delay = config->disk_min_us + (range == 0 ? 0 : holt_rand_below(&sim->rand, range + 1));
-  holt__sim_event_at(sim, &d->event, sim->now_us + delay);
+  size_t sync_count = 0;
+  for (size_t i = 0; i < dir->running->count; i++) {
+    enum holt_file_op_type type = dir->running->ops[i].type;
+    if (type == HOLT_FILE_SYNC || type == HOLT_FILE_SYNC_DIR) sync_count++;
+  }
+  holt__sim_io_start(&d->io, sync_count);
 }
 
 void holt_sim_disk_stall(struct holt_sim *sim, const char *host, const char *path, bool is_stalled) {
@@ -82,7 +84,7 @@ void holt_sim_disk_stall(struct holt_sim *sim, const char *host, const char *pat
   slot->is_stalled = is_stalled;
   if (is_stalled || slot->open == NULL || !slot->open->is_held) return;
   slot->open->is_held = false;
-  holt__sim_event_at(sim, &slot->open->event, sim->now_us);
+  holt__sim_event_at(sim, &slot->open->io.event, sim->now_us);
 }
 
 /* --- At once -------------------------------------------------------------------------------------- */
@@ -125,7 +127,7 @@ static int list(struct holt_dir *dir, char ***names, size_t *count, struct holt_
 
 static void free_dir(struct holt_dir *dir) {
   struct sim_dir *d = (struct sim_dir *)dir;
-  holt__sim_event_cancel(d->host->sim, &d->event);
+  holt__sim_io_stop(&d->io);
   d->slot->open = NULL;
   free(d);
 }
@@ -145,7 +147,7 @@ int holt__sim_dir_open(struct holt_env *env, const char *path, struct holt_dir *
   d->slot = slot;
   slot->open = d;
   slot->is_made = true;
-  holt__sim_event_init(&d->event, host, "file", job_ends, d);
+  holt__sim_io_init(&d->io, host, "file", job_ends, d);
   holt__dir_init(&d->dir, env, &dir_ops, path);
   d->dir.simulated = slot->disk;
   *out = &d->dir;
@@ -178,12 +180,22 @@ void holt__sim_host_files_free(struct sim_host *host) {
   }
 }
 
+static void free_slot(struct sim_slot *slot) {
+  HOLT_ASSERT(slot->open == NULL);
+  holt_list_remove(&slot->node);
+  holt_sim_disk_free(slot->disk);
+  free(slot->path);
+  free(slot);
+}
+
 void holt__sim_disks_free(struct holt_sim *sim) {
+  HOLT_LIST_EACH(&sim->disks, node, next) free_slot(HOLT_CONTAINER(node, struct sim_slot, node));
+}
+
+void holt_sim_disk_wipe(struct holt_sim *sim, const char *host) {
   HOLT_LIST_EACH(&sim->disks, node, next) {
     struct sim_slot *slot = HOLT_CONTAINER(node, struct sim_slot, node);
-    holt_sim_disk_free(slot->disk);
-    free(slot->path);
-    free(slot);
+    if (strcmp(slot->host, host) == 0) free_slot(slot);
   }
 }
 

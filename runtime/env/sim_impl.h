@@ -19,6 +19,14 @@ struct sim_event {
   void *arg;
 };
 
+/* A file job or a work that waits for the disk (sim_latency.c). */
+struct sim_io {
+  struct sim_event event; /* its end */
+  struct holt_list node;  /* in host->ios */
+  uint64_t healthy_end_us;
+  size_t sync_count;
+};
+
 struct sim_bottleneck {
   uint64_t bytes_per_s; /* 0: no limit */
   uint64_t free_us;     /* when it has passed all that it was given */
@@ -65,6 +73,8 @@ struct sim_host {
   struct sim_event wake; /* timers and posts */
   bool is_paused, is_unplugged;
   double skew_s;
+  uint64_t sync_delay_us;    /* see holt_sim_disk_delay */
+  struct holt_list ios;      /* of sim_io */
   struct holt_list deferred; /* of sim_event */
   struct holt_list streams, listeners, dials, accepts, works;
   struct holt_list udps; /* sim_udp.c */
@@ -113,6 +123,12 @@ int holt__sim_udp(struct holt_env *env, const struct holt_udp_options *options, 
 void holt__sim_udp_disturb(struct holt_sim *sim, const char *a, const char *b);
 /* The host's process is gone: break its streams, forget its listeners and dials. */
 void holt__sim_host_sockets_free(struct sim_host *host);
+
+/* `run` is called when the disk is done, and must call holt__sim_io_stop(). */
+void holt__sim_io_init(struct sim_io *io, struct sim_host *host, const char *kind, void (*run)(void *),
+                       void *arg);
+void holt__sim_io_start(struct sim_io *io, size_t sync_count);
+void holt__sim_io_stop(struct sim_io *io);
 
 int holt__sim_dir_open(struct holt_env *env, const char *path, struct holt_dir **out, struct holt_err *err);
 /* The host is gone: what its disks have not synced may be lost. */

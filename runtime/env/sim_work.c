@@ -10,12 +10,12 @@
 
 struct sim_job {
   struct holt_list node; /* in host->works */
-  struct sim_event event;
+  struct sim_io io;
   struct holt_work *work;
 };
 
 static void job_free(struct sim_job *job) {
-  holt__sim_event_cancel(job->event.host->sim, &job->event);
+  holt__sim_io_stop(&job->io);
   holt_list_remove(&job->node);
   free(job);
 }
@@ -31,16 +31,12 @@ static void job_ends(void *arg) {
 
 void holt__sim_work(struct holt_env *env, struct holt_work *work) {
   struct sim_host *host = (struct sim_host *)env;
-  struct holt_sim *sim = host->sim;
-  const struct holt_sim_config *config = &sim->config;
-  uint64_t range = config->disk_max_us > config->disk_min_us ? config->disk_max_us - config->disk_min_us : 0;
-  uint64_t delay = config->disk_min_us + (range == 0 ? 0 : holt_rand_below(&sim->rand, range + 1));
   struct sim_job *job = holt_alloc(sizeof *job);
   job->work = work;
   work->job = job;
-  holt__sim_event_init(&job->event, host, "work", job_ends, job);
+  holt__sim_io_init(&job->io, host, "work", job_ends, job);
   holt_list_push(&host->works, &job->node);
-  holt__sim_event_at(sim, &job->event, sim->now_us + delay);
+  holt__sim_io_start(&job->io, 1);
 }
 
 void holt__sim_host_works_free(struct sim_host *host) {

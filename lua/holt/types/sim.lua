@@ -229,10 +229,32 @@ function Scenario:pause(node, seconds) end
 ---@param node string|integer
 function Scenario:resume(node) end
 
----Set the wall clock of a node ahead, or behind. Timers and `holt.now` are not affected.
+---Set the wall clock of a node ahead, or behind; 0 corrects it. Timers and `holt.now` are not affected.
 ---@param node string|integer
 ---@param seconds number
 function Scenario:skew(node, seconds) end
+
+---Set the wall clock of a node to a time, from which it runs on. `s:skew(node, 0)` corrects it.
+---@param node string|integer
+---@param time number Seconds since 1970.
+function Scenario:set_clock(node, time) end
+
+---Let each sync of the node's disk take that much longer, also after a restart. Not under `test.real`.
+---@param node string|integer
+---@param seconds number
+function Scenario:slow_disk(node, seconds) end
+
+---Let no write to the node's disk end, also after a restart. Not under `test.real`.
+---@param node string|integer
+function Scenario:hang_disk(node) end
+
+---End `slow_disk` or `hang_disk`. The writes that have waited end now.
+---@param node string|integer
+function Scenario:heal_disk(node) end
+
+---Crash a node, and start it again under its name with an empty disk.
+---@param node string|integer
+function Scenario:replace(node) end
 
 ---Start another node, which by default dials all others. With a topology file it has the options of the first node.
 ---@param node? string|table A name, or a node as in a topology file.

@@ -86,6 +86,22 @@ static int l_skew(lua_State *L) {
   return 0;
 }
 
+/* delay_disk(name, delay of each sync). With a negative delay the disk hangs. */
+static int l_delay_disk(lua_State *L) {
+  struct holt_guest *guest = check_guest(L);
+  lua_Integer delay_us = luaL_checkinteger(L, 3);
+  holt_sim_disk_delay(guest->env, delay_us < 0 ? HOLT_SIM_DISK_HANGS : (uint64_t)delay_us);
+  return 0;
+}
+
+static int l_wipe(lua_State *L) {
+  struct room *room = check_room(L);
+  const char *name = luaL_checkstring(L, 2);
+  luaL_argcheck(L, find_guest(room, NULL, name) == NULL, 2, "this node runs");
+  holt_sim_disk_wipe(room->guests.sim, name);
+  return 0;
+}
+
 /* way(from, to, is_cut, delay) */
 static int l_way(lua_State *L) {
   struct holt_sim *sim = check_room(L)->guests.sim;
@@ -215,11 +231,22 @@ static struct holt_writer *compile_modules(lua_State *L) {
 /* sim_room(seed, longest delay of the network, of a disk, trace) -> room. `trace`: true, or the one to expect
  */
 static int l_sim_room(lua_State *L) {
-  static const luaL_Reg methods[] = {{"start", l_start},       {"ask", l_ask},     {"crash", l_crash},
-                                     {"pause", l_pause},       {"skew", l_skew},   {"way", l_way},
-                                     {"drop", l_drop},         {"run", l_run},     {"result", l_result},
-                                     {"throttle", l_throttle}, {"bytes", l_bytes}, {"close", l_close},
-                                     {"__gc", l_close},        {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"start", l_start},
+                                     {"ask", l_ask},
+                                     {"crash", l_crash},
+                                     {"pause", l_pause},
+                                     {"skew", l_skew},
+                                     {"way", l_way},
+                                     {"drop", l_drop},
+                                     {"run", l_run},
+                                     {"result", l_result},
+                                     {"throttle", l_throttle},
+                                     {"bytes", l_bytes},
+                                     {"close", l_close},
+                                     {"delay_disk", l_delay_disk},
+                                     {"wipe", l_wipe},
+                                     {"__gc", l_close},
+                                     {NULL, NULL}};
   struct holt_sim_config config = {.seed = (uint64_t)luaL_checkinteger(L, 1), .turn_us = TURN_US};
   config.delay_max_us = (uint32_t)luaL_checkinteger(L, 2);
   config.disk_max_us = (uint32_t)luaL_checkinteger(L, 3);

@@ -23,6 +23,7 @@ local AMOUNTS = { skew = SKEWS, throttle = RATES, slow = { 0.1, 0.5, 2, 10, 20 }
   lost_answer = { 0, 0, 1, 2, 3 } }
 local IS_OUTSIDE = { slow = true, unreachable = true, lost_request = true, lost_answer = true }
 local IS_DEPLOY = { stop = true, reload = true, bad_reload = true }
+local UNITS = { { name = "years", seconds = 365 * 86400 }, { name = "days", seconds = 86400 }, { name = "hours", seconds = 3600 } }
 local PATIENCE = 120000000 -- for a stop or a reload
 
 local PLANTED = "the simulation has planted an error at the end of the script"
@@ -204,6 +205,15 @@ function M.reload(run, node, source, is_bad)
   return notes, err
 end
 
+local function span(seconds)
+  for _, unit in ipairs(UNITS) do
+    if seconds >= 2 * unit.seconds then
+      return ("%.3g %s"):format(seconds / unit.seconds, unit.name)
+    end
+  end
+  return ("%g s"):format(seconds)
+end
+
 ---@param run holt.test.sim.Run
 ---@param node holt.test.sim.Node
 ---@param seconds number
@@ -212,8 +222,42 @@ function M.skew(run, node, seconds)
   if node.state ~= "down" then
     run.machines:skew(node.name, seconds)
   end
-  local how = seconds == 0 and "right again" or ("%g s %s"):format(math.abs(seconds), seconds > 0 and "ahead" or "behind")
+  local how = seconds == 0 and "right again" or ("%s %s"):format(span(math.abs(seconds)), seconds > 0 and "ahead" or "behind")
   disturb(run, ("the clock of %s is %s"):format(node.name, how))
+end
+
+---@param run holt.test.sim.Run
+---@param node holt.test.sim.Node
+---@param time number Seconds since 1970.
+function M.set_clock(run, node, time)
+  M.skew(run, node, time - run.machines:time_of_day())
+end
+
+---@param run holt.test.sim.Run
+---@param node holt.test.sim.Node
+---@param seconds number Added to each sync, also after a restart. With math.huge the disk hangs.
+function M.delay_disk(run, node, seconds)
+  node.disk_delay = seconds
+  if node.state ~= "down" then
+    run.machines:delay_disk(node.name, seconds)
+  end
+  if seconds == math.huge then
+    disturb(run, ("the disk of %s hangs"):format(node.name))
+  elseif seconds > 0 then
+    disturb(run, ("the disk of %s takes %g s for a sync"):format(node.name, seconds))
+  else
+    disturb(run, ("the disk of %s is healthy again"):format(node.name))
+  end
+end
+
+---Crash a node, and give it an empty, healthy disk.
+---@param run holt.test.sim.Run
+---@param node holt.test.sim.Node
+function M.wipe(run, node)
+  M.crash(run, node)
+  run.machines:wipe(node.name)
+  node.disk_delay = 0
+  disturb(run, node.name .. " gets an empty disk")
 end
 
 -- --- Schedules ----------------------------------------------------------------------------------------------------

@@ -81,7 +81,17 @@ function Machines:start(name, _, env)
   process.reader, self.processes[name] = core.go(read_parcels, self, name, process), process
   self.doors[name]:belongs_to(process.program.process:pid())
   self.doors[name]:open(options.listen)
-  return options, ("%s/run%d-%s"):format(folder.path(), self.number, name)
+  return options, ("%s/run%d%s-%s"):format(folder.path(), self.number, self.disks[name] or "", name)
+end
+
+-- The next start gets another folder.
+function Machines:wipe(name)
+  self.wipes = self.wipes + 1
+  self.disks[name] = "." .. self.wipes
+end
+
+function Machines.time_of_day()
+  return core.wall()
 end
 
 function Machines:send(name, bytes)
@@ -161,5 +171,5 @@ end
 return function()
   runs = runs + 1
   return setmetatable({ number = runs, now = 0, began = core.now(), processes = {}, doors = {}, mail = {}, is_cut = {},
-    programs = #program.all(), agent = folder.write(".agent.lua", AGENT) }, Machines)
+    disks = {}, wipes = 0, programs = #program.all(), agent = folder.write(".agent.lua", AGENT) }, Machines)
 end

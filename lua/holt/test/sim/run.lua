@@ -23,6 +23,8 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@class holt.test.sim.Node: holt.test.sim.Plan
 ---@field state "new"|"running"|"paused"|"down"
 ---@field starts integer
+---@field skew number Seconds that its clock is ahead.
+---@field disk_delay number Seconds that are added to each sync; math.huge while its disk hangs.
 ---@field is_stopping? boolean It was told to stop since its last start.
 ---@field urls? string[] Of the HTTP servers that its latest script has opened.
 
@@ -69,7 +71,7 @@ end
 ---@param plan holt.test.sim.Plan
 ---@return holt.test.sim.Node
 function Run:add(plan)
-  local node = setmetatable({ state = "new", starts = 0, output = {}, skew = 0 }, { __index = plan })
+  local node = setmetatable({ state = "new", starts = 0, output = {}, skew = 0, disk_delay = 0 }, { __index = plan })
   table.insert(self.nodes, node)
   self.nodes[plan.name], self.hosts[plan.name:lower()] = node, plan.name
   for _, other in ipairs(self.nodes) do
@@ -102,6 +104,9 @@ function Run:start(node)
   end
   node.is_starting, self.starting = true, self.starting + 1
   machines:skew(node.name, node.skew)
+  if node.disk_delay > 0 then
+    machines:delay_disk(node.name, node.disk_delay)
+  end
   machines:send(node.name, parcel.to_node("paths", package.path, package.cpath))
   machines:send(node.name, parcel.to_node("start", {
     script = node.script, source = node.source, args = node.args, env = node.env, options = given, data = settings.data ~= false and data,

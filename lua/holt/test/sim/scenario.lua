@@ -15,6 +15,7 @@ local waiting = require("holt.test.waiting")
 
 local M = {}
 
+local CLOCK_MAX = 1e10 -- seconds: about 300 years
 local PATIENCE = 120 -- seconds for an eval, or a condition without a time of its own
 
 -- A virtual clock gives the same result on every machine; real processes obey HOLT_TEST_TIMEOUT.
@@ -27,8 +28,12 @@ local methods = {}
 
 local refuse = waiting.fail
 
+local function is_between(value, min, max)
+  return type(value) == "number" and value >= min and value <= max
+end
+
 local function microseconds(seconds)
-  if type(seconds) ~= "number" or not (seconds >= 0 and seconds <= 1e9) then
+  if not is_between(seconds, 0, 1e9) then
     refuse("expected a number of seconds, got %s", tostring(seconds))
   end
   return math.floor(seconds * 1e6 + 0.5)
@@ -393,8 +398,45 @@ function methods.resume(run, name)
 end
 
 function methods.skew(run, name, seconds)
-  microseconds(type(seconds) == "number" and math.abs(seconds) or seconds)
-  faults.skew(run, node_of(run, name), seconds)
+  if not is_between(seconds, -CLOCK_MAX, CLOCK_MAX) then
+    refuse("expected a number of seconds, got %s", tostring(seconds))
+  end
+  faults.skew(run, node_of(run, name), math.max(seconds, -run.machines:time_of_day()))
+end
+
+function methods.set_clock(run, name, time)
+  if not is_between(time, 0, CLOCK_MAX) then
+    refuse("s:set_clock takes a node and the seconds since 1970, got %s; s:skew(node, 0) corrects a clock", tostring(time))
+  end
+  faults.set_clock(run, node_of(run, name), time)
+end
+
+local function delay_disk(run, name, seconds)
+  if run.settings.is_real then
+    refuse("test.real cannot make a disk slow or hang; use test.sim")
+  end
+  faults.delay_disk(run, node_of(run, name), seconds)
+end
+
+function methods.slow_disk(run, name, seconds)
+  delay_disk(run, name, microseconds(seconds) / 1e6)
+end
+
+function methods.hang_disk(run, name, ...)
+  if ... ~= nil then
+    refuse("s:hang_disk takes one node; its disk hangs until s:heal_disk")
+  end
+  delay_disk(run, name, math.huge)
+end
+
+function methods.heal_disk(run, name)
+  delay_disk(run, name, 0)
+end
+
+function methods.replace(run, name)
+  local node = take_over(run, name)
+  faults.wipe(run, node)
+  faults.restart(run, node)
 end
 
 function methods.add(run, what)

@@ -5,6 +5,7 @@ local dice = require("holt.test.sim.dice")
 local parcel = require("holt.test.sim.parcel")
 
 local NETWORKS, DISKS = { 300, 1000, 5000, 20000 }, { 200, 2000, 10000 } -- a seed has one longest delay of each
+local EPOCH = 1.6e9 -- as in runtime/env/sim.c
 local EVENTS_AT_ONCE = 2000
 local PARCEL, LOG = 0, 1
 local EVENTS = { wake = "a timer or task", deliver = "a message", transmit = "a message", file = "a write to its disk",
@@ -35,12 +36,23 @@ function Machines:start(name, starts)
   return { listen = ":7000" }, "data"
 end
 
-for _, verb in ipairs { "ask", "crash", "pause", "skew", "way", "drop", "throttle", "bytes" } do
+for _, verb in ipairs { "ask", "crash", "pause", "skew", "way", "drop", "throttle", "bytes", "wipe" } do
   Machines[verb] = function(self, ...)
     return self.room[verb](self.room, ...)
   end
 end
 Machines.send = Machines.ask
+
+---@param name string
+---@param seconds number Added to each sync. With math.huge the disk hangs.
+function Machines:delay_disk(name, seconds)
+  self.room:delay_disk(name, seconds == math.huge and -1 or math.floor(seconds * 1e6))
+end
+
+---@return number seconds What a correct clock shows, since 1970.
+function Machines:time_of_day()
+  return EPOCH + self.began + self.now / 1e6
+end
 
 ---Go on up to a time, or until something is heard.
 ---@param up_to integer
