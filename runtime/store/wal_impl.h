@@ -9,7 +9,7 @@
 #define WAL_MAGIC       "holt.wal"
 #define WAL_BATCH_MAGIC 0xb7a9c5e3u
 #define WAL_END_MAGIC   0xe5d3b1f7u
-#define WAL_VERSION     4u /* earlier ones are still read: docs/internals/log-format.md */
+#define WAL_VERSION     5u /* earlier ones are still read: docs/internals/log-format.md */
 
 enum {
   WAL_HEADER_BYTES = 128, /* of a segment, before the snapshot's bytes */

@@ -2,6 +2,7 @@
 # The earlier commits that upgrades start from and linters compare with. The file `released` has the last two releases, the newer first.
 { read -r released && read -r released_before; } <scripts/checks/released
 untyped=e1a928dd97da301c63092f44efd172aa484027aa # its Lua files are older than the type checker; no release moves this
+oldest=$untyped                                  # release 0.1, which has no quota and serves no clients
 
 # has_commit COMMIT WHAT: whether this clone has that commit; if not, it names WHAT as skipped.
 has_commit() {
@@ -26,4 +27,6 @@ provide_release() {
   return 1
 }
 
-provide_releases() { provide_release HOLT_OLD "$released" && provide_release HOLT_OLDER "$released_before"; }
+provide_releases() {
+  provide_release HOLT_OLD "$released" && provide_release HOLT_OLDER "$released_before" && provide_release HOLT_OLDEST "$oldest"
+}

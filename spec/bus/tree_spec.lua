@@ -246,7 +246,7 @@ describe("a node that is slow with one subject", function()
 end)
 
 describe("nodes of an older release in a graph with loops", function()
-  releases.each("hear, relay and emit every event once and in order", function(old, new)
+  releases.all("hear, relay and emit every event once and in order", function(old, new)
     local function start(name, program, ...)
       test.executable = program
       return test.start { name = name, script = NODE, connect = { ... } }

@@ -288,7 +288,7 @@ describe("a client in a process of its own", function()
     assert.not_matches("is down", client:output())
   end)
 
-  releases.one("HOLT_OLDER", "says that a member of an older holt takes no clients", function(program)
+  releases.one("HOLT_OLDEST", "says that a member of an older holt takes no clients", function(program)
     local old = test.start({ name = "old", script = MEMBER:gsub("COUNT", 1), program = program })
     local client = test.start({ name = "c", script = CLIENT, listen = false, connect = { old } })
     client:wait_output("node 'old' takes no clients: it is in no cluster, or runs a holt before 0.2")

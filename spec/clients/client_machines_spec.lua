@@ -127,7 +127,7 @@ listen holt
     assert.equal(2, clients:eval("client:counter('n'):add(1)"))
   end)
 
-  releases.one("HOLT_OLD", "of the last release stay at a crowded member, while new ones move", function(program)
+  releases.one("HOLT_OLDER", "of release 0.2 stay at a crowded member, while new ones move", function(program)
     local first = test.start({ name = "m1", script = MEMBER:gsub("COUNT", 2) })
     local second = test.start({ name = "m2", script = MEMBER:gsub("COUNT", 2), connect = { first } })
     first:wait_for("node:ready()")

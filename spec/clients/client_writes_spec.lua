@@ -124,7 +124,7 @@ describe("the revision of a client's write", function()
       assert.same({ true, 0, entry.revision }, s:eval("c1", "return { err:outcome(10) }"))
     end)
 
-  releases.one("HOLT_OLD", "is nil at an older member, whose entries and pages have revisions", function(program)
+  releases.one("HOLT_OLDER", "is nil at an older member, whose entries and pages have revisions", function(program)
     local old = test.start({ name = "old", script = SCRIPT:format("members = 1"), program = program })
     local client = test.start({ name = "c", script = SCRIPT:format("client = true"), listen = false, connect = { old } })
     old:eval("assert(node:ready(30)) watch = map:watch()")

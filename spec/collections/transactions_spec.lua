@@ -434,7 +434,7 @@ describe("a transaction of a client behind 40 ms", function()
 end)
 
 describe("a transaction beside a member of the last release", function()
-  releases.one("HOLT_OLD", "adds to a counter, at a member and at a client", function(old)
+  releases.each("adds to a counter, at a member and at a client", function(old)
     local function script(settings)
       return ("node = require('holt').node { cluster = { %s } } assert(node:ready(600)) is_up = true"):format(settings)
     end

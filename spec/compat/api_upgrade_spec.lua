@@ -1,10 +1,10 @@
--- A client of this release serves the API through a member of the last one.
+-- A client of this release serves the API through a member of an older one.
 local holt = require("holt")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 describe("the API of a client", function()
-  releases.one("HOLT_OLD", "tells the revision of a write at a member of the other release", function(old, new)
+  releases.each("tells the revision of a write at a member of the other release", function(old, new)
     test.executable = old
     local member = test.start { name = "m", script = 'node = require("holt").node { cluster = { members = 1 } }' }
     test.executable = new

@@ -15,7 +15,7 @@ local CLIENT = [[
 local BURST = 10
 
 describe("clients of two releases", function()
-  releases.one("HOLT_OLD", "move between members of both, and are served and hear events at each", function(OLD, NEW)
+  releases.each("move between members of both, and are served and hear events at each", function(OLD, NEW)
     local member_script, client_script, members, clients = test.write("member.lua", MEMBER), test.write("client.lua", CLIENT), {}, {}
     test.executable = OLD
     for i = 1, 3 do

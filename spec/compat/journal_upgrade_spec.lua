@@ -19,7 +19,7 @@ describe("a journal's holder of the older release", function()
     return nodes.start({ name = name, program = program, script = SCRIPT, connect = connect, flags = flags })
   end
 
-  releases.each("handles and passes on entries with keys, and finds them by key after its upgrade", function(OLD, NEW, is_last)
+  releases.all("handles and passes on entries with keys, and finds them by key after its upgrade", function(OLD, NEW, version)
     local a = start(NEW, "a")
     local old = start(OLD, "old", { a })
     local c = start(NEW, "c", { old })
@@ -33,10 +33,10 @@ describe("a journal's holder of the older release", function()
     assert.same({ 7, 17, 27 }, upgraded:eval("return numbers('order-7')"))
     upgraded:stop()
     local back = assert(require("holt").process.run({ OLD, "journal", "stats", "--db", nodes.folder() .. "/old", "--name", "orders" }))
-    assert.equal(not is_last, back.stderr:find("written by a newer holt") ~= nil, back.stderr) -- the last one has the same layout
+    assert.equal(version < 3, back.stderr:find("written by a newer holt") ~= nil, back.stderr) -- later ones have the same layout
   end)
 
-  releases.each("is the centre of a gateway that only sends, and confirms what the gateway drops", function(OLD)
+  releases.all("is the centre of a gateway that only sends, and confirms what the gateway drops", function(OLD)
     local WATCH = "refused = 0 log.events:on('refused', function() refused = refused + 1 end)"
     local centre = start(OLD, "centre")
     centre:eval(WATCH)

@@ -117,7 +117,7 @@ end
 
 describe("nodes of two releases on narrow links", function()
   for seed = SEED, SEED + SEEDS - 1 do
-    releases.each("keep shared objects linearizable, and events once and in order, with seed " .. seed, function(OLD, NEW)
+    releases.all("keep shared objects linearizable, and events once and in order, with seed " .. seed, function(OLD, NEW)
       run(seed, OLD, NEW)
     end)
   end

@@ -13,7 +13,7 @@ local NEXT_AFTER_FAILURE = [[
   return (queue:pop())]]
 
 describe("members of an older release that are started again with this one", function()
-  releases.each("elect a leader together with new members when theirs is killed", function(OLD, NEW)
+  releases.all("elect a leader together with new members when theirs is killed", function(OLD, NEW)
     local list = {}
     for i, program in ipairs { NEW, OLD, NEW } do
       nodes.executable = program
@@ -32,7 +32,7 @@ describe("members of an older release that are started again with this one", fun
     assert.is_true(list[2]:eval("assert(node:ready(20)) return node:map('stock'):get(2, { linearizable = true })", 30))
   end)
 
-  releases.each("share a slow network with new members: large values cause no election, and a snapshot reaches them", function(OLD, NEW)
+  releases.all("share a slow network with new members: large values cause no election, and a snapshot reaches them", function(OLD, NEW)
     local list, script = {}, nodes.write("member.lua", [[
       node = require("holt").node { cluster = { members = 3, election_timeout = 2, snapshot_threshold = 1500 } }
       files = node:map("files")
@@ -56,7 +56,7 @@ describe("members of an older release that are started again with this one", fun
     list[3]:wait_for("files:get('small') == 3100 and #files:get('n1') == 3000000", 30)
   end)
 
-  releases.each("answer every call meanwhile, and refuse in words what not all of them know yet", function(OLD, NEW, is_last)
+  releases.all("answer every call meanwhile, and refuse in words what not all of them know yet", function(OLD, NEW, version)
     nodes.executable = OLD
     local port, list = nodes.free_ports(3), {}
     for i = 1, 3 do
@@ -101,9 +101,9 @@ describe("members of an older release that are started again with this one", fun
       if i < 3 then
         assert.is_true(node:eval("local lock <close> = node:lock('early') return lock ~= nil"))
         assert.is_true(node:eval("return node:queue('jobs'):push('old')"))
-        assert.equal("failed", node:eval(NEXT_AFTER_FAILURE)) -- the rule of the older members
+        assert.equal(version < 4 and "failed" or "healthy", node:eval(NEXT_AFTER_FAILURE)) -- the rule of the older members
       end
-      if i < 3 and not is_last then
+      if i < 3 and version < 3 then
         local code, text = node:eval("local done, err = node:map('vouchers'):destroy() return err.code, err.message")
         assert.equal("wrong_version", code)
         assert.matches("update", text)
@@ -131,7 +131,7 @@ describe("members of an older release that are started again with this one", fun
     assert.same({ "old", "old", "new", "new", "new" }, list[2]:eval("return node:queue('jobs'):export().items"))
   end)
 
-  releases.one("HOLT_OLDER", "refuse their own writes at their quota, and agree on one once the last member is updated", function(OLD, NEW)
+  releases.one("HOLT_OLDEST", "refuse their own writes at their quota, and agree on one once the last member is updated", function(OLD, NEW)
     local script = [[
       local holt = require "holt"
       node = holt.node { cluster = { members = 2, max_state_bytes = QUOTA } }
@@ -157,7 +157,7 @@ describe("members of an older release that are started again with this one", fun
     assert.equal(old:eval(hash), new:eval(hash))
   end)
 
-  releases.one("HOLT_OLD", "refuse tenants and results until the last is updated; then an old client does such jobs", function(OLD, NEW)
+  releases.one("HOLT_OLDER", "refuse tenants and results until the last is updated; then an old client does such jobs", function(OLD, NEW)
     local function start(name, cluster, connect)
       local script = ("node = require('holt').node { cluster = %s }"):format(cluster or "{ client = true }")
       return nodes.start({ name = name, script = script, connect = { connect }, listen = cluster ~= nil,
@@ -206,7 +206,7 @@ describe("members of an older release that are started again with this one", fun
       return job.body, job.key, job:ack()]], 60) })
   end)
 
-  releases.one("HOLT_OLD", "import a queue without its options, results and histories, and with its attempts", function(OLD, NEW)
+  releases.one("HOLT_OLDER", "import a queue without its options, results and histories, and with its attempts", function(OLD, NEW)
     local function start(name, connect)
       return nodes.start({ name = name, script = "node = require('holt').node { cluster = { members = 2 } }", connect = { connect } })
     end
@@ -239,7 +239,7 @@ describe("members of an older release that are started again with this one", fun
     assert.equal(2, new:eval("node:queue('script'):get(7).attempts"))
   end)
 
-  releases.each("refuse a folder that this one has written", function(OLD)
+  releases.all("refuse a folder that this one has written", function(OLD)
     local script = nodes.write("one.lua", "node = require('holt').node { cluster = { members = 1 } } assert(node:ready(20)) node:close()")
     local function run(program)
       return assert(require("holt").process.run({ program, "run", script, "--name=n", "--data=" .. nodes.folder() .. "/n" }))

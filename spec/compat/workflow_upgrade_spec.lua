@@ -1,4 +1,4 @@
--- A script with a workflow is deployed while a member still runs the last release, which lacks operations that runs need.
+-- A script with a workflow is deployed while a member still runs release 0.2, which lacks operations that runs need.
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
@@ -17,7 +17,7 @@ local WORKFLOW = [[
 
 describe("a run of a workflow", function()
   for _, kind in ipairs { "member", "client" } do
-    releases.one("HOLT_OLD", ("waits at a %s until all members are upgraded, and repeats no step"):format(kind), function(old, new)
+    releases.one("HOLT_OLDER", ("waits at a %s until all members are upgraded, and repeats no step"):format(kind), function(old, new)
       test.executable = old
       local last = test.start { name = "last", script = MEMBER, options = { data = test.folder() .. "/last" } }
       test.executable = new

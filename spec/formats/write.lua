@@ -36,7 +36,7 @@ if stock.destroy then -- from format 4 on
   assert(node:map("scratch"):set("a", 1))
   assert(node:map("scratch"):destroy())
 end
-if arg[1] == "5" then
+if tonumber(arg[1]) >= 5 then
   local hooks = node:queue("hooks")
   assert(node:queue("texts", { rate = 2.5, attempts = 3 }):ready(20) and node:queue("texts"):pause({ seconds = 1e9 }))
   assert(hooks:put("down"))

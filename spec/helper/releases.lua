@@ -1,10 +1,14 @@
 --- Specs with the programs of earlier releases, which `scripts/test --slow` builds: HOLT_OLD is the last one, HOLT_OLDER the one before.
+-- HOLT_OLDEST is release 0.1.
 local busted = require("busted")
 local test = require("holt.test")
 
 local M = {}
 
----Define the spec `f(old, new)` for the release in one variable. It gets both programs, and may set `test.executable` to either.
+-- The newest version of the shared objects that each release supports.
+local VERSIONS = { HOLT_OLD = 4, HOLT_OLDER = 3, HOLT_OLDEST = 2 }
+
+---Define the spec `f(old, new, version)` for the release in one variable. It gets both programs, and may set `test.executable` to either.
 function M.one(variable, name, f)
   busted.it(("%s (%s) #slow"):format(name, variable), function()
     local old, new = os.getenv(variable), test.executable
@@ -12,14 +16,20 @@ function M.one(variable, name, f)
       return busted.pending(variable .. " names no program")
     end
     local _ <close> = setmetatable({}, { __close = function() test.executable = new end })
-    f(old, new, variable == "HOLT_OLD")
+    f(old, new, VERSIONS[variable])
   end)
 end
 
----The same for each release; a third argument of `f` says whether it is the last one.
+---The same for each of the last two releases.
 function M.each(name, f)
   M.one("HOLT_OLD", name, f)
   M.one("HOLT_OLDER", name, f)
+end
+
+---The same for those and release 0.1.
+function M.all(name, f)
+  M.each(name, f)
+  M.one("HOLT_OLDEST", name, f)
 end
 
 return M
