@@ -3,7 +3,7 @@ local holt = require("holt")
 local nodes = require("holt.test")
 
 describe("a data folder of format", function()
-  for _, format in ipairs({ 1, 2, 3, 4, 5 }) do
+  for _, format in ipairs({ 1, 2, 3, 4, 5, 6 }) do
     describe(tostring(format), function()
       local node
       before_each(function()
