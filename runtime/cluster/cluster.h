@@ -259,9 +259,7 @@ void holt_cluster_status(struct holt_cluster *cluster, struct holt_cluster_statu
 uint64_t holt_cluster_self(const struct holt_cluster *cluster); /* the id of this member; 0: no id */
 bool holt_cluster_is_leader(const struct holt_cluster *cluster);
 /* The ids of members are odd, and those of clients even. */
-static inline bool holt_cluster_is_client_id(uint64_t id) {
-  return id % 2 == 0;
-}
+bool holt_cluster_is_client_id(uint64_t id);
 /* A restored or recovered cluster keeps the upper half of the id of the cluster whose state it has. */
 static inline bool holt_cluster_ids_are_related(uint64_t a, uint64_t b) {
   return a >> 32 == b >> 32;
@@ -271,7 +269,7 @@ static inline bool holt_cluster_ids_are_related(uint64_t a, uint64_t b) {
 uint64_t holt_cluster_member_id(struct holt_cluster *cluster, const char *name);
 const char *holt_cluster_member_name(struct holt_cluster *cluster, uint64_t id);
 
-/* --- The state apart from its cluster: copy.c, rebuild.c -------------------------------------------- */
+/* --- The state apart from its cluster: backup.c, restore.c -------------------------------------------- */
 
 /* A snapshot of the state applied here, as the bytes of a backup, read in pieces without blocking the node.
  */

@@ -1,7 +1,10 @@
 /* idle.c - how much time a simulation may skip for this node (struct holt_upkeep in env/env.h).
  *
  * The tick and the timer of raft have any slack, so the deadlines that the tick looks for are named here. */
-#include "cluster/cluster_impl.h"
+#include "cluster/drive.h"
+#include "cluster/membership/membership.h"
+#include "cluster/requests/requests.h"
+#include "cluster/serving.h"
 
 enum { ELECTIONS = 10 }; /* after a fault, until a leader that can be elected has been */
 
@@ -13,19 +16,10 @@ static uint64_t left_ms(uint64_t due_ms, uint64_t now_ms) {
   return due_ms > now_ms ? due_ms - now_ms : 0;
 }
 
-/* An operation without a caller waits for a leader, however long that takes. */
-static bool has_requests(const struct holt_cluster *c) {
-  HOLT_LIST_EACH(&c->ops_open, at, next) {
-    if (c->leader != 0 || HOLT_CONTAINER(at, struct holt__op, node)->request) return true;
-  }
-  return !holt_list_is_empty(&c->ready) || !holt_list_is_empty(&c->blind) ||
-         !holt_list_is_empty(&c->outcomes) || !holt_list_is_empty(&c->reads) || c->leaving ||
-         c->transferring || c->removing;
-}
-
 static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
   struct holt_cluster *c = arg;
-  if (calm_ms < ELECTIONS * c->config.election_ms || c->closing_ms || has_requests(c)) return 0;
+  if (calm_ms < ELECTIONS * c->config.election_ms || c->closing_ms) return 0;
+  if (!holt__requests_are_idle(c) || !holt__operator_is_idle(c)) return 0;
   uint64_t now = holt__cluster_now(c);
   if (!holt_cluster_is_leader(c)) return UINT64_MAX;
   struct holt_collections *objects = c->machine.collections;
@@ -36,11 +30,10 @@ static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
 static void skipped(void *arg, uint64_t skipped_ms) {
   struct holt_cluster *c = arg;
   if (c->raft) holt_raft_postpone(c->raft, skipped_ms);
-  c->free_ms += skipped_ms;
+  holt__serving_skip(c, skipped_ms);
 }
 
-void holt__idle_init(struct holt_cluster *c) {
-  c->timer.slack_ms = c->tick.slack_ms = HOLT_ANY_SLACK;
-  c->upkeep = (struct holt_upkeep){.idle_ms = idle_ms, .skipped = skipped, .arg = c};
-  holt_upkeep_start(&c->upkeep, c->env);
+void holt__idle_start(struct holt_cluster *c, struct holt_upkeep *upkeep) {
+  *upkeep = (struct holt_upkeep){.idle_ms = idle_ms, .skipped = skipped, .arg = c};
+  holt_upkeep_start(upkeep, c->env);
 }

@@ -1,9 +1,11 @@
 /* proxy.c - see proxy.h. */
 #include <stdio.h>
+#include <string.h>
 
-#include "cluster/cluster_impl.h"
+#include "cluster/formation/formation.h"
+#include "cluster/requests/requests.h"
+#include "cluster/serving.h"
 
-enum { FIRST_VERSION = 3 }; /* of shared objects that has the sessions of clients */
 enum { CLOSING_MS = 60000 };
 
 void holt_cluster_set_proxy(struct holt_cluster *c, const struct holt_cluster_proxy *proxy, void *arg) {
@@ -11,46 +13,23 @@ void holt_cluster_set_proxy(struct holt_cluster *c, const struct holt_cluster_pr
   c->proxy_arg = arg;
 }
 
-void holt__proxy_on_change(void *arg, struct holt_object *object, enum holt_change_type type,
-                           struct holt_item *old, struct holt_item *now, uint64_t revision) {
-  struct holt_cluster *c = arg;
-  holt_cluster_tell_change(c, object, type, old, now, revision);
-  if (c->proxy) c->proxy->on_change(c->proxy_arg, object, type, old, now, revision);
-}
-
 /* --- The view ------------------------------------------------------------------------------------------ */
-
-static bool is_barred(struct holt_cluster *c) {
-  HOLT__EACH_NEIGHBOUR(c, next) {
-    if (next->bars_us && holt__form_is_ours(c, next)) return true;
-  }
-  return false;
-}
 
 static bool can_serve(struct holt_cluster *c, char *why, size_t cap) {
   struct holt_err err = {0};
   if (!holt_cluster_has_state(c) || c->state != STATE_MEMBER) {
-    holt__words_problem(c, why, cap);
+    holt__diagnose(c, why, cap);
     return false;
   }
-  if (holt_cluster_knows(c, FIRST_VERSION, &err) != 0)
-    holt_err_prefix(&err, "clients need version %d of shared objects", FIRST_VERSION);
-  else if (is_barred(c))
-    holt_err_set(&err, HOLT_EDENIED, "the rules of its certificate do not let it write every object");
+  int rc = holt__serving_check(c, &err);
   snprintf(why, cap, "%.255s", err.message);
-  return err.code == 0;
-}
-
-/* Its script computes for long, or its disk takes no writes. */
-static bool is_ailing(const struct holt_cluster *c) {
-  return holt__cluster_now(c) > c->free_ms + c->config.election_ms ||
-         strcmp(holt__disk_state(c), "full") == 0 || c->is_disk_failed;
+  return rc == 0;
 }
 
 static void view_member(struct holt_cluster *c, const struct holt_raft_member *member,
                         struct holt_cluster_member *out) {
-  const struct holt__label *label = holt__member_label(c, member->id);
-  const struct holt__neighbour *next = holt__form_by_id(c, member->id);
+  const struct holt__label *label = holt__label_of(c, member->id);
+  const struct holt__neighbour *next = holt__neighbour_by_id(c, member->id);
   const char *address = member->id == c->self ? c->address : next ? next->address : "";
   *out = (struct holt_cluster_member){.id = member->id,
                                       .role = member->role,
@@ -71,33 +50,16 @@ void holt_cluster_view(struct holt_cluster *c, struct holt_cluster_view *out) {
   out->can_serve = can_serve(c, out->problem, sizeof out->problem);
   out->is_ready = holt_cluster_is_ready(c);
   out->is_closing = c->closing_ms != 0;
-  out->is_ailing = is_ailing(c);
+  out->is_ailing = holt__serving_is_ailing(c);
   out->count = holt_cluster_has_state(c) ? c->machine.conf.count : 0;
   for (uint32_t i = 0; i < out->count; i++) view_member(c, &c->machine.conf.members[i], &out->members[i]);
 }
 
-uint32_t holt__proxy_load(struct holt_cluster *c) {
-  char why[256];
-  struct holt_limit clients;
-  holt_links_limit(c->links, HOLT_LIMIT_CLIENTS, &clients);
-  bool takes_more = clients.used < clients.max && holt_cluster_is_ready(c) && !c->closing_ms &&
-                    !is_ailing(c) && can_serve(c, why, sizeof why);
-  return takes_more ? (uint32_t)clients.used + 1 : 0;
-}
-
 bool holt_cluster_clients_of(struct holt_cluster *c, uint64_t member, uint32_t *count) {
-  const struct holt__neighbour *next = holt__form_by_id(c, member);
+  const struct holt__neighbour *next = holt__neighbour_by_id(c, member);
   if (!next || next->load == 0) return false;
   *count = next->load - 1;
   return true;
-}
-
-uint64_t holt_cluster_id(const struct holt_cluster *c) {
-  return c->cluster_id;
-}
-
-uint64_t holt_cluster_applied_index(const struct holt_cluster *c) {
-  return c->machine.applied;
 }
 
 /* --- Sessions ------------------------------------------------------------------------------------------ */
@@ -121,24 +83,24 @@ void holt_cluster_open_session(struct holt_cluster *c, struct holt_cluster_reque
   holt_write_u8(&entry, HOLT__ENTRY_CLIENT_OPEN);
   holt_write_u64(&entry, id);
   holt_write_text8(&entry, name);
-  holt__requests_relay(c, request, holt_buf(entry.data, entry.len), holt_buf(NULL, 0), timeout_ms);
+  holt__op_relay(c, request, holt_buf(entry.data, entry.len), holt_buf(NULL, 0), timeout_ms);
   holt_writer_free(&entry);
 }
 
 void holt_cluster_close_sessions(struct holt_cluster *c, struct holt_buf sessions) {
   static const uint8_t head = HOLT__ENTRY_CLIENT_CLOSE;
   HOLT_ASSERT(sessions.len <= HOLT_CLUSTER_LIST_BYTES);
-  holt__requests_relay(c, NULL, holt_buf(&head, 1), sessions, CLOSING_MS);
+  holt__op_relay(c, NULL, holt_buf(&head, 1), sessions, CLOSING_MS);
 }
 
 void holt_cluster_tell_present(struct holt_cluster *c, struct holt_buf sessions) {
-  struct holt__neighbour *leader = holt__form_by_id(c, c->leader);
+  struct holt__neighbour *leader = holt__neighbour_by_id(c, c->leader);
   struct holt_writer body = {0};
   HOLT_ASSERT(sessions.len <= HOLT_CLUSTER_LIST_BYTES);
   if (!leader) return;
   holt_write_u8(&body, HOLT__PRESENT);
   holt_write_bytes(&body, sessions.data, sessions.len);
-  holt__form_post(leader, &body);
+  holt__neighbour_post(leader, &body);
 }
 
 /* --- Operations ---------------------------------------------------------------------------------------- */
@@ -150,7 +112,7 @@ int holt_cluster_check_command(struct holt_cluster *c, struct holt_link *link, s
                         "too large: the member takes %u bytes; split it, or raise the option "
                         "cluster.max_entry_bytes (at most 7 MiB) on all members",
                         c->config.entry_bytes_max);
-  return holt__border_check_command(c, link, command, err) == HOLT_EDENIED ? HOLT_EDENIED : 0;
+  return holt__rights_check_command(c, link, command, err) == HOLT_EDENIED ? HOLT_EDENIED : 0;
 }
 
 void holt_cluster_relay(struct holt_cluster *c, struct holt_cluster_request *request,
@@ -160,7 +122,6 @@ void holt_cluster_relay(struct holt_cluster *c, struct holt_cluster_request *req
   holt_put_u64(head + 1, op->session);
   holt_put_u64(head + 9, op->seq);
   holt_put_u64(head + 17, op->low);
-  struct holt__op *own =
-      holt__requests_relay(c, request, holt_buf(head, sizeof head), op->command, op->timeout_ms);
-  if (op->is_claim && holt__claims_fit(own)) holt__claims_add(c, own->seq);
+  uint64_t seq = holt__op_relay(c, request, holt_buf(head, sizeof head), op->command, op->timeout_ms);
+  if (op->is_claim && holt__claims_fit(c, seq)) holt__claims_add(c, seq);
 }

@@ -1,3 +1,4 @@
+
 /* quota.c - how a member divides its memory: the quota of the state, and the length of the log.
  *
  * - Each member allows a size of the state: its option, or a share of its memory. Its hellos say so.
@@ -9,13 +10,13 @@
  * - A snapshot rewrites the whole state, so it waits until the log is as large as the state, or has used up
  *   its share of the memory.
  * - The log gets no more memory: a snapshot shortens it at once. */
-#include "cluster/quota.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "cluster/cluster_impl.h"
+#include "cluster/agreed.h"
+#include "cluster/storage/storage.h"
+#include "env/memory.h"
 
 #define MIB (UINT64_C(1) << 20)
 
@@ -28,13 +29,31 @@ enum { ENTRY_BYTES = 112 };    /* of an entry in memory, beside its data */
 enum { SHORT_ENTRIES = 1024 }; /* the least that a snapshot for lack of memory replaces */
 enum { WARN_PERCENT = 80, CALM_PERCENT = 70 };
 
+struct holt__quota {
+  uint64_t memory_bytes; /* that this process may use */
+  uint64_t index;        /* of the last quota that this leader has proposed; 0: none */
+  uint64_t short_at;     /* the applied index when the log last got no memory; 0: never */
+  uint64_t refusals;
+  struct holt_quota own_quota; /* holds while the log has none */
+  bool is_told;
+};
+
+void holt__quota_init(struct holt_cluster *c) {
+  c->quota = holt_alloc(sizeof *c->quota);
+  c->quota->memory_bytes = holt_env_memory_bytes(c->env);
+}
+
+void holt__quota_free(struct holt_cluster *c) {
+  free(c->quota);
+}
+
 static uint64_t least(uint64_t a, uint64_t b) {
   return a < b ? a : b;
 }
 
 /* The base takes at most three quarters of a small memory. */
 static uint64_t share_of_memory(const struct holt_cluster *c, uint64_t share) {
-  return (c->memory_bytes - least(BASE_BYTES, c->memory_bytes / 4 * 3)) / share;
+  return (c->quota->memory_bytes - least(BASE_BYTES, c->quota->memory_bytes / 4 * 3)) / share;
 }
 
 uint64_t holt__quota_own_bytes(const struct holt_cluster *c) {
@@ -43,6 +62,10 @@ uint64_t holt__quota_own_bytes(const struct holt_cluster *c) {
 
 /* --- The log ------------------------------------------------------------------------------------------- */
 
+void holt__quota_note_shortage(struct holt_cluster *c) {
+  c->quota->short_at = c->machine.applied;
+}
+
 static void *log_alloc(void *arg, void *old, size_t size_bytes) {
   struct holt_cluster *c = arg;
   if (size_bytes == 0) {
@@ -50,7 +73,7 @@ static void *log_alloc(void *arg, void *old, size_t size_bytes) {
     return NULL;
   }
   void *memory = realloc(old, size_bytes);
-  if (!memory) c->short_at = c->machine.applied;
+  if (!memory) holt__quota_note_shortage(c);
   return memory;
 }
 
@@ -66,12 +89,13 @@ bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes) {
   uint64_t log_bytes = bytes + entries * ENTRY_BYTES;
   if (config->snapshot_entries != 0 && entries >= config->snapshot_entries) return true;
   if (log_bytes >= least(share_of_memory(c, LOG_SHARE), LOG_BYTES_MAX)) return true;
-  if (c->short_at > c->machine.applied - entries && entries >= SHORT_ENTRIES) return true;
+  if (c->quota->short_at > c->machine.applied - entries && entries >= SHORT_ENTRIES) return true;
   bool is_long = (config->snapshot_entries == 0 && entries >= HOLT_CLUSTER_SNAPSHOT_ENTRIES) ||
                  (config->snapshot_bytes != 0 && bytes >= config->snapshot_bytes);
   if (!is_long || !c->dir) return is_long; /* without a folder a snapshot writes nothing */
   /* A state that grows with its log is written each time that it has doubled. */
-  return log_bytes >= least(c->newest.meta.size_bytes, holt_collections_bytes(c->machine.collections));
+  return log_bytes >=
+         least(holt__source_newest(c)->size_bytes, holt_collections_bytes(c->machine.collections));
 }
 
 /* --- Agreeing ------------------------------------------------------------------------------------------ */
@@ -81,7 +105,7 @@ uint64_t holt__quota_of_voters(struct holt_cluster *c) {
   uint64_t bytes = holt__quota_own_bytes(c);
   for (uint32_t i = 0; i < conf->count; i++) {
     if (conf->members[i].id == c->self || conf->members[i].role == HOLT_RAFT_LEARNER) continue;
-    const struct holt__neighbour *voter = holt__form_by_id(c, conf->members[i].id);
+    const struct holt__neighbour *voter = holt__neighbour_by_id(c, conf->members[i].id);
     uint64_t allowed = voter ? voter->state_bytes_max : c->machine.voters_bytes;
     if (allowed != 0) bytes = least(bytes, allowed);
   }
@@ -91,15 +115,15 @@ uint64_t holt__quota_of_voters(struct holt_cluster *c) {
 static uint64_t propose(struct holt_cluster *c, uint8_t whose, uint64_t max_bytes) {
   uint8_t data[10] = {HOLT__ENTRY_QUOTA, whose};
   holt_put_u64(data + 2, max_bytes);
-  return holt__cluster_propose_own(c, data, sizeof data);
+  return holt__cluster_propose(c, data, sizeof data);
 }
 
 static void agree(struct holt_cluster *c) {
-  if (!holt_cluster_is_leader(c)) c->quota_index = 0;
-  if (!holt_cluster_is_leader(c) || !holt_cluster_is_ready(c) || c->machine.applied < c->quota_index) return;
+  if (!holt_cluster_is_leader(c)) c->quota->index = 0;
+  if (!holt_cluster_is_leader(c) || !holt_cluster_is_ready(c) || c->machine.applied < c->quota->index) return;
   if (holt_collections_version(c->machine.collections) < 3) return;
   uint64_t bytes = holt__quota_of_voters(c);
-  if (bytes != c->machine.voters_bytes) c->quota_index = propose(c, HOLT__QUOTA_OF_VOTERS, bytes);
+  if (bytes != c->machine.voters_bytes) c->quota->index = propose(c, HOLT__QUOTA_OF_VOTERS, bytes);
 }
 
 int holt_cluster_set_quota(struct holt_cluster *c, uint64_t max_bytes, struct holt_err *err) {
@@ -117,18 +141,19 @@ struct holt_cluster_quota holt_cluster_quota(const struct holt_cluster *c) {
   return (struct holt_cluster_quota){.state_bytes = holt_collections_bytes(c->machine.collections),
                                      .max_bytes = agreed != 0 ? agreed : own,
                                      .own_bytes = own,
-                                     .refusals = c->refusals,
+                                     .refusals = c->quota->refusals,
                                      .source = agreed != 0 ? source : "member"};
 }
 
-bool holt__quota_lets_in(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
+bool holt__quota_admit(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
   struct holt_collections *collections = c->machine.collections;
   if (holt_collections_quota(collections).max_bytes != 0)
     return holt_cluster_admit_any(c, command, may_use_reserve);
   if (!holt_cluster_has_state(c)) return true;
   struct holt_quota now = holt_quota_begin(collections, holt__quota_own_bytes(c));
-  if (c->own_quota.max_bytes == 0 || now.found_bytes == 0) c->own_quota = now;
-  return holt_quota_admits(collections, c->own_quota, holt_buf(command->data, command->len), may_use_reserve);
+  if (c->quota->own_quota.max_bytes == 0 || now.found_bytes == 0) c->quota->own_quota = now;
+  return holt_quota_admits(collections, c->quota->own_quota, holt_buf(command->data, command->len),
+                           may_use_reserve);
 }
 
 struct size_text {
@@ -148,7 +173,7 @@ static struct size_text size_text(uint64_t bytes) {
 int holt_cluster_refusal(struct holt_cluster *c, struct holt_err *err) {
   struct holt_cluster_quota quota = holt_cluster_quota(c);
   bool is_agreed = holt_collections_quota(c->machine.collections).max_bytes != 0;
-  c->refusals++;
+  c->quota->refusals++;
   return holt_err_set(err, HOLT_EQUOTA,
                       "the cluster's state is full: it has %s of %s, and this write does not fit; "
                       "nothing was done; remove entries or let workers finish jobs, or raise %s",
@@ -160,9 +185,9 @@ int holt_cluster_refusal(struct holt_cluster *c, struct holt_err *err) {
 static void warn(struct holt_cluster *c) {
   struct holt_cluster_quota quota = holt_cluster_quota(c);
   uint64_t percent = quota.state_bytes * 100 / quota.max_bytes;
-  if (percent < CALM_PERCENT) c->is_quota_told = false;
-  if (percent < WARN_PERCENT || c->is_quota_told) return;
-  c->is_quota_told = true;
+  if (percent < CALM_PERCENT) c->quota->is_told = false;
+  if (percent < WARN_PERCENT || c->quota->is_told) return;
+  c->quota->is_told = true;
   holt_log(HOLT_LOG_WARN,
            "%s: the cluster's state has %s of %s; at its quota, writes that grow it are refused "
            "(holt explain full)",

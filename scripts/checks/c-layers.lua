@@ -1,8 +1,9 @@
 --- For scripts/check-includes: a folder of runtime/ uses exactly what its row names, and only folders of earlier rows.
 -- A folder uses what it includes, and the folders whose functions it calls: a header may bring those in for it.
--- Inside the folders of ONE_WAY, the files use each other's functions without a cycle.
+-- Inside the folders of ONE_WAY, the files use each other's functions without a cycle, and so do their subfolders.
 
-local ONE_WAY = { graph = true, events = true, calls = true, clients = true, server = true }
+local ONE_WAY = { graph = true, events = true, calls = true, cluster = true, clients = true, server = true }
+local MODULE = "^runtime/[^/]+/[^/]+" -- a file or a subfolder of a folder
 
 local LIBRARIES = { -- header: the word that stands for it in the table
   ["uv.h"] = "libuv", ["lua.h"] = "Lua", ["lauxlib.h"] = "Lua", ["lualib.h"] = "Lua",
@@ -72,11 +73,36 @@ local function uses_of(sources)
   return files, uses
 end
 
+---The same uses, with each subfolder as one file.
+---@param files string[]
+---@param uses table<string, { file: string, name: string }[]>
+---@return string[] modules
+---@return table<string, { file: string, name: string }[]> uses
+local function by_module(files, uses)
+  local modules, merged = {}, {}
+  for _, file in ipairs(files) do
+    local module = file:match(MODULE)
+    if not merged[module] then
+      modules[#modules + 1], merged[module] = module, {}
+    end
+    for _, use in ipairs(uses[file]) do
+      local other = use.file:match(MODULE)
+      if other ~= module then
+        table.insert(merged[module], { file = other, name = use.name })
+      end
+    end
+  end
+  return modules, merged
+end
+
 ---Complain of one cycle for each use that closes one, by depth-first search.
----@param sources { path: string, text: string }[]
 ---@param complain fun(format: string, ...)
-local function find_cycles(sources, complain)
-  local files, uses = uses_of(sources)
+---@param what string
+---@param files string[]
+---@param uses table<string, { file: string, name: string }[]>
+---@return boolean has_cycle
+local function find_cycles(complain, what, files, uses)
+  local has_cycle = false
   local steps, depth_of, is_done = {}, {}, {}
   local function visit(file)
     local depth = #steps + 1
@@ -84,7 +110,8 @@ local function find_cycles(sources, complain)
     for _, use in ipairs(uses[file]) do
       steps[depth] = ("%s uses %s"):format(file:match("[^/]+$"), use.name)
       if depth_of[use.file] then
-        complain("%s: a cycle of files: %s", file:match("^.*/"), table.concat(steps, ", ", depth_of[use.file]))
+        has_cycle = true
+        complain("%s: a cycle of %s: %s", file:match("^.*/"), what, table.concat(steps, ", ", depth_of[use.file]))
       elseif not is_done[use.file] then
         visit(use.file)
       end
@@ -96,6 +123,7 @@ local function find_cycles(sources, complain)
       visit(file)
     end
   end
+  return has_cycle
 end
 
 ---@param rows string[][] Of the table: folder, description, uses.
@@ -153,5 +181,8 @@ return function(rows, sources, complain)
       end
     end
   end
-  find_cycles(sources, complain)
+  local files, uses = uses_of(sources)
+  if not find_cycles(complain, "files", files, uses) then
+    find_cycles(complain, "modules", by_module(files, uses))
+  end
 end

@@ -276,7 +276,7 @@ describe("docs/internals", function()
     end
     check(".+", read("runtime/wire/wire.h"):match("enum holt_wire_type (%b{})"), "HOLT_WIRE_")
     check("\n## Raft messages(.-)\n## ", read("runtime/raft/raft.h"):match("enum holt_raft_message_type (%b{})"), "HOLT_RAFT_")
-    check("\n## Cluster messages(.-)\n## ", read("runtime/cluster/cluster_impl.h"):match("{\n  HOLT__HELLO = 1.-}"), "HOLT__")
+    check("\n## Cluster messages(.-)\n## ", read("runtime/cluster/peers/peers.h"):match("{\n  HOLT__HELLO = 1.-}"), "HOLT__")
     assert.is_true(count > 40)
   end)
 

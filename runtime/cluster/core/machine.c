@@ -1,3 +1,4 @@
+
 /* machine.c - all that is replicated: collections, who may ask (sessions), who is called what (labels).
  *
  * An entry of the log either opens a client's session, carries one operation of a client, labels a member, or
@@ -6,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/cluster_impl.h"
+#include "cluster/core/machine.h"
 #include "cluster/quota.h"
 
 void holt__machine_init(struct holt__machine *machine) {
@@ -66,6 +67,13 @@ bool holt__label_read(struct holt__label *label, struct holt_reader *in) {
   copy_text(label->name, sizeof label->name, name);
   copy_text(label->address, sizeof label->address, address);
   return true;
+}
+
+void holt__label_write(struct holt_writer *out, uint64_t id, const char *name, const char *address) {
+  holt_write_u8(out, HOLT__ENTRY_LABEL);
+  holt_write_u64(out, id);
+  holt_write_text8(out, name);
+  holt_write_text8(out, address);
 }
 
 static void set_label(struct holt__machine *machine, struct holt_reader *in) {

@@ -1,5 +1,5 @@
 /* roster.c - who has which session. The answers that a session keeps are in raft/sessions.c. */
-#include "cluster/roster.h"
+#include "cluster/core/roster.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +11,10 @@
 static uint64_t hash_of(const struct holt__enrolled *client) {
   uint64_t seed = holt_hash_u64(client->session ^ holt_hash_u64(client->id)) + client->has_subscribed;
   return holt_hash_bytes(seed, client->name, strlen(client->name));
+}
+
+bool holt_cluster_is_client_id(uint64_t id) {
+  return id % 2 == 0;
 }
 
 void holt__roster_free(struct holt__roster *roster) {

@@ -1,10 +1,10 @@
-/* set.c - the first members of a cluster: which nodes, their pledges, and how those become void.
+/* bootstrap.c - the first members of a cluster: which nodes, their pledges, and how those become void.
  *
  * - Nodes without a cluster tell each other who they are. Once N see each other, those of the N smallest ids
- *   (with enough among them that may lead) pledge themselves to that set, durably. Whoever sees all N
+ *   (with enough among them that may lead) pledge themselves to that set, durably. A node that sees all N
  *   pledged to it, or one of them begun, begins. The set's hash is the id of the cluster; it covers all that
  *   the first entry of the log says, so two that pledge to one set begin alike, whatever their settings are
- *   by then. Nobody pledges to two sets at a time: two sets that share a node cannot both begin.
+ *   by then. No node pledges to two sets at a time: two sets that share a node cannot both begin.
  * - A pledge leads to nothing: its members are asked to void it. Each that has taken no part yet promises
  *   that it never will under its present id. The asker is free once
  *     a majority has promised, itself included: no quorum of those ids can exist any more; or
@@ -15,16 +15,42 @@
  *   set is in sight: it promises as well, asks as well, and starts again under a new id, as if wiped.
  * - Whoever has seen a member of a cluster and not yet joined it begins none while that one, or a successor
  *   of its name, is away.
- * - No clock decides: time only says when to ask. */
+ * - No clock decides: time only says when to ask.
+ *
+ * The messages are VOID (set u64, round u32) and VOIDED (set u64, the id u64 of the node that promises). */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "cluster/cluster_impl.h"
+#include "cluster/agreed.h"
+#include "cluster/formation/formation_impl.h"
+#include "cluster/hello.h"
+#include "cluster/membership/membership.h"
+#include "cluster/requests/requests.h"
+#include "cluster/storage/storage.h"
 
 enum { CANDIDATES_MAX = 256 };
 
+struct holt__bootstrap {
+  uint64_t pledged_ms; /* for a pledge from the disk: the time of the start */
+  uint32_t voided;     /* a bit for each founder that has promised to take no part in the pledged set */
+  uint64_t void_asked_ms;
+  struct holt__seen seen[HOLT_RAFT_MEMBERS_MAX]; /* the oldest is forgotten first */
+  uint32_t seen_count;
+  bool is_unled; /* too few of the would-be founders can lead */
+};
+
+void holt__bootstrap_init(struct holt_cluster *c) {
+  c->bootstrap = holt_alloc(sizeof *c->bootstrap);
+  c->bootstrap->pledged_ms = holt__cluster_now(c);
+}
+
+void holt__bootstrap_free(struct holt_cluster *c) {
+  free(c->bootstrap);
+}
+
 static bool may_begin(const struct holt_cluster *c) {
-  return c->config.members > 0 && c->config.is_voter && !c->was_member;
+  return c->config.members > 0 && c->config.is_voter && !c->identity.was_member;
 }
 
 /* --- Choosing ------------------------------------------------------------------------------------------ */
@@ -36,7 +62,7 @@ struct candidate {
 };
 
 static bool is_candidate(const struct holt_cluster *c, const struct holt__neighbour *next) {
-  return holt__form_is_ours(c, next) && next->cluster_id == 0 && next->is_voter &&
+  return holt__neighbour_is_ours(c, next) && next->cluster_id == 0 && next->is_voter &&
          next->wanted == c->config.members && (next->state == STATE_EMPTY || next->state == STATE_PLEDGED);
 }
 
@@ -58,12 +84,19 @@ static void take_smallest(const struct candidate *list, uint32_t count, uint32_t
     is_taken[i] = true;
     leads--;
   }
-  others += leads; /* too few lead: the words name them */
+  others += leads; /* too few lead: check_can_be_led names them */
   for (uint32_t i = 0; i < count && others > 0; i++) {
     if (is_taken[i]) continue;
     is_taken[i] = true;
     others--;
   }
+}
+
+static void note_founder(struct holt_cluster *c, uint32_t place, const struct holt__neighbour *next) {
+  struct holt__label *label = &c->identity.founders[place];
+  label->id = next ? next->id : c->self;
+  snprintf(label->name, sizeof label->name, "%s", next ? next->name : c->node_name);
+  snprintf(label->address, sizeof label->address, "%s", next ? next->address : c->address);
 }
 
 /* Who would begin, as far as this node can see: the membership and the names beside it. False: too few. */
@@ -78,7 +111,7 @@ static bool choose(struct holt_cluster *c, struct holt_raft_conf *conf) {
   if (count < c->config.members) return false;
   take_smallest(list, count, c->config.members, is_taken);
   memset(conf, 0, sizeof *conf);
-  c->founders_version = HOLT_COLLECTIONS_VERSION;
+  holt__version_reset(c);
   for (uint32_t i = 0; i < count; i++) {
     if (!is_taken[i]) continue;
     conf->members[conf->count] =
@@ -86,10 +119,10 @@ static bool choose(struct holt_cluster *c, struct holt_raft_conf *conf) {
                                   .role = HOLT_RAFT_VOTER,
                                   .can_lead = list[i].can_lead,
                                   .priority = list[i].next ? list[i].next->priority : c->config.priority};
-    holt__member_found(c, conf->count++, list[i].next);
+    note_founder(c, conf->count++, list[i].next);
     if (list[i].next) holt__version_note(c, list[i].next);
   }
-  c->founder_count = conf->count;
+  c->identity.founder_count = conf->count;
   return true;
 }
 
@@ -104,57 +137,70 @@ static uint64_t set_id(const struct holt_cluster *c, const struct holt_raft_conf
 
 /* --- Pledging ------------------------------------------------------------------------------------------ */
 
-/* What was promised must outlive this process, before anybody hears it. */
-static bool save(struct holt_cluster *c) {
-  struct holt_err err;
-  int rc = holt__disk_save_identity(c, &err);
-  if (rc != 0 && !c->is_begin_full) holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
-  c->is_begin_full = rc != 0; /* told once; tried again */
-  return rc == 0;
+static int check_can_be_led(const struct holt_cluster *c, const struct holt_raft_conf *conf,
+                            struct holt_err *err) {
+  char names[160] = "";
+  size_t len = 0;
+  if (holt_raft_can_be_led(conf)) return 0;
+  for (uint32_t i = 0; i < conf->count; i++) {
+    const struct holt__label *label = holt__label_of_founder(c, conf->members[i].id);
+    if (conf->members[i].can_lead || !label || len >= sizeof names) continue;
+    len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", len > 0 ? ", " : "", label->name);
+  }
+  return holt_err_set(
+      err, HOLT_EINVAL,
+      "too many of the %u nodes that begin the cluster '%s' were started with can_lead = false "
+      "(%s): let at least %u of them lead, otherwise the cluster could not elect a leader after a loss",
+      conf->count, c->name, names, (conf->count + 1) / 2);
 }
 
 static bool can_be_led(struct holt_cluster *c, const struct holt_raft_conf *conf) {
   struct holt_err err;
-  int rc = holt__words_unled(c, conf, &err);
-  if (rc != 0 && strcmp(c->refusal, err.message) != 0) holt_cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
-  if (rc != 0 || c->is_unled) snprintf(c->refusal, sizeof c->refusal, "%.379s", rc != 0 ? err.message : "");
-  c->is_unled = rc != 0;
+  int rc = check_can_be_led(c, conf, &err);
+  if (rc != 0 && strcmp(holt__join_refusal(c), err.message) != 0)
+    holt_cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
+  if (rc != 0 || c->bootstrap->is_unled) holt__join_set_refusal(c, rc != 0 ? err.message : "");
+  c->bootstrap->is_unled = rc != 0;
   return rc == 0;
 }
 
 static void pledge(struct holt_cluster *c) {
+  struct holt__identity *identity = &c->identity;
+  struct holt__bootstrap *b = c->bootstrap;
   struct holt_raft_conf conf;
-  bool is_in = false;
+  HOLT_ASSERT(c->state == STATE_EMPTY);
+  HOLT_ASSERT(!identity->was_member);
   if (!choose(c, &conf) || !can_be_led(c, &conf)) return;
-  for (uint32_t i = 0; i < conf.count; i++) is_in = is_in || conf.members[i].id == c->self;
-  if (!is_in) return;
+  if (holt__conf_place(&conf, c->self) < 0) return;
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (is_candidate(c, next) && next->round > c->round) c->round = next->round;
+    if (is_candidate(c, next) && next->round > identity->round) identity->round = next->round;
   }
-  if (c->round <= c->voided_round) c->round = c->voided_round + 1;
-  c->pledge = (struct holt__pledge){
-      .set = set_id(c, &conf, c->round), .round = c->round, .conf = conf, .since_ms = holt__cluster_now(c)};
-  c->void_asked_ms = c->pledge.since_ms;
-  if (!save(c)) {
-    c->pledge.set = 0;
+  if (identity->round <= identity->voided_round) identity->round = identity->voided_round + 1;
+  identity->pledge =
+      (struct holt__pledge){.set = set_id(c, &conf, identity->round), .round = identity->round, .conf = conf};
+  b->voided = 0;
+  b->pledged_ms = holt__cluster_now(c);
+  b->void_asked_ms = b->pledged_ms;
+  if (!holt__disk_save_promise(c)) {
+    identity->pledge.set = 0;
     return;
   }
-  c->state = STATE_PLEDGED;
-  holt__form_say_hello(c);
+  holt__cluster_move(c, STATE_PLEDGED);
+  holt__hello_broadcast(c);
 }
 
-struct holt__neighbour *holt__set_founder(struct holt_cluster *c, uint32_t place) {
-  return holt__form_by_id(c, c->pledge.conf.members[place].id);
+struct holt__neighbour *holt__bootstrap_founder(struct holt_cluster *c, uint32_t place) {
+  return holt__neighbour_by_id(c, c->identity.pledge.conf.members[place].id);
 }
 
 static bool is_own_place(const struct holt_cluster *c, uint32_t place) {
-  return c->pledge.conf.members[place].id == c->self;
+  return c->identity.pledge.conf.members[place].id == c->self;
 }
 
-/* Somebody saw all of the set pledged to it, and began. */
+/* Whether a neighbour saw all of the set pledged to it, and began. */
 static bool has_begun(struct holt_cluster *c) {
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (holt__form_is_ours(c, next) && next->cluster_id == c->pledge.set) return true;
+    if (holt__neighbour_is_ours(c, next) && next->cluster_id == c->identity.pledge.set) return true;
   }
   return false;
 }
@@ -162,34 +208,31 @@ static bool has_begun(struct holt_cluster *c) {
 /* With all pledges, or when another one had them all: who was wiped since then never shows its own again, and
  * whoever began alone needs the rest of us to elect a leader. */
 static void begin_set(struct holt_cluster *c) {
-  const struct holt_raft_conf *conf = &c->pledge.conf;
+  struct holt__pledge *pledge = &c->identity.pledge;
+  const struct holt_raft_conf *conf = &pledge->conf;
   bool is_whole = conf->count > 0;
   for (uint32_t i = 0; i < conf->count; i++) {
-    const struct holt__neighbour *next = holt__set_founder(c, i);
-    is_whole = is_whole && (is_own_place(c, i) || (next && next->pledge == c->pledge.set));
+    const struct holt__neighbour *next = holt__bootstrap_founder(c, i);
+    is_whole = is_whole && (is_own_place(c, i) || (next && next->pledge == pledge->set));
   }
-  if (is_whole || has_begun(c)) holt__cluster_begin(c, c->pledge.set, conf->count ? conf : NULL);
+  if (is_whole || has_begun(c)) holt__incarnation_begin(c, pledge->set, conf->count ? conf : NULL);
 }
 
 /* --- Voiding ------------------------------------------------------------------------------------------- */
 
-bool holt__set_is_voided(const struct holt_cluster *c, uint64_t set) {
-  for (uint32_t i = 0; i < c->voided_count; i++)
-    if (c->voided_sets[i] == set) return true;
-  return false;
-}
-
 /* Others rely on it: who began that set without us must never count our vote. */
 static void note_voided(struct holt_cluster *c, uint64_t set) {
-  if (set == 0 || holt__set_is_voided(c, set)) return;
-  if (c->voided_count == HOLT__VOIDED_SETS) {
-    memmove(c->voided_sets, c->voided_sets + 1, (HOLT__VOIDED_SETS - 1) * sizeof *c->voided_sets);
-    c->voided_count--;
+  struct holt__identity *identity = &c->identity;
+  if (set == 0 || holt__identity_has_voided(&c->identity, set)) return;
+  if (identity->voided_count == HOLT__VOIDED_SETS) {
+    memmove(identity->voided_sets, identity->voided_sets + 1,
+            (HOLT__VOIDED_SETS - 1) * sizeof *identity->voided_sets);
+    identity->voided_count--;
   }
-  c->voided_sets[c->voided_count++] = set;
+  identity->voided_sets[identity->voided_count++] = set;
 }
 
-bool holt__set_is_bare(const struct holt_cluster *c) {
+bool holt__bootstrap_is_bare(const struct holt_cluster *c) {
   struct holt_raft_status status;
   if (!c->raft || (c->state != STATE_MEMBER && c->state != STATE_JOINING)) return false;
   holt_raft_status(c->raft, &status);
@@ -199,28 +242,29 @@ bool holt__set_is_bare(const struct holt_cluster *c) {
 /* Nor has it voted, or heard of a vote: nothing that ever happened in its cluster rests on it. */
 static bool is_clean(const struct holt_cluster *c) {
   struct holt_raft_status status;
-  if (!holt__set_is_bare(c)) return false;
+  if (!holt__bootstrap_is_bare(c)) return false;
   holt_raft_status(c->raft, &status);
   return status.term <= 1 && status.vote == 0;
 }
 
-bool holt__set_is_gone(struct holt_cluster *c, uint32_t place) {
-  const char *name = c->founders[place].name;
-  if (name[0] == '\0' || is_own_place(c, place) || holt__set_founder(c, place)) return false;
+bool holt__bootstrap_is_gone(struct holt_cluster *c, uint32_t place) {
+  const char *name = c->identity.founders[place].name;
+  if (name[0] == '\0' || is_own_place(c, place) || holt__bootstrap_founder(c, place)) return false;
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (holt__form_is_ours(c, next) && strcmp(next->name, name) == 0) return true;
+    if (holt__neighbour_is_ours(c, next) && strcmp(next->name, name) == 0) return true;
   }
   return false;
 }
 
 /* Began with the set it pledged to, and not enough of that are in sight to elect anybody. */
 static bool is_hopeless(struct holt_cluster *c) {
-  const struct holt_raft_conf *conf = &c->pledge.conf;
+  struct holt__pledge *pledge = &c->identity.pledge;
+  const struct holt_raft_conf *conf = &pledge->conf;
   uint32_t there = 0;
-  if (c->state != STATE_MEMBER || c->pledge.set == 0 || c->cluster_id != c->pledge.set) return false;
+  if (c->state != STATE_MEMBER || pledge->set == 0 || c->cluster_id != pledge->set) return false;
   for (uint32_t i = 0; i < conf->count; i++) {
-    const struct holt__neighbour *next = holt__set_founder(c, i);
-    bool is_in = next && (next->pledge == c->pledge.set || next->cluster_id == c->pledge.set);
+    const struct holt__neighbour *next = holt__bootstrap_founder(c, i);
+    bool is_in = next && (next->pledge == pledge->set || next->cluster_id == pledge->set);
     there += is_own_place(c, i) || is_in;
   }
   return there <= conf->count / 2;
@@ -234,40 +278,43 @@ static void send_void(struct holt__neighbour *to, uint8_t kind, uint64_t set, ui
     holt_write_u32(&body, (uint32_t)number);
   else
     holt_write_u64(&body, number);
-  holt__form_post(to, &body);
+  holt__neighbour_post(to, &body);
 }
 
 static void skip_round(struct holt_cluster *c, uint32_t round) {
-  if (round > c->voided_round) c->voided_round = round;
-  if (c->round <= c->voided_round) c->round = c->voided_round + 1;
+  struct holt__identity *identity = &c->identity;
+  if (round > identity->voided_round) identity->voided_round = round;
+  if (identity->round <= identity->voided_round) identity->round = identity->voided_round + 1;
 }
 
 /* Never again under this id; durable on return. False: not now. */
 static bool give_up(struct holt_cluster *c) {
+  struct holt__pledge *pledge = &c->identity.pledge;
   bool is_begun = c->raft != NULL;
   if (is_begun && holt_env_is_held(c->env)) return false; /* a script looks at what would be gone */
-  skip_round(c, c->pledge.round);
+  skip_round(c, pledge->round);
   if (is_begun) { /* as if it were wiped: then it can be no part of anything */
     if (!is_clean(c)) holt__requests_carry_over(c); /* otherwise no request has left this node */
-    if (holt__member_end(c) != 0 || c->is_identity_due) return false;
+    if (holt__incarnation_renew(c) != 0 || holt__disk_is_identity_due(c)) return false;
   } else {
-    note_voided(c, c->pledge.set);
-    c->pledge.set = 0;
-    c->state = STATE_EMPTY;
-    if (!save(c)) return false;
+    note_voided(c, pledge->set);
+    pledge->set = 0;
+    holt__cluster_move(c, STATE_EMPTY);
+    if (!holt__disk_save_promise(c)) return false;
   }
-  holt__form_say_hello(c);
+  holt__hello_broadcast(c);
   return true;
 }
 
 /* A member of that cluster which is none of those who began it: it was let in, so there was a leader. */
 static bool has_outsider(struct holt_cluster *c) {
+  struct holt__pledge *pledge = &c->identity.pledge;
   HOLT__EACH_NEIGHBOUR(c, next) {
     bool is_founder = false;
-    if (!holt__form_is_ours(c, next) || next->cluster_id != c->pledge.set || next->state != STATE_MEMBER)
+    if (!holt__neighbour_is_ours(c, next) || next->cluster_id != pledge->set || next->state != STATE_MEMBER)
       continue;
-    for (uint32_t i = 0; i < c->pledge.conf.count; i++)
-      is_founder = is_founder || c->pledge.conf.members[i].id == next->id;
+    for (uint32_t i = 0; i < pledge->conf.count; i++)
+      is_founder = is_founder || pledge->conf.members[i].id == next->id;
     if (!is_founder) return true;
   }
   return false;
@@ -275,57 +322,62 @@ static bool has_outsider(struct holt_cluster *c) {
 
 /* It has led to nothing for a while: ask its members to void it. */
 static void ask_void(struct holt_cluster *c) {
-  const struct holt_raft_conf *conf = &c->pledge.conf;
-  uint64_t now = holt__cluster_now(c), patience = 4 * c->config.election_ms;
-  if (now < c->pledge.since_ms + patience || now < c->void_asked_ms + c->config.election_ms) return;
-  c->void_asked_ms = now;
+  struct holt__pledge *pledge = &c->identity.pledge;
+  struct holt__bootstrap *b = c->bootstrap;
+  const struct holt_raft_conf *conf = &pledge->conf;
+  uint64_t now = holt__cluster_now(c), timeout_ms = 4 * c->config.election_ms;
+  if (now < b->pledged_ms + timeout_ms || now < b->void_asked_ms + c->config.election_ms) return;
+  b->void_asked_ms = now;
   uint32_t promised = 0, known = 0;
   for (uint32_t i = 0; i < conf->count; i++) {
-    bool has_promised = is_own_place(c, i) ? !c->raft || is_clean(c) : c->pledge.voided >> i & 1;
-    struct holt__neighbour *next = holt__set_founder(c, i);
+    bool has_promised = is_own_place(c, i) ? !c->raft || is_clean(c) : b->voided >> i & 1;
+    struct holt__neighbour *next = holt__bootstrap_founder(c, i);
     promised += has_promised;
-    known += has_promised || is_own_place(c, i) || holt__set_is_gone(c, i);
-    if (!has_promised && next) send_void(next, HOLT__VOID, c->pledge.set, c->pledge.round);
+    known += has_promised || is_own_place(c, i) || holt__bootstrap_is_gone(c, i);
+    if (!has_promised && next) send_void(next, HOLT__VOID, pledge->set, pledge->round);
   }
   bool is_free = promised > conf->count / 2 || (known == conf->count && known > 0 && !has_outsider(c));
   if (is_free) (void)give_up(c);
 }
 
-void holt__set_on_void(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in) {
+void holt__bootstrap_on_void(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in) {
   uint64_t set = holt_read_u64(in), self = c->self;
   uint32_t round = holt_read_u32(in);
   bool is_promised;
   if (in->failed) return;
   if (c->cluster_id == set) { /* begun: a started member beats a pledge, if it can still come to anything */
     is_promised = is_hopeless(c) && is_clean(c) && give_up(c);
-  } else if (c->state == STATE_PLEDGED && c->pledge.set == set) {
+  } else if (c->state == STATE_PLEDGED && c->identity.pledge.set == set) {
     is_promised = give_up(c);
   } else {
     note_voided(c, set);
     skip_round(c, round);
-    is_promised = save(c);
+    is_promised = holt__disk_save_promise(c);
   }
   if (is_promised) send_void(next, HOLT__VOIDED, set, self);
 }
 
-void holt__set_on_voided(struct holt_cluster *c, struct holt_reader *in) {
+void holt__bootstrap_on_voided(struct holt_cluster *c, struct holt_reader *in) {
+  struct holt__pledge *pledge = &c->identity.pledge;
   uint64_t set = holt_read_u64(in), id = holt_read_u64(in);
-  if (in->failed || set != c->pledge.set) return;
-  for (uint32_t i = 0; i < c->pledge.conf.count; i++)
-    if (c->pledge.conf.members[i].id == id) c->pledge.voided |= 1u << i;
+  if (in->failed || set != pledge->set) return;
+  for (uint32_t i = 0; i < pledge->conf.count; i++)
+    if (pledge->conf.members[i].id == id) c->bootstrap->voided |= 1u << i;
 }
 
 /* --- Members in sight ---------------------------------------------------------------------------------- */
 
-void holt__set_note_member(struct holt_cluster *c, const struct holt__neighbour *next) {
+void holt__bootstrap_note_member(struct holt_cluster *c, const struct holt__neighbour *next) {
+  struct holt__bootstrap *b = c->bootstrap;
   if (next->cluster_id == 0 || next->state != STATE_MEMBER) return;
-  if ((c->state != STATE_EMPTY && c->state != STATE_JOINING) || holt__set_is_voided(c, next->cluster_id))
+  if ((c->state != STATE_EMPTY && c->state != STATE_JOINING) ||
+      holt__identity_has_voided(&c->identity, next->cluster_id))
     return;
-  for (uint32_t i = 0; i < c->seen_count; i++)
-    if (c->seen[i].id == next->id) return;
-  if (c->seen_count == HOLT_RAFT_MEMBERS_MAX)
-    memmove(c->seen, c->seen + 1, --c->seen_count * sizeof c->seen[0]);
-  struct holt__seen *seen = &c->seen[c->seen_count++];
+  for (uint32_t i = 0; i < b->seen_count; i++)
+    if (b->seen[i].id == next->id) return;
+  if (b->seen_count == HOLT_RAFT_MEMBERS_MAX)
+    memmove(b->seen, b->seen + 1, --b->seen_count * sizeof b->seen[0]);
+  struct holt__seen *seen = &b->seen[b->seen_count++];
   seen->id = next->id;
   seen->cluster_id = next->cluster_id;
   snprintf(seen->name, sizeof seen->name, "%s", next->name);
@@ -333,9 +385,9 @@ void holt__set_note_member(struct holt_cluster *c, const struct holt__neighbour 
 
 /* It is of that cluster no more, or its state is lost. */
 static bool is_over(struct holt_cluster *c, const struct holt__seen *seen) {
-  if (holt__set_is_voided(c, seen->cluster_id)) return true;
+  if (holt__identity_has_voided(&c->identity, seen->cluster_id)) return true;
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (!holt__form_is_ours(c, next)) continue;
+    if (!holt__neighbour_is_ours(c, next)) continue;
     if (next->id == seen->id) return next->cluster_id != seen->cluster_id;
     if (strcmp(next->name, seen->name) == 0) return true;
   }
@@ -343,33 +395,37 @@ static bool is_over(struct holt_cluster *c, const struct holt__seen *seen) {
 }
 
 static void forget_seen(struct holt_cluster *c) {
-  for (uint32_t i = c->seen_count; i-- > 0;)
-    if (is_over(c, &c->seen[i]))
-      memmove(&c->seen[i], &c->seen[i + 1], (--c->seen_count - i) * sizeof c->seen[0]);
+  struct holt__bootstrap *b = c->bootstrap;
+  for (uint32_t i = b->seen_count; i-- > 0;)
+    if (is_over(c, &b->seen[i]))
+      memmove(&b->seen[i], &b->seen[i + 1], (--b->seen_count - i) * sizeof b->seen[0]);
 }
 
-const struct holt__seen *holt__set_missing(struct holt_cluster *c) {
-  for (uint32_t i = 0; i < c->seen_count; i++)
-    if (!holt__form_by_id(c, c->seen[i].id)) return &c->seen[i];
+const struct holt__seen *holt__bootstrap_missing(struct holt_cluster *c) {
+  struct holt__bootstrap *b = c->bootstrap;
+  for (uint32_t i = 0; i < b->seen_count; i++)
+    if (!holt__neighbour_by_id(c, b->seen[i].id)) return &b->seen[i];
   return NULL;
 }
 
-/* It was let into a cluster of which nobody is left. */
-static void leave_ruins(struct holt_cluster *c) {
-  if (c->state != STATE_JOINING || c->seen_count > 0 || !holt__set_is_bare(c)) return;
-  if (holt__form_member(c) || holt_env_is_held(c->env)) return;
+/* It was let into a cluster of which no member is left. */
+static void leave_dead_cluster(struct holt_cluster *c) {
+  if (c->state != STATE_JOINING || c->bootstrap->seen_count > 0 || !holt__bootstrap_is_bare(c)) return;
+  if (holt__neighbour_find_member(c) || holt_env_is_held(c->env)) return;
   holt__requests_carry_over(c);
-  if (holt__member_end(c) == 0) holt__form_say_hello(c);
+  if (holt__incarnation_renew(c) == 0) holt__hello_broadcast(c);
 }
 
 /* --- On time ------------------------------------------------------------------------------------------- */
 
-void holt__set_tick(struct holt_cluster *c) {
-  bool had_seen = c->seen_count > 0;
-  if (c->state == STATE_MEMBER) c->seen_count = 0;
+void holt__bootstrap_tick(struct holt_cluster *c) {
+  struct holt__bootstrap *b = c->bootstrap;
+  bool had_seen = b->seen_count > 0;
+  if (c->state == STATE_MEMBER) b->seen_count = 0;
   forget_seen(c);
-  if (had_seen) leave_ruins(c);
-  if (c->state == STATE_EMPTY && may_begin(c) && c->seen_count == 0 && !holt__form_member(c)) pledge(c);
+  if (had_seen) leave_dead_cluster(c);
+  if (c->state == STATE_EMPTY && may_begin(c) && b->seen_count == 0 && !holt__neighbour_find_member(c))
+    pledge(c);
   if (c->state == STATE_PLEDGED) begin_set(c);
-  if (c->state == STATE_PLEDGED || (is_hopeless(c) && holt__set_is_bare(c))) ask_void(c);
+  if (c->state == STATE_PLEDGED || (is_hopeless(c) && holt__bootstrap_is_bare(c))) ask_void(c);
 }

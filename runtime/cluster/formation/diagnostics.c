@@ -1,8 +1,10 @@
-/* words.c - what keeps this node from its cluster, said so that somebody can do something about it. */
+/* diagnostics.c - says what keeps this node out of its cluster, and what an operator can do about it. */
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/cluster_impl.h"
+#include "cluster/formation/formation_impl.h"
+#include "cluster/membership/membership.h"
+#include "cluster/storage/storage.h"
 
 static bool is_seeking(uint8_t state) {
   return state == STATE_EMPTY || state == STATE_PLEDGED || state == STATE_JOINING;
@@ -18,8 +20,8 @@ static bool wants_another_count(const struct holt_cluster *c, const struct holt_
   return is_new && c->config.members && next->wanted && next->wanted != c->config.members;
 }
 
-int holt__words_between(const struct holt_cluster *c, const struct holt__neighbour *next,
-                        struct holt_err *err) {
+int holt__diagnose_neighbour(const struct holt_cluster *c, const struct holt__neighbour *next,
+                             struct holt_err *err) {
   if (!next->has_hello) return 0;
   if (is_astray(c, next))
     return holt_err_set(err, HOLT_EFOREIGN,
@@ -27,7 +29,7 @@ int holt__words_between(const struct holt_cluster *c, const struct holt__neighbo
                         "one cluster, give both the same cluster.name; else do not connect them",
                         next->name, next->cluster, c->name);
   if (strcmp(next->cluster, c->name) != 0) return 0;
-  if (c->cluster_id == 0 && next->cluster_id && holt__set_is_voided(c, next->cluster_id))
+  if (c->cluster_id == 0 && next->cluster_id && holt__identity_has_voided(&c->identity, next->cluster_id))
     return holt_err_set(
         err, HOLT_EFOREIGN,
         "node '%s' began the cluster '%s' while it was unreachable, and this node has promised the "
@@ -44,22 +46,6 @@ int holt__words_between(const struct holt_cluster *c, const struct holt__neighbo
                         "give both the same number",
                         next->name, c->name, next->wanted, c->config.members);
   return 0;
-}
-
-int holt__words_unled(const struct holt_cluster *c, const struct holt_raft_conf *conf, struct holt_err *err) {
-  char names[160] = "";
-  size_t len = 0;
-  if (holt_raft_can_be_led(conf)) return 0;
-  for (uint32_t i = 0; i < conf->count; i++) {
-    const struct holt__label *label = holt__member_founder(c, conf->members[i].id);
-    if (conf->members[i].can_lead || !label || len >= sizeof names) continue;
-    len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", len > 0 ? ", " : "", label->name);
-  }
-  return holt_err_set(
-      err, HOLT_EINVAL,
-      "too many of the %u nodes that begin the cluster '%s' were started with can_lead = false "
-      "(%s): let at least %u of them lead, otherwise the cluster could not elect a leader after a loss",
-      conf->count, c->name, names, (conf->count + 1) / 2);
 }
 
 struct names {
@@ -83,9 +69,8 @@ static const char *is_or_are(const struct names *names) {
 static void say_who_is_here(const struct holt_cluster *c, char *out, size_t cap) {
   struct names here = {0}, barred = {0};
   add_name(&here, c->node_name);
-  HOLT_LIST_EACH(&c->neighbours, node, following) {
-    const struct holt__neighbour *next = HOLT_CONTAINER(node, struct holt__neighbour, node);
-    if (!holt__form_is_ours(c, next) || next->wanted != c->config.members) continue;
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (!holt__neighbour_is_ours(c, next) || next->wanted != c->config.members) continue;
     if (next->is_voter) add_name(&here, next->name);
     if (next->is_barred) add_name(&barred, next->name);
   }
@@ -100,9 +85,10 @@ static void say_who_is_here(const struct holt_cluster *c, char *out, size_t cap)
 
 /* This node would begin a cluster, and the others do not count it. */
 static bool say_barred(struct holt_cluster *c, char *out, size_t cap) {
-  if (c->raft || c->config.members == 0 || !c->config.is_voter || holt__form_member(c)) return false;
+  if (c->raft || c->config.members == 0 || !c->config.is_voter || holt__neighbour_find_member(c))
+    return false;
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (!holt__form_is_ours(c, next) || !next->bars_us) continue;
+    if (!holt__neighbour_is_ours(c, next) || !next->bars_us) continue;
     snprintf(out, cap,
              "node '%s' has no vote, because its certificate does not allow 'write >': it can join the "
              "cluster '%s', not begin it; renew the certificate with that rule, or start another node",
@@ -120,13 +106,14 @@ static const char *without_data(const struct holt_cluster *c) {
 
 /* Of the set it pledged to or began with: who is neither here nor known to be lost. */
 static bool say_set(struct holt_cluster *c, char *out, size_t cap) {
+  struct holt__pledge *pledge = &c->identity.pledge;
   struct names all = {0}, missing = {0};
-  if (c->pledge.set == 0) return false;
-  for (uint32_t i = 0; i < c->pledge.conf.count; i++) {
-    bool is_self = c->pledge.conf.members[i].id == c->self;
-    add_name(&all, is_self ? c->node_name : c->founders[i].name);
-    if (is_self || holt__set_founder(c, i) || holt__set_is_gone(c, i)) continue;
-    add_name(&missing, c->founders[i].name);
+  if (pledge->set == 0) return false;
+  for (uint32_t i = 0; i < pledge->conf.count; i++) {
+    bool is_self = pledge->conf.members[i].id == c->self;
+    add_name(&all, is_self ? c->node_name : c->identity.founders[i].name);
+    if (is_self || holt__bootstrap_founder(c, i) || holt__bootstrap_is_gone(c, i)) continue;
+    add_name(&missing, c->identity.founders[i].name);
   }
   if (missing.count == 0) return false;
   snprintf(out, cap,
@@ -147,10 +134,10 @@ static bool say_lost(struct holt_cluster *c, char *out, size_t cap) {
     uint64_t id = conf->members[i].id;
     if (conf->members[i].role == HOLT_RAFT_LEARNER) continue;
     voters++;
-    if (id == c->self || holt__form_by_id(c, id)) continue;
+    if (id == c->self || holt__neighbour_by_id(c, id)) continue;
     const char *name = holt_cluster_member_name(c, id);
     HOLT__EACH_NEIGHBOUR(c, next) {
-      if (!holt__form_is_ours(c, next) || *name == '\0' || strcmp(next->name, name) != 0) continue;
+      if (!holt__neighbour_is_ours(c, next) || *name == '\0' || strcmp(next->name, name) != 0) continue;
       add_name(&lost, name);
       break;
     }
@@ -164,7 +151,7 @@ static bool say_lost(struct holt_cluster *c, char *out, size_t cap) {
   return true;
 }
 
-void holt__words_problem(struct holt_cluster *c, char *out, size_t cap) {
+void holt__diagnose(struct holt_cluster *c, char *out, size_t cap) {
   struct holt_err err;
   out[0] = '\0';
   if (c->state == STATE_LEFT) {
@@ -172,31 +159,32 @@ void holt__words_problem(struct holt_cluster *c, char *out, size_t cap) {
     return;
   }
   if (c->state == STATE_FAILED) {
-    snprintf(out, cap, "%s", c->trouble.code ? c->trouble.message : "it has failed: see the log; restart it");
+    const char *why = holt__disk_error(c);
+    snprintf(out, cap, "%s", why ? why : "it has failed: see the log; restart it");
     return;
   }
   if (holt__disk_problem(c, out, cap)) return;
-  HOLT_LIST_EACH(&c->neighbours, node, following) {
-    if (holt__words_between(c, HOLT_CONTAINER(node, struct holt__neighbour, node), &err) == 0) continue;
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (holt__diagnose_neighbour(c, next, &err) == 0) continue;
     snprintf(out, cap, "%s", err.message);
     return;
   }
   if (say_barred(c, out, cap)) return;
-  const struct holt__seen *missing = holt__set_missing(c);
-  bool is_bare = holt__set_is_bare(c) || c->state == STATE_PLEDGED;
+  const struct holt__seen *missing = holt__bootstrap_missing(c);
+  bool is_bare = holt__bootstrap_is_bare(c) || c->state == STATE_PLEDGED;
   if (is_bare && say_set(c, out, cap)) return;
   if (!is_bare && say_lost(c, out, cap)) return;
-  if (c->is_joined && !c->is_change_refused) return;
-  if (c->refusal[0])
-    snprintf(out, cap, "%s", c->refusal);
-  else if (c->state == STATE_JOINING && !holt__form_member(c))
+  if (c->is_joined && !holt__join_is_change_refused(c)) return;
+  if (holt__join_refusal(c)[0])
+    snprintf(out, cap, "%s", holt__join_refusal(c));
+  else if (c->state == STATE_JOINING && !holt__neighbour_find_member(c))
     snprintf(out, cap,
              "it was joining the cluster '%s' of %s; none of these members is connected: start them; if "
              "that is impossible, %s",
              c->name, missing ? missing->name : "others", without_data(c));
-  else if (c->state == STATE_JOINING || c->state == STATE_MEMBER || holt__form_member(c))
+  else if (c->state == STATE_JOINING || c->state == STATE_MEMBER || holt__neighbour_find_member(c))
     snprintf(out, cap, "joining: waiting for the leader to admit this node");
-  else if (c->was_member || c->config.members == 0 || !c->config.is_voter)
+  else if (c->identity.was_member || c->config.members == 0 || !c->config.is_voter)
     snprintf(out, cap, "no member of the cluster '%s' is connected: it can only join, not begin one",
              c->name);
   else if (missing)

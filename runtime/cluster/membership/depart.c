@@ -19,15 +19,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/cluster_impl.h"
+#include "cluster/clock.h"
+#include "cluster/hello.h"
+#include "cluster/membership/membership_impl.h"
+#include "cluster/requests/requests.h"
 
 /* The other voters. */
 struct others {
-  uint32_t count;  /* those that do not close */
-  uint32_t heirs;  /* of these: transfer targets, linked and able to lead */
-  uint32_t coming; /* linked, not closing, and voters soon: learners, or about to ask to join */
-  bool can_decide; /* a majority is linked, this member and those that close included */
-  char away[200];  /* names of those that neither close nor are linked */
+  uint32_t count;      /* those that do not close */
+  uint32_t successors; /* of these: transfer targets, linked and able to lead */
+  uint32_t coming;     /* linked, not closing, and voters soon: learners, or about to ask to join */
+  bool can_decide;     /* a majority is linked, this member and those that close included */
+  char away[200];      /* names of those that neither close nor are linked */
 };
 
 static void add_name(char *list, size_t cap, const char *name) {
@@ -40,28 +43,28 @@ static const struct holt_raft_conf *members(const struct holt_cluster *c) {
   return c->machine.conf.count > 0 ? &c->machine.conf : holt_raft_conf(c->raft);
 }
 
-static struct others look_around(struct holt_cluster *c) {
+static struct others count_others(struct holt_cluster *c) {
   struct others found = {0};
   const struct holt_raft_conf *conf = members(c);
   uint32_t voters = 0, linked = 0;
   for (uint32_t i = 0; i < conf->count; i++) {
     const struct holt_raft_member *member = &conf->members[i];
-    bool is_self = member->id == c->self, is_linked = is_self || holt__form_by_id(c, member->id);
+    bool is_self = member->id == c->self, is_linked = is_self || holt__neighbour_by_id(c, member->id);
     if (member->role != HOLT_RAFT_VOTER) {
       bool is_coming = member->will_vote || member->role == HOLT_RAFT_INCOMING;
-      bool is_near = is_linked && !is_self && !holt__form_is_closing(c, member->id);
+      bool is_near = is_linked && !is_self && !holt__neighbour_is_closing(c, member->id);
       found.coming += is_coming && is_near && member->can_lead;
       continue;
     }
     voters++;
     linked += is_linked;
-    if (is_self || holt__form_is_closing(c, member->id)) continue;
+    if (is_self || holt__neighbour_is_closing(c, member->id)) continue;
     found.count++;
-    found.heirs += is_linked && member->can_lead;
+    found.successors += is_linked && member->can_lead;
     if (!is_linked) add_name(found.away, sizeof found.away, holt_cluster_member_name(c, member->id));
   }
   HOLT__EACH_NEIGHBOUR(c, next) {
-    bool is_empty = holt__form_is_ours(c, next) && next->cluster_id == 0 && next->state == STATE_EMPTY;
+    bool is_empty = holt__neighbour_is_ours(c, next) && next->cluster_id == 0 && next->state == STATE_EMPTY;
     found.coming += is_empty && next->is_voter && next->can_lead && !next->is_closing;
   }
   found.can_decide = linked > voters / 2;
@@ -69,21 +72,21 @@ static struct others look_around(struct holt_cluster *c) {
 }
 
 /* The transfer target with the longest log; 0: no other member is closing, so the core may choose. */
-static uint64_t choose_heir(struct holt_cluster *c) {
+static uint64_t choose_successor(struct holt_cluster *c) {
   struct holt_raft_status status;
   uint64_t best = 0, match = 0;
   bool is_free = true;
   holt_raft_status(c->raft, &status);
   for (size_t i = 0; i < status.peer_count; i++) {
     uint64_t id = status.peers[i].id;
-    if (holt__form_is_closing(c, id)) {
+    if (holt__neighbour_is_closing(c, id)) {
       is_free = false;
       continue;
     }
     for (uint32_t k = 0; k < c->machine.conf.count; k++) {
       const struct holt_raft_member *member = &c->machine.conf.members[k];
       if (member->id != id || member->role != HOLT_RAFT_VOTER || !member->can_lead) continue;
-      if (!holt__form_by_id(c, id) || status.peers[i].match < match) continue;
+      if (!holt__neighbour_by_id(c, id) || status.peers[i].match < match) continue;
       best = id;
       match = status.peers[i].match;
     }
@@ -100,13 +103,13 @@ static bool is_transferring(const struct holt_cluster *c) {
 /* Transfer leadership, for two election time-outs at most. False: another leader is known, or the time is
  * over. */
 static bool hand_over(struct holt_cluster *c) {
+  struct holt__membership *m = c->membership;
   uint64_t now = holt__cluster_now(c);
   bool leads = holt_cluster_is_leader(c);
-  if (leads && c->handing_over_ms == 0) c->handing_over_ms = now;
-  if (c->handing_over_ms == 0 || now >= c->handing_over_ms + 2 * c->config.election_ms) return false;
+  if (leads && m->handing_over_ms == 0) m->handing_over_ms = now;
+  if (m->handing_over_ms == 0 || now >= m->handing_over_ms + 2 * c->config.election_ms) return false;
   if (!leads) return c->leader == 0; /* the transfer target stands for election */
-  struct holt_raft_event event = {.type = HOLT_RAFT_EV_TRANSFER, .id = choose_heir(c)};
-  if (!is_transferring(c)) holt__cluster_step(c, &event);
+  if (!is_transferring(c)) holt__leadership_transfer(c, choose_successor(c));
   return !holt_cluster_is_leader(c) || is_transferring(c);
 }
 
@@ -121,23 +124,18 @@ static bool is_spared(const struct holt_cluster *c) {
 }
 
 /* Whether a node that is being admitted is linked to a member that is not closing. */
-static bool has_door(struct holt_cluster *c) {
+static bool has_open_member(struct holt_cluster *c) {
   HOLT__EACH_NEIGHBOUR(c, next) {
-    bool is_same = holt__form_is_ours(c, next) && (c->cluster_id == 0 || next->cluster_id == c->cluster_id);
+    bool is_same =
+        holt__neighbour_is_ours(c, next) && (c->cluster_id == 0 || next->cluster_id == c->cluster_id);
     if (is_same && next->state == STATE_MEMBER && !next->is_closing) return true;
   }
   return false;
 }
 
-static bool has_calls(const struct holt_cluster *c) {
-  for (const struct holt_list *at = c->ops_open.next; at != &c->ops_open; at = at->next)
-    if (HOLT_CONTAINER(at, struct holt__op, node)->request) return true;
-  return false;
-}
-
 static void tell_stays(struct holt_cluster *c, const char *why, const char *names) {
   struct holt_err err;
-  c->has_departed = true;
+  c->membership->has_departed = true;
   holt_err_set(&err, HOLT_ENOLEADER,
                "this node closes, but stays a member of the cluster '%s': %s%s; if the others go on, take it "
                "out (holt member remove %s), or start a node of its name",
@@ -147,82 +145,83 @@ static void tell_stays(struct holt_cluster *c, const char *why, const char *name
 
 /* For a member without a data folder. True while there is something to wait for. */
 static bool leave(struct holt_cluster *c) {
-  uint64_t closing_for = holt__cluster_now(c) - c->closing_ms, patience = c->config.election_ms;
-  struct others others = look_around(c);
+  uint64_t closing_for = holt__cluster_now(c) - c->closing_ms, timeout_ms = c->config.election_ms;
+  struct others others = count_others(c);
   bool is_known = members(c)->count > 0;
-  bool is_waiting = is_known && others.count == 0 && others.coming > 0 && closing_for < 4 * patience;
-  if (c->has_departed) return false;
+  bool is_waiting = is_known && others.count == 0 && others.coming > 0 && closing_for < 4 * timeout_ms;
+  if (c->membership->has_departed) return false;
   if (is_waiting) return true;
-  if (is_known ? others.count == 0 : !has_door(c)) return false;
-  if (is_known && (others.heirs == 0 || !others.can_decide)) {
+  if (is_known ? others.count == 0 : !has_open_member(c)) return false;
+  if (is_known && (others.successors == 0 || !others.can_decide)) {
     if (others.away[0]) tell_stays(c, "no majority can take it out, not connected: ", others.away);
-    c->has_departed = true; /* the others are linked, but none of them can lead */
+    c->membership->has_departed = true; /* the others are linked, but none of them can lead */
     return false;
   }
   if (is_known && !is_spared(c)) {
     tell_stays(c, "without it more than half of the voters would have can_lead = false", "");
     return false;
   }
-  if (closing_for >= 4 * patience) {
+  if (closing_for >= 4 * timeout_ms) {
     if (is_known) tell_stays(c, "the others did not take it out in time", "");
     return false;
   }
-  if (has_calls(c) && closing_for < patience) return true;
+  if (holt__ops_have_caller(c) && closing_for < timeout_ms) return true;
   if (hand_over(c)) return true;
-  if (!holt_cluster_is_leader(c)) holt__form_ask_leader(c, true, c->self);
+  if (!holt_cluster_is_leader(c)) holt__removal_ask(c, c->self);
   return true;
 }
 
 /* For a node without a data folder that has asked to join; one election time-out at most. */
 static bool take_back(struct holt_cluster *c) {
-  bool is_over = c->has_departed || c->join_asked_ms == 0 || !has_door(c);
+  bool is_over = c->membership->has_departed || c->membership->join_asked_ms == 0 || !has_open_member(c);
   if (is_over || holt__cluster_now(c) - c->closing_ms >= c->config.election_ms) return false;
-  holt__form_ask_leader(c, true, c->self);
+  holt__removal_ask(c, c->self);
   return true;
 }
 
 /* For a leader without a transfer target. True until the time is in the log; one election time-out at most.
  */
 static bool keep_time(struct holt_cluster *c) {
+  struct holt__membership *m = c->membership;
   if (!holt_cluster_is_leader(c)) return false;
-  if (c->keeping_time_ms == 0) {
-    c->keeping_time_ms = holt__cluster_now(c);
-    holt__version_note_time(c);
+  if (m->keeping_time_ms == 0) {
+    m->keeping_time_ms = holt__cluster_now(c);
+    holt__clock_record(c);
   }
-  return c->machine.applied < c->clock_index &&
-         holt__cluster_now(c) < c->keeping_time_ms + c->config.election_ms;
+  return holt__clock_is_recording(c) && holt__cluster_now(c) < m->keeping_time_ms + c->config.election_ms;
 }
 
 bool holt__depart(struct holt_cluster *c) {
   if (c->closing_ms == 0) {
     c->closing_ms = holt__cluster_now(c);
-    holt__form_say_hello(c);
+    holt__hello_broadcast(c);
     if (c->proxy) c->proxy->on_news(c->proxy_arg);
   }
   if (c->state == STATE_EMPTY && !c->dir) return take_back(c);
   if (!c->raft || (c->state != STATE_MEMBER && c->state != STATE_JOINING)) return false;
   if (!c->dir) return leave(c);
-  struct others others = look_around(c);
+  struct others others = count_others(c);
   if (c->state != STATE_MEMBER || !others.can_decide) return false;
-  return others.heirs > 0 ? hand_over(c) : keep_time(c);
+  return others.successors > 0 ? hand_over(c) : keep_time(c);
 }
 
 bool holt_cluster_goes_on(struct holt_cluster *c) {
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (holt__form_is_ours(c, next) && next->state == STATE_MEMBER && !next->is_closing) return true;
+    if (holt__neighbour_is_ours(c, next) && next->state == STATE_MEMBER && !next->is_closing) return true;
   }
   return false;
 }
 
 /* The node has waited for the full time. A node that is closed twice, by two signals in a row, has not. */
 static bool is_cut_short(struct holt_cluster *c) {
-  bool was_leaving = c->closing_ms && !c->has_departed && !c->dir && c->raft && c->state == STATE_MEMBER;
+  bool was_leaving =
+      c->closing_ms && !c->membership->has_departed && !c->dir && c->raft && c->state == STATE_MEMBER;
   return was_leaving && holt__cluster_now(c) - c->closing_ms >= c->config.election_ms;
 }
 
 void holt_cluster_step_down(struct holt_cluster *c) {
   struct holt_raft_event event = {.type = HOLT_RAFT_EV_STEP_DOWN};
-  if (is_cut_short(c) && look_around(c).count > 0)
+  if (is_cut_short(c) && count_others(c).count > 0)
     tell_stays(c, "the others did not take it out in time", "");
   if (holt_cluster_is_leader(c)) holt__cluster_step(c, &event);
 }

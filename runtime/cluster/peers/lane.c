@@ -8,9 +8,11 @@
  *   messages. Raft allows copies of any message.
  * - An older member sends a large message whole, and no pulse. While such a message arrives, its last
  *   heartbeat or answer is repeated here. */
-#include "cluster/cluster_impl.h"
+#include <string.h>
 
-enum { QUEUED_MIN_MS = 25, ENTRIES_WINDOW_BYTES = 4 << 20 };
+#include "cluster/peers/peers.h"
+
+enum { QUEUED_MIN_MS = 25, ENTRIES_WINDOW_BYTES = 4 << 20, BACKLOG_MAX = 65536 };
 
 /* What is under way may wait in the links, which cut connections at half of their memory. */
 void holt__lane_set_windows(const struct holt_cluster *c, struct holt_raft_options *options) {
@@ -41,7 +43,7 @@ void holt__lane_use_pieces(struct holt_cluster *c, struct holt__neighbour *next)
 /* A message that the link refuses is lost: Raft copes. */
 void holt__lane_send(void *arg, const struct holt_raft_message *message, struct holt_buf bytes) {
   struct holt_cluster *c = arg;
-  struct holt__neighbour *to = holt__form_by_id(c, message->to);
+  struct holt__neighbour *to = holt__neighbour_by_id(c, message->to);
   if (!to) return;
   if (waits_its_turn(message->type)) {
     /* News of a commit goes with the next write of the caller that waited for it. */
@@ -70,11 +72,18 @@ static void note_pulse(struct holt_cluster *c, struct holt__neighbour *from, str
   holt__cluster_step(c, &event);
 }
 
-void holt__lane_receive(struct holt_cluster *c, const struct holt_link *link, struct holt_buf bytes) {
+/* A script holds the loop, and more is committed than this member should keep for it. The member falls
+ * silent, the others go on without it, and its log does not grow. */
+static bool is_overdue(const struct holt_cluster *c) {
+  return holt_env_is_held(c->env) && c->driver.apply_to - c->driver.applied > BACKLOG_MAX;
+}
+
+void holt__lane_receive(struct holt_cluster *c, struct holt_link *link, struct holt_buf bytes) {
+  if (c->is_closed || !c->raft || c->state == STATE_FAILED) return;
+  if (is_overdue(c) || !holt__rights_allow_raft(c, link, bytes)) return;
   if (bytes.len > 0 && is_pulse(bytes.data[0])) {
-    HOLT__EACH_NEIGHBOUR(c, next) {
-      if (next->link == link) note_pulse(c, next, bytes);
-    }
+    struct holt__neighbour *from = holt__neighbour_by_link(c, link);
+    if (from) note_pulse(c, from, bytes);
   }
   holt_raft_driver_receive(&c->driver, bytes, holt__cluster_now(c));
   holt__cluster_after(c);
@@ -86,8 +95,6 @@ void holt__lane_tick(struct holt_cluster *c) {
     if (!holt_link_is_post_arriving(next->link, next->pulse_ms + c->config.heartbeat_ms)) continue;
     uint8_t pulse[sizeof next->pulse];
     memcpy(pulse, next->pulse, next->pulse_len);
-    struct holt_link_message message = {
-        .type = HOLT_WIRE_RAFT, .lane = HOLT_LANE_RAFT, .body = holt_buf(pulse, next->pulse_len)};
-    holt_cluster_message(c, next->link, &message);
+    holt__lane_receive(c, next->link, holt_buf(pulse, next->pulse_len));
   }
 }

@@ -1,4 +1,5 @@
-/* border.c - what a node may do to the cluster whose certificate has rules.
+
+/* rights.c - what a node whose certificate has rules may do to the cluster.
  *
  * - It may not join this cluster, or is an instance: its hellos are refused, and to this node it does not
  * exist.
@@ -7,8 +8,9 @@
  *   neither removes members nor hands leadership over.
  * - All members hold a copy of all objects: reading is not narrowed. */
 #include <stdlib.h>
+#include <string.h>
 
-#include "cluster/cluster_impl.h"
+#include "cluster/peers/peers.h"
 #include "collections/reach.h"
 #include "link/rights.h"
 #include "link/role.h"
@@ -16,7 +18,7 @@
 #define EVERY_OBJECT ">"
 #define HEAD_BYTES   34 /* of a message of the raft: type u8, flags u8, cluster, from, to, term */
 
-bool holt__border_is_free(const struct holt__neighbour *next) {
+bool holt__rights_are_full(const struct holt__neighbour *next) {
   return holt_link_may_all(next->link, HOLT_MAY_WRITE);
 }
 
@@ -28,13 +30,13 @@ static int check_joiner(const struct holt_cluster *c, struct holt_link *link, st
   return holt_link_denied_err(link, HOLT_MAY_JOIN, c->name, len, err);
 }
 
-bool holt__border_may_join(struct holt_cluster *c, struct holt__neighbour *next) {
+bool holt__rights_allow_join(struct holt_cluster *c, struct holt__neighbour *next) {
   struct holt_err err;
   if (check_joiner(c, next->link, &err) == 0) return true;
   next->has_hello = false;
   if (next->is_told) return false;
   next->is_told = true;
-  holt__form_refuse(next, &err);
+  holt__neighbour_refuse(next, &err);
   return false;
 }
 
@@ -46,8 +48,8 @@ static bool is_itself(const struct holt__neighbour *next, struct holt_reader *in
   return !in->failed && id == next->id && strcmp(name, holt_link_name(next->link)) == 0;
 }
 
-bool holt__border_takes_word(struct holt__neighbour *next, uint8_t kind, struct holt_reader rest) {
-  if (holt__border_is_free(next)) return true;
+bool holt__rights_allow_message(struct holt__neighbour *next, uint8_t kind, struct holt_reader rest) {
+  if (holt__rights_are_full(next)) return true;
   switch (kind) {
   case HOLT__VOID:
   case HOLT__VOIDED:
@@ -86,7 +88,7 @@ static bool look_at_name(void *arg, struct holt_buf name) {
   return false;
 }
 
-int holt__border_check_command(const struct holt_cluster *c, struct holt_link *link, struct holt_buf command,
+int holt__rights_check_command(const struct holt_cluster *c, struct holt_link *link, struct holt_buf command,
                                struct holt_err *err) {
   if (holt_link_may_all(link, HOLT_MAY_WRITE)) return 0;
   struct look look = {.link = link, .err = err};
@@ -102,7 +104,7 @@ static bool is_session_of_another(const struct holt__machine *machine, uint64_t 
 }
 
 /* Its session and its own name are its business; of the rest it may propose operations only. */
-bool holt__border_may_propose(const struct holt_cluster *c, const struct holt__neighbour *next,
+bool holt__rights_allow_entry(const struct holt_cluster *c, const struct holt__neighbour *next,
                               const struct holt_raft_entry *entry) {
   struct holt_reader in = holt_reader(holt_buf(entry->data, entry->len));
   struct holt_err err;
@@ -114,7 +116,7 @@ bool holt__border_may_propose(const struct holt_cluster *c, const struct holt__n
     return is_itself(next, &in);
   case HOLT__ENTRY_OPERATION:
     return !is_session_of_another(&c->machine, entry->client, next->id) &&
-           holt__border_check_command(c, next->link, holt_buf(in.at, holt_reader_left(&in)), &err) == 0;
+           holt__rights_check_command(c, next->link, holt_buf(in.at, holt_reader_left(&in)), &err) == 0;
   default:
     return false;
   }
@@ -148,21 +150,18 @@ static bool takes_proposals(struct holt_cluster *c, const struct holt__neighbour
   int rc = holt_raft_message_decode(bytes, &message, entries, HOLT_RAFT_APPEND_ENTRIES_MAX, &snapshot);
   bool is_allowed = rc == 0;
   for (uint32_t i = 0; is_allowed && i < message.count; i++)
-    is_allowed = holt__border_may_propose(c, next, &entries[i]);
+    is_allowed = holt__rights_allow_entry(c, next, &entries[i]);
   if (rc == 0 && !is_allowed) answer_denied(c, next->link, &message);
   free(entries);
   return is_allowed;
 }
 
-bool holt__border_takes(struct holt_cluster *c, struct holt_link *link, struct holt_buf message) {
+bool holt__rights_allow_raft(struct holt_cluster *c, struct holt_link *link, struct holt_buf message) {
   const struct holt_identity *identity = holt_link_identity(link);
   if (identity == NULL || identity->rules == NULL) return true;
-  const struct holt__neighbour *from = NULL;
-  HOLT__EACH_NEIGHBOUR(c, next) {
-    if (next->link == link) from = next;
-  }
-  if (!from || !holt__form_is_ours(c, from)) return false;
-  if (holt__border_is_free(from)) return true;
+  const struct holt__neighbour *from = holt__neighbour_by_link(c, link);
+  if (!from || !holt__neighbour_is_ours(c, from)) return false;
+  if (holt__rights_are_full(from)) return true;
   if (message.len < HEAD_BYTES || holt_get_u64(message.data + 10) != from->id) return false;
   switch (message.data[0]) {
   case HOLT_RAFT_APPEND_REPLY:

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/cluster_impl.h"
+#include "cluster/requests/requests_impl.h"
 
 enum { CLAIMS_MAX = 256, CLAIMS_BYTES = 32 << 10, FIRST_VERSION = 3 }; /* the limits of one message */
 
@@ -25,36 +25,38 @@ struct accepted {
 };
 
 void holt__claims_init(struct holt_cluster *c) {
-  holt_list_init(&c->claims.unsent);
-  holt_list_init(&c->claims.declined);
-  holt_list_init(&c->claims.accepted);
+  holt_list_init(&c->requests->claims.unsent);
+  holt_list_init(&c->requests->claims.declined);
+  holt_list_init(&c->requests->claims.accepted);
 }
 
-bool holt__claims_fit(const struct holt__op *op) {
+bool holt__claims_fit(const struct holt_cluster *c, uint64_t seq) {
+  const struct holt__op *op = holt_map_get(&c->requests->op_by_seq, seq);
+  HOLT_ASSERT(op != NULL);
   return op->code == 0 && op->len <= CLAIMS_BYTES;
 }
 
 void holt__claims_add(struct holt_cluster *c, uint64_t seq) {
-  struct holt__op *op = holt_map_get(&c->op_by_seq, seq);
+  struct holt__op *op = holt_map_get(&c->requests->op_by_seq, seq);
   holt_list_remove(&op->queue);
-  holt_list_push(&c->claims.unsent, &op->queue);
+  holt_list_push(&c->requests->claims.unsent, &op->queue);
 }
 
 /* --- The leader ---------------------------------------------------------------------------------------- */
 
 static uintptr_t count_of(const struct holt_cluster *c, uint64_t queue) {
-  return (uintptr_t)holt_map_get(&c->claims.counts, queue);
+  return (uintptr_t)holt_map_get(&c->requests->claims.counts, queue);
 }
 
 static void set_count(struct holt_cluster *c, uint64_t queue, uintptr_t count) {
   if (count > 0) /* NOLINTNEXTLINE(performance-no-int-to-ptr): the map holds numbers */
-    holt_map_set(&c->claims.counts, queue, (void *)count);
+    holt_map_set(&c->requests->claims.counts, queue, (void *)count);
   else
-    holt_map_remove(&c->claims.counts, queue);
+    holt_map_remove(&c->requests->claims.counts, queue);
 }
 
 static void forget_accepted(struct holt_cluster *c, uint64_t up_to) {
-  HOLT_LIST_EACH(&c->claims.accepted, at, next) {
+  HOLT_LIST_EACH(&c->requests->claims.accepted, at, next) {
     struct accepted *claim = HOLT_CONTAINER(at, struct accepted, node);
     if (claim->index > up_to) return;
     set_count(c, claim->queue, count_of(c, claim->queue) - 1);
@@ -65,7 +67,7 @@ static void forget_accepted(struct holt_cluster *c, uint64_t up_to) {
 
 void holt__claims_free(struct holt_cluster *c) {
   forget_accepted(c, UINT64_MAX);
-  holt_map_free(&c->claims.counts);
+  holt_map_free(&c->requests->claims.counts);
 }
 
 static bool copy_name(void *arg, struct holt_buf name) {
@@ -102,13 +104,14 @@ static uint64_t last_index(const struct holt_cluster *c) {
  * index of the log; 0: nothing was proposed, for another reason than an empty queue. */
 static uint64_t decide(struct holt_cluster *c, const struct holt_raft_entry *claims, size_t count,
                        uint64_t sender_applied, struct holt_writer *declined) {
+  struct holt__requests *r = c->requests;
   struct holt_raft_entry entries[CLAIMS_MAX];
   uint64_t queues[CLAIMS_MAX], before = last_index(c);
   size_t taken = 0;
-  bool is_same_log = c->claims.accepted_term == c->term && c->claims.accepted_as == c->self;
+  bool is_same_log = r->claims.accepted_term == c->term && r->claims.accepted_as == c->self;
   forget_accepted(c, is_same_log ? c->machine.applied : UINT64_MAX);
-  c->claims.accepted_as = c->self;
-  c->claims.accepted_term = c->term;
+  r->claims.accepted_as = c->self;
+  r->claims.accepted_term = c->term;
   for (size_t i = 0; i < count; i++) {
     if (accept_claim(c, &claims[i], c->machine.applied < sender_applied, &queues[taken]))
       entries[taken++] = claims[i];
@@ -127,7 +130,7 @@ static uint64_t decide(struct holt_cluster *c, const struct holt_raft_entry *cla
     struct accepted *claim = holt_alloc(sizeof *claim);
     claim->index = before + 1 + i;
     claim->queue = queues[i];
-    holt_list_push(&c->claims.accepted, &claim->node);
+    holt_list_push(&r->claims.accepted, &claim->node);
   }
   return last == before ? 0 : last;
 }
@@ -155,9 +158,9 @@ static bool may_decide(struct holt_cluster *c, const struct holt__neighbour *fro
   if (c->state != STATE_MEMBER || !holt_cluster_is_leader(c)) return false;
   if (!from) return true;
   if (from->cluster_id != c->cluster_id) return false;
-  if (holt__border_is_free(from)) return true;
+  if (holt__rights_are_full(from)) return true;
   for (size_t i = 0; i < count; i++)
-    if (!holt__border_may_propose(c, from, &claims[i])) return false;
+    if (!holt__rights_allow_entry(c, from, &claims[i])) return false;
   return true;
 }
 
@@ -175,7 +178,7 @@ void holt__claims_on_claim(struct holt_cluster *c, struct holt__neighbour *from,
   if (index == 0) reply.len = head_len;
   for (size_t i = 0; index == 0 && i < count; i++) holt_write_u64(&reply, claims[i].seq);
   if (from && reply.len > head_len) {
-    holt__form_post(from, &reply);
+    holt__neighbour_post(from, &reply);
     return;
   }
   struct holt_reader own = holt_reader(holt_buf(reply.data + 1, reply.len - 1));
@@ -186,32 +189,33 @@ void holt__claims_on_claim(struct holt_cluster *c, struct holt__neighbour *from,
 /* --- The member that claims ---------------------------------------------------------------------------- */
 
 void holt__claims_on_declined(struct holt_cluster *c, struct holt_reader *in) {
+  struct holt__requests *r = c->requests;
   uint64_t client = holt_read_u64(in), index = holt_read_u64(in);
-  while (client == c->client && holt_reader_left(in) >= 8) {
-    struct holt__op *op = holt_map_get(&c->op_by_seq, holt_read_u64(in));
+  while (client == r->client && holt_reader_left(in) >= 8) {
+    struct holt__op *op = holt_map_get(&r->op_by_seq, holt_read_u64(in));
     if (!op || op->is_answered || !op->is_claimed || op->tries_open == 0) continue;
     op->is_claimed = false;
     if (--op->tries_open > 0 || op->place != OP_SENT) continue; /* it is being proposed again */
     op->declined_at = index;
     holt__outbox_remove(c, op);
-    holt_list_push(index > 0 ? &c->claims.declined : &c->unsent, &op->queue);
+    holt_list_push(index > 0 ? &r->claims.declined : &r->unsent, &op->queue);
     holt_cluster_stir(c);
   }
 }
 
 static void end_declined(struct holt_cluster *c) {
   static const uint8_t REFUSED[] = {HOLT_ANSWER_DONE, 1, 0, 0, 0, 0}; /* one result, without a value */
-  while (!holt_list_is_empty(&c->claims.declined)) {
-    struct holt__op *op = HOLT_CONTAINER(c->claims.declined.next, struct holt__op, queue);
+  while (!holt_list_is_empty(&c->requests->claims.declined)) {
+    struct holt__op *op = HOLT_CONTAINER(c->requests->claims.declined.next, struct holt__op, queue);
     if (c->machine.applied < op->declined_at) return;
-    holt__requests_end(c, op, 0, holt_buf(REFUSED, sizeof REFUSED));
+    holt__op_end(c, op, 0, holt_buf(REFUSED, sizeof REFUSED));
   }
 }
 
 static bool may_claim(struct holt_cluster *c) {
-  return holt_cluster_is_ready(c) && c->is_session_open &&
+  return holt_cluster_is_ready(c) && c->requests->is_session_open &&
          holt_collections_version(c->machine.collections) >= FIRST_VERSION &&
-         (c->leader == c->self || holt__form_by_id(c, c->leader));
+         (c->leader == c->self || holt__neighbour_by_id(c, c->leader));
 }
 
 /* Send one message with the first claims that wait. False: outbox.c has to propose the first one. */
@@ -220,10 +224,10 @@ static bool send_claims(struct holt_cluster *c) {
   struct holt_writer body = {0};
   size_t count = 0;
   holt_write_u8(&body, HOLT__CLAIM);
-  holt_write_u64(&body, c->client);
+  holt_write_u64(&body, c->requests->client);
   holt_write_u64(&body, c->machine.applied);
   holt_write_u64(&body, low);
-  HOLT_LIST_EACH(&c->claims.unsent, at, next) {
+  HOLT_LIST_EACH(&c->requests->claims.unsent, at, next) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, queue);
     if (count == CLAIMS_MAX || body.len >= CLAIMS_BYTES || !holt__outbox_admit(c, op, low)) break;
     op->is_claimed = true;
@@ -233,7 +237,7 @@ static bool send_claims(struct holt_cluster *c) {
     count++;
   }
   if (count > 0 && c->leader != c->self) {
-    holt__form_post(holt__form_by_id(c, c->leader), &body);
+    holt__neighbour_post(holt__neighbour_by_id(c, c->leader), &body);
     return true;
   }
   struct holt_reader own = holt_reader(holt_buf(body.data + 1, body.len - 1));
@@ -243,7 +247,14 @@ static bool send_claims(struct holt_cluster *c) {
 }
 
 void holt__claims_turn(struct holt_cluster *c) {
-  while (!holt_list_is_empty(&c->claims.unsent))
-    if (!may_claim(c) || !send_claims(c)) holt_list_push(&c->unsent, holt_list_shift(&c->claims.unsent));
+  struct holt__requests *r = c->requests;
+  while (!holt_list_is_empty(&r->claims.unsent))
+    if (!may_claim(c) || !send_claims(c)) holt_list_push(&r->unsent, holt_list_shift(&r->claims.unsent));
   end_declined(c);
+}
+
+void holt_cluster_claim(struct holt_cluster *c, struct holt_cluster_request *request, struct holt_buf command,
+                        uint64_t timeout_ms) {
+  holt_cluster_submit(c, request, command, timeout_ms);
+  if (holt__claims_fit(c, request->number)) c->backend->claim(c, request->number);
 }

@@ -12,7 +12,7 @@
  * - Refused: nothing is proposed for a pause, which doubles while the refusals go on.
  * - Overdue: no answer has come, although the link holds nothing more, or although later proposals were
  *   answered. The time allowed for that doubles as well. */
-#include "cluster/cluster_impl.h"
+#include "cluster/requests/requests_impl.h"
 
 enum {
   WINDOW_BYTES = 4 << 20, /* at most; the last operation may go beyond it */
@@ -26,60 +26,67 @@ enum {
 };
 
 void holt__outbox_bring_back(struct holt_cluster *c, struct holt__op *op) {
-  if (op->place != OP_HERE) c->outbox.bytes -= op->len;
+  if (op->place == OP_HERE) return;
+  HOLT_ASSERT(c->requests->outbox.bytes >= op->len);
+  c->requests->outbox.bytes -= op->len;
   op->place = OP_HERE;
 }
 
 void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op) {
-  if (op->place != OP_HERE) c->outbox.ended_bytes[0] += op->len;
+  if (op->place != OP_HERE) c->requests->outbox.ended_bytes[0] += op->len;
   holt__outbox_bring_back(c, op);
   holt_list_remove(&op->queue);
 }
 
 /* Those that were brought back take their places in `unsent`. */
 void holt_cluster_line_up(struct holt_cluster *c) {
-  for (struct holt_list *at = c->ops_open.next; at != &c->ops_open; at = at->next) {
+  struct holt__requests *r = c->requests;
+  for (struct holt_list *at = r->ops.next; at != &r->ops; at = at->next) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
     holt_list_remove(&op->queue);
-    if (op->place == OP_HERE && !op->is_answered) holt_list_push(&c->unsent, &op->queue);
+    if (op->place == OP_HERE && !op->is_answered) holt_list_push(&r->unsent, &op->queue);
   }
 }
 
 void holt__outbox_restart(struct holt_cluster *c) {
-  for (struct holt_list *at = c->ops_open.next; at != &c->ops_open; at = at->next)
+  struct holt__requests *r = c->requests;
+  for (struct holt_list *at = r->ops.next; at != &r->ops; at = at->next)
     holt__outbox_bring_back(c, HOLT_CONTAINER(at, struct holt__op, node));
-  HOLT_ASSERT(c->outbox.bytes == 0);
-  c->outbox = (struct holt__outbox){.term = c->term};
+  HOLT_ASSERT(r->outbox.bytes == 0);
+  r->outbox = (struct holt__outbox){.term = c->term};
   holt_cluster_line_up(c);
 }
 
 /* --- Sending ------------------------------------------------------------------------------------------- */
 
 uint64_t holt__outbox_lowest(const struct holt_cluster *c) {
-  for (const struct holt_list *at = c->ops_open.next; at != &c->ops_open; at = at->next) {
+  const struct holt__requests *r = c->requests;
+  for (const struct holt_list *at = r->ops.next; at != &r->ops; at = at->next) {
     const struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
     if (!op->is_answered) return op->seq;
   }
-  return c->next_seq;
+  return r->next_seq;
 }
 
 static bool may_send(const struct holt_cluster *c) {
-  const struct holt__outbox *outbox = &c->outbox;
-  if (holt_list_is_empty(&c->unsent) || outbox->paused_ms != 0) return false;
+  const struct holt__outbox *outbox = &c->requests->outbox;
+  if (holt_list_is_empty(&c->requests->unsent) || outbox->paused_ms != 0) return false;
   if (outbox->bytes < WINDOW_LEAST) return true;
   return outbox->bytes < WINDOW_BYTES && outbox->bytes < outbox->ended_bytes[0] + outbox->ended_bytes[1];
 }
 
 static void note_sent(struct holt_cluster *c, struct holt__op *op, uint64_t now) {
+  HOLT_ASSERT(op->place == OP_HERE);
+  HOLT_ASSERT(!op->is_answered);
   holt_list_remove(&op->queue);
-  c->outbox.bytes += op->len;
+  c->requests->outbox.bytes += op->len;
   op->place = OP_SENT;
   op->tries_open++;
   op->sent_ms = now;
 }
 
 bool holt__outbox_admit(struct holt_cluster *c, struct holt__op *op, uint64_t lowest) {
-  const struct holt__outbox *outbox = &c->outbox;
+  const struct holt__outbox *outbox = &c->requests->outbox;
   if (outbox->term != c->term || outbox->bytes >= WINDOW_BYTES || outbox->paused_ms != 0) return false;
   if (op->seq >= lowest + WINDOW_OPS) return false;
   note_sent(c, op, holt__cluster_now(c));
@@ -88,23 +95,24 @@ bool holt__outbox_admit(struct holt_cluster *c, struct holt__op *op, uint64_t lo
 
 /* Propose a run of operations with consecutive numbers. Returns false when nothing could be sent. */
 static bool propose_run(struct holt_cluster *c) {
+  struct holt__requests *r = c->requests;
   struct holt_raft_entry entries[BATCH_ENTRIES];
   uint64_t low = holt__outbox_lowest(c), first = 0, now = holt__cluster_now(c);
   size_t count = 0, bytes = 0;
   while (count < BATCH_ENTRIES && may_send(c)) {
-    struct holt__op *op = HOLT_CONTAINER(c->unsent.next, struct holt__op, queue);
+    struct holt__op *op = HOLT_CONTAINER(r->unsent.next, struct holt__op, queue);
     if (count == 0) first = op->seq;
     if (op->seq != first + count || op->seq >= low + WINDOW_OPS) break;
     if (count > 0 && (op->is_apart || bytes + op->len > BATCH_BYTES)) break;
     note_sent(c, op, now);
     entries[count++] = (struct holt_raft_entry){.type = HOLT_RAFT_COMMAND,
-                                                .client = c->client,
+                                                .client = r->client,
                                                 .seq = op->seq,
                                                 .low = low,
                                                 .data = op->command,
                                                 .len = (uint32_t)op->len};
     bytes += op->len;
-    op->was_alone = count == 1 && (op->is_apart || holt_list_is_empty(&c->unsent));
+    op->was_alone = count == 1 && (op->is_apart || holt_list_is_empty(&r->unsent));
     if (op->is_apart) break;
   }
   if (count == 0) return false;
@@ -115,14 +123,14 @@ static bool propose_run(struct holt_cluster *c) {
 }
 
 void holt__outbox_send(struct holt_cluster *c) {
-  if (c->outbox.term != c->term) holt__outbox_restart(c);
+  if (c->requests->outbox.term != c->term) holt__outbox_restart(c);
   while (may_send(c) && propose_run(c)) continue;
 }
 
 /* --- Answers ------------------------------------------------------------------------------------------- */
 
 static void pause_sending(struct holt_cluster *c) {
-  struct holt__outbox *outbox = &c->outbox;
+  struct holt__outbox *outbox = &c->requests->outbox;
   if (outbox->paused_ms != 0) return;
   uint64_t pause_ms = (uint64_t)PAUSE_FIRST_MS << outbox->refusals;
   if (pause_ms < c->config.election_ms / 2) outbox->refusals++;
@@ -142,12 +150,13 @@ static bool is_denied(struct holt_cluster *c, struct holt__op *op) {
   op->is_apart = true;
   op->tries_doubtful = op->tries_open;
   holt__outbox_bring_back(c, op);
-  if (c->outbox.paused_ms == 0) c->outbox.paused_ms = holt__cluster_now(c); /* the next tick lines it up */
+  /* The next tick lines it up. */
+  if (c->requests->outbox.paused_ms == 0) c->requests->outbox.paused_ms = holt__cluster_now(c);
   return false;
 }
 
 bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const struct holt_raft_done *done) {
-  struct holt__outbox *outbox = &c->outbox;
+  struct holt__outbox *outbox = &c->requests->outbox;
   if (done->code == 0) {
     if (op->place != OP_SENT || done->term != outbox->term) return false;
     op->place = OP_APPENDED;
@@ -168,10 +177,11 @@ bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const st
 
 /* Returns whether there were any. */
 static bool bring_back_overdue(struct holt_cluster *c, uint64_t now) {
-  const struct holt__outbox *outbox = &c->outbox;
+  struct holt__requests *r = c->requests;
+  const struct holt__outbox *outbox = &r->outbox;
   uint64_t allowed_ms = (2 * c->config.election_ms + outbox->bytes / SLOW_BYTES_PER_MS) << outbox->silences;
   bool has_any = false;
-  for (struct holt_list *at = c->ops_open.next; at != &c->ops_open; at = at->next) {
+  for (struct holt_list *at = r->ops.next; at != &r->ops; at = at->next) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
     if (op->place != OP_SENT || now < op->sent_ms + allowed_ms) continue;
     bool is_passed = op->sent_ms < outbox->answered_ms;
@@ -183,7 +193,7 @@ static bool bring_back_overdue(struct holt_cluster *c, uint64_t now) {
 }
 
 void holt__outbox_tick(struct holt_cluster *c) {
-  struct holt__outbox *outbox = &c->outbox;
+  struct holt__outbox *outbox = &c->requests->outbox;
   uint64_t now = holt__cluster_now(c);
   if (outbox->term != c->term) holt__outbox_restart(c); /* its leader may have lost them in between */
   if (outbox->paused_ms != 0 && now >= outbox->paused_ms) {
@@ -196,7 +206,7 @@ void holt__outbox_tick(struct holt_cluster *c) {
     outbox->ended_bytes[0] = 0;
   }
   if (outbox->bytes == 0) return;
-  const struct holt__neighbour *leader = holt__form_by_id(c, c->leader);
+  const struct holt__neighbour *leader = holt__neighbour_by_id(c, c->leader);
   if (leader && holt_link_has_backlog(leader->link)) outbox->moved_ms = now;
   if (!bring_back_overdue(c, now)) return;
   if (outbox->silences < DOUBLINGS_MAX) outbox->silences++;

@@ -1,4 +1,4 @@
-/* copy.c - the state of a running member as the bytes of a backup.
+/* backup.c - the state of a running member as the bytes of a backup.
  *
  * The state is frozen at one moment and read in pieces: a head, the bytes of a snapshot, their checksum u32.
  * The head: magic, version u32, its length u32, the cluster's name text8, its id u64, wall clock in seconds
@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/crc32c.h"
-#include "cluster/cluster_impl.h"
+#include "cluster/storage/storage_impl.h"
 
 /* 2: the snapshot has version 3 of the collections. 3: it has version 4, or a later one. */
 enum { VERSION = 3, HEAD_MAX = 64 << 10 };
@@ -80,7 +80,7 @@ size_t holt_cluster_copy_read(struct holt_cluster_copy *copy, uint8_t *out, size
 }
 
 void holt_cluster_copy_free(struct holt_cluster_copy *copy, struct holt_cluster *c) {
-  if (c && !c->is_closed) holt__bury_freeze(c, &copy->freeze);
+  if (c && !c->is_closed) holt__defer_freeze(c, &copy->freeze);
   if (copy->freeze.frozen) holt__freeze_close(&copy->freeze);
   holt_writer_free(&copy->edge);
   free(copy);
@@ -88,18 +88,18 @@ void holt_cluster_copy_free(struct holt_cluster_copy *copy, struct holt_cluster 
 
 /* --- Reading ------------------------------------------------------------------------------------------- */
 
-int holt__copy_head(struct holt_buf bytes, struct holt_cluster_found *found,
-                    struct holt_raft_snapshot *meta) {
-  if (bytes.len < HOLT__COPY_HEAD_BYTES) return HOLT_EAGAIN;
+int holt__backup_read_head(struct holt_buf bytes, struct holt_cluster_found *found,
+                           struct holt_raft_snapshot *meta) {
+  if (bytes.len < HOLT__BACKUP_HEAD_BYTES) return HOLT_EAGAIN;
   if (memcmp(bytes.data, MAGIC, sizeof MAGIC) != 0) return HOLT_EPROTOCOL;
   size_t len = holt_get_u32(bytes.data + 12);
   if (holt_get_u32(bytes.data + 8) > VERSION) return HOLT_EVERSION;
-  if (len < HOLT__COPY_HEAD_BYTES + 4 || len > HEAD_MAX) return HOLT_ECORRUPT;
+  if (len < HOLT__BACKUP_HEAD_BYTES + 4 || len > HEAD_MAX) return HOLT_ECORRUPT;
   if (bytes.len < len) return HOLT_EAGAIN;
   if (holt_get_u32(bytes.data + len - 4) != holt_crc32c(0, bytes.data, len - 4)) return HOLT_ECORRUPT;
   char name[256];
   struct holt_reader in =
-      holt_reader(holt_buf(bytes.data + HOLT__COPY_HEAD_BYTES, len - HOLT__COPY_HEAD_BYTES - 4));
+      holt_reader(holt_buf(bytes.data + HOLT__BACKUP_HEAD_BYTES, len - HOLT__BACKUP_HEAD_BYTES - 4));
   holt_read_text8(&in, name);
   found->cluster_id = holt_read_u64(&in);
   found->wall_s = holt_read_u64(&in);

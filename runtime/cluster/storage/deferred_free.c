@@ -1,70 +1,78 @@
-/* bury.c - what was replaced is freed a piece a turn: a state of a gigabyte takes seconds to free.
+/* deferred_free.c - what was replaced is freed a piece a turn: a state of a gigabyte takes seconds to free.
  *
  * Old machines and frozen states wait in a list; a post of its own works on the first of them, whether there
  * is a cluster at the time or not. */
 #include <stdlib.h>
-#include <string.h>
 
-#include "cluster/cluster_impl.h"
+#include "cluster/storage/storage_impl.h"
 
-struct buried {
+struct holt__deferred {
+  struct holt_list garbage;
+  struct holt_post post;
+};
+
+struct garbage {
   struct holt_list node;
   struct holt_collections *collections; /* one of the two */
   struct holt_frozen *frozen;
 };
 
-static bool dig(struct buried *b) {
-  return b->collections ? holt_collections_free_some(b->collections) : holt_frozen_free_some(b->frozen);
+/* These two return whether more is left to free. */
+static bool free_some(struct garbage *item) {
+  return item->collections ? holt_collections_free_some(item->collections)
+                           : holt_frozen_free_some(item->frozen);
 }
 
-static bool dig_first(struct holt_cluster *c) {
-  if (holt_list_is_empty(&c->buried)) return false;
-  struct buried *b = HOLT_CONTAINER(c->buried.next, struct buried, node);
+static bool free_slice(struct holt_cluster *c) {
+  if (holt_list_is_empty(&c->deferred->garbage)) return false;
+  struct garbage *item = HOLT_CONTAINER(c->deferred->garbage.next, struct garbage, node);
   /* The analyser does not see that a removed node is out of the ring.
    * NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
-  if (dig(b)) return true;
-  holt_list_remove(&b->node);
-  free(b);
-  return !holt_list_is_empty(&c->buried);
+  if (free_some(item)) return true;
+  holt_list_remove(&item->node);
+  free(item);
+  return !holt_list_is_empty(&c->deferred->garbage);
 }
 
-static void on_dig(void *arg) {
+static void on_post(void *arg) {
   struct holt_cluster *c = arg;
-  if (dig_first(c)) holt_env_post(c->env, &c->digging);
+  if (free_slice(c)) holt_env_post(c->env, &c->deferred->post);
 }
 
 static void add(struct holt_cluster *c, struct holt_collections *collections, struct holt_frozen *frozen) {
-  struct buried *b = holt_alloc(sizeof *b);
-  b->collections = collections;
-  b->frozen = frozen;
-  holt_list_push(&c->buried, &b->node);
-  if (!c->is_closed) holt_env_post(c->env, &c->digging);
+  struct garbage *item = holt_alloc(sizeof *item);
+  item->collections = collections;
+  item->frozen = frozen;
+  holt_list_push(&c->deferred->garbage, &item->node);
+  if (!c->is_closed) holt_env_post(c->env, &c->deferred->post);
 }
 
-void holt__bury_init(struct holt_cluster *c) {
-  holt_list_init(&c->buried);
-  holt_post_init(&c->digging, on_dig, c);
+void holt__deferred_init(struct holt_cluster *c) {
+  c->deferred = holt_alloc(sizeof *c->deferred);
+  holt_list_init(&c->deferred->garbage);
+  holt_post_init(&c->deferred->post, on_post, c);
 }
 
-void holt__bury_stop(struct holt_cluster *c) {
-  holt_post_cancel(&c->digging);
+void holt__deferred_free(struct holt_cluster *c) {
+  while (free_slice(c)) continue;
+  free(c->deferred);
 }
 
-void holt__bury_free(struct holt_cluster *c) {
-  while (dig_first(c)) continue;
+void holt__deferred_stop(struct holt_cluster *c) {
+  holt_post_cancel(&c->deferred->post);
 }
 
-void holt__bury_collections(struct holt_cluster *c, struct holt_collections *collections) {
+void holt__defer_collections(struct holt_cluster *c, struct holt_collections *collections) {
   add(c, collections, NULL);
 }
 
-void holt__bury_machine(struct holt_cluster *c, struct holt__machine *machine) {
+void holt__defer_machine(struct holt_cluster *c, struct holt__machine *machine) {
   if (machine->collections) add(c, machine->collections, NULL);
   machine->collections = NULL;
   holt__machine_free(machine);
 }
 
-void holt__bury_freeze(struct holt_cluster *c, struct holt__freeze *freeze) {
+void holt__defer_freeze(struct holt_cluster *c, struct holt__freeze *freeze) {
   if (freeze->frozen) add(c, NULL, freeze->frozen);
   freeze->frozen = NULL;
   holt__freeze_close(freeze);

@@ -1,6 +1,6 @@
-/* rebuild.c - load a state from a backup or a member's folder, and bootstrap a new cluster from it.
+/* restore.c - load a state from a backup or a member's folder, and bootstrap a new cluster from it.
  *
- * - A copy (copy.c) is checked to its end before anything is written.
+ * - A copy (backup.c) is checked to its end before anything is written.
  * - A folder is read as a member reads it at its start, and the whole log is applied, committed or not:
  *   any entry may have been acknowledged with the help of the other members. The folder is not changed.
  * - A new cluster has a new id and one member, under a new id. The first entry of its log is the membership
@@ -16,8 +16,7 @@
 #include <string.h>
 
 #include "base/crc32c.h"
-#include "cluster/cluster_impl.h"
-#include "env/file.h"
+#include "cluster/storage/storage_impl.h"
 
 enum { SEGMENT_MAX = 1 << 30 };
 enum { SKEW_S = 60, YEAR_2020_S = 1577836800 };
@@ -26,9 +25,17 @@ static const uint64_t EPOCH_GAP = UINT64_C(1) << 40; /* without a clock: four mo
 
 /* --- A loaded state ------------------------------------------------------------------------------------ */
 
+/* The data folder of a member that does not run. */
+struct folder {
+  struct holt_env *env;
+  struct holt_dir *dir;
+  uint64_t self;
+  struct holt__identity identity;
+};
+
 struct holt_cluster_state {
   struct holt_env *env;
-  struct holt_cluster *folder; /* never runs: the identity of the old member, and its folder */
+  struct folder folder;
   struct holt_cluster_found found;
   struct holt__machine machine;
   uint64_t stamp_ms, conf_index;
@@ -43,28 +50,19 @@ struct holt_cluster_state {
   uint32_t crc;
 };
 
-static void on_timer(void *arg) {
-  (void)arg;
-}
-
 struct holt_cluster_state *holt_cluster_state_new(struct holt_env *env) {
   struct holt_cluster_state *s = holt_alloc(sizeof *s);
   s->env = env;
-  s->folder = holt_alloc(sizeof *s->folder);
-  s->folder->env = env;
-  s->folder->config = holt_cluster_defaults();
-  holt_timer_init(&s->folder->full_timer, env, on_timer, NULL);
+  s->folder.env = env;
   holt__thaw_init(&s->thaw);
   return s;
 }
 
 void holt_cluster_state_free(struct holt_cluster_state *s) {
-  holt_timer_stop(&s->folder->full_timer);
-  if (s->folder->dir) holt_dir_drop(s->folder->dir);
+  if (s->folder.dir) holt_dir_drop(s->folder.dir);
   if (s->is_whole) holt__machine_free(&s->machine);
   holt_collections_free(holt__thaw_close(&s->thaw));
   holt_writer_free(&s->head);
-  free(s->folder);
   free(s);
 }
 
@@ -95,7 +93,7 @@ static void note_members(struct holt_cluster_state *s) {
 /* --- … from a copy ------------------------------------------------------------------------------------- */
 
 static int take_head(struct holt_cluster_state *s) {
-  int len = holt__copy_head(holt_buf(s->head.data, s->head.len), &s->found, &s->meta);
+  int len = holt__backup_read_head(holt_buf(s->head.data, s->head.len), &s->found, &s->meta);
   if (len < 0) return len;
   s->left_bytes = s->meta.size_bytes;
   s->has_head = true;
@@ -133,7 +131,7 @@ int holt_cluster_state_feed(struct holt_cluster_state *s, struct holt_buf piece,
 }
 
 int holt_cluster_state_finish(struct holt_cluster_state *s, struct holt_err *err) {
-  if (!s->has_head && s->head.len < HOLT__COPY_HEAD_BYTES) return refuse_copy(HOLT_EPROTOCOL, err);
+  if (!s->has_head && s->head.len < HOLT__BACKUP_HEAD_BYTES) return refuse_copy(HOLT_EPROTOCOL, err);
   if (!s->has_head || s->left_bytes > 0 || s->head.len < 4)
     return holt_err_set(err, HOLT_ECORRUPT, "the backup was cut short: its end is missing");
   if (holt_get_u32(s->head.data) != s->crc || holt__thaw_finish(&s->thaw, &s->machine) != 0)
@@ -159,11 +157,12 @@ static int files_run(void *arg, const struct holt_file_op *ops, size_t count, st
   return holt_dir_run(arg, ops, count, err);
 }
 
-static int open_log(const struct holt_cluster *c, struct holt_wal_files *files, struct holt_err *err) {
+static int open_log(const struct folder *folder, struct holt_wal_files *files, struct holt_err *err) {
   char path[600];
   struct holt_dir *dir;
-  snprintf(path, sizeof path, "%.500s/log-%016llx", holt_dir_path(c->dir), (unsigned long long)c->self);
-  int rc = holt_dir_open(c->env, path, &dir, err);
+  snprintf(path, sizeof path, "%.500s/log-%016llx", holt_dir_path(folder->dir),
+           (unsigned long long)folder->self);
+  int rc = holt_dir_open(folder->env, path, &dir, err);
   if (rc == 0)
     *files = (struct holt_wal_files){.arg = dir, .list = files_list, .read = files_read, .run = files_run};
   return rc;
@@ -179,27 +178,12 @@ static bool is_there(struct holt_dir *dir, const char *prefix, struct holt_err *
   return is_found;
 }
 
-static int read_identity(struct holt_cluster *c, struct holt_err *err) {
-  struct holt_writer bytes = {0};
-  int rc = holt_dir_read(c->dir, "identity", 65536, &bytes, err);
-  if (rc == 0) {
-    char name[256] = "";
-    struct holt_reader in = holt_reader(holt_buf(bytes.data, bytes.len));
-    (void)holt_read_u64(&in); /* magic, version */
-    holt_read_text8(&in, name);
-    snprintf(c->name, sizeof c->name, "%.64s", in.failed ? "" : name);
-    rc = holt__disk_parse_identity(c, holt_buf(bytes.data, bytes.len), err);
-  }
-  holt_writer_free(&bytes);
-  return rc;
-}
-
 /* Apply the snapshot and every entry after it. */
 static int replay(struct holt_cluster_state *s, const struct holt_wal_restored *log, struct holt_err *err) {
   const struct holt_raft_snapshot *snapshot = log->restore.snapshot;
   struct holt__applied applied = {0};
   if (snapshot) {
-    int rc = holt__snapshot_file_load(s->folder, snapshot, &s->machine, err);
+    int rc = holt__snapshot_file_load(s->folder.dir, s->folder.self, snapshot, &s->machine, err);
     if (rc != 0) return rc;
     holt__machine_stand(&s->machine, snapshot);
     s->stamp_ms = snapshot->stamp_ms;
@@ -217,18 +201,18 @@ static int replay(struct holt_cluster_state *s, const struct holt_wal_restored *
 }
 
 static int read_log(struct holt_cluster_state *s, struct holt_err *err) {
-  struct holt_cluster *c = s->folder;
+  struct folder *folder = &s->folder;
   struct holt_wal_files files;
   struct holt_wal_restored log;
   char name[64];
-  snprintf(name, sizeof name, "log-%016llx", (unsigned long long)c->self);
-  if (!is_there(c->dir, name, err))
+  snprintf(name, sizeof name, "log-%016llx", (unsigned long long)folder->self);
+  if (!is_there(folder->dir, name, err))
     return holt_err_set(err, HOLT_ENOTFOUND,
                         "%s holds no state: this node was in no cluster yet, or %s is missing",
-                        holt_dir_path(c->dir), name);
-  int rc = open_log(c, &files, err);
+                        holt_dir_path(folder->dir), name);
+  int rc = open_log(folder, &files, err);
   if (rc != 0) return rc;
-  struct holt_wal_config config = {.self = c->self};
+  struct holt_wal_config config = {.self = folder->self};
   struct holt_wal *wal = holt_wal_new(&config);
   rc = holt_wal_recover(wal, &files, err);
   if (rc == 0) rc = holt_wal_restore(wal, &files, &log, err);
@@ -249,20 +233,20 @@ static int read_log(struct holt_cluster_state *s, struct holt_err *err) {
 }
 
 int holt_cluster_state_load(struct holt_cluster_state *s, const char *path, struct holt_err *err) {
-  struct holt_cluster *c = s->folder;
-  int rc = holt_dir_open(s->env, path, &c->dir, err);
+  struct folder *folder = &s->folder;
+  int rc = holt_dir_open(s->env, path, &folder->dir, err);
   if (rc != 0) return rc;
-  if (!is_there(c->dir, "identity", err))
+  if (!is_there(folder->dir, "identity", err))
     return holt_err_set(err, HOLT_ENOTFOUND,
                         "%s is not the data folder of a member: it has no file 'identity'", path);
-  rc = read_identity(c, err);
+  rc = holt__identity_read(folder->dir, &folder->identity, &folder->self, err);
   if (rc == 0) rc = read_log(s, err);
   if (rc != 0) return rc;
   if (s->found.last == 0)
     return holt_err_set(err, HOLT_ENOTFOUND, "%s holds no state: the log of this member is empty", path);
-  s->found.member_id = c->self;
-  snprintf(s->found.cluster, sizeof s->found.cluster, "%s", c->name);
-  snprintf(s->found.node, sizeof s->found.node, "%s", c->owner);
+  s->found.member_id = folder->self;
+  snprintf(s->found.cluster, sizeof s->found.cluster, "%s", folder->identity.cluster);
+  snprintf(s->found.node, sizeof s->found.node, "%s", folder->identity.owner);
   note_members(s);
   return 0;
 }
@@ -290,28 +274,25 @@ static uint64_t choose_epoch(struct holt_cluster_state *s) {
 /* The first two entries of its log. */
 static void begin_anew(struct holt_cluster_state *s) {
   struct holt__applied applied = {0};
-  struct holt_cluster *c = s->folder;
+  struct folder *folder = &s->folder;
   uint8_t bytes[HOLT_RAFT_CONF_BYTES];
   uint64_t index = choose_epoch(s), term = s->found.term + 1;
   HOLT_ASSERT(index > s->machine.applied);
   struct holt_raft_conf conf = {.count = 1};
-  conf.members[0] =
-      (struct holt_raft_member){.id = c->self, .since = index, .role = HOLT_RAFT_VOTER, .can_lead = true};
+  conf.members[0] = (struct holt_raft_member){
+      .id = folder->self, .since = index, .role = HOLT_RAFT_VOTER, .can_lead = true};
   struct holt_raft_entry alone = {
       .type = HOLT_RAFT_CONF, .index = index, .term = term, .stamp_ms = s->stamp_ms};
   alone.data = bytes;
   alone.len = (uint32_t)holt_raft_conf_encode(bytes, &conf);
   holt__machine_apply(&s->machine, &alone, &applied);
   s->conf_index = s->found.epoch = index;
-  if (c->owner[0] == '\0') { /* the node that uses the folder sets its name */
+  if (folder->identity.owner[0] == '\0') { /* the node that uses the folder sets its name */
     holt_writer_free(&applied.room);
     return;
   }
   struct holt_writer label = {0};
-  holt_write_u8(&label, HOLT__ENTRY_LABEL);
-  holt_write_u64(&label, c->self);
-  holt_write_text8(&label, c->owner);
-  holt_write_text8(&label, "");
+  holt__label_write(&label, folder->self, folder->identity.owner, "");
   struct holt_raft_entry named = {.type = HOLT_RAFT_COMMAND, .index = index + 1, .term = term};
   named.stamp_ms = s->stamp_ms;
   named.data = label.data;
@@ -330,9 +311,9 @@ static uint64_t draw_related_id(struct holt_cluster_state *s) {
 static int write_log(struct holt_cluster_state *s, const struct holt_raft_snapshot *meta,
                      struct holt_err *err) {
   struct holt_wal_files files;
-  int rc = open_log(s->folder, &files, err);
+  int rc = open_log(&s->folder, &files, err);
   if (rc != 0) return rc;
-  struct holt_wal_config config = {.cluster = draw_related_id(s), .self = s->folder->self};
+  struct holt_wal_config config = {.cluster = draw_related_id(s), .self = s->folder.self};
   struct holt_raft_persist persist = {
       .seq = 1, .has_vote = true, .term = meta->term, .snapshot = meta, .is_reset = true};
   struct holt_wal *wal = holt_wal_new(&config);
@@ -357,54 +338,54 @@ static int write_state(struct holt_cluster_state *s, struct holt_err *err) {
                                     .stamp_ms = s->stamp_ms,
                                     .conf_index = s->conf_index,
                                     .conf = s->machine.conf};
-  int rc = holt__snapshot_file_save(s->folder, &meta, &freeze, err);
+  int rc = holt__snapshot_file_save(s->folder.dir, s->folder.self, &meta, &freeze, err);
   holt__freeze_close(&freeze);
   return rc == 0 ? write_log(s, &meta, err) : rc;
 }
 
 /* Keep a copy of the old identity, named after the id of the member that replaces it. */
-static int keep_identity(struct holt_cluster *c, struct holt_err *err) {
+static int keep_identity(struct folder *folder, struct holt_err *err) {
   char kept[64];
   struct holt_writer bytes = {0};
-  if (!is_there(c->dir, "identity", err)) return 0;
-  snprintf(kept, sizeof kept, "before-%016llx", (unsigned long long)c->self);
-  int rc = holt_dir_read(c->dir, "identity", 65536, &bytes, err);
+  if (!is_there(folder->dir, "identity", err)) return 0;
+  snprintf(kept, sizeof kept, "before-%016llx", (unsigned long long)folder->self);
+  int rc = holt_dir_read(folder->dir, "identity", 65536, &bytes, err);
   struct holt_file_op ops[] = {
       {.type = HOLT_FILE_CREATE, .name = kept},
       {.type = HOLT_FILE_WRITE, .name = kept, .data = bytes.data, .len = bytes.len},
       {.type = HOLT_FILE_SYNC, .name = kept},
       {.type = HOLT_FILE_SYNC_DIR},
   };
-  if (rc == 0) rc = holt_dir_run(c->dir, ops, sizeof ops / sizeof ops[0], err);
+  if (rc == 0) rc = holt_dir_run(folder->dir, ops, sizeof ops / sizeof ops[0], err);
   holt_writer_free(&bytes);
   return rc;
 }
 
 static int open_new(struct holt_cluster_state *s, const char *path, bool is_replaced, struct holt_err *err) {
-  struct holt_cluster *c = s->folder;
-  int rc = holt_dir_open(s->env, path, &c->dir, err);
+  struct folder *folder = &s->folder;
+  int rc = holt_dir_open(s->env, path, &folder->dir, err);
   if (rc != 0) return rc;
-  bool is_taken = is_there(c->dir, "identity", err) || is_there(c->dir, "log-", err);
+  bool is_taken = is_there(folder->dir, "identity", err) || is_there(folder->dir, "log-", err);
   if (!is_taken || is_replaced) return 0;
   return holt_err_set(err, HOLT_EEXISTS, "%s holds the data of a member already; nothing was changed", path);
 }
 
 int holt_cluster_state_settle(struct holt_cluster_state *s, const char *path, const char *name,
                               bool is_replaced, struct holt_err *err) {
-  struct holt_cluster *c = s->folder;
+  struct folder *folder = &s->folder;
   HOLT_ASSERT(s->is_whole);
-  int rc = c->dir ? 0 : open_new(s, path, is_replaced, err);
+  int rc = folder->dir ? 0 : open_new(s, path, is_replaced, err);
   if (rc != 0) return rc;
-  snprintf(c->name, sizeof c->name, "%s", name);
-  c->self = holt_env_random(s->env) | 1;
-  c->was_member = true; /* it continues this cluster, and never bootstraps another one */
-  c->is_renewed = false;
-  c->pledge = (struct holt__pledge){0};
-  c->voided_count = c->voided_round = 0;
+  snprintf(folder->identity.cluster, sizeof folder->identity.cluster, "%s", name);
+  folder->self = holt_env_random(s->env) | 1;
+  folder->identity.was_member = true; /* it continues this cluster, and never bootstraps another one */
+  folder->identity.is_renewed = false;
+  folder->identity.pledge = (struct holt__pledge){0};
+  folder->identity.voided_count = folder->identity.voided_round = 0;
   begin_anew(s);
   rc = write_state(s, err);
-  if (rc == 0) rc = keep_identity(c, err);
-  if (rc == 0) rc = holt__disk_save_identity(c, err);
-  s->found.member_id = c->self;
+  if (rc == 0) rc = keep_identity(folder, err);
+  if (rc == 0) rc = holt__identity_write(folder->dir, &folder->identity, folder->self, err);
+  s->found.member_id = folder->self;
   return rc;
 }

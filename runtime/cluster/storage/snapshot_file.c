@@ -17,7 +17,7 @@
 
 #include "base/crc32c.h"
 #include "base/log.h"
-#include "cluster/cluster_impl.h"
+#include "cluster/storage/storage_impl.h"
 
 enum { MAGIC = 0x4e534c48, VERSION = 1 };
 enum { BLOCKS = 4, BLOCK_BYTES = 256 << 10, SYNC_BLOCKS = 128, READ_BYTES = 1 << 20 };
@@ -51,8 +51,37 @@ struct holt__snapshot_file {
   struct holt_writer foot;
 };
 
-static void file_name(const struct holt_cluster *c, uint64_t index, char out[64]) {
-  snprintf(out, 64, "snapshot-%016llx-%016llx", (unsigned long long)c->self, (unsigned long long)index);
+struct holt__snapshot_files {
+  struct holt__snapshot_file *writing; /* NULL: none */
+  holt__written_cb cb;
+  uint64_t newest, previous; /* the indexes of the files in the folder; 0: none */
+  int code;
+};
+
+void holt__snapshot_files_init(struct holt_cluster *c) {
+  c->snapshot_files = holt_alloc(sizeof *c->snapshot_files);
+}
+
+void holt__snapshot_files_free(struct holt_cluster *c) {
+  HOLT_ASSERT(c->snapshot_files->writing == NULL);
+  free(c->snapshot_files);
+}
+
+void holt__snapshot_file_reset(struct holt_cluster *c, uint64_t index) {
+  c->snapshot_files->newest = index;
+  c->snapshot_files->previous = 0;
+}
+
+bool holt__snapshot_file_is_writing(const struct holt_cluster *c) {
+  return c->snapshot_files->writing != NULL;
+}
+
+int holt__snapshot_file_error(const struct holt_cluster *c) {
+  return c->snapshot_files->code;
+}
+
+static void file_name(uint64_t id, uint64_t index, char out[64]) {
+  snprintf(out, 64, "snapshot-%016llx-%016llx", (unsigned long long)id, (unsigned long long)index);
 }
 
 static void write_foot(struct holt_writer *foot, const struct holt_raft_snapshot *meta, uint32_t crc) {
@@ -82,19 +111,20 @@ static void submit_edge(struct holt__snapshot_file *f, size_t count) {
 
 static void tell(struct holt__snapshot_file *f) {
   struct holt_cluster *c = f->cluster;
+  struct holt__snapshot_files *files = c->snapshot_files;
   int status = f->status;
-  c->file = NULL;
+  files->writing = NULL;
   if (status == 0) {
-    c->snapshot_before = c->snapshot_now;
-    c->snapshot_now = f->meta.index;
-  } else if (c->snapshot_code == 0) {
+    files->previous = files->newest;
+    files->newest = f->meta.index;
+  } else if (files->code == 0) {
     holt_log(HOLT_LOG_WARN, "%s: a snapshot could not be written: %s; the log grows until a retry succeeds",
              holt_dir_path(c->dir), holt_err_text(status));
   }
-  c->snapshot_code = status;
-  holt__bury_freeze(c, &f->freeze);
+  files->code = status;
+  holt__defer_freeze(c, &f->freeze);
   file_free(f);
-  holt__snapshot_written(c, status);
+  files->cb(c, status);
 }
 
 static void remove_torn(struct holt__snapshot_file *f) {
@@ -137,17 +167,18 @@ static void on_block(struct holt_file_job *job, int status) {
 }
 
 void holt__snapshot_file_forget(struct holt_cluster *c) {
-  struct holt__snapshot_file *f = c->file;
+  struct holt__snapshot_file *f = c->snapshot_files->writing;
   if (!f) return;
-  c->file = NULL;
+  c->snapshot_files->writing = NULL;
   f->cluster = NULL;
-  holt__bury_freeze(c, &f->freeze);
+  holt__defer_freeze(c, &f->freeze);
   if (f->jobs == 0) file_free(f);
 }
 
 bool holt__snapshot_file_cancel(struct holt_cluster *c) {
-  if (!c->file) return true;
-  if (c->file->is_whole || c->file->is_removed) return false;
+  struct holt__snapshot_files *files = c->snapshot_files;
+  if (!files->writing) return true;
+  if (files->writing->is_whole || files->writing->is_removed) return false;
   holt__snapshot_file_forget(c);
   return true;
 }
@@ -155,18 +186,20 @@ bool holt__snapshot_file_cancel(struct holt_cluster *c) {
 /* --- Writing ------------------------------------------------------------------------------------------- */
 
 void holt__snapshot_file_begin(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
-                               const struct holt__freeze *freeze) {
-  HOLT_ASSERT(!c->file);
-  struct holt__snapshot_file *f = c->file = holt_alloc(sizeof *f);
+                               const struct holt__freeze *freeze, holt__written_cb cb) {
+  struct holt__snapshot_files *files = c->snapshot_files;
+  HOLT_ASSERT(!files->writing);
+  struct holt__snapshot_file *f = files->writing = holt_alloc(sizeof *f);
+  files->cb = cb;
   f->cluster = c;
   f->meta = *meta;
   f->block_bytes = c->config.block_bytes ? c->config.block_bytes : BLOCK_BYTES;
   holt__freeze_share(freeze, &f->freeze);
   for (int i = 0; i < BLOCKS; i++) f->blocks[i].file = f;
-  file_name(c, meta->index, f->name);
-  file_name(c, c->snapshot_before, f->old);
+  file_name(c->self, meta->index, f->name);
+  file_name(c->self, files->previous, f->old);
   size_t count = 0;
-  if (c->snapshot_before) f->ops[count++] = (struct holt_file_op){.type = HOLT_FILE_UNLINK, .name = f->old};
+  if (files->previous) f->ops[count++] = (struct holt_file_op){.type = HOLT_FILE_UNLINK, .name = f->old};
   f->ops[count++] = (struct holt_file_op){.type = HOLT_FILE_CREATE, .name = ASIDE};
   f->ops[count++] =
       (struct holt_file_op){.type = HOLT_FILE_ALLOCATE, .name = ASIDE, .len = (size_t)meta->size_bytes};
@@ -207,13 +240,13 @@ static struct block *free_block(struct holt__snapshot_file *f) {
 }
 
 bool holt__snapshot_file_has_work(const struct holt_cluster *c) {
-  struct holt__snapshot_file *f = c->file;
+  struct holt__snapshot_file *f = c->snapshot_files->writing;
   return f && !f->is_read && f->status == 0 && free_block(f);
 }
 
 void holt__snapshot_file_turn(struct holt_cluster *c) {
   if (!holt__snapshot_file_has_work(c)) return;
-  struct holt__snapshot_file *f = c->file;
+  struct holt__snapshot_file *f = c->snapshot_files->writing;
   struct block *block = free_block(f);
   if (!block->bytes) block->bytes = holt_alloc(f->block_bytes);
   size_t done = 0, got = 1;
@@ -228,29 +261,29 @@ void holt__snapshot_file_turn(struct holt_cluster *c) {
 
 /* --- Synchronous writes, for a folder without a node --------------------------------------------------- */
 
-static int save_state(struct holt_cluster *c, struct holt__freeze *freeze, uint32_t *crc,
+static int save_state(struct holt_dir *dir, struct holt__freeze *freeze, uint32_t *crc,
                       struct holt_err *err) {
   uint8_t *bytes = holt_alloc(READ_BYTES);
   struct holt_file_op op = {.type = HOLT_FILE_CREATE, .name = ASIDE};
-  int rc = holt_dir_run(c->dir, &op, 1, err);
+  int rc = holt_dir_run(dir, &op, 1, err);
   op = (struct holt_file_op){.type = HOLT_FILE_WRITE, .name = ASIDE, .data = bytes};
   while (rc == 0 && (op.len = holt__freeze_read(freeze, bytes, READ_BYTES)) > 0) {
     *crc = holt_crc32c(*crc, bytes, op.len);
-    rc = holt_dir_run(c->dir, &op, 1, err);
+    rc = holt_dir_run(dir, &op, 1, err);
     op.offset += op.len;
   }
   free(bytes);
   return rc;
 }
 
-int holt__snapshot_file_save(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
+int holt__snapshot_file_save(struct holt_dir *dir, uint64_t id, const struct holt_raft_snapshot *meta,
                              struct holt__freeze *freeze, struct holt_err *err) {
   char name[64];
   uint32_t crc = 0;
   struct holt_writer foot = {0};
-  int rc = save_state(c, freeze, &crc, err);
+  int rc = save_state(dir, freeze, &crc, err);
   if (rc != 0) return rc;
-  file_name(c, meta->index, name);
+  file_name(id, meta->index, name);
   write_foot(&foot, meta, crc);
   struct holt_file_op ops[] = {
       {.type = HOLT_FILE_WRITE,
@@ -262,7 +295,7 @@ int holt__snapshot_file_save(struct holt_cluster *c, const struct holt_raft_snap
       {.type = HOLT_FILE_RENAME, .name = ASIDE, .to = name},
       {.type = HOLT_FILE_SYNC_DIR},
   };
-  rc = holt_dir_run(c->dir, ops, sizeof ops / sizeof ops[0], err);
+  rc = holt_dir_run(dir, ops, sizeof ops / sizeof ops[0], err);
   holt_writer_free(&foot);
   return rc;
 }
@@ -270,22 +303,22 @@ int holt__snapshot_file_save(struct holt_cluster *c, const struct holt_raft_snap
 /* --- Reading ------------------------------------------------------------------------------------------- */
 
 /* HOLT_ECORRUPT: the file is too short. For other codes `err` says why it cannot be read. */
-static int read_at(struct holt_cluster *c, const char *name, uint64_t offset, uint8_t *into, size_t len,
+static int read_at(struct holt_dir *dir, const char *name, uint64_t offset, uint8_t *into, size_t len,
                    struct holt_err *err) {
   struct holt_file_op op = {.type = HOLT_FILE_READ, .name = name, .offset = offset, .len = len, .into = into};
-  int rc = holt_dir_run(c->dir, &op, 1, err);
+  int rc = holt_dir_run(dir, &op, 1, err);
   return rc == HOLT_EEOF ? HOLT_ECORRUPT : rc;
 }
 
 /* The state's bytes into `thaw`; their checksum. */
-static int feed(struct holt_cluster *c, const char *name, uint64_t size, struct holt__thaw *thaw,
-                uint32_t *crc, struct holt_err *err) {
+static int feed(struct holt_dir *dir, const char *name, uint64_t size, struct holt__thaw *thaw, uint32_t *crc,
+                struct holt_err *err) {
   uint8_t *bytes = holt_alloc(READ_BYTES);
   int rc = 0;
   *crc = 0;
   for (uint64_t at = 0; at < size && rc == 0;) {
     size_t len = size - at < READ_BYTES ? (size_t)(size - at) : READ_BYTES;
-    rc = read_at(c, name, at, bytes, len, err);
+    rc = read_at(dir, name, at, bytes, len, err);
     if (rc == 0) {
       *crc = holt_crc32c(*crc, bytes, len);
       if (holt__thaw_feed(thaw, holt_buf(bytes, len)) != 0) rc = HOLT_ECORRUPT;
@@ -297,46 +330,44 @@ static int feed(struct holt_cluster *c, const char *name, uint64_t size, struct 
 }
 
 /* Whether its end is the foot that belongs to these bytes, and nothing follows. */
-static int check_foot(struct holt_cluster *c, const char *name, const struct holt_raft_snapshot *meta,
+static int check_foot(struct holt_dir *dir, const char *name, const struct holt_raft_snapshot *meta,
                       uint32_t crc, struct holt_err *err) {
   struct holt_writer foot = {0};
   uint64_t size;
   write_foot(&foot, meta, crc);
   uint8_t *bytes = holt_alloc(foot.len);
-  int rc = holt_dir_size(c->dir, name, &size, err);
+  int rc = holt_dir_size(dir, name, &size, err);
   if (rc == 0 && size != meta->size_bytes + foot.len) rc = HOLT_ECORRUPT;
-  if (rc == 0) rc = read_at(c, name, meta->size_bytes, bytes, foot.len, err);
+  if (rc == 0) rc = read_at(dir, name, meta->size_bytes, bytes, foot.len, err);
   if (rc == 0 && memcmp(bytes, foot.data, foot.len) != 0) rc = HOLT_ECORRUPT;
   free(bytes);
   holt_writer_free(&foot);
   return rc;
 }
 
-int holt__snapshot_file_load(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
+int holt__snapshot_file_load(struct holt_dir *dir, uint64_t id, const struct holt_raft_snapshot *meta,
                              struct holt__machine *out, struct holt_err *err) {
   char name[64];
   uint32_t crc;
   struct holt__thaw thaw;
-  file_name(c, meta->index, name);
+  file_name(id, meta->index, name);
   holt__thaw_init(&thaw);
-  int rc = feed(c, name, meta->size_bytes, &thaw, &crc, err);
-  if (rc == 0) rc = check_foot(c, name, meta, crc, err);
+  int rc = feed(dir, name, meta->size_bytes, &thaw, &crc, err);
+  if (rc == 0) rc = check_foot(dir, name, meta, crc, err);
   if (rc == 0 && holt__thaw_finish(&thaw, out) != 0) rc = HOLT_ECORRUPT;
   holt_collections_free(holt__thaw_close(&thaw));
   if (rc == HOLT_ENOTFOUND)
-    return holt_err_set(err, rc, "%s/%s, which the log names, is missing", holt_dir_path(c->dir), name);
+    return holt_err_set(err, rc, "%s/%s, which the log names, is missing", holt_dir_path(dir), name);
   if (rc == HOLT_ECORRUPT)
-    return holt_err_set(err, HOLT_ECORRUPT, "%s/%s is damaged", holt_dir_path(c->dir), name);
-  if (rc != 0) return rc;
-  c->snapshot_now = meta->index;
-  return 0;
+    return holt_err_set(err, HOLT_ECORRUPT, "%s/%s is damaged", holt_dir_path(dir), name);
+  return rc;
 }
 
 /* Ours, whole, but not the one that the log names; or torn, whosever. */
 static bool is_leftover(const struct holt_cluster *c, const char *name) {
   char prefix[64], kept[64];
   int len = snprintf(prefix, sizeof prefix, "snapshot-%016llx-", (unsigned long long)c->self);
-  file_name(c, c->snapshot_now, kept);
+  file_name(c->self, c->snapshot_files->newest, kept);
   if (strcmp(name, ASIDE) == 0 || strcmp(name, "aside") == 0) return true;
   return strncmp(name, prefix, (size_t)len) == 0 && strcmp(name, kept) != 0;
 }

@@ -1,7 +1,7 @@
 /* Clients of three members: their sessions, what they have seen, and their records. */
 #include "../cluster/clusters.h"
 #include "clients/client_impl.h"
-#include "cluster/cluster_impl.h"
+#include "cluster/requests/requests.h"
 #include "server/server_impl.h"
 
 enum { MEMBERS = 3, CLIENTS = 3, FIRST = MEMBERS }; /* the clients are the stations after the members */

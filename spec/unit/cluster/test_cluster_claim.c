@@ -1,5 +1,5 @@
 /* Members that compete for the items of a queue. */
-#include "cluster/cluster_impl.h"
+#include "cluster/requests/requests.h"
 #include "clusters.h"
 
 enum { COUNT = 5 };

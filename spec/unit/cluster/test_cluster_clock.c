@@ -1,5 +1,5 @@
 /* What the leader writes into the log by itself: the version that all members know, and the time. */
-#include "cluster/cluster_impl.h"
+#include "cluster/agreed.h"
 #include "clusters.h"
 
 static struct room *room_of_three(uint64_t seed) {
@@ -139,7 +139,7 @@ static void who_knows_less_waits_outside_while_the_version_rises_and_is_refused_
       c = cluster_of(room, leader_of(room));
       assert_int_equal(holt__version_check_joiner(c, &other, &err), 0);
       if (holt_collections_version(c->machine.collections) > 1) break;
-      if (c->version_index <= c->machine.applied) continue;
+      if (!holt__version_is_rising(c)) continue;
       assert_int_equal(holt__version_check_joiner(c, &old, &err), HOLT_EBUSY);
       assert_int_equal(holt__version_check_joiner(c, NULL, &err), HOLT_EBUSY);
       seen++;

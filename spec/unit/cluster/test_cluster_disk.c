@@ -4,7 +4,7 @@
  * HOLT_ONLY='a_full*': these tests only. HOLT_SEEDS: 600 looks at ten times as many places as 60. */
 #include "base/log.h"
 #include "base/rand.h"
-#include "cluster/cluster_impl.h"
+#include "cluster/storage/storage.h"
 #include "clusters.h"
 #include "env/sim_disk.h"
 
@@ -556,9 +556,9 @@ static void what_others_dropped_is_remembered_though_the_disk_was_full_when_it_w
   int victim = (leader_of(story.room) + 1) % 3;
   struct holt_cluster *c = cluster_of(story.room, victim);
   holt_sim_disk_limit(disk_of(&story, victim, true), holt_sim_disk_used(disk_of(&story, victim, true)) + 1);
-  for (int k = 0; k < 20 && !c->full_seq; k++)
+  for (int k = 0; k < 20 && !holt__disk_error(c); k++)
     assert_int_equal(write_at(&story, leader_of(story.room), 10000), 0);
-  assert_true(c->full_seq != 0);
+  assert_string_equal(holt__disk_state(c), "full");
   contradict(c);
   holt_sim_run(story.room->sim, 100);
   assert_int_equal(c->state, STATE_FAILED);

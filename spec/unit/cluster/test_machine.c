@@ -1,5 +1,5 @@
 /* What members apply: clients whose operations happen once. */
-#include "cluster/cluster_impl.h"
+#include "cluster/core/machine.h"
 #include "unit.h"
 
 static struct holt__machine machine;

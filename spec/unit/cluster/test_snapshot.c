@@ -1,7 +1,8 @@
 /* Snapshots of a member: written in blocks, failing and dying at any of them, read from any place, and what a
  * crash leaves behind. */
 #include "base/log.h"
-#include "cluster/cluster_impl.h"
+#include "cluster/agreed.h"
+#include "cluster/storage/storage_impl.h"
 #include "clusters.h"
 #include "env/sim_disk.h"
 
@@ -133,8 +134,9 @@ static void it_may_die_at_any_time_while_a_snapshot_is_written(void **state) {
   for (uint64_t k = 0; k < 60; k++) {
     struct room *room = three_members(1000 + k, 16, 20);
     set_some(room, 0, 15);
-    for (int t = 0; t < 100 && cluster_of(room, 0)->file == NULL; t++) set_some(room, 0, 1);
-    assert_non_null(cluster_of(room, 0)->file);
+    for (int t = 0; t < 100 && !holt__snapshot_file_is_writing(cluster_of(room, 0)); t++)
+      set_some(room, 0, 1);
+    assert_true(holt__snapshot_file_is_writing(cluster_of(room, 0)));
     holt_sim_run(room->sim, k / 2);
     start_again(room);
     assert_has(room, 15);
@@ -174,13 +176,13 @@ static void pieces_are_read_from_any_place(void **state) {
   set_some(room, 0, 40);
   holt_sim_run(room->sim, 1000);
   struct holt_cluster *c = cluster_of(room, 0);
-  struct holt_raft_snapshot meta = c->newest.meta;
+  struct holt_raft_snapshot meta = *holt__source_newest(c);
   assert_int_equal(meta.index, snapshot_index(room));
   uint8_t *whole = holt_alloc((size_t)meta.size_bytes), piece[32];
   uint32_t len;
   for (uint64_t at = 0; at < meta.size_bytes; at += len) {
     len = 32;
-    assert_int_equal(holt__snapshot_read(c, &meta, at, whole + at, &len), 0);
+    assert_int_equal(holt__source_read(c, &meta, at, whole + at, &len), 0);
     assert_true(len == 32 || at + len == meta.size_bytes);
   }
   struct holt_rand rand;
@@ -190,7 +192,7 @@ static void pieces_are_read_from_any_place(void **state) {
     int rc = HOLT_EBUSY;
     for (int tries = 0; tries < 1000 && rc == HOLT_EBUSY; tries++) {
       len = 32;
-      rc = holt__snapshot_read(c, &meta, at, piece, &len);
+      rc = holt__source_read(c, &meta, at, piece, &len);
       if (rc == HOLT_EBUSY) holt_sim_run(room->sim, 1);
     }
     assert_int_equal(rc, 0);
@@ -198,23 +200,28 @@ static void pieces_are_read_from_any_place(void **state) {
     assert_memory_equal(piece, whole + at, 32);
   }
   len = 32;
-  assert_int_equal(holt__snapshot_read(c, &meta, meta.size_bytes, piece, &len), 0);
+  assert_int_equal(holt__source_read(c, &meta, meta.size_bytes, piece, &len), 0);
   assert_int_equal(len, 0);
   meta.index++;
-  assert_int_equal(holt__snapshot_read(c, &meta, 0, piece, &len), HOLT_ENOTFOUND);
+  assert_int_equal(holt__source_read(c, &meta, 0, piece, &len), HOLT_ENOTFOUND);
   free(whole);
   room_free(room);
 }
 
 static void a_log_that_got_no_memory_is_shortened_once(void **state) {
   (void)state;
-  static struct holt_cluster c = {.memory_bytes = 1 << 30, .machine.applied = 9000};
+  struct room *room = room_new(1);
+  struct holt_cluster c = {.env = holt_sim_host(room->sim, "n1"), .machine.applied = 8000};
+  holt__quota_init(&c);
   assert_false(holt__quota_wants_snapshot(&c, 5000, 50000));
-  c.short_at = 8000;
+  holt__quota_note_shortage(&c);
+  c.machine.applied = 9000;
   assert_true(holt__quota_wants_snapshot(&c, 5000, 50000));
   assert_false(holt__quota_wants_snapshot(&c, 1001, 10010)); /* it would free too little */
   c.machine.applied = 14000;                                 /* the snapshot was taken at 9000 */
   assert_false(holt__quota_wants_snapshot(&c, 5000, 50000));
+  holt__quota_free(&c);
+  room_free(room);
 }
 
 int main(void) {

@@ -4,8 +4,8 @@
  * late, after the client has gone, opens another one, under which no operation of that client is applied.
  * Pure.
  */
-#ifndef HOLT_CLUSTER_ROSTER_H
-#define HOLT_CLUSTER_ROSTER_H
+#ifndef HOLT_CLUSTER_CORE_ROSTER_H
+#define HOLT_CLUSTER_CORE_ROSTER_H
 
 #include "collections/collections.h"
 #include "link/link.h"
@@ -38,4 +38,4 @@ void holt__roster_close(struct holt__roster *roster, uint64_t session, struct ho
 void holt__roster_encode(const struct holt__roster *roster, struct holt_writer *out);
 int holt__roster_decode(struct holt__roster *roster, struct holt_reader *in);
 
-#endif /* HOLT_CLUSTER_ROSTER_H */
+#endif /* HOLT_CLUSTER_CORE_ROSTER_H */

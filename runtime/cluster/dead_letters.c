@@ -1,0 +1,36 @@
+/* dead_letters.c - the line in the log for a job that has failed for good. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "cluster/drive.h"
+
+/* The name of the workflow whose runs are the jobs of this queue (lua/holt/workflow/store.lua), or no bytes.
+ */
+static struct holt_buf workflow_of(const char *queue) {
+  static const char PREFIX[] = "workflow.";
+  if (strncmp(queue, PREFIX, strlen(PREFIX)) != 0) return holt_buf_text("");
+  const char *name = queue + strlen(PREFIX);
+  size_t len = strcspn(name, ".");
+  return holt_buf(name, strcmp(name + len, ".jobs") == 0 ? len : 0);
+}
+
+void holt__log_dead_letter(void *arg, const char *queue, const char *dead, const struct holt_job_info *job) {
+  const struct holt_cluster *c = arg;
+  char number[24];
+  snprintf(number, sizeof number, "%llu", (unsigned long long)job->number);
+  struct holt_buf id = job->id.len > 0 ? job->id : holt_buf_text(number);
+  struct holt_buf why = job->error.len > 0 ? job->error : holt_buf_text("no reason was given");
+  const uint8_t *line_end = memchr(why.data, '\n', why.len);
+  if (line_end) why.len = (size_t)(line_end - why.data);
+  struct holt_buf workflow = workflow_of(queue);
+  if (workflow.len > 0)
+    holt_log(HOLT_LOG_WARN,
+             "%s: run %.*s of workflow '%.*s' is stuck (holt workflow get shows its steps): %.*s",
+             c->node_name, (int)id.len, (const char *)id.data, (int)workflow.len, (const char *)workflow.data,
+             (int)why.len, (const char *)why.data);
+  else
+    holt_log(HOLT_LOG_WARN, "%s: job %.*s of queue '%s' is a dead letter in '%s' after attempt %u: %.*s",
+             c->node_name, (int)id.len, (const char *)id.data, queue, dead, job->attempts, (int)why.len,
+             (const char *)why.data);
+}

@@ -1,0 +1,127 @@
+/* hello.c - writes and reads hellos.
+ *
+ * The head: cluster, name, address text8; id, cluster id, pledge u64; round, wanted u32; state, flags,
+ * priority u8. The rest, of which an older node leaves out the end:
+ * - the sender's neighbours, so that all members find each other: a count u8, then name and address of each;
+ * - the version that it supports u8 (default 1);
+ * - whether the rules of the receiver's certificate keep the receiver from voting u8 (default 0);
+ * - the size of the state that it allows u64 (default 0);
+ * - its load u32, see holt__serving_load (default 0). */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/agreed.h"
+#include "cluster/hello.h"
+#include "cluster/serving.h"
+
+enum { HELLO_EVERY_MS = 500, NEIGHBOURS_TOLD = 32 };
+
+struct holt__hello {
+  uint64_t due_ms;
+};
+
+void holt__hello_init(struct holt_cluster *c) {
+  c->hello = holt_alloc(sizeof *c->hello);
+}
+
+void holt__hello_free(struct holt_cluster *c) {
+  free(c->hello);
+}
+
+/* --- Writing ------------------------------------------------------------------------------------------- */
+
+uint8_t holt__hello_flags(const struct holt_cluster *c) {
+  return (uint8_t)((c->config.can_lead ? HOLT__CAN_LEAD : 0) | (c->config.is_voter ? HOLT__IS_VOTER : 0));
+}
+
+static void write_known(struct holt_cluster *c, struct holt_writer *body) {
+  uint8_t count = 0;
+  size_t at = body->len;
+  holt_write_u8(body, 0);
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (!holt__neighbour_is_ours(c, next) || next->address[0] == 0 || count == NEIGHBOURS_TOLD) continue;
+    holt_write_text8(body, next->name);
+    holt_write_text8(body, next->address);
+    count++;
+  }
+  body->data[at] = count;
+}
+
+void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
+  struct holt_writer body = {0};
+  holt_write_u8(&body, HOLT__HELLO);
+  holt_write_text8(&body, c->name);
+  holt_write_text8(&body, c->node_name);
+  holt_write_text8(&body, c->address);
+  holt_write_u64(&body, c->self);
+  holt_write_u64(&body, c->cluster_id);
+  holt_write_u64(&body, c->identity.pledge.set);
+  holt_write_u32(&body, c->identity.round);
+  holt_write_u32(&body, c->config.members);
+  holt_write_u8(&body, (uint8_t)c->state);
+  holt_write_u8(
+      &body, (uint8_t)(holt__hello_flags(c) | HOLT__TAKES_PIECES | (c->closing_ms ? HOLT__IS_CLOSING : 0)));
+  holt_write_u8(&body, c->config.priority);
+  write_known(c, &body);
+  holt_write_u8(&body, HOLT_COLLECTIONS_VERSION);
+  holt_write_u8(&body, !holt__rights_are_full(to));
+  holt_write_u64(&body, holt__quota_own_bytes(c));
+  holt_write_u32(&body, holt__serving_load(c));
+  holt__neighbour_post(to, &body);
+}
+
+void holt__hello_broadcast(struct holt_cluster *c) {
+  c->hello->due_ms = holt__cluster_now(c) + HELLO_EVERY_MS;
+  HOLT__EACH_NEIGHBOUR(c, next) holt__hello_send(c, next);
+}
+
+bool holt__hello_is_due(const struct holt_cluster *c) {
+  return holt__cluster_now(c) >= c->hello->due_ms;
+}
+
+/* --- Reading ------------------------------------------------------------------------------------------- */
+
+bool holt__hello_read_head(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in) {
+  char cluster[256], name[256], address[256];
+  holt_read_text8(in, cluster);
+  holt_read_text8(in, name);
+  holt_read_text8(in, address);
+  uint64_t id = holt_read_u64(in), cluster_id = holt_read_u64(in), pledge = holt_read_u64(in);
+  uint32_t round = holt_read_u32(in), wanted = holt_read_u32(in);
+  uint8_t state = holt_read_u8(in), flags = holt_read_u8(in), priority = holt_read_u8(in);
+  if (in->failed || id == 0 || strlen(name) > HOLT_NAME_MAX || strlen(cluster) > HOLT_NAME_MAX) return false;
+  if (strlen(address) >= sizeof next->address || state > STATE_FAILED || priority > 10) return false;
+  if (strcmp(cluster, c->name) == 0 && !holt__rights_allow_join(c, next)) return false;
+  snprintf(next->cluster, sizeof next->cluster, "%.64s", cluster);
+  snprintf(next->name, sizeof next->name, "%.64s", name);
+  snprintf(next->address, sizeof next->address, "%.127s", address);
+  next->id = id;
+  next->cluster_id = cluster_id;
+  next->pledge = pledge;
+  next->wanted = wanted;
+  next->round = round;
+  next->state = state;
+  next->priority = priority;
+  next->can_lead = flags & HOLT__CAN_LEAD;
+  next->is_voter = flags & HOLT__IS_VOTER && holt__rights_are_full(next);
+  next->is_barred = flags & HOLT__IS_VOTER && !next->is_voter;
+  next->is_closing = flags & HOLT__IS_CLOSING;
+  next->has_hello = true;
+  if (holt__neighbour_is_ours(c, next) && flags & HOLT__TAKES_PIECES) holt__lane_use_pieces(c, next);
+  return true;
+}
+
+void holt__hello_read_rest(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in) {
+  char name[256], address[256];
+  for (uint8_t left = holt_read_u8(in); left > 0 && !in->failed; left--) {
+    holt_read_text8(in, name);
+    holt_read_text8(in, address);
+    if (!in->failed) holt__neighbour_meet(c, name, address);
+  }
+  next->version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 1;
+  next->bars_us = holt_reader_left(in) > 0 && holt_read_u8(in) != 0;
+  next->state_bytes_max = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
+  next->load = holt_reader_left(in) >= 4 ? holt_read_u32(in) : 0;
+  holt__version_note(c, next);
+}
