@@ -19,7 +19,7 @@ bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes);
 /* The log has asked for memory in vain. */
 void holt__quota_note_shortage(struct holt_cluster *c);
 /* A member's holt_cluster_admit. */
-bool holt__quota_admit(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve);
+bool holt__quota_lets_in(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve);
 
 /* --- version.c ----------------------------------------------------------------------------------------- */
 

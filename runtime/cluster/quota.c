@@ -145,7 +145,7 @@ struct holt_cluster_quota holt_cluster_quota(const struct holt_cluster *c) {
                                      .source = agreed != 0 ? source : "member"};
 }
 
-bool holt__quota_admit(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
+bool holt__quota_lets_in(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
   struct holt_collections *collections = c->machine.collections;
   if (holt_collections_quota(collections).max_bytes != 0)
     return holt_cluster_admit_any(c, command, may_use_reserve);
