@@ -22,7 +22,8 @@ enum {
   HOLT__C_FOLLOW,
   HOLT__C_UNFOLLOW,
   HOLT__C_BYE,
-  HOLT__C_MOVING
+  HOLT__C_MOVING,
+  HOLT__C_ASK_TIME
 };
 enum {
   HOLT__M_STATE = 64,
@@ -38,9 +39,10 @@ enum {
   HOLT__M_FOLLOWING,
   HOLT__M_CHANGE,
   HOLT__M_MOVE,
-  HOLT__M_RELEASED
+  HOLT__M_RELEASED,
+  HOLT__M_TIME
 };
-enum { HOLT__CAN_MOVE = 1 };                         /* features of HELLO */
+enum { HOLT__CAN_MOVE = 1, HOLT__TAKES_TIME = 2 };   /* features of HELLO */
 enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */
 enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED }; /* of FOLLOWING */
 enum { HOLT__BACKLOG_MAX = 256 << 20 };              /* bytes for one client, or its connection is cut */

@@ -195,6 +195,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__M_WELCOME) return on_welcome(c, in);
   if (kind == HOLT__M_REPLY) return holt__questions_record(c, in);
   if (kind == HOLT__M_FOLLOWING || kind == HOLT__M_CHANGE) return holt__follows_record(c, kind, in);
+  if (kind == HOLT__M_TIME) return holt__client_clock_record(c, in);
   if (kind == HOLT__M_RELEASED) c->released = holt_read_u64(in);
   if (kind != HOLT__M_MOVE) return holt__writes_record(c, kind, in);
   const struct holt_cluster_member *target = find(&c->view, holt_read_u64(in));
@@ -234,7 +235,8 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
   holt_write_u64(out, c->cluster_id);
   holt_write_u64(out, c->seen);
   holt_write_u64(out, c->session);
-  holt_write_u8(out, HOLT__CAN_MOVE);
+  holt_write_u8(out, HOLT__CAN_MOVE | HOLT__TAKES_TIME);
+  holt__client_clock_greet(c, out);
 }
 
 static void link_down(struct holt_clients_end *end, struct holt_link *link) {
@@ -293,6 +295,7 @@ static void flush(void *arg) {
 static void tick(struct holt_cluster *cluster) {
   struct holt_client *c = holt_cluster_owner(cluster);
   holt__dialer_tick(&c->dialer);
+  holt__client_clock_tick(c);
   holt__questions_end(c, now_ms(c), holt__is_served(c) ? HOLT_ETIMEOUT : HOLT_ENOLEADER);
   while (holt_cluster_requests_expire(&c->opening, now_ms(c), c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER))
     continue;
@@ -420,6 +423,7 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
                                                       .admit = holt_cluster_admit_any,
                                                       .knows = holt_cluster_knows_any,
                                                       .describe = describe,
+                                                      .day_clock = holt__client_clock,
                                                       .member_id = member_id,
                                                       .member_name = member_name,
                                                       .status = status};

@@ -4,6 +4,7 @@
  *   writes.c     its session, operations and barriers
  *   questions.c  reads and waits
  *   follows.c    changes of objects
+ *   clock.c      the cluster's time of day
  *   dialer.c     addresses and dials */
 #ifndef HOLT_CLIENTS_CLIENT_IMPL_H
 #define HOLT_CLIENTS_CLIENT_IMPL_H
@@ -68,6 +69,9 @@ struct holt_client {
   struct holt_map follow_by_name;
   void (*on_missed)(void *arg, const char *name);
   void *missed_arg;
+  /* clock.c */
+  struct holt_day_clock clock;
+  struct holt_remote_clock member_clock;
 };
 
 static inline bool holt__is_served(const struct holt_client *c) {
@@ -101,5 +105,11 @@ void holt__follows_watch(struct holt_cluster *cluster, const char *name, bool is
 void holt__follows_welcome(struct holt_client *c, bool is_other_cluster);
 void holt__follows_lost(struct holt_client *c);
 void holt__follows_free(struct holt_client *c);
+
+/* Append the request for the time to the HELLO of a new connection. */
+void holt__client_clock_greet(struct holt_client *c, struct holt_writer *hello);
+bool holt__client_clock_record(struct holt_client *c, struct holt_reader *in);
+void holt__client_clock_tick(struct holt_client *c);
+const struct holt_day_clock *holt__client_clock(struct holt_cluster *cluster);
 
 #endif /* HOLT_CLIENTS_CLIENT_IMPL_H */

@@ -22,6 +22,7 @@ struct holt_cluster_backend {
   bool (*admit)(struct holt_cluster *cluster, struct holt_writer *command, bool may_use_reserve);
   int (*knows)(struct holt_cluster *cluster, uint8_t version, struct holt_err *err);
   const struct holt_object *(*describe)(struct holt_cluster *cluster, const char *name);
+  const struct holt_day_clock *(*day_clock)(struct holt_cluster *cluster);
   uint64_t (*member_id)(struct holt_cluster *cluster, const char *name);
   const char *(*member_name)(struct holt_cluster *cluster, uint64_t id);
   void (*status)(struct holt_cluster *cluster, struct holt_cluster_status *out);

@@ -8,8 +8,8 @@
  * - A leader that hands over or closes records the time first, so an orderly change costs only its election.
  *
  * The time of day:
- * - A job waits for a time of day, and the leader's wall clock has reached it: the leader proposes an entry
- *   with its wall clock. That entry makes the job ready on every member.
+ * - A job waits for a time of day, and the cluster's time (time/agreement.c) or the job's limit has come:
+ *   the leader proposes an entry with that time. That entry makes the job ready on every member.
  * - The leader looks at every tick, so downtime, a new leader and a step of the clock need no special case.
  * - One such entry is under way at a time; if it leaves due jobs, the next tick proposes another. */
 #include <stdlib.h>
@@ -50,7 +50,9 @@ static void pass_time(struct holt_cluster *c) {
 void holt__clock_record(struct holt_cluster *c) {
   struct holt__clock *clock = c->clock;
   if (!c->raft || c->state != STATE_MEMBER || !holt_cluster_is_leader(c)) return;
-  if (holt_collections_due_ms(c->machine.collections) == UINT64_MAX) return;
+  const struct holt_collections *objects = c->machine.collections;
+  if (holt_collections_due_ms(objects) == UINT64_MAX && holt_collections_limit_ms(objects) == UINT64_MAX)
+    return;
   struct holt_raft_status status;
   uint64_t now = holt__cluster_now(c);
   holt_raft_status(c->raft, &status);
@@ -83,13 +85,25 @@ uint64_t holt_cluster_clock_ms(struct holt_cluster *c) {
 
 /* --- The time of day ----------------------------------------------------------------------------------- */
 
-static void ring_alarm(struct holt_cluster *c) {
+/* 0 while it is unknown, so that no job's time has come. */
+static uint64_t time_of_day_ms(struct holt_cluster *c) {
+  struct holt_time_of_day time = holt_day_clock_read(holt_cluster_day_clock(c));
+  return time.state != HOLT_TIME_UNKNOWN && time.now_s > 0 ? (uint64_t)(time.now_s * 1000) : 0;
+}
+
+uint64_t holt__clock_until_alarm_ms(struct holt_cluster *c) {
   uint64_t alarm_ms = holt_collections_alarm_ms(c->machine.collections);
-  if (alarm_ms == UINT64_MAX || c->machine.applied < c->clock->alarm_index) return;
-  double wall_ms = holt_env_wall_s(c->env) * 1000;
-  if (wall_ms < (double)alarm_ms) return;
+  if (alarm_ms == UINT64_MAX) return UINT64_MAX;
+  uint64_t limit_ms = holt_collections_limit_ms(c->machine.collections);
+  uint64_t day_ms = time_of_day_ms(c), stamp_ms = holt_cluster_clock_ms(c);
+  if (alarm_ms <= day_ms || limit_ms <= stamp_ms) return 0;
+  return alarm_ms - day_ms < limit_ms - stamp_ms ? alarm_ms - day_ms : limit_ms - stamp_ms;
+}
+
+static void ring_alarm(struct holt_cluster *c) {
+  if (c->machine.applied < c->clock->alarm_index || holt__clock_until_alarm_ms(c) > 0) return;
   uint8_t data[9] = {HOLT__ENTRY_TIME_OF_DAY};
-  holt_put_u64(data + 1, (uint64_t)wall_ms);
+  holt_put_u64(data + 1, time_of_day_ms(c));
   c->clock->alarm_index = holt__cluster_propose(c, data, sizeof data);
 }
 

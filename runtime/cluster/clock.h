@@ -15,5 +15,7 @@ void holt__clock_applied(struct holt_cluster *c);
 void holt__clock_record(struct holt_cluster *c);
 /* Whether such an entry is not applied yet. */
 bool holt__clock_is_recording(const struct holt_cluster *c);
+/* The time until the first job that waits for a time of day is ready; UINT64_MAX: none waits. */
+uint64_t holt__clock_until_alarm_ms(struct holt_cluster *c);
 
 #endif /* HOLT_CLUSTER_CLOCK_H */

@@ -20,6 +20,7 @@
 #include "cluster/requests/requests.h"
 #include "cluster/serving.h"
 #include "cluster/storage/storage.h"
+#include "cluster/time/agreement.h"
 
 enum { TICK_MS = 20, DEADLINES_MAX = 256 };
 
@@ -167,6 +168,12 @@ static void dispatch(struct holt_cluster *c, struct holt_link *link, struct holt
   case HOLT__PRESENT:
     if (c->proxy) c->proxy->on_present(c->proxy_arg, holt_read_bytes(&in, holt_reader_left(&in)));
     break;
+  case HOLT__ASK_TIME:
+    holt__time_on_ask(c, next, &in);
+    break;
+  case HOLT__TIME:
+    holt__time_on_report(c, next, &in);
+    break;
   case HOLT__DECLINED:
     holt__claims_on_declined(c, &in);
     break;
@@ -202,6 +209,7 @@ static void tick(struct holt_cluster *c) {
   holt__membership_tick(c);
   holt__outbox_tick(c);
   holt__version_tick(c);
+  holt__time_tick(c);
   holt__clock_tick(c);
   holt__quota_tick(c);
   holt__serving_tick(c);
@@ -272,6 +280,7 @@ static void init_modules(struct holt_cluster *c) {
   holt__storage_init(c, on_installed);
   holt__quota_init(c);
   holt__version_init(c);
+  holt__time_init(c);
   holt__clock_init(c);
   holt__serving_init(c);
   holt__hello_init(c);
@@ -286,6 +295,7 @@ static void free_modules(struct holt_cluster *c) {
   holt__requests_free(c);
   holt__hello_free(c);
   holt__serving_free(c);
+  holt__time_free(c);
   holt__clock_free(c);
   holt__version_free(c);
   holt__quota_free(c);
@@ -426,6 +436,7 @@ static const struct holt_cluster_backend member_backend = {.tick = tick,
                                                            .has_state = holt__catch_up_is_done,
                                                            .admit = holt__quota_lets_in,
                                                            .knows = holt__version_knows,
+                                                           .day_clock = holt__time_clock,
                                                            .describe = describe,
                                                            .member_id = holt__member_id,
                                                            .member_name = holt__member_name,

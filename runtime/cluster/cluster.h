@@ -13,6 +13,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/list.h"
+#include "cluster/time/day_clock.h"
 #include "collections/collections.h"
 #include "env/env.h"
 #include "link/link.h"
@@ -206,6 +207,8 @@ void holt_cluster_step_down(struct holt_cluster *cluster);
 /* The present by the cluster's clock, for showing ages and remaining times. A member that does not lead
  * counts from the last entry that it has applied. */
 uint64_t holt_cluster_clock_ms(struct holt_cluster *cluster);
+/* The cluster's time of day, read just now. Returned: valid as long as the cluster object. */
+const struct holt_day_clock *holt_cluster_day_clock(struct holt_cluster *cluster);
 
 /* Whether all members support operations of this version (struct holt_op_shape): 0; HOLT_EAGAIN: they will in
  * a moment; HOLT_EVERSION: the error names a member that does not. */
@@ -235,6 +238,8 @@ struct holt_cluster_member {
   bool is_self, is_leader, is_linked, can_lead;
   uint64_t match;         /* at the leader: log index it holds; elsewhere 0 */
   uint64_t last_heard_ms; /* ago; at the leader, else 0 */
+  bool has_clock;
+  int64_t clock_offset_ms; /* how far its clock is ahead of the cluster's time of day */
 };
 
 struct holt_cluster_status {

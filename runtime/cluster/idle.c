@@ -1,6 +1,7 @@
 /* idle.c - how much time a simulation may skip for this node (struct holt_upkeep in env/env.h).
  *
  * The tick and the timer of raft have any slack, so the deadlines that the tick looks for are named here. */
+#include "cluster/clock.h"
 #include "cluster/drive.h"
 #include "cluster/membership/membership.h"
 #include "cluster/requests/requests.h"
@@ -24,7 +25,7 @@ static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
   if (!holt_cluster_is_leader(c)) return UINT64_MAX;
   struct holt_collections *objects = c->machine.collections;
   return least(left_ms(holt_collections_due_ms(objects), holt_raft_stamp_ms(c->raft, now)),
-               left_ms(holt_collections_alarm_ms(objects), (uint64_t)(holt_env_wall_s(c->env) * 1000)));
+               holt__clock_until_alarm_ms(c));
 }
 
 static void skipped(void *arg, uint64_t skipped_ms) {

@@ -6,6 +6,7 @@
 #include "cluster/membership/membership.h"
 #include "cluster/requests/requests.h"
 #include "cluster/storage/storage.h"
+#include "cluster/time/agreement.h"
 
 uint64_t holt__member_id(struct holt_cluster *c, const char *name) {
   const struct holt_raft_conf *conf = c->raft ? holt_raft_conf(c->raft) : &c->machine.conf;
@@ -34,6 +35,7 @@ static void fill_member(struct holt_cluster *c, const struct holt_raft_status *r
   out->role = member->role;
   out->can_lead = member->can_lead;
   out->is_self = member->id == c->self;
+  out->has_clock = holt__time_offset_of(c, member->id, &out->clock_offset_ms);
   out->is_leader = member->id == c->leader;
   out->is_linked = out->is_self || holt__neighbour_by_id(c, member->id) != NULL;
   if (!out->is_linked) out->last_heard_ms = holt__cluster_now(c) - holt__neighbour_away_since(c, member->id);

@@ -41,6 +41,7 @@ bool holt_collections_free_some(struct holt_collections *c) {
     return true;
   holt_tree_bury(&c->due, &c->grave);
   holt_tree_bury(&c->alarms, &c->grave);
+  holt_tree_bury(&c->limits, &c->grave);
   if (c->grave.count > 0) return true;
   holt__fences_free(&c->fences);
   free(c->objects);

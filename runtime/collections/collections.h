@@ -150,6 +150,7 @@ enum holt_op {
   HOLT_OP_PROGRESS,  /* job, fence -> as HOLT_OP_ACK: the attempt under way counts as the job's first */
   HOLT_OP_SNOOZE_AT, /* job, fence, time of day -> as HOLT_OP_NACK of an untried job, which waits until then
                       */
+  HOLT_OP_SNOOZE_WITHIN, /* job, fence, time of day, delay -> the same, but it waits at most for the delay */
   HOLT_OPS
 };
 

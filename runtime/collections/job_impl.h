@@ -32,6 +32,7 @@ struct holt__job {
   struct holt_item *ready;  /* held: its item in the queue's tree, which has its body. NULL: it has none */
   uint64_t number;
   uint8_t state, rank;
+  bool has_limit; /* its wait for `at_ms` ends at `due_ms` at the latest */
   uint32_t attempts, attempts_max;
   uint64_t due_ms, fence, holder, backoff_min_ms, backoff_max_ms;
   /* When it was first ready, plus HOLT__FAR_MS: an imported job can be older than the cluster. 0: never. */
@@ -112,6 +113,7 @@ enum {
   HOLT__BY_ORIGIN = 'f',
   HOLT__BY_TENANT = 'g',
   HOLT__BY_ID = 'i',
+  HOLT__BY_LIMIT = 'l',
   HOLT__BY_TIME = 't'
 };
 
@@ -236,8 +238,8 @@ bool holt__result_read(const struct holt_item *item, uint64_t now_ms, struct hol
 void holt__result_restored(struct holt_collections *c, struct holt_object *queue,
                            const struct holt_item *item);
 
-extern const struct holt__op_type holt__op_finish, holt__op_fail, holt__op_progress,
-    holt__op_snooze_at; /* job_work.c */
+extern const struct holt__op_type holt__op_finish, holt__op_fail, holt__op_progress, holt__op_snooze_at,
+    holt__op_snooze_within; /* job_work.c */
 extern const struct holt__op_type holt__op_recall, holt__op_keep, holt__op_reply_to;
 
 /* --- jobs.c -------------------------------------------------------------------------------------------- */

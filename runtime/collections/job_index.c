@@ -8,7 +8,7 @@
  *   BY_TENANT   u8 + tenant, that name  -> the same for one tenant
  *   BY_ID       u16 + id, number        -> nothing: a dead letter, whose id its queue does not remember
  *   LAST_ERROR                          -> number u64, u16 + id, the error
- *   BY_TIME     see job_alarm.c */
+ *   BY_TIME, BY_LIMIT: see job_alarm.c */
 #include <string.h>
 
 #include "collections/job_tenant.h"

@@ -20,6 +20,7 @@
 
 enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, HAS_TENANT = 0x20, HAS_HISTORY = 0x10, HAS_REPLY = 0x08 };
 enum { STATE_BITS = 0x07 };
+enum { DELAYED_WITH_LIMIT = 7 }; /* stands in place of the state, from version 5 on */
 enum { TEXTS = 6, ID_BYTES = 16 };
 enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
 
@@ -79,6 +80,8 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   job->record = job->ready = NULL;
   job->number = holt__position_of(record->bytes);
   job->state = at[AT_STATE] & STATE_BITS;
+  job->has_limit = job->state == DELAYED_WITH_LIMIT;
+  if (job->has_limit) job->state = HOLT_JOB_DELAYED;
   job->rank = at[AT_RANK];
   job->attempts = holt_get_u32(at + AT_ATTEMPTS);
   job->attempts_max = holt_get_u32(at + AT_ATTEMPTS_MAX);
@@ -273,7 +276,8 @@ static void write_record(struct holt_writer *out, const struct holt__job *job) {
     text_bytes += 2 + job->reply.len;
   }
   uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
-  at[AT_STATE] = job->state | flags;
+  bool is_timed = job->state == HOLT_JOB_DELAYED && job->at_ms != 0;
+  at[AT_STATE] = (job->has_limit && is_timed ? DELAYED_WITH_LIMIT : job->state) | flags;
   at[AT_RANK] = job->rank;
   holt_put_u32(at + AT_ATTEMPTS, job->attempts);
   holt_put_u32(at + AT_ATTEMPTS_MAX, job->attempts_max);

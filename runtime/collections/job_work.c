@@ -162,7 +162,8 @@ static void snooze_at(struct holt__run *run, struct holt_object *queue, const st
   if (!take_lease(run, queue, op, &job)) return;
   job.attempts--;
   job.at_ms = op->numbers[2];
-  holt__job_come_again(run, queue, &job, false, 0);
+  job.has_limit = op->op == HOLT_OP_SNOOZE_WITHIN && job.at_ms != 0;
+  holt__job_come_again(run, queue, &job, false, job.has_limit ? op->numbers[3] : 0);
   holt__job_close(&job);
 }
 
@@ -247,3 +248,5 @@ const struct holt__op_type holt__op_progress = {
     {.name = "progress", .op = HOLT_OP_PROGRESS, .numbers = 2, .version = 4}, progress};
 const struct holt__op_type holt__op_snooze_at = {
     {.name = "snooze_at", .op = HOLT_OP_SNOOZE_AT, .numbers = 3, .version = 4}, snooze_at};
+const struct holt__op_type holt__op_snooze_within = {
+    {.name = "snooze_within", .op = HOLT_OP_SNOOZE_WITHIN, .numbers = 4, .version = 5}, snooze_at};

@@ -219,8 +219,10 @@ enum holt_view_step holt_queue_view_result(struct holt_queue_view *view, struct 
 
 /* The first time of day that a job may wait for, in milliseconds since 1970; UINT64_MAX: none. */
 uint64_t holt_collections_alarm_ms(const struct holt_collections *c);
-/* The entry at log index `revision` says that the time of day `wall_ms` has come: the jobs that wait for it
- * become ready, up to a limit. Returns how many. */
+/* The first time stamp of the log at which such a wait reaches its limit; UINT64_MAX: none. */
+uint64_t holt_collections_limit_ms(const struct holt_collections *c);
+/* The entry at log index `revision` says that the time of day `wall_ms` has come: a batch of the jobs that
+ * wait for it, or have reached their limit, becomes ready. Returns how many. */
 uint32_t holt_collections_ring(struct holt_collections *c, uint64_t revision, uint64_t wall_ms);
 
 #endif /* HOLT_COLLECTIONS_JOBS_H */

@@ -75,6 +75,7 @@ struct holt_collections {
   uint64_t now_ms;         /* by the time stamps of the log */
   struct holt_tree due;    /* objects by their first deadline: due.c */
   struct holt_tree alarms; /* queues by their first time of day: job_alarm.c */
+  struct holt_tree limits; /* queues by the first limit of such a wait */
   uint64_t loaded_ms;      /* the time of the snapshot that it began with */
   bool is_replaying;       /* see holt_collections_set_replaying */
   struct holt_writer due_key; /* room for one */

@@ -93,6 +93,7 @@ const struct holt__kind holt__queue = {
             [HOLT_OP_REPLY_TO] = &holt__op_reply_to,
             [HOLT_OP_PROGRESS] = &holt__op_progress,
             [HOLT_OP_SNOOZE_AT] = &holt__op_snooze_at,
+            [HOLT_OP_SNOOZE_WITHIN] = &holt__op_snooze_within,
             [HOLT_OP_EXTEND] = &holt__op_extend,
             [HOLT_OP_PAUSE] = &holt__op_pause,
             [HOLT_OP_RETRY] = &holt__op_retry,

@@ -69,7 +69,11 @@ uint64_t holt_env_clock_ns(struct holt_env *env) {
   return env->ops->clock_ns(env);
 }
 double holt_env_wall_s(struct holt_env *env) {
-  return env->ops->wall_s(env);
+  return env->ops->wall_s(env) + env->skew_s;
+}
+
+void holt_env_skew(struct holt_env *env, double seconds) {
+  env->skew_s = seconds;
 }
 struct holt_histogram *holt_env_syncs(struct holt_env *env) {
   return &env->syncs;

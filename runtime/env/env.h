@@ -52,6 +52,8 @@ uint64_t holt_env_now_ms(struct holt_env *env);
 uint64_t holt_env_clock_ns(struct holt_env *env);
 /* Seconds since 1970: for people and stamps only. */
 double holt_env_wall_s(struct holt_env *env);
+/* For tests on real processes: from now on that clock is so far ahead of the machine's. */
+void holt_env_skew(struct holt_env *env, double seconds);
 /* 64 random bits; unpredictable in uv, from the seed in sim. */
 uint64_t holt_env_random(struct holt_env *env);
 

@@ -42,6 +42,7 @@ struct holt_env_ops {
 struct holt_env {
   const struct holt_env_ops *ops;
   uint64_t now_ms;
+  double skew_s;
   struct holt_heap timers; /* of struct holt_timer, by due time in ms */
   uint64_t slack_from;     /* timers that were started before this `order` of the heap have no slack */
   uint64_t strict_runs;    /* timers without slack that have run */

@@ -52,7 +52,27 @@ static void look_at_cluster(struct holt_server *s) {
   HOLT_LIST_EACH(&s->waiting, at, next) tell_state(connection_at(at));
 }
 
+static void tell_time(struct holt__connection *conn, const struct holt_clock_report *report) {
+  if (conn->features & HOLT__TAKES_TIME) holt_clock_report_write(holt__to_client(conn, HOLT__M_TIME), report);
+}
+
+/* Tell all clients when a clock has been set. */
+static void look_at_time(struct holt_server *s, const struct holt_clock_report *present) {
+  if (!holt_clock_report_renew(&s->told_time, present)) return;
+  HOLT_LIST_EACH(&s->served, at, next) tell_time(connection_at(at), present);
+  HOLT_LIST_EACH(&s->waiting, at, next) tell_time(connection_at(at), present);
+}
+
+static bool on_ask_time(struct holt__connection *conn, struct holt_reader *in) {
+  struct holt_clock_report report = holt_cluster_day_clock(conn->server->end.cluster)->present;
+  look_at_time(conn->server, &report);
+  report.asked_ms = (int64_t)holt_read_u64(in);
+  if (!in->failed) tell_time(conn, &report);
+  return !in->failed;
+}
+
 static void review(struct holt_server *s) {
+  look_at_time(s, &holt_cluster_day_clock(s->end.cluster)->present);
   look_at_cluster(s);
   if (!s->view.can_serve) return;
   HOLT_LIST_EACH(&s->waiting, at, next) welcome(s, connection_at(at));
@@ -135,7 +155,7 @@ static bool on_hello(struct holt__connection *conn, struct holt_reader *in) {
     holt__connection_enter(conn, HOLT__GREETED);
     tell_state(conn);
     review_soon(conn->server);
-    return true;
+    return !(conn->features & HOLT__TAKES_TIME) || on_ask_time(conn, in);
   }
   holt__connection_enter(conn, HOLT__DENIED);
   struct holt_writer *out = holt__to_client(conn, HOLT__M_REFUSED);
@@ -157,6 +177,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (conn->state != HOLT__WELCOMED) return false;
   if (kind == HOLT__C_MOVING) return on_moving(conn, in);
   if (kind == HOLT__C_ASK) return on_ask(conn, in);
+  if (kind == HOLT__C_ASK_TIME) return on_ask_time(conn, in);
   if (kind == HOLT__C_WITHDRAW) return on_withdraw(conn, in);
   if (kind == HOLT__C_FOLLOW || kind == HOLT__C_UNFOLLOW) return holt__feeds_record(conn, kind, in);
   return holt__proposals_record(conn, kind, in);

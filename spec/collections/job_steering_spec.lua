@@ -282,7 +282,7 @@ describe("in a simulated cluster", function()
         assert(queue:put(2, { id = "hour", at = now + 3600 }))
         assert(node:txn(function(t) t:put(queue, 3, { id = "txn", at = now + 3600 }) end))
         assert(queue:put(4, { id = "delay", delay = 100 }))]])
-      s:skew("n3", 5000) -- a follower's clock does not count
+      s:skew("n3", 5000) -- one clock of three does not count
       s:run(5)
       assert.same({ "delayed", "delayed", "delayed", "delayed" }, states())
       s:skew("n3", 0)
@@ -293,7 +293,8 @@ describe("in a simulated cluster", function()
         s:run(step == s.crash and 100 or 10)
       end
       assert.same({ "ready", "delayed", "delayed", "delayed" }, states())
-      s:skew(s:eval("n2", "return node:leader()"), 3600)
+      s:skew("n1", 3600)
+      s:skew("n2", 3600)
       s:run(1)
       assert.same({ "ready", "ready", "ready", "delayed" }, states())
     end)

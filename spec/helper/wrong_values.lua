@@ -17,6 +17,7 @@ for name in ([[spawn holt.process.__index.upvalue.kill holt.process.__index.upva
 end
 
 LEFT_OUT.forbid_waits = true -- a call without its counterpart would forbid all waits
+LEFT_OUT.skew_wall = true -- it would set the clock for all later calls
 LEFT_OUT["libpq.connect"] = true -- it would reach the default server of this machine
 
 local only = arg[2]

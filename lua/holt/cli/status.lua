@@ -1,5 +1,6 @@
 --- holt status: lists the nodes that run on this machine, or shows one in detail.
 local asking = require("holt.cli.lib.ask")
+local clock = require("holt.cluster.clock")
 local jobs = require("holt.cli.lib.jobs")
 local journals = require("holt.monitor.journals")
 local json = require("holt.json")
@@ -36,6 +37,9 @@ function verb.member_line(member)
   end
   if member.lag and member.lag > 0 then
     words[#words + 1] = ("%d behind"):format(member.lag)
+  end
+  if member.clock_wrong then
+    words[#words + 1] = "clock " .. clock.problem(member)
   end
   if member.linked and member.last_heard and member.last_heard > 1 then
     words[#words + 1] = ("silent for %.0f s"):format(member.last_heard)
@@ -207,6 +211,9 @@ local function print_status(status)
     print_client(status)
   elseif status.cluster then
     print_cluster(status)
+  end
+  if status.cluster and status.cluster.clock_wrong then
+    term.print("clock    WRONG: " .. clock.problem(status.cluster))
   end
   for _, queue in ipairs(status.queues or {}) do
     queue.name = jobs.text(queue.name)

@@ -1,6 +1,7 @@
 --- A node's place in its cluster: settings, events and membership. What builds on the cluster registers here.
 -- holt.node takes the methods of this module into its own class.
 -- @module holt.cluster
+local clock = require("holt.cluster.clock")
 local events = require("holt.cluster.events")
 local membership = require("holt.cluster.membership")
 local quota = require("holt.cluster.quota")
@@ -12,6 +13,7 @@ local M = {
   check_member = membership.check_member,
 }
 M.methods.set_quota = quota.set
+M.methods.time = clock.time
 
 ---@class holt.ClusterExtension
 ---@field methods table<string, function> Further methods of a node.

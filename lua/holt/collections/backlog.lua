@@ -1,6 +1,7 @@
 --- The backlog of a queue, for operators: `get`, `jobs`, `counts`, `cancel` and `promote` of `node:queue(name)`.
 -- @module holt.collections.backlog
 local arguments = require("holt.util.arguments")
+local clock = require("holt.cluster.clock")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -213,8 +214,9 @@ end
 ---@param job holt.StoredJob
 ---@param name string
 ---@param holder? string
+---@param now number The cluster's time of day.
 ---@return holt.JobInfo
-local function info_of(job, name, holder)
+local function info_of(job, name, holder, now)
   local last = job.history and job.history[#job.history]
   return {
     id = job.id or tostring(job.number),
@@ -234,7 +236,7 @@ local function info_of(job, name, holder)
     at = seconds(job.at_ms),
     lease = seconds(job.lease_ms),
     holder = last and last.is_running and (last.worker and ("%s/%s"):format(last.node or "", last.worker) or last.node) or nil,
-    history = contents.history_of(job, true),
+    history = contents.history_of(job, now, true),
   }
 end
 
@@ -284,7 +286,7 @@ local function walk(node, name, state)
         end
         page, at = more or {}, 0
       elseif (not source.holder or job.from == name) and (state ~= "failing" or is_failing(job)) then
-        return info_of(job, name, source.holder), job.bytes
+        return info_of(job, name, source.holder, clock.now(node)), job.bytes
       end
     end
     return nil
@@ -371,10 +373,11 @@ local function send_back(node, name, revision, letter, deadline)
   local boxes = { raw_box(node, name, deadline), raw_box(node, letter.from, deadline) }
   local job = { priority = letter.priority, key = letter.key, id = letter.id, error = letter.error, traceback = letter.traceback,
     tenant = letter.tenant }
-  local put_back, args = contents.put_back(job, 4)
+  local now = clock.now(node)
+  local put_back, args = contents.put_back(job, 4, now)
   local ops = { 1, OP.cancel, false, false, { letter.number, "" }, 2, put_back, false, letter.bytes, args }
-  for _, attempt in ipairs(contents.history_of(letter) or {}) do
-    table.move({ 2, OP.recall, false, false, contents.recall(attempt) }, 1, 5, #ops + 1, ops)
+  for _, attempt in ipairs(contents.history_of(letter, now) or {}) do
+    table.move({ 2, OP.recall, false, false, contents.recall(attempt, now) }, 1, 5, #ops + 1, ops)
   end
   local ok, done = object.submit(node, deadline, false, boxes, { 1, object.IF.unchanged, false, false, revision }, ops)
   return object.applied(function(_, is_moved)
@@ -470,7 +473,7 @@ function M.extend(Queue)
     end
     return try(function()
       local job, holder = M.locate(self.node, self.name, id)
-      return job and with_body(self, opts, info_of(job, self.name, holder), job.bytes)
+      return job and with_body(self, opts, info_of(job, self.name, holder, clock.now(self.node)), job.bytes)
     end)
   end
 

@@ -1,6 +1,7 @@
 --- What an export holds besides keys and values, and the operations that put it back: the jobs of a queue, its remembered ids, options
 -- and pause; the expiry of entries, and the keys that `initial` has set. `object:export()` and `holt export` share these forms.
 -- @module holt.collections.contents
+local clock = require("holt.cluster.clock")
 local codecs = require("holt.collections.codecs")
 local core = require("holt.core")
 local lists = require("holt.util.lists")
@@ -177,15 +178,16 @@ local function seconds_of(ms)
   return ms and ms ~= 0 and math.min(ms / 1000, FAR) or nil
 end
 
----The attempts of a job. Their times of day go by this node's wall clock.
+---The attempts of a job.
 ---@param job holt.StoredJob
+---@param now number The cluster's time of day.
 ---@param with_running? boolean Also the attempt under way.
 ---@return holt.Attempt[]|nil
-function M.history_of(job, with_running)
+function M.history_of(job, now, with_running)
   local list = job.history and {}
   for _, attempt in ipairs(job.history or NONE) do
     list[#list + 1] = (with_running or not attempt.is_running) and { node = attempt.node, worker = attempt.worker, error = attempt.error,
-      started = math.max(0, M.ms(core.wall()) - attempt.ago_ms) / 1000, duration = attempt.duration_ms / 1000 } or nil
+      started = math.max(0, M.ms(now) - attempt.ago_ms) / 1000, duration = attempt.duration_ms / 1000 } or nil
   end
   return list and list[1] and list
 end
@@ -204,8 +206,9 @@ end
 
 ---The next jobs of a queue's view, with their bodies as bytes; nil at the end.
 ---@param view holt.QueueView
+---@param now number The cluster's time of day.
 ---@return holt.ExportedJob[]|nil
-function M.next_jobs(view)
+function M.next_jobs(view, now)
   local stored = view:jobs(PIECE)
   if not stored then
     return nil
@@ -228,7 +231,7 @@ function M.next_jobs(view)
       error = job.error,
       traceback = job.traceback,
       from = job.from,
-      history = M.history_of(job),
+      history = M.history_of(job, now),
     }
   end
   return list
@@ -275,9 +278,10 @@ end
 ---The operation that puts a job back, and its arguments. Version 2 has only the options of `put`; before 4 a tenant is refused.
 ---@param job holt.ExportedJob
 ---@param version integer Of the shared objects, which the operations keep to.
+---@param now number The cluster's time of day.
 ---@return integer op
 ---@return table|false arguments
-function M.put_back(job, version)
+function M.put_back(job, version, now)
   local op, ms = object.ops("queue"), M.ms
   local priority, key, id = job.priority or 0, job.key or "", job.id or ""
   local tenant = job.tenant ~= "" and job.tenant or nil
@@ -286,7 +290,7 @@ function M.put_back(job, version)
     return code, { job.number or 0, priority, job.attempts or 0, ms(job.delay), job.delay and 0 or ms(job.at), ms(job.age),
       key, id, job.error or "", job.traceback or "", job.from or "", tenant }
   end
-  local delay = ms(job.delay or job.at and job.at - core.wall())
+  local delay = ms(job.delay or job.at and job.at - now)
   if delay == 0 and priority == 0 and key == "" and id == "" then
     return op.push, false
   end
@@ -339,9 +343,10 @@ end
 
 ---The arguments of the operation `recall`, which follows the one that puts the job back.
 ---@param attempt holt.Attempt
+---@param now number The cluster's time of day.
 ---@return table
-function M.recall(attempt)
-  return { M.ms(core.wall() - attempt.started), M.ms(attempt.duration), attempt.node or "", attempt.worker or "", attempt.error or "" }
+function M.recall(attempt, now)
+  return { M.ms(now - attempt.started), M.ms(attempt.duration), attempt.node or "", attempt.worker or "", attempt.error or "" }
 end
 
 ---The arguments of the operation `keep`.
@@ -395,7 +400,7 @@ function M.export_jobs(queue, result)
     return
   end
   local jobs, ids = {}, {}
-  for list in M.next_jobs, view do
+  for list in function() return M.next_jobs(view, clock.now(queue.node)) end do
     table.move(list, 1, #list, #jobs + 1, jobs)
   end
   for list in M.next_ids, view do
@@ -569,13 +574,13 @@ function M.import_jobs(queue, given, version)
   for _, job in ipairs(jobs) do
     local code, args = op.push, false ---@type integer, table|false
     if not is_plain(job) or (job.age and #jobs <= AGES_MAX) then
-      code, args = M.put_back(job, version)
+      code, args = M.put_back(job, version, clock.now(queue.node))
     elseif job.number and job.number > expected and version >= 3 then
       list[#list + 1] = { op = op.skip_to, args = { job.number } }
     end
     list[#list + 1], expected = { op = code, value = job.body, args = args, also = M.reply_back(job) }, (job.number or expected) + 1
     for _, attempt in ipairs(version >= 4 and job.history or NONE) do
-      list[#list + 1] = { op = op.recall, args = M.recall(attempt) }
+      list[#list + 1] = { op = op.recall, args = M.recall(attempt, clock.now(queue.node)) }
     end
   end
   if version < 3 then

@@ -1,5 +1,6 @@
 --- One job: an item of a queue while it is leased to this node.
 -- @module holt.collections.job
+local clock = require("holt.cluster.clock")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -18,7 +19,7 @@ local RESULT_AT = #"\x81\xa6result" + 1 -- in the MessagePack of { result = … 
 local FAR = 1e12 -- seconds
 local WAIT_RULES = { timeout = { "seconds" } }
 local ACK_RULES = { result = { "any" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
-local SNOOZE_RULES = { at = { "seconds" } }
+local SNOOZE_RULES = { at = { "seconds" }, at_most = { "seconds" } }
 local NACK_RULES = { delay = { "seconds" }, error = { "any" }, timeout = { "seconds" } }
 
 ---Milliseconds for the C side; infinity becomes a very large number.
@@ -239,40 +240,48 @@ local function or_undone(job, ok, err)
   return nil, err
 end
 
+---The version of the shared objects that each timed snooze needs.
+M.SNOOZE_VERSIONS = { snooze_at = 4, snooze_within = 5 }
+
 ---The operation that snoozes a job. A snooze without end waits for a time of day: the log keeps time for as long as there is a delay.
 ---@param job holt.Job
 ---@param method string For messages.
 ---@param time any Seconds, or { at = time of day }.
----@param has_old_members? boolean They take only a delay.
----@return "nack"|"snooze_at" operation
+---@param version number Of the shared objects. Version 3 has only a delay, and 4 has no `at_most`.
+---@return "nack"|"snooze_at"|"snooze_within" operation
 ---@return integer[] numbers
 ---@return string[] texts
-function M.snooze_op(job, method, time, has_old_members)
+function M.snooze_op(job, method, time, version)
   local at = type(time) == "table" and options.check(method, time, SNOOZE_RULES).at or time == math.huge and time
-  local seconds = at and math.max(0, at - core.wall()) or time
+  local seconds = at and math.max(0, at - clock.now(job.queue.node)) or time
   if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
     local text = "%s: expected a number of seconds, 0 or more, or { at = time }, got %s"
     error(text:format(method, type(time) == "table" and "a table without 'at'" or tostring(time)), options.script_level())
   elseif at and at >= contents.AT_DOUBTFUL and at < math.huge then
     options.warn(method .. ": 'at' is thousands of years ahead; give seconds since 1970, not milliseconds")
   end
-  if at and seconds > 0 and not has_old_members then
+  local at_most = type(time) == "table" and time.at_most or math.huge
+  local is_timed = at and (seconds > 0 or clock.state(job.queue.node) == "unknown")
+  if is_timed and at_most < math.huge and version >= 5 then
+    return "snooze_within", { job.number, job.fence, M.ms(at), M.ms(at_most) }, {}
+  elseif is_timed and seconds <= at_most and version >= 4 then
     return "snooze_at", { job.number, job.fence, M.ms(at) }, {}
   end
-  return "nack", { job.number, job.fence, M.ms(seconds), UNTRIED }, { "", "" }
+  return "nack", { job.number, job.fence, M.ms(math.min(seconds, at_most)), UNTRIED }, { "", "" }
 end
 
 ---The job comes again after so many seconds, or at a time of day, and this attempt does not count.
----@param time number|{ at: number }
+---@param time number|{ at: number, at_most?: number }
 ---@param opts? { timeout?: number }
 ---@return true|nil
 ---@return holt.Error? err
 function Job:snooze(time, opts)
-  local name, numbers, texts = M.snooze_op(self, "job:snooze", time)
+  local name, numbers, texts = M.snooze_op(self, "job:snooze", time, math.huge)
   opts = options.check("job:snooze", opts, WAIT_RULES)
   local ok, err = finish(self, "snooze", OP[name], opts, numbers, texts)
-  if err and err.code == "wrong_version" then
-    ok, err = finish(self, "snooze", OP.nack, opts, select(2, M.snooze_op(self, "job:snooze", time, true)))
+  while err and err.code == "wrong_version" and M.SNOOZE_VERSIONS[name] do
+    name, numbers, texts = M.snooze_op(self, "job:snooze", time, M.SNOOZE_VERSIONS[name] - 1)
+    ok, err = finish(self, "snooze", OP[name], opts, numbers, texts)
   end
   return or_undone(self, ok, err)
 end

@@ -3,6 +3,7 @@
 -- @module holt.collections.jobs
 local arguments = require("holt.util.arguments")
 local backlog = require("holt.collections.backlog")
+local clock = require("holt.cluster.clock")
 local codecs = require("holt.collections.codecs")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
@@ -374,8 +375,12 @@ function M.extend(Queue)
       return numbered(self, done, bytes)
     end
     local args, write_options = M.put_args(self, "queue:put", item, opts, 1), opts and object.write_options(opts)
+    if opts and opts.at and clock.state(self.node) == "unknown" then
+      write_options = { timeout = clock.await(self.node, opts.timeout or core.patience(self.timeout)), fence = opts.fence }
+      args = M.put_args(self, "queue:put", item, opts, 1)
+    end
     if self.is_beginning then
-      write_options = { timeout = queue_options.await(self, opts and opts.timeout), fence = opts and opts.fence }
+      write_options = { timeout = queue_options.await(self, write_options and write_options.timeout), fence = opts and opts.fence }
     end
     local done, found = object.change(self, "put", OP[args.op], write_options, args, shape)
     if done == nil and found.code == "wrong_version" and args.op == "put_at" then
@@ -552,8 +557,12 @@ function M.put_args(queue, method, item, opts, level, has_old_members)
   if opts.at then
     doubt_time(queue, method, opts)
   end
-  local delay = opts.delay or (opts.at and math.max(0, opts.at - core.wall())) or 0
-  local is_timed = delay > 0 and not opts.delay and not has_old_members
+  local delay, is_timed = opts.delay or 0, false
+  if opts.at and not opts.delay then
+    delay = math.max(0, opts.at - clock.now(queue.node))
+    local may_be_ahead = delay > 0 or clock.state(queue.node) == "unknown"
+    is_timed = may_be_ahead and not has_old_members
+  end
   local args = {
     op = is_timed and "put_at" or "put",
     value = item,

@@ -1,8 +1,8 @@
 --- Schedules: `node:every("0 3 * * *", { id = "nightly" }, f)` runs f once for each due time in the whole cluster.
 --
--- - Due times depend only on the schedule, so all members have the same ones, even if their clocks differ.
--- - A member claims a due time before it runs it: the shared map `holt.schedules` has the newest claimed due time under the
---   schedule's id, and accepts only a later one, atomically.
+-- - Due times depend only on the schedule, and come by the cluster's time of day.
+-- - A node claims a due time before it runs it: the shared map `holt.schedules` has the claims under the schedule's id (claims.lua),
+--   and an entry is replaced only if it is as the node has read it.
 -- - The node dies during a run: the due time is not run again. With `retry` the due time is a job of the queue
 --   `holt.schedule.ID`, which is tried again. The job is put before the claim, with the due time as its id, so it is neither lost
 --   between the two steps nor queued twice.
@@ -11,6 +11,8 @@
 --   `is_new` marks an entry whose `due` is the first start, and no claim.
 -- @module holt.collections.schedule
 local arguments = require("holt.util.arguments")
+local claims = require("holt.collections.claims")
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local cron = require("holt.collections.cron")
 local defer = require("holt.util.defer")
@@ -20,6 +22,7 @@ local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
 local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
 local zone = require("holt.collections.zone")
 
 local M = {}
@@ -29,6 +32,7 @@ M.MAP = MAP
 local LATE = 60 -- seconds after which an unclaimed due time counts as missed
 local LOOK = 30 -- seconds between two checks of the clock, which may have been set
 local AGAIN = 0.5 -- seconds after a failure
+local SAME = 0.05 -- seconds within which two clocks count as equal
 local LIMIT = 100
 local ATTEMPTS = 10
 
@@ -53,10 +57,11 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private due holt.Due
 ---@field private plan string What decides the due times, as a text.
 ---@field private rival? string The other plan of its id that the log has named.
----@field private began integer When the script made it.
+---@field private began number When the script made it, by `core.now`.
+---@field private warned? integer The claim in the future that the log has named.
 ---@field private runs table<table, true> The claim and the run under way.
 ---@field private owner any The run of the script that made it.
----@field private claimed? { due: integer, is_new?: boolean } Outside a cluster: the newest claimed due time.
+---@field private claimed? { entry: holt.Claims } Outside a cluster: its claims.
 ---@field private ran? { from: integer, to: number } The due time and the end of the last run at this node.
 local Schedule = {}
 Schedule.__index = Schedule
@@ -64,25 +69,53 @@ Schedule.__index = Schedule
 --- Claimed due times -------------------------------------------------------------------------------------------------
 
 -- The time of day. os.time reads a coarser clock, which begins each second a few milliseconds later: no second begins before that.
-local function wall()
-  local now = core.wall()
+local function time_of_day(self)
+  local now = clock.now(self.node)
   local second = math.floor(now)
-  return os.time() == second - 1 and second - 0.001 or now
+  local is_own_clock = math.abs(core.wall() - now) < SAME
+  if is_own_clock and os.time() == second - 1 then
+    return second - 0.001
+  end
+  return now
 end
 
--- The time after which due times count, by the entry of the map. Members that run an older holt write no plan.
-local function counts_from(self, found)
-  local is_other = found.plan and found.plan ~= self.plan
-  return math.max(found.due, is_other and self.began or found.since or found.due)
+local function began_at(self)
+  return math.floor(clock.now(self.node) - (core.now() - self.began))
+end
+
+-- See claims.position. Claims in the future are passed over only by a time that all members agree on.
+local function position_of(node, entry, now)
+  if clock.state(node) ~= "agreed" then
+    return entry.due
+  end
+  return claims.position(entry, now)
+end
+
+-- The time after which due times count. A change of the plan in the future was dated by a wrong clock.
+local function counts_from(position, since, now)
+  if math.type(since) == "integer" and since <= now + claims.NEAR then
+    return math.max(position, since)
+  end
+  return position
+end
+
+-- Write `entry` in place of `found`, and return it; nil if that has failed.
+local function replace(self, found, entry)
+  if not self.map then
+    self.claimed.entry = entry
+    return entry
+  elseif self.node.backend.await_schedule(self.map, self.id, found) and self.map:update_if(self.id, entry, found) then
+    return entry
+  end
 end
 
 -- Write this plan into the map, once: members with different plans, as during a deploy, do not overwrite each other for ever.
+-- Members that run an older holt write no plan.
 local function announce(self, found)
   if self.is_announced or found.plan == self.plan then
     return found
   end
-  local entry = { due = found.due, node = found.node, is_new = found.is_new, plan = self.plan, since = found.plan and self.began }
-  return self.node.backend.await_schedule(self.map, self.id, found) and self.map:update_if(self.id, entry, found) and entry or nil
+  return replace(self, found, tables.merged(found, { plan = self.plan, since = found.plan and began_at(self) }))
 end
 
 -- Another plan was written after this one, so both are in use. Warn once for each.
@@ -96,41 +129,74 @@ local function warn_of_rival(self, found)
   end
 end
 
--- The newest claimed due time. At the first start it is the present, so that no earlier due time counts as missed.
-local function last_of(self)
+-- Say once that the schedule has a claim in the future, and whether it waits for that time.
+local function warn_of_future(self, found, position, now)
+  local is_waiting = position > now + LATE
+  local ahead = is_waiting and position or claims.last(found)
+  if ahead <= now + LATE or ahead == self.warned then
+    return
+  end
+  self.warned = ahead
+  core.log("warn", ("%s: schedule '%s' has reached a time %.0f s in the future, so a clock is or was wrong; it %s (docs/run/clocks.md)")
+    :format(self.node.name, self.id, ahead - now, is_waiting and "waits, to repeat no run" or "continues in the present"))
+end
+
+-- The entry of the schedule. At the first start it has the present, so that no earlier due time counts as missed.
+local function read_entry(self)
   if not self.map then
-    return self.claimed.due
+    return self.claimed.entry
   end
   local found, err = self.map:get(self.id, { linearizable = true })
-  if err then
-    return nil, err
+  if err or clock.state(self.node) == "unknown" then
+    return nil
   elseif not found and not self.node.backend.await_schedule(self.map, self.id, {}) then
     return nil
   elseif not found then
-    local first = { due = math.floor(core.wall()), node = self.node.name, plan = self.plan, is_new = true }
+    local first = { due = math.floor(clock.now(self.node)), node = self.node.name, plan = self.plan, is_new = true }
     local done, there = self.map:insert(self.id, first)
     if done == nil then
-      return nil, there
+      return nil
     end
     found = done and first or there
   end
   warn_of_rival(self, found)
-  self.found = announce(self, found)
-  if not self.found then
-    return nil
-  end
-  self.is_announced = true
-  return counts_from(self, self.found)
+  found = announce(self, found)
+  self.is_announced = self.is_announced or found ~= nil
+  return found
 end
 
--- True: only this node has claimed it. False: another node was faster.
-local function claim(self, due)
+-- Read the entry into `found`. Returns the time after which due times count, and the present; nothing after a failure.
+local function last_of(self)
+  local found = read_entry(self)
+  if not found then
+    return nil
+  end
+  local now = time_of_day(self)
+  local position = position_of(self.node, found, now)
+  warn_of_future(self, found, position or now, now)
+  if not position then
+    found, position = replace(self, found, claims.restart(found, now)), math.floor(now)
+  end
+  if not found then
+    return nil
+  end
+  self.found = found
+  local is_other = found.plan and found.plan ~= self.plan
+  return counts_from(position, is_other and began_at(self) or found.since, now), now
+end
+
+-- Claim the due time that runs next after `last`. True: only this node has claimed it. False: another node was faster.
+local function claim(self, last, due)
+  local leaves_gap = due - last > claims.NEAR and cron.next(self.due, last, self.offset_of) ~= due
+  local claimed = claims.add(self.found, leaves_gap and due or last + 1, due)
+  claimed.node, claimed.plan = self.node.name, self.plan
   if not self.map then
-    local is_first = due > self.claimed.due
-    self.claimed.due, self.claimed.is_new = math.max(due, self.claimed.due), nil
+    local is_first = self.claimed.entry == self.found
+    if is_first then
+      self.claimed.entry, self.found = claimed, claimed
+    end
     return is_first
   end
-  local claimed = { due = due, node = self.node.name, plan = self.plan }
   local done, err = self.map:update_if(self.id, claimed, self.found)
   if done == nil and err.outcome then
     done, err = err:outcome(LATE)
@@ -185,13 +251,12 @@ local function pending(self, last, now)
   return list
 end
 
--- Run the due times up to `now`; false: some of them could not run, try again soon.
-local function catch_up(self, now)
-  local last = last_of(self)
-  if not last then
-    return false
-  end
+-- Run the due times after `last` and up to `now`; false: some of them could not run, try again soon.
+local function catch_up(self, last, now)
   for _, due in ipairs(pending(self, last, now)) do
+    if due > clock.now(self.node) + claims.NEAR then -- the clocks were set back during a run
+      return false
+    end
     if not self.node.backend.await_schedule(self.map, self.id, self.found) then
       return (last_of(self) or last) >= due
     elseif self.is_closed or (self.queue and not hand_over(self, due)) then
@@ -200,13 +265,14 @@ local function catch_up(self, now)
     local own = { current = core.current() } -- a due time that is claimed must run
     local _ <close> = defer(function() self.runs[own] = nil end)
     self.runs[own] = true
-    local is_ours = claim(self, due)
+    local is_ours = claim(self, last, due)
     if not is_ours then
       return is_ours == false and (last_of(self) or last) >= due -- the entry also changes when a member announces a plan
     elseif not self.queue then
       run(self, due)
-      self.ran = { from = due, to = core.wall() }
+      self.ran = { from = due, to = clock.now(self.node) }
     end
+    last = due
   end
   return true
 end
@@ -226,9 +292,9 @@ local function serve(self)
     end
   end)
   while not self.is_closed and self.node:is_open() do
-    local pause, now = AGAIN, wall()
-    if catch_up(self, now) then -- the due time after `now` may have passed meanwhile
-      pause = math.max(0.01, (cron.next(self.due, now, self.offset_of) or math.huge) - core.wall())
+    local pause, last, now = AGAIN, last_of(self)
+    if last and catch_up(self, last, now) then -- the due time after `now` may have passed meanwhile
+      pause = math.max(0.01, (cron.next(self.due, now, self.offset_of) or math.huge) - clock.now(self.node))
     end
     core.doze(LOOK, pause, self.gate)
   end
@@ -247,7 +313,7 @@ local function inherit(self, namesakes)
       return other.claimed
     end
   end
-  return { due = self.began, is_new = true }
+  return { entry = { due = began_at(self), plan = self.plan, is_new = true } }
 end
 
 -- True if the same run of the script has an open schedule with this id, which competes for the same due times.
@@ -277,7 +343,7 @@ end
 ---The next due time, in seconds since 1970.
 ---@return integer
 function Schedule:next()
-  return cron.next(self.due, core.wall(), self.offset_of)
+  return cron.next(self.due, clock.now(self.node), self.offset_of)
 end
 
 local function stop_claiming(self)
@@ -355,7 +421,7 @@ local function due_of(text, given, level)
   local due, problem = cron.parse(text)
   if not due then
     refuse("%s", problem)
-  elseif not cron.next(due, core.wall()) then
+  elseif not cron.next(due, os.time()) then
     refuse("'%s' never comes", text)
   end
   return due
@@ -400,7 +466,7 @@ end
 ---@class holt.ScheduleInfo Times are in seconds since 1970.
 ---@field id string
 ---@field plan? string
----@field last? integer The newest due time that was claimed.
+---@field last? integer The due time that was claimed last.
 ---@field node? string The node that claimed it.
 ---@field next? integer
 ---@field missed? integer The first due time since then, if no node has claimed it in time.
@@ -420,19 +486,22 @@ local function read_plan(plan)
 end
 
 ---What an entry of the map says about its schedule.
+---@param node holt.Node
 ---@param id string
----@param entry { due: integer, node?: string, plan?: string, since?: integer, is_new?: boolean }
+---@param entry holt.Claims
 ---@return holt.ScheduleInfo
-function M.describe(id, entry)
+function M.describe(node, id, entry)
   local plan = type(entry.plan) == "string" and entry.plan or nil
-  local info, now, due, offset_of = { id = id, plan = plan }, core.wall(), read_plan(plan or "")
-  local is_off_plan = due and not entry.since and cron.next(due, entry.due - 1, offset_of) ~= entry.due -- an older holt sets no `is_new`
+  local info, now, due, offset_of = { id = id, plan = plan }, clock.now(node), read_plan(plan or "")
+  local last = claims.last(entry)
+  local is_off_plan = due and not entry.since and cron.next(due, last - 1, offset_of) ~= last -- an older holt sets no `is_new`
   if not (entry.is_new or is_off_plan) then
-    info.last, info.node = entry.due, entry.node
+    info.last, info.node = last, entry.node
   end
   if due then
-    local first = cron.next(due, math.max(entry.due, math.tointeger(entry.since or 0) or 0), offset_of)
-    info.next = cron.next(due, math.max(now, entry.due), offset_of)
+    local position = position_of(node, entry, now) or now
+    local first = cron.next(due, counts_from(position, entry.since, now), offset_of)
+    info.next = cron.next(due, math.max(now, position), offset_of)
     info.missed = first and now - first > LATE and first or nil
   end
   return info
@@ -445,7 +514,7 @@ function M.of_node(node)
   local list = {}
   for id, namesakes in pairs(opened[node] or {}) do
     for _, one in ipairs(namesakes --[[@as table[] ]]) do
-      list[#list + 1] = M.describe(id, { due = one.claimed.due, is_new = one.claimed.is_new, node = node.name, plan = one.plan })
+      list[#list + 1] = M.describe(node, id, one.claimed.entry)
     end
   end
   return list
@@ -495,7 +564,7 @@ function M.new(node, text, given, f, level)
     owner = scope.current(),
     runs = {},
     gate = core.gate(),
-    began = math.floor(core.wall()),
+    began = core.now(),
   }, Schedule)
   if has_cluster then
     self.map = node:map(MAP)

@@ -1,6 +1,8 @@
 --- The node's part of `holt export`, `import` and `backup`: it returns objects and its whole state in pieces, and writes
 -- entries in steps. Keys and values are bytes here, as in the log: the node runs no codec, and objects keep theirs.
 -- @module holt.collections.transfer
+local claims = require("holt.collections.claims")
+local clock = require("holt.cluster.clock")
 local contents = require("holt.collections.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -74,7 +76,7 @@ function actions.list(node, request)
 end
 
 -- A view of a queue as a source of pieces: lists of paused tenants, of jobs, of ids, then of results, in MessagePack.
-local function in_pieces(view, about)
+local function in_pieces(node, view, about)
   local has_jobs, pauses = true, contents.paused_tenants(about)
   about.paused_tenants = nil
   return {
@@ -84,7 +86,7 @@ local function in_pieces(view, about)
         pauses = nil
         return piece, false
       end
-      local jobs = has_jobs and contents.next_jobs(view) or nil
+      local jobs = has_jobs and contents.next_jobs(view, clock.now(node)) or nil
       has_jobs = jobs ~= nil
       local ids = not jobs and contents.next_ids(view) or nil
       local results = not (jobs or ids) and about.has_results and contents.next_results(view) or nil
@@ -106,7 +108,7 @@ function actions.view(node, request)
       fail("unsupported", "your holt is older than this node's, and cannot export all jobs of a queue; use the newer holt")
     end
     source, about = core.queue_view(node, request.name)
-    source = source and in_pieces(source, about)
+    source = source and in_pieces(node, source, about)
   end
   if not source then
     fail(about and about.code or "not_found", "%s", about and about.message or ("there is no object '%s'"):format(request.name))
@@ -194,14 +196,14 @@ end
 
 function builders.job(op, list, fields, body)
   local _, job = core.msgpack_decode(fields)
-  local code, args = contents.put_back(job, list.version)
+  local code, args = contents.put_back(job, list.version, list.now)
   table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
   local reply = contents.reply_back(job)
   if reply then
     table.move({ 1, reply[1], false, false, reply[2] }, 1, 5, #list + 1, list)
   end
   for _, attempt in ipairs(job.history or {}) do
-    since(4, list, op.recall, false, false, contents.recall(attempt))
+    since(4, list, op.recall, false, false, contents.recall(attempt, list.now))
   end
 end
 
@@ -233,7 +235,7 @@ end
 
 -- One command with the items from `first` to `last`.
 local function command(step, first, last)
-  local list, ops = { version = step.version }, object.ops(step.kind)
+  local list, ops = { version = step.version, now = clock.now(step.node) }, object.ops(step.kind)
   for i = first, last do
     builders[step.items[i][1]](ops, list, table.unpack(step.items[i], 2))
   end
@@ -269,8 +271,11 @@ local function advance(map, id, claim, timeout)
     local done
     if found == nil then
       done = must(map:insert(id, claim, { timeout = timeout }))
+    elseif due_of(found) >= due_of(claim) then
+      done = true
     else
-      done = due_of(found) >= due_of(claim) or must(map:update_if(id, claim, found, { timeout = timeout }))
+      local both = due_of(found) > -math.huge and claims.union(claim, found) or claim
+      done = must(map:update_if(id, both, found, { timeout = timeout }))
     end
     if not done and core.now() >= deadline then
       fail("contended", "the claim of schedule '%s' changes all the time", tostring(id))

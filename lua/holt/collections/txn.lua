@@ -438,7 +438,7 @@ function Txn:ack(job, opts)
     result = nil
   end
   local name, value, args = jobs.ack_op(job, result)
-  self.wanted = name == "finish" and 4 or self.wanted
+  self.wanted = math.max(self.wanted, name == "finish" and 4 or 0)
   job_operation(self, draft, name, value, args)
 end
 
@@ -451,8 +451,8 @@ end
 ---The same for `job:snooze`.
 function Txn:snooze(job, time)
   local draft = lease_of(self, "snooze", job, "nack")
-  local name, numbers, texts = jobs.snooze_op(job, "t:snooze", time, self.version < 4)
-  self.wanted = name == "snooze_at" and 4 or self.wanted
+  local name, numbers, texts = jobs.snooze_op(job, "t:snooze", time, self.version)
+  self.wanted = math.max(self.wanted, jobs.SNOOZE_VERSIONS[name] or 0)
   job_operation(self, draft, name, false, lists.joined(numbers, texts))
 end
 
@@ -657,7 +657,7 @@ local function add_limits(self)
   for _, draft in pairs(self.drafts) do
     if draft.sum and not draft.number then
       condition(self, draft, IF.fits, false, draft.sum)
-      self.limits[#self.conditions // 5], self.wanted = draft.handle, 4
+      self.limits[#self.conditions // 5], self.wanted = draft.handle, math.max(self.wanted, 4)
     end
   end
 end

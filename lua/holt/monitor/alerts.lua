@@ -2,6 +2,7 @@
 -- @module holt.monitor.alerts
 local WAY_OUT = require("holt.util.advice")
 local backlog = require("holt.collections.backlog")
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
@@ -19,6 +20,8 @@ local ADVICE = { -- of alerts that are no error codes
   unserved = "The client tries all members that it knows. Start one, or correct its addresses, its keys or the name of its cluster.",
   near_quota = "At the quota, writes that grow the state are refused. Remove entries, start workers, or raise the quota: "
     .. "`holt member quota SIZE` (docs/run/full-state.md).",
+  wrong_clock = "Schedules, `at` and workflows follow the median of the voters' clocks. Check the time service (NTP) of that node "
+    .. "and of the voters (docs/run/clocks.md).",
   small_member = "This member may run out of memory. Give it more, or lower the quota (docs/run/full-state.md).",
   no_worker = ("No worker has taken or held a job for %d s. Start one; or look into the workers' logs, and at the queue's name and "
     .. "their rights."):format(backlog.UNATTENDED),
@@ -39,6 +42,19 @@ local function of_cluster(add, cluster)
   end
   if cluster.disk == "full" then
     add("error", "disk_full", "The disk of this member is full")
+  end
+end
+
+---@param add function
+---@param status table
+local function of_clocks(add, status)
+  if status.cluster.clock_wrong then
+    add("warning", "wrong_clock", "The clock of this node is %s", clock.problem(status.cluster))
+  end
+  for _, member in ipairs(status.members or {}) do
+    if member.clock_wrong and not member.self then
+      add("warning", "wrong_clock", "The clock of %s is %s", member.name, clock.problem(member))
+    end
   end
 end
 
@@ -106,6 +122,7 @@ return function(node, status, seen, rules)
   end
   if status.cluster then
     of_cluster(add, status.cluster)
+    of_clocks(add, status)
   end
   if status.cluster and status.role ~= "client" then
     of_quota(add, status.cluster, has_risen("refused_writes", status.cluster.refused_writes))

@@ -3,6 +3,7 @@
 local alerts = require("holt.monitor.alerts")
 local api = require("holt.api")
 local backlog = require("holt.collections.backlog")
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local inspect = require("holt.monitor.inspect")
 local json = require("holt.json")
@@ -315,14 +316,15 @@ end
 
 ---@param ask holt.AskOperation
 ---@param query table<string, string>
+---@param node holt.Node
 ---@return table
-local function run_page(ask, query)
+local function run_page(ask, query, node)
   local run = ask(api.by_name.workflow_run, { name = query.name, run = query.id, stale = true })
   local parent, steps = run.parent, json.array()
   for i, step in ipairs(run.steps) do
     steps[i] = shown_step(step)
   end
-  return { now = core.wall(), run = { state = run.state, started = run.started, ended = run.ended, version = run.version,
+  return { now = clock.now(node), run = { state = run.state, started = run.started, ended = run.ended, version = run.version,
     attempts = run.attempts, is_canceled = run.is_canceled, error = field_text(run.error, BODY_MAX), steps = steps,
     input = field_text(run.input, BODY_MAX, true), result = field_text(run.result, BODY_MAX, true),
     inbox = names_text(lists.pluck(run.inbox, "name"), ", "),
@@ -342,7 +344,7 @@ local function looking(node, page)
     end
     local ok, result = pcall(page, function(operation, fields)
       return api.run(node, operation, fields, { timeout = 1, is_shell = true, may = rules ~= privacy.ALL and may or nil })
-    end, request.query)
+    end, request.query, node)
     if ok then
       return 200, result, NO_STORE
     end

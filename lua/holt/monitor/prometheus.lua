@@ -49,6 +49,7 @@ local CLUSTER = {
   { "cluster_quorum", "quorum", "Whether a leader with a majority is known." },
   { "cluster_members", "count", "Members of the cluster." },
   { "cluster_term", "term", "The Raft term, which rises with each election." },
+  { "cluster_clock_offset_seconds", "clock_offset", "How far this node's clock is ahead of the cluster's time of day." },
   { "cluster_pending_operations", "pending", "Operations of this node without an answer." },
 }
 local OF_MEMBER = {

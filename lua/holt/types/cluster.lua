@@ -78,6 +78,7 @@ function Node:barrier(timeout) end
 function Node:applied(timeout) end
 
 ---The members: `name`, `id`, `address`, `role`, `self`, `leader`, `linked`, `can_lead`; at the leader also `match`, `lag`, `last_heard`.
+---At a member also `clock_offset` and `clock_wrong`, once they are measured.
 ---@return table[]|nil members
 ---@return holt.Error? err closed
 function Node:members() end
@@ -94,6 +95,13 @@ function Node:is_leader() end
 ---@return "follower"|"candidate"|"leader"|"learner"|"client"|"none"|nil
 ---@return holt.Error? err closed
 function Node:role() end
+
+---The cluster's time of day, in seconds since 1970; outside a cluster, the node's own clock. It waits only until the node has first
+---reached its cluster.
+---@param timeout? number
+---@return number|nil time
+---@return holt.Error? err no_quorum, closed
+function Node:time(timeout) end
 
 ---Hand leadership to the named member, or to the best candidate.
 ---@param name? string
@@ -845,7 +853,7 @@ function Txn:ack(job, options) end
 
 ---`job:snooze` within the transaction.
 ---@param job holt.Job
----@param time number|{ at: number }
+---@param time number|{ at: number, at_most?: number }
 function Txn:snooze(job, time) end
 
 ---Commit only if the job's lease holds, and forget its failed attempts: `attempts` is 1 again, and `error` nil. The lease stays.

@@ -35,6 +35,10 @@ function core.now() end
 ---@return number seconds Since 1970.
 function core.wall() end
 
+---For tests: set the wall clock of this process ahead of the machine's.
+---@param seconds number
+function core.skew_wall(seconds) end
+
 ---@param f function
 ---@param ... any
 ---@return holt.Task

@@ -40,6 +40,11 @@ function core.cluster_objects(node, name, is_needed) end
 ---@param node holt.Node
 function core.cluster_rejoin(node) end
 
+---@param node holt.Node
+---@return number seconds
+---@return holt.TimeState state
+function core.cluster_time(node) end
+
 ---Propose a quota; 0: that of the voters.
 ---@param node holt.Node
 ---@param bytes integer

@@ -29,7 +29,8 @@ function Job:is_held() end
 function Job:ack(options) end
 
 ---Put the job off, without counting this attempt. `work` then ignores what its function returns.
----@param time number|{ at: number } Seconds, or a time of day as for `put`. `math.huge`: until the job is promoted.
+---`at_most` ends a wait for `at` after so many seconds, in case the clocks are set back.
+---@param time number|{ at: number, at_most?: number } Seconds, or a time of day as for `put`. `math.huge`: until the job is promoted.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err timeout, no_quorum, unknown, closed

@@ -46,7 +46,7 @@
 
 ---@class holt.PutOptions
 ---@field delay? number Seconds until the job is due.
----@field at? number Run the job at this time of day, as `os.time()` gives it, by the leader's wall clock. Ignored with `delay`.
+---@field at? number Run the job at this time of day, as `node:time()` gives it. Ignored with `delay`.
 ---@field priority? integer From -100 to 100; the highest go first. Default 0.
 ---@field key? string Jobs of one key run one at a time, in order: a delayed job blocks the later ones.
 ---@field tenant? string The job's owner, 1 to 255 bytes. Within a priority, tenants take turns.

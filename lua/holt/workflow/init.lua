@@ -3,6 +3,7 @@
 -- @module holt.workflow
 local arguments = require("holt.util.arguments")
 local checks = require("holt.workflow.checks")
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local figures = require("holt.workflow.figures")
@@ -71,7 +72,7 @@ end
 local function new_head(self, what, id, input)
   checks.name(what, "an id", id, NEW_ID_MAX)
   local bytes, err = store.pack(input)
-  return bytes and { input = bytes, started = core.wall(), version = self.version }, err
+  return bytes and { input = bytes, started = clock.now(self.node), version = self.version }, err
 end
 
 ---@param ok boolean|nil
@@ -96,10 +97,12 @@ function Workflow:start(id, input, opts)
   if not head then
     return nil, err
   end
+  local timeout = clock.await(self.node, opts.timeout)
+  head.started = clock.now(self.node)
   local is_started, problem = started(self.node:txn(function(t)
     store.expect_none(t, self.store, id)
     store.start(t, self.store, id, head, opts)
-  end, { optimistic = true, timeout = opts.timeout }))
+  end, { optimistic = true, timeout = timeout }))
   if quota.is_refusal(problem) and store.find(self.store, id) then
     return false
   end
@@ -144,7 +147,7 @@ local function signalling(self, what, id, name, value, opts)
     if not bytes then
       return t:abort(err) --[[@as any]]
     end
-    return store.signal(t, self.store, id, { name = name, value = bytes, at = core.wall() }, signal_id)
+    return store.signal(t, self.store, id, { name = name, value = bytes, at = clock.now(self.node) }, signal_id)
   end
 end
 

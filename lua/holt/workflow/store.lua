@@ -8,6 +8,7 @@
 -- A stuck run's job is a dead letter. A run that has ended is one entry, "done:" ID or "failed:" ID, which expires. Users' values are
 -- kept as MessagePack, so each replay gets copies of its own.
 -- @module holt.workflow.store
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
@@ -359,7 +360,7 @@ function M.deliver(t, store, parent, branch, outcome)
   local key = head_key(parent.id) .. parent.name
   local record = t:get(store.runs, key)
   if record and not record.ended and record.id == branch.id and record.target == branch.target then
-    t:set(store.runs, key, tables.merged(record, outcome, { ended = not outcome.lost and core.wall() or nil }))
+    t:set(store.runs, key, tables.merged(record, outcome, { ended = not outcome.lost and clock.now(store.node) or nil }))
     if record.is_awaited then
       t:promote(store.jobs, parent.id)
     end
@@ -380,7 +381,7 @@ end
 ---@param ending { state: "done"|"failed"|"canceled", value?: string, error?: string }
 ---@param keep number
 function M.finish(t, run, ending, keep)
-  local store, head, now = run.store, run.head, core.wall()
+  local store, head, now = run.store, run.head, clock.now(run.store.node)
   M.drop_records(t, run)
   t:discard(store.runs, run.key)
   t:set(store.runs, M.prefix_of(ending.state) .. run.id, { state = ending.state, value = ending.value, error = ending.error,

@@ -8,6 +8,7 @@
 -- - The cluster does not answer: the worker goes on asking while it has the lease, so an election repeats no step.
 -- - A member runs a release without workflows: the run waits, because that cluster could not record every step.
 -- @module holt.workflow.worker
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -25,6 +26,8 @@ local PAUSE = 0.1 -- seconds before the cluster is asked again
 local REST, REST_COUNT = 0.3, 3 -- see `give_way`
 local DEPLOY = 20 -- seconds for which runs of newer code are no reason for a warning
 local UPGRADE = 1 -- seconds between two checks whether all members are upgraded
+local NO_TIME = 0.05 -- seconds for which a node puts a run off while it does not know the cluster's time
+local SET_BACK = 5 -- seconds; a larger difference between two readings of the time shows that the clocks were set
 local LONG = 3600 -- seconds; a longer wait ends at a time of day, so that it counts the time in which the cluster is down
 local ID_MAX = core.constants.limit.job_text
 local OPTIMISTIC = { optimistic = true }
@@ -164,15 +167,19 @@ end
 ---@param run holt.workflow.LeasedRun
 ---@param due? number
 local function snooze(t, run, due)
-  local left = due and math.max(0, due - core.wall()) or math.huge
-  t:snooze(run.job, due and left > LONG and { at = due } or left)
+  local left = due and math.max(0, due - clock.now(run.store.node)) or math.huge
+  if due and left > LONG and due >= clock.EARLIEST then
+    t:snooze(run.job, { at = due, at_most = left + SET_BACK })
+  else
+    t:snooze(run.job, left)
+  end
 end
 
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
 ---@return holt.workflow.Record
 local function new_record(run, call)
-  local now, seconds, is_first = core.wall(), call.seconds, run.count == 0
+  local now, seconds, is_first = clock.now(run.store.node), call.seconds, run.count == 0
   return { kind = call.kind, place = run.count + 1, began = now, version = is_first and run.version or nil,
     keep = is_first and run.workflow.keep or nil, due = seconds and seconds < math.huge and now + seconds or nil, signals = call.signals }
 end
@@ -197,7 +204,7 @@ local function noted(run, call, record, ok, err)
   if ok then
     store.note(run, call.name, record)
     if call.f then
-      figures.step(run.store.node, run.store.name, call.name, call.kind, math.max(0, core.wall() - record.began))
+      figures.step(run.store.node, run.store.name, call.name, call.kind, math.max(0, clock.now(run.store.node) - record.began))
     end
   end
   return ok, err
@@ -206,18 +213,19 @@ end
 --- Steps --------------------------------------------------------------------------------------------------------------
 
 -- Fill a record with the results of a step's function. Else give the failure, or why the run is stuck.
+---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
 ---@param record holt.workflow.Record
 ---@param ... any
 ---@return holt.Error|string|nil failure
 ---@return string|nil problem
-local function fill(call, record, ...)
+local function fill(run, call, record, ...)
   local first, why = ...
   if first == nil and why ~= nil then
     local text = ("%s: %s"):format(replays.words(call), errors.is(why) and why.message or store.text_of(why))
     return errors.is(why) and errors.new(why.code, text) or text
   end
-  record.ended = core.wall()
+  record.ended = clock.now(run.store.node)
   if call.kind ~= "undo" then
     local bytes, err = store.pack(...)
     record.value = bytes
@@ -227,7 +235,7 @@ end
 
 function ACTIONS.step(run, call)
   local record = new_record(run, call)
-  local failure, problem = fill(call, record, call.f())
+  local failure, problem = fill(run, call, record, call.f())
   if problem then
     local _, err = insist(run, function(t) t:fail(run.job, ("%s: %s: %s"):format(run.replay:line(), replays.words(call), problem)) end)
     return nil, err
@@ -243,7 +251,7 @@ function ACTIONS.txn(run, call)
   local record, failure, problem = new_record(run, call), nil, nil
   local ok, err, abortion = insist(run, function(t)
     failure, problem = nil, nil
-    failure, problem = fill(call, record, call.f(t))
+    failure, problem = fill(run, call, record, call.f(t))
     if failure or problem then
       t:abort(failure or problem)
     end
@@ -254,7 +262,7 @@ function ACTIONS.txn(run, call)
   elseif abortion and failure then
     return nil, failure
   elseif abortion then
-    record.ended, record.value, record.error = core.wall(), nil, store.text_of(abortion)
+    record.ended, record.value, record.error = clock.now(run.store.node), nil, store.text_of(abortion)
     ok, err = insist(run, function(t) write(t, run, call, record) end)
   end
   return noted(run, call, record, ok, err)
@@ -262,9 +270,21 @@ end
 
 --- Waiting ------------------------------------------------------------------------------------------------------------
 
+-- The present, if the time of a sleep or wait is over. If the clocks were set back to before its start, the time of day says nothing.
+-- The run's job has then become ready because the duration has elapsed.
+---@param run holt.workflow.LeasedRun
+---@param record holt.workflow.Record
+---@return number|nil
+local function end_of_wait(run, record)
+  local now = clock.now(run.store.node)
+  if record.due and (now >= record.due or now < record.began - SET_BACK) then
+    return now
+  end
+end
+
 function ACTIONS.sleep(run, call)
   local record = tables.merged(run.records[call.name] or new_record(run, call))
-  record.ended = record.due and core.wall() >= record.due and core.wall() or nil
+  record.ended = end_of_wait(run, record)
   return noted(run, call, record, commit(run, true, function(t)
     write(t, run, call, record)
     if not record.ended then
@@ -283,7 +303,7 @@ function ACTIONS.wait(run, call)
       inbox[#inbox + 1] = signal
     end
   end
-  record.ended = (record.signal or record.due and core.wall() >= record.due) and core.wall() or nil
+  record.ended = record.signal and clock.now(run.store.node) or end_of_wait(run, record)
   local changes = { inbox = inbox[1] and inbox or false, awaited = not record.ended and call.signals }
   return noted(run, call, record, change_head(run, changes, function(t)
     write(t, run, call, record)
@@ -501,13 +521,13 @@ local function give_way(workflow, job, version)
   if not is_resting then
     core.go_quiet(function()
       while workflow.rests > 0 do
-        core.sleep(1 - core.wall() % 1 + 0.001)
+        core.sleep(1 - clock.now(workflow.node) % 1 + 0.001)
         workflow.rests = workflow.rests - 1
         workflow.workers[1]:pause(REST)
       end
     end)
   end
-  return job:snooze(1 - core.wall() % 1 + REST / 3)
+  return job:snooze(1 - clock.now(workflow.node) % 1 + REST / 3)
 end
 
 ---@param workflow holt.workflow.Handle
@@ -553,6 +573,9 @@ function M.work(workflow, job)
   local has_old_members, problem = patiently(job, queue_options.has_old_members, workflow.store.jobs)
   if has_old_members or problem then
     return nil, problem or select(2, await_upgrade(workflow, job))
+  end
+  if clock.state(workflow.node) == "unknown" then
+    return nil, select(2, job:snooze(NO_TIME))
   end
   local run, err = patiently(job, store.load, workflow.store, job.id)
   if not run then

@@ -1,5 +1,6 @@
 /* cluster.c - a node's place in its cluster as Lua sees it: settings and status. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "binding/cluster/quota.h"
 #include "binding/objects/object_impl.h"
@@ -104,6 +105,12 @@ static void set_hex(lua_State *L, const char *name, uint64_t value) {
   set_text(L, name, text);
 }
 
+static void set_clock(lua_State *L, int64_t offset_ms) {
+  lua_pushnumber(L, (lua_Number)offset_ms / 1000.0);
+  lua_setfield(L, -2, "clock_offset");
+  set_bool(L, "clock_wrong", llabs(offset_ms) > HOLT_CLOCK_WRONG_MS);
+}
+
 static void push_member(lua_State *L, const struct holt_cluster_member *member, uint64_t last) {
   lua_createtable(L, 0, 11);
   set_text(L, "name", member->name);
@@ -115,6 +122,7 @@ static void push_member(lua_State *L, const struct holt_cluster_member *member, 
   set_bool(L, "leader", member->is_leader);
   set_bool(L, "linked", member->is_self || member->is_linked);
   set_bool(L, "can_lead", member->can_lead);
+  if (member->has_clock) set_clock(L, member->clock_offset_ms);
   if (!member->is_linked || member->match > 0) set_seconds(L, "last_heard", member->last_heard_ms);
   if (member->match == 0) return; /* known at the leader only */
   set_integer(L, "match", member->match);
@@ -163,8 +171,24 @@ static int l_status(lua_State *L) {
   struct holt_cluster_status *status = lua_newuserdatauv(L, sizeof *status, 0);
   holt_cluster_status(cluster, status);
   push_status(L, status);
+  struct holt_time_of_day time = holt_day_clock_read(holt_cluster_day_clock(cluster));
+  if (time.state != HOLT_TIME_UNKNOWN) set_clock(L, time.offset_ms);
   if (holt_node_server(node->node) != NULL) holt__quota_add_status(L, cluster);
   return 1;
+}
+
+/* cluster_time(node) -> seconds since 1970, state. Without an open cluster it is the node's own clock. */
+static int l_time(lua_State *L) {
+  static const char *const STATES[] = {"unknown", "partial", "agreed"};
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  struct holt_time_of_day time = {.state = HOLT_TIME_AGREED};
+  if (cluster != NULL)
+    time = holt_day_clock_read(holt_cluster_day_clock(cluster));
+  else
+    time.now_s = holt_env_wall_s(holt_script_env(holt_script_of(L)));
+  lua_pushnumber(L, time.now_s);
+  lua_pushstring(L, STATES[time.state]);
+  return 2;
 }
 
 /* cluster_is_leader(node) */
@@ -255,6 +279,7 @@ static int l_wants_commits(lua_State *L) {
 
 void holt__binding_cluster(lua_State *L) {
   static const luaL_Reg functions[] = {{"cluster_status", l_status},
+                                       {"cluster_time", l_time},
                                        {"cluster_is_leader", l_is_leader},
                                        {"cluster_has_state", l_has_state},
                                        {"cluster_member", l_member},

@@ -104,6 +104,13 @@ static int l_random(lua_State *L) {
   return 1;
 }
 
+static int l_skew_wall(lua_State *L) {
+  lua_Number seconds = luaL_checknumber(L, 1);
+  luaL_argcheck(L, seconds > -1e12 && seconds < 1e12, 1, "expected less than 1e12 seconds");
+  holt_env_skew(holt_script_env(holt_script_of(L)), seconds);
+  return 0;
+}
+
 static int l_wall(lua_State *L) {
   lua_pushnumber(L, holt_env_wall_s(holt_script_env(holt_script_of(L))));
   return 1;
@@ -328,6 +335,7 @@ void holt_binding_system(lua_State *L) {
                                        {"limit_memory", l_limit_memory},
                                        {"random", l_random},
                                        {"wall", l_wall},
+                                       {"skew_wall", l_skew_wall},
                                        {"turn", l_turn},
                                        {"exit", l_exit},
                                        {"exit_code", l_exit_code},

@@ -8,6 +8,7 @@
  *   requests/                       this node's writes and reads, from the call to the answer
  *   hello.c serving.c               what this member tells the others of itself
  *   clock.c version.c quota.c       what the leader agrees on through the log
+ *   time/                           the cluster's time of day; clients use a part of it
  *   storage/                        the data folder, snapshots and backups
  *   peers/                          the linked nodes, their rights, and Raft's messages to them
  *   core/
@@ -78,6 +79,7 @@ struct holt_cluster {
   struct holt__snapshots *snapshots;
   struct holt__quota *quota;
   struct holt__version *version;
+  struct holt__time *time;
   struct holt__clock *clock;
   struct holt__serving *serving;
   struct holt__hello *hello;

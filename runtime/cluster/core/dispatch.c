@@ -27,6 +27,10 @@ const struct holt_object *holt_cluster_describe(struct holt_cluster *c, const ch
   return c->backend->describe(c, name);
 }
 
+const struct holt_day_clock *holt_cluster_day_clock(struct holt_cluster *c) {
+  return c->backend->day_clock(c);
+}
+
 uint64_t holt_cluster_member_id(struct holt_cluster *c, const char *name) {
   return c->backend->member_id(c, name);
 }

@@ -17,7 +17,7 @@ enum {
   HOLT__ENTRY_LABEL,     /* member u64, name, address: how a member is called and reached */
   HOLT__ENTRY_VERSION,   /* u8: the version that all members support from here on; from 3 on the quota u64 */
   HOLT__ENTRY_CLOCK,     /* no data: its time stamp lets deadlines expire */
-  HOLT__ENTRY_TIME_OF_DAY, /* u64: the wall clock of the leader, in milliseconds; from version 3 on */
+  HOLT__ENTRY_TIME_OF_DAY, /* u64: the cluster's time of day, in milliseconds; from version 3 on */
   HOLT__ENTRY_QUOTA,       /* whose u8, bytes u64; from version 3 on */
   /* From version 3 on, for clients. (client, seq) of these entries only tell the proposer which one it is. */
   HOLT__ENTRY_CLIENT_OPEN,  /* id u64, name; the answer is the session u64 */

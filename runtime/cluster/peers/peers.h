@@ -19,6 +19,8 @@ enum {
   HOLT__CLAIM,
   HOLT__DECLINED,
   HOLT__PRESENT,
+  HOLT__ASK_TIME = 15,
+  HOLT__TIME,
 };
 
 /* A linked node, of any cluster or of none. It is freed when its link goes down. */
@@ -36,10 +38,11 @@ struct holt__neighbour {
   uint64_t state_bytes_max; /* that it allows, see quota.c; 0: it does not say */
   uint32_t load;            /* see holt__serving_load; also 0 if it does not say */
   bool can_lead, is_voter;
-  bool is_barred;  /* it would vote, but the rules of its certificate do not allow it */
-  bool bars_us;    /* it says the same of this node */
-  bool is_told;    /* a problem with this neighbour was reported */
-  bool is_closing; /* it has announced that it is closing */
+  bool is_barred;                 /* it would vote, but the rules of its certificate do not allow it */
+  bool bars_us;                   /* it says the same of this node */
+  bool is_told;                   /* a problem with this neighbour was reported */
+  bool is_closing;                /* it has announced that it is closing */
+  struct holt_remote_clock clock; /* see time/agreement.c */
   /* lane.c */
   bool takes_pieces;
   bool is_overtaken;             /* a heartbeat has passed other messages to it; the core is not told yet */

@@ -54,6 +54,8 @@ bool holt__rights_allow_message(struct holt__neighbour *next, uint8_t kind, stru
   case HOLT__VOID:
   case HOLT__VOIDED:
   case HOLT__REFUSED:
+  case HOLT__ASK_TIME:
+  case HOLT__TIME:  /* only the clocks of voters count */
   case HOLT__CLAIM: /* claim.c looks at each one */
     return true;
   case HOLT__JOIN:

@@ -10,8 +10,8 @@
 #include "base/crc32c.h"
 #include "cluster/storage/storage_impl.h"
 
-/* 2: the snapshot has version 3 of the collections. 3: it has version 4, or a later one. */
-enum { VERSION = 3, HEAD_MAX = 64 << 10 };
+/* From 2 on, the version of a backup is one less than the version of the collections in its snapshot. */
+enum { VERSION = HOLT_COLLECTIONS_VERSION - 1, HEAD_MAX = 64 << 10 };
 static const char MAGIC[8] = {'h', 'o', 'l', 't', 'c', 'o', 'p', 'y'};
 
 struct holt_cluster_copy {
@@ -27,7 +27,7 @@ static void write_copy_head(struct holt_writer *out, const struct holt_cluster *
                             const struct holt_raft_snapshot *meta, uint64_t wall_s) {
   holt_write_bytes(out, MAGIC, sizeof MAGIC);
   uint8_t agreed = holt_collections_version(c->machine.collections);
-  holt_write_u32(out, agreed >= 4 ? VERSION : agreed == 3 ? 2 : 1);
+  holt_write_u32(out, agreed >= 3 ? agreed - 1U : 1);
   holt_write_u32(out, 0);
   holt_write_text8(out, c->name);
   holt_write_u64(out, c->cluster_id);

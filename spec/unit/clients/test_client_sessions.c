@@ -371,7 +371,7 @@ static void damaged_records_do_no_harm_at_either_end(void **state) {
     struct holt_channel forged = {0};
     bool is_to_member = round < 3000;
     int at = member_of(room, FIRST);
-    uint8_t kind = (uint8_t)(holt_rand_below(&rand, 14) + (is_to_member ? HOLT__C_HELLO : HOLT__M_STATE));
+    uint8_t kind = (uint8_t)(holt_rand_below(&rand, 15) + (is_to_member ? HOLT__C_HELLO : HOLT__M_STATE));
     write_noise(holt_channel_record(&forged, kind), &rand, client->session);
     holt_channel_seal(&forged, 0);
     if (draw_percent(&rand, 5)) forged.out.data[holt_rand_below(&rand, forged.out.len)] ^= 4;

@@ -27,6 +27,7 @@ static void assert_same(const struct mix *m) {
   assert_int_equal(holt_collections_hash(m->loaded.c), holt_collections_hash(m->replayed.c));
   assert_int_equal(holt_collections_bytes(m->loaded.c), holt_collections_bytes(m->replayed.c));
   assert_int_equal(holt_collections_due_ms(m->loaded.c), holt_collections_due_ms(m->replayed.c));
+  assert_int_equal(holt_collections_limit_ms(m->loaded.c), holt_collections_limit_ms(m->replayed.c));
   const struct holt_object *loaded = holt_collections_find(m->loaded.c, "q");
   const struct holt_object *replayed = holt_collections_find(m->replayed.c, "q");
   if (loaded) assert_int_equal(holt_queue_available(loaded), holt_queue_available(replayed));
@@ -82,8 +83,9 @@ static void produce(struct mix *m, const char *queue) {
 }
 
 static void work(struct mix *m, const char *queue) {
-  static const uint8_t ENDINGS[] = {HOLT_OP_ACK,    HOLT_OP_FINISH,   HOLT_OP_NACK,     HOLT_OP_FAIL,
-                                    HOLT_OP_EXTEND, HOLT_OP_PROGRESS, HOLT_OP_SNOOZE_AT};
+  static const uint8_t ENDINGS[] = {HOLT_OP_ACK,       HOLT_OP_FINISH,       HOLT_OP_NACK,
+                                    HOLT_OP_FAIL,      HOLT_OP_EXTEND,       HOLT_OP_PROGRESS,
+                                    HOLT_OP_SNOOZE_AT, HOLT_OP_SNOOZE_WITHIN};
   struct lease *lease = &m->leases[BELOW(LEASES)];
   struct holt_op_args args = {.value = holt_buf_text("sum"),
                               .numbers = {lease->number, lease->fence, BELOW(2) * 50, BELOW(4)},
@@ -141,7 +143,7 @@ static void work_off(struct mix *m) {
 static void members_agree_and_nothing_stays_behind(void **state) {
   (void)state;
   for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-    struct mix *m = &(struct mix){.replayed = replica_new(4), .loaded = replica_new(4)};
+    struct mix *m = &(struct mix){.replayed = replica_new(5), .loaded = replica_new(5)};
     holt_rand_seed(&m->rand, seed);
     holt_collections_set_quota(m->replayed.c, (struct holt_quota){.max_bytes = seed % 2 * 20000});
     for (int step = 0; step < STEPS; step++) {

@@ -20,7 +20,7 @@ local function list_schedules(call, request)
   end
   for id, entry in call:open("map", { name = schedule.MAP, stale = request.stale }):pairs(call:reading(request)) do
     if type(id) == "string" and type(entry) == "table" and math.type(entry.due) == "integer" then
-      list[#list + 1] = schedule.describe(id, entry)
+      list[#list + 1] = schedule.describe(call.node, id, entry)
     end
   end
   return list
@@ -33,7 +33,7 @@ return {
     summary = "The schedules: `id`, `plan`, the `last` due time that a `node` claimed, the `next` one, and since when they are `missed`.",
     request = schema.object({ stale = schema.STALE }),
     answer = schema.list("In the order of their ids.", schema.object({
-      id = schema.bytes(""), plan = schema.text("Its text and zone, or its interval."), last = time("The newest claimed due time."),
+      id = schema.bytes(""), plan = schema.text("Its text and zone, or its interval."), last = time("The due time that was claimed last."),
       node = schema.text("The node that claimed it."), next = time("The next due time."),
       missed = time("The first due time after `last`, if no node has claimed it for a minute."),
     }, "id")),

@@ -42,7 +42,7 @@ return {
   results = require("holt.collections.client.results"),
   place = require("holt.collections.client.lock").place,
   await_schedule = function(map, id, found) -- of the clients of one member, one tries
-    return ask.call(map.node, core.patience(map.timeout), "schedules.wait", id, found.due, found.plan)
+    return ask.call(map.node, core.patience(map.timeout), "schedules.wait", id, found.due, found.plan, found.last or false)
   end,
   watches = function(map)
     return require("holt.collections.client.polls").new(map[1])

@@ -9,7 +9,7 @@ local M = { later = {} }
 
 local MAP = "holt.schedules"
 
----`about` of a desk has the `id` of a schedule, and the `due` and `plan` that its waiters have read.
+---`about` of a desk has the `id` of a schedule, and the `due`, `plan` and `last` that its waiters have read.
 ---@type holt.DeskRules
 local RULES = {
   kind = "map",
@@ -18,7 +18,9 @@ local RULES = {
     local seen = desk.about
     local entry, err = core.object_get(desk.box, seen.id)
     entry = type(entry) == "table" and entry or {}
-    if err or entry.due ~= seen.due or entry.plan ~= seen.plan then
+    local has_changed = entry.due ~= seen.due or entry.plan ~= seen.plan
+    local has_moved = seen.last ~= nil and seen.last ~= (entry.last or false)
+    if err or has_changed or has_moved then
       desk:dismiss()
     end
     return 1
@@ -30,9 +32,11 @@ local RULES = {
 ---@param id string
 ---@param due? integer
 ---@param plan? string
+---@param last? integer|false False: the entry has none. Clients up to release 0.3 leave it out.
 ---@return boolean
-function M.later.wait(asker, id, due, plan)
-  local desk = desks.open(asker, RULES, MAP, table.concat({ id, due or "", plan or "" }, "\0"), { id = id, due = due, plan = plan })
+function M.later.wait(asker, id, due, plan, last)
+  local key = table.concat({ id, due or "", plan or "", last or "" }, "\0")
+  local desk = desks.open(asker, RULES, MAP, key, { id = id, due = due, plan = plan, last = last })
   return desk:wait(asker, id, 1) > 0
 end
 

@@ -27,8 +27,7 @@ end
 core.go(function()
   repeat has_mail:wait() until not flush()
 end)
-local wall, time, date, exit = core.wall, os.time, os.date, core.exit
-function core.wall() return wall() + (core.skew or 0) end
+local time, date, exit = os.time, os.date, core.exit
 function os.time(t) return t and time(t) or math.floor(core.wall()) end
 function os.date(format, t) return date(format, t or os.time()) end
 function core.exit(code)
@@ -122,7 +121,7 @@ function Machines:pause(name, is_paused)
 end
 
 function Machines:skew(name, seconds)
-  self:send(name, parcel.to_node("eval", 0, "require('holt.core').skew = ...", seconds))
+  self:send(name, parcel.to_node("eval", 0, "require('holt.core').skew_wall(...)", seconds))
 end
 
 function Machines:way(from, to, is_cut, delay)
