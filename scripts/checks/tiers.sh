@@ -14,7 +14,7 @@ slow=(
   'spec/compat/(api_upgrade|clients_upgrade|journal_upgrade|mixed|upgrade|verbs|workflow_upgrade)_spec.lua'
   'spec/http/(generated|libraries|monitor|nginx|run_timeline)_spec.lua'
   'spec/journal/journal_(beside|cli|damage|disk|health|key|store|tool)_spec.lua'
-  'spec/kit/(bench|data|kit|sim)_spec.lua'
+  'spec/kit/(bench|data|kit|sim|sim_changes)_spec.lua'
   'spec/outside/(mqtt|nats|postgres)[a-z_]*_spec.lua' "$CONFORMANCE"
   'spec/project/(docs|examples_faults|guide|install|layers|package|parts)_spec.lua'
   'spec/script/(computing|lifecycle|watchdog|wrong_values)_spec.lua'

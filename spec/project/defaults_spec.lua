@@ -38,6 +38,8 @@ local DEFAULTS = {
   { "NatsSubscribeOptions", ["nats/subscription"] = { "concurrency", buffer_bytes = "BUFFER_BYTES" } },
   { "NatsFeedOptions", ["nats/feed"] = { window = "WINDOW" } },
   { "SimOptions", ["test/sim/search"] = { "seed", seeds = "SEEDS" }, ["test/sim/settings"] = { "nodes" } },
+  { "RolloutOptions", ["test/sim/scenario"] = { pause = "ROLLOUT_PAUSE" } },
+  { "SimOptions.changes", ["test/sim/settings"] = { every = "EVERY" } },
   { "SimOptions.faults", ["test/sim/settings"] = { every = "EVERY" } },
   { "MqttPublishOptions", ["mqtt/init"] = { "qos" } },
   { "MqttSubscribeOptions", ["mqtt/init"] = { "qos" } },

@@ -11,6 +11,7 @@ local verb = {
   examples = {
     { "holt sim node.lua --nodes 5 --seconds 600 --seeds 1000 --faults all", "for continuous integration; exit code 1 if a seed fails" },
     { "holt sim node.lua --seed 4711 --verbose", "one seed, with all that happens" },
+    { "holt sim v1/node.lua --changes all --next-script v2/node.lua", "also deploys, new members, wrong clocks and sick disks" },
     { "holt sim --topology shop.lua --history stock", "the nodes of a topology; checks the answers of a shared object" },
   },
   flags = {
@@ -22,6 +23,9 @@ local verb = {
     { "seed", value = "NUMBER", help = "the first seed (1)", kind = "integer", min = 0 },
     { "faults", value = "LIST",
       help = "none, network, deploy, all, or some of cut,delay,drop,crash,pause,skew,stop,reload,bad_reload,throttle (all)" },
+    { "changes", value = "LIST",
+      help = "none, members, disk, all, or some of add,remove,replace,deploy,rollback,away,clock,slow_disk,hung_disk (none)" },
+    { "next-script", value = "FILE", help = "what a deploy installs; OLD=NEW for each script of a topology", is_repeatable = true },
     { "history", value = "OBJECT", help = "check the calls on this map, record or queue; may be repeated", is_repeatable = true },
     { "mark", value = "NAME", help = "fail unless a seed meets this holt.mark; may be repeated", is_repeatable = true },
     { "setup", value = "FILE", help = "Lua that runs in each node before the script" },
@@ -36,10 +40,24 @@ local verb = {
   takes_rest = true,
 }
 
+local function next_script_of(words)
+  if not words[2] and not words[1]:find("=", 1, true) then
+    return words[1]
+  end
+  local paths = {}
+  for _, pair in ipairs(words) do
+    local old, new = pair:match("^([^=]+)=(.+)$")
+    paths[old or error(("--next-script takes one FILE, or OLD=NEW for each script, got '%s'"):format(pair), 0)] = new
+  end
+  return paths
+end
+
 local function settings_of(values, script, rest)
   local given = { script = script, topology = values.topology, nodes = values.nodes, seeds = values.seeds, seed = values.seed,
     marks = values.mark, allow = values.allow, strict = values.strict, data = not values.no_data, args = rest[1] and rest,
     clients = values.clients, faults = lists.matches(values.faults or "all", "[^,%s]+"), env = {} }
+  given.changes = lists.matches(values.changes or "none", "[^,%s]+")
+  given.next_script = values.next_script and next_script_of(values.next_script)
   if not (script or values.topology) then
     error("name the script to simulate, as in: holt sim node.lua", 0)
   end
@@ -54,20 +72,27 @@ local function settings_of(values, script, rest)
   return require("holt.test.sim.settings").new(given)
 end
 
-local function show(report)
+local function counted(counts)
+  local words = {}
+  for i, kind in ipairs(lists.keys(counts)) do
+    words[i] = kind .. " " .. counts[kind]
+  end
+  return words[1] and table.concat(words, ", ") or "none"
+end
+
+local function show(report, has_changes)
   local failure = report.failure
   local failed = failure and failure.seed and 1 or 0
   local function row(name, format, ...)
     term.print(term.safe(1, ("%-10s " .. format):format(name, ...)))
   end
-  local faults = {}
-  for i, kind in ipairs(lists.keys(report.faults)) do
-    faults[i] = kind .. " " .. report.faults[kind]
-  end
   row("seeds", "%d passed, %d failed", report.seeds - failed, failed)
   row("simulated", "%.0f s in %.2f s: %.0f times faster than real time", report.simulated, report.took, report.simulated / report.took)
   row("events", "%d: %.0f a second", report.events, report.events / report.took)
-  row("faults", "%s", faults[1] and table.concat(faults, ", ") or "none")
+  row("faults", "%s", counted(report.faults))
+  if has_changes then
+    row("changes", "%s", counted(report.changes))
+  end
   if report.errors > 0 then
     row("errors", "%d refusals of services, or errors that faults explain; --verbose shows them", report.errors)
   end
@@ -99,7 +124,7 @@ function verb.run(values, arguments, rest)
   if values.json then
     term.print(assert(json.encode(report)))
   else
-    show(report)
+    show(report, settings.changes[1] ~= nil)
   end
   return report.failure and 1 or 0
 end

@@ -96,6 +96,7 @@ function M.attach(node, settings)
     codecs = settings.codecs or {},
     has_cluster = settings.cluster ~= nil,
     is_client = settings.cluster ~= nil and settings.cluster.client == true,
+    stays_learner = settings.cluster ~= nil and settings.cluster.voter == false,
     name = settings.cluster and settings.cluster.name or "default",
     is_durable = settings.data ~= nil and not (settings.cluster and settings.cluster.client),
     voter = settings.cluster and settings.cluster.voter,

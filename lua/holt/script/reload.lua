@@ -160,9 +160,9 @@ local function prepare(run, chunk)
   return ok, err
 end
 
-local function reload(new, chunk)
+local function reload(new, chunk, path)
   local old, globals, modules = active, tables.merged(_G), tables.merged(package.loaded)
-  local look_back = loader.look_again(script.path)
+  local look_back = loader.look_again(path)
   local ok, err = prepare(new, chunk)
   preparing = nil
   if not ok then
@@ -175,7 +175,7 @@ local function reload(new, chunk)
     err.message = err.message .. "; nothing was changed"
     return nil, err
   end
-  active = new
+  active, script.path = new, path
   scope.activate(new)
   drain.retire(old, drain.longest_timeout(lists.pluck(made, "node"))):join(SETTLING)
   return new.notes
@@ -183,9 +183,10 @@ end
 
 ---Run the script again. A failure leaves everything as it was.
 ---@param source? string Its text; by default the file is read.
+---@param path? string Where the script and its modules are from now on.
 ---@return string[]|nil notes What the reload could not change.
 ---@return holt.Error? err
-function M.run(source)
+function M.run(source, path)
   if not script then
     return errors.fail("unsupported", "only a script that runs by holt run can be reloaded")
   elseif scope.process.state ~= "active" then
@@ -196,19 +197,20 @@ function M.run(source)
     return errors.fail("unsupported", ("the top level of %s still runs; put its loop into holt.go, or the call that waits, and "
       .. "restart the node once"):format(script.path))
   end
+  path = path or script.path
   local err
   if not source then
-    source, err = text.read_lua(script.path)
+    source, err = text.read_lua(path)
   end
   if not source then
     return nil, err
   end
-  local chunk, broken = load(source, "@" .. script.path)
+  local chunk, broken = load(source, "@" .. path)
   if not chunk then
     return errors.fail("script_error", tostring(broken) .. "; nothing was changed")
   end
   preparing = scope.new()
-  local ok, notes, problem = core.go(reload, preparing, chunk):join() -- in a task of its own: the caller may be canceled meanwhile
+  local ok, notes, problem = core.go(reload, preparing, chunk, path):join() -- in a task of its own: the caller may be canceled
   if not ok then
     error(notes, 0)
   end

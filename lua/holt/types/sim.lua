@@ -19,6 +19,11 @@
 ---of "all"); or a list of these, with the mean seconds between two faults: `{ "cut", "deploy", every = 5 }`. `every` defaults to 2.
 ---"outside" (slow, unreachable, lost_request, lost_answer) strikes stand-ins, and is part of "network" and "all".
 ---@field faults? string|table Default "none".
+---"none", "members" (add, remove, replace), "disk" (slow_disk, hung_disk), "all" (also deploy, rollback, away, clock); or a list of
+---these. `every` scales the time between two changes: `{ "members", "clock", every = 5 }`. `every` defaults to 2.
+---@field changes? string|table Default "none".
+---Path of the script that the change "deploy" installs. If the nodes run several scripts, a table from old paths to new paths.
+---@field next_script? string|table<string, string> Without it, each node gets its own script again.
 ---@field marks? string[] Each must be met by `holt.mark` in at least one seed.
 ---@field setup? function|string Runs in each node before the script, at every start.
 ---@field allow? string[] What may reach the real machine: "files", "shell", "loadlib", names of C modules.
@@ -34,6 +39,7 @@
 ---@field errors integer Errors of scripts that failed no run.
 ---@field hash string Over all runs.
 ---@field faults table<string, integer> How many were drawn of each kind.
+---@field changes table<string, integer> How many were made of each kind.
 ---@field marks table<string, { count: integer, seeds: integer }> How often each was met, and in how many seeds.
 ---@field failure? { seed?: integer, message: string, faults?: integer, story?: string[], text: string } The first failure, shrunk.
 
@@ -196,7 +202,7 @@ function Scenario:bytes(from, to) end
 ---@param b? string|string[] Default all others.
 function Scenario:drop(a, b) end
 
----End all drawn faults, and draw no more.
+---End all drawn faults, wait for the end of a drawn change under way, and draw no more.
 function Scenario:calm() end
 
 ---Cut the power of a node: writes that were not synced are lost, torn or kept, as the seed decides.
@@ -252,7 +258,7 @@ function Scenario:hang_disk(node) end
 ---@param node string|integer
 function Scenario:heal_disk(node) end
 
----Crash a node, and start it again under its name with an empty disk.
+---Crash a node, and start it again under its name with an empty disk. It then also dials the members that dial it.
 ---@param node string|integer
 function Scenario:replace(node) end
 
@@ -264,6 +270,31 @@ function Scenario:add(node) end
 ---Let a node leave its cluster, and stop it for good.
 ---@param node string|integer
 function Scenario:remove(node) end
+
+---Options of `s:deploy` and `s:rollback`.
+---@class holt.RolloutOptions
+---@field by? "reload"|"restart" Default "reload".
+---@field nodes? string|string[] In this order. Default all.
+---@field pause? number Seconds between two nodes. Default 1.
+
+---Give one node after the other a script, with the modules beside it, and wait until each is ready. A node that is down gets the script
+---at its next start. The deploy stops at a node that refuses the reload, exits, or is not ready within 120 s; `err.node` names it.
+---@param script string Its path.
+---@param options? holt.RolloutOptions
+---@return true|nil ok
+---@return holt.Error? err script_error, stuck, unsupported, limit, timeout, unreachable
+function Scenario:deploy(script, options) end
+
+---Like `deploy`, with the script that each node had before its latest deploy. Nodes without a deploy are left alone.
+---@param options? holt.RolloutOptions
+---@return true|nil ok
+---@return holt.Error? err script_error, stuck, unsupported, limit, timeout, unreachable
+function Scenario:rollback(options) end
+
+---Stop the workers, let that time pass, and start them again.
+---@param seconds number
+---@param nodes? string|string[] Default all clients.
+function Scenario:away(seconds, nodes) end
 
 ---The calls of all nodes on one shared object.
 ---@class holt.History

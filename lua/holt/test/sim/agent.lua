@@ -169,15 +169,15 @@ function requests.eval(id, ...)
 end
 
 -- Under `holt run` the process of a script that has closed its nodes is gone; here it stays for the spec's questions.
-local function reload(source)
+local function reload(source, path)
   if first_node and not require("holt.node").all()[1] then
     return errors.fail("unsupported", "the script has closed its nodes")
   end
-  return require("holt.script.reload").run(source)
+  return require("holt.script.reload").run(source, path)
 end
 
-function requests.reload(id, source)
-  requests.eval(id, reload, source)
+function requests.reload(id, source, path)
+  requests.eval(id, reload, source, path)
 end
 
 -- As SIGTERM under `holt run`.

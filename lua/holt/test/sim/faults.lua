@@ -193,7 +193,7 @@ end
 function M.reload(run, node, source, is_bad)
   disturb(run, node.name .. (is_bad and " reloads a script with an error" or " reloads"))
   local result = run:ask(node, PATIENCE, function(id)
-    return parcel.to_node("reload", id, is_bad and BAD_SCRIPT:format(source, PLANTED) or source)
+    return parcel.to_node("reload", id, is_bad and BAD_SCRIPT:format(source, PLANTED) or source, node.script)
   end)
   local ok, notes, err = table.unpack(result or { true })
   if not ok then
@@ -218,7 +218,8 @@ end
 ---@param node holt.test.sim.Node
 ---@param seconds number
 function M.skew(run, node, seconds)
-  node.skew = seconds
+  seconds = math.max(seconds, -run.machines:time_of_day()) -- no clock shows a time before 1970
+  node.skew, node.owners.skew = seconds, nil
   if node.state ~= "down" then
     run.machines:skew(node.name, seconds)
   end
@@ -237,7 +238,7 @@ end
 ---@param node holt.test.sim.Node
 ---@param seconds number Added to each sync, also after a restart. With math.huge the disk hangs.
 function M.delay_disk(run, node, seconds)
-  node.disk_delay = seconds
+  node.disk_delay, node.owners.disk_delay = seconds, nil
   if node.state ~= "down" then
     run.machines:delay_disk(node.name, seconds)
   end
@@ -250,13 +251,19 @@ function M.delay_disk(run, node, seconds)
   end
 end
 
----Crash a node, and give it an empty, healthy disk.
+---Crash a node, and give it an empty, healthy disk. To find its cluster again, it will also dial the nodes that dial it.
 ---@param run holt.test.sim.Run
 ---@param node holt.test.sim.Node
 function M.wipe(run, node)
   M.crash(run, node)
   run.machines:wipe(node.name)
-  node.disk_delay = 0
+  node.disk_delay, node.owners.disk_delay = 0, nil
+  for _, other in ipairs(run.nodes) do
+    local is_neighbour = not other.is_client and lists.find(other.connect, node.name)
+    if is_neighbour and not lists.find(node.connect, other.name) then
+      node.connect = lists.joined(node.connect, { other.name })
+    end
+  end
   disturb(run, node.name .. " gets an empty disk")
 end
 
@@ -270,6 +277,7 @@ end
 ---@field to string[]
 ---Seconds of a delay or skew; bytes a second of a throttle; the requests that pass before a loss; 1 if an unreachable service is silent.
 ---@field amount number
+---@field make? function Only a holt.test.sim.Change has it.
 
 -- The script is the one that runs, so an error of its own in the second run counts as any other.
 local function reload_drawn(run, node, is_bad)
@@ -308,6 +316,7 @@ local function strike(run, fault, last)
     end
     last()
     if node.fault == fault then
+      node.fault = nil
       M[kind == "pause" and "pause" or "restart"](run, node, false)
     end
   end
@@ -352,8 +361,9 @@ end
 ---each are a series of their own, so that adding them to a list leaves the other faults of a seed where they are.
 ---@param run holt.test.sim.Run
 ---@param seed integer
+---@param changes function[] Further series.
 ---@return fun(): holt.test.sim.Fault?
-function M.drawn(run, seed)
+function M.drawn(run, seed, changes)
   local profile, failures, deploys, throttles, outside = run.settings.faults, {}, {}, {}, {}
   for _, kind in ipairs(profile) do
     table.insert(IS_DEPLOY[kind] and deploys or kind == "throttle" and throttles or IS_OUTSIDE[kind] and outside or failures, kind)
@@ -365,6 +375,7 @@ function M.drawn(run, seed)
   }, {}
   local of_stand_ins = series(run, dice(seed, 6), outside, profile.every)
   sources[4] = function() return run.stand_ins[1] and of_stand_ins() end
+  sources = lists.joined(sources, changes)
   return function()
     local first = 1
     for i, source in ipairs(sources) do
@@ -398,7 +409,11 @@ function M.play(run, next_fault)
       end
       happened[#happened + 1], run.striking = fault, run.striking + 1
       run:spawn(fault.at, function()
-        strike(run, fault, function() run:wait(fault.at + fault.duration, is_calm) end)
+        if not fault.make then
+          strike(run, fault, function() run:wait(fault.at + fault.duration, is_calm) end)
+        elseif not fault:make(run) then
+          run.skipped[fault] = true
+        end
         run.striking = run.striking - 1
       end)
     end

@@ -2,8 +2,9 @@
 --
 --   in the spec:  search (many seeds), shrink, scenario (`s`), run, faults, history, settings; the machines are virtual or real
 --                 history has the checkers ledger (transactions) and jobs; outside/ has the stand-ins for outside services
+--                 changes/ has what an operator does to the nodes, and the schedule that a seed draws of it
 --   in a node:    agent, recorder, switch; in a simulated one also guest, seeded, sandbox;
---                 inside/ replaces the libraries that reach those services
+--                 inside/ replaces the libraries that reach those services, and answers the operator
 -- @module holt.test.sim
 local search = require("holt.test.sim.search")
 local settings = require("holt.test.sim.settings")

@@ -25,6 +25,10 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@field starts integer
 ---@field skew number Seconds that its clock is ahead.
 ---@field disk_delay number Seconds that are added to each sync; math.huge while its disk hangs.
+---@field owners table<string, table> For `skew` and `disk_delay`, the drawn change that will set it back to 0.
+---@field fault? table The drawn fault or change that will start or resume it.
+---@field previous? holt.test.sim.Version|false Its script before the latest deploy.
+---@field made? integer The latest start at which its script has made a node.
 ---@field is_stopping? boolean It was told to stop since its last start.
 ---@field urls? string[] Of the HTTP servers that its latest script has opened.
 
@@ -33,6 +37,8 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@field machines holt.test.sim.Machines
 ---@field scenario holt.Scenario
 ---@field stand_ins table<integer|string, holt.test.sim.Service>
+---@field busy_lanes table<string, true> The lanes in which a change is under way.
+---@field skipped table<table, true> The changes that were not possible at their time.
 ---@field failure? { kind: string, message: string, at: integer } Failures of one kind count as the same while a schedule is shrunk.
 local Run = {}
 Run.__index = Run
@@ -71,7 +77,7 @@ end
 ---@param plan holt.test.sim.Plan
 ---@return holt.test.sim.Node
 function Run:add(plan)
-  local node = setmetatable({ state = "new", starts = 0, output = {}, skew = 0, disk_delay = 0 }, { __index = plan })
+  local node = setmetatable({ state = "new", starts = 0, output = {}, skew = 0, disk_delay = 0, owners = {} }, { __index = plan })
   table.insert(self.nodes, node)
   self.nodes[plan.name], self.hosts[plan.name:lower()] = node, plan.name
   for _, other in ipairs(self.nodes) do
@@ -187,8 +193,8 @@ function reports:mark(node, name)
   self:tell(("%s marks: %s"):format(node.name, name), true)
 end
 
-function reports:made()
-  self.has_node = true
+function reports:made(node)
+  self.has_node, node.made = true, node.starts
 end
 
 function reports:leader(node)
@@ -383,7 +389,7 @@ end
 ---@return holt.test.sim.Run
 function M.new(settings, machines)
   local self = setmetatable({ settings = settings, machines = machines, nodes = {}, ways = {}, actors = {}, watchful = {}, due = 0,
-    starting = 0, checks = {}, histories = {}, results = {}, evals = 0,
+    starting = 0, checks = {}, histories = {}, results = {}, evals = 0, busy_lanes = {}, skipped = {},
     marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0, stand_ins = {}, hosts = {} }, Run)
   self.ledger = ledger.new(self.histories, machines.began)
   for _, plan in ipairs(settings.plans) do

@@ -1,5 +1,7 @@
 --- The `s` of a simulated spec. Its methods are described in lua/holt/types/sim.lua.
 -- @module holt.test.sim.scenario
+local changes = require("holt.test.sim.changes")
+local deploys = require("holt.test.sim.changes.deploys")
 local dice = require("holt.test.sim.dice")
 local errors = require("holt.errors")
 local faults = require("holt.test.sim.faults")
@@ -7,6 +9,7 @@ local history = require("holt.test.sim.history")
 local json = require("holt.json")
 local links = require("holt.test.links")
 local lists = require("holt.util.lists")
+local operator = require("holt.test.sim.changes.operator")
 local options = require("holt.util.options")
 local parcel = require("holt.test.sim.parcel")
 local runs = require("holt.test.sim.run")
@@ -148,7 +151,7 @@ end
 function methods.each(run, code, ...)
   local results, peek = {}, run.checking and request(code, "peek", code, ...)
   run:begin()
-  for _, node in ipairs(run.nodes) do
+  for _, node in ipairs(run.settings.changes[1] and lists.joined(run.nodes) or run.nodes) do -- a change may remove a node meanwhile
     if node.state == "running" and peek then
       results[node.name] = peeked(run, node, code, parcel.open(run.machines:ask(node.name, peek)))
     elseif node.state == "running" then
@@ -401,7 +404,7 @@ function methods.skew(run, name, seconds)
   if not is_between(seconds, -CLOCK_MAX, CLOCK_MAX) then
     refuse("expected a number of seconds, got %s", tostring(seconds))
   end
-  faults.skew(run, node_of(run, name), math.max(seconds, -run.machines:time_of_day()))
+  faults.skew(run, node_of(run, name), seconds)
 end
 
 function methods.set_clock(run, name, time)
@@ -454,6 +457,48 @@ function methods.remove(run, name)
   faults.stop(run, node, true)
   lists.remove(run.nodes, node)
   lists.remove(run.scenario.nodes, node.name)
+end
+
+-- --- Deploys and workers ------------------------------------------------------------------------------------------
+
+local ROLLOUT = { by = { "string", values = { "reload", "restart" } }, nodes = { "string|table" }, pause = { "number", min = 0 } }
+local ROLLOUT_PAUSE = 1
+
+local function nodes_of(run, what)
+  local nodes = {}
+  for i, name in ipairs(names_of(run, what)) do
+    nodes[i] = node_of(run, name)
+  end
+  return nodes
+end
+
+local function rollout_of(run, method, given)
+  given = options.check(method, given, ROLLOUT)
+  return { nodes = nodes_of(run, given.nodes or run.scenario.nodes), by = given.by or "reload",
+    pause = microseconds(given.pause or ROLLOUT_PAUSE), wait = operator.await }
+end
+
+function methods.deploy(run, script, given)
+  if type(script) ~= "string" then
+    refuse('s:deploy takes the path of a script, and options: s:deploy("v2/node.lua", { by = "restart" })')
+  end
+  local file = settings.file(script)
+  return deploys.deploy(run, rollout_of(run, "s:deploy", given), function() return file end)
+end
+
+function methods.rollback(run, given)
+  local rollout = rollout_of(run, "s:rollback", given)
+  rollout.nodes = lists.filter(rollout.nodes, function(node) return node.previous end)
+  return deploys.rollback(run, rollout)
+end
+
+function methods.away(run, seconds, names)
+  local duration = microseconds(seconds)
+  local nodes = nodes_of(run, names or lists.filter(run.nodes, function(node) return node.is_client end))
+  if not nodes[1] then
+    refuse('s:away stops the clients, and there are none; name the workers: s:away(60, { "n2", "n3" })')
+  end
+  changes.away(run, nodes, function() run:wait(run.machines.now + duration) end)
 end
 
 -- --- A whole scenario ---------------------------------------------------------------------------------------------
@@ -527,6 +572,9 @@ function M.play(run, seed, f)
   run:play(function()
     f(s)
     run:wait(math.maxinteger, function() return run.errands == 0 and run.starting == 0 end)
+    if run.settings.changes[1] then
+      methods.calm(run)
+    end
     run.is_calm = run.is_calm or has_open_checks(run)
     run:wait(math.maxinteger, function() return not has_open_checks(run) end)
     observe_checks(run)

@@ -1,5 +1,6 @@
 --- Runs a scenario under many seeds, and turns the first failure into a short story.
 -- @module holt.test.sim.search
+local changes = require("holt.test.sim.changes")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local faults = require("holt.test.sim.faults")
@@ -25,7 +26,7 @@ local CAUSES = "Something differs that the seed does not decide: an address (%p,
 local function once(settings, f, seed, schedule, trace)
   local machines = require(settings.is_real and "holt.test.sim.real" or "holt.test.sim.virtual")(seed, trace)
   local run, i = runs.new(settings, machines), 0
-  run.faults = faults.play(run, not schedule and faults.drawn(run, seed) or function()
+  run.faults = faults.play(run, not schedule and faults.drawn(run, seed, changes.drawn(settings.changes, seed)) or function()
     i = i + 1
     return schedule[i]
   end)
@@ -80,7 +81,8 @@ local function failure_of(settings, f, seed, run, parted)
     run = parted
   elseif drawn > 0 and not settings.is_real then
     run = shrink(run, function(schedule) return once(settings, f, seed, schedule) end)
-    heading = ("seed %d fails; shrunk from %d %s to %d:"):format(seed, drawn, drawn == 1 and "fault" or "faults", #run.faults)
+    local nouns = settings.changes[1] and { "fault or change", "faults and changes" } or { "fault", "faults" }
+    heading = ("seed %d fails; shrunk from %d %s to %d:"):format(seed, drawn, nouns[math.min(drawn, 2)], #run.faults)
   end
   local story = story_of(run)
   return { seed = seed, message = run.failure.message, faults = #run.faults, story = story,
@@ -91,7 +93,10 @@ local function add_up(report, run)
   report.seeds, report.events, report.errors = report.seeds + 1, report.events + run.events, report.errors + run.tolerated
   report.simulated, report.hash = report.simulated + run.machines.now / 1e6, report.hash * 31 + run.hash
   for _, fault in ipairs(run.faults) do
-    report.faults[fault.kind] = (report.faults[fault.kind] or 0) + 1
+    local counts = fault.make and report.changes or report.faults
+    if not run.skipped[fault] then
+      counts[fault.kind] = (counts[fault.kind] or 0) + 1
+    end
   end
   for name, count in pairs(run.marks) do
     local mark = report.marks[name] or { count = 0, seeds = 0 }
@@ -138,7 +143,8 @@ end
 function M.run(settings, f)
   local first, began = settings.seed or 1, core.now()
   local count = settings.is_real and 1 or settings.seeds or settings.seed and 1 or SEEDS
-  local report, show = { seeds = 0, events = 0, simulated = 0, errors = 0, hash = 0, faults = {}, marks = {} }, progress(count)
+  local report = { seeds = 0, events = 0, simulated = 0, errors = 0, hash = 0, faults = {}, changes = {}, marks = {} }
+  local show = progress(count)
   local quietly, doubts = setmetatable({ on_story = false }, { __index = settings }), {}
   local is_compared = not settings.is_real and (settings.strict or next(settings.allowed) == nil)
   for seed = first, first + count - 1 do

@@ -1,5 +1,7 @@
 --- The options of a simulation: checked, and turned into a plan for each node.
 -- @module holt.test.sim.settings
+local changes = require("holt.test.sim.changes")
+local core = require("holt.core")
 local faults = require("holt.test.sim.faults")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
@@ -25,6 +27,8 @@ local RULES = {
   seeds = { "integer", min = 1 },
   seed = { "integer", min = 0 },
   faults = { "string|table" },
+  changes = { "string|table" },
+  next_script = { "string|table" },
   marks = { "list" },
   setup = { "any" },
   allow = { "list" },
@@ -38,12 +42,14 @@ local RULES = {
 ---@field source string
 ---@field connect string[] Names of nodes, or addresses.
 ---@field is_client? boolean
+---@field is_copy? boolean A drawn change has added it.
 ---@field args string[]
 ---@field env table<string, string>
 ---@field options table
 
 ---@class holt.test.sim.Settings: holt.SimOptions
 ---@field plans holt.test.sim.Plan[]
+---@field next_files? table<string, { script: string, source: string }> By the path of the script that each replaces.
 ---@field allowed table<string, true>
 ---@field on_story? fun(time: number, text: string)
 
@@ -55,6 +61,18 @@ local refuse = waiting.fail
 function M.read(path)
   local source, why = text.read_lua(path)
   return source or refuse("cannot read the script %s", why.message)
+end
+
+---A script that compiles.
+---@param path string
+---@return { script: string, source: string }
+function M.file(path)
+  local source = M.read(path)
+  local _, broken = load(source, "@" .. path)
+  if broken then
+    refuse("the script is broken: %s", broken)
+  end
+  return { script = path, source = source }
 end
 
 local function plans_of(given, resolved, err)
@@ -71,11 +89,8 @@ local function plans_of(given, resolved, err)
     for i, address in ipairs(node.connect) do
       node.connect[i] = names[address] or address
     end
-    node.source = M.read(node.script)
-    local _, broken = load(node.source, "@" .. node.script)
-    if broken then
-      refuse("the script is broken: %s", broken)
-    elseif resolved.path == given.topology then
+    node.source = M.file(node.script).source
+    if resolved.path == given.topology then
       node.args, node.env, node.options = given.args or node.args, merged(node.env, given.env), merged(node.options, given.options)
     end
   end
@@ -111,24 +126,69 @@ local function with_clients(nodes, count)
   return lists.joined(nodes, (count or 0) > 0 and { { name = "c", count = count, client = true } } or nil)
 end
 
-local function profile_of(given)
-  local profile, all = { every = EVERY }, faults.PROFILES.all
-  given = type(given) == "table" and given or { given }
-  for key, value in pairs(given) do
+local FAULTS = { name = "faults", profiles = faults.PROFILES, example = '"cut", "crash"',
+  words = "none, network, deploy, outside, all, %s, throttle" }
+local CHANGES = { name = "changes", profiles = changes.PROFILES, example = '"add", "clock"', words = "none, members, disk, all, %s" }
+
+local function listed(given)
+  return type(given) == "table" and given or { given }
+end
+
+local function profile_of(option, given)
+  local profile, all = { every = EVERY }, option.profiles.all
+  for key, value in pairs(listed(given)) do
     if key == "every" and type(value) == "number" and value >= 0.001 and value <= 1e9 then
       profile.every = value
     elseif math.type(key) ~= "integer" then
-      refuse("option 'faults' lists kinds, and the mean seconds between two: { \"cut\", \"crash\", every = 5 }; '%s' is wrong", key)
+      refuse("option '%s' lists kinds, and the mean seconds between two: { %s, every = 5 }; '%s' is wrong", option.name, option.example,
+        key)
     end
   end
-  for _, word in ipairs(given) do
-    if not faults.PROFILES[word] and options.nearest(tostring(word), all) ~= word then
-      refuse("there are no faults called '%s'; there are: none, network, deploy, outside, all, %s, throttle", word, table.concat(all, ", "))
+  for _, word in ipairs(listed(given)) do
+    if not option.profiles[word] and not lists.find(all, word) then
+      refuse("there are no %s called '%s'; there are: " .. option.words, option.name, word, table.concat(all, ", "))
     end
-    local kinds = faults.PROFILES[word] or { word }
+    local kinds = option.profiles[word] or { word }
     table.move(kinds, 1, #kinds, #profile + 1, profile)
   end
   return profile
+end
+
+local function next_files_of(self)
+  local scripts, given, files = lists.keys(lists.set(lists.pluck(self.plans, "script"))), self.next_script, {}
+  if type(given) == "string" and scripts[2] then
+    refuse("the nodes run several scripts; say which is replaced: next_script = { [%q] = %q }, or --next-script OLD=NEW", scripts[1], given)
+  end
+  for old, new in pairs(type(given) == "table" and given or { [scripts[1]] = given }) do
+    if type(old) ~= "string" or type(new) ~= "string" then
+      refuse("option 'next_script' is a path, or maps paths to paths: { [\"v1/node.lua\"] = \"v2/node.lua\" }")
+    end
+    local replaced = lists.filter(scripts, function(script) return core.real_path(script) == core.real_path(old) end)
+    if not replaced[1] then
+      refuse("option 'next_script': no node runs '%s'; the nodes run: %s", old, table.concat(scripts, ", "))
+    end
+    for _, script in ipairs(replaced) do
+      files[script] = M.file(new)
+    end
+  end
+  return files
+end
+
+-- Refuse changes that could never happen. "all" means those that can.
+local function check_changes(self, words)
+  local named, drawn = lists.set(words), lists.set(self.changes)
+  local function has_any(set, group)
+    return set[group] or lists.filter(changes.PROFILES[group], function(kind) return set[kind] end)[1]
+  end
+  if (self.next_script or named.rollback) and not drawn.deploy then
+    refuse("%s needs the change 'deploy'; add it to 'changes' (--changes)", named.rollback and "a rollback" or "the next script")
+  elseif named.away and not lists.find_by(self.plans, "is_client", true) then
+    refuse("the change 'away' stops the clients, and there are none; add 'clients' (--clients)")
+  elseif self.data == false and has_any(named, "disk") then
+    refuse("nodes without a data folder have no disk that could be slow or hang; leave out `data = false` (--no-data)")
+  elseif self.listen == false and has_any(drawn, "members") then
+    refuse("with `listen = false` the simulation cannot link new members; list changes other than add, remove and replace")
+  end
 end
 
 ---@param given holt.SimOptions
@@ -142,9 +202,12 @@ function M.new(given)
   elseif given.topology and given.clients then
     refuse("a topology file names the clients, as in { name = \"c\", client = true, count = 3 }; leave out 'clients'")
   end
-  local self = merged(given, { faults = profile_of(given.faults), allowed = lists.set(given.allow or {}) })
+  local self = merged(given, { faults = profile_of(FAULTS, given.faults), changes = profile_of(CHANGES, given.changes),
+    allowed = lists.set(given.allow or {}) })
   self.plans = given.topology and plans_of(given, topology.load(given.topology, given.env))
     or resolve(given, with_clients(nodes_of(given.nodes or 3), given.clients), given.script)
+  check_changes(self, listed(given.changes))
+  self.next_files = given.next_script and next_files_of(self)
   return self
 end
 
