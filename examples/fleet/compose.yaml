@@ -1,7 +1,6 @@
 # Three members and four workers. See docs/run/containers.md.
 x-node: &node
   image: holt
-  init: true
   restart: unless-stopped
   stop_grace_period: 30s
   environment:

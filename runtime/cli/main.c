@@ -12,6 +12,7 @@
 #include "binding/binding.h"
 #include "binding/sources.h"
 #include "cli/edit.h"
+#include "cli/init.h"
 #include "env/limits.h"
 #include "env/uv.h"
 
@@ -117,6 +118,7 @@ static void turn_while_alive(struct holt_script *script) {
 }
 
 int main(int argc, char **argv) {
+  holt_cli_fork_init();
   signal(SIGPIPE, SIG_IGN); /* a reader that left shows as a failed write */
   setvbuf(stdout, NULL, _IOLBF, BUFSIZ);
   holt_limits_raise_files();
