@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local garbage = require("holt.util.garbage")
 local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -117,7 +118,7 @@ local CHILD = scope.kind({
   close = function(resource)
     if not resource.is_of_run and not has_collected then
       has_collected = true -- the process stops once
-      collectgarbage()
+      garbage.collect()
     end
     if resource.is_of_run or resource.handle[1] then
       terminate(resource.process)

@@ -48,6 +48,8 @@ void holt_script_memory(const struct holt_script *script, struct holt_memory *ou
 /* From now on an allocation past `limit_bytes` fails ("not enough memory"); 0 lifts the limit. No effect in a
  * foreign state. */
 void holt_script_limit_memory(struct holt_script *script, size_t limit_bytes);
+/* Whether garbage is collected in steps (script/collector.h). False in the state of a host program. */
+bool holt_script_is_collector_incremental(const struct holt_script *script);
 
 /* --- Turning -------------------------------------------------------------------------------------- */
 

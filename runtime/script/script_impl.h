@@ -3,6 +3,7 @@
 #define HOLT_SCRIPT_SCRIPT_IMPL_H
 
 #include "script/blocks.h"
+#include "script/collector.h"
 #include "script/script.h"
 
 struct holt_task {
@@ -82,6 +83,7 @@ struct holt_script {
   bool is_exiting;
   int exit_code;
   struct holt__watch watch;
+  struct holt__collector collector;
 };
 
 /* --- watch.c -------------------------------------------------------------------------------------- */

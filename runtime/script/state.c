@@ -192,7 +192,7 @@ static int l_open(lua_State *L) {
   struct holt_script *script = lua_touserdata(L, 1);
   luaL_openlibs(L);
   install(L, script);
-  lua_gc(L, LUA_GCGEN, 0, 0);
+  holt__collector_init(&script->collector, L);
   return 0;
 }
 
@@ -236,6 +236,10 @@ void holt_script_memory(const struct holt_script *script, struct holt_memory *ou
     int rest = lua_gc(script->L, LUA_GCCOUNTB);
     if (kib >= 0) out->bytes = (size_t)kib * 1024 + (size_t)rest;
   }
+}
+
+bool holt_script_is_collector_incremental(const struct holt_script *script) {
+  return script->collector.is_incremental;
 }
 
 void holt_script_limit_memory(struct holt_script *script, size_t limit_bytes) {

@@ -412,6 +412,7 @@ bool holt_script_turn(struct holt_script *script, bool wait) {
   lua_State *outer = script->watch.running; /* the main thread of plain Lua, or nothing */
   script->watch.turns++;
   holt__watch_leave(script, NULL);
+  holt__collector_adapt(&script->collector, script->L, script->memory.bytes);
   bool is_alive = holt_env_turn(script->env, wait && !holt_script_has_ready(script));
   bool has_run = holt_script_has_ready(script); /* and may have started what keeps the loop alive */
   holt_script_run_ready(script);

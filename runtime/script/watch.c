@@ -189,6 +189,7 @@ static void on_hook(lua_State *L, lua_Debug *debug) {
   bool is_alive = true;
   if (may_turn(script)) {
     watch->counts.turns++;
+    holt__collector_adapt(&script->collector, L, script->memory.bytes);
     is_alive = holt_env_turn_held(script->env);
   }
   warn(script, L, held_ns);

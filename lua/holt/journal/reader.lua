@@ -4,6 +4,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local garbage = require("holt.util.garbage")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
@@ -93,6 +94,11 @@ local function is_free(owner)
   return not owner or (is_over(owner.run) and not owner.is_handler)
 end
 
+-- Whether a collection could free the cursor. A handler gives its cursor back by itself.
+local function may_be_dropped(owner)
+  return not is_free(owner) and not owner.is_handler
+end
+
 -- Two that move one cursor would each skip what the other has not handled yet. Returns what stands for the new owner; without the
 -- cursor if its run of the script is over.
 local function take_cursor(log, name, who)
@@ -102,8 +108,8 @@ local function take_cursor(log, name, who)
   if log.cursors_used[name] then
     loop.sweep() -- a loop that was left gives its cursor back
   end
-  if log.cursors_used[name] then
-    collectgarbage() -- a reader that was dropped gives its cursor back
+  if may_be_dropped(log.cursors_used[name]) then
+    garbage.collect() -- a reader that was dropped gives its cursor back
   end
   local own = { who = who, run = scope.current() }
   while not is_free(log.cursors_used[name]) do

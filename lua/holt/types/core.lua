@@ -221,6 +221,10 @@ function core.error_text(value) end
 ---@return integer
 function core.pid() end
 
+---Whether garbage is collected in steps, as that of a large heap is. Always false under plain Lua.
+---@return boolean
+function core.is_collector_incremental() end
+
 ---Send one datagram to a Unix socket, without waiting; code `again` when the receiver's queue is full.
 ---@param path string "@NAME" is the abstract socket NAME.
 ---@param text string

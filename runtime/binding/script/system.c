@@ -99,6 +99,11 @@ static int l_limit_memory(lua_State *L) {
   return 0;
 }
 
+static int l_is_collector_incremental(lua_State *L) {
+  lua_pushboolean(L, holt_script_is_collector_incremental(holt_script_of(L)));
+  return 1;
+}
+
 static int l_random(lua_State *L) {
   lua_pushinteger(L, (lua_Integer)holt_env_random(holt_script_env(holt_script_of(L))));
   return 1;
@@ -333,6 +338,7 @@ void holt_binding_system(lua_State *L) {
                                        {"set_error_sink", l_set_error_sink},
                                        {"memory", l_memory},
                                        {"limit_memory", l_limit_memory},
+                                       {"is_collector_incremental", l_is_collector_incremental},
                                        {"random", l_random},
                                        {"wall", l_wall},
                                        {"skew_wall", l_skew_wall},
