@@ -241,7 +241,10 @@ static void on_data(void *arg, const uint8_t *data, size_t len) {
   struct holt_conn *conn = arg;
   conn->heard_ms = holt_env_now_ms(conn->links->env);
   conn->has_answered = true;
-  if (len == 0) return; /* TLS is shaking hands */
+  if (len == 0) {
+    conn->has_answered_tls = true;
+    return;
+  }
   if (conn->probe_ms != 0 && conn->link != NULL) {
     conn->probe_ms = 0;
     holt__link_judge_again(conn->link, true);

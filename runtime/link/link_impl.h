@@ -79,6 +79,7 @@ struct holt_conn {
   struct holt_resume resume;
   struct holt_proving *proving; /* while the secret is not proven; NULL: there is none */
   bool has_answered, has_hello, has_resume, has_sent_hello;
+  bool has_answered_tls;                        /* The other side has begun its part of the TLS handshake. */
   bool takes_choices, takes_clients, is_client; /* as its hello has said */
   bool is_blocked;                              /* a write waits for on_writable */
   struct holt_writer in;                        /* a frame that has come in part */

@@ -18,9 +18,10 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "link/link_impl.h"
+#include "transport/tls.h"
 
 #define SILENT_MS      5000
-#define ANSWERED_PACES 4  /* a client waits so many times longer for a member that has answered */
+#define ANSWERED_PACES 4  /* a node waits so many times longer for one that has answered */
 #define KEYS_PACES     20 /* a paced link waits so many times longer for other keys */
 
 /* The remaining time of the present dial: its limit starts once all addresses were looked up and tried. */
@@ -31,12 +32,17 @@ static uint64_t time_left_ms(const struct holt_peer *peer) {
   return tried_ms < limit_ms ? limit_ms - tried_ms : 0;
 }
 
-/* A client's handshake is slow in a crowd, and to begin anew would make the crowd larger. So it goes on if
- * the member has answered lately, or if the client's own loop is late and may not have read the answer. */
+/* A handshake is slow in a crowd, and to begin anew would make the crowd larger. So it goes on if the other
+ * side has answered lately, or if the own loop is late and may not have read the answer. A member is held up
+ * by a crowd only with TLS. A place in the queue of the other side is kept for `handshake_timeout`. */
 static uint64_t patience_left_ms(const struct holt_peer *peer) {
   const struct holt_conn *conn = peer->conn;
   uint64_t now = holt_env_now_ms(peer->links->env), limit_ms = peer->link->silence_ms;
-  if (!peer->links->config.is_client || conn == NULL) return 0;
+  if (conn == NULL) return 0;
+  if (!peer->links->config.is_client && !conn->has_answered_tls) return 0;
+  if (conn->has_answered_tls && limit_ms < peer->link->redial_ms) limit_ms = peer->link->redial_ms;
+  bool is_overdue = now >= conn->began_ms + peer->links->config.handshake_timeout_ms;
+  if (holt_transport_tls_is_queued(conn->stream) && !is_overdue) return peer->link->redial_ms;
   uint64_t until_ms = conn->heard_ms + ANSWERED_PACES * limit_ms;
   if (conn->has_answered && now < until_ms) return until_ms - now;
   return now > peer->timer.node.key + limit_ms / 8 ? limit_ms / 4 : 0;

@@ -51,4 +51,7 @@ const char *holt_transport_tls_version(const struct holt_stream *stream);
 /* Which node the keys are for, and until when (seconds since 1970). Borrowed until the next renewal. */
 const struct holt_identity *holt_transport_tls_identity(const struct holt_transport *transport);
 
+/* Whether the node that a stream has dialled has put its handshake into a queue. False without TLS. */
+bool holt_transport_tls_is_queued(const struct holt_stream *stream);
+
 #endif /* HOLT_TRANSPORT_TLS_H */

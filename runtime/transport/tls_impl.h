@@ -74,6 +74,8 @@ struct holt_tls {
   struct holt_list queue;       /* of streams whose handshake waits for its next step: see tls_stream.c */
   struct holt_timer next_steps; /* runs while `steps` is not 0 */
   unsigned steps;               /* of handshakes, in this turn */
+  uint64_t spent_ns, budget_ns; /* The time that these steps have taken, and may take. */
+  uint64_t stepped_ns;          /* When the last step ended. */
   uint64_t partings_since_ms;   /* see tls_stream.c */
   unsigned partings;            /* since then */
   BIO_METHOD *method;

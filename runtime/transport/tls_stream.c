@@ -12,8 +12,10 @@
  * - closed politely before the other side has said anything, with words in `early` (too many connections):
  * the stream goes on without its owner until TLS has taken them to the other side. At most PARTINGS_A_SECOND
  * do, for PARTING_MS: the limit that turns nodes away also saves their handshakes.
- * - a crowd of nodes dials at once: only STEPS_A_TURN steps of their handshakes run in one turn of the loop,
- * so that the links that are up stay alive. The others queue, those that have begun first.
+ * - a crowd dials at once: in one turn of the loop, its handshakes get a few steps and a bounded time, so
+ *   that the links that are up stay alive. The others queue, those that have begun first. A node in that
+ *   queue gets the first bytes of its answer at once, and so does not take this one for dead.
+ * - a dial that is closed at once, such as a probe, costs neither side a handshake.
  * - a node that was dialled answers the handshake: on_data tells that sign of life, with no bytes.
  * - a socket of a script: plain bytes are an error, and on_writable tells the end of the handshake.
  * - on_end and put-off on_writable are told on a later turn. */
@@ -32,7 +34,14 @@
 #define HEAD_BYTES        3
 #define PARTING_MS        1000
 #define PARTINGS_A_SECOND 10
-#define STEPS_A_TURN      8 /* each takes up to some milliseconds */
+#define STEPS_A_TURN      8    /* each takes up to some milliseconds */
+#define STALE_MS          5000 /* Who has queued for this long may give up before its handshake is finished. */
+
+/* The steps of one turn may take as long as the rest of the turn, within these bounds. */
+enum { BUDGET_MIN_NS = 4000000, BUDGET_MAX_NS = 16000000 };
+
+/* Each answer to a ClientHello but an alert begins with these bytes (RFC 8446, section 5.1). */
+static const uint8_t ANSWER_HEAD[HEAD_BYTES] = {SSL3_RT_HANDSHAKE, 3, 3};
 
 /*  LOOKING ──TLS──> SHAKING ──> UP        any state ──error──> BROKEN
  *     ├──plain, accepted──> PLAIN
@@ -46,7 +55,12 @@ struct tls_stream {
   struct holt_list node;     /* in tls->streams */
   struct holt_list of_queue; /* in tls->queue, or alone */
   struct holt_writer queued; /* what has come meanwhile */
+  int queued_end;            /* How `inner` has ended behind these bytes; 0 while it has not. */
+  uint64_t queued_ms;
   bool has_stepped;
+  bool is_head_sent;  /* ANSWER_HEAD has gone out ahead of the answer. */
+  bool has_only_head; /* Of the answer to our ClientHello, only the head has come. */
+  bool owes_hello;    /* The ClientHello leaves at the end of this turn. */
   struct holt_stream *inner;
   SSL *ssl;
   enum state state;
@@ -154,8 +168,22 @@ static int pass_out(struct tls_stream *s, const void *data, size_t len) {
   return rc;
 }
 
+/* Make `out` the continuation of ANSWER_HEAD. Before an alert, that becomes a record without content. */
+static void continue_head(struct tls_stream *s, struct holt_writer *out) {
+  static const uint8_t no_length[2] = {0};
+  HOLT_ASSERT(out->len > HEAD_BYTES);
+  s->is_head_sent = false;
+  if (memcmp(out->data, ANSWER_HEAD, HEAD_BYTES) != 0) {
+    (void)pass_out(s, no_length, sizeof no_length);
+    return;
+  }
+  out->len -= HEAD_BYTES;
+  memmove(out->data, out->data + HEAD_BYTES, out->len);
+}
+
 static int flush(struct tls_stream *s) {
   struct holt_writer *out = &s->tls->out;
+  if (s->is_head_sent && out->len > 0) continue_head(s, out);
   int rc = pass_out(s, out->data, out->len);
   out->len = 0;
   return rc;
@@ -321,8 +349,15 @@ static void send_early(struct tls_stream *s) {
   if (s->is_parting || (s->owes_writable && !s->is_blocked)) holt_env_post(s->tls->transport.env, &s->post);
 }
 
+static bool shake(struct tls_stream *s);
+
 static void on_turn(void *arg) {
   struct tls_stream *s = arg;
+  if (s->owes_hello) {
+    s->owes_hello = false;
+    if (s->state == SHAKING) (void)shake(s);
+    if (s->end_status == 0) return;
+  }
   if (s->is_parting) {
     close_now(s, false);
     return;
@@ -458,6 +493,13 @@ static bool take_tls(struct tls_stream *s, const uint8_t *data, size_t len) {
 
 /* --- Crowds --------------------------------------------------------------------------------------- */
 
+static void on_inner_end(void *arg, int status);
+
+/* A simulated clock stands still within a turn, so there only the number of steps counts. */
+static bool may_step(const struct holt_tls *tls) {
+  return tls->steps < STEPS_A_TURN && tls->spent_ns < tls->budget_ns;
+}
+
 /* Go on with the handshake, with all that has come for it. */
 static void step(struct tls_stream *s) {
   struct holt_tls *tls = s->tls;
@@ -467,31 +509,58 @@ static void step(struct tls_stream *s) {
   holt_list_remove(&s->of_queue);
   if (s->end_status == 0) {
     if (tls->steps++ == 0) holt_timer_start(&tls->next_steps, 1);
-    (void)take_tls(s, queued.data, queued.len);
+    uint64_t began_ns = holt_env_clock_ns(tls->transport.env);
+    if (s->ssl == NULL) start_tls(s);
+    if (take_tls(s, queued.data, queued.len) && s->queued_end != 0) on_inner_end(s, s->queued_end);
+    tls->stepped_ns = holt_env_clock_ns(tls->transport.env);
+    tls->spent_ns += tls->stepped_ns - began_ns;
   }
   holt_writer_free(&queued);
 }
 
+/* Behind a stale stream the newest goes first. In strict order, a lasting overload would spend every step on
+ * a handshake that is about to time out. */
+static struct tls_stream *next_in_queue(struct holt_tls *tls) {
+  struct tls_stream *first = HOLT_CONTAINER(tls->queue.next, struct tls_stream, of_queue);
+  bool is_stale = holt_env_now_ms(tls->transport.env) >= first->queued_ms + STALE_MS;
+  if (first->has_stepped || !is_stale) return first;
+  return HOLT_CONTAINER(tls->queue.prev, struct tls_stream, of_queue);
+}
+
 static void on_next_steps(void *arg) {
   struct holt_tls *tls = arg;
-  tls->steps = 0;
-  for (struct holt_list *first; tls->steps < STEPS_A_TURN && (first = holt_list_shift(&tls->queue)) != NULL;)
-    step(HOLT_CONTAINER(first, struct tls_stream, of_queue));
+  uint64_t others_ns = holt_env_clock_ns(tls->transport.env) - tls->stepped_ns;
+  tls->budget_ns = others_ns > BUDGET_MIN_NS ? others_ns : BUDGET_MIN_NS;
+  if (tls->budget_ns > BUDGET_MAX_NS) tls->budget_ns = BUDGET_MAX_NS;
+  tls->spent_ns = tls->steps = 0;
+  while (may_step(tls) && !holt_list_is_empty(&tls->queue)) step(next_in_queue(tls));
+}
+
+static void enqueue(struct tls_stream *s) {
+  struct holt_tls *tls = s->tls;
+  s->queued_ms = holt_env_now_ms(tls->transport.env);
+  holt_list_push(s->has_stepped ? tls->queue.next : &tls->queue, &s->of_queue); /* first, or last */
+  bool is_from_node = !tls->is_web && !tls->is_for_sockets;
+  if (s->has_stepped || !is_from_node) return;
+  HOLT_ASSERT(!s->is_head_sent);
+  s->is_head_sent = true;
+  (void)pass_out(s, ANSWER_HEAD, HEAD_BYTES);
 }
 
 static void step_in_turn(struct tls_stream *s, const uint8_t *data, size_t len) {
   struct holt_tls *tls = s->tls;
   if (len == 0) return;
   holt_write_bytes(&s->queued, data, len);
-  if (tls->steps < STEPS_A_TURN || s->queued.len > HELD_BYTES)
+  if (may_step(tls) || s->queued.len > HELD_BYTES)
     step(s);
   else if (holt_list_is_empty(&s->of_queue))
-    holt_list_push(s->has_stepped ? tls->queue.next : &tls->queue, &s->of_queue); /* first, or last */
+    enqueue(s);
 }
 
 void holt__tls_streams_init(struct holt_tls *tls, struct holt_env *env) {
   holt_list_init(&tls->streams);
   holt_list_init(&tls->queue);
+  tls->budget_ns = BUDGET_MIN_NS;
   holt_timer_init(&tls->next_steps, env, on_next_steps, tls);
 }
 
@@ -585,16 +654,17 @@ static void on_inner_data(void *arg, const uint8_t *data, size_t len) {
       return;
     }
     if (s->state == LOOKING) {
-      start_tls(s);
       s->state = SHAKING;
+      holt_write_bytes(&s->queued, s->head, s->head_len);
+    } else if (!take_tls(s, s->head, s->head_len)) {
+      return;
     }
-    if (!take_tls(s, s->head, s->head_len)) return;
   }
-  bool is_from_node = s->address == NULL && !s->tls->is_web && !s->tls->is_for_sockets;
+  s->has_only_head = len == 0;
   bool is_to_node = s->address != NULL && !s->tls->is_for_sockets;
   if (s->state == SHAKING && is_to_node && s->stream.on_data != NULL)
     s->stream.on_data(s->stream.arg, data, 0);
-  if (s->state == SHAKING && is_from_node)
+  if (s->state == SHAKING && s->address == NULL)
     step_in_turn(s, data, len);
   else if (s->state == SHAKING || s->state == UP)
     (void)take_tls(s, data, len);
@@ -603,6 +673,10 @@ static void on_inner_data(void *arg, const uint8_t *data, size_t len) {
 static void on_inner_end(void *arg, int status) {
   struct tls_stream *s = arg;
   struct holt_err err;
+  if (s->has_stepped && s->queued.len > 0) { /* A whole request, or an alert, may wait there. */
+    s->queued_end = status;
+    return;
+  }
   if (s->tls->is_for_sockets && (s->state == LOOKING || s->state == SHAKING)) {
     holt_err_set(&err, HOLT_ERESET, "the other side closed the connection during the TLS handshake");
     break_off(s, &err);
@@ -682,6 +756,10 @@ static const struct holt_stream_ops stream_ops = {.write = stream_write,
                                                   .shutdown = stream_shutdown,
                                                   .ref = stream_ref};
 
+bool holt_transport_tls_is_queued(const struct holt_stream *stream) {
+  return stream->ops == &stream_ops && ((const struct tls_stream *)stream)->has_only_head;
+}
+
 const char *holt_transport_tls_version(const struct holt_stream *stream) {
   HOLT_ASSERT(stream->ops == &stream_ops);
   return SSL_get_version(((const struct tls_stream *)stream)->ssl);
@@ -701,7 +779,11 @@ struct holt_stream *holt__tls_stream_new(struct holt_tls *tls, struct holt_strea
   if (address != NULL) {
     start_tls(s);
     s->state = SHAKING;
-    (void)shake(s);
+    s->owes_hello = !tls->is_for_sockets;
+    if (s->owes_hello)
+      holt_env_post(tls->transport.env, &s->post);
+    else
+      (void)shake(s);
   }
   return &s->stream;
 }

@@ -37,6 +37,24 @@ local HOST = [[
     for _, task in ipairs(tasks) do assert(task:join()) end
   end
 
+  -- For each client, its dials since `count_connections` that were not refused.
+  local connections = {}
+
+  function count_connections()
+    for i, worker in ipairs(clients) do
+      local peer = worker:peers()[1]
+      connections[i] = 0
+      peer:on("reconnect", function() connections[i] = connections[i] + 1 end)
+      peer:on("backoff", function(_, _, err)
+        if err and err.code == "connection_refused" then connections[i] = connections[i] - 1 end
+      end)
+    end
+  end
+
+  function counted_connections()
+    return connections
+  end
+
   -- Each has a session, listens to events, and waits for a job.
   function open(count)
     in_tasks(30, function()
@@ -157,6 +175,34 @@ function Fleet:write()
     return "write()"
   end)
   return core.now() - began
+end
+
+---@class spec.Loss
+---@field seconds number From the signal until every client has the answer to a write.
+---@field elections integer By how much the term has grown.
+---@field moved integer Clients that have made a connection.
+---@field connections_max integer The most connections that one client has made.
+
+---Lose a member, and let each client write. Call it once after `open`.
+---@param victim holt.test.Node
+---@param signal "kill"|"pause"
+---@return spec.Loss
+function Fleet:lose(victim, signal)
+  local witness = self.members[victim == self.members[1] and 2 or 1]
+  at_all(self.hosts, function()
+    return "count_connections()"
+  end)
+  local term, began = witness:eval("node:status().term"), core.now()
+  victim[signal](victim)
+  self:write()
+  local loss = { seconds = core.now() - began, elections = witness:eval("node:status().term") - term, moved = 0, connections_max = 0 }
+  for _, host in ipairs(self.hosts) do
+    for _, count in ipairs(host:eval("counted_connections()")) do
+      loss.moved = loss.moved + math.min(count, 1)
+      loss.connections_max = math.max(loss.connections_max, count)
+    end
+  end
+  return loss
 end
 
 ---The member that leads, or one that does not.

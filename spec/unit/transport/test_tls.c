@@ -6,9 +6,10 @@
 #include "access/authority.h"
 #include "access/certificate.h"
 #include "access/pem.h"
+#include "env/env_impl.h"
 #include "link/link_impl.h"
 #include "link/stations.h"
-#include "transport/tls.h"
+#include "transport/tls_impl.h"
 
 #define START_S 1600000000 /* the wall clock of a simulated room as it begins */
 #define DAY_MS  (24ull * 3600 * 1000)
@@ -144,18 +145,30 @@ static void nodes_of_one_authority_link_and_know_each_other(void **state) {
   assert_true(holt_identity_is(identity, "n1"));
 }
 
+/* With the default time-outs, where other stations have shorter ones. */
+static void start_patient(struct station *s, const char *name) {
+  start_secure(s, name, &ours);
+  holt_node_links(s->node)->config.timeout_ms = 60000;
+  holt_node_links(s->node)->config.handshake_timeout_ms = 10000;
+}
+
+/* Each of them dials n0. */
+static void start_crowd(struct station *crowd, int count) {
+  for (int i = 0; i < count; i++) {
+    char name[16];
+    snprintf(name, sizeof name, "c%d", i);
+    start_patient(&crowd[i], name);
+    dial(&crowd[i], "n0:7000");
+  }
+}
+
 static void a_crowd_that_dials_at_once_is_let_in_a_few_at_a_time(void **state) {
   (void)state;
   enum { CROWD = 60, A_TURN = 8 };
   static struct station crowd[CROWD];
   struct holt_limit links = {0};
   start_secure(&n0, "n0", &ours);
-  for (int i = 0; i < CROWD; i++) {
-    char name[16];
-    snprintf(name, sizeof name, "c%d", i);
-    start_secure(&crowd[i], name, &ours);
-    dial(&crowd[i], "n0:7000");
-  }
+  start_crowd(crowd, CROWD);
   for (int ms = 0; ms < 100; ms++) {
     uint64_t before = links.used;
     holt_sim_run(room, 1);
@@ -164,6 +177,126 @@ static void a_crowd_that_dials_at_once_is_let_in_a_few_at_a_time(void **state) {
   }
   assert_int_equal(links.used, CROWD);
   for (int i = 0; i < CROWD; i++) kill_station(&crowd[i]);
+}
+
+static struct holt_tls *tls_of(const struct station *s) {
+  return (struct holt_tls *)holt_node_links(s->node)->transport;
+}
+
+enum { STEP_NS = 3000000 };
+
+/* On this clock each step of a handshake takes STEP_NS. */
+static uint64_t slow_clock_ns(struct holt_env *env) {
+  static uint64_t now_ns;
+  (void)env;
+  return now_ns += STEP_NS;
+}
+
+static void slow_handshakes_get_fewer_steps_in_a_turn(void **state) {
+  (void)state;
+  enum { CROWD = 20, A_TURN = 2 };
+  static struct station crowd[CROWD];
+  struct holt_limit links = {0};
+  start_secure(&n0, "n0", &ours);
+  const struct holt_env_ops *usual = n0.env->ops;
+  static struct holt_env_ops slow;
+  slow = *usual;
+  slow.clock_ns = slow_clock_ns;
+  n0.env->ops = &slow;
+  start_crowd(crowd, CROWD);
+  for (int ms = 0; ms < 100; ms++) {
+    holt_sim_run(room, 1);
+    assert_in_range(tls_of(&n0)->steps, 0, A_TURN);
+  }
+  holt_links_limit(holt_node_links(n0.node), HOLT_LIMIT_PEERS, &links);
+  assert_int_equal(links.used, CROWD);
+  n0.env->ops = usual;
+  for (int i = 0; i < CROWD; i++) kill_station(&crowd[i]);
+}
+
+/* For this long, handshakes wait in the queue as they do behind a crowd. */
+static void hold_handshakes(struct station *s, uint64_t duration_ms) {
+  tls_of(s)->spent_ns = tls_of(s)->budget_ns;
+  holt_timer_start(&tls_of(s)->next_steps, duration_ms);
+}
+
+static void a_node_keeps_its_place_in_the_queue_beyond_its_time_for_a_dial(void **state) {
+  (void)state;
+  start_patient(&n0, "n0");
+  start_patient(&n1, "n1");
+  hold_handshakes(&n0, 9000);
+  holt_link_pace(holt_peer_link(dial(&n1, "n0:7000")), 500, 1000);
+  holt_sim_run(room, 8900);
+  assert_false(status_of(&n1).is_up);
+  holt_sim_run(room, 200);
+  assert_true(status_of(&n1).is_up);
+  assert_int_equal(n1.notices[HOLT_PEER_CONNECT], 1);
+}
+
+static void a_node_leaves_a_queue_that_does_not_move(void **state) {
+  (void)state;
+  start_patient(&n0, "n0");
+  start_patient(&n1, "n1");
+  holt_node_links(n0.node)->config.handshake_timeout_ms = 60000;
+  hold_handshakes(&n0, 60000);
+  holt_link_pace(holt_peer_link(dial(&n1, "n0:7000")), 500, 1000);
+  holt_sim_run(room, 12000);
+  assert_int_equal(n1.notices[HOLT_PEER_CONNECT], 2);
+}
+
+static void the_newest_goes_first_when_the_queue_is_stale(void **state) {
+  (void)state;
+  enum { CROWD = 40 };
+  static struct station crowd[CROWD];
+  struct holt_limit links = {0};
+  start_patient(&n0, "n0");
+  start_patient(&n1, "n1");
+  hold_handshakes(&n0, 7000);
+  start_crowd(crowd, CROWD);
+  holt_sim_run(room, 6000);
+  dial(&n1, "n0:7000");
+  holt_sim_run(room, 900);
+  const struct holt_peer *peer = holt__links_find_address(holt_node_links(n1.node), "n0:7000");
+  while (holt_transport_tls_is_queued(peer->conn->stream)) holt_sim_run(room, 1);
+  assert_in_range(SSL_CTX_sess_accept(tls_of(&n0)->keys->context), 1, CROWD - 1);
+  holt_sim_run(room, 100);
+  holt_links_limit(holt_node_links(n0.node), HOLT_LIMIT_PEERS, &links);
+  assert_int_equal(links.used, CROWD + 1);
+  for (int i = 0; i < CROWD; i++) kill_station(&crowd[i]);
+}
+
+static void an_alert_tells_the_same_after_a_wait_in_the_queue(void **state) {
+  (void)state;
+  start_secure(&n0, "n0", &ours);
+  start_secure(&n1, "n1", &ours);
+  start_secure(&n2, "n2", &ours);
+  assert_int_equal(SSL_CTX_set_ciphersuites(tls_of(&n0)->keys->context, "TLS_AES_128_CCM_SHA256"), 1);
+  dial(&n1, "n0:7000");
+  while (n1.last_err.code == 0) holt_sim_run(room, 10);
+  struct holt_err without_wait = n1.last_err;
+  hold_handshakes(&n0, 100);
+  dial(&n2, "n0:7000");
+  while (n2.last_err.code == 0) holt_sim_run(room, 1);
+  assert_string_equal(n2.last_err.message, without_wait.message);
+}
+
+static void close_at_once(void *arg, struct holt_stream *stream, const struct holt_err *err) {
+  (void)err;
+  assert_non_null(stream);
+  holt_stream_close(stream, false);
+  *(bool *)arg = true;
+}
+
+static void a_probe_costs_no_handshake(void **state) {
+  (void)state;
+  bool has_reached = false;
+  start_secure(&n0, "n0", &ours);
+  start_secure(&n1, "n1", &ours);
+  struct holt_transport *transport = &tls_of(&n1)->transport;
+  transport->ops->dial(transport, "n0:7000", close_at_once, &has_reached);
+  holt_sim_run(room, 100);
+  assert_true(has_reached);
+  assert_int_equal(SSL_CTX_sess_accept(tls_of(&n0)->keys->context), 0);
 }
 
 static void large_events_pass_whole(void **state) {
@@ -583,6 +716,12 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       T(nodes_of_one_authority_link_and_know_each_other),
       T(a_crowd_that_dials_at_once_is_let_in_a_few_at_a_time),
+      T(slow_handshakes_get_fewer_steps_in_a_turn),
+      T(a_node_keeps_its_place_in_the_queue_beyond_its_time_for_a_dial),
+      T(a_node_leaves_a_queue_that_does_not_move),
+      T(an_alert_tells_the_same_after_a_wait_in_the_queue),
+      T(the_newest_goes_first_when_the_queue_is_stale),
+      T(a_probe_costs_no_handshake),
       T(large_events_pass_whole),
       T(nothing_is_lost_when_links_break),
       cmocka_unit_test_setup_teardown(a_slow_connection_holds_the_writer_and_loses_nothing, setup_narrow,
