@@ -45,6 +45,7 @@ function Connection:enter(state)
   local now = core.now()
   self.since_request = self.state == "idle" and now or self.since_request
   self.state, self.since = state, now
+  self.server:track(self)
 end
 
 ---Let other tasks run now and then, while nothing makes this one wait.
@@ -120,6 +121,11 @@ local function read_more(self, is_body)
   return bytes
 end
 
+-- A supervisor restarts a node whose /health fails. So that request needs no place, if it arrives in one piece.
+local function is_liveness_probe(self)
+  return self.bytes:find("^GET /health[ ?]", self.at) ~= nil and self.server.has_built_in_health()
+end
+
 -- The next request, and whether another may follow; nil: the connection is over.
 local function read_request(self, parser)
   local settings = self.server.settings
@@ -129,17 +135,20 @@ local function read_request(self, parser)
   local body_bytes -- since its last step; nil until the headers are whole
   while self.at <= #self.bytes or read_more(self, body_bytes ~= nil) do
     local refusal = self.server:move(self, "work")
-    if refusal then
+    if refusal and not is_liveness_probe(self) then
       return self:refuse(503, refusal)
     end
     local outcome, found, at, keeps_alive = parser:feed(self.bytes, self.at)
     if outcome == "request" then
       self.at = at
       return found, keeps_alive
+    elseif refusal then
+      return self:refuse(503, refusal)
     elseif outcome == "refused" then
       local most = found == 413 and settings.max_body_bytes or (found == 414 or found == 431) and settings.max_header_bytes
       return self:refuse(found, most and ("%s; at most %d bytes are taken"):format(at, most) or at)
     elseif outcome == "head" and found.version == "1.1" and (found.headers.expect or ""):lower() == "100-continue" then
+      self:enter("reading") -- The write may wait, and meanwhile the connection may have to make room.
       self:write("HTTP/1.1 100 Continue\r\n\r\n")
     end
     body_bytes = outcome == "head" and STEP or body_bytes and body_bytes + #self.bytes
@@ -318,8 +327,8 @@ function Connection:serve()
   local server = self.server
   local parser <close> = server.wire.parser(server.settings.max_header_bytes, server.settings.max_body_bytes)
   repeat
-    self:enter("idle")
     server:move(self, "idle")
+    self:enter("idle")
     local request, keeps_alive = read_request(self, parser)
   until not (request and answer(self, request, keeps_alive)) or server.is_closed
   self:write("") -- waits until the system has the last bytes

@@ -3,12 +3,13 @@
 -- - A connection is idle, at `work` on a request (`max_connections`), or `waiting` in a long poll or a stream (`max_waiting`).
 --   Idle connections use the places that the others leave free. Together they leave the node some of its file descriptors.
 -- - At a limit, the connection that has waited longest for a request makes room, so slow senders lock no client out.
---   If there is none, the new connection or request gets 503.
+--   If there is none, the new connection or request gets 503. Neither takes longer with more connections.
 -- - Draining: idle connections and streams end, requests under way are answered.
 --   On a shared port the other nodes get the new connections at once, and those that this node has may begin one more request.
 -- - Closing: no new connections; requests that are still under way after the time-out are canceled.
 -- @module holt.http.server
 local Connection = require("holt.http.connection")
+local Lru = require("holt.http.lru")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local read_keys = require("holt.net.tls").read_all
@@ -34,10 +35,12 @@ local SOON = 14 * DAY -- before a certificate ends; clients of ACME renew earlie
 ---@field is_last_call? boolean It has left a shared port, and still takes requests.
 ---@field wire table The module holt.http.wire.
 ---@field used { open: integer, idle: integer, work: integer, waiting: integer } Connections in all, and by their place.
+---@field evictable { open: holt.Lru, work: holt.Lru } The connections that may have to make room, for each limit.
 ---@field expires? integer When its certificate ends, in seconds since 1970.
 ---@field answers table<integer, integer> How many had each status.
 ---@field answer fun(request: holt.HttpRequest, path: string, connection: holt.HttpConnection): ... Set by its routes.
 ---@field has_keys_in fun(method: string, path: string): boolean Set by its routes: the path has names of data, not of files.
+---@field has_built_in_health fun(): boolean Set by its routes: holt answers /health, not the script.
 local Server = {}
 Server.__index = Server
 
@@ -63,6 +66,23 @@ local function forget(self, connection)
   if self.connections[connection] then
     local used, place = self.used, self.connections[connection]
     self.connections[connection], used.open, used[place] = nil, used.open - 1, used[place] - 1
+    self.evictable.open:remove(connection)
+    self.evictable.work:remove(connection)
+  end
+end
+
+---Note that a connection has entered a state, or has made progress in it.
+---@param connection holt.HttpConnection
+function Server:track(connection)
+  local place, evictable = self.connections[connection], self.evictable
+  if place and EVICTABLE[connection.state] then
+    evictable.open:touch(connection)
+    if place == "work" then
+      evictable.work:touch(connection)
+    end
+  else
+    evictable.open:remove(connection)
+    evictable.work:remove(connection)
   end
 end
 
@@ -98,19 +118,14 @@ local function make_room(self, kind)
   if self.used[kind] < most then
     return nil
   end
-  local oldest, now = nil, core.now()
+  local now = core.now()
   local text = ("has %d %s, which is the limit (%s)"):format(most, WORDS[kind], remedy)
   if now >= (self.told[kind] or -TOLD_EVERY) + TOLD_EVERY then
     self.told[kind] = now
     core.log("warn", ("%s: HTTP at %s %s"):format(self.node.name, self.address, text))
   end
-  for connection, place in pairs(kind ~= "waiting" and self.connections or {}) do
-    local would_help = kind == "open" or place == kind
-    if would_help and EVICTABLE[connection.state] and connection.since < (oldest and oldest.since or now - GRACE) then
-      oldest = connection
-    end
-  end
-  if not oldest then
+  local oldest = self.evictable[kind] and self.evictable[kind]:oldest()
+  if not oldest or oldest.since >= now - GRACE then
     return ("the server %s; try again later"):format(text)
   end
   forget(self, oldest)
@@ -295,6 +310,7 @@ end
 function Server.new(node, settings, key_files, wire)
   local self = setmetatable({ node = node, settings = settings, key_files = key_files, wire = wire, connections = {}, answers = {},
     used = { open = 0, idle = 0, work = 0, waiting = 0 }, files_max = files_max(), refusing = 0, told = {} }, Server)
+  self.evictable = { open = Lru.new(), work = Lru.new() }
   local pem, err = read_keys(key_files) -- without waiting: no event and no request may come before the script has set its handlers
   if not err then
     self.listener, err = core.listen(settings.listen, settings.reuse_port)

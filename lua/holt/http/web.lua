@@ -284,6 +284,10 @@ local ROUTES = scope.kind({
       local route = route_of(self, method, path)
       return route ~= nil and self.is_api[route.handler]
     end
+    server.has_built_in_health = function()
+      local route = route_of(self, "GET", "/health")
+      return route ~= nil and route == self.built_in:find("GET", "/health")
+    end
     server:start()
   end,
   drain = function(self, reason)
