@@ -228,6 +228,13 @@ describe("holt sim", function()
     end
   end)
 
+  it("finds that the two versions of docs/use/simulation.md cannot run side by side", function()
+    local old, new, story = table.unpack(require("spec.helper.pages").blocks("docs/use/simulation.md"), 5)
+    local program = test.holt("sim", test.write(old.file, old.text), "--changes=all", "--next-script", test.write(new.file, new.text))
+    assert.equal(1, (program:wait(120)))
+    assert.matches(story.text:match("raises: ([^\n]*)"), program:output(), 1, true)
+  end)
+
   -- These lines are from holt 0.3.0.
   local RELEASED = {
     "0.514 s  n3 crashes",
