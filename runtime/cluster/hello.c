@@ -48,7 +48,8 @@ static void write_known(struct holt_cluster *c, struct holt_writer *body) {
   body->data[at] = count;
 }
 
-void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
+/* Returned: the caller frees it. */
+static struct holt_writer new_head(const struct holt_cluster *c) {
   struct holt_writer body = {0};
   holt_write_u8(&body, HOLT__HELLO);
   holt_write_text8(&body, c->name);
@@ -63,17 +64,31 @@ void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   holt_write_u8(
       &body, (uint8_t)(holt__hello_flags(c) | HOLT__TAKES_PIECES | (c->closing_ms ? HOLT__IS_CLOSING : 0)));
   holt_write_u8(&body, c->config.priority);
+  return body;
+}
+
+void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
+  struct holt_writer body = new_head(c);
+  uint64_t head_hash = holt_hash_bytes(0, body.data, body.len);
   write_known(c, &body);
   holt_write_u8(&body, HOLT_COLLECTIONS_VERSION);
   holt_write_u8(&body, !holt__rights_are_full(to));
   holt_write_u64(&body, holt__quota_own_bytes(c));
   holt_write_u32(&body, holt__serving_load(c));
-  holt__neighbour_post(to, &body);
+  if (holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body.data, body.len)) == 0)
+    to->head_hash = head_hash;
+  holt_writer_free(&body);
 }
 
+/* A node outside our cluster reads only the head, and gets no head twice: its link stays idle. */
 void holt__hello_broadcast(struct holt_cluster *c) {
   c->hello->due_ms = holt__cluster_now(c) + HELLO_EVERY_MS;
-  HOLT__EACH_NEIGHBOUR(c, next) holt__hello_send(c, next);
+  struct holt_writer head = new_head(c);
+  uint64_t head_hash = holt_hash_bytes(0, head.data, head.len);
+  holt_writer_free(&head);
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (holt__neighbour_is_ours(c, next) || next->head_hash != head_hash) holt__hello_send(c, next);
+  }
 }
 
 bool holt__hello_is_due(const struct holt_cluster *c) {

@@ -27,6 +27,7 @@ enum {
 struct holt__neighbour {
   struct holt_list node;
   struct holt_link *link;
+  uint64_t head_hash; /* of the last hello that was sent to it */
   bool has_hello;
   char cluster[HOLT_NAME_MAX + 1];
   char name[HOLT_NAME_MAX + 1];
