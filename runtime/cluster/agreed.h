@@ -16,6 +16,11 @@ uint64_t holt__quota_of_voters(struct holt_cluster *c);
 void holt__quota_fit_log(struct holt_cluster *c, struct holt_raft_options *options);
 /* See holt_raft_driver_io. */
 bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes);
+/* The bytes that this member's operations may have between proposal and answer; and their answers. */
+uint64_t holt__quota_window_bytes(const struct holt_cluster *c);
+uint64_t holt__quota_answer_bytes(const struct holt_cluster *c);
+/* The bytes of log beyond which a member that applies nothing takes no more entries. */
+uint64_t holt__quota_log_bytes_max(const struct holt_cluster *c);
 /* The log has asked for memory in vain. */
 void holt__quota_note_shortage(struct holt_cluster *c);
 /* A member's holt_cluster_admit. */

@@ -22,7 +22,7 @@
 #include "cluster/storage/storage.h"
 #include "cluster/time/agreement.h"
 
-enum { TICK_MS = 20, DEADLINES_MAX = 256 };
+enum { TICK_MS = 20, DEADLINES_MAX = 256, BACKLOG_MAX = 65536 };
 
 struct holt__drive {
   struct holt_timer tick;
@@ -182,6 +182,16 @@ static void dispatch(struct holt_cluster *c, struct holt_link *link, struct holt
   }
 }
 
+/* A script holds the loop, and more is committed than this member has memory to keep for it. The member falls
+ * silent, the others go on without it, and its log does not grow. */
+static bool is_overdue(const struct holt_cluster *c) {
+  if (!holt_env_is_held(c->env) || !c->raft || c->driver.apply_to == c->driver.applied) return false;
+  struct holt_raft_status raft;
+  holt_raft_status(c->raft, &raft);
+  return c->driver.apply_to - c->driver.applied > BACKLOG_MAX ||
+         raft.log_bytes > holt__quota_log_bytes_max(c);
+}
+
 void holt_cluster_message(struct holt_cluster *c, struct holt_link *link,
                           const struct holt_link_message *message) {
   if (c->is_closed) return;
@@ -190,7 +200,7 @@ void holt_cluster_message(struct holt_cluster *c, struct holt_link *link,
     dispatch(c, link, message->body);
     return;
   }
-  holt__lane_receive(c, link, message->body);
+  if (!is_overdue(c)) holt__lane_receive(c, link, message->body);
 }
 
 /* --- Timers -------------------------------------------------------------------------------------------- */
@@ -205,7 +215,7 @@ static void on_deadline(void *arg) {
 static void tick(struct holt_cluster *c) {
   holt__recovery_tick(c);
   holt__formation_tick(c);
-  holt__lane_tick(c);
+  if (!is_overdue(c)) holt__lane_tick(c);
   holt__membership_tick(c);
   holt__outbox_tick(c);
   holt__version_tick(c);

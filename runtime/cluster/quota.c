@@ -1,5 +1,5 @@
 
-/* quota.c - how a member divides its memory: the quota of the state, and the length of the log.
+/* quota.c - how a member divides its memory: the state, the log, and the writes under way.
  *
  * - Each member allows a size of the state: its option, or a share of its memory. Its hellos say so.
  * - The leader writes the smallest size that a voter allows into the log. It lowers the quota at once, and
@@ -20,11 +20,14 @@
 
 #define MIB (UINT64_C(1) << 20)
 
-#define BASE_BYTES    (96 * MIB)   /* the program, stacks, retained changes, the allocator's spare segment */
-#define LOG_BYTES_MAX (1024 * MIB) /* bounds the time of a restart */
+#define BASE_BYTES       (96 * MIB) /* the program, stacks, retained changes, the allocator's spare segment */
+#define LOG_BYTES_MAX    (1024 * MIB) /* bounds the time of a restart */
+#define ANSWER_BYTES_MIN (2 * MIB)
 /* Shares of the memory beyond the base. A member that receives a snapshot holds two states and its log; the
  * rest is for scripts and links. */
 enum { STATE_SHARE = 4, LOG_SHARE = 8, KEPT_SHARE = 32 };
+/* A write in the window is copied into messages, the log and the disk's buffer. */
+enum { WRITES_SHARE = 8, ANSWERS_SHARE = 64, WINDOW_SHARE = 256 };
 enum { ENTRY_BYTES = 112 };    /* of an entry in memory, beside its data */
 enum { SHORT_ENTRIES = 1024 }; /* the least that a snapshot for lack of memory replaces */
 enum { WARN_PERCENT = 80, CALM_PERCENT = 70 };
@@ -60,6 +63,22 @@ uint64_t holt__quota_own_bytes(const struct holt_cluster *c) {
   return c->config.state_bytes_max != 0 ? c->config.state_bytes_max : share_of_memory(c, STATE_SHARE);
 }
 
+uint64_t holt_cluster_write_bytes_max(const struct holt_cluster *c) {
+  return share_of_memory(c, WRITES_SHARE);
+}
+
+uint64_t holt__quota_window_bytes(const struct holt_cluster *c) {
+  return share_of_memory(c, WINDOW_SHARE);
+}
+
+/* Every member keeps the answers, and the voters' quota tells the memory of the smallest. */
+uint64_t holt__quota_answer_bytes(const struct holt_cluster *c) {
+  uint64_t bytes = share_of_memory(c, ANSWERS_SHARE);
+  if (c->machine.voters_bytes != 0)
+    bytes = least(bytes, c->machine.voters_bytes / ANSWERS_SHARE * STATE_SHARE);
+  return bytes < ANSWER_BYTES_MIN ? ANSWER_BYTES_MIN : bytes;
+}
+
 /* --- The log ------------------------------------------------------------------------------------------- */
 
 void holt__quota_note_shortage(struct holt_cluster *c) {
@@ -79,8 +98,14 @@ static void *log_alloc(void *arg, void *old, size_t size_bytes) {
 
 void holt__quota_fit_log(struct holt_cluster *c, struct holt_raft_options *options) {
   options->keep_bytes = least(options->keep_bytes, share_of_memory(c, KEPT_SHARE));
+  options->uncommitted_bytes = least(options->uncommitted_bytes, share_of_memory(c, WRITES_SHARE));
   options->alloc = log_alloc;
   options->alloc_arg = c;
+}
+
+/* A snapshot begins when the log has its share, and the log may double until that is written. */
+uint64_t holt__quota_log_bytes_max(const struct holt_cluster *c) {
+  return 2 * share_of_memory(c, LOG_SHARE);
 }
 
 bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes) {

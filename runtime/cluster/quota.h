@@ -23,6 +23,12 @@ int holt_cluster_set_quota(struct holt_cluster *cluster, uint64_t max_bytes, str
 /* Call before holt_cluster_submit. `command` (borrowed) is changed if it may use the reserve. False: the log
  * has no quota, and this member's own refuses the command. */
 bool holt_cluster_admit(struct holt_cluster *cluster, struct holt_writer *command, bool may_use_reserve);
+/* The bytes of the writes that may be under way at this node: of its own, and again of its clients'. */
+uint64_t holt_cluster_write_bytes_max(const struct holt_cluster *cluster);
+/* Call this before holt_cluster_submit, too. HOLT_EBUSY with a sentence: that much is under way. Small
+ * commands always pass, and so do those that record the work on a job. */
+int holt_cluster_check_room(const struct holt_cluster *cluster, struct holt_buf command,
+                            struct holt_err *err);
 /* Count a write that was refused, and describe why. Returns HOLT_EQUOTA. */
 int holt_cluster_refusal(struct holt_cluster *cluster, struct holt_err *err);
 

@@ -250,6 +250,10 @@ void holt_command_op_args(struct holt_command *command, uint8_t object, uint8_t 
 void holt_command_end(struct holt_command *command);
 /* The kind of the first object that a command names; 0: it is no command. */
 uint8_t holt_command_kind(struct holt_buf command);
+/* Whether it reports on a leased job, or on an operation of a remote map: the work is lost without it. */
+bool holt_command_records_work(struct holt_buf command);
+/* The mean size of the entries or ready jobs of its first object, one of which its answer may hold. */
+size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command);
 /* The names of the objects that a command touches, until `each` returns false. HOLT_EINVAL: no command. */
 int holt_command_names(struct holt_buf command, bool (*each)(void *arg, struct holt_buf name), void *arg);
 

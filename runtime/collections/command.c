@@ -220,6 +220,15 @@ uint8_t holt_command_kind(struct holt_buf command) {
   return view.rest.failed || view.object_count == 0 ? 0 : view.objects[0].kind;
 }
 
+size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command) {
+  char name[256];
+  struct holt_reader in = holt_reader(command);
+  holt_read_u32(&in); /* version, flags, the number of objects, and the kind of the first */
+  holt_read_text8(&in, name);
+  const struct holt_object *object = in.failed ? NULL : holt_collections_find(c, name);
+  return object && object->tree.count > 0 ? (size_t)(object->tree.bytes / object->tree.count) : 0;
+}
+
 int holt_command_names(struct holt_buf command, bool (*each)(void *arg, struct holt_buf name), void *arg) {
   struct holt__command_view view;
   int rc = holt__command_view(&view, command);
@@ -238,6 +247,22 @@ void holt__ops_begin(struct holt__command_view *view) {
 
 const struct holt__op_type *holt__op_next(struct holt__command_view *view, struct holt__op *op) {
   return read_op(view, &view->rest, op);
+}
+
+bool holt_command_records_work(struct holt_buf command) {
+  static const uint8_t REPORTS[] = {HOLT_OP_ACK,  HOLT_OP_NACK,     HOLT_OP_EXTEND,    HOLT_OP_FINISH,
+                                    HOLT_OP_FAIL, HOLT_OP_PROGRESS, HOLT_OP_SNOOZE_AT, HOLT_OP_REMOTE_DONE};
+  struct holt__command_view view;
+  struct holt__condition condition;
+  if (holt__command_view(&view, command) != 0) return false;
+  for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
+  holt__ops_begin(&view);
+  for (uint32_t i = 0; i < view.op_count; i++) {
+    struct holt__op op;
+    holt__op_next(&view, &op);
+    if (memchr(REPORTS, op.op, sizeof REPORTS)) return true;
+  }
+  return false;
 }
 
 /* --- Answers ------------------------------------------------------------------------------------------- */

@@ -176,7 +176,10 @@ static int check_command(struct check *check, struct holt_buf command) {
 }
 
 static bool has_room(const struct holt__connection *conn, size_t bytes) {
-  return conn->relayed_bytes + bytes <= SHARE_BYTES || conn->server->relayed_bytes < RELAYED_BYTES_MAX;
+  const struct holt_server *s = conn->server;
+  if (conn->relayed_bytes + bytes <= SHARE_BYTES) return true;
+  return s->relayed_bytes < RELAYED_BYTES_MAX &&
+         s->relayed_bytes < holt_cluster_write_bytes_max(s->end.cluster);
 }
 
 /* Whether a session is the client's own was checked when the connection got it. */

@@ -88,6 +88,7 @@ struct lua_node {
   bool wants_commits;                   /* somebody listens to `commit` */
   struct holt_writer answer;            /* of the operation that ended last */
   struct holt_writer parts[3], command; /* scratch: key, value, expected value; the command */
+  const lua_State *busy_caller;         /* whose write found no room last; only compared */
   unsigned burst_events;                /* emitted since the loop last had its turn */
   size_t burst_bytes;
   struct holt_limit subscriptions, services;

@@ -19,6 +19,7 @@
 #include "binding/cluster/quota.h"
 #include "binding/objects/object_impl.h"
 #include "clients/clients.h"
+#include "cluster/quota.h"
 
 /* What the answer becomes in Lua. */
 enum shape {
@@ -413,9 +414,10 @@ static struct cluster_call *begin(lua_State *L, struct lua_node *node, struct lu
     holt__quota_refusal(node, object, err);
     return NULL;
   }
+  struct holt_buf command = holt_buf(node->command.data, node->command.len);
+  if (holt_cluster_check_room(cluster, command, err) != 0) return NULL;
   struct cluster_call *call = call_new(node, object, "this operation", shape);
   call->began_ns = holt__probe_ns(node);
-  struct holt_buf command = holt_buf(node->command.data, node->command.len);
   (is_claim ? holt_cluster_claim : holt_cluster_submit)(cluster, &call->request, command, timeout_ms);
   return call;
 }
@@ -424,7 +426,11 @@ static int submit(lua_State *L, struct lua_node *node, struct lua_object *object
                   enum shape shape, bool is_claim) {
   struct holt_err err;
   struct cluster_call *call = begin(L, node, object, timeout_ms, shape, is_claim, &err);
-  return call != NULL ? park(L, call) : refuse(L, node, &err);
+  if (call != NULL) return park(L, call);
+  /* A parked caller keeps its encoded values. So without room, only a caller that tries in a loop parks. */
+  if (err.code != HOLT_EBUSY || node->busy_caller == L) return refuse(L, node, &err);
+  node->busy_caller = L;
+  return holt_lua_fail(L, &err);
 }
 
 void holt__submit_op(const struct lua_object *object, struct holt_cluster_request *request, uint8_t op,

@@ -308,12 +308,20 @@ uint64_t holt__machine_hash(const struct holt__machine *machine) {
 
 /* --- Snapshots ----------------------------------------------------------------------------------------- */
 
+/* It holds the answers that sessions keep, and so can be large. */
+struct holt__head {
+  struct holt_writer bytes;
+  size_t refs;
+};
+
 /* Head: its length u32, labels u32, each {id, name, address}, clients u32, each {id, member, boot}, sessions;
  * with a quota or a roster, the quota of the voters, that of an operator and its found_bytes, each u64; then
  * the roster, unless it is empty. */
 void holt__machine_freeze(const struct holt__machine *machine, struct holt__freeze *freeze) {
   memset(freeze, 0, sizeof *freeze);
-  struct holt_writer *head = &freeze->head;
+  freeze->head = holt_alloc(sizeof *freeze->head);
+  freeze->head->refs = 1;
+  struct holt_writer *head = &freeze->head->bytes;
   holt_write_u32(head, 0);
   holt_write_u32(head, (uint32_t)machine->label_count);
   for (size_t i = 0; i < machine->label_count; i++) {
@@ -340,26 +348,30 @@ void holt__machine_freeze(const struct holt__machine *machine, struct holt__free
 }
 
 uint64_t holt__freeze_size(const struct holt__freeze *freeze) {
-  return freeze->head.len + holt_frozen_size(freeze->frozen);
+  return freeze->head->bytes.len + holt_frozen_size(freeze->frozen);
 }
 
 size_t holt__freeze_read(struct holt__freeze *freeze, uint8_t *out, size_t cap) {
-  size_t left = freeze->head.len - freeze->head_at;
+  size_t left = freeze->head->bytes.len - freeze->head_at;
   if (left == 0) return holt_frozen_read(freeze->frozen, out, cap);
   size_t len = left < cap ? left : cap;
-  memcpy(out, freeze->head.data + freeze->head_at, len);
+  memcpy(out, freeze->head->bytes.data + freeze->head_at, len);
   freeze->head_at += len;
   return len;
 }
 
 void holt__freeze_share(const struct holt__freeze *from, struct holt__freeze *to) {
   memset(to, 0, sizeof *to);
-  holt_write_bytes(&to->head, from->head.data, from->head.len);
+  to->head = from->head;
+  to->head->refs++;
   to->frozen = holt_frozen_share(from->frozen);
 }
 
 void holt__freeze_close(struct holt__freeze *freeze) {
-  holt_writer_free(&freeze->head);
+  if (freeze->head && --freeze->head->refs == 0) {
+    holt_writer_free(&freeze->head->bytes);
+    free(freeze->head);
+  }
   holt_frozen_free(freeze->frozen);
   memset(freeze, 0, sizeof *freeze);
 }

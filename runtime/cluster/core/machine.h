@@ -77,14 +77,14 @@ uint64_t holt__machine_hash(const struct holt__machine *machine);
 
 /* A snapshot being written out. */
 struct holt__freeze {
-  struct holt_writer head; /* labels, clients, sessions */
+  struct holt__head *head; /* labels, clients and sessions; shared among the copies */
   size_t head_at;
   struct holt_frozen *frozen;
 };
 void holt__machine_freeze(const struct holt__machine *machine, struct holt__freeze *freeze);
 uint64_t holt__freeze_size(const struct holt__freeze *freeze);
 size_t holt__freeze_read(struct holt__freeze *freeze, uint8_t *out, size_t cap);
-/* The same once more, from its beginning, at no cost but its head. */
+/* The same once more, from its beginning, at no cost. */
 void holt__freeze_share(const struct holt__freeze *from, struct holt__freeze *to);
 void holt__freeze_close(struct holt__freeze *freeze);
 

@@ -12,7 +12,7 @@
 
 #include "cluster/peers/peers.h"
 
-enum { QUEUED_MIN_MS = 25, ENTRIES_WINDOW_BYTES = 4 << 20, BACKLOG_MAX = 65536 };
+enum { QUEUED_MIN_MS = 25, ENTRIES_WINDOW_BYTES = 4 << 20 };
 
 /* What is under way may wait in the links, which cut connections at half of their memory. */
 void holt__lane_set_windows(const struct holt_cluster *c, struct holt_raft_options *options) {
@@ -72,15 +72,9 @@ static void note_pulse(struct holt_cluster *c, struct holt__neighbour *from, str
   holt__cluster_step(c, &event);
 }
 
-/* A script holds the loop, and more is committed than this member should keep for it. The member falls
- * silent, the others go on without it, and its log does not grow. */
-static bool is_overdue(const struct holt_cluster *c) {
-  return holt_env_is_held(c->env) && c->driver.apply_to - c->driver.applied > BACKLOG_MAX;
-}
-
 void holt__lane_receive(struct holt_cluster *c, struct holt_link *link, struct holt_buf bytes) {
   if (c->is_closed || !c->raft || c->state == STATE_FAILED) return;
-  if (is_overdue(c) || !holt__rights_allow_raft(c, link, bytes)) return;
+  if (!holt__rights_allow_raft(c, link, bytes)) return;
   if (bytes.len > 0 && is_pulse(bytes.data[0])) {
     struct holt__neighbour *from = holt__neighbour_by_link(c, link);
     if (from) note_pulse(c, from, bytes);

@@ -20,6 +20,14 @@
  * ring. NOLINTBEGIN(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference) */
 
 enum { ORPHANS_MAX = 4096 };
+enum { SMALL_BYTES = 4 << 10 }; /* Such a command costs about as much memory as the task that waits for it. */
+
+static void free_command(struct holt_cluster *c, struct holt__op *op) {
+  if (!op->is_relayed) c->requests->own_bytes -= op->len;
+  free(op->command);
+  op->command = NULL;
+  op->len = 0;
+}
 
 static void op_free(struct holt_cluster *c, struct holt__op *op) {
   struct holt__requests *r = c->requests;
@@ -28,7 +36,7 @@ static void op_free(struct holt_cluster *c, struct holt__op *op) {
   holt__outbox_remove(c, op);
   HOLT_ASSERT(r->op_count > 0);
   r->op_count--;
-  free(op->command);
+  free_command(c, op);
   free((void *)(uintptr_t)op->answer.data);
   free(op);
 }
@@ -56,11 +64,23 @@ static struct holt__op *op_new(struct holt_cluster *c, struct holt_cluster_reque
   return op;
 }
 
+int holt_cluster_check_room(const struct holt_cluster *c, struct holt_buf command, struct holt_err *err) {
+  if (command.len <= SMALL_BYTES || c->requests->own_bytes < holt_cluster_write_bytes_max(c)) return 0;
+  if (command.len >= c->config.entry_bytes_max) return 0; /* It is refused for its size. */
+  if (holt_command_records_work(command)) return 0;
+  return holt_err_set(
+      err, HOLT_EBUSY,
+      "%.0f MiB of writes are under way at this node, which is all that its memory allows; "
+      "nothing was done: try again, write from fewer tasks at once, or give the node more memory",
+      (double)c->requests->own_bytes / (1 << 20));
+}
+
 void holt_cluster_submit(struct holt_cluster *c, struct holt_cluster_request *request,
                          struct holt_buf command, uint64_t timeout_ms) {
   static const uint8_t head = HOLT__ENTRY_OPERATION;
   struct holt__op *op = op_new(c, request, holt_buf(&head, 1), command, timeout_ms);
   op->is_forgotten = request == NULL;
+  c->requests->own_bytes += op->len;
   if (op->len <= c->config.entry_bytes_max) return;
   op->code = HOLT_ETOOLARGE; /* told on the next turn */
   c->requests->has_too_large = true;
@@ -87,6 +107,7 @@ void holt__op_end(struct holt_cluster *c, struct holt__op *op, int code, struct 
     if (answer.len > 0) memcpy(copy, answer.data, answer.len);
     op->answer = holt_buf(copy, answer.len);
     holt__outbox_remove(c, op);
+    free_command(c, op);
     struct holt_list *at = r->outcomes.next;
     while (at != &r->outcomes) {
       struct holt_cluster_request *waiting = HOLT_CONTAINER(at, struct holt_cluster_request, node);
@@ -254,10 +275,17 @@ void holt__ops_expire(struct holt_cluster *c, uint64_t now) {
  * their way to a leader stay, and keep their part of the window. */
 void holt__ops_forget_orphans(struct holt_cluster *c) {
   size_t orphans = 0;
+  uint64_t answer_bytes = 0;
   for (struct holt_list *at = c->requests->ops.prev; at != &c->requests->ops;) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
     at = at->prev;
-    if (!op->request && ++orphans > ORPHANS_MAX && (op->place == OP_HERE || c->leader == 0)) op_free(c, op);
+    if (op->request) continue;
+    bool is_too_old = ++orphans > ORPHANS_MAX;
+    if (op->answer.len > SMALL_BYTES) {
+      is_too_old = is_too_old || answer_bytes > holt_cluster_write_bytes_max(c);
+      answer_bytes += op->answer.len;
+    }
+    if (is_too_old && (op->place == OP_HERE || c->leader == 0)) op_free(c, op);
   }
 }
 

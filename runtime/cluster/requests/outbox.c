@@ -9,6 +9,8 @@
  * - A window of bytes bounds what is sent and not yet applied: as much as the cluster has applied of ours in
  *   the last two to four election time-outs. The rest waits here, in order. So an overload leaves little
  *   behind, however slow the path: an operation whose deadline comes while it waits has been nowhere.
+ * - A small operation can have a large answer, such as a job, which every member keeps until this node has
+ *   it. So the answers that are expected have a window, too.
  * - Refused: nothing is proposed for a pause, which doubles while the refusals go on.
  * - Overdue: no answer has come, although the link holds nothing more, or although later proposals were
  *   answered. The time allowed for that doubles as well. */
@@ -20,6 +22,7 @@ enum {
   WINDOW_OPS = 32768, /* from the oldest one without an answer; below HOLT_SESSION_WINDOW */
   BATCH_ENTRIES = 1024,
   BATCH_BYTES = 256 << 10,
+  LARGE_ANSWER_BYTES = 4 << 10,
   PAUSE_FIRST_MS = 10,
   DOUBLINGS_MAX = 4,
   SLOW_BYTES_PER_MS = 1000, /* a socket may still hold what was sent: allow for 8 Mbit/s */
@@ -29,11 +32,15 @@ void holt__outbox_bring_back(struct holt_cluster *c, struct holt__op *op) {
   if (op->place == OP_HERE) return;
   HOLT_ASSERT(c->requests->outbox.bytes >= op->len);
   c->requests->outbox.bytes -= op->len;
+  c->requests->outbox.answer_bytes -= op->answer_bytes;
   op->place = OP_HERE;
 }
 
 void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op) {
-  if (op->place != OP_HERE) c->requests->outbox.ended_bytes[0] += op->len;
+  if (op->place != OP_HERE) {
+    c->requests->outbox.ended_bytes[0] += op->len;
+    c->requests->outbox.unread_bytes += op->answer_bytes;
+  }
   holt__outbox_bring_back(c, op);
   holt_list_remove(&op->queue);
 }
@@ -53,6 +60,7 @@ void holt__outbox_restart(struct holt_cluster *c) {
   for (struct holt_list *at = r->ops.next; at != &r->ops; at = at->next)
     holt__outbox_bring_back(c, HOLT_CONTAINER(at, struct holt__op, node));
   HOLT_ASSERT(r->outbox.bytes == 0);
+  HOLT_ASSERT(r->outbox.answer_bytes == 0);
   r->outbox = (struct holt__outbox){.term = c->term};
   holt_cluster_line_up(c);
 }
@@ -68,11 +76,23 @@ uint64_t holt__outbox_lowest(const struct holt_cluster *c) {
   return r->next_seq;
 }
 
+static bool has_room_for_answers(const struct holt__requests *r) {
+  return r->outbox.answer_bytes + r->outbox.unread_bytes <= r->answer_bytes_max;
+}
+
 static bool may_send(const struct holt_cluster *c) {
   const struct holt__outbox *outbox = &c->requests->outbox;
   if (holt_list_is_empty(&c->requests->unsent) || outbox->paused_ms != 0) return false;
+  if (!has_room_for_answers(c->requests)) return false;
   if (outbox->bytes < WINDOW_LEAST) return true;
+  if (outbox->bytes >= c->requests->window_bytes_max) return false;
   return outbox->bytes < WINDOW_BYTES && outbox->bytes < outbox->ended_bytes[0] + outbox->ended_bytes[1];
+}
+
+/* The answers of a few operations fit whatever their size, and are not counted. */
+static size_t expect_answer(struct holt_cluster *c, const struct holt__op *op) {
+  if ((uint64_t)c->requests->op_count * HOLT_SESSION_RESULT_MAX <= c->requests->answer_bytes_max) return 0;
+  return holt_command_item_bytes(c->machine.collections, holt__entry_command(holt_buf(op->command, op->len)));
 }
 
 static void note_sent(struct holt_cluster *c, struct holt__op *op, uint64_t now) {
@@ -80,15 +100,23 @@ static void note_sent(struct holt_cluster *c, struct holt__op *op, uint64_t now)
   HOLT_ASSERT(!op->is_answered);
   holt_list_remove(&op->queue);
   c->requests->outbox.bytes += op->len;
+  op->answer_bytes = expect_answer(c, op);
+  c->requests->outbox.answer_bytes += op->answer_bytes;
   op->place = OP_SENT;
   op->tries_open++;
   op->sent_ms = now;
 }
 
+/* The session keeps an answer until all earlier operations are answered, so a large one waits its turn. */
+static bool may_overtake(struct holt_cluster *c, const struct holt__op *op) {
+  return holt_list_is_empty(&c->requests->unsent) || expect_answer(c, op) < LARGE_ANSWER_BYTES;
+}
+
 bool holt__outbox_admit(struct holt_cluster *c, struct holt__op *op, uint64_t lowest) {
   const struct holt__outbox *outbox = &c->requests->outbox;
   if (outbox->term != c->term || outbox->bytes >= WINDOW_BYTES || outbox->paused_ms != 0) return false;
-  if (op->seq >= lowest + WINDOW_OPS) return false;
+  if (!has_room_for_answers(c->requests)) return false;
+  if (op->seq >= lowest + WINDOW_OPS || !may_overtake(c, op)) return false;
   note_sent(c, op, holt__cluster_now(c));
   return true;
 }

@@ -1,6 +1,7 @@
 /* requests.c - what turns, ticks and changes of the cluster mean for operations and reads together. */
 #include <stdlib.h>
 
+#include "cluster/agreed.h"
 #include "cluster/requests/requests_impl.h"
 
 void holt__requests_init(struct holt_cluster *c) {
@@ -83,6 +84,7 @@ void holt_cluster_answer_waiting(struct holt_cluster *c) {
 }
 
 void holt__requests_turn(struct holt_cluster *c) {
+  c->requests->outbox.unread_bytes = 0;
   holt__claims_turn(c);
   holt_cluster_answer_waiting(c);
   if (c->state == STATE_LEFT) refuse_left(c);
@@ -108,6 +110,8 @@ static void expire(struct holt_cluster *c, uint64_t now) {
 
 void holt__requests_tick(struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c);
+  c->requests->window_bytes_max = holt__quota_window_bytes(c);
+  c->requests->answer_bytes_max = holt__quota_answer_bytes(c);
   expire(c, now);
   holt__ops_expire(c, now);
   holt__reads_repeat(c, now);

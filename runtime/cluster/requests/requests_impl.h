@@ -26,13 +26,16 @@ struct holt__op {
   bool is_answered;        /* kept for holt_cluster_outcome only */
   int code;
   struct holt_buf answer; /* then: ours */
+  size_t answer_bytes;    /* unless it is OP_HERE: the size that its answer is expected to have */
   size_t len;
-  uint8_t *command; /* ours; the kind of its entry in front */
+  uint8_t *command; /* ours, until it is answered; the kind of its entry in front */
 };
 
 /* See outbox.c. */
 struct holt__outbox {
   uint64_t bytes;              /* of the operations that are not OP_HERE */
+  uint64_t answer_bytes;       /* that their answers are expected to have */
+  uint64_t unread_bytes;       /* of the answers of this turn, which their callers have yet to take */
   uint64_t term;               /* in which those were proposed */
   uint64_t moved_ms;           /* when the leader last answered one, or the link still held some */
   uint64_t answered_ms;        /* the latest sent_ms of those that it has answered */
@@ -61,11 +64,13 @@ struct holt__requests {
   struct holt_list ops, unsent; /* struct holt__op, by `node` and by `queue` */
   struct holt_map op_by_seq;
   size_t op_count;
+  uint64_t own_bytes;        /* of the commands of this node's own operations */
   bool has_too_large;        /* among `unsent` */
   uint64_t looked_to;        /* holt_cluster_committed has read the log up to this index */
   struct holt_list outcomes; /* the requests of holt_cluster_outcome */
 
   struct holt__outbox outbox;
+  uint64_t window_bytes_max, answer_bytes_max; /* what the memory allows: see agreed.h */
   struct holt__claims claims;
 
   /* reads.c */
