@@ -81,6 +81,12 @@ describe("a data folder of format", function()
         end)
       end
 
+      if format >= 6 then
+        it("keeps the limit of a snooze", function()
+          assert.equal("nap", node:queue("naps"):reserve({ wait = 20 }).body)
+        end)
+      end
+
       it("keeps no idle lock, no destroyed object, and no removed initial key", function()
         for _, object in ipairs(node:objects()) do
           assert.is_nil(({ ["lock:door"] = true, scratch = true })[object.name], object.name)

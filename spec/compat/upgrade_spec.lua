@@ -239,6 +239,14 @@ describe("members of an older release that are started again with this one", fun
     assert.equal(2, new:eval("node:queue('script'):get(7).attempts"))
   end)
 
+  releases.one("HOLT_OLD", "refuse a backup of this one in words", function(OLD)
+    local node = nodes.start({ name = "n", script = "node = require('holt').node { cluster = { members = 1 } }" })
+    local path = nodes.folder() .. "/backup"
+    node:wait_for("node:ready(1)")
+    assert.equal(0, node:holt("backup", path):wait())
+    assert.matches("newer holt", require("holt").process.run({ OLD, "restore", path }).stderr)
+  end)
+
   releases.all("refuse a folder that this one has written", function(OLD)
     local script = nodes.write("one.lua", "node = require('holt').node { cluster = { members = 1 } } assert(node:ready(20)) node:close()")
     local function run(program)

@@ -51,6 +51,10 @@ if tonumber(arg[1]) >= 5 then
   end
   assert(renders:pause({ tenant = "initech" }))
 end
+if tonumber(arg[1]) >= 6 then
+  local naps = node:queue("naps")
+  assert(naps:put("nap") and naps:reserve():snooze({ at = 1e10, at_most = 2 }))
+end
 local log = assert(node:journal("orders", { codec = "json" }))
 for i = 1, 20 do
   assert(log:emit("Ordered", { number = i }))
