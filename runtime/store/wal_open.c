@@ -250,6 +250,15 @@ static int check_owner(struct scan *scan, const struct wal_segment *segment) {
                       scan->name, segment->base.cluster, segment->base.self, config->cluster, config->self);
 }
 
+/* The length without the zeros at the end, and at least `min`. Most of a new segment is zero. */
+static size_t trim_zeros(const uint8_t *data, size_t len, size_t min) {
+  static const uint8_t zeros[1024];
+  while (len >= min + sizeof zeros && memcmp(data + len - sizeof zeros, zeros, sizeof zeros) == 0)
+    len -= sizeof zeros;
+  while (len > min && data[len - 1] == 0) len--;
+  return len;
+}
+
 static int read_header(struct scan *scan, uint64_t number, struct wal_segment *segment) {
   scan->bytes.len = 0;
   int rc = scan->files->read(scan->files->arg, scan->name, &scan->bytes, scan->err);
@@ -271,8 +280,7 @@ static int read_header(struct scan *scan, uint64_t number, struct wal_segment *s
   if (segment->capacity != scan->bytes.len) return corrupt(scan, scan->bytes.len, "the file was cut short");
   if (segment->capacity > UINT32_MAX || segment->capacity < segment->size + WAL_SEAL_BYTES)
     return corrupt(scan, 0, "the file has a size that was never made");
-  scan->used = scan->bytes.len;
-  while (scan->used > segment->size && scan->bytes.data[scan->used - 1] == 0) scan->used--;
+  scan->used = trim_zeros(scan->bytes.data, scan->bytes.len, segment->size);
   return 0;
 }
 
