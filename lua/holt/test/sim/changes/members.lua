@@ -17,8 +17,12 @@ local function members_of(nodes)
   return lists.filter(nodes, function(node) return not node.is_client end)
 end
 
+local function present(run)
+  return lists.filter(members_of(run.nodes), function(node) return not operator.is_gone(node) end)
+end
+
 local function others(run, node)
-  return lists.filter(members_of(run.nodes), function(other) return other ~= node end)
+  return lists.filter(present(run), function(other) return other ~= node end)
 end
 
 local function free_name(run)
@@ -29,7 +33,7 @@ local function free_name(run)
   return "n" .. number
 end
 
--- The status of each of these nodes, or nil if one does not become ready soon.
+-- The status of each of these nodes, or nil if one does not become ready soon, or a voter is not among them.
 local function survey(run, nodes)
   local statuses, deadline = {}, run.machines.now + SURVEY_TIMEOUT
   local function is_over()
@@ -39,6 +43,13 @@ local function survey(run, nodes)
     statuses[node] = operator.retry(run, function() return operator.ask(run, node, "status") end, is_over)
     if statuses[node].problem or run.is_calm then
       return nil
+    end
+  end
+  for _, node in ipairs(nodes) do
+    for _, name in ipairs(statuses[node].voters or {}) do
+      if not statuses[run.nodes[name]] then
+        return nil
+      end
     end
   end
   return statuses
@@ -56,12 +67,12 @@ local function await_join(run, node, cluster)
   end
 end
 
----Start a copy of the first member, which dials that member or all.
+---Start a copy of the first member, which dials that member or all voters.
 ---@param run holt.test.sim.Run
 ---@param change holt.test.sim.Change
 ---@return boolean
 function M.add(run, change)
-  local members = members_of(run.nodes)
+  local members = present(run)
   local size_max = math.max(GROWN_SIZE, #members_of(run.settings.plans) + GROWTH)
   if #members == 0 or #members >= size_max then
     return false
@@ -71,7 +82,7 @@ function M.add(run, change)
   if not statuses or run.nodes[change.target] then
     return false
   end
-  local connect = lists.pluck(change.is_variant and { model } or members, "name")
+  local connect = change.is_variant and statuses[model].voters or { model.name }
   run.is_disturbed = true
   run:tell(("%s is added, and dials %s"):format(change.target, table.concat(connect, ", ")))
   local node = run:add { name = change.target, connect = connect, script = model.script, source = model.source, previous = model.previous,
@@ -84,7 +95,7 @@ end
 
 -- A node of the start may have a role of its own, unless all are members of a cluster with one script.
 local function removable(run, statuses)
-  local members, plans = members_of(run.nodes), members_of(run.settings.plans)
+  local members, plans = present(run), members_of(run.settings.plans)
   local are_alike = true
   for _, plan in ipairs(plans) do
     are_alike = are_alike and plan.script == plans[1].script
@@ -125,11 +136,16 @@ end
 ---@param change holt.test.sim.Change
 ---@return boolean
 function M.remove(run, change)
-  if #members_of(run.nodes) <= math.min(REDUNDANT_SIZE, #members_of(run.settings.plans)) then
+  if #present(run) <= math.min(REDUNDANT_SIZE, #members_of(run.settings.plans)) then
     return false
   end
   -- A running client learns of new members only while it is served.
-  local statuses = survey(run, lists.filter(run.nodes, function(node) return not node.is_client or node.state ~= "down" end))
+  local statuses = survey(run, lists.filter(run.nodes, function(node)
+    if node.is_client then
+      return node.state ~= "down"
+    end
+    return not operator.is_gone(node)
+  end))
   local node = statuses and change:choose(removable(run, statuses))
   if not statuses or not node then
     return false
@@ -157,7 +173,7 @@ end
 ---@param change holt.test.sim.Change
 ---@return boolean
 function M.replace(run, change)
-  local members = members_of(run.nodes)
+  local members = present(run)
   local statuses = #members > 1 and survey(run, members)
   if not statuses then
     return false
