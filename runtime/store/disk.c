@@ -25,7 +25,6 @@ struct disk_store {
   struct holt_wal_files files;
   struct holt_post flush;
   struct holt_file_job job;
-  bool is_busy; /* the job is under way */
   bool is_closed;
   struct holt_timer note;             /* runs while a commit index may have to be stored */
   bool has_written;                   /* since it was started */
@@ -43,11 +42,11 @@ struct disk_store {
 
 static void flush(void *arg) {
   struct disk_store *d = arg;
-  if (d->is_busy || d->is_closed) return;
+  if (d->store.activity.is_busy || d->is_closed) return;
   const struct holt_file_op *ops;
   size_t count = holt_wal_flush(d->wal, &ops);
   if (count == 0) return;
-  d->is_busy = true;
+  d->store.activity.is_busy = true;
   d->job.ops = ops;
   d->job.count = count;
   d->flying = d->last_added;
@@ -60,7 +59,7 @@ static void tell(struct disk_store *d, uint64_t seq, int status) {
 
 static void note(void *arg) {
   struct disk_store *d = arg;
-  if (d->has_written || d->is_busy) { /* the next write also stores the commit index */
+  if (d->has_written || d->store.activity.is_busy) { /* the next write also stores the commit index */
     d->has_written = false;
     holt_timer_start(&d->note, HOLT_STORE_NOTE_MS);
   } else if (holt_wal_note(d->wal)) {
@@ -77,6 +76,13 @@ static void commit(struct holt_store *store, uint64_t index) {
   holt_timer_start(&d->note, HOLT_STORE_NOTE_MS);
 }
 
+static void probe(struct holt_store *store) {
+  struct disk_store *d = (struct disk_store *)store;
+  if (d->store.activity.is_busy) return;
+  holt_wal_probe(d->wal);
+  flush(d);
+}
+
 static void dir_closed(void *arg);
 
 /* No write is under way: store the commit index. Other pending data is not saved here. */
@@ -87,7 +93,8 @@ static void close_dir(struct disk_store *d) {
 
 static void job_done(struct holt_file_job *job, int status) {
   struct disk_store *d = job->arg;
-  d->is_busy = false;
+  d->store.activity.is_busy = false;
+  d->store.activity.jobs++;
   if (status != 0) d->store.why = job->why;
   if (d->is_closed) {
     (void)holt_wal_done(d->wal, status);
@@ -115,14 +122,14 @@ static int write_persist(struct holt_store *store, const struct holt_raft_persis
   if (d->first_waiting == 0) d->first_waiting = persist->seq;
   d->last_added = persist->seq;
   d->has_written = true;
-  if (!d->is_busy) holt_env_post(store->env, &d->flush);
+  if (!d->store.activity.is_busy) holt_env_post(store->env, &d->flush);
   return 0;
 }
 
 static int drop(struct holt_store *store, uint64_t index) {
   struct disk_store *d = (struct disk_store *)store;
   int rc = holt_wal_drop(d->wal, index);
-  if (rc == 0 && !d->is_busy) holt_env_post(store->env, &d->flush);
+  if (rc == 0 && !d->store.activity.is_busy) holt_env_post(store->env, &d->flush);
   return rc;
 }
 
@@ -238,7 +245,7 @@ static void close_store(struct holt_store *store, void (*closed)(void *arg), voi
   holt_post_cancel(&d->flush);
   holt_post_cancel(&d->refuse);
   holt_timer_stop(&d->note);
-  if (!d->is_busy) close_dir(d);
+  if (!d->store.activity.is_busy) close_dir(d);
 }
 
 static void forget(struct holt_store *store) {
@@ -258,6 +265,7 @@ static const struct holt_store_ops disk_ops = {.forget = forget,
                                                .restore = restore,
                                                .write = write_persist,
                                                .commit = commit,
+                                               .probe = probe,
                                                .drop = drop,
                                                .read = read_entries};
 

@@ -31,6 +31,14 @@ void holt_store_commit(struct holt_store *store, uint64_t index) {
   store->ops->commit(store, index);
 }
 
+struct holt_store_activity holt_store_activity(const struct holt_store *store) {
+  return store->activity;
+}
+
+void holt_store_probe(struct holt_store *store) {
+  if (store->ops->probe != NULL) store->ops->probe(store);
+}
+
 int holt_store_drop(struct holt_store *store, uint64_t index) {
   return store->ops->drop(store, index);
 }

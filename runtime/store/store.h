@@ -59,6 +59,14 @@ int holt_store_write(struct holt_store *store, const struct holt_raft_persist *p
  * HOLT_STORE_NOTE_MS without one, and by holt_store_close. There is no callback. */
 void holt_store_commit(struct holt_store *store, uint64_t index);
 enum { HOLT_STORE_NOTE_MS = 50 };
+/* What the disk does for this store. A store in memory has no jobs. */
+struct holt_store_activity {
+  uint64_t jobs; /* Number of jobs that have ended. Each has a sync. */
+  bool is_busy;  /* A job is under way. */
+};
+struct holt_store_activity holt_store_activity(const struct holt_store *store);
+/* Start a job that changes nothing, unless one is under way, so that an idle disk can be timed. */
+void holt_store_probe(struct holt_store *store);
 /* See holt_wal_drop. */
 int holt_store_drop(struct holt_store *store, uint64_t index);
 

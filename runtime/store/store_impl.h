@@ -11,6 +11,7 @@ struct holt_store_ops {
   int (*restore)(struct holt_store *store, struct holt_wal_restored *out, struct holt_err *err);
   int (*write)(struct holt_store *store, const struct holt_raft_persist *persist);
   void (*commit)(struct holt_store *store, uint64_t index);
+  void (*probe)(struct holt_store *store); /* may be NULL */
   int (*drop)(struct holt_store *store, uint64_t index);
   void (*read)(struct holt_store *store, uint64_t first, uint64_t last, size_t max_bytes,
                holt_store_read_cb cb, void *arg);
@@ -22,6 +23,7 @@ struct holt_store {
   struct holt_env *env;
   void (*saved)(void *arg, uint64_t seq, int status);
   void *arg;
+  struct holt_store_activity activity;
   const char *why; /* why the last operation failed; NULL: only the code is known */
 };
 

@@ -237,6 +237,14 @@ bool holt_wal_note(struct holt_wal *wal) {
   return wal->wants_note;
 }
 
+/* The repair job writes zeros behind the last batch, where there is always room for a seal. */
+void holt_wal_probe(struct holt_wal *wal) {
+  HOLT_ASSERT(wal->job == WAL_JOB_NONE);
+  if (!wal->is_open || wal->number == 0) return;
+  if (!wal->needs_repair) wal->wipe_to = wal->tail + WAL_SEAL_BYTES;
+  wal->needs_repair = wal->wants_probe = true;
+}
+
 int holt_wal_drop(struct holt_wal *wal, uint64_t index) {
   if (!wal->is_open) return HOLT_ECLOSED;
   if (index > wal->state.snapshot.index) return HOLT_EINVAL;
@@ -421,7 +429,8 @@ size_t holt_wal_flush(struct holt_wal *wal, const struct holt_file_op **ops) {
   HOLT_ASSERT(wal->job == WAL_JOB_NONE);
   bool has_batch = wal->filling.records > 0 || wal->wants_note;
   if (!wal->is_open || wal->failed != 0) return 0;
-  if (wal->needs_repair && (has_batch || wal->is_opening || wal->wiping_for != 0)) {
+  if (wal->wants_probe || (wal->needs_repair && (has_batch || wal->is_opening || wal->wiping_for != 0))) {
+    wal->wants_probe = false;
     wal->job = WAL_JOB_REPAIR;
     plan_repair(wal);
   } else if (wal->drop_below > wal->oldest) {

@@ -90,6 +90,8 @@ int holt_wal_add(struct holt_wal *wal, const struct holt_raft_persist *persist);
 void holt_wal_commit(struct holt_wal *wal, uint64_t index);
 /* Whether the commit index is not stored yet; the next flush then writes it in a separate batch. */
 bool holt_wal_note(struct holt_wal *wal);
+/* The next flush writes and syncs bytes that the log has already. No job may be under way. */
+void holt_wal_probe(struct holt_wal *wal);
 /* Drop whole segments that hold nothing but entries up to `index`, as soon as nothing else is to be written.
  * HOLT_EINVAL when `index` is beyond the durable snapshot. */
 int holt_wal_drop(struct holt_wal *wal, uint64_t index);
