@@ -7,6 +7,7 @@
  * - holt.exit(code) ends the process after the present turn. */
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "binding/binding.h"
@@ -117,6 +118,16 @@ static void turn_while_alive(struct holt_script *script) {
   }
 }
 
+/* An ordinary exit would wait for the thread that hangs in the sync. To the log this end is like a crash. */
+static void leave_hung_disk(struct holt_env *env) {
+  enum { DISK_TIMEOUT_MS = 5000 };
+  const char *path = holt_env_uv_await_disks(env, DISK_TIMEOUT_MS);
+  if (path == NULL) return;
+  fprintf(stderr, "holt: the disk of %s does not finish a write; the process ends without it\n", path);
+  fflush(NULL);
+  _Exit(1);
+}
+
 int main(int argc, char **argv) {
   holt_cli_fork_init();
   signal(SIGPIPE, SIG_IGN); /* a reader that left shows as a failed write */
@@ -146,6 +157,7 @@ int main(int argc, char **argv) {
     code = 1;
   }
   holt_script_free(program.script);
+  leave_hung_disk(env);
   holt_env_free(env);
   return code;
 }

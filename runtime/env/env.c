@@ -17,7 +17,12 @@ void holt__env_init(struct holt_env *env, const struct holt_env_ops *ops) {
 }
 
 bool holt_env_turn(struct holt_env *env, bool wait) {
+  env->free_turns++;
   return env->ops->turn(env, wait);
+}
+
+uint64_t holt_env_free_turns(const struct holt_env *env) {
+  return env->free_turns;
 }
 
 bool holt_env_turn_held(struct holt_env *env) {

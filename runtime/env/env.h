@@ -30,6 +30,8 @@ bool holt_env_turn(struct holt_env *env, bool wait);
 bool holt_env_turn_held(struct holt_env *env);
 /* Within holt_env_turn_held: work that changes what a script sees is put off to a later turn. */
 bool holt_env_is_held(const struct holt_env *env);
+/* The number of calls of holt_env_turn. It stands still while a script holds the loop. */
+uint64_t holt_env_free_turns(const struct holt_env *env);
 /* Close what is still open (without calling back) and free the env. */
 void holt_env_free(struct holt_env *env);
 

@@ -52,6 +52,7 @@ struct holt_env {
   struct holt_list dirs; /* open ones */
   uint64_t dirs_opened;  /* until now */
   struct holt_histogram syncs;
+  uint64_t free_turns;
   bool is_held;
   holt_tick_cb tick_cb; /* read by a signal handler: set before the tick runs */
   void *tick_arg;

@@ -15,4 +15,8 @@ struct holt_env_uv_open {
 };
 struct holt_env_uv_open holt_env_uv_open(struct holt_env *env);
 
+/* Before holt_env_free, which waits for the disk without a limit: wait until no job of a folder is under way.
+ * Returns the path of a folder whose job has not ended in that time (borrowed), or NULL. No callback runs. */
+const char *holt_env_uv_await_disks(struct holt_env *env, uint64_t timeout_ms);
+
 #endif /* HOLT_ENV_UV_H */

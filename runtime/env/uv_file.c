@@ -11,6 +11,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
@@ -19,13 +20,15 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "env/uv.h"
 #include "env/uv_impl.h"
 
 struct uv_dir {
   struct holt_dir dir;
   struct holt_uv *uv;
   uv_work_t work;
-  bool is_silent; /* the env is closing: nobody is called back */
+  bool is_silent;         /* the env is closing: nobody is called back */
+  atomic_bool is_working; /* a job waits for a thread, or runs in it */
   int fd;
   /* The file used last; touched by the job under way, else by the loop's thread. */
   int file;
@@ -261,6 +264,7 @@ static void work(uv_work_t *request) {
   struct uv_dir *d = request->data;
   struct holt_file_job *job = d->dir.running;
   job->status = run_ops(d, job->ops, job->count, &job->failed, &job->why);
+  d->is_working = false;
 }
 
 static void after_work(uv_work_t *request, int status) {
@@ -276,8 +280,21 @@ static void after_work(uv_work_t *request, int status) {
 static void start(struct holt_dir *dir) {
   struct uv_dir *d = (struct uv_dir *)dir;
   d->work.data = d;
+  d->is_working = true;
   int rc = uv_queue_work(&d->uv->loop, &d->work, work, after_work);
   HOLT_ASSERT(rc == 0); /* fails without a work function only */
+}
+
+const char *holt_env_uv_await_disks(struct holt_env *env, uint64_t timeout_ms) {
+  uint64_t deadline_ns = uv_hrtime() + timeout_ms * 1000000;
+  HOLT_LIST_EACH(&env->dirs, node, next) {
+    struct uv_dir *d = (struct uv_dir *)HOLT_CONTAINER(node, struct holt_dir, node);
+    while (d->is_working) {
+      if (uv_hrtime() >= deadline_ns) return d->dir.path;
+      uv_sleep(1);
+    }
+  }
+  return NULL;
 }
 
 void holt__uv_close_dirs(struct holt_uv *uv) {
